@@ -177,6 +177,12 @@ paths:
             `overwrite`, only with the parameter of that name: as `apply`, and their tables lose the same partitions.
             With that parameter, a table that has views has no default.
           schema: {type: string, enum: [apply, skip, overwrite], default: apply}
+        - name: committed_reads
+          in: query
+          description: >-
+            1: where a view or a default cannot see the rows that the transaction has staged, as through a dictionary,
+            it reads the committed ones. Otherwise such a write is refused.
+          schema: {type: integer, enum: [0, 1], default: 0}
         - name: overwrite
           in: query
           description: >-

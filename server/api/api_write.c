@@ -82,9 +82,10 @@ static void session_known(void *arg, int code, struct error *error)
 
 void api_write(struct api_call *call)
 {
-    static const char own[] = "write_id views overwrite sink epoch share_hop share_copies "
-                              "share_types share_view share_user share_batched share_secret "
-                              "share_definers";
+    static const char own[] =
+        "write_id views committed_reads overwrite sink epoch share_hop share_copies "
+        "share_types share_view share_user share_batched share_secret "
+        "share_definers";
     struct http_request *request = call->request;
     const char *query = http_request_param(request, "query");
     const char *xid = http_request_header(request, "X-Chxa-Transaction");

@@ -356,6 +356,7 @@ struct coord_write_params {
      * transaction. */
     struct coord_writer writer;
     bool skip_views;          /* views=skip */
+    bool committed_reads;     /* views may miss staged rows that cannot be shown to them */
     struct txn_options needs; /* INVALID_REQUEST unless the transaction has them */
     struct coord_overwrite overwrite;
     uint64_t body_bytes;             /* as declared by the client; 0: unknown */

@@ -18,6 +18,7 @@
 #include "proto/member.h"
 #include "scratch/mirror_compare.h"
 #include "scratch/outbox.h"
+#include "scratch/view_swaps.h"
 #include "sql/sql.h"
 #include "sql/table_engine.h"
 #include "sql/view_text.h"
@@ -77,9 +78,33 @@ static size_t number_of(const struct view_graph *graph, const char *database)
     return database ? found : n;
 }
 
+/* The same for the database of a swap. These follow the others. */
+static size_t number_of_swaps(const struct view_graph *graph, const char *database)
+{
+    size_t n = number_of(graph, NULL);
+    for (size_t i = 0; i < graph->n_swaps; i++) {
+        size_t first = 0;
+        while (strcmp(graph->swaps[first].database, graph->swaps[i].database) != 0)
+            first++;
+        if (database && strcmp(graph->swaps[i].database, database) == 0)
+            break;
+        n += first == i;
+    }
+    return n;
+}
+
 size_t mirror_databases(const struct view_graph *graph)
 {
-    return number_of(graph, NULL);
+    return number_of_swaps(graph, NULL);
+}
+
+/* Returns the original of the i-th scratch table, or NULL for a swapped view. */
+static const struct ch_table *original_of(const struct view_graph *graph, size_t i)
+{
+    if (i < graph->n_tables)
+        return &graph->tables[i];
+    const struct view_swap *swap = &graph->swaps[i - graph->n_tables];
+    return swap->view ? NULL : &swap->table;
 }
 
 /* Without views the names need not be kept, so the copy goes into the scratch database. */
@@ -140,6 +165,25 @@ static char *copy_of(const struct making *making, const char *database)
                            number_of(params->graph, database));
 }
 
+static char *swap_database(const struct making *making, const char *database)
+{
+    const struct mirror_params *params = &making->params;
+    return mirror_database(params->graph, params->database, params->name,
+                           number_of_swaps(params->graph, database));
+}
+
+/* Lets the SELECT read the graph's swaps. */
+static void use_swaps(const struct making *making, struct buf *select)
+{
+    const struct view_graph *graph = making->params.graph;
+    for (size_t i = 0; i < graph->n_swaps; i++) {
+        char *text = buf_take(select);
+        view_text_move(text, graph->swaps[i].database, graph->swaps[i].name,
+                       making->copies[graph->n_tables + i].database, select, &(size_t){0});
+        free(text);
+    }
+}
+
 static struct statement *add_statement(struct making *making, struct buf *sql,
                                        const struct view *view)
 {
@@ -167,10 +211,8 @@ static void add_table(struct making *making, size_t i)
 {
     struct buf sql = {0};
     const struct view_graph *graph = making->params.graph;
-    const struct ch_table *table = &graph->tables[i];
+    const struct ch_table *table = original_of(graph, i);
     struct scratch *copy = &making->copies[i];
-    copy->database = copy_of(making, table->database);
-    copy->name = mem_strdup(graph->n_views ? table->table : making->params.name);
     if (making->params.listed) {
         inbox_put_create(table, making->params.caps, making->params.listed, copy, &sql);
         add_statement(making, &sql, NULL)->database = table->database;
@@ -200,6 +242,54 @@ static void add_table(struct making *making, size_t i)
     }
 }
 
+/* A Merge table passes FINAL on, and has the view's own columns. */
+static void put_view_over_preview(const struct making *making, size_t i, struct buf *sql)
+{
+    const struct view_graph *graph = making->params.graph;
+    const struct view_swap *swap = &graph->swaps[i];
+    const struct scratch *copies = making->copies + graph->n_tables;
+    size_t target = 0;
+    while (!view_swap_is_in(&graph->swaps[target], swap->view->behind))
+        target++;
+    sql_put(sql, "CREATE TABLE %t AS %t ENGINE = Merge(%q, concat('^', regexpQuoteMeta(%q), '$'))",
+            copies[i].database, copies[i].name, swap->database, swap->name, copies[target].database,
+            copies[target].name);
+}
+
+static void add_swapped_view(struct making *making, size_t i)
+{
+    const struct view_graph *graph = making->params.graph;
+    const struct view_read *view = graph->swaps[i].view;
+    const struct scratch *copy = &making->copies[graph->n_tables + i];
+    struct buf sql = {0};
+    if (view->is_plain_view) {
+        struct buf select = {0};
+        buf_puts(&select, view->behind);
+        use_swaps(making, &select);
+        sql_put(&sql, "CREATE VIEW %t ", copy->database, copy->name);
+        if (view->columns)
+            sql_put(&sql, "(%s) ", view->columns);
+        sql_put(&sql, "AS %b", &select);
+    } else {
+        put_view_over_preview(making, i, &sql);
+    }
+    add_statement(making, &sql, NULL)->database = view->database;
+}
+
+static void name_copies(struct making *making)
+{
+    const struct view_graph *graph = making->params.graph;
+    struct scratch *copy = making->copies;
+    for (size_t i = 0; i < graph->n_tables; i++, copy++) {
+        copy->database = copy_of(making, graph->tables[i].database);
+        copy->name = mem_strdup(graph->n_views ? graph->tables[i].table : making->params.name);
+    }
+    for (size_t i = 0; i < graph->n_swaps; i++, copy++) {
+        copy->database = swap_database(making, graph->swaps[i].database);
+        copy->name = mem_strdup(graph->swaps[i].name);
+    }
+}
+
 static void add_view(struct making *making, const struct view *view, const struct scratch *target)
 {
     struct buf sql = {0}, select = {0};
@@ -210,6 +300,7 @@ static void add_view(struct making *making, const struct view *view, const struc
     size_t reads;
     view_text_move(view->definition + view->select, view->from_database, view->from_table,
                    from_database, &select, &reads);
+    use_swaps(making, &select);
     sql_put(&sql, "CREATE MATERIALIZED VIEW %t TO %t AS %s", database, view->name, target->database,
             target->name, buf_str(&select));
     struct statement *create = add_statement(making, &sql, view);
@@ -352,8 +443,8 @@ static const json_t *row_of(const json_t *rows, const struct scratch *copy)
 static int read_copies(struct making *making, const json_t *rows, struct error *error)
 {
     const struct view_graph *graph = making->params.graph;
-    for (size_t i = 0; i < graph->n_tables; i++) {
-        const struct ch_table *table = &graph->tables[i];
+    for (size_t i = 0; i < graph->n_tables + view_swaps_previews(graph); i++) {
+        const struct ch_table *table = original_of(graph, i);
         const json_t *row = row_of(rows, &making->copies[i]);
         if (row == NULL)
             return error_set(error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
@@ -390,7 +481,8 @@ static int sync_format_version(const char *folder, struct error *error)
 static void sync_copies(uv_work_t *work)
 {
     struct making *making = work->data;
-    for (size_t i = 0; i < making->params.graph->n_tables; i++)
+    const struct view_graph *graph = making->params.graph;
+    for (size_t i = 0; i < graph->n_tables + graph->n_swaps; i++)
         for (size_t j = 0; j < making->copies[i].n_paths; j++)
             if (making->copies[i].paths[j] &&
                 sync_format_version(making->copies[i].paths[j], &making->sync_error))
@@ -499,7 +591,7 @@ static void graph_loaded(void *arg, int code, struct error *error, struct view_g
 {
     struct making *making = arg;
     const struct view_graph *graph = making->params.graph;
-    bool same = code == 0 && strcmp(now->shape, graph->shape) == 0;
+    bool same = code == 0 && strcmp(now->shape, (graph->base ? graph->base : graph)->shape) == 0;
     if (same && making->refusal.code == 0 && making->difference == NULL) {
         ask_paths(making);
         return;
@@ -512,10 +604,13 @@ static void graph_loaded(void *arg, int code, struct error *error, struct view_g
                   graph->tables[0].database, graph->tables[0].table, making->difference);
     else if (same)
         tell_refusal(making, error);
-    if (code == 0 && !same && check_altered(graph, now, error) == 0)
-        making_end(making, 0, error, now);
-    else
+    if (code || same || check_altered(graph, now, error)) {
         making_end(making, error->code, error, NULL);
+        return;
+    }
+    now = graph->base ? view_swaps_again(graph, now) : view_graph_hold(now);
+    making_end(making, 0, error, now);
+    view_graph_release(now);
 }
 
 static void table_loaded(void *arg, int code, struct error *error, struct ch_table *table)
@@ -688,8 +783,9 @@ void mirror_make(const struct mirror_params *params, struct scratch *ret_copies,
     size_t n_databases = mirror_databases(graph);
     struct making *making = mem_alloc(sizeof *making);
     *making = (struct making){.params = *params, .copies = ret_copies, .done = done, .arg = arg};
-    making->statements = mem_array(n_databases + 3 * graph->n_tables + 3 * graph->n_views,
-                                   sizeof *making->statements);
+    making->statements =
+        mem_array(n_databases + 3 * (graph->n_tables + graph->n_views + graph->n_swaps),
+                  sizeof *making->statements);
     for (size_t i = 0; i < n_databases; i++) {
         struct buf sql = {0};
         char *database = mirror_database(graph, params->database, params->name, i);
@@ -697,8 +793,12 @@ void mirror_make(const struct mirror_params *params, struct scratch *ret_copies,
         add_statement(making, &sql, NULL);
         free(database);
     }
-    for (size_t i = 0; i < graph->n_tables; i++)
-        add_table(making, i);
+    name_copies(making);
+    for (size_t i = 0; i < graph->n_tables + graph->n_swaps; i++)
+        if (original_of(graph, i))
+            add_table(making, i);
+        else
+            add_swapped_view(making, i - graph->n_tables);
     making->view_databases = mem_array(graph->n_views, sizeof *making->view_databases);
     for (size_t i = 0; i < graph->n_views; i++)
         making->view_databases[i] = copy_of(making, graph->views[i].database);

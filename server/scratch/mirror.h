@@ -5,8 +5,8 @@
  * ClickHouse runs the copied views when an INSERT goes into the copied table, as it would with the
  * originals.
  *
- * In a view's SELECT, only the source table is replaced by its copy. Everything else that it reads
- * (a JOIN, a dictionary, its source through another view) is the original, with its committed rows.
+ * In a view's SELECT, the source table is replaced by its copy, and so are the graph's swaps
+ * (view_swaps.h). Everything else that it reads is the original, with its committed rows.
  *
  * Threads: the loop's. The callback comes on a later turn, exactly once.
  */
@@ -17,8 +17,9 @@
 #include "scratch/scratch_table.h"
 #include "scratch/view_graph.h"
 
-/* Each original database gets one database of copies: <database>_<name>, …_1, …_2, … Without views
- * the names need not be kept, and the copy of the table is <database>.<name>. */
+/* Each original database gets one database of copies: <database>_<name>, …_1, …_2, … It gets a
+ * second one for its swaps. Without views the names need not be kept, and the copy of the table is
+ * <database>.<name>. */
 size_t mirror_databases(const struct view_graph *graph);
 char *mirror_database(const struct view_graph *graph, const char *database, const char *name,
                       size_t i); /* malloc'd */
@@ -49,8 +50,8 @@ struct mirror_params {
 };
 
 /*
- * Makes a mirror, and fills in one scratch table per table of the graph. The caller clears them,
- * even after an error.
+ * Makes a mirror, and fills in one scratch table per table of the graph, and then one per swap. The
+ * caller clears them, even after an error.
  *   0, now NULL         done
  *   0, another graph    tables or views were altered meanwhile, but compatibly: retry with `now`
  *   SCHEMA_CHANGED      they were altered incompatibly

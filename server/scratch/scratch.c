@@ -6,7 +6,8 @@
  *      │           │         │
  *      └───────────┴─────────┴────> RETIRED <──> DROPPING ──> gone
  *
- * CREATING: mirror.c. RETIRED: until its query is gone from system.processes. A new inbox
+ * CREATING: mirror.c. A mirror with previews returns to it after each use, until they are empty.
+ * RETIRED: until its query is gone from system.processes. A new inbox
  * skips IDLE: it is made for the borrower that found none.
  *
  * Each step starts the next step, or calls entry_retire or entry_free; then it calls step_ended. An
@@ -23,6 +24,7 @@
 #include "ch/ch_ask.h"
 #include "ch/ch_codes.h"
 #include "scratch/mirror.h"
+#include "scratch/view_swaps.h"
 
 #include <assert.h>
 #include <inttypes.h>
@@ -54,6 +56,7 @@ struct entry {
     bool has_successor; /* its replacement has been started */
     bool promised;      /* in grow: reserved for a borrower, or unavailable */
     size_t n_dropped;   /* DROP statements completed */
+    size_t n_emptied;   /* previews, since it was lent */
     const void *asker;  /* of scratch_unbind, who waits for the DROP; only compared */
     /* Its last statement or INSERT, or NULL. A retired entry is not dropped while that runs. */
     char *query_id;
@@ -212,7 +215,7 @@ static void entry_free(struct entry *entry)
     assert(entry->request == NULL);
     TAILQ_REMOVE(&pool->entries, entry, link);
     pool->n_entries -= entry->home == NULL;
-    for (size_t i = 0; i < entry->graph->n_tables; i++) {
+    for (size_t i = 0; i < entry->graph->n_tables + entry->graph->n_swaps; i++) {
         struct scratch *table = &entry->tables[i];
         free(table->database);
         free(table->name);
@@ -353,7 +356,7 @@ static struct entry *entry_new(struct scratch_pool *pool, struct view_graph *gra
     struct entry *entry = mem_alloc(sizeof *entry);
     entry->pool = pool;
     entry->graph = view_graph_hold(graph);
-    entry->tables = mem_array(graph->n_tables, sizeof *entry->tables);
+    entry->tables = mem_array(graph->n_tables + graph->n_swaps, sizeof *entry->tables);
     entry->name = scratch_pool_name(pool);
     entry->since_ms = clock_monotonic_ms();
     entry->retry_ms = RETRY_MS_MIN;
@@ -648,13 +651,42 @@ static struct entry *entry_lent(const struct scratch_pool *pool, const struct sc
     return entry;
 }
 
+static void empty_next_preview(struct entry *entry);
+
+static void preview_emptied(void *arg, const struct ch_answer *answer)
+{
+    struct entry *entry = arg;
+    struct scratch_pool *pool = entry->pool;
+    entry->request = NULL;
+    if (answer->code || pool->closing)
+        entry_retire(entry, NULL);
+    else
+        empty_next_preview(entry);
+    step_ended(pool);
+}
+
+/* The entry becomes idle after the last one. */
+static void empty_next_preview(struct entry *entry)
+{
+    struct scratch_pool *pool = entry->pool;
+    if (entry->n_emptied == view_swaps_previews(entry->graph)) {
+        entry->n_emptied = 0;
+        entry_set_state(entry, ENTRY_IDLE);
+        return;
+    }
+    const struct scratch *preview = &entry->tables[entry->graph->n_tables + entry->n_emptied++];
+    entry_set_state(entry, ENTRY_CREATING);
+    entry->request = ch_run(pool->client, &pool->caps->drop_params, preview_emptied, entry,
+                            "TRUNCATE TABLE %t", preview->database, preview->name);
+}
+
 void scratch_release(struct scratch_pool *pool, struct scratch *scratch)
 {
     struct entry *entry = entry_lent(pool, scratch);
     if (pool->closing || has_more_parts(entry, pool->config.parts_max)) {
         entry_retire(entry, NULL);
     } else {
-        entry_set_state(entry, ENTRY_IDLE);
+        empty_next_preview(entry);
         TAILQ_REMOVE(&pool->entries, entry, link);
         TAILQ_INSERT_HEAD(&pool->entries, entry, link);
         if (entry->home)
@@ -712,6 +744,8 @@ bool scratch_unbind(struct scratch_pool *pool, const struct ch_table *table, con
             entry->asker = asker;
             entry_drop(entry);
         }
+        waits = waits || (entry->n_emptied && entry->state == ENTRY_CREATING &&
+                          clock_monotonic_ms() - entry->since_ms < UNBIND_MS);
         waits = waits || (entry->state == ENTRY_DROPPING && entry->asker == asker &&
                           clock_monotonic_ms() - entry->since_ms < UNBIND_MS);
     }

@@ -9,7 +9,7 @@
 #include "staging/part_watch.h"
 
 /* One scratch table. The pool lends an array of them, in the order of the graph's tables. The write
- * inserts into the first, and the views insert into the others. */
+ * inserts into the first, and the views insert into the others. The graph's swaps follow. */
 struct scratch {
     char *database;
     char *name;

@@ -12,6 +12,7 @@
 #include "ch/ch_bytes.h"
 #include "proto/member.h"
 #include "scratch/clock_keys.h"
+#include "scratch/view_swaps.h"
 #include "sql/insert_lexer.h"
 #include "sql/sql.h"
 #include "sql/table_engine.h"
@@ -68,8 +69,22 @@ struct view_graph *view_graph_hold(struct view_graph *graph)
     return graph;
 }
 
+/* Frees a graph that has a base, and returns that. */
+static struct view_graph *free_swaps(struct view_graph *graph)
+{
+    struct view_graph *base = graph->base;
+    for (size_t i = 0; i < graph->n_swaps; i++)
+        ch_table_clear(&graph->swaps[i].table);
+    free(graph->swaps);
+    free(graph->shape);
+    free(graph);
+    return base;
+}
+
 void view_graph_release(struct view_graph *graph)
 {
+    while (graph && graph->base && graph->holders == 1)
+        graph = free_swaps(graph);
     if (graph == NULL || --graph->holders > 0)
         return;
     for (size_t i = 0; i < graph->n_tables; i++)
@@ -115,6 +130,33 @@ bool view_graph_is_current(const struct view_graph *graph)
             return false;
     }
     return true;
+}
+
+static bool any_names(const struct view_reads *reads, const char *database, const char *table)
+{
+    for (size_t i = 0; i < reads->n; i++)
+        if (view_read_names(&reads->items[i], database, table))
+            return true;
+    return false;
+}
+
+bool view_graph_reads(const struct view_graph *graph, const char *database, const char *table)
+{
+    for (size_t i = 0; i < graph->n_views; i++)
+        if (any_names(&graph->views[i].reads, database, table))
+            return true;
+    for (size_t i = 0; i < graph->n_lookups; i++)
+        if (any_names(&graph->lookups[i].reads, database, table))
+            return true;
+    return false;
+}
+
+bool view_graph_reads_from(const struct view_graph *graph, const struct view_graph *filled)
+{
+    for (size_t i = 0; i < filled->n_tables; i++)
+        if (view_graph_reads(graph, filled->tables[i].database, filled->tables[i].table))
+            return true;
+    return false;
 }
 
 static void load_end(struct graph_load *load)

@@ -53,6 +53,10 @@ struct view_graph {
     char *stamp; /* a hash of the views and their targets' routes; changes when any of them does */
     bool has_clock_keys;           /* see clock_keys.h */
     struct json_t *clock_defaults; /* with them: clock_keys_defaults */
+    /* See view_swaps.h. With a base, only the swaps and the shape are this graph's own. */
+    struct view_graph *base;
+    struct view_swap *swaps;
+    size_t n_swaps;
 };
 
 /* The stamp of a graph without views. */
@@ -66,6 +70,11 @@ void view_graph_replace(struct view_graph **place, struct view_graph *graph);
 /* True if no table of the graph was altered, renamed or dropped since it was loaded. A doubt means
  * "no". It does not look at the views. Blocks: call it on a worker thread. */
 bool view_graph_is_current(const struct view_graph *graph);
+
+/* True if a view or a lookup may read stored rows of that table. */
+bool view_graph_reads(const struct view_graph *graph, const char *database, const char *table);
+/* The same for any table that an INSERT into `filled` fills. */
+bool view_graph_reads_from(const struct view_graph *graph, const struct view_graph *filled);
 
 /* Makes a graph with only this table and no views. Takes ownership of the table's contents. */
 struct view_graph *view_graph_alone(struct ch_table *table);

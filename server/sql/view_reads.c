@@ -48,7 +48,7 @@ static const struct {
 struct way {
     const char *definer, *cluster, *current;
     enum view_right right;
-    bool has_addresses, is_unread, is_direct;
+    bool has_addresses, is_unread, is_direct, is_named;
 };
 
 struct search {
@@ -124,7 +124,8 @@ static void add(struct search *search, const char *database, const char *table, 
             is_same(read->pattern, pattern) && is_same(read->definer, way.definer) &&
             is_same(read->cluster, way.cluster) && is_same(read->current, way.current) &&
             read->right == way.right && read->has_addresses == way.has_addresses &&
-            read->is_unread == way.is_unread && read->is_direct == way.is_direct)
+            read->is_unread == way.is_unread && read->is_direct == way.is_direct &&
+            read->is_named == way.is_named)
             return;
     }
     reads->items = mem_grow(reads->items, reads->n, sizeof *reads->items);
@@ -137,7 +138,8 @@ static void add(struct search *search, const char *database, const char *table, 
                                                   .right = way.right,
                                                   .has_addresses = way.has_addresses,
                                                   .is_unread = way.is_unread,
-                                                  .is_direct = way.is_direct};
+                                                  .is_direct = way.is_direct,
+                                                  .is_named = way.is_named};
 }
 
 /* Without `database` and `databases`, which is a pattern, the INSERT's current one is meant. */
@@ -160,7 +162,7 @@ static void add_path(struct search *search, const char *name, struct way way)
 {
     const char *dot = strchr(name, '.');
     struct buf text = {0};
-    way.is_direct = false;
+    way.is_direct = way.is_named = false;
     if (dot) {
         buf_append(&text, name, (size_t)(dot - name));
         add(search, buf_str(&text), dot + 1, NULL, way);
@@ -229,7 +231,7 @@ static bool add_proxied(struct search *search, const struct proxy *proxy,
     }
     if (proxy->where != HERE)
         go_elsewhere(proxy, place, is_string, &way);
-    way.is_direct = false;
+    way.is_direct = way.is_named = false;
     add(search, database, proxy->has_pattern ? NULL : table, proxy->has_pattern ? table : NULL,
         way);
     if (table && proxy->has_pattern)
@@ -378,8 +380,16 @@ static void look_into(struct search *search, size_t at, const char *create)
             table = view_reads_inner(read.table,
                                      catalog->uuid(catalog->arg, read.database, read.table));
         way.right = VIEW_NO_RIGHT;
+        way.is_named = read.is_named;
+        struct buf name = {0};
+        sql_table(&name, database ? database : read.database, table);
+        search->reads.items[at].behind = way.is_named ? mem_strdup(buf_str(&name)) : NULL;
+        buf_clear(&name);
         add(search, database ? database : read.database, table, NULL, way);
     } else if (select && read.is_plain_view) {
+        /* A copy of the view would lack its definer, and the secrets that ClickHouse hides. */
+        way.is_named = read.is_named && own == NULL && !strstr(select, "[HIDDEN");
+        search->reads.items[at].behind = way.is_named ? mem_strdup(select) : NULL;
         add_select(search, select, way);
     } else if (select) {
         add_named(search, select, way);
@@ -406,7 +416,8 @@ struct view_reads view_reads_find(const char *select, const char *from_database,
                                   const char *from_table, const struct view_catalog *catalog)
 {
     struct search search = {.catalog = catalog};
-    add_select(&search, select, (struct way){.right = VIEW_SELECT, .is_direct = true});
+    add_select(&search, select,
+               (struct way){.right = VIEW_SELECT, .is_direct = true, .is_named = true});
     for (size_t i = 0; i < search.reads.n; i++) {
         struct view_read *read = &search.reads.items[i];
         if (read->database == NULL || read->table == NULL)
@@ -438,6 +449,7 @@ void view_reads_clear(struct view_reads *reads)
         free(reads->items[i].cluster);
         free(reads->items[i].current);
         free(reads->items[i].columns);
+        free(reads->items[i].behind);
     }
     free(reads->items);
     *reads = (struct view_reads){0};
@@ -451,6 +463,15 @@ bool view_read_applies(const struct view_read *read, const char *current)
 bool view_read_gets_rows(const struct view_read *read, const char *current)
 {
     return !read->is_unread && view_read_applies(read, current);
+}
+
+bool view_read_names(const struct view_read *read, const char *database, const char *table)
+{
+    if (read->is_source || read->is_missing || read->is_unread ||
+        (read->database && strcmp(read->database, database) != 0))
+        return false;
+    return read->table ? strcmp(read->table, table) == 0
+                       : read->pattern && view_read_matches(read->pattern, table);
 }
 
 /* The pattern is RE2's. glibc reads it alike, but for \d; what it cannot read may match. */

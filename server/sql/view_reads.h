@@ -21,6 +21,9 @@ struct view_read {
     char *cluster;          /* whose servers are read; "": any; NULL: this server */
     char *current;          /* it is read only while this is the current database; or NULL */
     char *columns;          /* as in the table's CREATE; or NULL */
+    /* Of a view whose reads are named, if they are: the SELECT of a plain one, or the quoted name of
+     * the table of a materialized one. Else NULL. */
+    char *behind;
     enum view_right right;
     bool has_addresses;    /* `cluster` has those of remote(), or is "" */
     bool is_unread;        /* the reader only needs the right */
@@ -29,7 +32,8 @@ struct view_read {
     bool is_dictionary, is_plain_view;
     bool is_looked_up; /* it is a Join table, and only joinGet asks it */
     bool is_direct;    /* the SELECT itself names the table */
-    bool is_source;    /* … and so gets the new rows in its place */
+    bool is_named;     /* … or a view on the way does, and all those have `behind` */
+    bool is_source;    /* the SELECT names it, and gets the new rows in its place */
     bool knows_user;   /* an ALIAS column of the table may ask who the user is */
 };
 
@@ -63,6 +67,9 @@ void view_reads_clear(struct view_reads *reads);
 bool view_read_gets_rows(const struct view_read *read, const char *current);
 /* True if it at least needs the right. */
 bool view_read_applies(const struct view_read *read, const char *current);
+
+/* True if it gets stored rows, and these may be that table's. */
+bool view_read_names(const struct view_read *read, const char *database, const char *table);
 
 /* True if a Merge table with this pattern may cover the name. */
 bool view_read_matches(const char *pattern, const char *name);

@@ -29,6 +29,7 @@
 #include "op/shards/share_replicas.h"
 #include "op/shards/views/far_fillers.h"
 #include "op/txn/answered_writes.h"
+#include "op/txn/expected_writes.h"
 #include "op/txn/saved.h"
 #include "op/txn/txn.h"
 #include "op/txn/txn_writes.h"
@@ -299,6 +300,8 @@ static void views_loaded(void *arg, int code, struct error *error, struct view_g
         code = views_changed(prepare, what ? what : "a materialized view was created or altered",
                              &op->error);
         free(what);
+    } else {
+        code = expected_writes_check_seen(op->txn, now, &op->error);
     }
     if (code)
         prepare_failed(op, code);

@@ -6,6 +6,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "op/txn/txn_writes.h"
 #include "record/record_branch.h"
 #include "record/record_overwrite.h"
 
@@ -115,6 +116,28 @@ void expected_writes_drop_others(struct txn *txn, const json_t *names)
         write->dropped = txn->has_dropped = true;
         mem_replace(&write->shares, NULL);
     }
+}
+
+int expected_writes_check_seen(const struct txn *txn, const struct view_graph *graph,
+                               struct error *error)
+{
+    const struct chxa_record *record = &txn->record;
+    const struct chxa_target source = {.database = graph->tables[0].database,
+                                       .table = graph->tables[0].table};
+    const struct chxa_write *seen = NULL;
+    for (size_t i = 0; txn->has_dropped && !txn_is_stream(txn) && i < record->n_writes; i++) {
+        const struct chxa_write *write = &record->writes[i];
+        if (seen && is_answered(record, write) && target_equal(&write->target, &source))
+            return error_set(error, CHXA_E_PARTS_LOST,
+                             "the prepare does not list write %s, but the materialized views of "
+                             "write %s may have read its rows in %s.%s: " WRITE_AGAIN,
+                             seen->write_id, write->write_id, seen->target.database,
+                             seen->target.table);
+        if (write->dropped && !chxa_is_share(record, write->write_id) &&
+            view_graph_reads(graph, write->target.database, write->target.table))
+            seen = write;
+    }
+    return 0;
 }
 
 bool expected_writes_leave(struct txn *txn, store_result_cb *done, void *arg)

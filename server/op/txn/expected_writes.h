@@ -24,6 +24,10 @@ int expected_writes_check(const struct waiter *waiter, struct error *error);
 /* Marks the client's writes that are not in `names` as dropped, and forgets their shares. */
 void expected_writes_drop_others(struct txn *txn, const json_t *names);
 
+/* PARTS_LOST if the views of that graph may have seen a dropped write, in a write that stays. */
+int expected_writes_check_seen(const struct txn *txn, const struct view_graph *graph,
+                               struct error *error);
+
 /* For a node that stops: notes in the store how many entries the journal has. Returns false, without
  * a callback, if there is nothing to note. */
 bool expected_writes_leave(struct txn *txn, store_result_cb *done, void *arg);

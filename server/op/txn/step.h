@@ -46,6 +46,7 @@ enum op_scope {
     FOR_SHARDS,
     FOR_OVERWRITE,
     FOR_COMPACT,
+    FOR_PREVIEW,
     FOR_COPIES,
     FOR_SQL,
     FOR_UPGRADE,

@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "base/metrics.h"
 #include "op/txn/answered_writes.h"
+#include "op/txn/txn_writes.h"
 #include "op/write/write_private.h"
 #include "op/write/write_state.h"
 
@@ -23,7 +24,7 @@ struct batch {
     struct txn *txn;
     uint64_t number; /* in the transaction, from 1 */
     char *query, *client_database;
-    bool skip_views;
+    bool skip_views, committed_reads;
     struct ch_params settings;
     struct view_graph *graph; /* a counted reference */
     struct batch_header header;
@@ -105,6 +106,7 @@ static void start_insert(struct batch *batch)
         .query = batch->query,
         .database = batch->client_database,
         .skip_views = batch->skip_views,
+        .committed_reads = batch->committed_reads,
         .settings = settings.items,
         .n_settings = settings.n,
         .flow = insert_flow,
@@ -180,11 +182,25 @@ static void check_partitions(struct batch *batch, const char *write_id)
     }
 }
 
+bool batch_must_see(const struct txn *txn, const struct view_graph *reader,
+                    const struct view_graph *filler)
+{
+    return !txn_is_stream(txn) && view_graph_reads_from(reader, filler);
+}
+
+/* True if a later write with that graph must wait for the batch. */
+static bool goes_before(const struct batch *batch, const struct view_graph *graph)
+{
+    return batch_rules_meet(batch->graph, graph) ||
+           batch_must_see(batch->txn, graph, batch->graph) ||
+           batch_must_see(batch->txn, batch->graph, graph);
+}
+
 /* Starts the INSERT of a waiting batch, unless it must follow an earlier one. */
 static void start_if_first(struct batch *batch)
 {
     const struct batch *earlier = TAILQ_FIRST(&batch->txn->write->batches);
-    while (earlier != batch && !batch_rules_meet(earlier->graph, batch->graph))
+    while (earlier != batch && !goes_before(earlier, batch->graph))
         earlier = TAILQ_NEXT(earlier, link);
     if (earlier == batch)
         start_insert(batch);
@@ -226,6 +242,7 @@ static bool suits(const struct batch *batch, const struct coord_write_params *pa
     if (batch->ending || strcmp(batch->header.key, item->header.key) != 0 ||
         strcmp(batch->graph->shape, item->graph->shape) != 0 ||
         batch->partitions_max != item->partitions_max || batch->skip_views != params->skip_views ||
+        batch->committed_reads != params->committed_reads ||
         strcmp(batch->query, params->query) != 0 ||
         !same_text(batch->client_database, params->database))
         return false;
@@ -264,6 +281,7 @@ static struct batch *batch_new(struct txn *txn, const struct coord_write_params 
     batch->query = mem_strdup(params->query);
     batch->client_database = mem_strdup(params->database);
     batch->skip_views = params->skip_views;
+    batch->committed_reads = params->committed_reads;
     ch_params_add_all(&batch->settings, params->settings, params->n_settings);
     batch->graph = view_graph_hold(item->graph);
     batch->header = item->header;
@@ -316,7 +334,7 @@ bool batch_end_before(struct txn *txn, const struct view_graph *graph, uint64_t 
     struct batch *batch;
     bool any = false;
     TAILQ_FOREACH (batch, &txn->write->batches, link)
-        if (batch->number <= *behind && batch_rules_meet(batch->graph, graph)) {
+        if (batch->number <= *behind && goes_before(batch, graph)) {
             end_batch(batch);
             any = true;
         }
@@ -330,15 +348,6 @@ size_t batch_count(const struct txn *txn)
     TAILQ_FOREACH (batch, &txn->write->batches, link)
         n++;
     return n;
-}
-
-const struct view_graph *batch_graph(const struct txn *txn, size_t i)
-{
-    const struct batch *batch;
-    TAILQ_FOREACH (batch, &txn->write->batches, link)
-        if (i-- == 0)
-            return batch->graph;
-    return NULL;
 }
 
 size_t batch_count_open(const struct coord *coord)

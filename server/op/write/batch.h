@@ -17,7 +17,7 @@
  *   - While a batch exists, its INSERT or one of its queued writes is in flight. That keeps the
  *     transaction in memory.
  *   - Batches whose rows meet in a table, also behind views, run one at a time. So the rows keep
- *     their order.
+ *     their order. The same holds if the views of one read a table that the other fills.
  *   - A batch only takes complete bodies. A client that disconnects cannot damage other writes.
  *
  * Threads: the loop's.
@@ -41,8 +41,11 @@ struct batch_item {
 };
 
 /* Queues a body. Writes share an INSERT if they have the same header and definitions, and their
- * params the same query, database, settings and skip_views. */
+ * params the same query, database, settings and options. */
 void batch_put(struct txn *txn, const struct coord_write_params *params, struct batch_item *item);
+/* True if a write with the graph `reader` must see the rows of an earlier one with `filler`. */
+bool batch_must_see(const struct txn *txn, const struct view_graph *reader,
+                    const struct view_graph *filler);
 /* Ends all of the transaction's batches. */
 void batch_end(struct txn *txn);
 /*
@@ -61,8 +64,6 @@ void batch_end_all(struct coord *coord);
 
 /* The batches whose rows are not staged yet. */
 size_t batch_count(const struct txn *txn);
-/* The tables that the i-th of them fills; NULL after the last. */
-const struct view_graph *batch_graph(const struct txn *txn, size_t i);
 /* Those of all transactions that still take writes. */
 size_t batch_count_open(const struct coord *coord);
 

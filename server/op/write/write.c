@@ -103,6 +103,12 @@ static const struct op_step write_steps[] = {
     {"turn", write_turn, STEP_LEADS, FOR_SHARDS},
     /* borrow empty copies of the table and its views' targets */
     {"scratch", write_scratch, STEP_CHANGES, FOR_ALL},
+    /* previews: list the committed partitions of their tables */
+    {"partitions", write_preview_partitions, STEP_READS, FOR_PREVIEW},
+    /* link the staged parts into their detached/ */
+    {"lend", write_preview_lend, STEP_SENDS, FOR_PREVIEW},
+    /* attach both to them */
+    {"preview", write_preview_fill, STEP_SENDS, FOR_PREVIEW},
     /* stream the body into the copy */
     {"insert", write_insert, STEP_SENDS, FOR_ALL},
     /* hard-link the new parts into the staging area */
@@ -142,6 +148,8 @@ void coord_write_take_options(struct coord_write_params *params, const struct op
     params->writer.is_given =
         options->epoch && chxa_number(options->epoch, 0, INT64_MAX, &params->writer.epoch);
     params->skip_views = views && strcmp(views, "skip") == 0;
+    params->committed_reads =
+        options->committed_reads && strcmp(options->committed_reads, "1") == 0;
     params->overwrite.value = options->overwrite;
     if (views)
         params->overwrite.views =
@@ -168,6 +176,7 @@ struct coord_write *coord_write_start(struct coord *coord, const struct coord_wr
     }
     write->body_bytes_told = params->body_bytes;
     write->skip_views = params->skip_views;
+    write->committed_reads = params->committed_reads || coord->config->committed_reads;
     write->needs = params->needs;
     write->overwrite.views = params->overwrite.views;
     if (params->overwrite.value)
@@ -391,6 +400,7 @@ static void write_release(struct op *op)
     view_graph_release(write->graph);
     json_decref(write->rules);
     json_decref(write->reads);
+    write_previews_free(write->previews);
     view_graph_release(write->seen);
     chxa_write_clear(&write->write);
     insert_head_clear(&write->head);

@@ -224,6 +224,7 @@ void write_batch(struct op *op)
             .query = insert.query,
             .database = write->client_database,
             .skip_views = write->skip_views,
+            .committed_reads = write->committed_reads,
             .settings = write->settings.items,
             .n_settings = write->settings.n,
         };

@@ -361,6 +361,7 @@ static void rules_reloaded(void *arg, int code, struct error *error, json_t *rul
         write->target->rules_until_ms = 0;
         code =
             check_readers(write, NULL, write->caller ? write->caller->user : op->txn->record.user);
+        code = code ? code : write_previews_check_again(write);
     }
     write->retire |= code != 0;
     if (code)
@@ -414,7 +415,7 @@ static void use_profile(struct coord_write *write, const struct caller_profile *
     const struct write_insert joined = insert_for_batch(write);
     write->reads_id = write_settings_read_query_id(&insert, profile);
     write->may_batch = profile && follows_batches(write) && !write->overwrite.value &&
-                       !write->reads_id &&
+                       !write->reads_id && !batch_must_see(op->txn, write->graph, write->graph) &&
                        (!write->inbox || write_blocks_may_join(write, profile, user)) &&
                        write->body_bytes_told <= config->batch_body_bytes_max &&
                        batch_rules_allow(&joined, profile, config, &write->item.partitions_max);

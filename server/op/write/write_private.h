@@ -33,7 +33,7 @@ struct coord_write {
     char *sink;       /* or NULL: the transaction's */
     uint64_t epoch;
     uint64_t body_bytes_told; /* declared by the client; 0: unknown */
-    bool skip_views, is_trial;
+    bool skip_views, committed_reads, is_trial;
     struct coord_overwrite overwrite; /* its value is owned, and as overwrite_parse returns it */
     struct ch_params settings;        /* after "profile", also those of the caller's profile */
     struct {
@@ -58,21 +58,22 @@ struct coord_write {
     struct error abort; /* code: the body will not come, or the transaction is being rolled back */
     struct error unwritable; /* code: ClickHouse refused the caller's INSERT for the table's sake */
     struct txn_target *target;
-    struct view_graph *seen;     /* a counted reference: the definitions that it goes by */
-    bool is_outdated;            /* one of them may have changed since it was loaded */
-    size_t n_overwrites_checked; /* of the graph's tables */
-    struct partition_key *keys;  /* one for each of them, if an overwrite needs any; or NULL */
-    uint64_t *born;              /* likewise, for op/shards/share_replicas.h */
-    struct replica *replica;     /* of the last table that "born" has asked for */
-    uint64_t drop_bytes_max;     /* the caller's limit for an overwrite; 0: none */
-    unsigned n_aliases;          /* that it has followed to its target */
-    struct view_graph *graph;    /* a counted reference: the target and its views' targets */
-    json_t *rules;               /* of that graph: scratch/view_rules.h; or NULL */
-    bool has_old_rules;          /* they were loaded for an earlier write */
-    json_t *reads;               /* see write_unseen.c; or NULL */
-    struct scratch *scratch;     /* a scratch table for each of them */
-    bool retire;                 /* the scratch tables' contents are unknown: do not reuse them */
-    char *query_id;              /* of the INSERT */
+    struct view_graph *seen;         /* a counted reference: the definitions that it goes by */
+    bool is_outdated;                /* one of them may have changed since it was loaded */
+    size_t n_overwrites_checked;     /* of the graph's tables */
+    struct partition_key *keys;      /* one for each of them, if an overwrite needs any; or NULL */
+    uint64_t *born;                  /* likewise, for op/shards/share_replicas.h */
+    struct replica *replica;         /* of the last table that "born" has asked for */
+    uint64_t drop_bytes_max;         /* the caller's limit for an overwrite; 0: none */
+    unsigned n_aliases;              /* that it has followed to its target */
+    struct view_graph *graph;        /* a counted reference: the target and its views' targets */
+    json_t *rules;                   /* of that graph: scratch/view_rules.h; or NULL */
+    bool has_old_rules;              /* they were loaded for an earlier write */
+    json_t *reads;                   /* see write_unseen.c; or NULL */
+    struct write_previews *previews; /* of tables that it reads; or NULL */
+    struct scratch *scratch; /* a scratch table for each table of the graph, then the previews */
+    bool retire;             /* the scratch tables' contents are unknown: do not reuse them */
+    char *query_id;          /* of the INSERT */
     struct ch_request *upload;
     bool is_filling;             /* own.filler runs the statement, in the place of an upload */
     bool is_long;                /* its statement reads, so only the transaction limits its time */
@@ -238,10 +239,24 @@ void write_check_grants(struct coord_write *write, const char *user);
 
 /* Ends the step "profile": lists what the write reads, and checks that. */
 void write_find_reads(struct coord_write *write);
-/* Checks it again, after a wait for earlier batches. Sets op.error. */
-int write_check_unseen(struct coord_write *write);
+/* Checks it again, after a wait for earlier batches, or without previews. Sets op.error. */
+int write_check_reads(struct coord_write *write);
 /* The same when the shares are staged, with what their views have read. */
 int write_check_unseen_on_shards(struct coord_write *write);
+
+/* ---- write_preview.c ---- */
+
+op_step_run write_preview_partitions, write_preview_lend, write_preview_fill;
+/* Asks for a preview of the table. Returns NULL, or why the write has to do without. */
+const char *write_preview_want(struct coord_write *write, const char *database, const char *table);
+bool write_has_previews(const struct coord_write *write);
+/* For "scratch": returns the write's graph, with its previews. NULL: the step has ended. */
+struct view_graph *write_graph_to_mirror(struct coord_write *write);
+/* If the error may be due to the previews, takes it, ends the step, and returns true. */
+bool write_previews_fail(struct coord_write *write, int code, struct error *error);
+/* After the INSERT, if the row policies have changed. Sets op.error. */
+int write_previews_check_again(struct coord_write *write);
+void write_previews_free(struct write_previews *previews);
 
 /* ---- write_body.c ---- */
 

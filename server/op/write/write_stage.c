@@ -48,7 +48,7 @@ void write_journal(struct op *op)
     struct txn *txn = op->txn;
     if (write_gave_up(write))
         return;
-    if (txn->record.batch && write_check_unseen(write)) {
+    if (txn->record.batch && write->reads && write_check_reads(write)) {
         op_end(op, op->error.code);
     } else if (txn->record.has_writes) {
         op_goto(op, after_announce(write));
@@ -117,15 +117,18 @@ static void scratch_checked(struct op *op)
     }
     if (op->work_code && op->tries <= op->coord->config->scratch_tables_max)
         op_retry(op, NULL, 0);
-    else
+    else if (op->work_code || write_has_previews(write))
         op_worked(op);
+    else
+        op_goto(op, write_insert);
 }
 
 static void scratch_lent(void *arg, int code, struct error *error, struct scratch *scratch)
 {
     struct coord_write *write = arg;
     if (code) {
-        op_next_or_end(&write->op, code, error);
+        if (!write_previews_fail(write, code, error))
+            op_next_or_end(&write->op, code, error);
         return;
     }
     write->scratch = scratch;
@@ -137,7 +140,9 @@ void write_scratch(struct op *op)
     struct coord_write *write = (struct coord_write *)op;
     if (write_gave_up(write))
         return;
-    scratch_acquire(op->coord->pool, write->graph, scratch_lent, write);
+    struct view_graph *graph = write_graph_to_mirror(write);
+    if (graph)
+        scratch_acquire(op->coord->pool, graph, scratch_lent, write);
 }
 
 /* ---- link ---- */

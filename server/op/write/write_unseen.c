@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Refuses a write whose views or defaults would miss rows that they see in a direct INSERT. Besides
- * its source, a view reads the real tables, which lack all that is staged. So does a dictionary.
+ * Finds the tables in which a write's views or defaults would miss rows that they see in a direct
+ * INSERT, because the real tables lack all that is staged. A table that a view names gets a preview
+ * (write_preview.c). For any other, the write is refused, unless committed_reads allows it.
  *
  * Only the root knows what its transaction has written, and where. So a member checks a share against
  * itself alone, and lists its *reads* in the answer. Each is an object:
@@ -9,20 +10,25 @@
  *   node            whose staged rows it would miss; without it, those of every node
  *   database        without it, any
  *   table, pattern  one of them
+ *   named           a preview can serve it; never in an answer
  */
 #include "op/write/write_private.h"
 
 #include "base/log.h"
 #include "base/mem.h"
 #include "op/shards/share_survey.h"
+#include "op/txn/txn_writes.h"
 #include "op/write/write_state.h"
-#include "proto/advice.h"
 #include "proto/member.h"
 #include "proto/text.h"
 #include "record/record_branch.h"
 
 #include <stdlib.h>
 #include <string.h>
+
+#define OPTION_ADVICE "If committed rows are enough for it, "
+#define WRITER_ADVICE "write with committed_reads=1 (SETTINGS chxa_committed_reads = 1), or "
+#define NODE_ADVICE   "set committed_reads = true in chxad.conf"
 
 /* ---- reads ---- */
 
@@ -31,6 +37,7 @@ struct place {
     const struct view_graph *graph;
     const char *node;
     const char *current; /* database; NULL: unknown */
+    bool has_previews;   /* its views can get some */
 };
 
 /* Returns those of stored rows. Takes `who`. */
@@ -44,10 +51,12 @@ static json_t *list_reads(const struct place *place, const struct view_reads *re
             !view_read_gets_rows(read, place->current))
             continue;
         bool is_local = read->cluster == NULL && !read->is_on_all_shards;
-        json_array_append_new(
-            list, json_pack("{s:o*, s:s*, s:s*, s:s*, s:s*}", kind, json_string(who), "node",
-                            is_local ? place->node : NULL, "database", read->database, "table",
-                            read->table, "pattern", read->pattern));
+        bool is_named = read->is_named && place->has_previews && strcmp(kind, "view") == 0;
+        json_array_append_new(list,
+                              json_pack("{s:o*, s:s*, s:s*, s:s*, s:s*, s:o*}", kind,
+                                        json_string(who), "node", is_local ? place->node : NULL,
+                                        "database", read->database, "table", read->table, "pattern",
+                                        read->pattern, "named", is_named ? json_true() : NULL));
     }
     free(who);
     return list;
@@ -73,6 +82,13 @@ static bool names(const json_t *read, const char *database, const char *table)
     const char *pattern = json_string_value(json_object_get(read, "pattern"));
     return allows(read, "database", database) && allows(read, "table", table) &&
            (pattern == NULL || view_read_matches(pattern, table));
+}
+
+/* Returns NULL if the read gets a preview of the table. Else a reason to append, which may be "". */
+static const char *lacks_preview(struct coord_write *write, const json_t *read,
+                                 const char *database, const char *table)
+{
+    return member_true(read, "named") ? write_preview_want(write, database, table) : "";
 }
 
 /* ---- the write's own rows ---- */
@@ -110,12 +126,19 @@ static int check_own_rows(struct coord_write *write, const struct view_graph *gr
     for (size_t i = 0; i < graph->n_tables; i++) {
         const struct ch_table *table = &graph->tables[i];
         bool may_store = table->n_disks || table->engine == NULL;
-        if (may_store && names(read, table->database, table->table) &&
-            (replaces || is_before(graph, i, view)))
-            return error_set(&write->op.error, CHXA_E_TARGET_HAS_VIEWS,
-                             "the %s %s reads the stored rows of %s.%s, and would miss what this "
-                             "write changes there: rewrite it, or write with views=skip",
-                             kind_of(read), reader_of(read), table->database, table->table);
+        if (!may_store || !names(read, table->database, table->table))
+            continue;
+        const char *why = is_before(graph, i, view) ? ""
+                          : replaces ? lacks_preview(write, read, table->database, table->table)
+                                     : NULL;
+        if (why && !write->committed_reads)
+            return error_set(
+                &write->op.error, CHXA_E_TARGET_HAS_VIEWS,
+                "the %s %s reads the stored rows of %s.%s, and would miss what this "
+                "write changes there%s%s: rewrite it, or write with views=skip. %s" NODE_ADVICE,
+                kind_of(read), reader_of(read), table->database, table->table,
+                *why ? ", because " : "", why,
+                write->share.hop ? OPTION_ADVICE : OPTION_ADVICE WRITER_ADVICE);
     }
     return 0;
 }
@@ -153,26 +176,21 @@ static int add_reads(struct coord_write *write, const struct place *place)
 
 /* ---- earlier writes ---- */
 
-/* A stream keeps no order among its tables, and cuts its writes anywhere. So direct INSERTs could give
- * the same rows, and a refusal would stop it for good. */
-static bool is_stream(const struct chxa_record *record)
-{
-    return record->sink && !chxa_has_prefix(record->sink, ADVICE_LOAD_PREFIX);
-}
-
-static int check_table(struct coord_write *write, const json_t *read, const char *database,
-                       const char *table)
+/* The read misses staged rows of the table. For a stream, direct INSERTs could give the same rows,
+ * and a refusal would stop it for good. */
+static int miss(struct coord_write *write, const json_t *read, const char *database,
+                const char *table, const char *why)
 {
     struct txn *txn = write->op.txn;
     const char *view = reader_of(read);
-    if (!names(read, database, table))
+    if (write->committed_reads)
         return 0;
-    if (!is_stream(&txn->record))
+    if (!txn_is_stream(txn))
         return error_set(&write->op.error, CHXA_E_TARGET_HAS_VIEWS,
                          "the %s %s reads %s.%s, and would miss what this "
-                         "transaction has written there: commit that first, and send this "
-                         "write in another transaction",
-                         kind_of(read), view, database, table);
+                         "transaction has written there%s%s: commit that first, and send this "
+                         "write in another transaction. " OPTION_ADVICE WRITER_ADVICE NODE_ADVICE,
+                         kind_of(read), view, database, table, *why ? ", because " : "", why);
     if (!txn->write->has_missed_rows)
         log_warn("a view misses what its transaction has written to a table that it reads",
                  "xid=%s view=\"%s\" table=\"%s.%s\"", write->op.xid, view, database, table);
@@ -180,13 +198,14 @@ static int check_table(struct coord_write *write, const json_t *read, const char
     return 0;
 }
 
-/* The same for "database.table", where both names may have dots. */
+/* Checks a share's "database.table", where both names may have dots. */
 static int check_path(struct coord_write *write, const json_t *read, const char *path)
 {
     int code = 0;
     for (const char *dot = strchr(path, '.'); code == 0 && dot; dot = strchr(dot + 1, '.')) {
         char *database = mem_strndup(path, (size_t)(dot - path));
-        code = check_table(write, read, database, dot + 1);
+        if (names(read, database, dot + 1))
+            code = miss(write, read, database, dot + 1, "");
         free(database);
     }
     return code;
@@ -219,15 +238,19 @@ static int check_shares(struct coord_write *write, const json_t *read, const cha
 static int check_entry(struct coord_write *write, const json_t *read,
                        const struct chxa_write *entry)
 {
+    const struct chxa_target *target = &entry->target;
+    const char *why = NULL;
     if ((entry->rows || changes_table(entry)) &&
         allows(read, "node", write->op.coord->config->node) &&
-        check_table(write, read, entry->target.database, entry->target.table))
+        names(read, target->database, target->table))
+        why = target->n_roots ? lacks_preview(write, read, target->database, target->table) : "";
+    if (why && miss(write, read, target->database, target->table, why))
         return write->op.error.code;
     return check_shares(write, read, entry->shares);
 }
 
 /* A share counts only through the write that names it. */
-int write_check_unseen(struct coord_write *write)
+static int check_earlier_writes(struct coord_write *write)
 {
     const struct chxa_record *record = &write->op.txn->record;
     for (size_t i = 0; write->share.hop == 0 && i < json_array_size(write->reads); i++)
@@ -238,41 +261,34 @@ int write_check_unseen(struct coord_write *write)
     return 0;
 }
 
-static int check_batches(struct coord_write *write, const json_t *read)
-{
-    const struct view_graph *graph;
-    for (size_t i = 0; (graph = batch_graph(write->op.txn, i)) != NULL; i++)
-        for (size_t j = 0; j < graph->n_tables; j++)
-            if (check_table(write, read, graph->tables[j].database, graph->tables[j].table))
-                return write->op.error.code;
-    return 0;
-}
-
 /* The writes of a batch would miss each other's rows, too. */
 int write_check_unseen_on_shards(struct coord_write *write)
 {
     const struct surveyed *old;
     json_array_extend(write->reads, forward_reads(write->forward));
     for (size_t i = 0; (old = forward_surveyed(write->forward, i)) != NULL; i++)
-        if (old->graph && add_reads(write, &(struct place){old->graph, old->node, NULL}))
+        if (old->graph && add_reads(write, &(struct place){old->graph, old->node, NULL, false}))
             return write->op.error.code;
     for (size_t i = 0; forward_is_joined(write->forward) && i < json_array_size(write->reads); i++)
         for (size_t j = 0; j < n_filled(write); j++)
             if (check_entry(write, json_array_get(write->reads, i), filled_at(write, j).entry))
                 return write->op.error.code;
-    return write_check_unseen(write);
+    return check_earlier_writes(write);
+}
+
+int write_check_reads(struct coord_write *write)
+{
+    const struct place place = {write->graph, write->op.coord->config->node,
+                                write_current_database(write),
+                                write->share.hop == 0 && !txn_is_stream(write->op.txn)};
+    json_decref(write->reads);
+    write->reads = mem_made(json_array());
+    return add_reads(write, &place) ? write->op.error.code : check_earlier_writes(write);
 }
 
 void write_find_reads(struct coord_write *write)
 {
-    const struct place place = {write->graph, write->op.coord->config->node,
-                                write_current_database(write)};
-    write->reads = mem_made(json_array());
-    int code = add_reads(write, &place);
-    for (size_t i = 0; code == 0 && follows_batches(write) && i < json_array_size(write->reads);
-         i++)
-        code = check_batches(write, json_array_get(write->reads, i));
-    if (code || write_check_unseen(write))
+    if (write_check_reads(write))
         op_end(&write->op, write->op.error.code);
     else
         op_next(&write->op);

@@ -29,6 +29,7 @@ ENTRANCES = [
     ("native", "clause"),
 ]
 BEFORE_THE_STATEMENT = ("txn", "txn_required", "write_id")
+OF_WRITES = ("write_id", "views", "committed_reads", "overwrite", "epoch")  # the parameters of /writes
 
 pytestmark = pytest.mark.parametrize("engine_name", ["25.8"])
 _numbers = itertools.count(1)
@@ -56,7 +57,7 @@ class Entrance:
             except clickhouse_driver.errors.ServerException as error:
                 return error.message
             return ""
-        own = [name for name in ("write_id", "views", "overwrite", "epoch") if self.place == "own" and name in options]
+        own = [name for name in OF_WRITES if self.place == "own" and name in options]
         in_headers = options.keys() - own if self.place in ("header", "own") else ()
         headers = {OPTIONS[name].header: str(options[name]) for name in in_headers}
         if self.port == "http":
@@ -115,6 +116,13 @@ def views(at):
         at.client.rollback(xid).ok()
 
 
+def committed_reads(at):
+    xid = at.begun()
+    assert at.insert("t", {}, txn=xid) == ""
+    assert "chxa_committed_reads = 1" in at.insert("reader", {"committed_reads": 0}, txn=xid)
+    assert at.insert("reader", {"committed_reads": 1}, txn=xid) == ""
+
+
 def overwrite(at):
     xid, table = at.begun(), at.engine.table("t")
     at.engine.query(f"INSERT INTO {table} VALUES (7)")
@@ -129,7 +137,9 @@ def epoch(at):
     assert at.insert("void", {"epoch": 2}, txn=xid) == ""
 
 
-EFFECTS = {effect.__name__: effect for effect in (txn, txn_required, write_id, views, overwrite, epoch)}
+EFFECTS = {
+    effect.__name__: effect for effect in (txn, txn_required, write_id, views, committed_reads, overwrite, epoch)
+}
 
 
 def check_of_write(at, option):
@@ -176,6 +186,9 @@ def test_every_option_at_every_entrance(engine, start_native, port, place):  # n
     void, end = (engine.make(name, "k UInt8", "ENGINE = Null") for name in ("void", "end"))
     engine.query(f"CREATE MATERIALIZED VIEW {engine.table('v')} TO {table} AS SELECT k FROM {source}")
     engine.query(f"CREATE MATERIALIZED VIEW {engine.table('w')} TO {end} AS SELECT k FROM {void}")
+    reader, merged = engine.make("reader", "k UInt8", "ENGINE = Null"), f"merge('{engine.database}', '^t$')"
+    select = f"SELECT k FROM {reader} WHERE k IN (SELECT k FROM {merged})"
+    engine.query(f"CREATE MATERIALIZED VIEW {engine.table('r')} TO {end} AS {select}")
     at = Entrance(engine, start_native(implicit_transactions="true"), port, place)
     for option in OPTIONS.values():
         (check_of_write if option.of == "WRITE" else check_of_transaction)(at, option)

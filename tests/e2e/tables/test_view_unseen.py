@@ -43,7 +43,7 @@ def test_the_rows_of_the_write_itself(engine, client, xid, source, known):
 MERGES = [f"merge({where}, '^{name}')" for where in ("'{}'", "REGEXP('^{}$')") for name in ("cu", "shown")]
 
 
-@pytest.mark.parametrize("known", ["cust", "live", "kept", "timed", *MERGES])
+@pytest.mark.parametrize("known", ["live", *MERGES])
 @pytest.mark.parametrize("batch", [False, True])
 @pytest.mark.sample(1)
 def test_the_rows_of_an_earlier_write(engine, client, xid, known, batch):
@@ -57,6 +57,17 @@ def test_the_rows_of_an_earlier_write(engine, client, xid, known, batch):
     write(engine, client, f"{xid}:next", "ev").ok()
     client.commit(f"{xid}:next").ok()
     assert taken(engine, engine.table("seen")) == [b"0", b"0", b"1"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("known", ["cust", "shown", "kept", "timed"])
+def test_a_table_that_the_view_names_shows_them(engine, client, xid, known):
+    make_view(engine, "ev", known)
+    client.begin(xid).ok(201)
+    for name in "ev", "cust", "ev":
+        write(engine, client, xid, name).ok()
+    client.commit(xid).ok()
+    assert taken(engine, engine.table("seen")) == [b"0", b"1"]
 
 
 def make_rule(engine, table, kind, layout="DIRECT()"):
@@ -109,21 +120,15 @@ def test_a_rule_that_misses_nothing(engine, client, xid, kind, layout):
 
 
 @pytest.mark.slow
-def test_a_view_that_reads_its_own_target(engine, client, xid):
-    make_view(engine, "ev", "seen")
-    client.begin(xid).ok(201)
-    write(engine, client, xid, "ev").ok()
-    write(engine, client, xid, "ev").fails("TARGET_HAS_VIEWS")
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("sink, status", [("stream", 200), ("once:load", 422)])
-def test_only_a_stream_has_no_order_among_its_tables(engine, node, client, xid, sink, status):
+@pytest.mark.parametrize("sink, seen", [("stream", b"0"), ("once:load", b"1")])
+def test_only_a_stream_has_no_order_among_its_tables(engine, node, client, xid, sink, seen):
     make_view(engine, "ev", "cust")
     client.begin(xid, sink=sink, epoch=1).ok(201)
     write(engine, client, xid, "cust").ok()
-    assert write(engine, client, xid, "ev").status == status
-    assert (f'that it reads" xid={xid} ' in node.log_tail(200)) == (status == 200)
+    write(engine, client, xid, "ev").ok()
+    client.commit(xid).ok()
+    assert taken(engine, engine.table("seen")) == [seen]
+    assert (f'that it reads" xid={xid} ' in node.log_tail(200)) == (sink == "stream")
 
 
 def test_the_clients_own_select_reads_committed_rows(engine, client, xid):
@@ -142,6 +147,6 @@ def test_a_table_that_the_write_overwrites(engine, client, xid):
     make_view(engine, "ev", "seen")
     client.begin(xid).ok(201)
     answer = client.write(
-        xid, f"INSERT INTO {engine.table('ev')} FORMAT TSV", b"7\n", overwrite="all", views="overwrite"
+        xid, f"INSERT INTO {engine.table('ev')} FORMAT TSV", b"7\n", overwrite="written", views="overwrite"
     )
     assert "this write changes" in answer.fails("TARGET_HAS_VIEWS").error["message"]

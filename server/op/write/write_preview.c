@@ -1,0 +1,518 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Shows a write's views what its transaction has staged. In the place of such a table they read a
+ * *preview* (scratch/view_swaps.h): the table as it would be if the transaction committed now.
+ *
+ * A preview has the table's engine. It gets hard links of the committed parts, without the
+ * partitions that the transaction overwrites, and then of the staged parts in the order of the
+ * writes. So ClickHouse reads it as it would read the table after direct INSERTs, also with FINAL.
+ *
+ * write_unseen.c says which tables need one. If one of them cannot have it, the write does without
+ * all, and write_unseen.c decides again.
+ *
+ * The parts stay staged. After a crash, recovery finds a mirror, and drops it.
+ */
+#include "op/write/write_private.h"
+
+#include "base/mem.h"
+#include "ch/ch_ask.h"
+#include "op/txn/txn_writes.h"
+#include "proto/text.h"
+#include "record/record_branch.h"
+#include "record/record_overwrite.h"
+#include "scratch/view_policies.h"
+#include "scratch/view_swaps.h"
+#include "sql/sql.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define ALTER_BYTES_MAX 100000U /* well below max_query_size */
+
+/* A staged part on its way into a preview. */
+struct lent_part {
+    struct chxa_part part; /* with only the name, the number and the inode */
+    char *root;
+    const char *folder; /* of the preview */
+};
+
+struct write_previews {
+    struct ch_table *tables; /* only their names, until they are loaded */
+    size_t n_tables, n_loading;
+    struct error trouble;     /* code: they cannot be had */
+    struct view_graph *graph; /* a counted reference: the write's, with them; or NULL */
+    struct lent_part *parts;
+    size_t n_parts;
+    char **alters; /* the statements that fill them */
+    size_t n_alters, n_sent;
+};
+
+static struct write_previews *previews_of(struct op *op)
+{
+    return ((struct coord_write *)op)->previews;
+}
+
+static bool is_table(const struct ch_table *table, const char *database, const char *name)
+{
+    return strcmp(table->table, name) == 0 && strcmp(table->database, database) == 0;
+}
+
+static void forget_plan(struct write_previews *previews)
+{
+    for (size_t i = 0; i < previews->n_parts; i++) {
+        chxa_part_clear(&previews->parts[i].part);
+        free(previews->parts[i].root);
+    }
+    free(previews->parts);
+    mem_free_texts(previews->alters, previews->n_alters);
+    previews->parts = NULL;
+    previews->alters = NULL;
+    previews->n_parts = previews->n_alters = previews->n_sent = 0;
+}
+
+void write_previews_free(struct write_previews *previews)
+{
+    if (previews == NULL)
+        return;
+    forget_plan(previews);
+    for (size_t i = 0; i < previews->n_tables; i++)
+        ch_table_clear(&previews->tables[i]);
+    free(previews->tables);
+    view_graph_release(previews->graph);
+    error_clear(&previews->trouble);
+    free(previews);
+}
+
+const char *write_preview_want(struct coord_write *write, const char *database, const char *table)
+{
+    if (write->previews == NULL)
+        write->previews = mem_alloc(sizeof *write->previews);
+    struct write_previews *previews = write->previews;
+    if (previews->trouble.code)
+        return error_message(&previews->trouble);
+    size_t i = 0;
+    while (i < previews->n_tables && !is_table(&previews->tables[i], database, table))
+        i++;
+    /* Once the mirror is chosen, a new table is one of a write that ran beside this one. */
+    if (i == previews->n_tables && previews->graph == NULL) {
+        previews->tables = mem_grow(previews->tables, i, sizeof *previews->tables);
+        previews->tables[previews->n_tables++] =
+            (struct ch_table){.database = mem_strdup(database), .table = mem_strdup(table)};
+    }
+    return NULL;
+}
+
+bool write_has_previews(const struct coord_write *write)
+{
+    return write->previews && write->previews->trouble.code == 0;
+}
+
+/* ---- what stands in the way ---- */
+
+/* Goes back to "scratch" without previews, if the write may go on so. `trouble` must be set. */
+static void do_without(struct coord_write *write)
+{
+    if (write->scratch)
+        scratch_retire(write->op.coord->pool, write->scratch, NULL);
+    write->scratch = NULL;
+    write->retire = false;
+    if (write_check_reads(write))
+        op_end(&write->op, write->op.error.code);
+    else
+        op_retry(&write->op, write_scratch, 0);
+}
+
+/* Returns the write's own entry for the table, or NULL if it does not fill that. */
+static const struct chxa_write *own_entry(const struct coord_write *write,
+                                          const struct ch_table *table)
+{
+    for (size_t i = 0; i < n_filled(write); i++)
+        if (is_table(&write->graph->tables[i], table->database, table->table))
+            return i ? &write->views[i - 1] : &write->write;
+    return NULL;
+}
+
+/* Returns the entry that says which partitions the table loses, or NULL. */
+static const struct chxa_write *overwrite_of(const struct coord_write *write,
+                                             const struct ch_table *table)
+{
+    const struct chxa_target target = {.database = table->database, .table = table->table};
+    const struct chxa_write *own = own_entry(write, table);
+    return own && own->overwrite ? own : overwrite_find(&write->op.txn->record, &target);
+}
+
+/* The swap would also rename the table among the arguments of remote() and its like. */
+static bool is_also_read_elsewhere(const struct view_graph *graph, const struct view_swap *swap)
+{
+    for (size_t i = 0; i < graph->n_views; i++)
+        for (size_t j = 0; j < graph->views[i].reads.n; j++) {
+            const struct view_read *read = &graph->views[i].reads.items[j];
+            if (read->cluster && view_read_names(read, swap->database, swap->name))
+                return true;
+        }
+    return false;
+}
+
+static const char *policy_for(const struct coord_write *write, const struct view_swap *swap,
+                              const struct view_user *user)
+{
+    const struct view_read read = {.database = (char *)swap->database, .table = (char *)swap->name};
+    const struct view_user nobody = {.name = VIEW_NOBODY};
+    return view_policies_differ(&(struct view_sight){write->rules, &read, user, &nobody, false});
+}
+
+/* Returns a row policy that limits one who may read the original. A swap has none. */
+static const char *policy_on(const struct coord_write *write, const struct view_swap *swap)
+{
+    const struct access_caller *caller = write->caller;
+    const char *name = caller && caller->user ? caller->user : write->op.txn->record.user;
+    const struct view_user account = {.name = write->op.coord->config->clickhouse_user};
+    const struct view_user writer = {name, caller ? caller->roles.items : NULL,
+                                     caller ? caller->roles.n : 0};
+    const char *policy = policy_for(write, swap, &account);
+    if (policy == NULL && name)
+        policy = policy_for(write, swap, &writer);
+    for (size_t i = 0; i < write->graph->n_views; i++) {
+        const struct view *view = &write->graph->views[i];
+        for (size_t j = 0; policy == NULL && j < view->reads.n; j++) {
+            const struct view_read *read = &view->reads.items[j];
+            const char *definer = read->definer ? read->definer : view->definer;
+            if (definer)
+                policy = policy_for(write, swap, &(struct view_user){.name = definer});
+        }
+    }
+    return policy;
+}
+
+static int check_swap(const struct coord_write *write, const struct view_swap *swap,
+                      struct error *trouble)
+{
+    const struct chxa_write *entry = swap->view ? NULL : overwrite_of(write, &swap->table);
+    const char *policy = policy_on(write, swap);
+    const int code = CHXA_E_TARGET_HAS_VIEWS;
+    if (policy)
+        return error_set(trouble, code, "the row policy %s limits %s.%s", policy, swap->database,
+                         swap->name);
+    if (is_also_read_elsewhere(write->graph, swap))
+        return error_set(trouble, code, "a view also reads %s.%s through a cluster or remote()",
+                         swap->database, swap->name);
+    if (entry && strcmp(entry->overwrite, OVERWRITE_WRITTEN) == 0 && own_entry(write, &swap->table))
+        return error_set(trouble, code,
+                         "overwrite=written does not tell in advance which partitions %s.%s loses",
+                         swap->database, swap->name);
+    return 0;
+}
+
+static int check_swaps(const struct coord_write *write)
+{
+    struct write_previews *previews = write->previews;
+    for (size_t i = 0; previews->trouble.code == 0 && i < previews->graph->n_swaps; i++)
+        check_swap(write, &previews->graph->swaps[i], &previews->trouble);
+    return previews->trouble.code;
+}
+
+int write_previews_check_again(struct coord_write *write)
+{
+    if (!write_has_previews(write) || check_swaps(write) == 0)
+        return 0;
+    return error_set(&write->op.error, CHXA_E_TARGET_HAS_VIEWS,
+                     "views have read this transaction's staged rows, but now %s",
+                     error_message(&write->previews->trouble));
+}
+
+bool write_previews_fail(struct coord_write *write, int code, struct error *error)
+{
+    bool lasts = code == CHXA_E_CLICKHOUSE_REJECTED || code == CHXA_E_TARGET_HAS_VIEWS ||
+                 code == CHXA_E_TARGET_UNSUPPORTED || code == CHXA_E_TARGET_NOT_FOUND;
+    if (!lasts || !write_has_previews(write))
+        return false;
+    error_move(&write->previews->trouble, error);
+    do_without(write);
+    return true;
+}
+
+/* Ends the step if the statement has failed. It may still run, so the mirror is not lent again. */
+static bool has_failed(struct coord_write *write, const struct ch_answer *answer)
+{
+    int code = answer->code;
+    write->retire |= code != 0;
+    if (write_gave_up(write))
+        return true;
+    if (code == CHXA_E_CLICKHOUSE_UNKNOWN || scratch_is_missing(write->scratch, answer) ||
+        (code == CHXA_E_CLICKHOUSE_REJECTED && ch_refusal_passes(answer->ch_code)))
+        op_fail(&write->op, CHXA_E_CLICKHOUSE_UNAVAILABLE, "%s", error_message(answer->error));
+    else if (code && !write_previews_fail(write, code, answer->error))
+        op_next_or_end(&write->op, code, answer->error);
+    return code != 0;
+}
+
+/* ---- scratch ---- */
+
+static void tables_loaded(struct coord_write *write)
+{
+    struct write_previews *previews = write->previews;
+    struct error error = {0};
+    error_move(&error, &previews->trouble);
+    if (error.code == 0) {
+        previews->graph = view_swaps_make(write->graph, previews->tables, previews->n_tables);
+        if (check_swaps(write))
+            do_without(write);
+        else
+            op_retry(&write->op, NULL, 0);
+    } else if (!write_previews_fail(write, error.code, &error)) {
+        op_next_or_end(&write->op, error.code, &error);
+    }
+    error_clear(&error);
+}
+
+static void table_loaded(void *arg, int code, struct error *error, struct ch_table *table)
+{
+    struct coord_write *write = arg;
+    struct write_previews *previews = write->previews;
+    if (code && previews->trouble.code == 0)
+        error_move(&previews->trouble, error);
+    for (size_t i = 0; code == 0 && i < previews->n_tables; i++)
+        if (is_table(&previews->tables[i], table->database, table->table)) {
+            ch_table_clear(&previews->tables[i]);
+            ch_table_copy(table, &previews->tables[i]);
+        }
+    if (--previews->n_loading == 0)
+        tables_loaded(write);
+}
+
+struct view_graph *write_graph_to_mirror(struct coord_write *write)
+{
+    struct write_previews *previews = write->previews;
+    struct coord *coord = write->op.coord;
+    if (!write_has_previews(write))
+        return write->graph;
+    if (previews->graph)
+        return previews->graph;
+    struct ch_table_wanted *wanted = mem_array(previews->n_tables, sizeof *wanted);
+    for (size_t i = 0; i < previews->n_tables; i++)
+        wanted[i] = (struct ch_table_wanted){previews->tables[i].database,
+                                             previews->tables[i].table, NULL, write};
+    previews->n_loading = previews->n_tables;
+    table_cache_load_several(coord->tables, &coord->caps, TABLE_KNOWN, wanted, previews->n_tables,
+                             table_loaded);
+    free(wanted);
+    return NULL;
+}
+
+/* ---- partitions ---- */
+
+enum found_cell { FOUND_TABLE, FOUND_KIND, FOUND_PARTITION };
+
+static const struct scratch *preview_at(const struct coord_write *write, size_t i)
+{
+    return &write->scratch[n_filled(write) + i];
+}
+
+/* The ALTERs of one preview. */
+struct filling {
+    struct write_previews *previews;
+    const struct scratch *preview;
+    struct buf sql;
+    size_t n_commands, n_commands_max;
+};
+
+static void end_alter(struct filling *filling)
+{
+    struct write_previews *previews = filling->previews;
+    if (filling->n_commands == 0)
+        return;
+    previews->alters = mem_grow(previews->alters, previews->n_alters, sizeof *previews->alters);
+    previews->alters[previews->n_alters++] = buf_take(&filling->sql);
+    filling->n_commands = 0;
+}
+
+/* Returns the text to append the next command to. */
+static struct buf *next_command(struct filling *filling)
+{
+    if (filling->n_commands == filling->n_commands_max || filling->sql.len >= ALTER_BYTES_MAX)
+        end_alter(filling);
+    if (filling->n_commands++)
+        buf_puts(&filling->sql, ", ");
+    else
+        sql_put(&filling->sql, "ALTER TABLE %t ", filling->preview->database,
+                filling->preview->name);
+    return &filling->sql;
+}
+
+static int plan_committed(const struct coord_write *write, size_t i, const json_t *rows,
+                          struct filling *filling)
+{
+    const struct ch_table *table = &write->previews->tables[i];
+    const struct chxa_write *overwrite = overwrite_of(write, table);
+    json_t *lost = overwrite ? overwrite_partitions(&write->op.txn->record, overwrite) : NULL;
+    const char *why = NULL;
+    for (size_t row = 0; row < ch_row_count(rows); row++) {
+        const char *kind = ch_text(rows, row, FOUND_KIND);
+        const char *id = ch_text(rows, row, FOUND_PARTITION);
+        if (ch_number(rows, row, FOUND_TABLE) != i ||
+            (overwrite && (lost == NULL || json_object_get(lost, id))))
+            continue;
+        if (strcmp(kind, "cold") == 0)
+            why = "has parts on another disk than its first, which would have to be copied";
+        else if (strcmp(kind, "altered") == 0)
+            why = "has parts that an ALTER has yet to change";
+        else if (chxa_has_prefix(id, "patch-"))
+            why = "has a lightweight UPDATE that is not yet merged";
+        else
+            sql_put(next_command(filling), "ATTACH PARTITION ID %q FROM %t", id, table->database,
+                    table->table);
+    }
+    json_decref(lost);
+    return why ? error_set(&write->previews->trouble, CHXA_E_TARGET_HAS_VIEWS, "%s.%s %s",
+                           table->database, table->table, why)
+               : 0;
+}
+
+/* Returns the preview's folder on that disk, or NULL. */
+static const char *folder_on(const struct ch_table *table, const struct scratch *preview,
+                             const char *root)
+{
+    for (size_t i = 0; i < table->n_disks && i < preview->n_paths; i++)
+        if (strcmp(table->disks[i].root, root) == 0)
+            return preview->paths[i];
+    return NULL;
+}
+
+static int plan_staged(const struct coord_write *write, size_t i, struct filling *filling)
+{
+    struct write_previews *previews = write->previews;
+    const struct chxa_record *record = &write->op.txn->record;
+    const struct ch_table *table = &previews->tables[i];
+    for (size_t j = 0; j < record->n_writes; j++) {
+        const struct chxa_write *entry = &record->writes[j];
+        if (!is_table(table, entry->target.database, entry->target.table) || entry->dropped ||
+            chxa_is_share(record, entry->write_id))
+            continue;
+        for (size_t k = 0; k < entry->n_parts; k++) {
+            const struct chxa_part *part = &entry->parts[k];
+            const char *root = entry->target.roots[part->disk];
+            const char *folder = folder_on(table, filling->preview, root);
+            if (folder == NULL)
+                return error_set(&previews->trouble, CHXA_E_TARGET_HAS_VIEWS,
+                                 "the rows for %s.%s are staged on another disk than its first",
+                                 table->database, table->table);
+            previews->parts = mem_grow(previews->parts, previews->n_parts, sizeof *previews->parts);
+            previews->parts[previews->n_parts++] = (struct lent_part){
+                {.name = mem_strdup(part->name), .number = part->number, .inode = part->inode},
+                mem_strdup(root),
+                folder};
+            sql_put(next_command(filling), "ATTACH PART %q", part->name);
+        }
+    }
+    return 0;
+}
+
+static bool has_used_preview(const json_t *rows)
+{
+    for (size_t row = 0; row < ch_row_count(rows); row++)
+        if (strcmp(ch_text(rows, row, FOUND_KIND), "used") == 0)
+            return true;
+    return false;
+}
+
+static void partitions_found(void *arg, const struct ch_answer *answer)
+{
+    struct coord_write *write = arg;
+    struct write_previews *previews = write->previews;
+    struct op *op = &write->op;
+    if (has_failed(write, answer))
+        return;
+    if (has_used_preview(answer->rows)) {
+        write->retire = true;
+        op_end(op, scratch_tampered(preview_at(write, 0), "added parts to", &op->error));
+        return;
+    }
+    forget_plan(previews);
+    for (size_t i = 0; previews->trouble.code == 0 && i < previews->n_tables; i++) {
+        struct filling filling = {.previews = previews,
+                                  .preview = preview_at(write, i),
+                                  .n_commands_max = op->coord->config->attach_parts_max};
+        if (plan_committed(write, i, answer->rows, &filling) == 0)
+            plan_staged(write, i, &filling);
+        end_alter(&filling);
+    }
+    if (previews->trouble.code)
+        do_without(write);
+    else
+        op_next(op);
+}
+
+/* Asks for a row for each partition, and for each thing that stands in the way. A table applies
+ * some unfinished ALTERs to its parts as it reads them, which a preview would not do. */
+static void put_question(const struct coord_write *write, size_t i, struct buf *sql)
+{
+    const struct ch_table *table = &write->previews->tables[i];
+    const struct scratch *preview = preview_at(write, i);
+    char number[24];
+    snprintf(number, sizeof number, "%zu", i);
+    sql_put(sql, "SELECT DISTINCT %s, ", number);
+    if (table->tiered && table->hot_disk)
+        sql_put(sql, "if(disk_name = %q, 'kept', 'cold')", table->hot_disk);
+    else
+        buf_puts(sql, "'kept'");
+    sql_put(sql,
+            ", partition_id FROM system.parts WHERE active AND database = %q AND table = %q"
+            " UNION ALL SELECT %s, 'used', '' FROM system.parts"
+            " WHERE active AND rows > 0 AND database = %q AND table = %q",
+            table->database, table->table, number, preview->database, preview->name);
+    if (write->op.coord->caps.has_mutations)
+        sql_put(sql,
+                " UNION ALL SELECT %s, 'altered', '' FROM system.mutations WHERE NOT is_done"
+                " AND database = %q AND table = %q AND match(command, '(RENAME|DROP) COLUMN')",
+                number, table->database, table->table);
+}
+
+void write_preview_partitions(struct op *op)
+{
+    struct buf sql = {0};
+    for (size_t i = 0; i < previews_of(op)->n_tables; i++) {
+        buf_puts(&sql, i ? " UNION ALL " : "");
+        put_question((struct coord_write *)op, i, &sql);
+    }
+    ch_select_tables(op->coord->client, CH_ROWS("ntt"), partitions_found, op, "%b", &sql);
+}
+
+/* ---- lend, preview ---- */
+
+static void lend_work(struct op *op)
+{
+    const struct write_previews *previews = previews_of(op);
+    for (size_t i = 0; op->work_code == 0 && i < previews->n_parts; i++) {
+        const struct lent_part *lent = &previews->parts[i];
+        op->work_code =
+            staged_link_out(lent->root, op->xid, &lent->part, lent->folder, &op->work_error);
+    }
+}
+
+void write_preview_lend(struct op *op)
+{
+    ((struct coord_write *)op)->retire = true; /* until the links have left detached/ */
+    op_blocking(op, lend_work, op_worked);
+    op_sent(op);
+}
+
+static void attached(void *arg, const struct ch_answer *answer)
+{
+    struct coord_write *write = arg;
+    if (!has_failed(write, answer))
+        op_goto(&write->op, write_preview_fill);
+}
+
+void write_preview_fill(struct op *op)
+{
+    struct write_previews *previews = previews_of(op);
+    if (previews->n_sent == previews->n_alters) {
+        ((struct coord_write *)op)->retire = false;
+        op_next(op);
+        return;
+    }
+    /* ClickHouse parses the parts' types, so an ATTACH needs all that a CREATE needs. */
+    ch_run(op->coord->client, &op->coord->caps.create_params, attached, op, "%s",
+           previews->alters[previews->n_sent++]);
+    op_sent(op);
+}
