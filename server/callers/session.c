@@ -30,12 +30,17 @@
 /* How long a write waits for a session that is locked, and how often it tries. */
 #define LOCKED_MS       3000U
 #define LOCKED_RETRY_MS 50U
-/* The request that made a session has fixed its time-out, and that may be one second. */
+/* The request that made a session has fixed its time-out. If we have not seen it, that may be one
+ * second. */
 #define TOUCH_MS         500U
 #define HOLD_TICK_MS     100U
 #define TOUCH_TIMEOUT_MS 5000U
 /* ClickHouse's default_session_timeout. */
 #define USUAL_TIMEOUT_S 60U
+/* Touches within one time-out. The client's idle time after a long write counts from the last one,
+ * so a session that has something to lose gets more. */
+#define TOUCHES_EMPTY  3U
+#define TOUCHES_FILLED 10U
 
 struct ask {
     TAILQ_ENTRY(ask) link;
@@ -69,10 +74,12 @@ struct session_entry {
     struct session_kept kept; /* of a bound session */
     uint64_t kept_until_ms;
     struct session_trust trust;
-    bool may_differ;    /* a proxied statement may have changed it since the last look */
-    bool is_shared;     /* it has changed without one, so it is also used directly at ClickHouse */
-    uint64_t seen_ms;   /* when ClickHouse last saw the session; 0: never */
-    uint64_t timeout_s; /* the longest session_timeout of its requests */
+    bool may_differ;     /* a proxied statement may have changed it since the last look */
+    bool is_shared;      /* it has changed without one, so it is also used directly at ClickHouse */
+    uint64_t seen_ms;    /* when ClickHouse last saw the session; 0: never */
+    uint64_t timeout_s;  /* the longest session_timeout of its requests */
+    uint64_t shortest_s; /* the shortest, or the usual one */
+    bool missed_touch;   /* the last one did not reach ClickHouse */
 };
 
 struct session_hold {
@@ -120,6 +127,7 @@ static void entry_forget(struct session_entry *entry)
 {
     entry->memory = (struct session_memory){0};
     entry->seen_ms = entry->timeout_s = 0;
+    entry->shortest_s = USUAL_TIMEOUT_S;
     entry->is_shared = false;
     session_kept_clear(&entry->kept);
 }
@@ -157,6 +165,7 @@ static struct session_entry *entry_use(struct sessions *sessions, const char *us
         entry->sessions = sessions;
         entry->user = mem_strdup(user);
         entry->id = mem_strdup(id);
+        entry->shortest_s = USUAL_TIMEOUT_S;
         TAILQ_INIT(&entry->asks);
         sessions->n_entries++;
     }
@@ -179,7 +188,7 @@ static uint64_t usual_ms(const struct session_entry *usual)
     return is_recent(usual) ? usual->read_ms : 0;
 }
 
-/* How long ClickHouse may go without seeing the session. */
+/* How long we rely on a session being there, after ClickHouse has seen it. */
 static uint64_t touch_ms(const struct session_entry *entry)
 {
     return entry->n_empty ? PERIOD_MS : TOUCH_MS;
@@ -603,6 +612,7 @@ static void touched(void *arg, const struct ch_answer *answer)
         session_kept_clear(&entry->kept);
     if (answer->ch_code == CH_SESSION_NOT_FOUND)
         session_memory_gone(&entry->memory);
+    entry->missed_touch = answer->code && answer->ch_code == 0;
     entry->seen_ms = clock_monotonic_ms();
     entry->state = ENTRY_IDLE;
     entry_pump(entry);
@@ -626,10 +636,19 @@ static bool needs_touch(const struct session_entry *entry)
     return unseen_ms(entry) >= touch_ms(entry);
 }
 
+/* Returns how long a held session may go without a touch, by its time-out. */
+static uint64_t pause_ms(const struct session_entry *entry)
+{
+    if (entry->is_shared || entry->missed_touch)
+        return 0;
+    return entry->shortest_s * 1000 /
+           (entry->memory.state == MEMORY_EMPTY ? TOUCHES_EMPTY : TOUCHES_FILLED);
+}
+
 static void hold_tick(uv_timer_t *timer)
 {
     const struct session_hold *hold = timer->data;
-    if (needs_touch(hold->entry))
+    if (needs_touch(hold->entry) && unseen_ms(hold->entry) >= pause_ms(hold->entry))
         touch(hold);
 }
 
@@ -646,6 +665,8 @@ void session_hold(struct sessions *sessions, struct access_caller *caller,
         entry_forget(entry);
     if (name->timeout && chxa_number(name->timeout, entry->timeout_s, UINT32_MAX, &timeout_s))
         entry->timeout_s = timeout_s;
+    if (name->timeout && chxa_number(name->timeout, 0, entry->shortest_s, &timeout_s))
+        entry->shortest_s = timeout_s;
     struct session_hold *hold = caller->hold = mem_alloc(sizeof *hold);
     *hold =
         (struct session_hold){.entry = entry, .caller = caller, .name = *name, .binding = binding};

@@ -9,7 +9,7 @@
  * Every write looks, with two exceptions. Both end when a proxied statement may change the session.
  *   - After two looks that found nothing, a free session counts as empty for the rest of that second.
  *   - In a session that is bound to a transaction, a look serves a loop of writes (session_kept.h)
- *     until a touch would be due. A later look must confirm it before the commit (session_trust.h).
+ *     for up to a second. A later look must confirm it before the commit (session_trust.h).
  *     Once a look has found a change that no proxied statement explains, every write looks.
  *
  * ClickHouse forgets a session that it does not see, and it sees no upload and no COMMIT. So each

@@ -19,7 +19,8 @@
  *  - Uploads never use the last quarter of the connections, so that the statements that finish a
  *    transaction do not wait behind the bodies of slow clients.
  *  - A queued upload buffers no rows, unless the caller ignores ch_upload_takes. It reserves memory
- *    from the budget when it starts. The queue is FIFO, so no upload starves.
+ *    from the budget when it starts.
+ *  - A free connection goes to the query or upload that has waited longest, so neither kind starves.
  *  - A proxied request never waits in a queue: it runs, or is refused. Nor does a download, because
  *    the upload that it feeds may hold the last connection.
  */
@@ -70,6 +71,8 @@
 #define HEAD_BYTES_MAX ((size_t)1024 * 1024)
 /* Further headers of a proxied answer are dropped. */
 #define PROXY_HEADERS_MAX 256u
+/* Of its progress headers only the last ones are kept, because the exception's code follows them. */
+#define PROXY_PROGRESS_MAX 32u
 /* Memory reserved for a proxied answer in transit. */
 #define PROXY_ANSWER_BYTES ((size_t)64 * 1024)
 
@@ -564,7 +567,9 @@ static void proxy_tell_head(struct ch_request *request)
     size_t n = 0, n_kept = 0;
     while (n < PROXY_HEADERS_MAX &&
            (header = curl_easy_nextheader(request->easy, CURLH_HEADER, -1, header)))
-        headers[n++] = (struct ch_param){header->name, header->value};
+        if (header->amount - header->index <= PROXY_PROGRESS_MAX ||
+            strcasecmp(header->name, "X-ClickHouse-Progress") != 0)
+            headers[n++] = (struct ch_param){header->name, header->value};
     for (size_t i = 0; i < n; i++)
         if (is_proxied(headers, n, headers[i].name))
             kept[n_kept++] = headers[i];
@@ -1119,17 +1124,24 @@ static void request_start(struct ch_request *request)
         abort(); /* out of memory, as in base/mem.h */
 }
 
+/* Returns the query or upload that must start now, or NULL. An upload has got its memory. */
+static struct ch_request *next_queued(struct ch_client *client)
+{
+    struct ch_request *query = TAILQ_FIRST(&client->queued[REQUEST_QUERY]);
+    struct ch_request *upload = TAILQ_FIRST(&client->queued[REQUEST_UPLOAD]);
+    if (upload && (query == NULL || upload->started_us < query->started_us) &&
+        has_room(client, REQUEST_UPLOAD) && has_memory(upload))
+        return upload;
+    return has_room(client, REQUEST_QUERY) ? query : NULL;
+}
+
 static void start_queued(struct ch_client *client)
 {
     struct ch_request *request;
 
     while ((request = TAILQ_FIRST(&client->queued[REQUEST_DOWNLOAD])))
         request_start(request);
-    while ((request = TAILQ_FIRST(&client->queued[REQUEST_QUERY])) &&
-           has_room(client, REQUEST_QUERY))
-        request_start(request);
-    while ((request = TAILQ_FIRST(&client->queued[REQUEST_UPLOAD])) &&
-           has_room(client, REQUEST_UPLOAD) && has_memory(request)) {
+    while ((request = next_queued(client))) {
         request_start(request);
         if (request->blocked) {
             request_make_due(request);

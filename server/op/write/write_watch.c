@@ -152,7 +152,8 @@ static void tick(uv_timer_t *timer)
     if (watch->stop_until_ms == 0) {
         if (write->probe)
             write->probe(write->arg);
-        if ((write->upload || write->is_filling) && !watch->copies && watch->poll == NULL)
+        bool is_sent = write->is_filling || (write->upload && ch_upload_takes(write->upload));
+        if (is_sent && !watch->copies && watch->poll == NULL)
             poll_progress(watch);
     } else if (write->upload && clock_monotonic_ms() < watch->stop_until_ms) {
         replace_statement(watch);
