@@ -7,6 +7,7 @@
 #include "api/api_private.h"
 #include "api/caller.h"
 #include "api/old_names.h"
+#include "api/progress.h"
 #include "api/relay.h"
 #include "base/clock.h"
 #include "base/mem.h"
@@ -305,6 +306,7 @@ void api_handle(struct http_request *request, void *arg)
         else
             buf_printf(&allowed, "%s%s", allowed.len ? ", " : "", routes[i].method);
     }
+    progress_start(request);
     const char *addressee = http_request_header(request, PEERS_ADDRESSEE);
     if (addressee && strcmp(addressee, call->api->config->node) != 0) {
         api_answer_error(

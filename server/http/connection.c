@@ -33,13 +33,15 @@ static void conn_send_tls(struct http_conn *conn);
 
 static void conn_timer_fired(uv_timer_t *timer);
 
-/* Sets the timer for the nearer deadline. A timer that is due too early keeps running and rechecks
+/* Sets the timer for the nearest deadline. A timer that is due too early keeps running and rechecks
  * when it fires, so moving a deadline on every byte costs nothing. */
 static void conn_timer_update(struct http_conn *conn)
 {
     uint64_t due = conn->input_deadline_ms;
     if (conn->write_deadline_ms && (due == 0 || conn->write_deadline_ms < due))
         due = conn->write_deadline_ms;
+    if (conn->interim_deadline_ms && (due == 0 || conn->interim_deadline_ms < due))
+        due = conn->interim_deadline_ms;
     if (due == 0 || conn->state == CONN_CLOSED || (conn->timer_due_ms && conn->timer_due_ms <= due))
         return;
     uint64_t now = clock_monotonic_ms();
@@ -779,6 +781,26 @@ static void conn_input_expired(struct http_conn *conn)
         conn_advance(conn);
 }
 
+void conn_await_interim(struct http_conn *conn)
+{
+    conn->interim_deadline_ms = clock_monotonic_ms() + conn->request->interim_ms;
+    conn_timer_update(conn);
+}
+
+static void conn_interim_expired(struct http_conn *conn)
+{
+    struct http_request *request = conn->request;
+    conn->interim_deadline_ms = 0;
+    if (request == NULL || request->replied || request->interim_ms == 0)
+        return;
+    /* While we wait for its body, the client does not wait for us. */
+    if (conn->writes == 0 && (conn->state == CONN_WAIT || request->paused)) {
+        request->has_interim = true;
+        conn_write(conn, HTTP_CONTINUE, strlen(HTTP_CONTINUE), NULL, 0);
+    }
+    conn_await_interim(conn);
+}
+
 static void conn_timer_fired(uv_timer_t *timer)
 {
     struct http_conn *conn = timer->data;
@@ -792,6 +814,8 @@ static void conn_timer_fired(uv_timer_t *timer)
         }
         conn_write_progress(conn);
     }
+    if (conn->interim_deadline_ms && now >= conn->interim_deadline_ms)
+        conn_interim_expired(conn);
     if (conn->input_deadline_ms && now >= conn->input_deadline_ms)
         conn_input_expired(conn);
     conn_timer_update(conn);

@@ -130,6 +130,9 @@ void http_request_on_gone(struct http_request *request,
 /* For an answer that takes long: finds out whether a client that has shut its side is gone, and if
  * so calls `gone` later. Call it every second or so. It may send 100 Continue. */
 void http_request_probe(struct http_request *request);
+/* Sends 100 Continue in each interval while the client waits for its answer, so that its read
+ * time-out does not expire. HTTP/1.0 gets nothing. */
+void http_request_keep_waiting(struct http_request *request, uint64_t interval_ms);
 /* Calls `closed` once, as the last callback, when the answer is written or lost. That is on a later
  * turn than the reply; the request is freed right after. Use it for late cleanup. NULL
  * unregisters. */

@@ -34,6 +34,8 @@
 #define HTTP_REPLY_BYTES  (256u * 1024u)
 #define HTTP_REFUSALS_MAX 64u /* connections above http_connections_max that get BUSY */
 
+#define HTTP_CONTINUE "HTTP/1.1 100 Continue\r\n\r\n"
+
 #define HTTP_TLS_REPLIES_MAX 64u /* TLS protocol replies that a client may leave unread */
 
 struct http_conn;
@@ -98,6 +100,7 @@ struct http_conn {
     size_t drained_bytes;
     uint64_t input_deadline_ms; /* loop's time; 0: none */
     uint64_t write_deadline_ms;
+    uint64_t interim_deadline_ms;
     uint64_t timer_due_ms; /* 0: not running */
     size_t write_left;     /* size of the write queue when write_deadline_ms was set */
     unsigned writes;       /* not finished yet */
@@ -125,7 +128,9 @@ struct http_request {
     void *reader_arg;
     void (*gone)(struct http_request *request, void *arg);
     void *gone_arg;
-    unsigned n_probes; /* calls of http_request_probe since the client has shut its side */
+    uint64_t interim_ms; /* see http_request_keep_waiting; 0: it was not called */
+    bool has_interim;    /* so a 100 Continue was sent that the client did not expect */
+    unsigned n_probes;   /* calls of http_request_probe since the client has shut its side */
     void (*closed)(struct http_request *request, void *arg);
     void *closed_arg;
     struct budget *budget; /* the server's, which a request may outlive */
@@ -168,6 +173,8 @@ void conn_update(struct http_conn *conn);
 /* Copies and sends. A failure closes the connection on a later turn. */
 void conn_write(struct http_conn *conn, const void *data, size_t len, const void *more,
                 size_t more_len);
+/* Starts the next interval of http_request_keep_waiting. */
+void conn_await_interim(struct http_conn *conn);
 /* The handler has replied, or begun to. Decides what happens to the unread body. */
 void conn_replied(struct http_conn *conn);
 /* A streamed reply has ended. Unless `whole`, the connection closes after the last write. */

@@ -160,9 +160,8 @@ void http_request_read(struct http_request *request, const struct http_body_hand
     }
     bool too_large = bytes_max && request->head.content_length > bytes_max;
     if (request->head.expect_continue && !too_large) {
-        static const char text[] = "HTTP/1.1 100 Continue\r\n\r\n";
         request->continue_sent = true;
-        conn_write(conn, text, sizeof text - 1, NULL, 0);
+        conn_write(conn, HTTP_CONTINUE, strlen(HTTP_CONTINUE), NULL, 0);
     }
     conn_kick(conn);
 }
@@ -242,6 +241,9 @@ static void reply_head(struct http_request *request, struct http_reply *reply, s
     /* After a 411, the client's body may follow. It must not be parsed as requests. */
     if (!conn_keeps_alive(conn) || reply->status == 411)
         conn->close_after = true;
+    /* nginx takes an interim answer for the final one, and passes on all that follows until we
+     * close. */
+    conn->close_after |= request->has_interim;
     reply->keep_alive = !conn->close_after;
     reply->keep_alive_ms = conn->server->config->http_keep_alive_ms;
     http_reply_head(out, reply);
@@ -374,7 +376,6 @@ void http_reply_end(struct http_request *request, bool whole)
  * interim answers, so there we take the client for gone. */
 void http_request_probe(struct http_request *request)
 {
-    static const char text[] = "HTTP/1.1 100 Continue\r\n\r\n";
     struct http_conn *conn = request->conn;
     struct pollfd watched = {.events = POLLRDHUP};
     if (conn == NULL || conn->state != CONN_WAIT || request->replied ||
@@ -384,8 +385,16 @@ void http_request_probe(struct http_request *request)
         conn->failed = true;
         conn_kick(conn);
     } else if (request->n_probes++ % PROBE_EVERY == 0) {
-        conn_write(conn, text, sizeof text - 1, NULL, 0);
+        conn_write(conn, HTTP_CONTINUE, strlen(HTTP_CONTINUE), NULL, 0);
     }
+}
+
+void http_request_keep_waiting(struct http_request *request, uint64_t interval_ms)
+{
+    if (request->conn == NULL || request->head.minor == 0)
+        return;
+    request->interim_ms = interval_ms;
+    conn_await_interim(request->conn);
 }
 
 void http_request_on_gone(struct http_request *request,

@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Keeps a client waiting that has asked for ClickHouse's progress headers.
+ *
+ * ClickHouse sends the status 200 and then those headers, so a later failure has no status of its
+ * own. We send 100 Continue instead, and the final answer is the same as that of a short statement.
+ */
+#ifndef CHXA_API_PROGRESS_H
+#define CHXA_API_PROGRESS_H
+
+#include "http/http.h"
+
+/* Does nothing unless the request's URL asks for progress. */
+void progress_start(struct http_request *request);
+
+#endif
