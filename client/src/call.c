@@ -27,6 +27,8 @@
 #define ATTEMPT_MIN_MS    250u /* the least time a node gets to answer a retry */
 #define WAIT_MARGIN_MS    250u
 #define TOLD_BYTES        400u
+/* A proxy whose time-out has cut off an INSERT … SELECT so often would do so each time. */
+#define CUT_OFF_MAX 2U
 
 /* The progress of a call. */
 struct round {
@@ -36,7 +38,7 @@ struct round {
     unsigned order[CX_URLS_MAX];
     unsigned n_nodes, next; /* next: index into preferred + order */
     char at[CHXA_URL_BYTES_MAX + 1];
-    unsigned pauses, n_moves;
+    unsigned pauses, n_moves, n_cut_off;
     unsigned causes; /* of the last error that a node has sent */
     uint64_t retry_after_ms;
     uint64_t hurry_until; /* a takeover is expected before this time; 0: none was */
@@ -93,8 +95,20 @@ static void judge_foreign(struct round *round, const struct cx_answer *answer)
         cx_fail(error, CHXA_ERR_CREDENTIALS, "%s answered HTTP %ld", round->at, status);
         return;
     }
-    cx_fail(error, CHXA_ERR_BAD_ANSWER, "%s answered HTTP %ld, but not as chxad does: %.200s",
-            round->at, status, answer->text.data ? answer->text.data : "");
+    if (status == 413)
+        cx_fail(error, CHXA_ERR_BAD_ANSWER,
+                "%s answered HTTP 413: a proxy in front of chxad limits the size of a body. Raise "
+                "that limit; in nginx it is client_max_body_size",
+                round->at);
+    else if (status == 504)
+        cx_fail(error, CHXA_ERR_BAD_ANSWER,
+                "%s answered HTTP 504: a proxy in front of chxad did not wait for the answer. "
+                "Raise its time-out, such as nginx's proxy_read_timeout or HAProxy's timeout "
+                "server",
+                round->at);
+    else
+        cx_fail(error, CHXA_ERR_BAD_ANSWER, "%s answered HTTP %ld, but not as chxad does: %.200s",
+                round->at, status, answer->text.data ? answer->text.data : "");
     /* A proxy's 5xx may be transient, and does not say what happened at the node. But 501, "not
      * implemented", is a refusal: ClickHouse's own port answers a PUT with it. So is the 500 with
      * which some versions of ClickHouse deny access. */
@@ -369,6 +383,8 @@ static enum next judge_next(struct round *round, bool unanswered)
     }
     if (code == CHXA_ERR_TARGET_NOT_FOUND && error->attempts < candidates(round))
         return OTHER;
+    if (call->is_long && error->http_status == 504 && ++round->n_cut_off == CUT_OFF_MAX)
+        return STOP;
     bool may_pass = error->retryable || (code == CHXA_ERR_UNREACHABLE && !hopeless);
     if (code == CHXA_ERR_BLOCKED && !call->waits)
         may_pass = false; /* final, because the caller does not wait for completion */

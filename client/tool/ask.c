@@ -155,6 +155,8 @@ static const char *hint_of(const struct chxa_error *error)
     if (error->code == CHXA_ERR_UNREACHABLE && !error->retryable) /* TLS */
         return "; check the CA (--ca-file, CHXA_CA_FILE), and that the URL has a name from chxad's "
                "certificate";
+    if (error->http_status == 413 || error->http_status == 504) /* the message has the advice */
+        return "";
     if (error->code == CHXA_ERR_UNREACHABLE || error->code == CHXA_ERR_BAD_ANSWER)
         return "; check the address of chxad (--url, CHXA_URL)";
     if (error->code == CHXA_ERR_UNAUTHENTICATED)

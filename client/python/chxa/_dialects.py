@@ -11,21 +11,23 @@ from typing import Any, NamedTuple
 
 class Link(NamedTuple):
     send: Callable[[str], object]  # one statement, in that session
-    parameters: dict[str, str] | None = None  # of each request's URL; None on the native port
+    # Of each request; None on the native port. Each option goes into both, because proxies may drop either.
+    parameters: dict[str, str] | None = None
+    headers: dict[str, str] | None = None
 
 
-def _http_settings() -> dict[str, str]:
-    return {"session_id": f"chxa-{uuid.uuid4()}", "chxa_txn_required": "1"}
+def _http_link(send: Callable[[str], object], parameters: dict[str, str], headers: dict[str, str]) -> Link:
+    parameters.update(session_id=f"chxa-{uuid.uuid4()}", chxa_txn_required="1")
+    headers["X-Chxa-Transaction-Required"] = "1"
+    return Link(send, parameters, headers)
 
 
 def _adopt_connect(connection: Any) -> Link:
-    connection.client.params.update(_http_settings())
-    return Link(connection.client.command, connection.client.params)
+    return _http_link(connection.client.command, connection.client.params, connection.client.headers)
 
 
 def _adopt_http(connection: Any) -> Link:
-    connection.transport.ch_settings.update(_http_settings())
-    return Link(connection.transport.raw, connection.transport.ch_settings)
+    return _http_link(connection.transport.raw, connection.transport.ch_settings, connection.transport.headers)
 
 
 def _adopt_native(connection: Any) -> Link:

@@ -54,6 +54,16 @@ def _error_of(answer: _http.Answer, url: str) -> Error:
         error.causes = tuple(found.get("causes", ()))
         return error
     except (ValueError, LookupError, TypeError):
+        if answer.status == 413:
+            return errors.BadAnswer(
+                f"{url} answered 413: a proxy in front of chxad limits the size of a body. "
+                "Raise that limit; in nginx it is client_max_body_size"
+            )
+        if answer.status == 504:
+            return errors.Lost(
+                f"{url} answered 504: a proxy in front of chxad did not wait for the answer. "
+                "Raise its time-out, such as nginx's proxy_read_timeout or HAProxy's timeout server"
+            )
         if answer.status >= 500 or answer.status in (408, 429):  # from a proxy
             return errors.Lost(f"{url} answered {answer.status}: {text[:200]}")
         return errors.BadAnswer(f"{url} is not chxad; it answered {answer.status}: {text[:200]}")
@@ -251,7 +261,7 @@ class Node:
         return True
 
     def write(self, rows: _rows.Rows, parameters: Mapping[str, object]) -> None:
-        """The transaction is named in the URL, which no proxy drops, and never on the client."""
+        """The transaction is named in the URL, and never on the client."""
         client = self.connect()
         defaults = {**client.params, "database": client.database} if client else {}
         parameters = {**defaults, **parameters, "query": rows.query, "session_id": None, "query_id": None}

@@ -71,7 +71,7 @@ class _Session:
 
     def __init__(self, link: Link) -> None:
         self.send = link.send
-        self._parameters = link.parameters
+        self._parameters, self._headers = link.parameters, link.headers
         self._is_named = False
         self.pid = os.getpid()
         self._is_running = False
@@ -87,13 +87,13 @@ class _Session:
     def _begin(self) -> None:
         self.xid = f"sqlalchemy:{uuid.uuid4()}"
         self.send(f"BEGIN TRANSACTION '{self.xid}'")
-        if self._parameters is not None:
-            self._parameters["chxa_txn"] = self.xid
+        if self._parameters is not None and self._headers is not None:
+            self._parameters["chxa_txn"] = self._headers["X-Chxa-Transaction"] = self.xid
             self._is_named = True
 
     def _stop_naming(self) -> None:
-        if self._parameters is not None and self._is_named:
-            del self._parameters["chxa_txn"]
+        if self._parameters is not None and self._headers is not None and self._is_named:
+            del self._parameters["chxa_txn"], self._headers["X-Chxa-Transaction"]
         self._is_named = False
 
     def _check_whole(self) -> None:

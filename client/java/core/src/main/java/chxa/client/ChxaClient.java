@@ -535,9 +535,12 @@ public final class ChxaClient {
     private static ChxaException foreign(HttpExchange.Answer answer) {
         boolean mayPass = answer.status >= 500 && answer.status != 501 // ClickHouse's answer to a PUT
             || answer.status == 408 || answer.status == 429;
+        String advice = answer.status == 413 ? ". A proxy in front of chxad limits the size of a body: raise that limit"
+            : answer.status == 504 ? ". A proxy in front of chxad did not wait for the answer: raise its time-out"
+            : mayPass ? "" : ". Check the address: it must be chxad's, not ClickHouse's";
         return new ChxaException(mayPass ? ErrorCode.LOST : ErrorCode.BAD_ANSWER,
             answer.node + " answered HTTP " + answer.status + ", but not as chxad does: " + answer.body.strip().lines().findFirst().orElse("")
-                + (mayPass ? "" : ". Check the address: it must be chxad's, not ClickHouse's"), null, null);
+                + advice, null, null);
     }
 
     /** Until when a request is repeated, and how long to wait in between. */
