@@ -1034,8 +1034,10 @@ paths:
       summary: A node tells what a client does there, which may have a session here; operators only
       description: server/op/session/session.h explains the events. An `insert` gets WRONG_STATE if this node would refuse it.
       parameters:
-        - {name: event, in: query, required: true, description: What the client does., schema: {type: string, enum: [moved, begin, insert]}}
-        - {name: key, in: query, description: The session that has moved., schema: {type: string}}
+        - {name: event, in: query, required: true, description: What the client does., schema: {type: string, enum: [bound, freed, stray, moved, begin, insert]}}
+        - {name: key, in: query, description: A session over HTTP., schema: {type: string}}
+        - {name: node, in: query, description: The node that has got its BEGIN., schema: {type: string}}
+        - {name: token, in: query, description: The name of that BEGIN at that node., schema: {type: string}}
         - {name: login, in: query, description: The user of a native connection., schema: {type: string}}
         - {name: address, in: query, description: Where that connection comes from., schema: {type: string}}
       responses:

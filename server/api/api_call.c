@@ -180,9 +180,11 @@ static void owner_known(void *arg, const struct store_result *result)
             mem_replace(&record->owner_url, node->url);
     }
     struct error error = {0};
-    error_set(&error, CHXA_E_NOT_OWNER, "transaction %s is owned by node %s at %s%s%s", record->xid,
-              record->owner, record->owner_url, answer->redirect ? "" : ": write there",
-              live || result->code ? "" : " (which is not running now)");
+    error_set(&error, CHXA_E_NOT_OWNER, "transaction %s is owned by node %s at %s%s%s%s",
+              record->xid, record->owner, record->owner_url,
+              answer->redirect ? "" : ": write there",
+              live || result->code ? "" : " (which is not running now)",
+              answer->redirect || call->api->config->forward ? "" : API_BALANCER_ADVICE);
     char *location =
         mem_printf("%s%s", record->owner_url, http_request_head(call->request)->target);
     const struct http_field header = {"Location", location};

@@ -14,7 +14,8 @@
  *
  * A BEGIN that fails must bind its session, or the next INSERT would go straight into its table. So a
  * request with a session that is refused early is still read, and one that we could not read is
- * judged by ClickHouse's answer.
+ * judged by ClickHouse's answer. For the same reason, a session that is bound at another node takes no
+ * INSERT here.
  *
  * This file admits the request. clickhouse/proxy.h lists the files that do the rest.
  */
@@ -213,9 +214,26 @@ static void let_in(void *arg, int code, struct error *refusal)
     }
 }
 
-static void check_request(struct proxy *proxy)
+static void check_login(struct proxy *proxy)
 {
     struct access_caller *caller = proxy->call->caller; /* NULL: the request needs no login */
+    if (caller == NULL || proxy->sql.is_bound ||
+        (proxy_is_staged(proxy) ? access_enter(caller, let_in, proxy)
+                                : access_proxy(caller, let_in, proxy)))
+        let_in(proxy, 0, NULL);
+}
+
+static void stray_checked(void *arg)
+{
+    struct proxy *proxy = arg;
+    proxy->bound_at = mem_strdup(sql_stray_node(&proxy->sql));
+    proxy->needs_txn = proxy->bound_at != NULL;
+    proxy->implicit &= !proxy->needs_txn;
+    check_login(proxy);
+}
+
+static void check_request(struct proxy *proxy)
+{
     const struct http_head *head = http_request_head(proxy->request);
     struct error error = {0};
     if (head->n_headers >= HEADERS_MAX) { /* forwarding could drop the header that names the user */
@@ -230,9 +248,10 @@ static void check_request(struct proxy *proxy)
             proxy_answer_failure(proxy, &error);
         return;
     }
-    if (caller == NULL || proxy->sql.is_bound ||
-        (staged ? access_enter(caller, let_in, proxy) : access_proxy(caller, let_in, proxy)))
-        let_in(proxy, 0, NULL);
+    if (staged && !proxy->implicit) /* no INSERT of it can be stored outside of a transaction */
+        check_login(proxy);
+    else if (sql_stray_check(&proxy->sql, stray_checked, proxy))
+        stray_checked(proxy);
 }
 
 /* From here on, any error ends the session's transaction. A wrong password must not do that. */
@@ -244,6 +263,7 @@ static void owner_known(void *arg, int code, struct error *refusal)
         api_refuse(proxy->call, refusal);
         return;
     }
+    proxy->sql.on_rollback = (struct sql_stop){proxy_interrupt, proxy};
     sql_turn_take(&proxy->sql);
     check_request(proxy);
 }

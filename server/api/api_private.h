@@ -10,6 +10,9 @@
 
 #include <jansson.h>
 
+/* Ends a message that sends a client to the owner of its transaction. */
+#define API_BALANCER_ADVICE ". Behind a load balancer, set forward = true on all nodes"
+
 struct api_call;
 typedef void api_handler(struct api_call *call);
 #define HTTP_ROUTE(method, pattern, handler, ...) api_handler handler;

@@ -44,6 +44,8 @@ void api_session_news(struct api_call *call)
 {
     const struct sql_news news = {.event = http_request_param(call->request, "event"),
                                   .key = http_request_param(call->request, "key"),
+                                  .node = http_request_param(call->request, "node"),
+                                  .token = http_request_param(call->request, "token"),
                                   .login = http_request_param(call->request, "login"),
                                   .address = http_request_param(call->request, "address")};
     struct error error = {0};

@@ -99,7 +99,9 @@ static void answer_end(void *arg, const struct ch_answer *end)
         return;
     }
     if (proxy->answer_status == 0) {
-        api_answer_error(call, end->code, "%s", error_message(end->error));
+        const struct error *error = proxy->abort.code ? &proxy->abort : end->error;
+        proxy->forwarded = NULL;
+        api_answer_error(call, error->code, "%s", error_message(error));
         return;
     }
     http_request_on_gone(proxy->request, NULL, NULL);

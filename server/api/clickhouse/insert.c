@@ -38,8 +38,9 @@ static void answer_reply_error(struct proxy *proxy, const struct coord_reply *re
         return;
     }
     if (reply->code == CHXA_E_NOT_OWNER && record && record->owner_url)
-        error_set(&error, reply->code, "transaction %s is owned by node %s: write at %s",
-                  proxy->xid, record->owner, record->owner_url);
+        error_set(&error, reply->code,
+                  "transaction %s is owned by node %s: write at %s" API_BALANCER_ADVICE, proxy->xid,
+                  record->owner, record->owner_url);
     else if (reply->code == CHXA_E_WRITE_ID_REUSED && *proxy->token.xid)
         error_set(&error, reply->code,
                   "another INSERT had this " INSERT_TOKEN " (transaction %s); nothing of this one "

@@ -35,6 +35,7 @@ void proxy_free(struct proxy *proxy)
     session_turn_leave(&proxy->turn);
     sql_turn_leave(&proxy->sql);
     free(proxy->insert);
+    free(proxy->bound_at);
     free(proxy->token.meta);
     implicit_rerun_clear(&proxy->rerun);
     free(proxy->query_id);

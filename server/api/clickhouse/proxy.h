@@ -44,6 +44,7 @@ struct proxy {
     bool is_relayed;    /* we have tried to pass the statement to the transaction's owner */
     struct error cause; /* why we cannot take the statement */
     bool is_stranger;   /* … its login cannot be checked now */
+    char *bound_at;     /* the other node at which its session is bound; owned; or NULL */
 
     /* SNIFFING */
     struct buf raw;   /* the undecoded body, in case we must forward it */
@@ -52,7 +53,7 @@ struct proxy {
     size_t try_again; /* parse text again when it reaches this length */
 
     /* WAITING */
-    struct error abort; /* why the body has failed meanwhile; later, a KILL QUERY */
+    struct error abort; /* why the body has failed meanwhile; or a KILL QUERY, or a ROLLBACK */
 
     /* WRITING */
     LIST_ENTRY(proxy) try_link; /* in api->tries, if is_trying */
@@ -130,8 +131,12 @@ void proxy_ruled(void *arg, const struct sql_reply *reply);
 /* Takes BEGIN, COMMIT and the like. ClickHouse never sees them, so this checks the login and renews
  * the session. */
 void proxy_control(struct proxy *proxy);
+/* Ends the statement for its session's ROLLBACK. arg: the proxy. */
+void proxy_interrupt(void *arg, const struct error *why);
 /* Answers with proxy->cause, and binds the session. */
 void proxy_refuse_begin(struct proxy *proxy);
+/* Refuses an INSERT whose session is bound at another node. */
+void proxy_refuse_stray(struct proxy *proxy);
 /* Answers with proxy->cause. */
 void proxy_refuse_statement(struct proxy *proxy, bool may_be_begin);
 

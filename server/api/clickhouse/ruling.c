@@ -116,6 +116,16 @@ void proxy_control(struct proxy *proxy)
         controller_known(proxy, 0, NULL);
 }
 
+void proxy_interrupt(void *arg, const struct error *why)
+{
+    struct proxy *proxy = arg;
+    error_set(&proxy->abort, why->code, "%s", error_message(why));
+    if (proxy->state == PROXY_SNIFFING) /* its client may never send the rest */
+        api_answer_error(proxy->call, why->code, "%s", error_message(why));
+    else if (proxy->forwarded)
+        ch_request_cancel(proxy->forwarded);
+}
+
 void proxy_refuse_begin(struct proxy *proxy)
 {
     metrics_error(proxy->cause.code);
@@ -129,6 +139,24 @@ void proxy_refuse_begin(struct proxy *proxy)
         proxy_answer_error(proxy->call, &proxy->cause);
     else
         proxy_control(proxy);
+}
+
+static void stray_told(void *arg, const struct error *refusal)
+{
+    struct proxy *proxy = arg;
+    (void)refusal; /* only a native INSERT can get one */
+    api_answer_error(proxy->call, CHXA_E_WRONG_STATE,
+                     "the session's BEGIN went to node %s, so this INSERT would be outside of its "
+                     "transaction. Nothing was inserted: send ROLLBACK. " SQL_STRAY_ADVICE,
+                     proxy->bound_at);
+}
+
+void proxy_refuse_stray(struct proxy *proxy)
+{
+    proxy_begin_waiting(proxy);
+    if (sql_stray_refuse(proxy->api->coord, proxy->call->caller,
+                         http_request_param(proxy->request, "session_id"), stray_told, proxy))
+        stray_told(proxy, NULL);
 }
 
 void proxy_refuse_statement(struct proxy *proxy, bool may_be_begin)

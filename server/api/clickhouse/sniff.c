@@ -97,7 +97,10 @@ bool proxy_try_unbound(struct proxy *proxy, bool whole)
         proxy_forward(proxy);
         return true;
     case INSERT_KIND_INSERT:
-        return try_insert(proxy, whole);
+        if (proxy->bound_at == NULL)
+            return try_insert(proxy, whole);
+        proxy_refuse_stray(proxy);
+        return true;
     case INSERT_KIND_UNREADABLE:
         refuse_unreadable(proxy);
         return true;

@@ -241,6 +241,7 @@ void coord_on_ready(struct coord *coord, void (*ready)(void *arg), void (*outdat
 void coord_tell_not_ready(struct coord *coord)
 {
     mem_replace(&coord->not_ready, coord->silence ? coord->silence : coord->node->waits_for);
+    coord->n_outages += coord->not_ready != NULL;
 }
 
 void coord_set_not_ready(struct coord *coord, const char *why)

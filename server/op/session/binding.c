@@ -29,6 +29,8 @@ void bindings_open(struct coord *coord)
     TAILQ_INIT(&coord->sessions->committed);
     TAILQ_INIT(&coord->sessions->onces);
     coord->sessions->places = mem_made(json_object());
+    coord->sessions->strays = mem_made(json_object());
+    coord->sessions->listed_after = UINT64_MAX;
     metrics_count(METRIC_unasked_rollbacks_total, 0, NULL, NULL);
     metrics_collect_add(places_collect_metrics, coord);
 }
@@ -65,6 +67,7 @@ static void binding_free(struct coord_sessions *sessions, struct binding *bindin
     free(binding->user);
     free(binding->session_id);
     free(binding->address);
+    free(binding->token);
     free(binding);
 }
 
@@ -121,6 +124,14 @@ void binding_set_state(struct coord *coord, struct binding *binding, enum sql_st
         return;
     place_set(coord->sessions, binding, false);
     orphan_set(coord->sessions, binding, false);
+    /* Nothing waits for this: a node that has not heard it asks before it refuses an INSERT. */
+    const struct sql_news freed = {.event = SQL_NEWS_FREED,
+                                   .key = binding->key,
+                                   .node = coord->config->node,
+                                   .token = binding->token};
+    if (binding->token)
+        elsewhere_tell(coord, &freed, 1, NULL, NULL, NULL);
+    mem_replace(&binding->token, NULL);
 }
 
 /* How long it stays bound without use. */
@@ -161,6 +172,22 @@ void binding_abort(struct coord *coord, struct binding *binding, const char *rea
     }
 }
 
+void binding_interrupt(struct coord *coord, struct binding *binding, struct access_caller *caller)
+{
+    const struct txn *txn = binding_txn(coord, binding);
+    struct error why = {0};
+    if (txn && sql_rules_close(binding->state, txn->record.state)) {
+        binding_set_state(coord, binding, SQL_FAILED);
+        coord_rollback(coord, caller, txn_xid(txn), NULL, false, coord->config->wait_ms_default,
+                       ignored, NULL);
+    }
+    error_set(&why, CHXA_E_WRONG_STATE, "a ROLLBACK of its session has stopped this statement");
+    if (binding->holder.stop)
+        binding->holder.stop(binding->holder.arg, &why);
+    binding->holder = (struct sql_stop){0};
+    error_clear(&why);
+}
+
 /* ---- turns ---- */
 
 void sql_turn_open(struct sql_turn *turn, struct coord *coord, const struct access_caller *caller,
@@ -179,6 +206,13 @@ void sql_turn_open(struct sql_turn *turn, struct coord *coord, const struct acce
     turn->is_bound = turn->binding || coord->sessions->markers == MARKERS_UNREAD;
 }
 
+void sql_turn_lock(struct sql_turn *turn)
+{
+    turn->is_second = false;
+    turn->has_lock = turn->binding->is_locked = true;
+    turn->binding->holder = turn->on_rollback;
+}
+
 void sql_turn_take(struct sql_turn *turn)
 {
     struct binding *binding = turn->binding;
@@ -187,7 +221,7 @@ void sql_turn_take(struct sql_turn *turn)
     /* If the session is free by now, another statement has overtaken this one. */
     turn->is_second = binding->is_locked || !sql_state_is_bound(binding->state);
     if (!turn->is_second)
-        turn->has_lock = binding->is_locked = true;
+        sql_turn_lock(turn);
 }
 
 void sql_turn_bind(struct sql_turn *turn)
@@ -199,7 +233,7 @@ void sql_turn_bind(struct sql_turn *turn)
     /* Likewise, if it is bound by now. */
     turn->is_second = binding->is_locked || sql_state_is_bound(binding->state);
     if (!turn->is_second)
-        turn->has_lock = binding->is_locked = true;
+        sql_turn_lock(turn);
 }
 
 void sql_turn_leave(struct sql_turn *turn)
@@ -212,6 +246,8 @@ void sql_turn_leave(struct sql_turn *turn)
         binding->is_locked = false;
         binding->expires_ms = clock_monotonic_ms() + lifetime_ms(turn->coord->config, binding);
         binding_touch(turn->coord, binding);
+        if (binding->waiting)
+            statement_resume(binding);
     }
     if (binding)
         binding_release(sessions, binding);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What nodes tell each other of sessions, with forward = true. See session.h.
+ * What nodes tell each other of sessions. See session.h.
  */
 #include "op/session/session_state.h"
 
@@ -11,14 +11,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* A statement waits so long for the other nodes. */
-#define TIMEOUT_MS 2000U
-
 /* ---- the node that has the statement ---- */
 
 struct round {
     size_t n_waiting;
     struct error refusal; /* the first */
+    bool *missed;         /* or NULL */
     sql_told_cb *done;
     void *arg;
 };
@@ -26,10 +24,15 @@ struct round {
 static void answered(void *arg, const struct peer_answer *answer)
 {
     struct round *round = arg;
-    if (answer->code && answer->code != CHXA_E_WRONG_STATE)
+    if (round == NULL)
+        return;
+    bool is_missed = answer->code && answer->code != CHXA_E_WRONG_STATE;
+    if (is_missed && round->missed)
+        *round->missed = true;
+    if (is_missed && answer->code != CHXA_E_INVALID_REQUEST) /* which is an older release's */
         log_warn("cannot ask a node about its sessions, so a statement goes on unchecked",
                  "error=\"%s\"", error_message(answer->error));
-    else if (answer->code && round->refusal.code == 0)
+    else if (answer->code && !is_missed && round->refusal.code == 0)
         error_move(&round->refusal, answer->error);
     if (--round->n_waiting)
         return;
@@ -38,34 +41,61 @@ static void answered(void *arg, const struct peer_answer *answer)
     free(round);
 }
 
-bool sql_news_tell(struct coord *coord, const struct sql_news *news, sql_told_cb *done, void *arg)
+bool elsewhere_is_peer(const struct coord *coord, const struct store_node *node)
 {
-    if (!coord->config->forward || coord->not_ready)
-        return true;
-    const struct ch_param params[] = {{"event", news->event},
-                                      {"key", news->key ? news->key : ""},
-                                      {"login", news->login ? news->login : ""},
-                                      {"address", news->address ? news->address : ""}};
-    struct round *round = mem_alloc(sizeof *round);
-    *round = (struct round){.done = done, .arg = arg};
-    size_t n;
-    const struct store_node *nodes = store_directory(coord->store, &n);
-    for (size_t i = 0; i < n; i++) {
-        if (!nodes[i].live || strcmp(nodes[i].name, coord->config->node) == 0)
-            continue;
-        const struct peer_request request = {.node = nodes[i].name,
-                                             .method = "POST",
-                                             .path = "/v1/sessions/news",
-                                             .params = params,
-                                             .n_params = sizeof params / sizeof *params,
-                                             .timeout_ms = TIMEOUT_MS};
-        round->n_waiting++;
-        peers_ask(coord->peers, &request, answered, round);
+    return node->live && !coord->halted && strcmp(node->name, coord->config->node) != 0;
+}
+
+/* round: NULL if nothing waits for the answer. */
+static void tell_node(struct coord *coord, const char *node, const struct sql_news *news,
+                      struct round *round)
+{
+    struct ch_params params = {0};
+    ch_params_add(&params, "event", news->event);
+    ch_params_add(&params, "key", news->key);
+    ch_params_add(&params, "node", news->node);
+    ch_params_add(&params, "token", news->token);
+    ch_params_add(&params, "login", news->login);
+    ch_params_add(&params, "address", news->address);
+    const struct peer_request request = {.node = node,
+                                         .method = "POST",
+                                         .path = "/v1/sessions/news",
+                                         .params = params.items,
+                                         .n_params = params.n,
+                                         .timeout_ms = ELSEWHERE_TIMEOUT_MS};
+    /* A node that is frozen or out of reach must not delay every BEGIN. */
+    if (round && strcmp(news->event, SQL_NEWS_BOUND) == 0 && peers_is_doubted(coord->peers, node)) {
+        *round->missed = true;
+        round = NULL;
     }
+    if (round)
+        round->n_waiting++;
+    peers_ask(coord->peers, &request, answered, round);
+    ch_params_clear(&params);
+}
+
+bool elsewhere_tell(struct coord *coord, const struct sql_news *news, size_t n_news,
+                    bool *ret_missed, sql_told_cb *done, void *arg)
+{
+    if (coord->halted)
+        return true;
+    struct round *round = mem_alloc(sizeof *round);
+    *round = (struct round){.missed = ret_missed, .done = done, .arg = arg};
+    size_t n_nodes;
+    const struct store_node *nodes = store_directory(coord->store, &n_nodes);
+    for (size_t i = 0; i < n_nodes; i++)
+        for (size_t j = 0; j < n_news && elsewhere_is_peer(coord, &nodes[i]); j++)
+            tell_node(coord, nodes[i].name, &news[j], done ? round : NULL);
     if (round->n_waiting)
         return false;
     free(round);
     return true;
+}
+
+bool sql_news_tell(struct coord *coord, const struct sql_news *news, sql_told_cb *done, void *arg)
+{
+    return !coord->config->forward || coord->not_ready ||
+           elsewhere_tell(coord, news, 1, NULL, done, arg);
 }
 
 /* ---- the others ---- */
@@ -80,19 +110,41 @@ static void note_move(struct coord *coord, const char *key)
         binding_abort(coord, binding, "its session got a BEGIN or a ROLLBACK at another node");
 }
 
+static void note_begin(struct coord *coord, const struct sql_news *news)
+{
+    struct binding *binding = binding_find(coord->sessions, news->key);
+    if (binding && binding->state == SQL_COMMITTED) /* the next COMMIT is no repeat */
+        binding->has_moved = true;
+    strays_note(coord->sessions, news);
+}
+
+static void note_stray(struct coord *coord, const char *key)
+{
+    struct binding *binding = binding_find(coord->sessions, key);
+    if (binding)
+        binding_abort(coord, binding,
+                      "an INSERT of its session went to another node. " SQL_STRAY_ADVICE);
+}
+
 int sql_news_take(struct coord *coord, const struct sql_news *news, struct error *error)
 {
     const char *event = news->event ? news->event : "";
     bool has_client = news->login && news->address;
     if (strcmp(event, SQL_NEWS_MOVED) == 0 && news->key)
         note_move(coord, news->key);
+    else if (strcmp(event, SQL_NEWS_BOUND) == 0 && news->key && news->node && news->token)
+        note_begin(coord, news);
+    else if (strcmp(event, SQL_NEWS_FREED) == 0 && news->key)
+        strays_forget(coord->sessions, news);
+    else if (strcmp(event, SQL_NEWS_STRAY) == 0 && news->key)
+        note_stray(coord, news->key);
     else if (strcmp(event, SQL_NEWS_BEGIN) == 0 && has_client)
         sql_orphans_free_refused(coord, news->login, news->address);
     else if (strcmp(event, SQL_NEWS_INSERT) == 0 && has_client)
         return sql_orphans_check(coord, news->login, news->address, 0, error);
     else
         return error_set(error, CHXA_E_INVALID_REQUEST,
-                         "event must be moved with a key, or begin or insert with a login and an "
-                         "address");
+                         "event must be moved, freed or stray with a key, bound with a key, a node "
+                         "and a token, or begin or insert with a login and an address");
     return 0;
 }

@@ -8,6 +8,9 @@
  *
  *   open ──> (take, if it is bound) ──> run ──> (staged, or fail) ──> leave
  *
+ * One turn at a time has the session's lock, and others are refused. But a ROLLBACK stops the
+ * statement that has it, and takes the lock when that has left.
+ *
  * Threads: the loop's. Every callback runs exactly once, on a later turn of the loop.
  */
 #ifndef CHXA_OP_SESSION_SESSION_H
@@ -19,8 +22,16 @@
 
 struct session_markers;
 
-/* The caller owns it, and starts with it zeroed. It may read is_bound. */
+/* Asks a statement to end soon, with this error. It must not leave its turn during the call. */
+struct sql_stop {
+    void (*stop)(void *arg, const struct error *why);
+    void *arg;
+};
+
+/* The caller owns it, and starts with it zeroed. It may read is_bound, and set on_rollback after
+ * sql_turn_open. */
 struct sql_turn {
+    struct sql_stop on_rollback;
     struct coord *coord;
     char key[HASH_HEX_BYTES + 1]; /* "": the request has no session */
     struct binding *binding;      /* or NULL */
@@ -106,9 +117,19 @@ void sql_orphans_free_refused(struct coord *coord, const char *login, const char
 
 /* ---- other nodes ----
  *
- * With forward = true, a balancer may send a client to any node. So before a statement that depends on
- * what that client has left elsewhere, the node tells the other live nodes, and waits briefly.
+ * A balancer may send a client to any node. So before a statement that depends on what that client has
+ * left elsewhere, the node tells the other live nodes, and waits briefly.
  */
+
+/* Over HTTP, a session gets a BEGIN at the sender, which may be refused. */
+#define SQL_NEWS_BOUND "bound"
+/* The session is free of the BEGIN with that token. Without a token: of every BEGIN so far. */
+#define SQL_NEWS_FREED "freed"
+/* The sender has refused a stray INSERT, so the session's transaction can never be whole. */
+#define SQL_NEWS_STRAY "stray"
+
+/* The next three are told with forward = true. Without that, jobs at different nodes may share a
+ * session_id, and only a ROLLBACK that strays is told as "moved". */
 
 /* Over HTTP, a session that has no transaction at the sender gets a BEGIN or a ROLLBACK. What it has
  * here takes only statements that name it, and is rolled back if an INSERT has not. */
@@ -121,13 +142,30 @@ void sql_orphans_free_refused(struct coord *coord, const char *login, const char
 struct sql_news {
     const char *event;
     const char *key;             /* of a session over HTTP */
+    const char *node, *token;    /* that has got its BEGIN; and the name of that BEGIN there */
     const char *login, *address; /* of a native connection */
 };
 /* refusal: that of a node, or NULL. A node that does not answer is only a warning. */
 typedef void sql_told_cb(void *arg, const struct error *refusal);
-/* Returns true, without calling done, if there is nobody to tell. The news is copied. */
+/* Only with forward = true. Returns true, without calling done, if there is nobody to tell. The news
+ * is copied. */
 bool sql_news_tell(struct coord *coord, const struct sql_news *news, sql_told_cb *done, void *arg);
 int sql_news_take(struct coord *coord, const struct sql_news *news, struct error *error);
+
+/* A statement *strays* if its session is bound at another node, and not at this one. */
+
+/* Brings sql_stray_node up to date for a turn that is not bound. Returns true, without calling done,
+ * if that needs no request. */
+bool sql_stray_check(const struct sql_turn *turn, void (*done)(void *arg), void *arg);
+/* Returns a node at which the turn's session is bound, or NULL. Valid until the loop's next turn. */
+const char *sql_stray_node(const struct sql_turn *turn);
+/* Rolls back the transaction that a stray INSERT has missed. Returns true as sql_news_tell does. */
+bool sql_stray_refuse(struct coord *coord, const struct access_caller *caller,
+                      const char *session_id, sql_told_cb *done, void *arg);
+/* For the end of a message about a stray statement. */
+#define SQL_STRAY_ADVICE                                                                           \
+    "Behind a load balancer, keep each session at one node, or set forward = true and send "       \
+    "chxa_txn with each statement"
 
 /* ---- for operators ---- */
 

@@ -16,13 +16,17 @@ struct binding {
     enum sql_state state;
     char *xid; /* NULL: it has no transaction */
     int64_t created_ms;
-    uint64_t n_writes;   /* that were answered in this process */
-    char *root;          /* of the disk that may have its marker; or NULL */
-    bool is_newer;       /* the format of that marker is */
-    bool is_locked;      /* a statement runs */
-    bool has_unnamed;    /* an INSERT has joined its transaction without naming it */
-    bool has_moved;      /* since its BEGIN: see SQL_NEWS_MOVED */
-    bool owes_overwrite; /* its BEGIN had chxa_overwrite, and no INSERT so far */
+    uint64_t n_writes;         /* that were answered in this process */
+    char *root;                /* of the disk that may have its marker; or NULL */
+    bool is_newer;             /* the format of that marker is */
+    bool is_locked;            /* a statement runs */
+    struct sql_stop holder;    /* stops that statement; it may be empty */
+    struct statement *waiting; /* the ROLLBACKs that wait for the lock, oldest first */
+    bool has_unnamed;          /* an INSERT has joined its transaction without naming it */
+    bool has_moved;            /* since its BEGIN: see SQL_NEWS_MOVED */
+    bool owes_overwrite;       /* its BEGIN had chxa_overwrite, and no INSERT so far */
+    char *token;    /* of its last BEGIN, until the other nodes are told that it is free */
+    bool is_untold; /* a running node may not know of that BEGIN */
     /* As its last BEGIN has told, or its marker; each may be NULL */
     char *user, *session_id;
     char *address;  /* only of a native connection */
@@ -44,6 +48,8 @@ struct coord_sessions {
     TAILQ_HEAD(, once) onces; /* implicit transactions that are being deduplicated */
     size_t n_active, n_committed, n_places;
     json_t *places; /* {user: how many are taken} */
+    json_t *strays; /* {key: {node: token}}: sessions that are bound at other nodes, oldest first */
+    uint64_t listed_after; /* coord->n_outages when we last asked for all of those */
     enum {
         MARKERS_UNREAD,
         MARKERS_READ, /* before recovery, which will read them again */
@@ -57,6 +63,8 @@ struct coord_sessions {
 struct binding *binding_find(const struct coord_sessions *sessions, const char *key);
 /* Gives a turn without a binding one, and locks it. */
 void sql_turn_bind(struct sql_turn *turn);
+/* Gives the turn the lock of its binding, which is not locked. */
+void sql_turn_lock(struct sql_turn *turn);
 /* The one setter of a binding's state. */
 void binding_set_state(struct coord *coord, struct binding *binding, enum sql_state state);
 /* Returns its transaction if that is open, else NULL. */
@@ -65,9 +73,28 @@ struct txn *binding_txn(struct coord *coord, const struct binding *binding);
 bool binding_touch(struct coord *coord, const struct binding *binding);
 /* Fails the session and rolls back its transaction, unless that is prepared or got its COMMIT. */
 void binding_abort(struct coord *coord, struct binding *binding, const char *reason);
+/* Stops the running statement for the caller's ROLLBACK, and begins that as binding_abort does. */
+void binding_interrupt(struct coord *coord, struct binding *binding, struct access_caller *caller);
 /* Frees a bound session without a turn. done may be NULL. */
 void binding_expire(struct coord *coord, struct binding *binding, void (*done)(void *arg),
                     void *arg);
+
+/* ---- elsewhere.c ---- */
+
+/* A statement waits so long for the other nodes. */
+#define ELSEWHERE_TIMEOUT_MS 2000U
+
+/* True if the node is another one, and can be asked. */
+bool elsewhere_is_peer(const struct coord *coord, const struct store_node *node);
+/* Tells all the news at once, as sql_news_tell does, whatever forward is. With done NULL, nothing
+ * waits. Otherwise *ret_missed is set if a running node may not have got them. */
+bool elsewhere_tell(struct coord *coord, const struct sql_news *news, size_t n_news,
+                    bool *ret_missed, sql_told_cb *done, void *arg);
+
+/* ---- strays.c ---- */
+
+void strays_note(struct coord_sessions *sessions, const struct sql_news *bound);
+void strays_forget(struct coord_sessions *sessions, const struct sql_news *freed);
 
 /* ---- places.c ---- */
 
@@ -82,6 +109,8 @@ void orphan_set(struct coord_sessions *sessions, struct binding *binding, bool i
 
 /* ---- statement.c ---- */
 
+/* Starts the first of binding->waiting. The binding is not locked. */
+void statement_resume(struct binding *binding);
 /* Frees the session of a turn that was taken, and removes its marker. */
 void statement_free_session(struct sql_turn *turn, sql_cb *done, void *arg);
 

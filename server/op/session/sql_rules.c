@@ -31,6 +31,13 @@ bool sql_rules_may_repeat(enum sql_state state, const struct sql_facts *facts)
            (facts->verb == VERB_COMMIT || facts->verb == VERB_ROLLBACK);
 }
 
+bool sql_rules_interrupts(const struct sql_facts *facts)
+{
+    return !facts->is_malformed && !facts->names_other &&
+           (facts->verb == VERB_ROLLBACK ||
+            (facts->verb == VERB_ROLLBACK_PREPARED && facts->names_own));
+}
+
 bool sql_rules_close(enum sql_state state, enum chxa_state record)
 {
     return has_transaction(state) && state != SQL_ENDING && record == CHXA_INITIALIZED;
@@ -116,6 +123,8 @@ static struct sql_ruling decide_free(enum sql_state state, const struct sql_fact
     if (verb == VERB_COMMIT && state == SQL_COMMITTED && !facts->is_malformed &&
         !facts->names_other && !facts->has_moved)
         return act(state, SQL_ANSWER);
+    if (verb == VERB_ROLLBACK && state == SQL_COMMITTED && facts->has_waited)
+        return refuse(state, SQL_TOO_LATE);
     if (!txn_verb_controls(verb) || facts->is_clickhouses)
         return act(SQL_FREE, SQL_PASS);
     if (facts->names_other)

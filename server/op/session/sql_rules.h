@@ -41,6 +41,7 @@ struct sql_facts {
     bool is_malformed;
     bool has_failed; /* the statement has met an error outside of these rules; any verb */
     bool is_second;  /* another statement of the session was running when it came */
+    bool has_waited; /* a ROLLBACK that has waited for such a statement */
     bool has_session;
     bool names_own;   /* the id in the statement is that of the session's transaction */
     bool names_other; /* a header or parameter names another transaction */
@@ -81,6 +82,7 @@ enum sql_refusal {
     SQL_CHANGED,
     SQL_MOVED,
     SQL_ONLY_APPENDS,
+    SQL_TOO_LATE,
 };
 
 struct sql_ruling {
@@ -102,6 +104,8 @@ bool sql_state_is_bound(enum sql_state state);
 enum sql_subject sql_rules_subject(enum sql_state state, enum txn_verb verb);
 /* True if the statement is instead about the transaction that its header or parameter names. */
 bool sql_rules_may_repeat(enum sql_state state, const struct sql_facts *facts);
+/* True if the statement stops a running one, and waits for it instead of being refused. */
+bool sql_rules_interrupts(const struct sql_facts *facts);
 struct sql_ruling sql_rules_decide(enum sql_state state, const struct sql_facts *facts);
 /* done: the ruling whose action has ended. record: the transaction's state afterwards. */
 struct sql_ruling sql_rules_conclude(struct sql_ruling done, enum sql_outcome outcome,

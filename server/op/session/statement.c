@@ -42,6 +42,7 @@ struct statement {
     struct session_marker marker;
     bool binds; /* it makes a new binding, which "mark" must sync */
     bool replay;
+    struct statement *next; /* in binding->waiting */
     sql_cb *done;
     void *arg;
 };
@@ -73,6 +74,11 @@ static enum sql_state state_of(const struct sql_turn *turn)
     if (turn->binding)
         return turn->binding->state;
     return turn->is_bound ? SQL_RESTORED : SQL_FREE;
+}
+
+static bool strays(const struct sql_turn *turn)
+{
+    return !sql_state_is_bound(state_of(turn)) && sql_stray_node(turn);
 }
 
 static struct sql_facts facts_of(const struct sql_turn *turn, const struct sql_request *request)
@@ -125,6 +131,30 @@ static void ask_for_place(struct statement *statement, const struct sql_request 
         place_set(coord->sessions, binding, true);
 }
 
+/* Makes a ROLLBACK the next statement of a session that was in use when it came. */
+static void wait_for_lock(struct statement *statement)
+{
+    struct binding *binding = statement->turn->binding;
+    struct statement **last = &binding->waiting;
+    while (*last)
+        last = &(*last)->next;
+    *last = statement;
+    if (binding->is_locked)
+        binding_interrupt(statement->turn->coord, binding, statement->request.caller);
+    else
+        statement_resume(binding);
+}
+
+void statement_resume(struct binding *binding)
+{
+    struct statement *statement = binding->waiting;
+    binding->waiting = statement->next;
+    sql_turn_lock(statement->turn);
+    statement->facts = facts_of(statement->turn, &statement->request);
+    statement->facts.has_waited = true;
+    op_start(&statement->op, &statement_kind, statement->turn->coord, NULL, NULL);
+}
+
 bool sql_turn_run(struct sql_turn *turn, const struct sql_request *asked, sql_cb *done, void *arg)
 {
     struct sql_request whole = *asked, *request = &whole;
@@ -146,7 +176,10 @@ bool sql_turn_run(struct sql_turn *turn, const struct sql_request *asked, sql_cb
         ask_for_place(statement, request);
     if (request->cause)
         error_set(&statement->op.error, request->cause->code, "%s", error_message(request->cause));
-    op_start(&statement->op, &statement_kind, turn->coord, NULL, NULL);
+    if (turn->is_second && sql_rules_interrupts(&facts) && !turn->coord->not_ready)
+        wait_for_lock(statement);
+    else
+        op_start(&statement->op, &statement_kind, turn->coord, NULL, NULL);
     return false;
 }
 
@@ -168,7 +201,11 @@ void statement_free_session(struct sql_turn *turn, sql_cb *done, void *arg)
 static void follow(struct statement *statement, struct sql_ruling ruling)
 {
     struct binding *binding = statement->turn->binding;
+    bool rolls_back = statement->facts.verb == VERB_ROLLBACK && ruling.refusal == SQL_ACCEPTED;
     statement->ruling = ruling;
+    if (statement->turn->has_lock && !sql_state_is_bound(ruling.state) &&
+        (rolls_back || sql_state_is_bound(binding->state)))
+        strays_forget(statement->op.coord->sessions, &(struct sql_news){.key = binding->key});
     /* Without the lock, a statement can only make the transaction fail. */
     if (statement->turn->has_lock ||
         (binding && binding->state == SQL_OPEN && ruling.state == SQL_FAILED))
@@ -218,16 +255,19 @@ static void statement_ask(struct op *op)
 
 /* ---- tell ---- */
 
-static struct sql_news news_of(const struct statement *statement)
+/* Returns the news for a node that a balancer may have sent this client to; no event if none. */
+static struct sql_news move_of(const struct statement *statement)
 {
     const struct sql_request *request = &statement->request;
     const struct sql_facts *facts = &statement->facts;
     const struct sql_turn *turn = statement->turn;
+    bool forwards = turn->coord->config->forward;
     bool is_here = sql_rules_subject(state_of(turn), facts->verb) == SQL_ABOUT_OWN;
-    bool begins = facts->verb == VERB_BEGIN && !facts->may_stray && !is_here;
-    bool rolls_back = facts->verb == VERB_ROLLBACK && (!is_here || facts->has_moved);
-    if (!turn->has_lock || statement->op.error.code || facts->is_malformed || facts->names_other ||
-        (may_be_clickhouses(statement) && turn->coord->sessions->clickhouses_own == OWN_ON))
+    bool begins = facts->verb == VERB_BEGIN && forwards && !facts->may_stray && !is_here;
+    bool rolls_back =
+        facts->verb == VERB_ROLLBACK && (forwards ? !is_here || facts->has_moved : strays(turn));
+    if (turn->coord->not_ready || statement->op.error.code || facts->is_malformed ||
+        facts->names_other)
         return (struct sql_news){0};
     if (request->session_id && (begins || rolls_back))
         return (struct sql_news){.event = SQL_NEWS_MOVED, .key = turn->key};
@@ -238,6 +278,19 @@ static struct sql_news news_of(const struct statement *statement)
     return (struct sql_news){0};
 }
 
+/* Even a BEGIN that is about to be refused binds its session, so the other nodes must know of it. */
+static struct sql_news bind_elsewhere(const struct sql_turn *turn)
+{
+    struct binding *binding = turn->binding;
+    free(binding->token);
+    binding->token = coord_op_id(turn->coord);
+    binding->is_untold = false;
+    return (struct sql_news){.event = SQL_NEWS_BOUND,
+                             .key = turn->key,
+                             .node = turn->coord->config->node,
+                             .token = binding->token};
+}
+
 static void told(void *arg, const struct error *refusal)
 {
     (void)refusal; /* only an INSERT can get one */
@@ -246,8 +299,21 @@ static void told(void *arg, const struct error *refusal)
 
 static void statement_tell(struct op *op)
 {
-    const struct sql_news news = news_of((struct statement *)op);
-    if (news.event == NULL || sql_news_tell(op->coord, &news, told, op))
+    const struct statement *statement = (struct statement *)op;
+    const struct sql_turn *turn = statement->turn;
+    enum txn_verb verb = statement->facts.verb;
+    if (!turn->has_lock || (verb != VERB_BEGIN && verb != VERB_ROLLBACK) ||
+        (may_be_clickhouses(statement) && op->coord->sessions->clickhouses_own == OWN_ON)) {
+        op_next(op);
+        return;
+    }
+    struct sql_news news[2] = {move_of(statement)};
+    size_t n = news[0].event != NULL;
+    if (verb == VERB_BEGIN && statement->request.session_id)
+        news[n++] = bind_elsewhere(turn);
+    else if (verb == VERB_ROLLBACK && n && strays(turn))
+        news[n++] = (struct sql_news){.event = SQL_NEWS_FREED, .key = turn->key};
+    if (elsewhere_tell(op->coord, news, n, &turn->binding->is_untold, told, op))
         op_next(op);
 }
 
@@ -535,7 +601,9 @@ static const struct {
     [SQL_MAY_STRAY] =
         {CHXA_E_INVALID_REQUEST,
          "BEGIN needs chxa_txn_required=1 in the URL of each statement, because a statement that "
-         "reaches another node would otherwise run outside the transaction (forward = true)"},
+         "reaches another node would otherwise run outside the transaction (forward = true). If a "
+         "proxy drops that "
+         "parameter, send the header X-Chxa-Transaction-Required: 1"},
     [SQL_NAMES_OTHER] = {CHXA_E_WRONG_STATE,
                          "chxa_txn or X-Chxa-Transaction names a transaction that is not the "
                          "session's: leave it out, or begin and end that one at /v1/transactions"},
@@ -557,6 +625,9 @@ static const struct {
     [SQL_ONLY_APPENDS] = {CHXA_E_INVALID_REQUEST,
                           "the BEGIN had chxa_overwrite, but no INSERT, so the rows would be "
                           "appended: give it to an INSERT of each table that is to be overwritten"},
+    [SQL_TOO_LATE] = {CHXA_E_WRONG_STATE,
+                      "the ROLLBACK came while the session's COMMIT was running, and that has "
+                      "succeeded: the rows are stored, and the session is free"},
     [SQL_MOVED] = {CHXA_E_WRONG_STATE,
                    "the session has got a BEGIN or a ROLLBACK at another node since its BEGIN at "
                    "this one: keep a session at one node, or name the transaction with chxa_txn "
@@ -590,6 +661,9 @@ static void explain(const struct statement *statement, struct buf *text)
         buf_printf(text, ". The store no longer has transaction %s", statement->xid);
     else if (refusal == SQL_NOT_OPEN)
         buf_puts(text, ", because its BEGIN has failed");
+    if (refusal == SQL_NO_TRANSACTION && strays(statement->turn))
+        buf_printf(text, ". The session's BEGIN went to node %s. " SQL_STRAY_ADVICE,
+                   sql_stray_node(statement->turn));
     if (is_unsure)
         buf_puts(text, ". Send the statement again");
     else if (refusal == SQL_LOCKED || statement->turn->binding == NULL)
@@ -597,7 +671,10 @@ static void explain(const struct statement *statement, struct buf *text)
     else if (state == SQL_ENDING)
         buf_puts(text, ". Send COMMIT or PREPARE TRANSACTION again to learn its outcome");
     else if (sql_state_is_bound(state) && state != SQL_OPEN)
-        buf_puts(text, ". The session takes no INSERT until you send ROLLBACK");
+        buf_printf(text, ". The session takes no INSERT until you send ROLLBACK%s",
+                   statement->turn->binding->is_untold
+                       ? ", except at another node that could not be told of its BEGIN"
+                       : "");
 }
 
 static void statement_finished(struct op *op, int code)

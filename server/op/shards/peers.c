@@ -174,6 +174,12 @@ static bool is_doubted(const struct peers *peers, const struct store_node *node)
     return link && link->epoch == node->epoch && clock_monotonic_ms() < link->doubted_until_ms;
 }
 
+bool peers_is_doubted(const struct peers *peers, const char *node)
+{
+    const struct store_node *found = node_named(peers, node);
+    return found && is_doubted(peers, found);
+}
+
 bool peers_is_own(struct peers *peers, const char *address)
 {
     return addresses_contain(peers->addresses, address);

@@ -54,6 +54,8 @@ int peers_choose(struct peers *peers, const char *const *addresses, size_t n_add
 bool peers_stands_at(struct peers *peers, const char *node, const char *address);
 /* True if the node holds its lock. A killed node does so until its session expires. */
 bool peers_is_live(const struct peers *peers, const char *node);
+/* True if the node has failed to serve our last request, not long ago. */
+bool peers_is_doubted(const struct peers *peers, const char *node);
 /* The other node as the store last showed it, valid until the next turn. NULL with SQLite. */
 const struct store_node *peers_find(const struct peers *peers, const char *node);
 /* True if it is another node of a ZooKeeper store, and holds no lock. */

@@ -55,7 +55,8 @@ struct coord {
     uint64_t swept_ms;   /* when the time-outs were last checked; detects a suspended process */
     char *store_trouble; /* why the store is reachable but accepts no changes; or NULL */
     char *not_ready;
-    char *silence; /* why the node steps aside while ClickHouse does not answer; or NULL */
+    uint64_t n_outages; /* grows whenever that is set */
+    char *silence;      /* why the node steps aside while ClickHouse does not answer; or NULL */
     bool store_ready, recovered, stopping;
     bool halted;         /* store and client are closing: no step runs, no waiter is served */
     struct op *recovery; /* running, or NULL */

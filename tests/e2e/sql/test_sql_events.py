@@ -152,7 +152,7 @@ def test_a_cancelled_insert_and_two_statements_at_once(engine, node, table):
     assert_doomed(session, engine, table)
 
     with session.begin().inserting(table) as finish:
-        for statement in ("SELECT 1", "COMMIT", "ROLLBACK", "BEGIN"):
+        for statement in ("SELECT 1", "COMMIT", "BEGIN"):
             session.fails(statement, "SESSION_IS_LOCKED", number=SESSION_IS_LOCKED)
         Session(node).begin().run(insert(engine.make("u", COLUMNS, DEFINITION), 1), "COMMIT")
         finish().ok()

@@ -53,6 +53,7 @@ static const struct {
     ROW(OPEN, FAILED, ROLLBACK, NAMES_OTHER, .verb = VERB_READ, .names_other = true, OPEN_RECORD),
     ROW(OPEN, FAILED, ANSWER, CAUSE, .verb = VERB_INSERT, .is_unread = true),
     ROW(OPEN, OPEN, ANSWER, LOCKED, .verb = VERB_COMMIT, .is_second = true, OPEN_RECORD),
+    ROW(COMMITTED, COMMITTED, ANSWER, TOO_LATE, .verb = VERB_ROLLBACK, .has_waited = true),
     ROW(OPEN, FAILED, ROLLBACK, LOCKED, .verb = VERB_INSERT, .is_second = true, OPEN_RECORD),
     /* after a failure, a time-out or a restart */
     ROW(FAILED, FAILED, ANSWER, NOT_OPEN, .verb = VERB_INSERT, .record = CHXA_ABORTED),

@@ -1,0 +1,180 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Behind a load balancer, a rollback leaves no row, with or without forward."""
+
+import itertools
+import types
+
+import pytest
+
+from clickhouse_http import ask
+from python_package import chxa
+from real_balancers import HAProxy, Nginx, start_balancer  # noqa: F401
+from rest import Client, until
+from sql_session import Session, insert, keys
+from tool import Tool
+
+BAD_ARGUMENTS = 36
+STRAYS = "the session's BEGIN went to node n1"
+
+pytestmark = pytest.mark.parametrize("engine_name", ["25.8"])
+each_balancer = pytest.mark.parametrize("kind", [HAProxy, Nginx])
+
+
+@pytest.fixture
+def start_replicas(start_shards):
+    """Two nodes with one replicated table, and one session at both of them."""
+
+    def start(**options):
+        shards = start_shards(n_shards=1, n_replicas=2, **options)
+        shards.make("t", "k UInt32", engine="ReplicatedMergeTree")
+        table, here = shards.table("t_local"), Session(shards.nodes[0])
+        there = Session(shards.nodes[1], **here.parameters)
+        for client in shards.clients:
+            until(lambda client=client: all(node["addresses"] for node in client.request("GET", "/v1/nodes")["nodes"]))
+
+        def stored():
+            shards.engines[0].query(f"SYSTEM SYNC REPLICA {table}")
+            return keys(shards.engines[0], table)
+
+        return types.SimpleNamespace(nodes=shards.nodes, table=table, here=here, there=there, stored=stored)
+
+    return start
+
+
+@pytest.mark.parametrize("implicit", ["false", "true"])
+def test_statements_at_another_node(start_replicas, implicit):
+    both = start_replicas(implicit_transactions=implicit)
+    here, there, table = both.here, both.there, both.table
+    there.run(insert(table, 1))
+
+    here.begin().run(insert(table, 90))
+    there.run("SELECT 1", "SET max_threads = 3")
+    there.fails("COMMIT", "no transaction", "node n1", "forward = true")
+    there.fails(insert(table, 91), STRAYS, "forward = true")
+    there.fails(f"INSERT INTO {table} SELECT 92", STRAYS)
+    Session(both.nodes[1], **here.parameters, user="admin").run(insert(table, 2))
+    here.fails("COMMIT", "an INSERT of its session went to another node")
+    there.run(insert(table, 3))
+
+    here.begin().run(insert(table, 93))
+    there.run("ROLLBACK", insert(table, 4))
+    here.fails("COMMIT", "at another node")
+    here.run("ROLLBACK")
+
+    there.begin().run(insert(table, 5), "COMMIT")
+    here.begin().run(insert(table, 94))
+    there.fails("COMMIT", "no transaction")  # it is no repeat of the last one
+    here.run("ROLLBACK")
+
+    here.begin("named")
+    named = Session(both.nodes[1], chxa_txn="named")
+    assert b"set forward = true" in named.send(insert(table, 95)).body
+    refusal = Client(both.nodes[1].url).write("named", f"INSERT INTO {table} FORMAT TSV", b"96\n").fails("NOT_OWNER")
+    assert "set forward = true" in refusal.error["message"]
+    assert both.stored() == [1, 2, 3, 4, 5]
+
+
+def test_jobs_that_share_a_session_id(start_replicas):
+    both = start_replicas()
+    numbers, expected = itertools.count(1), []
+    for jobs in itertools.permutations((both.here, both.there)):
+        for ends in itertools.product(("COMMIT", "ROLLBACK"), repeat=2):
+            for job in jobs:
+                job.run("SELECT 1", "BEGIN")
+            for job, end in zip(jobs, ends, strict=True):
+                inside, outside = next(numbers), next(numbers)
+                job.run(insert(both.table, inside), end, "ROLLBACK", insert(both.table, outside))
+                expected += [inside, outside] if end == "COMMIT" else [outside]
+    assert both.stored() == expected
+
+
+def test_a_node_stops_or_starts_between_two_inserts(start_replicas):
+    both = start_replicas()
+    here, there, table = both.here, both.there, both.table
+    here.begin().run(insert(table, 90))
+    both.nodes[0].stop()
+    there.fails(insert(table, 91), STRAYS)
+    there.run("ROLLBACK", "BEGIN", insert(table, 1), "COMMIT")
+
+    later = Session(both.nodes[1]).begin()
+    later.run(insert(table, 92))
+    both.nodes[0].start()
+    Session(both.nodes[0], **later.parameters).fails(insert(table, 93), "BEGIN went to node n2")
+    later.run("ROLLBACK")
+    assert both.stored() == [1]
+
+
+def test_a_refused_begin_binds_its_session_at_all_nodes(start_replicas):
+    both = start_replicas(forward="true")
+    here, there, table = both.here, both.there, both.table
+    reply = here.fails("BEGIN", "X-Chxa-Transaction-Required", number=BAD_ARGUMENTS)
+    assert b"takes no INSERT until you send ROLLBACK" in reply.body and b"except" not in reply.body
+    here.fails(insert(table, 90), "BEGIN has failed")
+    there.fails(insert(table, 91), STRAYS)
+    here.run("ROLLBACK")
+    there.run(insert(table, 1))
+
+    both.nodes[1].freeze()
+    here.fails("BEGIN", "except at another node", number=BAD_ARGUMENTS)
+    both.nodes[1].thaw()
+    assert both.stored() == [1]
+
+
+@each_balancer
+@pytest.mark.parametrize("forward", ["false", "true"])
+def test_a_script_that_goes_on_after_errors_behind_round_robin(start_replicas, start_balancer, kind, forward):
+    both = start_replicas(forward=forward)
+    balancer = start_balancer(kind, both.nodes, kind.ROUND_ROBIN)
+    for n_inserts, end in itertools.product((1, 2, 3), ("ROLLBACK", "COMMIT")):
+        session = Session(balancer)
+        session.send("BEGIN TRANSACTION")
+        replies = [session.send(insert(both.table, key)) for key in range(n_inserts)]
+        assert b"BEGIN went to node" in replies[0].body, replies
+        assert (session.send(end).status == 200) == (end == "ROLLBACK")
+    assert both.stored() == []
+
+
+@each_balancer
+def test_the_configurations_of_the_manual(start_replicas, start_balancer, kind, home):
+    both = start_replicas(forward="true")
+    balancer, table = start_balancer(kind, both.nodes), both.table
+    owners = set()
+    for key in itertools.count():
+        session = Session(balancer, chxa_txn_required=1).begin()
+        session.run(insert(table, 90), insert(table, 91), "ROLLBACK", "BEGIN", insert(table, key), "COMMIT")
+        owners.add(Client(balancer.url).get(session.xid).ok()["owner"])
+        if len(owners) == 2:
+            break
+        assert key < 60, "all sessions go to one node"
+    assert both.stored() == [*range(key + 1)]
+
+    (home / "large.tsv").write_text("1000000\n" * 300_000)
+    Tool(balancer.url)("load", "--table", table, home / "large.tsv")
+    assert len(both.stored()) == key + 1 + 300_000
+
+    # The other node relays these, and keeps its client waiting by itself.
+    named = Session(both.nodes[0], chxa_txn_required=1).begin("long")
+    statement = f"INSERT INTO {table} SELECT 2000000 + sleep(2)"
+    for to in (balancer, both.nodes[1]):
+        ask(to.url, body=statement, chxa_txn="long", send_progress_in_http_headers=1).ok()
+    named.run("COMMIT")
+    assert both.stored()[-3:] == [1000000, 2000000, 2000000]
+
+
+def test_the_limits_of_nginx_are_named(engine, start_node, start_balancer, home):
+    node = start_node(engine, "sqlite", forward="true")
+    table = engine.make("t", "k UInt32", "ENGINE = MergeTree ORDER BY k")
+    small = start_balancer(Nginx, [node], ("client_max_body_size 0", "client_max_body_size 1k"))
+    rows = "".join(f"{key}\n" for key in range(50_000))
+    (home / "rows.tsv").write_text(rows)
+    told = Tool(small.url)("load", "--table", table, home / "rows.tsv", exit=1).err
+    assert "client_max_body_size" in told and "check the address" not in told
+    with pytest.raises(chxa.errors.BadAnswer, match="client_max_body_size"):
+        with chxa.transaction(chxa.Node(small.url), "large") as txn:
+            txn.raw_insert(table, insert_block=rows.encode(), fmt="TSV")
+
+    hasty = start_balancer(Nginx, [node], ("proxy_read_timeout 1h", "proxy_read_timeout 4s"))
+    endless = "SELECT number + sleepEachRow(1) FROM numbers(1000) SETTINGS max_block_size = 1"
+    told = Tool(hasty.url)("load", "--query", f"INSERT INTO {table} {endless}", exit=3).err
+    assert "proxy_read_timeout" in told and "check the address" not in told
+    assert keys(engine, table) == []
