@@ -7,7 +7,7 @@ import subprocess
 
 import servers
 
-REVISIONS = ("8f42924", "7a0c8d8", "7470137", "78173cc")
+REVISIONS = ("8f42924", "7a0c8d8", "7470137", "78173cc", "b05027a")
 
 
 def _once(folder, make):
@@ -23,7 +23,8 @@ def _once(folder, make):
 
 
 def _build(source, build, *options, target="all"):
-    configure = ["cmake", "-S.", f"-B{build}", "-GNinja", "-DCHXA_TESTS=OFF", *options]
+    """Builds without optimization, which is several times faster."""
+    configure = ["cmake", "-S.", f"-B{build}", "-GNinja", "-DCHXA_TESTS=OFF", "-DCMAKE_BUILD_TYPE=None", *options]
     for command in (configure, ["ninja", f"-C{build}", target]):
         done = subprocess.run(command, cwd=source, capture_output=True, text=True, check=False)
         assert done.returncode == 0, f"{source} does not build:\n{done.stdout[-3000:]}{done.stderr[-3000:]}"

@@ -60,6 +60,8 @@ def send(url, body="", method="POST"):
     ("7470137", "cluster --modern", True),
     ("78173cc", "", True),
     ("78173cc", "cluster", False),
+    ("b05027a", "", True),
+    ("b05027a", "cluster", False),
 ])
 def test_folder_keeps_its_engine_and_its_data(quickstart, revision, words, left_running):
     url = quickstart(revision, *words.split())
