@@ -358,6 +358,35 @@ paths:
           content: {application/json: {schema: {$ref: "#/components/schemas/Outcome"}}}
         default: {$ref: "#/components/responses/Failed"}
 
+  /v1/transactions/{xid}/check-rows:
+    parameters:
+      - {$ref: "#/components/parameters/Xid"}
+    post:
+      tags: [transactions]
+      operationId: checkRows
+      summary: Whether the rows of a committed load have been deleted since; it changes nothing
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                repeats: {type: string, description: The committed load. The path then names an open transaction with the same writes.}
+      responses:
+        "200":
+          description: PROTOCOL.md explains the answers, under "Deleted rows".
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [rows]
+                properties:
+                  rows: {type: string, enum: [kept, gone, unsure, unstaged]}
+        "307": {$ref: "#/components/responses/ToOwner"}
+        default: {$ref: "#/components/responses/Failed"}
+
   /v1/transactions/{xid}/resolve:
     parameters:
       - {$ref: "#/components/parameters/Xid"}

@@ -181,11 +181,15 @@ static int publish(struct load *load)
 static int compare(struct load *load)
 {
     struct chxa_error error;
+    int rc = load_deleted_look(load);
+    if (rc != TOOL_OK)
+        return rc;
     waiting_begin();
     int code = chxa_replay(load->tool->client, load->xid, &load->txn, &error);
     waiting_end();
-    int rc = code == CHXA_OK ? TOOL_OK : ask_failed(load->tool, load->xid, &error);
-    return rc == TOOL_OK ? send_writes(load) : rc;
+    rc = code == CHXA_OK ? send_writes(load) : ask_failed(load->tool, load->xid, &error);
+    return rc == TOOL_OK && load->needs_rows ? load_deleted_compare(load, make_xid(&load->plan))
+                                             : rc;
 }
 
 /* ---- the command ---- */

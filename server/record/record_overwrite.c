@@ -191,7 +191,7 @@ static int refuse_outside(json_t *outside, const struct chxa_write *entry, const
                                        "if it has other partitions, use views=skip and overwrite "
                                        "it with a write of its own"
                                      : "Name them as in system.parts.partition_id, or leave those "
-                                       "rows out");
+                                       "rows out. A named partition loses all its old rows");
         free(ids);
     }
     json_decref(outside);

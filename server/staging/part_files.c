@@ -6,6 +6,7 @@
 #include "staging/part_files.h"
 
 #include "base/mem.h"
+#include "proto/member.h"
 #include "staging/part_dirs.h"
 #include "staging/part_mark.h"
 
@@ -204,6 +205,33 @@ int dirs_link_part(int from, int dir, const char *name, uint64_t *ret_bytes)
     return result;
 }
 
+static uint64_t earlier_of(uint64_t expires_s, const json_t *rule)
+{
+    uint64_t least_s = (uint64_t)member_number(rule, "min");
+    return least_s && least_s < expires_s ? least_s : expires_s;
+}
+
+/* Returns when a TTL may first remove one of the part's rows, in Unix seconds. 0: it is not known. */
+static uint64_t read_expiry(int dir, const struct part_checksums *checksums)
+{
+    static const char *const lists[] = {"rows_where", "group_by"};
+    struct buf raw = {0};
+    uint64_t expires_s = INT64_MAX;
+    if (part_checksums_find(checksums, "ttl.txt") == NULL)
+        return expires_s;
+    const char *text = dirs_read_file(dir, "ttl.txt", 0, &raw) ? NULL : strchr(buf_str(&raw), '{');
+    json_t *rules = text ? json_loads(text, 0, NULL) : NULL;
+    expires_s = rules ? earlier_of(expires_s, json_object_get(rules, "table")) : 0;
+    for (size_t i = 0; i < sizeof lists / sizeof *lists; i++) {
+        const json_t *list = json_object_get(rules, lists[i]);
+        for (size_t j = 0; j < json_array_size(list); j++)
+            expires_s = earlier_of(expires_s, json_array_get(list, j));
+    }
+    json_decref(rules);
+    buf_clear(&raw);
+    return expires_s;
+}
+
 /* Sets the part's checksum, identity and content from one read of checksums.txt. */
 static int identify(int dir, struct chxa_part *part)
 {
@@ -225,6 +253,7 @@ static int identify(int dir, struct chxa_part *part)
         struct city_hash block_id = part_checksums_block_id(&checksums);
         part->block_id_low = block_id.low;
         part->block_id_high = block_id.high;
+        part->expires_s = read_expiry(dir, &checksums);
     }
     part_checksums_clear(&checksums);
     buf_clear(&raw);

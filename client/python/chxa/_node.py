@@ -224,6 +224,10 @@ class Node:
         """GET /v1/`path`."""
         return self._request(lambda url: self._json("GET", url, f"/v1/{path}", parameters)[1])
 
+    def post(self, path: str, body: Json) -> Json:
+        """POSTs a question to /v1/`path`."""
+        return self._request(lambda url: self._json("POST", url, f"/v1/{path}", {}, body)[1])
+
     def find(self, xid: str) -> Json | None:
         """The record of a transaction; None if the node does not know it."""
         try:

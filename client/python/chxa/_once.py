@@ -12,11 +12,13 @@ from __future__ import annotations
 import hashlib
 from typing import TYPE_CHECKING, Any
 
-from . import errors
+from . import _rows, errors
+from ._deleted import DeletedRows
 from ._names import as_id
 from ._node import Json, Node, as_node, log
 from ._sink import take_over
 from ._transaction import Phase, Transaction
+from ._writer import Settings
 
 if TYPE_CHECKING:
     from clickhouse_connect.driver.client import Client
@@ -41,15 +43,35 @@ class _Attempt(Transaction):
 class _Replay(Transaction):
     """Stands for the transaction that an earlier run has prepared or committed."""
 
-    def __init__(self, node: Node, sink: str, earlier: Json, quorum: int, compare: bool) -> None:
+    def __init__(self, node: Node, sink: str, earlier: Json, quorum: int, compare: bool, accept_deleted: bool) -> None:
         super().__init__(node, earlier["xid"], sink, earlier["epoch"], quorum)
         self.replay = self._prepared = True
         self._compare, self._state = compare, earlier.get("state", "Committed").lower()
         self._earlier_meta = earlier["meta"]
+        self._deleted = None if accept_deleted or self._state != "committed" else DeletedRows(node, self.xid)
         log.warning("an earlier run has %s %s, so this run is a replay and loads nothing", self._state, self.xid)
         self._stay_alive()  # for the receipts of workers
 
+    def _touch(self) -> bool:
+        if self._deleted:
+            self._deleted.touch()
+        return super()._touch()
+
+    def _stage(self, write_id: str, rows: _rows.Rows, settings: Settings) -> None:
+        if repeat := self._deleted and self._deleted.destination():
+            self._node.write(rows, {**(settings or {}), "chxa_write_id": write_id, "chxa_txn": repeat})
+        else:
+            super()._stage(write_id, rows, settings)
+
     def _meta(self) -> Any:
+        if self._deleted and self._deleted.are_gone():
+            raise errors.WriteIdReused(
+                f"an earlier run has committed {self.xid}, but its rows in a table have been deleted, dropped or "
+                f"truncated since, and nothing of this run was loaded. To load again, remove what is left of that "
+                f"run in other tables, free the name with `chxa retire {self._sink}`, and run again. To leave the "
+                f"rows deleted, pass accept_deleted=True. A daily job should replace its day with txn.overwrite, "
+                f"under a new name for each run"
+            )
         earlier = self._earlier_meta.get("sha256") if isinstance(self._earlier_meta, dict) else None
         if self._compare and self._writes and earlier != _sha256(self._writes):
             raise errors.WriteIdReused(self._explain(earlier == _sha256(set())))
@@ -82,6 +104,8 @@ class _Replay(Transaction):
 
     def _clean_up(self) -> None:
         """This run's exception says nothing about what the earlier run has promised to others."""
+        if self._deleted:
+            self._deleted.close()
         if self._phase is Phase.OPEN:
             self._drop_receipts()
 
@@ -91,6 +115,7 @@ def transaction(
     name: str,
     *,
     compare: bool = True,
+    accept_deleted: bool = False,
     quorum: int = 0,
     copies: int = 0,
     copies_min: int = 0,
@@ -102,16 +127,17 @@ def transaction(
 
     If an earlier run has prepared or committed it, `replay` is true and the inserts send nothing.
     The end of the block then raises WriteIdReused if this run's rows differ, unless `compare` is false.
+    It also does if the committed rows were deleted since, unless `accept_deleted` is true.
     """
     node = as_node(client)
     xid = as_id("the name", name, NAME_LENGTH_MAX)
     sink = f"once:{xid}"
     entry = node.get(f"sinks/{sink}")
     if entry["checkpoint"]:
-        return _Replay(node, sink, entry["checkpoint"], quorum, compare)
+        return _Replay(node, sink, entry["checkpoint"], quorum, compare, accept_deleted)
     epoch, prepared = take_over(node, sink, entry["epoch"], quorum)
     if earlier := prepared[0] if prepared else node.get(f"sinks/{sink}")["checkpoint"]:
-        return _Replay(node, sink, earlier, quorum, compare)
+        return _Replay(node, sink, earlier, quorum, compare, accept_deleted)
     first = node.find(xid)
     if first and first["sink"] != sink and first["state"] != "Aborted":
         raise errors.WrongState(f"another client has a transaction {xid}, which is {first['state']}: use another name")

@@ -182,6 +182,7 @@ class Writer:
         """Makes the commit replace partitions of the table by all the transaction's rows for it.
 
         `partitions` are ids as in system.parts.partition_id, "written" for those that get rows, or "all".
+        A partition loses all its rows: in a monthly table, those of the whole month.
         A table with materialized views needs `views`: "overwrite", "apply" or "skip".
         """
         settings = {"chxa_overwrite": _overwrite_value(partitions)} | ({"chxa_views": views} if views else {})

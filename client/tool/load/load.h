@@ -6,6 +6,7 @@
  *   load_plan.c     the files, their formats and write ids
  *   load_target.c   asks the node about the table
  *   load_resume.c   decides whether an existing transaction is this load's
+ *   load_deleted.c  refuses a replay whose rows are gone
  *   load_write.c    sends the files, each through load_input.h
  *   load_select.c   sends an INSERT … SELECT, which needs none
  *   load_overwrite.c  --overwrite
@@ -28,13 +29,14 @@ struct load {
     const char *state; /* of the transaction before this run; "": it did not exist */
     const char *past;  /* if already closed for writes: "was committed at …"; otherwise "" */
     bool is_spent;     /* it has ended without a row, so its id may be freed */
+    bool needs_rows;   /* only its rows, staged again, can show whether they were deleted */
     struct progress progress;
     /* the node's limits; 0: none */
     uint64_t writes_max, body_bytes_max;
     /* Many files share writes, so that they make few parts. */
     size_t files_per_write; /* 0: each has its own */
     json_t *unmatched;      /* ids of writes from an earlier run that no file has matched yet */
-    json_t *notes;          /* lines to print when all files are staged */
+    json_t *notes;          /* lines to print when all files are staged; NULL: none */
     json_t *headers;        /* for load_siblings.h */
     bool is_over_limit;     /* of parts: the same files would fail again */
     bool is_short;          /* of --min-rows */
@@ -58,6 +60,11 @@ void load_resume_plan(struct load *load);
 const char *load_resume_shared_id(const struct load *load, size_t first);
 /* The id belongs to another load; nothing was changed. */
 int load_resume_refuse(struct load *load, const char *why);
+
+/* Refuses the replay of a committed load whose rows are gone, or sets needs_rows. */
+int load_deleted_look(struct load *load);
+/* The same after needs_rows, once the files are compared. xid: a new id, for staging them again. */
+int load_deleted_compare(struct load *load, const char *xid);
 
 enum load_owner {
     LOAD_OWNER_KEPT,       /* it answers, or the transaction has no copies */

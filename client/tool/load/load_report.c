@@ -52,7 +52,7 @@ void load_report_note(struct load *load, const struct load_file *file, const cha
     const char *note = !has_rows  ? "it has no rows"
                        : detected ? tool_printf("detected: %s", detected)
                                   : NULL;
-    if (note == NULL)
+    if (note == NULL || load->notes == NULL)
         return;
     if (json_object_get(load->notes, text_safe(note)) == NULL)
         json_object_set_new(load->notes, text_safe(note), json_array());

@@ -7,13 +7,16 @@
 #include "base/mem.h"
 #include "op/commit/commit_private.h"
 #include "op/txn/txn_writes.h"
+#include "proto/advice.h"
 #include "proto/member.h"
+#include "proto/text.h"
 #include "sql/sql.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-#define PARTS_MAX 500U /* they must fit into a meta */
+#define PARTS_MAX      500U /* they must fit into a meta */
+#define NOTE_BYTES_MAX (128U << 10U)
 
 json_int_t commit_note_content(const struct chxa_record *record, const struct chxa_target *target)
 {
@@ -45,6 +48,16 @@ static json_t *note_part(const struct commit_table *table, const struct commit_p
     return noted;
 }
 
+static void note_ttl(const struct commit_table *table, const char *ttl, json_t *noted)
+{
+    uint64_t expires_s = INT64_MAX;
+    for (size_t i = 0; i < table->n_parts; i++)
+        if (table->parts[i].part.expires_s < expires_s)
+            expires_s = table->parts[i].part.expires_s;
+    json_object_set_new(noted, "ttl", json_string(ttl));
+    json_object_set_new(noted, "expires_s", json_integer((json_int_t)expires_s));
+}
+
 static json_t *note_table(const struct commit *commit, const struct commit_table *table,
                           bool with_parts)
 {
@@ -58,15 +71,27 @@ static json_t *note_table(const struct commit *commit, const struct commit_table
     json_t *noted = json_pack(
         "{s:s, s:s, s:I, s:o*}", "identity", member_text(schema, "uuid"), "path", buf_str(&path),
         "content", commit_note_content(&commit->op.txn->record, table->target), "parts", parts);
+    if (*member_text(schema, "ttl"))
+        note_ttl(table, member_text(schema, "ttl"), noted);
     buf_clear(&path);
     json_decref(schema);
     return noted;
 }
 
-void commit_note_outcome(const struct commit *commit, struct chxa_record *record)
+/* True if a later run may come with the same name, or that of this branch's root. */
+static bool is_named_load(const struct chxa_record *record)
 {
-    if (record->meta == NULL || strcmp(record->meta, COMMIT_NOTE_WANTED) != 0)
-        return;
+    const char *xid = record->parent ? record->parent : record->xid;
+    if (record->checkpointed || record->copy_of || record->overwrites)
+        return false;
+    if (record->sink)
+        return chxa_has_prefix(record->sink, ADVICE_LOAD_PREFIX);
+    return !chxa_has_prefix(xid, "sql:") && !chxa_has_prefix(xid, "native:") &&
+           !chxa_has_prefix(xid, "insert:") && !chxa_has_prefix(xid, "token:");
+}
+
+static json_t *note_tables(const struct commit *commit)
+{
     json_t *tables = json_object();
     size_t n_parts = 0;
     for (size_t i = 0; i < commit->n_tables; i++) {
@@ -77,8 +102,21 @@ void commit_note_outcome(const struct commit *commit, struct chxa_record *record
         json_object_set_new(tables, buf_str(&key), note_table(commit, table, n_parts <= PARTS_MAX));
         buf_clear(&key);
     }
-    json_t *meta = json_pack("{s:o}", COMMIT_NOTE_KEY, tables);
-    free(record->meta);
-    record->meta = mem_made(json_dumps(meta, JSON_COMPACT));
-    json_decref(meta);
+    return tables;
+}
+
+void commit_note_outcome(const struct commit *commit, struct chxa_record *record)
+{
+    bool is_wanted = record->meta && strcmp(record->meta, COMMIT_NOTE_WANTED) == 0;
+    if (!is_wanted && !is_named_load(record))
+        return;
+    json_t *tables = note_tables(commit);
+    json_t *note = is_wanted ? json_pack("{s:o}", COMMIT_NOTE_KEY, tables) : tables;
+    char *text = mem_made(json_dumps(note, JSON_COMPACT));
+    if (is_wanted)
+        mem_replace(&record->meta, text);
+    else if (strlen(text) <= NOTE_BYTES_MAX)
+        mem_replace(&record->attached, text);
+    free(text);
+    json_decref(note);
 }

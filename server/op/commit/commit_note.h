@@ -4,7 +4,11 @@
  * which says where its parts went. That costs no query, and no change of the store:
  *
  *   {"attached": {"db.table": {"identity": its UUID, "path": in ZooKeeper, in hex,
- *                              "content": commit_note_content, "parts": as in op/session/part_fate.h}}}
+ *                              "content": commit_note_content, "parts": as in op/session/part_fate.h,
+ *                              "ttl": its TTL, if any, "expires_s": when that may remove a row}}}
+ *
+ * A named load's meta is its client's. So its record gets the same tables in the field `attached`,
+ * which earlier releases pass over. Streams, and ids that chxad has made up, get no note.
  *
  * What the commit does not know is left out. Pure.
  */

@@ -2,12 +2,14 @@
  *
  * See rerun.h. The questions about each table, as far as they are needed:
  *
- *   its window ──> a replica's tasks ──> the parts ──> after a DELETE, their rows ──> the rows' values
+ *   a load's TTL ──> its window ──> a replica's tasks ──> the parts ──> after a DELETE, their rows
+ *   ──> the rows' values
  *
  * The functions stand in the reverse order of their calls.
  */
 #include "op/session/rerun.h"
 
+#include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "ch/ch_ask.h"
@@ -55,11 +57,10 @@ int rerun_refuse(const char *xid, struct error *error)
 
 int rerun_wait(const char *cause, struct error *error)
 {
-    return error_set(
-        error, CHXA_E_BUSY,
-        "an INSERT with this query id or token was committed before, and chxad cannot tell yet "
-        "whether its rows are still there: try again. %s",
-        cause);
+    return error_set(error, CHXA_E_BUSY,
+                     "rows with this name, query id or token were committed before, and chxad "
+                     "cannot tell yet whether they are still there: try again. %s",
+                     cause);
 }
 
 enum rerun_verdict rerun_sum(const bool seen[RERUN_N_VERDICTS])
@@ -78,9 +79,22 @@ static const struct filled *current(const struct judging *judging)
     return &judging->walk.filled[judging->walk.at];
 }
 
+static bool is_load(const struct judging *judging)
+{
+    return judging->walk.record.attached != NULL;
+}
+
+static enum rerun_verdict verdict_on_tables(const struct judging *judging)
+{
+    const bool *seen = judging->seen;
+    if (!is_load(judging) || seen[RERUN_UNSEEN] || !(seen[RERUN_NEW] || seen[RERUN_UNSTAGED]))
+        return rerun_sum(seen);
+    return seen[RERUN_NEW] ? RERUN_NEW : RERUN_UNSTAGED;
+}
+
 static void judging_end(struct judging *judging, int code, struct error *error)
 {
-    judging->done(judging->arg, code, error, rerun_sum(judging->seen));
+    judging->done(judging->arg, code, error, verdict_on_tables(judging));
     walk_clear(&judging->walk);
     json_decref(judging->parts);
     free(judging);
@@ -93,21 +107,24 @@ static void judging_wait(struct judging *judging, const char *cause)
     error_clear(&error);
 }
 
-static table_window_cb window_read;
+static void judge_next_table(struct judging *judging);
 
 static void table_judged(struct judging *judging, enum rerun_verdict verdict)
 {
     judging->seen[verdict] = true;
     judging->walk.at++;
-    if (verdict == RERUN_UNSEEN || !walk_on(&judging->walk, window_read))
+    if (verdict == RERUN_UNSEEN)
         judging_end(judging, 0, NULL);
+    else
+        judge_next_table(judging);
 }
 
-/* otherwise: the verdict if the server is too old for the question. */
+/* otherwise: the verdict if the server is too old for the question, or refuses it for a load. */
 static bool has_failed(struct judging *judging, int code, const struct error *error,
                        enum rerun_verdict otherwise)
 {
-    if (code == CHXA_E_CLICKHOUSE_REJECTED && !judging->walk.coord->caps.has_uuid) {
+    if (code == CHXA_E_CLICKHOUSE_REJECTED &&
+        (!judging->walk.coord->caps.has_uuid || is_load(judging))) {
         log_warn("cannot look for the rows of an earlier INSERT", "xid=%s error=\"%s\"",
                  judging->walk.record.xid, error_message(error));
         table_judged(judging, otherwise);
@@ -295,6 +312,43 @@ static void window_read(void *arg, int code, struct error *error, const struct t
         ask_about_parts(judging, window);
 }
 
+/* ---- a load's TTL ---- */
+
+/* The parts knew when they expire, but only under the TTL that the table had then. */
+static bool may_have_expired(const struct judging *judging, const struct ch_table *table)
+{
+    const json_t *noted = walk_noted(&judging->walk);
+    json_t *schema = json_loads(table->schema, 0, NULL);
+    const char *ttl = member_text(schema, "ttl");
+    bool may = strcmp(ttl, member_text(noted, "ttl")) != 0 ||
+               (*ttl && member_number(noted, "expires_s") <= clock_wall_ms() / 1000);
+    json_decref(schema);
+    return may;
+}
+
+static void table_loaded(void *arg, int code, struct error *error, struct ch_table *table)
+{
+    struct judging *judging = arg;
+    if (code && chxa_error_retryable(code))
+        judging_wait(judging, error_message(error));
+    else if (code == 0 && may_have_expired(judging, table))
+        table_judged(judging, RERUN_RETRY);
+    else
+        walk_on(&judging->walk, window_read);
+}
+
+static void judge_next_table(struct judging *judging)
+{
+    struct coord *coord = judging->walk.coord;
+    if (judging->walk.at == judging->walk.n_filled)
+        judging_end(judging, 0, NULL);
+    else if (is_load(judging))
+        table_cache_load(coord->tables, &coord->caps, TABLE_KNOWN, current(judging)->database,
+                         current(judging)->table, NULL, table_loaded, judging);
+    else
+        walk_on(&judging->walk, window_read);
+}
+
 void rerun_judge_here(struct coord *coord, const struct rerun_question *question, rerun_cb *done,
                       void *arg)
 {
@@ -302,9 +356,10 @@ void rerun_judge_here(struct coord *coord, const struct rerun_question *question
     json_t *meta = record->meta ? json_loads(record->meta, 0, NULL) : NULL;
     json_t *copy = chxa_copy_read(record);
     json_t *note = question->note ? question->note : json_object_get(meta, COMMIT_NOTE_KEY);
+    note = record->attached ? json_loads(record->attached, 0, NULL) : json_incref(note);
     struct judging *judging = mem_alloc(sizeof *judging);
     *judging = (struct judging){
-        .walk = {.coord = coord, .note = json_incref(note)},
+        .walk = {.coord = coord, .note = note},
         .repeat = question->repeat,
         .is_ours = strcmp(record->owner, coord->config->node) == 0 && record->picked == NULL,
         .has_copy = strcmp(member_text(copy, "node"), coord->config->node) == 0,
@@ -312,10 +367,14 @@ void rerun_judge_here(struct coord *coord, const struct rerun_question *question
         .arg = arg,
     };
     walk_begin(&judging->walk, record);
+    if (is_load(judging))
+        walk_narrow(&judging->walk);
     bool has_oddity = record->heuristic || record->converted_to;
     judging->seen[RERUN_RETRY] = has_oddity || judging->walk.n_filled == 0;
     json_decref(copy);
     json_decref(meta);
-    if (has_oddity || !walk_on(&judging->walk, window_read))
+    if (has_oddity)
         judging_end(judging, 0, NULL);
+    else
+        judge_next_table(judging);
 }

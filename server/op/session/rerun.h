@@ -6,6 +6,11 @@
  * Only proof makes it a new run. Where no drop and no DELETE has left a trace, it is a retry.
  * Rows that this node's server cannot see are judged by a node that sees them (rerun_nodes.c).
  *
+ * The replay of a named load, whose record has `attached`, gets the same look. A new run then fails
+ * and stores nothing, so three things differ. One table that has lost all the load's rows is enough,
+ * whatever its views have kept. Rows that a TTL may have removed count as kept. So do those that no
+ * running node can see.
+ *
  * Threads: the loop's. The callback may be called at once.
  */
 #ifndef CHXA_OP_SESSION_RERUN_H

@@ -33,7 +33,7 @@ struct round {
     const char *repeat;
     json_t *branches; /* those that are left */
     bool seen[RERUN_N_VERDICTS];
-    bool has_parts, overwrites;
+    bool has_parts, overwrites, is_load;
     /* Of the current root or branch */
     struct chxa_record record; /* without its writes */
     json_t *note;
@@ -54,7 +54,8 @@ static void clear_current(struct round *round)
 
 static void round_end(struct round *round, int code, struct error *error)
 {
-    round->seen[RERUN_RETRY] |= round->overwrites && !round->has_parts;
+    round->seen[RERUN_RETRY] |= round->is_load ? round->overwrites || !round->has_parts
+                                               : round->overwrites && !round->has_parts;
     round->done(round->arg, code, error, rerun_sum(round->seen));
     clear_current(round);
     json_decref(round->branches);
@@ -119,6 +120,8 @@ static void ask_another(struct round *round)
         json_array_remove(round->others, 0);
     } else if (round->error.code == CHXA_E_BUSY) { /* the owner has said why */
         round_end(round, round->error.code, &round->error);
+    } else if (round->is_load) {
+        judged(round, RERUN_RETRY);
     } else {
         round_wait(round, round->error.code ? error_message(&round->error)
                                             : "No running node has a replica of their tables");
@@ -212,6 +215,7 @@ void rerun_judge(struct coord *coord, const struct rerun_question *question, rer
     *round = (struct round){
         .coord = coord,
         .repeat = question->repeat,
+        .is_load = root->attached != NULL,
         .branches = root->heuristic ? json_array() : chxa_branches_elsewhere(root),
         .done = done,
         .arg = arg,

@@ -616,7 +616,8 @@ static const struct {
     [SQL_IRREVERSIBLE] =
         {CHXA_E_WRONG_STATE,
          "a rollback could not undo this statement, so it was not run. A transaction allows only "
-         "INSERT, SELECT, WITH, SHOW, DESCRIBE, EXISTS, EXPLAIN, SET and USE"},
+         "INSERT, SELECT, WITH, SHOW, DESCRIBE, EXISTS, EXPLAIN, SET and USE. In place of a DELETE "
+         "or TRUNCATE, overwrite the rows: see \"Replace a part of a partition\" in overwrite.md"},
     [SQL_NOT_OPEN] = {CHXA_E_WRONG_STATE, "the session's transaction cannot take this statement"},
     [SQL_OTHER_ID] = {CHXA_E_WRONG_STATE, "the session's transaction has another id, and an id is "
                                           "fixed at the begin: use BEGIN TRANSACTION 'id'"},

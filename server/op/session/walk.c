@@ -51,6 +51,35 @@ void walk_begin(struct walk *walk, const struct chxa_record *record)
     }
 }
 
+static void filled_clear(struct filled *filled)
+{
+    free(filled->database);
+    free(filled->table);
+    free(filled->key);
+    mem_free_texts(filled->partitions, filled->n_partitions);
+}
+
+void walk_narrow(struct walk *walk)
+{
+    struct filled *all = walk->filled;
+    bool has_direct = false;
+    size_t n = 0;
+    for (size_t i = 0; i < walk->n_filled; i++)
+        has_direct |= !all[i].by_view;
+    for (size_t i = 0; i < walk->n_filled; i++) {
+        size_t same = 0;
+        while (same < n && strcmp(all[same].key, all[i].key) != 0)
+            same++;
+        for (size_t j = 0; same < n && j < all[i].n_partitions; j++)
+            add_partition(&all[same], all[i].partitions[j]);
+        if (same < n || (has_direct && all[i].by_view))
+            filled_clear(&all[i]);
+        else
+            all[n++] = all[i];
+    }
+    walk->n_filled = n;
+}
+
 bool walk_on(struct walk *walk, table_window_cb *done)
 {
     const struct coord *coord = walk->coord;
@@ -64,12 +93,8 @@ bool walk_on(struct walk *walk, table_window_cb *done)
 
 void walk_clear(struct walk *walk)
 {
-    for (size_t i = 0; i < walk->n_filled; i++) {
-        free(walk->filled[i].database);
-        free(walk->filled[i].table);
-        free(walk->filled[i].key);
-        mem_free_texts(walk->filled[i].partitions, walk->filled[i].n_partitions);
-    }
+    for (size_t i = 0; i < walk->n_filled; i++)
+        filled_clear(&walk->filled[i]);
     free(walk->filled);
     chxa_record_clear(&walk->record);
     json_decref(walk->note);

@@ -32,6 +32,8 @@ struct walk {
 char *walk_key(const struct chxa_write *write);
 /* The record must have its writes. */
 void walk_begin(struct walk *walk, const struct chxa_record *record);
+/* Keeps one entry for each table. It drops those that views have filled, unless there are no others. */
+void walk_narrow(struct walk *walk);
 /* Loads the window of the table walk->at; done gets the walk. False if there is none. */
 bool walk_on(struct walk *walk, table_window_cb *done);
 /* What the note says of the table walk->at, or NULL. */

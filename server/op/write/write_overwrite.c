@@ -277,6 +277,16 @@ static bool has_failed(struct coord_write *write, const struct ch_answer *answer
     return answer->code != 0;
 }
 
+/* Says how much time a partition of this key holds, if that is more than a day. */
+static const char *span_of(const char *key)
+{
+    if (strstr(key, "toYYYYMM(") || strstr(key, "toStartOfMonth("))
+        return ", here a whole month";
+    if (strstr(key, "toMonday(") || strstr(key, "toStartOfWeek(") || strstr(key, "toYearWeek("))
+        return ", here a whole week";
+    return strstr(key, "toYear(") || strstr(key, "toStartOfYear(") ? ", here a whole year" : "";
+}
+
 static void partitions_known(void *arg, const struct ch_answer *answer)
 {
     struct coord_write *write = arg;
@@ -284,14 +294,16 @@ static void partitions_known(void *arg, const struct ch_answer *answer)
     if (has_failed(write, answer))
         return;
     const char *ids = ch_text(answer->rows, 0, 0);
+    const char *key = write->keys[write->n_overwrites_checked].text;
     char *odd = find_odd_id(write, ids);
     int len = (int)strcspn(ids, ",");
     if (odd)
         op_fail(&write->op, CHXA_E_OUTSIDE_OVERWRITE,
                 "%s.%s has PARTITION BY %.200s, which never gives the id %s. Name the partitions "
-                "as in system.parts.partition_id%s%.*s",
-                table->database, table->table, write->keys[write->n_overwrites_checked].text, odd,
-                len ? ", such as " : "", len, ids);
+                "as in system.parts.partition_id%s%.*s. An overwrite removes all rows of a "
+                "partition%s. To keep some, see \"Replace a part of a partition\" in overwrite.md",
+                table->database, table->table, key, odd, len ? ", such as " : "", len, ids,
+                span_of(key));
     else
         next_table(write);
     free(odd);

@@ -26,10 +26,13 @@ def test_the_daily_job_of_the_page(engine, node):
     page = {"chxa": chxa, "client": client, "orders": frame(christmas, 10, 20), "corrected": frame(christmas, 11)}
     exec(re.search(r"```python\n(.*?)```", section, re.S)[1], page)
     assert amounts() == [1, 11]
-    page["load_day"]("20261225", "run-1", page["orders"])  # a late retry of the first run
+    for name in "run-1", "run-2", "run-1":  # at last, a late retry of the first run
+        with chxa.transaction(client, name) as txn:
+            txn.overwrite("orders", ["20261225"])
+            txn.insert_df("orders", page["orders" if name == "run-1" else "corrected"])
     with pytest.raises(errors.OutsideOverwrite):
-        page["load_day"]("20261225", "run-3", frame(datetime.date(2026, 12, 24), 5))
-    with pytest.raises(errors.WriteIdReused), chxa.transaction(client, "orders-20261225-run-2") as txn:
+        page["load_day"]("20261225", frame(datetime.date(2026, 12, 24), 5))
+    with pytest.raises(errors.WriteIdReused), chxa.transaction(client, "run-2") as txn:
         txn.insert_df("orders", page["corrected"])
     assert amounts() == [1, 11]
 

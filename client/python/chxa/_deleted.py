@@ -1,0 +1,64 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Asks the node whether the rows of a committed load were deleted since.
+
+After a DELETE, the node may need the rows themselves to tell. The replay's inserts then go into a
+transaction of their own, which is rolled back.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import secrets
+import threading
+
+from . import errors
+from ._error import Error
+from ._node import Json, Node, log
+
+_CLEANUP_SECONDS = 3  # it times out anyway
+
+
+class DeletedRows:
+    def __init__(self, node: Node, xid: str) -> None:
+        self._node, self._xid = node, xid
+        self._begin: Json = {"meta": {"repeats": xid}, "copies": 1}
+        self._lock = threading.Lock()
+        self._has_asked = False
+        self._repeat: str | None = None  # the transaction that takes the inserts
+        self._answer: str | None = None
+
+    def _ask(self, xid: str, body: Json) -> str:
+        try:
+            return str(self._node.post(f"transactions/{xid}/check-rows", body)["rows"])
+        except (errors.TxnNotFound, errors.RouteNotFound):  # the record has expired, or the node is too old
+            return "unsure" if body else "kept"
+
+    def destination(self) -> str | None:
+        """The transaction that the inserts must stage their rows in. None: the node does not need them."""
+        with self._lock:
+            if not self._has_asked and self._ask(self._xid, {}) == "unstaged":
+                repeat = f"repeat.{secrets.token_hex(12)}"
+                self._node.begin(repeat, self._begin, {})
+                self._repeat = repeat
+            self._has_asked = True
+            return self._repeat
+
+    def touch(self) -> None:
+        if repeat := self._repeat:
+            self._node.touch(repeat, self._begin, {})
+
+    def are_gone(self) -> bool:
+        """Call it after the last insert. It asks again, because the block itself may have deleted them."""
+        if self._answer is None:
+            self._answer = self._ask(self._repeat, {"repeats": self._xid}) if self._repeat else self._ask(self._xid, {})
+            self.close()
+            if self._answer in ("unsure", "unstaged"):
+                log.warning("some or all rows of %s may have been deleted since its commit", self._xid)
+        return self._answer == "gone"
+
+    def close(self) -> None:
+        repeat, self._repeat = self._repeat, None
+        if repeat:
+            with contextlib.suppress(Error):
+                reason = {"reason": "it only served a comparison"}
+                self._node.operate(f"transactions/{repeat}/rollback", reason, seconds=_CLEANUP_SECONDS)

@@ -1,0 +1,74 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * /v1/transactions/{xid}/check-rows: tells the replay of a named load whether the load's rows are
+ * gone (op/session/rerun.h). It changes nothing.
+ *
+ * With `repeats`, the path names the open transaction that has staged the same rows again. So the
+ * request reaches the node that has them.
+ */
+#include "api/api_private.h"
+
+#include "op/session/rerun.h"
+
+#include <string.h>
+
+static const char *const answers[RERUN_N_VERDICTS] = {
+    [RERUN_RETRY] = "kept",        [RERUN_NEW] = "gone",      [RERUN_SPLIT] = "unsure",
+    [RERUN_UNSTAGED] = "unstaged", [RERUN_UNSEEN] = "unsure",
+};
+
+static const char *repeated_xid(const struct api_call *call)
+{
+    return json_string_value(json_object_get(call->body, "repeats"));
+}
+
+static void judged(void *arg, int code, struct error *error, enum rerun_verdict verdict)
+{
+    if (code)
+        api_answer_error(arg, code, "%s", error_message(error));
+    else
+        api_answer_json(arg, 200, json_pack("{s:s}", "rows", answers[verdict]));
+}
+
+/* A comparison would let another user test guesses about the rows. */
+static void load_read(void *arg, const struct coord_reply *reply)
+{
+    struct api_call *call = arg;
+    const struct chxa_record *record = reply->record;
+    const struct rerun_question question = {.record = record,
+                                            .repeat = repeated_xid(call) ? call->xid : NULL};
+    if (reply->code)
+        api_answered(call, reply);
+    else if (record->state != CHXA_COMMITTED)
+        api_answer_error(call, CHXA_E_WRONG_STATE, "%s is not committed", record->xid);
+    else if (record->attached == NULL || record->overwrites)
+        judged(call, 0, NULL, RERUN_RETRY);
+    else if (question.repeat && !access_owns(call->caller, record->user))
+        judged(call, 0, NULL, RERUN_SPLIT);
+    else
+        rerun_judge(call->api->coord, &question, judged, call);
+}
+
+static void repeat_read(void *arg, const struct coord_reply *reply)
+{
+    struct api_call *call = arg;
+    const struct chxa_record *record = reply->record;
+    if (reply->code)
+        api_answered(call, reply);
+    else if (record->state != CHXA_INITIALIZED)
+        api_answer_error(call, CHXA_E_WRONG_STATE, "%s is not open", call->xid);
+    else if (strcmp(record->owner, call->api->config->node) != 0)
+        api_answered(call, &(struct coord_reply){.code = CHXA_E_NOT_OWNER, .record = record});
+    else
+        coord_get(call->api->coord, repeated_xid(call), load_read, call);
+}
+
+void api_check_rows(struct api_call *call)
+{
+    if (json_object_get(call->body, "repeats") == NULL)
+        coord_get(call->api->coord, call->xid, load_read, call);
+    else if (chxa_xid_valid(repeated_xid(call)))
+        coord_get(call->api->coord, call->xid, repeat_read, call);
+    else
+        api_answer_error(call, CHXA_E_INVALID_REQUEST, "repeats must be the id of a transaction");
+}

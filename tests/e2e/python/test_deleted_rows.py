@@ -1,0 +1,247 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The replay of a named load fails if its rows are gone: in Python, and with `chxa load`."""
+
+import datetime
+import re
+import uuid
+
+import pytest
+
+from callers import new_name
+from python_package import chxa, connect, engine_name, library, store_name  # noqa: F401
+from rest import Client, until
+from servers import ROOT
+from sql_session import Session
+from tool import Tool
+
+COLUMNS = "day Date, id UInt32"
+MONTHLY = "PARTITION BY toYYYYMM(day) ORDER BY id"
+PLAIN = f"ENGINE = MergeTree {MONTHLY}"
+REPLICATED = f"ENGINE = ReplicatedMergeTree('/deleted/{{database}}/{{table}}', 'r') {MONTHLY}"
+DAY = "2100-12-25"
+OTHER_DAY = "INSERT INTO {t} (day, id) VALUES ('2100-12-24', 10)"
+MERGE = "OPTIMIZE TABLE {t} FINAL"
+DELETE = f"DELETE FROM {{t}} WHERE day = '{DAY}'"
+WAYS = pytest.mark.parametrize("way", ["python", "file", "pipe"])
+
+
+class Job:
+    """Loads the ids 1 and 2 for one day, always under the same name."""
+
+    def __init__(self, engine, node, folder, way, table):
+        self.engine, self.node, self.way, self.table = engine, node, way, table
+        self.name, self.tool, self.file = new_name(), Tool(node.url), folder / "day.csv"
+        self.rows = f"day,id\n{DAY},1\n{DAY},2\n"
+        self.stores()
+
+    def run(self, accepts=False, status=0):
+        """Returns the error, or what the tool has said."""
+        if self.way != "python":
+            self.file.write_text(self.rows)
+            words = ["load", "-t", self.table.replace("`", ""), "--format", "CSVWithNames", "--txn", self.name]
+            words += ["--accept-deleted"] * accepts + [self.file] * (self.way == "file")
+            return self.tool(*words, input=self.rows.encode(), exit=status).err
+        try:
+            with chxa.transaction(chxa.Node(self.node.url), self.name, accept_deleted=accepts) as txn:
+                txn.raw_insert(self.table, ["day", "id"], self.rows, fmt="CSVWithNames")
+        except chxa.errors.WriteIdReused as error:
+            assert status, error
+            return str(error)
+        assert not status
+        return ""
+
+    def then(self, *statements):
+        for statement in statements:
+            self.engine.query(statement.replace("{t}", self.table), settings={"mutations_sync": 2})
+        return self
+
+    def has(self, ids):
+        found = self.engine.query(f"SELECT id FROM {self.table} WHERE id < 10 ORDER BY id").split()
+        assert list(map(int, found)) == ids
+        assert not Client(self.node.url).list(unfinished=1).ok()["transactions"]
+
+    def stores(self, ids=(1, 2)):
+        said = self.run()
+        self.has(list(ids))
+        return said
+
+    def fails_until_freed(self):
+        """Does what the error says."""
+        said = self.run(status=5)
+        assert "deleted, dropped or truncated" in said
+        assert re.search("accept.deleted", said)
+        self.run(accepts=True)
+        self.has([])
+        self.tool(*re.search(r"chxa ((?:retire|forget) [\w:]+)", said)[1].split(), *["--force"] * (self.way == "python"))
+        self.stores()
+
+
+@pytest.fixture
+def job(engine, node, tmp_path):
+    def start(way, definition=PLAIN, columns=COLUMNS):
+        return Job(engine, node, tmp_path, way, engine.make(new_name(), columns, definition))
+
+    return start
+
+
+@WAYS
+@pytest.mark.parametrize("definition", [PLAIN, REPLICATED], ids=["plain", "replicated"])
+@pytest.mark.sample(2)
+def test_each_way_to_remove_the_day(job, way, definition):
+    daily = job(way, definition)
+    create = f"CREATE TABLE {{t}} ({COLUMNS}) {definition}"
+    for steps in (
+        [DELETE],
+        ["ALTER TABLE {t} DROP PARTITION 210012"],
+        [OTHER_DAY, MERGE, DELETE],
+        [MERGE, f"ALTER TABLE {{t}} DELETE WHERE day = '{DAY}'", MERGE],
+        ["TRUNCATE TABLE {t}", OTHER_DAY],
+        ["DROP TABLE {t} SYNC", create],
+    ):
+        daily.then(*steps).fails_until_freed()
+
+
+@WAYS
+@pytest.mark.sample(2)
+def test_rows_that_are_left(job, way):
+    daily = job(way)
+    for step in OTHER_DAY, OTHER_DAY.replace("10)", "11)"), MERGE, "DELETE FROM {t} WHERE id = 10":
+        assert "deleted" not in daily.then(step).stores()
+    said = daily.then("DELETE FROM {t} WHERE id = 2").stores([1])
+    assert way == "python" or "may have been deleted" in said
+    daily.rows += f"{DAY},3\n"
+    assert re.search("with other rows|differs from", daily.run(status=5))
+    daily.has([1])
+
+
+def test_a_view_and_another_table_keep_their_rows(engine, node):
+    orders, totals, customers = (engine.make(name, COLUMNS, PLAIN) for name in ("orders", "totals", "customers"))
+    engine.query(f"CREATE MATERIALIZED VIEW {engine.table('v')} TO {totals} AS SELECT * FROM {orders}")
+    client = connect(node.url, engine)
+
+    def load(first=lambda: None):
+        with chxa.transaction(client, "day") as txn:
+            for number, table in enumerate(("customers", "orders", "orders")):
+                txn.insert(table, [[datetime.date(2100, 12 - number, 25), number]])
+            first()
+
+    load()
+    engine.query(f"TRUNCATE TABLE {totals}")
+    engine.query(f"ALTER TABLE {orders} DROP PARTITION 210011")
+    load()
+    with pytest.raises(chxa.errors.WriteIdReused, match="chxa retire once:day"):
+        load(lambda: engine.query(f"TRUNCATE TABLE {orders}"))
+    assert [engine.count(table) for table in (orders, totals, customers)] == [0, 0, 1]
+
+
+@pytest.mark.sample(2)
+@pytest.mark.parametrize("rule", ["", " DELETE WHERE id < 10"])
+@pytest.mark.parametrize("is_added", [False, True])
+def test_a_ttl(job, engine, rule, is_added):
+    daily = job("file", f"{PLAIN} TTL day + INTERVAL 1 DAY{rule}")
+    daily.then("TRUNCATE TABLE {t}").fails_until_freed()
+
+    ttl = f"TTL at + INTERVAL 3 SECOND{rule}"
+    daily = job("file", f"{PLAIN} {'' if is_added else ttl}", f"{COLUMNS}, at DateTime DEFAULT now()")
+    daily.then(*[f"ALTER TABLE {{t}} MODIFY {ttl}"] * is_added)
+    until(lambda: daily.then(MERGE) and engine.count(daily.table) == 0, pause=0.5)
+    assert "deleted" not in daily.stores([])
+
+
+def test_what_stays_a_success(engine, node, client):
+    table = engine.make("t", COLUMNS, PLAIN)
+    admin = chxa.Node(node.url, user="admin")
+
+    def load_all():
+        with chxa.transaction(admin, "overwrite") as txn:
+            txn.overwrite(table, ["210012"])
+            txn.raw_insert(table, None, f"{DAY},1\n", fmt="CSV")
+        with chxa.transaction(admin, "empty"):
+            pass
+        words = ("load", "-t", f"{engine.database}.t", "--format", "CSV", "--txn", "stream", "--sink", "s")
+        Tool(node.url)(*words, input=f"{DAY},2\n".encode())
+
+    load_all()
+    client.written("lost-answer", table, f"{DAY}\t3\n".encode())
+    client.commit("lost-answer").ok()
+    engine.query(f"TRUNCATE TABLE {table}")
+    load_all()
+    assert client.commit("lost-answer").ok()["replay"]
+    assert engine.count(table) == 0
+
+    def check(xid, body=None):
+        return client.request("POST", client.path(xid, "check-rows"), body)
+
+    assert [check(xid).ok()["rows"] for xid in ("lost-answer", "overwrite", "stream")] == ["gone", "kept", "kept"]
+    check("never").fails("TXN_NOT_FOUND")
+    check("stream", b'{"repeats": 1}').fails("INVALID_REQUEST")
+    check("stream", b'{"repeats": "empty"}').fails("WRONG_STATE")
+    client.begin("open").ok(201)
+    check("open").fails("WRONG_STATE")
+    client.forget("lost-answer").ok()
+    check("open", b'{"repeats": "lost-answer"}').fails("TXN_NOT_FOUND")
+
+
+@pytest.mark.slow
+def test_a_delete_that_still_runs(job, engine, node):
+    daily = job("python").then("SYSTEM STOP MERGES {t}")
+    engine.query(f"ALTER TABLE {daily.table} DELETE WHERE id > 0", timeout=20, settings={"mutations_sync": 0})
+    with pytest.raises(chxa.errors.Busy, match="A DELETE is running"):
+        chxa.transaction(chxa.Node(node.url, retry_seconds=0), daily.name).commit()
+    daily.then("SYSTEM START MERGES {t}").fails_until_freed()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("engine_name", ["25.8"])
+@pytest.mark.parametrize("way", ["python", "file"])
+def test_on_shards(start_shards, tmp_path, way):
+    shards = start_shards()
+    shards.make("t", f"{COLUMNS}, k UInt32 DEFAULT id", "ORDER BY id")
+    engine = shards.engines[0]
+    daily = Job(engine, shards.nodes[0], tmp_path, way, shards.table("t"))
+    for steps in (["TRUNCATE TABLE {t}"], [OTHER_DAY, MERGE, DELETE]):
+        for step in steps:
+            shards.query_all(step.replace("{t}", "{db}.t_local"))
+        daily.node = shards.nodes[1] if daily.node is shards.nodes[0] else shards.nodes[0]
+        daily.tool = Tool(daily.node.url)
+        daily.fails_until_freed()
+
+
+# ---- the recipes ----
+
+
+def test_the_recipes_for_daily_jobs(engine, node):
+    table = engine.make("orders", COLUMNS, "ENGINE = MergeTree PARTITION BY day ORDER BY id")
+    engine.query(f"INSERT INTO {table} VALUES ('2100-12-24', 1)")
+    client, ids = connect(node.url, engine, username="admin"), []
+    page = {
+        "chxa": chxa,
+        "uuid": uuid,
+        "clickhouse_connect": type("Module", (), {"get_client": lambda dsn: client}),
+        "orders_of": lambda _: library("pandas").DataFrame({"day": datetime.date(2100, 12, 25), "id": ids}),
+    }
+    for recipe in re.findall(r"```python\n@.*?\n(.*?)```", (ROOT / "deploy/docs/tools.md").read_text(), re.S):
+        exec(recipe, page)  # noqa: S102
+    context = type("Context", (), {"partition_key": DAY})
+    for run in [lambda: page["load_orders"]("21001225"), lambda: page["orders"](context)] * 2:
+        ids.append(len(ids) + 2)
+        run()
+        assert engine.query(f"SELECT id FROM {table} ORDER BY id").split() == list(map(str, [1, *ids]))
+
+
+def test_one_day_of_a_month(engine, node):
+    table = engine.make("orders", COLUMNS, PLAIN)
+    engine.query(f"INSERT INTO {table} VALUES ('2026-11-25', 0), ('2026-12-24', 1), ('2026-12-25', 2)")
+    session, title = Session(node, user="admin", database=engine.database), "Replace a part of a partition"
+    for statement, phrase in (
+        ("DELETE FROM orders WHERE day = '2026-12-25'", "overwrite the rows"),
+        ("TRUNCATE TABLE orders", "overwrite the rows"),
+        ("INSERT INTO orders SETTINGS chxa_overwrite = '20261225' VALUES ('2026-12-25', 3)", "here a whole month"),
+    ):
+        said = session.begin().send(statement).body.decode()
+        assert phrase in said
+        assert title in said
+        session.run("ROLLBACK")
+    section = (ROOT / "deploy/docs/overwrite.md").read_text().split(f"## {title}")[1]
+    session.run(*re.search(r"```sql\n(.*?);\n```", section, re.S)[1].split(";\n"))
+    assert engine.query(f"SELECT id FROM {table} ORDER BY id").split() == ["0", "1", "3"]

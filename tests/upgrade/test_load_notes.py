@@ -1,0 +1,23 @@
+# SPDX-License-Identifier: Apache-2.0
+"""0.4.0 reads a record that notes where a load's parts went. It writes no such note, and has no check for deleted rows."""
+
+import pytest
+
+from loading import Loader
+
+
+@pytest.mark.parametrize("engine_name", ["26.7"])
+def test_loads_of_both_releases(engine, node_of, tmp_path):
+    node = node_of(engine)
+    node.run()
+    table = Loader(engine, node, tmp_path, "t", "k UInt32")
+
+    def load(xid, status=0):
+        table.run("a.csv", "1\n", ("--txn", xid), status)
+        return table.take_rows()
+
+    assert load("new") == [[1]]
+    assert node.run("b05027a").get("new").ok()["rows"] == 1
+    assert [load("new"), load("old")] == [[], [[1]]]
+    node.run()
+    assert [load("new", 5), load("old")] == [[], []]
