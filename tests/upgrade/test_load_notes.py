@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""0.4.0 reads a record that notes where a load's parts went. It writes no such note, and has no check for deleted rows."""
+"""0.4.0 reads a record that notes where a load's parts went. It writes no such note, and checks no rows."""
 
 import pytest
 

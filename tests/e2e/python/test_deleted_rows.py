@@ -72,7 +72,8 @@ class Job:
         assert re.search("accept.deleted", said)
         self.run(accepts=True)
         self.has([])
-        self.tool(*re.search(r"chxa ((?:retire|forget) [\w:]+)", said)[1].split(), *["--force"] * (self.way == "python"))
+        command = re.search(r"chxa ((?:retire|forget) [\w:]+)", said)[1]
+        self.tool(*command.split(), *["--force"] * (self.way == "python"))
         self.stores()
 
 
