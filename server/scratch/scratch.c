@@ -6,8 +6,7 @@
  *      │           │         │
  *      └───────────┴─────────┴────> RETIRED <──> DROPPING ──> gone
  *
- * CREATING: mirror.c. A mirror with previews returns to it after each use, until they are empty.
- * RETIRED: until its query is gone from system.processes. A new inbox
+ * CREATING: mirror.c. RETIRED: until its query is gone from system.processes. A new inbox
  * skips IDLE: it is made for the borrower that found none.
  *
  * Each step starts the next step, or calls entry_retire or entry_free; then it calls step_ended. An
@@ -24,7 +23,6 @@
 #include "ch/ch_ask.h"
 #include "ch/ch_codes.h"
 #include "scratch/mirror.h"
-#include "scratch/view_swaps.h"
 
 #include <assert.h>
 #include <inttypes.h>
@@ -56,7 +54,6 @@ struct entry {
     bool has_successor; /* its replacement has been started */
     bool promised;      /* in grow: reserved for a borrower, or unavailable */
     size_t n_dropped;   /* DROP statements completed */
-    size_t n_emptied;   /* previews, since it was lent */
     const void *asker;  /* of scratch_unbind, who waits for the DROP; only compared */
     /* Its last statement or INSERT, or NULL. A retired entry is not dropped while that runs. */
     char *query_id;
@@ -221,6 +218,7 @@ static void entry_free(struct entry *entry)
         free(table->name);
         mem_free_texts(table->paths, table->n_paths);
         free(table->last.name);
+        free(table->holds);
         part_watch_remove(table->watch);
     }
     free(entry->tables);
@@ -651,42 +649,13 @@ static struct entry *entry_lent(const struct scratch_pool *pool, const struct sc
     return entry;
 }
 
-static void empty_next_preview(struct entry *entry);
-
-static void preview_emptied(void *arg, const struct ch_answer *answer)
-{
-    struct entry *entry = arg;
-    struct scratch_pool *pool = entry->pool;
-    entry->request = NULL;
-    if (answer->code || pool->closing)
-        entry_retire(entry, NULL);
-    else
-        empty_next_preview(entry);
-    step_ended(pool);
-}
-
-/* The entry becomes idle after the last one. */
-static void empty_next_preview(struct entry *entry)
-{
-    struct scratch_pool *pool = entry->pool;
-    if (entry->n_emptied == view_swaps_previews(entry->graph)) {
-        entry->n_emptied = 0;
-        entry_set_state(entry, ENTRY_IDLE);
-        return;
-    }
-    const struct scratch *preview = &entry->tables[entry->graph->n_tables + entry->n_emptied++];
-    entry_set_state(entry, ENTRY_CREATING);
-    entry->request = ch_run(pool->client, &pool->caps->drop_params, preview_emptied, entry,
-                            "TRUNCATE TABLE %t", preview->database, preview->name);
-}
-
 void scratch_release(struct scratch_pool *pool, struct scratch *scratch)
 {
     struct entry *entry = entry_lent(pool, scratch);
     if (pool->closing || has_more_parts(entry, pool->config.parts_max)) {
         entry_retire(entry, NULL);
     } else {
-        empty_next_preview(entry);
+        entry_set_state(entry, ENTRY_IDLE);
         TAILQ_REMOVE(&pool->entries, entry, link);
         TAILQ_INSERT_HEAD(&pool->entries, entry, link);
         if (entry->home)
@@ -744,8 +713,6 @@ bool scratch_unbind(struct scratch_pool *pool, const struct ch_table *table, con
             entry->asker = asker;
             entry_drop(entry);
         }
-        waits = waits || (entry->n_emptied && entry->state == ENTRY_CREATING &&
-                          clock_monotonic_ms() - entry->since_ms < UNBIND_MS);
         waits = waits || (entry->state == ENTRY_DROPPING && entry->asker == asker &&
                           clock_monotonic_ms() - entry->since_ms < UNBIND_MS);
     }

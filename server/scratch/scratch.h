@@ -16,7 +16,6 @@
  *                    is gone. The write then fails, and the table is retired (scratch_list). The
  *                    table's settings disable merges. An old-syntax table has no settings, so its
  *                    merges are stopped only until ClickHouse restarts (mirror.c).
- *   previews         A preview (view_swaps.h) is emptied before its mirror is lent again.
  *   altered target   A copy is lent only if the target had the same structure before and after the
  *                    copy was made. For a replicated target, the copy's structure matches its
  *                    metadata_version (mirror.c).

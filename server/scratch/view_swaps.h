@@ -5,8 +5,8 @@
  * changes in a SELECT, so aliases, FINAL and the table's name before a column keep their meaning.
  *
  *   the original            the mirror has
- *   a table                 a *preview*: an empty scratch table like it, which a write fills before
- *                           its INSERT (op/write/write_preview.c), and the pool empties after it
+ *   a table                 a *preview*: a scratch table like it, which a write fills before its
+ *                           INSERT (op/write/write_preview.c)
  *   a plain view            a copy, if it reads a swap
  *   a materialized view     a Merge table over the preview of its target, if there is one
  *

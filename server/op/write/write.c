@@ -107,7 +107,7 @@ static const struct op_step write_steps[] = {
     {"partitions", write_preview_partitions, STEP_READS, FOR_PREVIEW},
     /* link the staged parts into their detached/ */
     {"lend", write_preview_lend, STEP_SENDS, FOR_PREVIEW},
-    /* attach both to them */
+    /* attach what they lack of both */
     {"preview", write_preview_fill, STEP_SENDS, FOR_PREVIEW},
     /* stream the body into the copy */
     {"insert", write_insert, STEP_SENDS, FOR_ALL},

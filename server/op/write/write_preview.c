@@ -7,6 +7,9 @@
  * partitions that the transaction overwrites, and then of the staged parts in the order of the
  * writes. So ClickHouse reads it as it would read the table after direct INSERTs, also with FINAL.
  *
+ * It keeps them for the next write, which adds only what was staged since. If anything else has
+ * changed, or its rows do not add up, it is emptied first.
+ *
  * write_unseen.c says which tables need one. If one of them cannot have it, the write does without
  * all, and write_unseen.c decides again.
  *
@@ -28,6 +31,7 @@
 #include <string.h>
 
 #define ALTER_BYTES_MAX 100000U /* well below max_query_size */
+#define TRUNCATE        "TRUNCATE TABLE "
 
 /* A staged part on its way into a preview. */
 struct lent_part {
@@ -43,8 +47,8 @@ struct write_previews {
     struct view_graph *graph; /* a counted reference: the write's, with them; or NULL */
     struct lent_part *parts;
     size_t n_parts;
-    char **alters; /* the statements that fill them */
-    size_t n_alters, n_sent;
+    char **statements; /* that fill them */
+    size_t n_statements, n_sent;
 };
 
 static struct write_previews *previews_of(struct op *op)
@@ -57,24 +61,16 @@ static bool is_table(const struct ch_table *table, const char *database, const c
     return strcmp(table->table, name) == 0 && strcmp(table->database, database) == 0;
 }
 
-static void forget_plan(struct write_previews *previews)
+void write_previews_free(struct write_previews *previews)
 {
+    if (previews == NULL)
+        return;
     for (size_t i = 0; i < previews->n_parts; i++) {
         chxa_part_clear(&previews->parts[i].part);
         free(previews->parts[i].root);
     }
     free(previews->parts);
-    mem_free_texts(previews->alters, previews->n_alters);
-    previews->parts = NULL;
-    previews->alters = NULL;
-    previews->n_parts = previews->n_alters = previews->n_sent = 0;
-}
-
-void write_previews_free(struct write_previews *previews)
-{
-    if (previews == NULL)
-        return;
-    forget_plan(previews);
+    mem_free_texts(previews->statements, previews->n_statements);
     for (size_t i = 0; i < previews->n_tables; i++)
         ch_table_clear(&previews->tables[i]);
     free(previews->tables);
@@ -184,6 +180,19 @@ static const char *policy_on(const struct coord_write *write, const struct view_
     return policy;
 }
 
+/* Such a filter goes by the name of the original. */
+static bool has_table_filters(const struct coord_write *write)
+{
+    static const char name[] = "additional_table_filters";
+    const struct write_insert insert = insert_of(write);
+    const char *value = write_setting(&insert, NULL, name);
+    bool has = value && strcmp(value, "{}") != 0;
+    for (size_t i = 0; i < write->graph->n_views; i++)
+        has = has || strstr(write->graph->views[i].definition, name) ||
+              strstr(write->graph->views[i].reached, name);
+    return has;
+}
+
 static int check_swap(const struct coord_write *write, const struct view_swap *swap,
                       struct error *trouble)
 {
@@ -206,6 +215,9 @@ static int check_swap(const struct coord_write *write, const struct view_swap *s
 static int check_swaps(const struct coord_write *write)
 {
     struct write_previews *previews = write->previews;
+    if (has_table_filters(write))
+        error_set(&previews->trouble, CHXA_E_TARGET_HAS_VIEWS,
+                  "the write or a view has additional_table_filters");
     for (size_t i = 0; previews->trouble.code == 0 && i < previews->graph->n_swaps; i++)
         check_swap(write, &previews->graph->swaps[i], &previews->trouble);
     return previews->trouble.code;
@@ -301,46 +313,43 @@ struct view_graph *write_graph_to_mirror(struct coord_write *write)
 
 /* ---- partitions ---- */
 
-enum found_cell { FOUND_TABLE, FOUND_KIND, FOUND_PARTITION };
+/* The kinds of rows are "kept" for a partition, "held" for the preview, and the obstacles. */
+enum found_cell { FOUND_TABLE, FOUND_KIND, FOUND_PARTITION, FOUND_HASH, FOUND_ROWS };
 
-static const struct scratch *preview_at(const struct coord_write *write, size_t i)
+static struct scratch *preview_at(const struct coord_write *write, size_t i)
 {
     return &write->scratch[n_filled(write) + i];
 }
 
-/* The ALTERs of one preview. */
-struct filling {
-    struct write_previews *previews;
-    const struct scratch *preview;
-    struct buf sql;
-    size_t n_commands, n_commands_max;
+/* A committed partition or a staged part. */
+struct piece {
+    char *command; /* of the ALTER that attaches it */
+    uint64_t rows;
+    size_t end;                   /* of its line in `lines` */
+    const struct chxa_part *part; /* or NULL */
+    const char *root, *folder;    /* of a part, as in struct lent_part */
 };
 
-static void end_alter(struct filling *filling)
+/* What a preview must hold, in the order in which it gets them. */
+struct pieces {
+    struct piece *items;
+    size_t n;
+    struct buf lines; /* as in scratch.holds */
+};
+
+/* Takes the command. identity: changes with what the command attaches. */
+static struct piece *add_piece(struct pieces *pieces, struct buf *command, uint64_t identity,
+                               uint64_t rows)
 {
-    struct write_previews *previews = filling->previews;
-    if (filling->n_commands == 0)
-        return;
-    previews->alters = mem_grow(previews->alters, previews->n_alters, sizeof *previews->alters);
-    previews->alters[previews->n_alters++] = buf_take(&filling->sql);
-    filling->n_commands = 0;
+    buf_printf(&pieces->lines, "%s %llu\n", buf_str(command), (unsigned long long)identity);
+    pieces->items = mem_grow(pieces->items, pieces->n, sizeof *pieces->items);
+    pieces->items[pieces->n] =
+        (struct piece){.command = buf_take(command), .rows = rows, .end = pieces->lines.len};
+    return &pieces->items[pieces->n++];
 }
 
-/* Returns the text to append the next command to. */
-static struct buf *next_command(struct filling *filling)
-{
-    if (filling->n_commands == filling->n_commands_max || filling->sql.len >= ALTER_BYTES_MAX)
-        end_alter(filling);
-    if (filling->n_commands++)
-        buf_puts(&filling->sql, ", ");
-    else
-        sql_put(&filling->sql, "ALTER TABLE %t ", filling->preview->database,
-                filling->preview->name);
-    return &filling->sql;
-}
-
-static int plan_committed(const struct coord_write *write, size_t i, const json_t *rows,
-                          struct filling *filling)
+static int add_committed(const struct coord_write *write, size_t i, const json_t *rows,
+                         struct pieces *pieces)
 {
     const struct ch_table *table = &write->previews->tables[i];
     const struct chxa_write *overwrite = overwrite_of(write, table);
@@ -349,18 +358,21 @@ static int plan_committed(const struct coord_write *write, size_t i, const json_
     for (size_t row = 0; row < ch_row_count(rows); row++) {
         const char *kind = ch_text(rows, row, FOUND_KIND);
         const char *id = ch_text(rows, row, FOUND_PARTITION);
-        if (ch_number(rows, row, FOUND_TABLE) != i ||
+        struct buf command = {0};
+        if (ch_number(rows, row, FOUND_TABLE) != i || strcmp(kind, "held") == 0 ||
             (overwrite && (lost == NULL || json_object_get(lost, id))))
             continue;
-        if (strcmp(kind, "cold") == 0)
+        if (strcmp(kind, "cold") == 0) {
             why = "has parts on another disk than its first, which would have to be copied";
-        else if (strcmp(kind, "altered") == 0)
+        } else if (strcmp(kind, "altered") == 0) {
             why = "has parts that an ALTER has yet to change";
-        else if (chxa_has_prefix(id, "patch-"))
+        } else if (chxa_has_prefix(id, "patch-")) {
             why = "has a lightweight UPDATE that is not yet merged";
-        else
-            sql_put(next_command(filling), "ATTACH PARTITION ID %q FROM %t", id, table->database,
-                    table->table);
+        } else {
+            sql_put(&command, "ATTACH PARTITION ID %q FROM %t", id, table->database, table->table);
+            add_piece(pieces, &command, ch_number(rows, row, FOUND_HASH),
+                      ch_number(rows, row, FOUND_ROWS));
+        }
     }
     json_decref(lost);
     return why ? error_set(&write->previews->trouble, CHXA_E_TARGET_HAS_VIEWS, "%s.%s %s",
@@ -378,11 +390,10 @@ static const char *folder_on(const struct ch_table *table, const struct scratch 
     return NULL;
 }
 
-static int plan_staged(const struct coord_write *write, size_t i, struct filling *filling)
+static int add_staged(const struct coord_write *write, size_t i, struct pieces *pieces)
 {
-    struct write_previews *previews = write->previews;
     const struct chxa_record *record = &write->op.txn->record;
-    const struct ch_table *table = &previews->tables[i];
+    const struct ch_table *table = &write->previews->tables[i];
     for (size_t j = 0; j < record->n_writes; j++) {
         const struct chxa_write *entry = &record->writes[j];
         if (!is_table(table, entry->target.database, entry->target.table) || entry->dropped ||
@@ -390,79 +401,128 @@ static int plan_staged(const struct coord_write *write, size_t i, struct filling
             continue;
         for (size_t k = 0; k < entry->n_parts; k++) {
             const struct chxa_part *part = &entry->parts[k];
-            const char *root = entry->target.roots[part->disk];
-            const char *folder = folder_on(table, filling->preview, root);
-            if (folder == NULL)
-                return error_set(&previews->trouble, CHXA_E_TARGET_HAS_VIEWS,
+            struct buf command = {0};
+            sql_put(&command, "ATTACH PART %q", part->name);
+            struct piece *piece = add_piece(pieces, &command, part->inode, part->rows);
+            piece->part = part;
+            piece->root = entry->target.roots[part->disk];
+            piece->folder = folder_on(table, preview_at(write, i), piece->root);
+            if (piece->folder == NULL)
+                return error_set(&write->previews->trouble, CHXA_E_TARGET_HAS_VIEWS,
                                  "the rows for %s.%s are staged on another disk than its first",
                                  table->database, table->table);
-            previews->parts = mem_grow(previews->parts, previews->n_parts, sizeof *previews->parts);
-            previews->parts[previews->n_parts++] = (struct lent_part){
-                {.name = mem_strdup(part->name), .number = part->number, .inode = part->inode},
-                mem_strdup(root),
-                folder};
-            sql_put(next_command(filling), "ATTACH PART %q", part->name);
         }
     }
     return 0;
 }
 
-static bool has_used_preview(const json_t *rows)
+/* Returns how many of the first pieces the preview holds. 0 if it has anything else. */
+static size_t count_held(const struct scratch *preview, uint64_t rows, struct pieces *pieces)
 {
+    if (preview->holds == NULL || !chxa_has_prefix(buf_str(&pieces->lines), preview->holds))
+        return 0;
+    size_t n = 0, len = strlen(preview->holds);
+    for (; n < pieces->n && pieces->items[n].end <= len; n++)
+        rows -= pieces->items[n].rows;
+    return rows == 0 ? n : 0;
+}
+
+static void add_statement(struct write_previews *previews, struct buf *sql)
+{
+    previews->statements =
+        mem_grow(previews->statements, previews->n_statements, sizeof *previews->statements);
+    previews->statements[previews->n_statements++] = buf_take(sql);
+}
+
+static void add_lent_part(struct write_previews *previews, const struct piece *piece)
+{
+    const struct chxa_part *part = piece->part;
+    previews->parts = mem_grow(previews->parts, previews->n_parts, sizeof *previews->parts);
+    previews->parts[previews->n_parts++] = (struct lent_part){
+        {.name = mem_strdup(part->name), .number = part->number, .inode = part->inode},
+        mem_strdup(piece->root),
+        piece->folder};
+}
+
+/* Plans what gives the preview the pieces that it lacks. rows: those that it has now. */
+static void plan_pieces(const struct coord_write *write, struct scratch *preview, uint64_t rows,
+                        struct pieces *pieces)
+{
+    struct write_previews *previews = write->previews;
+    size_t at = count_held(preview, rows, pieces);
+    struct buf sql = {0};
+    if (at == 0 && (rows || preview->holds)) {
+        sql_put(&sql, TRUNCATE "%t", preview->database, preview->name);
+        add_statement(previews, &sql);
+    }
+    while (at < pieces->n) {
+        size_t first = at, most = write->op.coord->config->attach_parts_max;
+        sql_put(&sql, "ALTER TABLE %t ", preview->database, preview->name);
+        for (; at < pieces->n && at - first < most && sql.len < ALTER_BYTES_MAX; at++) {
+            buf_printf(&sql, "%s%s", at > first ? ", " : "", pieces->items[at].command);
+            if (pieces->items[at].part)
+                add_lent_part(previews, &pieces->items[at]);
+        }
+        add_statement(previews, &sql);
+    }
+    /* If the plan fails, the mirror is retired. */
+    mem_replace(&preview->holds, buf_str(&pieces->lines));
+}
+
+static void plan_preview(const struct coord_write *write, size_t i, const json_t *rows)
+{
+    struct pieces pieces = {0};
+    uint64_t held = 0;
     for (size_t row = 0; row < ch_row_count(rows); row++)
-        if (strcmp(ch_text(rows, row, FOUND_KIND), "used") == 0)
-            return true;
-    return false;
+        if (ch_number(rows, row, FOUND_TABLE) == i &&
+            strcmp(ch_text(rows, row, FOUND_KIND), "held") == 0)
+            held = ch_number(rows, row, FOUND_ROWS);
+    if (add_committed(write, i, rows, &pieces) == 0 && add_staged(write, i, &pieces) == 0)
+        plan_pieces(write, preview_at(write, i), held, &pieces);
+    for (size_t j = 0; j < pieces.n; j++)
+        free(pieces.items[j].command);
+    free(pieces.items);
+    buf_clear(&pieces.lines);
 }
 
 static void partitions_found(void *arg, const struct ch_answer *answer)
 {
     struct coord_write *write = arg;
     struct write_previews *previews = write->previews;
-    struct op *op = &write->op;
     if (has_failed(write, answer))
         return;
-    if (has_used_preview(answer->rows)) {
-        write->retire = true;
-        op_end(op, scratch_tampered(preview_at(write, 0), "added parts to", &op->error));
-        return;
-    }
-    forget_plan(previews);
-    for (size_t i = 0; previews->trouble.code == 0 && i < previews->n_tables; i++) {
-        struct filling filling = {.previews = previews,
-                                  .preview = preview_at(write, i),
-                                  .n_commands_max = op->coord->config->attach_parts_max};
-        if (plan_committed(write, i, answer->rows, &filling) == 0)
-            plan_staged(write, i, &filling);
-        end_alter(&filling);
-    }
+    for (size_t i = 0; previews->trouble.code == 0 && i < previews->n_tables; i++)
+        plan_preview(write, i, answer->rows);
+    write->retire = previews->n_statements > 0; /* until they have run */
     if (previews->trouble.code)
         do_without(write);
     else
-        op_next(op);
+        op_goto(&write->op, write->retire ? write_preview_lend : write_insert);
 }
 
-/* Asks for a row for each partition, and for each thing that stands in the way. A table applies
- * some unfinished ALTERs to its parts as it reads them, which a preview would not do. */
+/* A table applies some unfinished ALTERs to its parts as it reads them, which a preview would not do. */
 static void put_question(const struct coord_write *write, size_t i, struct buf *sql)
 {
     const struct ch_table *table = &write->previews->tables[i];
     const struct scratch *preview = preview_at(write, i);
     char number[24];
     snprintf(number, sizeof number, "%zu", i);
-    sql_put(sql, "SELECT DISTINCT %s, ", number);
+    sql_put(sql, "SELECT %s AS place, ", number);
     if (table->tiered && table->hot_disk)
-        sql_put(sql, "if(disk_name = %q, 'kept', 'cold')", table->hot_disk);
+        sql_put(sql, "if(min(disk_name = %q), 'kept', 'cold')", table->hot_disk);
     else
         buf_puts(sql, "'kept'");
     sql_put(sql,
-            ", partition_id FROM system.parts WHERE active AND database = %q AND table = %q"
-            " UNION ALL SELECT %s, 'used', '' FROM system.parts"
-            " WHERE active AND rows > 0 AND database = %q AND table = %q",
+            " AS kind, partition_id AS id,"
+            " sum(bitShiftRight(cityHash64(path, modification_time), 20)) AS hash,"
+            " sum(rows) AS total FROM system.parts"
+            " WHERE active AND rows > 0 AND database = %q AND table = %q GROUP BY partition_id"
+            " UNION ALL SELECT %s, 'held', '', 0, sum(rows) FROM system.parts"
+            " WHERE active AND database = %q AND table = %q",
             table->database, table->table, number, preview->database, preview->name);
     if (write->op.coord->caps.has_mutations)
         sql_put(sql,
-                " UNION ALL SELECT %s, 'altered', '' FROM system.mutations WHERE NOT is_done"
+                " UNION ALL SELECT %s, 'altered', '', 0, 0 FROM system.mutations WHERE NOT is_done"
                 " AND database = %q AND table = %q AND match(command, '(RENAME|DROP) COLUMN')",
                 number, table->database, table->table);
 }
@@ -474,7 +534,8 @@ void write_preview_partitions(struct op *op)
         buf_puts(&sql, i ? " UNION ALL " : "");
         put_question((struct coord_write *)op, i, &sql);
     }
-    ch_select_tables(op->coord->client, CH_ROWS("ntt"), partitions_found, op, "%b", &sql);
+    ch_select_tables(op->coord->client, CH_ROWS("nttnn"), partitions_found, op,
+                     "SELECT place, kind, id, hash, total FROM (%b) ORDER BY id", &sql);
 }
 
 /* ---- lend, preview ---- */
@@ -491,7 +552,6 @@ static void lend_work(struct op *op)
 
 void write_preview_lend(struct op *op)
 {
-    ((struct coord_write *)op)->retire = true; /* until the links have left detached/ */
     op_blocking(op, lend_work, op_worked);
     op_sent(op);
 }
@@ -506,13 +566,16 @@ static void attached(void *arg, const struct ch_answer *answer)
 void write_preview_fill(struct op *op)
 {
     struct write_previews *previews = previews_of(op);
-    if (previews->n_sent == previews->n_alters) {
+    if (previews->n_sent == previews->n_statements) {
         ((struct coord_write *)op)->retire = false;
         op_next(op);
         return;
     }
     /* ClickHouse parses the parts' types, so an ATTACH needs all that a CREATE needs. */
-    ch_run(op->coord->client, &op->coord->caps.create_params, attached, op, "%s",
-           previews->alters[previews->n_sent++]);
+    const struct ch_caps *caps = &op->coord->caps;
+    const char *sql = previews->statements[previews->n_sent++];
+    ch_run(op->coord->client,
+           chxa_has_prefix(sql, TRUNCATE) ? &caps->drop_params : &caps->create_params, attached, op,
+           "%s", sql);
     op_sent(op);
 }

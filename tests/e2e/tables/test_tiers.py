@@ -217,3 +217,19 @@ def test_a_disk_of_its_own(engine, node, client, xid):
     assert engine.query(f"SELECT k, toString(d) FROM {table} ORDER BY k FORMAT TSV") == (OLD + NEW).decode().replace(
         ",", "\t"
     )
+
+
+@pytest.mark.slow
+def test_a_view_sees_staged_rows_unless_the_table_has_cold_parts(engine, client, xid):
+    known, source, seen = (make(engine, name, ttl="") for name in ("known", "source", "seen"))
+    select = f"SELECT * FROM {source} WHERE k IN (SELECT k FROM {known})"
+    engine.query(f"CREATE MATERIALIZED VIEW {engine.table('v')} TO {seen} AS {select}")
+    engine.query(insert(known), OLD)
+    client.begin(xid).ok(201)
+    client.write(xid, insert(known), NEW).ok()
+    client.write(xid, insert(source), OLD + NEW).ok()
+    engine.query(f"ALTER TABLE {known} MOVE PARTITION 200101 TO VOLUME 'cold'")
+    assert "another disk" in client.write(xid, insert(source), OLD).fails("TARGET_HAS_VIEWS").error["message"]
+    client.write(xid, insert(source), OLD, committed_reads=1).ok()
+    client.commit(xid).ok()
+    assert engine.query(f"SELECT k FROM {seen} ORDER BY k").split() == ["1", "1", "2", "2", "3"]

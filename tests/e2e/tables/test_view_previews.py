@@ -7,7 +7,9 @@ import pytest
 
 from fixtures import sqlite as store_name  # noqa: F401
 from rest import until
+from sql_session import Session
 from tables import Engine
+from tool import Tool
 
 pytestmark = pytest.mark.parametrize("engine_name", ["25.8"])
 _numbers = itertools.count(1)
@@ -159,8 +161,30 @@ def test_others_rows_show_once_they_are_committed(twins, client):
     twins.run("INSERT INTO dim VALUES (2, 'direct')")
     twins.write("ev", "(2, 2), (3, 1)")
     assert twins.commit() == ["1 old", "2 direct", "3 new"]
-    held = "SELECT count() FROM system.parts WHERE active AND rows AND table = 'dim' AND match(database, '^chxa_s_')"
-    until(lambda: twins.engine.value(held) == "0", "empty previews")
+
+
+def test_a_preview_is_kept_while_it_is_current(twins, client):
+    def alters_for(rows):
+        before = sum(client.metrics('clickhouse_statements_total.*"alter"'))
+        twins.write("ev", rows)
+        return sum(client.metrics('clickhouse_statements_total.*"alter"')) - before
+
+    twins.usual(JOIN)
+    twins.create(DIM.replace("TABLE dim", "TABLE next"))
+    twins.begin()
+    twins.write("dim", "(3, 'new')")
+    assert [alters_for("(1, 3)"), alters_for("(2, 1)")] == [1, 0]
+    preview = "SELECT database FROM system.tables WHERE name = 'dim' AND match(database, '^chxa_s_')"
+    twins.engine.query(f"ALTER TABLE {twins.engine.value(preview)}.dim DROP PARTITION 1")
+    assert alters_for("(3, 3)") == 1
+    # The other table's parts have the same names and numbers of rows.
+    twins.run("SYSTEM STOP MERGES next")
+    twins.run("INSERT INTO next VALUES (1, 'next'), (2, 'next'), (4, 'next')")
+    twins.run("INSERT INTO next VALUES (4, 'next')")
+    twins.run("EXCHANGE TABLES dim AND next")
+    twins.write("ev", "(4, 2)")
+    twins.run("EXCHANGE TABLES dim AND next")
+    assert twins.commit() == ["1 new", "2 old", "3 new", "4 next"]
 
 
 @pytest.mark.parametrize(
@@ -210,6 +234,24 @@ def test_a_dimension_that_was_changed(twins, change, select):
     twins.run(change)
     twins.write("ev", "(2, 2), (3, 3)")
     assert len(twins.commit()) == 3
+
+
+@pytest.mark.slow
+def test_a_select_in_sql_with_a_dimension_in_another_database(twins, node):
+    """Only the staged side has the view here, and the twin's database has the dimension."""
+    engine, dim = twins.engine, twins.twin.table("dim")
+    twins.create(EV, DIM, OUT, replicated=True)
+    twins.run(f"CREATE MATERIALIZED VIEW v TO out AS SELECT id, name FROM ev JOIN {dim} FINAL USING uid", [engine])
+    session = Session(node, database=engine.database)
+    for statement in (
+        "BEGIN TRANSACTION SETTINGS chxa_compact = 1",
+        f"INSERT INTO {dim} SELECT number, 'first' FROM numbers(3)",
+        f"INSERT INTO {dim} VALUES (1, 'second')",
+        "INSERT INTO ev SELECT number, number FROM numbers(2)",
+        "COMMIT",
+    ):
+        session.send(statement).ok()
+    assert engine.query(f"SELECT name FROM {engine.table('out')} ORDER BY id").split() == ["first", "second"]
 
 
 @pytest.mark.slow
@@ -281,6 +323,17 @@ def test_the_writer_can_say_that_committed_rows_are_enough(twins, read, batch):
     assert "chxa_committed_reads = 1" in twins.stage("ev", "(1, 1)").fails("TARGET_HAS_VIEWS").error["message"]
     twins.write("ev", "(1, 1)", committed_reads=1)
     assert twins.commit() == ["1 old"]
+
+
+@pytest.mark.slow
+def test_a_load_can_say_so(twins, node, home):
+    again = "VIEW again AS SELECT id FROM ev"
+    twins.usual("SELECT id, '' AS name FROM ev WHERE id > (SELECT min(id) FROM again)", again)
+    twins.run("INSERT INTO ev VALUES (1, 1)")
+    (home / "ev.csv").write_text("id,uid\n2,2\n")
+    load = "load", "--table", f"{twins.engine.database}.ev", str(home / "ev.csv")
+    Tool(node.url).json(*load, "--setting", "committed_reads=1")
+    assert twins.engine.query(f"SELECT id FROM {twins.engine.table('out')}").split() == ["2"]
 
 
 def test_the_operator_can_say_so_and_joins_still_see_staged_rows(twins, node):
