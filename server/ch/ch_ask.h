@@ -20,6 +20,13 @@ void ch_select_tables(struct ch_client *client, struct ch_shape shape, ch_answer
 struct ch_request *ch_run(struct ch_client *client, const struct ch_params *settings,
                           ch_answer_cb *done, void *arg, const char *format, ...);
 
+/* Each query of system.tables or system.columns needs a condition on `database`, outside of any OR.
+ * Otherwise ClickHouse asks the server of each foreign database, and fails if one is away. This one
+ * is for a query that cannot name its databases. */
+#define CH_LOCAL_DATABASES                                                                         \
+    "database IN (SELECT name FROM system.databases WHERE engine NOT IN ('MySQL', 'PostgreSQL',"   \
+    " 'SQLite', 'DataLakeCatalog', 'Iceberg'))"
+
 /* ch_query for a SELECT from system.tables, without an id, parameters or an account. ClickHouse 18.16
  * visits every table of the database for it, and fails if another client drops any of them at that
  * moment. So this retries, each time with the whole time-out. In our tests on 18.16.1, no other

@@ -71,7 +71,8 @@ static const struct ch_param fixed[] = {
  * not on 24.8, whose system tables ignore the default profile. */
 #define ZONE_SQL                                                                                   \
     "SELECT 'session_timezone', timezoneOf(any(time)) AS zone "                                    \
-    "FROM (SELECT metadata_modification_time AS time FROM system.tables LIMIT 0) "                 \
+    "FROM (SELECT metadata_modification_time AS time FROM system.tables "                          \
+    "WHERE database = 'system' LIMIT 0) "                                                          \
     "HAVING zone != timezone() AND "                                                               \
     "arrayMap(n -> toUInt32OrZero(n), splitByChar('.', version())) >= [25, 8]"
 #define DEFAULTS_SQL                                                                               \

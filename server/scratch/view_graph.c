@@ -740,9 +740,15 @@ static void ask(struct graph_load *load)
             "SELECT database, name, %s, if(match(%s, '[1-9a-f]'), %s, %s),"
             " %s, arraySort(arrayMap((d, t) -> [d, t], dependencies_database,"
             " dependencies_table))"
-            " FROM system.tables WHERE database IN (",
+            " FROM system.tables WHERE ",
             uuid, uuid, uuid, made,
             load->in_hex ? "hex(create_table_query)" : "create_table_query");
+    if (load->n_patterns_asked < json_array_size(load->patterns)) {
+        buf_puts(&sql, "(" CH_LOCAL_DATABASES " OR database IN (");
+        put_names(&sql, load, 0);
+        buf_puts(&sql, ")) AND ");
+    }
+    buf_puts(&sql, "(database IN (");
     put_names(&sql, load, 0);
     buf_puts(&sql, ") AND name IN (");
     put_names(&sql, load, 1);
@@ -753,6 +759,7 @@ static void ask(struct graph_load *load)
         if (*member_at(pair, 0))
             sql_put(&sql, " AND database = %q", member_at(pair, 0));
     }
+    buf_puts(&sql, ")");
     const struct ch_shape shape = CH_JSON_ROWS("ttttta");
     if (load->ask_far)
         load->ask_far(load->arg, buf_str(&sql), shape, definitions_answered, load);

@@ -23,7 +23,8 @@ static const char *const queries[] = {
     [RULES_FUNCTIONS] = "SELECT name, create_query FROM system.functions WHERE create_query != ''",
     [RULES_PLAIN_VIEWS] =
         "SELECT name, if(engine = 'View', as_select, concat(engine, '(')), database"
-        " FROM system.tables WHERE lower(database) != 'information_schema' AND"
+        " FROM system.tables WHERE " CH_LOCAL_DATABASES
+        " AND lower(database) != 'information_schema' AND"
         " engine IN ('View', 'Distributed', 'Merge', 'Buffer', 'Alias')",
     [RULES_CLUSTER_USERS] = "SELECT DISTINCT user FROM system.clusters",
     [RULES_PROFILES] = APPLIES "name FROM system.settings_profiles",

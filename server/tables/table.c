@@ -840,7 +840,8 @@ static bool ask_where_it_went(struct loading *loading, const json_t *rows)
         return false;
     ch_select_tables(
         loading->cache->client, CH_ROWS("t"), moved_answered, loading,
-        "SELECT concat('=', database, '.', name) FROM system.tables WHERE toString(uuid) = %q",
+        "SELECT concat('=', database, '.', name) FROM system.tables WHERE " CH_LOCAL_DATABASES
+        " AND toString(uuid) = %q",
         uuid);
     return true;
 }

@@ -6,6 +6,7 @@
 #include "op/doctor/doctor_private.h"
 
 #include "base/mem.h"
+#include "ch/ch_ask.h"
 #include "proto/member.h"
 #include "scratch/mirror.h"
 #include "sql/sql.h"
@@ -111,7 +112,7 @@ static void list_page(struct listing *listing, const char *database, const char 
         sql_put(&sql, " AND database = %q", request->database);
     else
         buf_puts(&sql, " AND database NOT IN ('', 'system', 'information_schema', "
-                       "'INFORMATION_SCHEMA')");
+                       "'INFORMATION_SCHEMA') AND " CH_LOCAL_DATABASES);
     if (request->table)
         sql_put(&sql, " AND name = %q", request->table);
     else

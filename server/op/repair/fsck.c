@@ -805,7 +805,7 @@ static void fsck_tables(struct op *op)
      * treated as one. */
     ch_select_tables(op->coord->client, CH_ROWS("ttt"), tables_known, fsck,
                      "SELECT %s, database, name FROM system.tables"
-                     " WHERE engine LIKE %q AND database != 'system'",
+                     " WHERE engine LIKE %q AND database != 'system' AND " CH_LOCAL_DATABASES,
                      op->coord->caps.has_data_paths ? "arrayJoin(data_paths)" : "data_path",
                      "%MergeTree");
 }

@@ -60,7 +60,10 @@ static void put_tables(const struct comparison *comparison, struct buf *sql)
 {
     const json_t *answer = json_object_get(comparison->answers, node_of(comparison));
     const json_t *tables = json_object_get(answer, "overwritten");
-    sql_put(sql, "((database = %q AND table = %q)", comparison->route->database,
+    sql_put(sql, "database IN (%q", comparison->route->database);
+    for (size_t i = 0; i < json_array_size(tables); i++)
+        sql_put(sql, ", %q", member_at(json_array_get(tables, i), 0));
+    sql_put(sql, ") AND ((database = %q AND table = %q)", comparison->route->database,
             comparison->route->table);
     for (size_t i = 0; i < json_array_size(tables); i++)
         sql_put(sql, " OR (database = %q AND table = %q)", member_at(json_array_get(tables, i), 0),

@@ -204,7 +204,8 @@ final class Evaluation {
         QuerySettings with = forReading(ClickHouseFormat.JSONEachRow);
         insert.settings.forEach(with::serverSetting);
         Json zones = Json.parse(new String(read("SELECT timezone() AS session, timezoneOf(any(time)) AS tables FROM "
-            + "(SELECT metadata_modification_time AS time FROM system.tables LIMIT 0)", with), StandardCharsets.UTF_8));
+            + "(SELECT metadata_modification_time AS time FROM system.tables WHERE database = 'system' LIMIT 0)",
+            with), StandardCharsets.UTF_8));
         if (!zones.text("session").equals(zones.text("tables"))) {
             throw new SQLException("the column " + column.text("name") + " has no time zone, and session_timezone is "
                 + zones.text("session") + ", not " + zones.text("tables") + ". Beside an expression, its time could be "
