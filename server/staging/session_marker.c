@@ -32,6 +32,11 @@ static int marker_write(int folder, const struct session_marker *marker, bool du
 int session_marker_put(const struct session_marker *marker, bool durable, struct error *error)
 {
     int area = dirs_open_below(marker->root, STAGING_AREA);
+    if (area == -ENOENT) { /* somebody has removed it */
+        int root = dirs_open(marker->root);
+        area = root < 0 ? root : dirs_make_at(root, STAGING_AREA);
+        dirs_close(&root);
+    }
     int folder = area < 0 ? area : dirs_make_at(area, STAGING_SESSIONS);
     int number = folder < 0 ? folder : marker_write(folder, marker, durable);
     dirs_close(&folder);

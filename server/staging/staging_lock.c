@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "staging/part_dirs.h"
+#include "staging/session_marker.h"
 #include "staging/staging_survey.h"
 
 #include <errno.h>
@@ -24,8 +25,7 @@
 
 static int failed(struct error *error, const char *path)
 {
-    return error_set(error, CHXA_E_IO_FAILED,
-                     "%s: %s (chxad must run on ClickHouse's machine, as its user)", path,
+    return error_set(error, CHXA_E_IO_FAILED, "%s: %s (" STAGING_DISK_ADVICE ")", path,
                      strerror(errno));
 }
 
@@ -210,5 +210,78 @@ out:
         close(fd);
     free(folder);
     free(path);
+    return code;
+}
+
+/* ---- which disks are in use ---- */
+
+/* True if this errno means that a disk is not there for us, rather than that it has failed. */
+static bool is_out_of_reach(int number)
+{
+    return number == ENOENT || number == ENOTDIR || number == EACCES;
+}
+
+static int any_visit(void *arg, int dir, const struct dirent64 *entry)
+{
+    (void)arg, (void)dir, (void)entry;
+    return 1;
+}
+
+static int content_visit(void *arg, int dir, const struct dirent64 *entry)
+{
+    const char *name = entry->d_name;
+    if (strcmp(name, STAGING_LOST) != 0 && strcmp(name, STAGING_SESSIONS) != 0)
+        return strcmp(name, "owner") != 0;
+    int folder = dirs_open_at(dir, name);
+    return folder < 0 ? folder : dirs_each(folder, any_visit, arg);
+}
+
+int staging_has_content(const char *root, bool *ret_has, struct error *error)
+{
+    int area = dirs_open_below(root, STAGING_AREA);
+    int found = area < 0 ? area : dirs_each(area, content_visit, NULL);
+    if (found < 0 && (area >= 0 || !is_out_of_reach(-area)))
+        return dirs_failed(error, found, "look into the staging area of", root, STAGING_AREA);
+    *ret_has = found > 0;
+    return 0;
+}
+
+/* A file that is out of reach names nobody. */
+static int read_owner(const char *root, struct owner_line *ret_line, struct error *error)
+{
+    char *path = mem_printf("%s/chxa/owner", root);
+    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
+    *ret_line = (struct owner_line){.epoch = 0};
+    bool is_read = fd < 0 ? is_out_of_reach(errno) : read_line(fd, ret_line) == 0;
+    int code = is_read ? 0 : failed(error, path);
+    dirs_close(&fd);
+    free(path);
+    return code;
+}
+
+static int is_used(const char *root, const struct owner_line *first,
+                   const struct staging_owner *owner, bool *ret_is_used, struct error *error)
+{
+    struct owner_line line;
+    int code = read_owner(root, &line, error);
+    bool is_ours = line.identity[0] == '\0' || strcmp(line.identity, first->identity) == 0 ||
+                   (owner && strcmp(line.identity, owner->identity) == 0);
+    *ret_is_used = is_ours && line.last.committed_ms;
+    return code || !is_ours || *ret_is_used ? code : staging_has_content(root, ret_is_used, error);
+}
+
+int staging_keep_used(char **roots, size_t *n_roots, const struct staging_owner *owner,
+                      struct error *error)
+{
+    struct owner_line first;
+    int code = read_owner(roots[0], &first, error);
+    for (size_t i = *n_roots - 1; code == 0 && i > 0; i--) {
+        bool keeps = true;
+        code = is_used(roots[i], &first, owner, &keeps, error);
+        if (code == 0 && !keeps) {
+            free(roots[i]);
+            memmove(roots + i, roots + i + 1, (--*n_roots - i) * sizeof *roots);
+        }
+    }
     return code;
 }

@@ -18,6 +18,11 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+/* For a message about a disk that the node cannot use. */
+#define STAGING_DISK_ADVICE                                                                        \
+    "chxad must run on ClickHouse's machine, as its user; in a container, mount this disk at the " \
+    "same path as for ClickHouse"
+
 /* The node that claims the staging area. */
 struct staging_owner {
     const char *identity;  /* "cluster/node" */
@@ -60,5 +65,17 @@ int staging_lock_note(int fd, const struct staging_owner *owner, struct error *e
 /* Notes the last commit. Best effort. Use the same root for all commits. */
 void staging_lock_note_commit(const char *root, const char *xid, int64_t created_ms,
                               int64_t committed_ms);
+
+/* Finds out whether <root>/chxa has anything besides its owner file and empty folders. An area that
+ * is missing or closed to us has nothing. 0 or IO_FAILED. */
+int staging_has_content(const char *root, bool *ret_has, struct error *error);
+/*
+ * Removes and frees the roots that a starting node need not lock. The first one always stays.
+ * Another one stays if it has content or a note of a commit, unless it is another server's: its
+ * owner file names neither `owner`, which may be NULL, nor the owner of the first root.
+ * 0 or IO_FAILED.
+ */
+int staging_keep_used(char **roots, size_t *n_roots, const struct staging_owner *owner,
+                      struct error *error);
 
 #endif

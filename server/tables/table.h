@@ -22,16 +22,18 @@ struct ch_caps {
     char *default_database; /* for the node's account */
     char **roots;           /* local disks: at least one, absolute, unique, no trailing slash */
     size_t n_roots;
-    bool has_data_paths;          /* system.tables.data_paths (else data_path) */
-    bool has_uuid;                /* system.tables.uuid */
-    bool has_unique_key;          /* system.tables.unique_key */
-    bool has_metadata_version;    /* system.tables.metadata_version */
-    bool has_disks;               /* system.disks, with a type */
-    bool has_disk_encrypted;      /* system.disks.is_encrypted */
-    bool has_disk_cache;          /* system.disks.cache_path */
-    bool has_mutations;           /* system.mutations */
-    bool has_zookeeper_names;     /* tables may be on several ZooKeepers, and say which */
-    bool hides_zookeepers;        /* they may, but system.zookeeper shows only the default one */
+    size_t n_policy_roots;     /* the first so many are in a storage policy, `default` before all */
+    bool has_data_paths;       /* system.tables.data_paths (else data_path) */
+    bool has_uuid;             /* system.tables.uuid */
+    bool has_unique_key;       /* system.tables.unique_key */
+    bool has_metadata_version; /* system.tables.metadata_version */
+    bool has_disks;            /* system.disks, with a type */
+    bool has_disk_encrypted;   /* system.disks.is_encrypted */
+    bool has_disk_cache;       /* system.disks.cache_path */
+    bool has_loader;           /* system.asynchronous_loader */
+    bool has_mutations;        /* system.mutations */
+    bool has_zookeeper_names;  /* tables may be on several ZooKeepers, and say which */
+    bool hides_zookeepers;     /* they may, but system.zookeeper shows only the default one */
     bool has_replicated_settings; /* system.replicated_merge_tree_settings */
     bool has_drop_sync;           /* database_atomic_wait_for_drop_and_detach_synchronously */
     bool has_parallel_quorum;     /* insert_quorum_parallel, and the function getSetting */

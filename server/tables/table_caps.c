@@ -195,7 +195,7 @@ static char *caps_sql(void)
              " 'databases')"
              " UNION ALL SELECT 'table', name FROM system.tables"
              " WHERE database = 'system' AND name IN ('disks', 'mutations', "
-             "'replicated_merge_tree_settings')"
+             "'replicated_merge_tree_settings', 'asynchronous_loader')"
              " UNION ALL SELECT 'merge_tree', name FROM system.merge_tree_settings"
              " WHERE name IN (");
     put_names(&sql, scratch_settings, COUNT(scratch_settings));
@@ -296,6 +296,7 @@ static void caps_read(const json_t *rows, struct ch_caps *caps)
     caps->has_disks = has_row(rows, "table", "disks") && has_row(rows, "column disks", "type");
     caps->has_disk_encrypted = has_row(rows, "column disks", "is_encrypted");
     caps->has_disk_cache = has_row(rows, "column disks", "cache_path");
+    caps->has_loader = has_row(rows, "table", "asynchronous_loader");
     caps->has_mutations = has_row(rows, "table", "mutations");
     caps->has_zookeeper_names = has_row(rows, "column replicas", "zookeeper_name") &&
                                 has_row(rows, "column zookeeper", "zookeeperName");
@@ -375,8 +376,10 @@ static void disks_answered(void *arg, const struct ch_answer *answer)
     int code = answer->code;
     caps->n_roots = ch_row_count(answer->rows);
     caps->roots = mem_array(caps->n_roots, sizeof *caps->roots);
-    for (size_t i = 0; i < caps->n_roots; i++)
+    for (size_t i = 0; i < caps->n_roots; i++) {
         caps->roots[i] = mem_strdup(ch_text(answer->rows, i, 0));
+        caps->n_policy_roots += ch_number(answer->rows, i, 1) > 0;
+    }
     if (code == 0 && caps->n_roots == 0)
         code = error_set(answer->error, CHXA_E_TARGET_UNSUPPORTED, "ClickHouse has no local disk");
     if (code == 0 && caps->has_uuid)
@@ -401,12 +404,15 @@ static void caps_answered(void *arg, const struct ch_answer *answer)
         return;
     }
     /* Without system.disks (18.16), the only disk's root is the path before data/<database>/. */
-    ch_select(probe->client, CH_ROWS("t"), disks_answered, probe,
-              caps->has_disks
-                  ? "SELECT DISTINCT extract(path, '^(/|/.*[^/])/*$') AS root FROM system.disks "
-                    "WHERE lower(toString(type)) = 'local' AND root != '' ORDER BY root"
-                  : "SELECT DISTINCT extract(data_path, '^(/.*[^/])/+data/') AS root "
-                    "FROM system.databases WHERE root != '' ORDER BY root");
+    ch_select(
+        probe->client, CH_ROWS("tn"), disks_answered, probe,
+        caps->has_disks
+            ? "SELECT extract(path, '^(/|/.*[^/])/*$') AS root, max(if(name = 'default', 2, "
+              "name IN (SELECT arrayJoin(disks) FROM system.storage_policies))) AS precedence "
+              "FROM system.disks WHERE lower(toString(type)) = 'local' AND root != '' "
+              "GROUP BY root ORDER BY precedence DESC, root"
+            : "SELECT DISTINCT extract(data_path, '^(/.*[^/])/+data/') AS root, 1 "
+              "FROM system.databases WHERE root != '' ORDER BY root");
 }
 
 static void overridden(void *arg, int code, struct error *error)

@@ -357,8 +357,8 @@ static void disks_seen(void *arg, const struct coord_disk *disks, size_t n_disks
         json_t *finding = add_finding(visit, "disk");
         bool is_low = disk->free_bytes < disk->bytes / 100 * FREE_PERCENT_MIN;
         if (disk->trouble)
-            finding_set(finding, DOCTOR_FAILED, "%s: %s. chxad must run beside ClickHouse",
-                        disk->path, disk->trouble);
+            finding_set(finding, DOCTOR_FAILED, "%s: %s (" STAGING_DISK_ADVICE ")", disk->path,
+                        disk->trouble);
         else
             finding_set(finding, is_low ? DOCTOR_WARNING : DOCTOR_OK, "%s%s, %s%s of %s free",
                         disk->path, disk->has_store ? " (the store)" : "", is_low ? "only " : "",

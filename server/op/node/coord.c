@@ -18,6 +18,7 @@
 #include "op/shards/peers.h"
 #include "op/shards/shards.h"
 #include "op/txn/expected_writes.h"
+#include "op/txn/roots.h"
 #include "op/txn/txn.h"
 #include "op/txn/upward.h"
 #include "op/write/batch.h"
@@ -161,6 +162,8 @@ struct coord *coord_new(uv_loop_t *loop, const struct config *config, const char
     coord->url = url;
     coord->memory = memory;
     coord->client = client;
+    coord->roots = mem_array(COORD_ROOTS_MAX, sizeof *coord->roots);
+    coord->locks = mem_array(COORD_ROOTS_MAX, sizeof *coord->locks);
     coord->tables = table_cache_new(client);
     coord->profiles = caller_profiles_new(client, config, &coord->caps);
     coord->node = mem_alloc(sizeof *coord->node);
@@ -227,6 +230,7 @@ const char *coord_trouble(const struct coord *coord)
 {
     return coord->not_ready       ? coord->not_ready
            : coord->store_trouble ? coord->store_trouble
+           : coord->loading       ? coord->loading
                                   : coord->node->clickhouse_down;
 }
 
@@ -294,7 +298,7 @@ void coord_store_event(void *arg, enum store_event event, const char *detail)
         log_warn("node lock refused", "detail=\"%s\"", detail);
         /* We lost our session (suspended or cut off), and another process took over as this node.
          * It is waiting for the staging areas, which we have locked. */
-        if (coord->node->n_locks) {
+        if (coord->n_locks) {
             log_error("another process now runs as this node: exiting", "%s", "");
             coord->node->on_outdated(coord->node->on_ready_arg);
         }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Free space on the disks that the node writes to (coord.h). A hung disk blocks a worker thread,
+ * Free space on the disks that the node may write to (coord.h). A hung disk blocks a worker thread,
  * not the loop.
  */
 #include "op/txn/txn.h"
@@ -48,14 +48,25 @@ static void looked(uv_work_t *work, int status)
     free(looking);
 }
 
+static void add_root(struct looking *looking, const char *root)
+{
+    for (size_t i = 0; i < looking->n_disks; i++)
+        if (strcmp(looking->disks[i].path, root) == 0)
+            return;
+    looking->disks[looking->n_disks++].path = mem_strdup(root);
+}
+
 void coord_disks(struct coord *coord, coord_disks_cb *done, void *arg)
 {
     static const char sqlite[] = "sqlite:";
     const char *uri = coord->config->store;
     struct looking *looking = mem_alloc(sizeof *looking);
-    looking->disks = mem_array(coord->n_roots + 1, sizeof *looking->disks);
+    looking->disks =
+        mem_array(coord->caps.n_policy_roots + coord->n_roots + 1, sizeof *looking->disks);
+    for (size_t i = 0; i < coord->caps.n_policy_roots; i++)
+        add_root(looking, coord->caps.roots[i]);
     for (size_t i = 0; i < coord->n_roots; i++)
-        looking->disks[looking->n_disks++].path = mem_strdup(coord->roots[i]);
+        add_root(looking, coord->roots[i]);
     if (strncmp(uri, sqlite, sizeof sqlite - 1) == 0) {
         struct coord_disk *disk = &looking->disks[looking->n_disks++];
         disk->has_store = true;

@@ -9,8 +9,6 @@
 #include "op/txn/upward.h"
 
 struct coord_node {
-    int *locks; /* one staging area lock per root, see staging/staging_lock.h */
-    size_t n_locks;
     uint64_t setbacks;         /* store_setbacks, as recovery last saw it */
     uint64_t losses;           /* store_losses, likewise */
     uv_timer_t sweep_timer;    /* time-outs of batches and of Initialized transactions */

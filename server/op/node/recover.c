@@ -24,6 +24,7 @@
 #include "op/shards/peers.h"
 #include "op/txn/expected_writes.h"
 #include "op/txn/promise.h"
+#include "op/txn/roots.h"
 #include "op/txn/saved.h"
 #include "op/txn/store_restored.h"
 #include "op/txn/txn.h"
@@ -77,6 +78,8 @@ struct recover {
     struct op op;
     char *identity;
     uint64_t epoch;
+    char **roots; /* ClickHouse's disks, and then those to lock */
+    size_t n_roots;
     char *after; /* page token */
     char **xids; /* unfinished transactions to read */
     size_t n_xids, next_xid, gets;
@@ -116,7 +119,7 @@ static op_step_run recover_probe, recover_lock, recover_sessions, recover_views,
 static const struct op_step recover_steps[] = {
     /* find ClickHouse's capabilities and disks */
     {"probe", recover_probe, STEP_READS, FOR_ALL},
-    /* lock the staging areas */
+    /* lock the staging areas that are in use */
     {"lock", recover_lock, STEP_CHANGES, FOR_ALL},
     /* read which sessions are bound to a transaction */
     {"sessions", recover_sessions, STEP_READS, FOR_ALL},
@@ -217,11 +220,9 @@ static void caps_known(void *arg, int code, struct error *error, struct ch_caps 
         return;
     struct coord *coord = op->coord;
     coord->caps = *caps;
-    coord->roots = caps->roots;
-    coord->n_roots = caps->n_roots;
     *caps = (struct ch_caps){0};
-    coord->caps.roots = NULL;
-    coord->caps.n_roots = 0;
+    roots_add(coord, coord->caps.roots[0]);
+    coord_set_not_ready(coord, "recovering");
     coord->node->seen_ms = clock_monotonic_ms();
     peers_probed(coord->peers);
     log_info("ClickHouse found", "version=%s", coord->caps.version);
@@ -245,16 +246,16 @@ static struct staging_owner owner_of(const struct recover *recover)
                                   coord->config->store};
 }
 
-/* Sets coord->node->locks and coord->history, which only recovery uses. A disk without an owner file was
- * added since the last run. If no disk has one, someone removed the files: assume the worst. */
+/* Sets coord->locks and coord->history, which nobody else uses during a recovery. If no disk with
+ * rows has an owner file, someone removed the files: assume the worst. */
 static void lock_work(struct op *op)
 {
     const struct staging_owner owner = owner_of((struct recover *)op);
     struct coord *coord = op->coord;
-    for (; coord->node->n_locks < coord->n_roots; coord->node->n_locks++) {
-        op->work_code = staging_lock(coord->roots[coord->node->n_locks], &owner,
-                                     &coord->node->locks[coord->node->n_locks], &coord->history,
-                                     &op->work_error);
+    for (; coord->n_locks < coord->n_roots; coord->n_locks++) {
+        op->work_code =
+            staging_lock(coord->roots[coord->n_locks], &owner, &coord->locks[coord->n_locks],
+                         &coord->history, &op->work_error);
         if (op->work_code)
             return;
     }
@@ -273,18 +274,37 @@ static void locked(struct op *op)
     op_goto(op, ((struct recover *)op)->relocks ? recover_history : recover_sessions);
 }
 
+static void choose_work(struct op *op)
+{
+    struct recover *recover = (struct recover *)op;
+    const struct staging_owner owner = owner_of(recover);
+    op->work_code = staging_keep_used(recover->roots, &recover->n_roots, &owner, &op->work_error);
+}
+
+static void chosen(struct op *op)
+{
+    struct recover *recover = (struct recover *)op;
+    if (waits(op, op->work_code, &op->work_error))
+        return;
+    for (size_t i = 0; i < recover->n_roots; i++)
+        roots_add(op->coord, recover->roots[i]);
+    op_blocking(op, lock_work, locked);
+}
+
 static void recover_lock(struct op *op)
 {
+    struct recover *recover = (struct recover *)op;
     struct coord *coord = op->coord;
-    if (coord->node->locks == NULL)
-        coord->node->locks = mem_array(coord->n_roots, sizeof *coord->node->locks);
-    if (((struct recover *)op)->relocks &&
-        op->tries == 1) { /* the owner files must judge it anew */
-        while (coord->node->n_locks)
-            close(coord->node->locks[--coord->node->n_locks]);
+    mem_free_texts(recover->roots, recover->n_roots);
+    recover->roots = mem_array(coord->caps.n_roots, sizeof *recover->roots);
+    for (recover->n_roots = 0; recover->n_roots < coord->caps.n_roots; recover->n_roots++)
+        recover->roots[recover->n_roots] = mem_strdup(coord->caps.roots[recover->n_roots]);
+    if (recover->relocks && op->tries == 1) { /* the owner files must judge it anew */
+        while (coord->n_locks)
+            close(coord->locks[--coord->n_locks]);
         coord->history = (struct staging_history){.records_lost = true};
     }
-    op_blocking(op, lock_work, locked);
+    op_blocking(op, choose_work, chosen);
 }
 
 /* ---- sessions ---- */
@@ -936,12 +956,13 @@ static void recover_clean(struct op *op)
 
 /* ---- resume ---- */
 
+/* The first disk comes last, because its owner file tells which of the others were ours. */
 static void note_work(struct op *op)
 {
     const struct staging_owner owner = owner_of((struct recover *)op);
     struct coord *coord = op->coord;
-    for (size_t i = 0; op->work_code == 0 && i < coord->node->n_locks; i++)
-        op->work_code = staging_lock_note(coord->node->locks[i], &owner, &op->work_error);
+    for (size_t i = coord->n_locks; op->work_code == 0 && i > 0; i--)
+        op->work_code = staging_lock_note(coord->locks[i - 1], &owner, &op->work_error);
 }
 
 /* The store was restored from a backup and may have lost this transaction's prepare. Prepare it
@@ -1088,6 +1109,7 @@ static void recover_finished(struct op *op, int code)
 static void recover_release(struct op *op)
 {
     struct recover *recover = (struct recover *)op;
+    mem_free_texts(recover->roots, recover->n_roots);
     mem_free_texts(recover->xids, recover->n_xids);
     for (size_t i = 0; i < recover->n_folders; i++)
         folder_clear(&recover->folders[i]);

@@ -394,8 +394,10 @@ static void bindings_probe(struct op *op)
 static void read_work(struct op *op)
 {
     struct bindings *load = (struct bindings *)op;
-    op->work_code =
-        session_markers_read(load->roots, load->n_roots, &load->markers, &op->work_error);
+    op->work_code = staging_keep_used(load->roots, &load->n_roots, NULL, &op->work_error);
+    if (op->work_code == 0)
+        op->work_code =
+            session_markers_read(load->roots, load->n_roots, &load->markers, &op->work_error);
 }
 
 static void bindings_read(struct op *op)

@@ -30,8 +30,11 @@ struct coord {
     struct caller_profiles *profiles;
     struct table_rooms *rooms; /* made by the first prepare, or by the doctor */
     struct ch_caps caps;
-    char **roots; /* the roots of all known disks */
-    size_t n_roots;
+    char **roots; /* of the disks in use (roots.h); the first one has what belongs to no table */
+    _Atomic size_t n_roots;
+    int *locks; /* one for each root, once recovery has got them */
+    size_t n_locks;
+    struct root_claim *claim; /* the disk that a write is locking, or NULL */
     uint64_t noted_epoch; /* the last epoch written to their lock files (staging/staging_lock.h) */
     struct staging_history history;
     /* This process found that the store has lost records, for example to an old backup. Later
@@ -55,8 +58,9 @@ struct coord {
     uint64_t swept_ms;   /* when the time-outs were last checked; detects a suspended process */
     char *store_trouble; /* why the store is reachable but accepts no changes; or NULL */
     char *not_ready;
-    uint64_t n_outages; /* grows whenever that is set */
-    char *silence;      /* why the node steps aside while ClickHouse does not answer; or NULL */
+    uint64_t n_outages;  /* grows whenever that is set */
+    char *silence;       /* why the node steps aside while ClickHouse does not answer; or NULL */
+    const char *loading; /* the message while ClickHouse is loading its tables; or NULL */
     bool store_ready, recovered, stopping;
     bool halted;         /* store and client are closing: no step runs, no waiter is served */
     struct op *recovery; /* running, or NULL */

@@ -87,7 +87,7 @@ static const struct op_step write_steps[] = {
     {"shards", write_shards, STEP_LEADS, FOR_SHARDS},
     /* with `batch`: join a small write with others */
     {"batch", write_batch, STEP_LEADS, FOR_SOME},
-    /* first write: create the transaction's journal */
+    /* lock a disk that gets its first rows; first write: create the transaction's journal */
     {"journal", write_journal, STEP_SENDS, FOR_SOME},
     /* first write: set has_writes in the store */
     {"announce", write_announce, STEP_SENDS, FOR_SOME},

@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "op/shards/branch.h"
+#include "op/txn/roots.h"
 #include "op/txn/txn_writes.h"
 #include "op/txn/write_limits.h"
 #include "op/write/write_state.h"
@@ -42,11 +43,27 @@ static op_step_run *after_announce(const struct coord_write *write)
     return write->forward ? root_announce : write_inbox;
 }
 
+static bool disks_are_locked(struct coord_write *write)
+{
+    for (size_t i = 0; i < write->graph->n_tables; i++)
+        if (!roots_are_locked(&write->op, &write->graph->tables[i]))
+            return false;
+    return true;
+}
+
+/* ClickHouse lists a disk that a table defines only once that table is loaded, so a start may not
+ * see it. The journal must be found nevertheless. */
+static const char *home_for(const struct coord *coord, const struct ch_table *table)
+{
+    bool is_listed = table->n_disks && strstr(table->engine_plain, "disk = disk(") == NULL;
+    return is_listed ? table->disks[0].root : coord->roots[0];
+}
+
 void write_journal(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
     struct txn *txn = op->txn;
-    if (write_gave_up(write))
+    if (write_gave_up(write) || !disks_are_locked(write))
         return;
     if (txn->record.batch && write->reads && write_check_reads(write)) {
         op_end(op, op->error.code);
@@ -56,9 +73,8 @@ void write_journal(struct op *op)
         op_retry(op, NULL, ANNOUNCE_POLL_MS);
     } else {
         txn->announcing = true;
-        const struct ch_table *table = &write->graph->tables[0];
         if (txn->home == NULL)
-            txn->home = mem_strdup(table->n_disks ? table->disks[0].root : op->coord->roots[0]);
+            txn->home = mem_strdup(home_for(op->coord, &write->graph->tables[0]));
         op_blocking(op, journal_work, journal_made);
         op_sent(op);
     }

@@ -86,9 +86,9 @@ def test_the_machine_has_restarted(engine, store_name, start_node):
             client.write(xid, f"INSERT INTO {table} FORMAT TabSeparated", b"1\n").ok()
     client.prepare("prepared").ok()
     assert node.stop() == 0
-    for owner in (root / "chxa" / "owner" for root in engine.roots()):
-        line = owner.read_text().split()
-        owner.write_text(f"{line[0]} {line[1]} 00000000-0000-0000-0000-000000000000\n")
+    owner = engine.roots()[0] / "chxa" / "owner"
+    line = owner.read_text().split()
+    owner.write_text(f"{line[0]} {line[1]} 00000000-0000-0000-0000-000000000000\n")
     node.start()
     until(lambda: client.get("written").ok()["state"] != "Aborting")
     record = client.get("written").ok()
