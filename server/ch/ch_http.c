@@ -153,9 +153,11 @@ struct ch_client {
     char *url;             /* scheme://host:port/? and the parameters that are always sent */
     struct buf overrides;  /* more parameters, see ch_client_override */
     bool limits_retries;   /* see ch_client_limit_retries */
+    bool hushes;           /* see ch_client_hush */
     size_t shared_bytes;   /* the start of them that uploads get */
     struct curl_slist *query_headers, *upload_headers;
     char *ca_file, *certificate_file, *key_file; /* or NULL */
+    char *user;
     struct ch_client_config config;
 
     struct request_list queued[REQUEST_KINDS], running, due;
@@ -708,6 +710,7 @@ static void handle_gone(struct ch_client *client)
     free(client->url);
     free(client->given_up);
     buf_clear(&client->overrides);
+    free(client->user);
     free(client);
     curl_global_cleanup();
     if (on_closed)
@@ -929,6 +932,8 @@ static bool set_url(struct ch_request *request, const struct ch_statement *state
         client->limits_retries && statement->n_account == 0 && statement->shape.columns;
     if (request->limits_retries)
         fits = fits && put_param(&url, CH_READ_RETRIES, CH_READ_RETRIES_MAX);
+    if (client->hushes && statement->is_routine)
+        fits = fits && put_param(&url, CH_LOG_QUERIES, "0");
     for (size_t i = 0; i < statement->n_params; i++)
         fits = fits && put_param(&url, statement->params[i].name, statement->params[i].value);
     if (request->end == FAULT_REFUSED)
@@ -1460,6 +1465,7 @@ int ch_client_new(uv_loop_t *loop, const struct ch_client_config *config,
     client->config = *config;
     client->config.url = client->config.user = client->config.password = NULL;
     client->config.ca_file = client->config.certificate_file = client->config.key_file = NULL;
+    client->user = mem_strdup(config->user && *config->user ? config->user : "default");
     client->certificate_file = mem_strdup(config->certificate_file);
     client->key_file = mem_strdup(config->key_file);
     client->ca_file = config->ca_file ? mem_strdup(config->ca_file) : NULL;
@@ -1577,6 +1583,26 @@ void ch_client_override(struct ch_client *client, const struct ch_param *setting
 void ch_client_limit_retries(struct ch_client *client, bool limits)
 {
     client->limits_retries = limits;
+}
+
+void ch_client_hush(struct ch_client *client, bool hushes)
+{
+    client->hushes = hushes;
+}
+
+uint64_t ch_client_waited_ms(const struct ch_client *client)
+{
+    uint64_t now_us = clock_monotonic_us(), first_us = now_us;
+    const struct ch_request *request;
+    TAILQ_FOREACH (request, &client->running, link)
+        if (request->kind == REQUEST_QUERY && request->started_us < first_us)
+            first_us = request->started_us;
+    return (now_us - first_us) / 1000;
+}
+
+const char *ch_client_user(const struct ch_client *client)
+{
+    return client->user;
 }
 
 uv_loop_t *ch_client_loop(const struct ch_client *client)

@@ -72,6 +72,10 @@ struct ch_client_config {
 int ch_client_new(uv_loop_t *loop, const struct ch_client_config *config,
                   struct ch_client **ret_client, struct error *error);
 uv_loop_t *ch_client_loop(const struct ch_client *client);
+/* The name of the node's account. */
+const char *ch_client_user(const struct ch_client *client);
+/* The age of the oldest ch_query that ClickHouse is working on, or 0. */
+uint64_t ch_client_waited_ms(const struct ch_client *client);
 /* For the requests that are sent from now on. It must have no line break. */
 void ch_client_set_password(struct ch_client *client, const char *password);
 /* The number of statements that ClickHouse has answered so far, also with an exception. */
@@ -94,6 +98,9 @@ void ch_client_override(struct ch_client *client, const struct ch_param *setting
 #define CH_READ_RETRIES     "insert_keeper_max_retries"
 #define CH_READ_RETRIES_MAX "4"
 void ch_client_limit_retries(struct ch_client *client, bool limits);
+/* With `hushes`, routine statements stay out of system.query_log. */
+#define CH_LOG_QUERIES "log_queries"
+void ch_client_hush(struct ch_client *client, bool hushes);
 
 struct ch_answer {
     int code;         /* 0 or an error above */
@@ -120,6 +127,7 @@ struct ch_statement {
     size_t n_account;
     struct ch_shape shape; /* ch_query only: adds the FORMAT clause, and reads the rows */
     bool is_health_check;  /* ch_query only: it is never queued */
+    bool is_routine;       /* even an idle node sends it, see ch_client_hush */
     bool is_own;           /* ch_upload only: no client has sent it, so it gets all overrides */
     /* For the whole request, including time in the queue; 0: the client's. An upload gets this long
      * in the queue, and again as described at ch_upload. */

@@ -50,10 +50,11 @@ static const struct ch_param fixed[] = {
     {"show_table_uuid_in_table_create_query_if_not_nil", "0"},
     {"output_format_parallel_formatting", "0"},
     {CH_READ_RETRIES, CH_READ_RETRIES_MAX}, /* only for reads */
+    {CH_LOG_QUERIES, "0"},                  /* only for routine statements */
 };
 
 #define N_FIXED    (sizeof fixed / sizeof fixed[0])
-#define N_OPTIONAL 12u
+#define N_OPTIONAL 13u
 
 /* Overridden whatever their value, because the profile may change while the node runs. */
 #define ALWAYS                                                                                     \
@@ -103,14 +104,16 @@ static void give_to_client(const struct search *search)
 {
     struct ch_param *sorted = mem_array(search->params.n, sizeof *sorted);
     bool limits_retries = ch_params_find(search->params.items, search->params.n, CH_READ_RETRIES);
-    size_t n = search->params.n - limits_retries, n_shared = 0, first_other = n;
+    bool hushes = ch_params_find(search->params.items, search->params.n, CH_LOG_QUERIES);
+    size_t n = search->params.n - limits_retries - hushes, n_shared = 0, first_other = n;
     for (size_t i = 0; i < search->params.n; i++) {
         const struct ch_param *param = &search->params.items[i];
-        if (strcmp(param->name, CH_READ_RETRIES) != 0)
+        if (strcmp(param->name, CH_READ_RETRIES) != 0 && strcmp(param->name, CH_LOG_QUERIES) != 0)
             sorted[is_shared(param->name) ? n_shared++ : --first_other] = *param;
     }
     ch_client_override(search->client, sorted, n, n_shared);
     ch_client_limit_retries(search->client, limits_retries);
+    ch_client_hush(search->client, hushes);
     free(sorted);
 }
 
@@ -160,5 +163,6 @@ void ch_overrides_find(struct ch_client *client, ch_profile_cb *done, void *arg)
     ch_params_add_all(&search->params, fixed, N_FIXED);
     ch_client_override(client, NULL, 0, 0); /* from an earlier probe, maybe of another version */
     ch_client_limit_retries(client, false);
+    ch_client_hush(client, false);
     ch_profile_try(client, &search->params, N_FIXED - N_OPTIONAL, fixed_tried, search);
 }

@@ -118,7 +118,7 @@ static void listed(void *arg, const struct ch_answer *answer)
 void own_addresses_ask(struct own_addresses *own)
 {
     const struct ch_statement statement = {
-        .sql = LOCAL_SQL, .shape = CH_ROWS("nt"), .timeout_ms = TIMEOUT_MS};
+        .sql = LOCAL_SQL, .shape = CH_ROWS("nt"), .is_routine = true, .timeout_ms = TIMEOUT_MS};
     ch_query(own->client, &statement, listed, own);
 }
 

@@ -59,7 +59,7 @@ unsigned coord_not_ready_causes(const struct coord *coord);
 /* If this node has stepped aside, and another one has a copy of its transaction: that node's URL,
  * valid until the next turn. Otherwise NULL. */
 const char *coord_stand_in_url(struct coord *coord, const char *xid);
-/* Like coord_not_ready, but also reports a store that rejects changes and a ClickHouse outage.
+/* Like coord_not_ready, but also reports a store that rejects changes, and a ClickHouse that is away or loading.
  * Requests run into those anyway; this shows them on an idle node. Valid until the next turn. */
 const char *coord_trouble(const struct coord *coord);
 /* ready: called once, after the first recovery. outdated: the process should exit at once and be

@@ -5,6 +5,8 @@
  *   down    No check has succeeded for clickhouse_down_ms. /readyz then says so.
  *   silent  Neither a check nor any other statement was answered for session_timeout_ms, and another
  *           node runs. This node then refuses requests, and gives up its lock (resign.c).
+ *   loading A statement of ours has had to wait, and ClickHouse has not loaded all its tables since
+ *           its start. Some system tables wait for that, whatever a query's WHERE says.
  *
  * A check waits in no queue of ours, so slow statements do not make a healthy server silent.
  */
@@ -23,6 +25,17 @@
 #define SWEEP_MAX_MS 1000u
 /* A machine that shuts down ends both processes. This node then has no reason to wait. */
 #define STOPPING_MS 1000u
+/* When a statement has waited for so long, the checks also ask whether ClickHouse is loading. */
+#define WAITED_MS 1000u
+
+#define VERSION_SQL "SELECT version() FORMAT TabSeparated"
+#define LOADING_SQL                                                                                \
+    "SELECT version(), (SELECT count() > 0 FROM system.asynchronous_loader WHERE status = "        \
+    "'PENDING') "                                                                                  \
+    "FORMAT TabSeparated"
+#define LOADING                                                                                    \
+    "ClickHouse is still loading its tables, and writes and commits wait for that: see "           \
+    "system.asynchronous_loader"
 
 static uint64_t least(uint64_t a, uint64_t b)
 {
@@ -46,7 +59,7 @@ static bool another_node_runs(const struct coord *coord)
 static void check_version(struct coord *coord, const char *now)
 {
     const char *before = coord->caps.version;
-    size_t len = strcspn(now, "\n");
+    size_t len = strcspn(now, "\t\n");
     if (len == 0 || (strlen(before) == len && memcmp(before, now, len) == 0))
         return;
     log_error("ClickHouse has another version now: exiting, to be started again",
@@ -76,6 +89,19 @@ static void note_down(struct coord *coord)
                                        (unsigned long long)(away_ms / 1000), node->missed);
 }
 
+static void note_loading(struct coord *coord, bool is_loading)
+{
+    if (is_loading == (coord->loading != NULL))
+        return;
+    coord->loading = is_loading ? LOADING : NULL;
+    if (is_loading)
+        log_warn(LOADING, "%s", "");
+    else
+        log_info("ClickHouse is no longer loading its tables", "%s", "");
+    if (coord->recovery && coord->store_ready)
+        coord_set_not_ready(coord, is_loading ? LOADING : "recovering");
+}
+
 /* An exception counts as an answer. */
 static void answered(void *arg, const struct ch_answer *answer)
 {
@@ -90,6 +116,7 @@ static void answered(void *arg, const struct ch_answer *answer)
         return;
     if (answer->code == 0)
         check_version(coord, answer->body);
+    note_loading(coord, answer->code == 0 && strstr(answer->body, "\t1"));
     if (is_up)
         note_up(coord);
     else
@@ -117,9 +144,11 @@ static void ask(struct coord *coord)
     uint64_t down_ms = coord->config->clickhouse_down_ms;
     uint64_t half_ms = coord->config->session_timeout_ms / 2;
     uint64_t timeout_ms = half_ms > ASK_MAX_MS ? half_ms : ASK_MAX_MS;
+    bool may_load = coord->loading || ch_client_waited_ms(coord->client) >= WAITED_MS;
     const struct ch_statement statement = {
-        .sql = "SELECT version() FORMAT TabSeparated",
+        .sql = may_load && coord->caps.has_loader ? LOADING_SQL : VERSION_SQL,
         .is_health_check = true,
+        .is_routine = true,
         .timeout_ms = down_ms ? least(down_ms, timeout_ms) : timeout_ms,
     };
     coord->node->asking = true;

@@ -261,6 +261,8 @@ char *txn_reason(const struct txn *txn)
         return mem_strdup(txn->newer ? txn->newer : txn->note);
     if (store_restored_reason(txn) && !txn->record.blocked)
         return mem_strdup(store_restored_reason(txn));
+    if (txn->coord->loading && txn->op && txn->record.reason == NULL && txn_is_open(txn))
+        return mem_strdup(txn->coord->loading);
     if (txn->record.state != CHXA_INITIALIZED || !txn_is_ours(txn) || !batch_check(txn, &lost))
         return mem_strdup(txn->record.reason);
     char *reason = mem_strdup(error_message(&lost));
