@@ -14,6 +14,7 @@
 #include "op/write/write_settings.h"
 #include "proto/member.h"
 #include "sql/insert_head.h"
+#include "tables/table_hidden.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -25,6 +26,7 @@ struct inquiry {
     const char *current; /* the request's database, or NULL */
     char *database;      /* the head's, or the current one */
     json_t *answer;
+    struct error missing; /* why the table was not found */
 };
 
 static void inquiry_end(struct inquiry *inquiry, int code, const char *message)
@@ -35,6 +37,7 @@ static void inquiry_end(struct inquiry *inquiry, int code, const char *message)
         api_answer_json(inquiry->call, 200, json_incref(inquiry->answer));
     json_decref(inquiry->answer);
     insert_head_clear(&inquiry->head);
+    error_clear(&inquiry->missing);
     free(inquiry->database);
     free(inquiry);
 }
@@ -42,6 +45,12 @@ static void inquiry_end(struct inquiry *inquiry, int code, const char *message)
 static void route_added(void *arg, int code, struct error *error)
 {
     inquiry_end(arg, code, code ? error_message(error) : NULL);
+}
+
+static void missing_explained(void *arg)
+{
+    struct inquiry *inquiry = arg;
+    inquiry_end(inquiry, inquiry->missing.code, error_message(&inquiry->missing));
 }
 
 static void columns_came(void *arg, const struct ch_answer *answer)
@@ -68,10 +77,10 @@ static void columns_came(void *arg, const struct ch_answer *answer)
                          route_added, inquiry);
         return;
     }
-    struct buf message = {0};
-    buf_printf(&message, "table %s.%s does not exist", inquiry->database, inquiry->head.table);
-    inquiry_end(inquiry, CHXA_E_TARGET_NOT_FOUND, buf_str(&message));
-    buf_clear(&message);
+    error_set(&inquiry->missing, CHXA_E_TARGET_NOT_FOUND, "table %s.%s does not exist",
+              inquiry->database, inquiry->head.table);
+    table_explain_missing(api->clickhouse, inquiry->database, inquiry->head.table,
+                          &inquiry->missing, missing_explained, inquiry);
 }
 
 /* profile: NULL if it is the node's own. */

@@ -66,6 +66,8 @@ void statement_end(struct native_statement *statement)
 {
     struct connection *connection = statement->connection;
     struct buf packet = {0};
+    if (statement->txn == TXN_IMPLICIT)
+        options_advise_implicit(&statement->failure);
     if (statement->failure.code) {
         connection_send_error(connection, &statement->failure);
     } else {

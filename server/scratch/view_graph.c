@@ -566,7 +566,7 @@ static int table_refused(struct graph_load *load, size_t table, int code, struct
         const struct view *view = load->graph->views;
         while (view->target != table)
             view++;
-        if (code == CHXA_E_TARGET_NOT_FOUND)
+        if (code == CHXA_E_TARGET_NOT_FOUND && error->grant == NULL)
             return load->code =
                        error_set(&load->error, CHXA_E_TARGET_HAS_VIEWS,
                                  "rows for %s.%s cannot be staged, because they feed the "

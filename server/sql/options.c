@@ -235,6 +235,16 @@ void options_make_implicit(struct options *options)
     options->begin.batch = false;
 }
 
+void options_advise_implicit(struct error *error)
+{
+    if (error->code == CHXA_E_TARGET_UNSUPPORTED)
+        error_set_caused(
+            error, error->code, error->causes,
+            "%s. Or send this INSERT to ClickHouse's own port: chxad gives each INSERT "
+            "a transaction, because implicit_transactions is on",
+            error_message(error));
+}
+
 void options_clear(struct options *options)
 {
 #define WRITE_OPTION(name, ...) free(options->name);

@@ -87,6 +87,9 @@ bool options_need_txn(const struct options *options);
 /* The INSERT gets a transaction of its own. It has no other write to join, and a repeat must find it
  * in the record, so this turns batch off. */
 void options_make_implicit(struct options *options);
+/* Call it with the error of such an INSERT. If no transaction can take it, the message then says
+ * where to send it. */
+void options_advise_implicit(struct error *error);
 void options_clear(struct options *options);
 
 #endif

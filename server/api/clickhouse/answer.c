@@ -67,10 +67,15 @@ void proxy_answer_error(struct api_call *call, const struct error *error)
         sql_turn_fail(&proxy->sql, error, proxy_ruled, proxy);
         return;
     }
+    struct error advised = {0};
+    error_copy(&advised, error);
+    if (proxy->implicit)
+        options_advise_implicit(&advised);
     struct ch_exception exception =
         proxy->is_locked
             ? ch_exception_new(CH_SESSION_IS_LOCKED, "SESSION_IS_LOCKED", error_message(error))
-            : ch_exception_of(error);
+            : ch_exception_of(&advised);
+    error_clear(&advised);
     char *text = mem_printf("%s\n", exception.text);
     free(exception.text);
     char number_text[16];

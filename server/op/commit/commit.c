@@ -1101,7 +1101,8 @@ static void clear_work(struct op *op)
     struct commit *commit = (struct commit *)op;
     const struct chxa_record *record = &op->txn->record;
     bool keeps = commit->obey || commit->n_lost || record->n_discarded || record->heuristic;
-    if (!record->checkpointed) /* that record goes early, and its sink answers for it */
+    /* A checkpointed record goes early, and its sink answers for it. A self-test's goes at once. */
+    if (!record->checkpointed && !chxa_has_prefix(op->xid, TXN_SELF_TEST_PREFIX))
         staging_lock_note_commit(op->coord->roots[0], op->xid, record->created_ms,
                                  record->changed_ms);
     if (keeps && !commit->is_spare)

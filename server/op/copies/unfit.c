@@ -92,7 +92,7 @@ static void clickhouse_answered(void *arg, const struct ch_answer *answer)
     if (answer->code == 0 && !suspect->coord->stopping) {
         bool exists = ch_number(answer->rows, 0, 0), is_readonly = ch_number(answer->rows, 0, 1);
         if (exists == is_readonly)
-            suspect->fault = exists ? "is read-only" : "does not exist";
+            suspect->fault = exists ? "is read-only" : "does not exist, or is hidden from chxad,";
     }
     if (suspect->fault)
         ask_peers(suspect);

@@ -112,7 +112,7 @@ bool doctor_self_test(const struct doctor_request *request, bool replicated)
     test->coord = coord;
     test->replicated = test->names_path = replicated;
     test->request.table = test->table = mem_printf("chxa_self_test_%s", coord->config->node);
-    test->xid = mem_printf("chxa-self-test:%s", coord->config->node);
+    test->xid = mem_printf(TXN_SELF_TEST_PREFIX "%s", coord->config->node);
     test->finding = finding_new(replicated ? "ReplicatedMergeTree" : "MergeTree");
     test_run(test, 0);
     return true;

@@ -20,6 +20,9 @@
 #define TXN_OTHER_USER                                                                             \
     "transaction %s was begun by user %s: only that user and operators may do this, not %s"
 
+/* The id of the doctor's self-test is this, and the node's name. */
+#define TXN_SELF_TEST_PREFIX "chxa-self-test:"
+
 /* A target as last seen by this transaction in this process. */
 struct txn_target {
     TAILQ_ENTRY(txn_target) link;

@@ -238,7 +238,9 @@ static void loaded(struct coord_write *write)
 static void table_loaded(void *arg, int code, struct error *error, struct ch_table *table)
 {
     struct coord_write *write = arg;
-    if (code == CHXA_E_TARGET_NOT_FOUND)
+    if (code == CHXA_E_TARGET_NOT_FOUND && error->grant)
+        error_set(&write->op.error, CHXA_E_TARGET_UNSUPPORTED, "%s", error_message(error));
+    else if (code == CHXA_E_TARGET_NOT_FOUND)
         error_set(&write->op.error, CHXA_E_TARGET_UNSUPPORTED,
                   "%s.%s does not exist here, so it cannot keep a copy",
                   write->parts->head.database, write->parts->head.table);

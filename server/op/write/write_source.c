@@ -102,7 +102,8 @@ int write_inbox_refuse(const struct coord_write *write, struct error *error)
                write->own.filler ? "on the native port" : "that reads or computes", caller->user,
                caller->roles.n ? ", with the chosen roles," : "");
     if (coord->caps.has_parallel_quorum) {
-        buf_puts(&text, "To allow it: ");
+        buf_puts(&text, "If users.xml defines the user, put the following into its <grants> there, "
+                        "without the TO. To allow it: ");
         inbox_put_grant(coord->config->database, caller->user, &text);
     } else {
         buf_printf(&text, "To allow it, add %s to the user's allow_databases in users.xml",
