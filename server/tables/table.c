@@ -20,9 +20,12 @@
 #include "proto/text.h"
 #include "sql/sql.h"
 #include "sql/table_engine.h"
+#include "staging/staging_lock.h"
 #include "tables/schema/table_schema.h"
 #include "tables/table_disks.h"
 #include "tables/table_file.h"
+#include "tables/table_hidden.h"
+#include "tables/table_mutations.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -45,7 +48,8 @@ struct known {
     TAILQ_ENTRY(known) link;
     struct ch_table table;
     uint64_t loaded_ms;
-    bool sure; /* the definition matches the file that table.stamp describes */
+    bool may_have_renames; /* see table_mutations.h */
+    bool sure;             /* the definition matches the file that table.stamp describes */
 };
 
 struct table_cache {
@@ -65,6 +69,8 @@ struct loading {
     bool skips_volumes;
     /* Only a replica needs the metadata version, which adds half to the query's time. */
     bool asks_version;
+    /* Only a table that may have renames needs system.mutations (table_mutations.h). */
+    bool asks_renames, may_have_renames;
     bool in_hex;     /* the first answer has lost bytes, see ch_bytes.h */
     bool woken;      /* we have made ClickHouse load the table */
     bool has_secret; /* ClickHouse has hidden a piece of the definition */
@@ -252,7 +258,10 @@ static char *load_sql(const struct ch_caps *caps, struct loading *const *loading
                    " database, table FROM system.columns WHERE ");
     put_which(&sql, loadings, n, "table");
     table_disks_put_sql(caps, n > 1 || !loadings[0]->skips_volumes, &sql);
-    if (caps->has_mutations) {
+    bool with_renames = false;
+    for (size_t i = 0; i < n; i++)
+        with_renames |= loadings[i]->asks_renames;
+    if (caps->has_mutations && with_renames) {
         buf_puts(&sql, " UNION ALL SELECT 'alter', [concat(command, ', ', mutation_id)],"
                        " database, table FROM system.mutations WHERE ");
         put_which(&sql, loadings, n, "table");
@@ -631,6 +640,7 @@ static void check_disks(uv_work_t *work)
     struct loading *loading = work->data;
     struct ch_table *table = &loading->table;
     check_cold_paths(table);
+    loading->may_have_renames = loading->caps->has_loader && table_may_have_renames(table);
     for (size_t i = 0; i < table->n_disks; i++) {
         const char *paths[] = {table->disks[i].table_path, table->disks[i].root};
         struct stat status[2];
@@ -638,9 +648,8 @@ static void check_disks(uv_work_t *work)
             if (stat(paths[k], &status[k]) == 0)
                 continue;
             loading->code = error_set(&loading->error, CHXA_E_IO_FAILED,
-                                      "cannot look at %s: %s (chxad runs on ClickHouse's machine, "
-                                      "as its operating-system user)",
-                                      paths[k], strerror(errno));
+                                      "cannot look at %s: %s (" STAGING_DISK_ADVICE ")", paths[k],
+                                      strerror(errno));
             return;
         }
         if (status[0].st_dev != status[1].st_dev) {
@@ -759,6 +768,7 @@ static void loaded(struct loading *loading)
         ch_table_copy(table, &known->table);
         mem_replace(&known->table.moved_to, NULL); /* applies to this caller only */
         known->loaded_ms = clock_monotonic_ms();
+        known->may_have_renames = loading->may_have_renames;
         /* The columns of an Alias are in another table's file. */
         known->sure = !table->replicated && strcmp(table->engine, TABLE_ALIAS) != 0 &&
                       table_stamp_equal(&loading->before, &table->stamp) &&
@@ -770,12 +780,28 @@ static void loaded(struct loading *loading)
     loading_end(loading);
 }
 
+static void load_alone(struct loading *loading);
+
+/* Forgets the answer, and asks again. */
+static void load_with_renames(struct loading *loading)
+{
+    struct ch_table named = {.database = mem_strdup(loading->table.database),
+                             .table = mem_strdup(loading->table.table)};
+    ch_table_clear(&loading->table);
+    loading->table = named;
+    loading->asks_renames = true;
+    load_alone(loading);
+}
+
 static void disks_checked(uv_work_t *work, int status)
 {
     struct loading *loading = work->data;
     if (status != 0)
         loading->code = error_set(&loading->error, CHXA_E_CANCELLED, "stopping");
-    loaded(loading);
+    if (loading->code == 0 && loading->may_have_renames && !loading->asks_renames)
+        load_with_renames(loading);
+    else
+        loaded(loading);
 }
 
 static void table_read(struct loading *loading);
@@ -816,7 +842,22 @@ static void table_read(struct loading *loading)
                   disks_checked);
 }
 
-/* ---- renamed tables ---- */
+/* ---- hidden and renamed tables ---- */
+
+static void explained(void *loading)
+{
+    table_read(loading);
+}
+
+/* Goes on with a table that was not found under another name. */
+static void explain_if_missing(struct loading *loading)
+{
+    if (loading->code == CHXA_E_TARGET_NOT_FOUND && loading->caps->has_uuid)
+        table_explain_missing(loading->cache->client, loading->table.database, loading->table.table,
+                              &loading->error, explained, loading);
+    else
+        table_read(loading);
+}
 
 static void moved_answered(void *arg, const struct ch_answer *answer)
 {
@@ -827,8 +868,10 @@ static void moved_answered(void *arg, const struct ch_answer *answer)
         if (loading->code == CHXA_E_TARGET_NOT_FOUND)
             error_set(&loading->error, loading->code, "the table %s.%s was renamed: it is now %s",
                       table->database, table->table, table->moved_to);
+        table_read(loading);
+    } else {
+        explain_if_missing(loading);
     }
-    table_read(loading);
 }
 
 /* Looks up the table by UUID. Returns false instead if it was not renamed, or we cannot tell. */
@@ -872,8 +915,6 @@ static bool ask_whether_lazy(struct loading *loading, const json_t *rows)
     return true;
 }
 
-static void load_alone(struct loading *loading);
-
 static void woken(void *arg, const struct ch_answer *answer)
 {
     struct loading *loading = arg;
@@ -904,7 +945,7 @@ static void take_rows(struct loading *loading, const json_t *rows)
         return;
     loading->code = read_rows(loading, rows);
     if (!ask_where_it_went(loading, rows) && !ask_whether_lazy(loading, rows))
-        table_read(loading);
+        explain_if_missing(loading);
 }
 
 static bool needs_version(const struct loading *loading, const json_t *rows)
@@ -916,7 +957,7 @@ static bool needs_version(const struct loading *loading, const json_t *rows)
 
 static void load_with_version(struct loading *loading)
 {
-    loading->asks_version = true;
+    loading->asks_version = loading->asks_renames = true;
     load_alone(loading);
 }
 
@@ -1094,6 +1135,7 @@ static struct loading *loading_new(struct table_cache *cache, const struct ch_ca
         loading->staged_uuid =
             table_schema_uuid(wanted->staged ? wanted->staged : known->table.schema);
     loading->asks_version = known && known->table.replicated;
+    loading->asks_renames = !caps->has_loader || (known && known->may_have_renames);
     loading->skips_volumes =
         known && known->table.replicated && known->table.n_disks == 1 && !known->table.tiered;
     if (known && known->table.definition) {
