@@ -65,6 +65,7 @@ struct question {
     bool operates; /* the table is ACCESS_OPERATORS */
     bool deletes;  /* it is a CHECK GRANT, and not an INSERT */
     bool made;     /* this check has tried to create that table */
+    bool looked;   /* this check has asked whether its table exists */
     bool guesses;  /* the login succeeded; now trying a wrong password */
     TAILQ_HEAD(, asker) askers;
 };
@@ -391,6 +392,35 @@ static void make_operators(struct access *access, struct question *question)
     buf_clear(&sql);
 }
 
+static void existence_told(void *arg, const struct ch_answer *answer)
+{
+    struct question *question = arg;
+    struct error error = {0};
+    bool is_hidden = answer->ch_code == CH_ACCESS_DENIED;
+    if (answer->code == CHXA_E_CANCELLED) {
+        answered(question, answer);
+    } else if (!is_hidden && (answer->code || answer->body[0] != '0')) {
+        question_send(question);
+    } else {
+        error_set(&error, CHXA_E_CLICKHOUSE_REJECTED, "the table %s.%s does not exist%s",
+                  question->database, question->table,
+                  is_hidden ? ", or chxad's account has no grant on it" : "");
+        answered(question,
+                 &(struct ch_answer){
+                     .code = error.code, .ch_code = CH_UNKNOWN_TABLE, .body = "", .error = &error});
+    }
+    error_clear(&error);
+}
+
+/* If a table is missing, ClickHouse looks for a similar name in all databases. A foreign one whose
+ * server is away then gives its own error instead. */
+static void look_for_table(struct access *access, struct question *question)
+{
+    question->looked = true;
+    ch_run(access->client, NULL, existence_told, question, "EXISTS TABLE %t", question->database,
+           question->table);
+}
+
 /* ClickHouse accepts any password for a user who has none. So if other machines can connect, we
  * also try a wrong one. */
 static bool needs_guess(struct access *access, const struct question *question)
@@ -457,6 +487,10 @@ static void answered(void *arg, const struct ch_answer *answer)
     struct question *question = arg;
     struct asker *asker = TAILQ_FIRST(&question->askers);
     struct access *access = asker->caller->access;
+    if (answer->ch_code == CH_ALL_CONNECTION_TRIES_FAILED && question->table && !question->looked) {
+        look_for_table(access, question);
+        return;
+    }
     if (answer->ch_code == CH_UNKNOWN_TABLE && question->operates && !question->made) {
         make_operators(access, question);
         return;
