@@ -14,6 +14,9 @@ import pytest
 import servers
 from fixtures import *  # noqa: F403
 
+# These tests run released nodes, and expect ClickHouse's own error for a missing table.
+servers.ClickHouse25.has_extras = False
+
 JAVA = servers.ROOT / "client" / "java"
 OUT = servers.BUILD / "java" / os.environ.get("PYTEST_XDIST_WORKER", "")
 # Of Flink. Both need the second list, as Flink's own scripts give it.

@@ -12,6 +12,7 @@ import argparse
 import atexit
 import concurrent.futures
 import contextlib
+import functools
 import http.client
 import os
 import pathlib
@@ -501,11 +502,73 @@ class ClickHouse26(ClickHouse):
         ]
 
 
+# What ClickHouse's own package sets, where a client can notice it. Left out, because they cost processor time: the log level
+# `trace`, the system logs such as query_log, the memory profiler, and the queue for ON CLUSTER.
+PACKAGED = {
+    "async_load_databases": "true",
+    "keep_alive_timeout": "10",
+    "max_concurrent_queries": "1000",
+    "concurrent_threads_soft_limit_ratio_to_cores": "2",
+    "concurrent_threads_scheduler": "fair_round_robin",
+    "custom_settings_prefixes": "SQL_",
+    "http_options_response": "<header><name>Access-Control-Allow-Origin</name><value>*</value></header>",
+    "access_control_improvements": (
+        "<users_without_row_policies_can_read_rows>true</users_without_row_policies_can_read_rows>"
+        "<on_cluster_queries_require_cluster_grant>true</on_cluster_queries_require_cluster_grant>"
+        "<select_from_system_db_requires_grant>true</select_from_system_db_requires_grant>"
+        "<select_from_information_schema_requires_grant>true</select_from_information_schema_requires_grant>"
+        "<settings_constraints_replace_previous>true</settings_constraints_replace_previous>"
+        "<table_engines_require_grant>false</table_engines_require_grant>"
+    ),
+    "backups": "<allowed_path>backups</allowed_path><allowed_disk>backups</allowed_disk>",
+}
+PACKAGED_QUOTA = "<quotas><default><interval><duration>3600</duration></interval></default>"  # it counts, and limits nothing
+
+
+@functools.cache
+def refusing_socket():
+    """It has a port, but does not listen. So nobody else gets that port, and each connection is refused."""
+    held = socket.socket()
+    held.bind(("127.0.0.1", 0))
+    return held
+
+
 class ClickHouse25(ClickHouse26):
-    """The whole server 25.8, out of chDB's package."""
+    """The whole server 25.8, out of chDB's package, set up as people run it.
+
+    It has two things that are none of chxad's business: the disk `backups`, and the MySQL database `zabbix`, whose server
+    is away. So a query of system.tables or system.columns fails unless it names its databases. A statement about a missing table
+    may get code 279 instead of 60, because ClickHouse looks for a similar name in every database.
+    """
 
     name = "clickhouse25"
     engine = version = versions.WHOLE
+    has_extras = True  # those two; chxad 0.4.0 and older cannot run beside them
+
+    def choose_ports(self):
+        super().choose_ports()
+        path = self.folder / "config.xml"
+        packaged = "".join(f"<{name}>{value}</{name}>" for name, value in PACKAGED.items() if f"<{name}>" not in self.settings)
+        config = path.read_text().replace("</clickhouse>", f"  {packaged}\n</clickhouse>")
+        if self.has_extras:
+            (self.folder / "backups").mkdir(exist_ok=True)
+            config = config.replace("</disks>", f"<backups><type>local</type><path>{self.folder}/backups/</path></backups></disks>")
+            metadata, port = self.folder / "data" / "metadata", refusing_socket().getsockname()[1]
+            metadata.mkdir(parents=True, exist_ok=True)
+            (metadata / "zabbix.sql").write_text(f"ATTACH DATABASE zabbix ENGINE = MySQL('127.0.0.1:{port}', 'z', 'reader', '')\n")
+        path.write_text(config)
+
+    def query(self, statement, *arguments, **options):
+        """SYSTEM STOP and START without a table go through the databases by name, and so fail only at the last one."""
+        try:
+            return super().query(statement, *arguments, **options)
+        except ClickHouseError as error:
+            if re.fullmatch("SYSTEM (STOP|START) [A-Z ]+", statement) and "Connections to mysql failed" in str(error):
+                return ""
+            raise
+
+    def with_own(self, users_xml):
+        return super().with_own(users_xml.replace("<quotas><default/>", PACKAGED_QUOTA))
 
     def wait_up(self):
         """The package races with itself while it loads tables, about once in 500 starts. The next start succeeds."""

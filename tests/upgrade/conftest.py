@@ -1,14 +1,16 @@
 # SPDX-License-Identifier: Apache-2.0
 import pytest
 
+import servers
 from fixtures import *  # noqa: F403
 from fixtures import Lab
 from node import Node
 
 
 def pytest_runtest_setup():
-    """The grants that are documented today are not those of a release."""
+    """The grants that are documented today are not those of a release, and a release needs every disk and database."""
     Lab.ordinary = False
+    servers.ClickHouse25.has_extras = False
 
 
 @pytest.fixture(params=["18.16", "26.7"])

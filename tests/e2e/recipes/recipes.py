@@ -105,6 +105,7 @@ def start_kitchen(lab, home, start_node):
     def make():
         server = servers.clickhouse(versions.WHOLE, lab.folder / "recipes", lab.zookeeper, ordinary=True)
         server.users = user("ann", GRANTS)
+        server.has_extras = False  # the tools' own queries may list every database
         with_own, profile = server.with_own, "<profiles><default>"
         blocks = "".join(f"<{name}>{value}</{name}>" for name, value in SMALL_BLOCKS.items())
         server.with_own = lambda text: with_own(text).replace(profile, profile + blocks)
