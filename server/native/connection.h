@@ -48,6 +48,9 @@ enum connection_state {
     NATIVE_CLOSED,
 };
 
+/* What some statements have shown. One that lacks chxa_txn_required outweighs all others. */
+enum guard { GUARD_UNKNOWN, GUARD_PRESENT, GUARD_MISSING };
+
 /* Bytes that were read, and are not handled yet. */
 struct input {
     struct buf bytes;
@@ -70,8 +73,9 @@ struct connection {
     struct access_caller *caller;       /* as in the Hello */
     char *session_id;                   /* for op/session/; NULL before the first BEGIN */
     struct native_statement *statement; /* or NULL */
-    /* Whether the INSERTs since the BEGIN would be refused on a new connection */
-    enum { INSERTS_NONE, INSERTS_GUARDED, INSERTS_UNGUARDED } inserts;
+    /* Whether a new connection of this client would refuse INSERTs. Those since the BEGIN show that
+     * best. Without any, all its statements tell, except those that begin or end a transaction. */
+    enum guard inserts, statements;
     uint64_t n_disowned; /* for sql_orphans_check */
     bool is_cleared; /* of the orphans at other nodes: there were none, or it has disowned them */
     /* A read in a transaction keeps its turn, which holds off the idle time-out. We do not see its end,

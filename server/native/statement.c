@@ -263,13 +263,21 @@ static void login_checked(void *arg, int code, struct error *error)
         control(statement, code != 0);
 }
 
+static void note_guard(enum guard *guard, bool is_present)
+{
+    if (*guard != GUARD_MISSING)
+        *guard = is_present ? GUARD_PRESENT : GUARD_MISSING;
+}
+
 static void note_verb(const struct native_statement *statement, enum txn_verb verb)
 {
     struct connection *connection = statement->connection;
     if (verb == VERB_BEGIN)
-        connection->inserts = INSERTS_NONE;
-    else if (verb == VERB_INSERT && connection->inserts != INSERTS_UNGUARDED)
-        connection->inserts = is_implicit(statement) ? INSERTS_UNGUARDED : INSERTS_GUARDED;
+        connection->inserts = GUARD_UNKNOWN;
+    else if (verb == VERB_INSERT)
+        note_guard(&connection->inserts, !is_implicit(statement));
+    if (!txn_verb_controls(verb))
+        note_guard(&connection->statements, statement->options.own.txn_required != NULL);
 }
 
 struct native_statement *statement_start(struct connection *connection, struct wire_text packet)
