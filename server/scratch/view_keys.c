@@ -20,6 +20,7 @@ struct place {
     struct terms *terms;
     const struct view_graph *graph;
     const json_t *schemas;
+    const json_t *left_out; /* as in view_keys_check; or NULL */
     size_t table;
     unsigned n_views; /* that were followed to get here */
 };
@@ -90,8 +91,9 @@ static struct term column_term(const void *arg, const char *name)
     struct term term = {0};
     if (column == NULL || place->n_views > CHAIN_MAX)
         return term;
-    if (place->table == 0 &&
-        (chxa_has_prefix(rule, "MATERIALIZED") || chxa_has_prefix(rule, "ALIAS")))
+    bool is_computed = chxa_has_prefix(rule, "MATERIALIZED") || chxa_has_prefix(rule, "ALIAS") ||
+                       (chxa_has_prefix(rule, "DEFAULT") && json_object_get(place->left_out, name));
+    if (place->table == 0 && is_computed)
         term = term_cast(place->terms, rule_term(place, rule), member_at(column, 0));
     for (size_t i = 0, n = 0; i < graph->n_views; i++) {
         if (graph->views[i].target != place->table)
@@ -150,15 +152,18 @@ size_t view_keys_first(const struct partition_key *keys)
 }
 
 int view_keys_check(const struct view_graph *graph, const struct partition_key *keys,
-                    struct error *error)
+                    const json_t *left_out, struct error *error)
 {
     const struct ch_table *tables = graph->tables;
     json_t *schemas = schemas_of(graph, keys);
     size_t first = view_keys_first(keys);
     int code = 0;
-    const struct place place = {.graph = graph, .schemas = schemas};
+    /* A default's expression can also hide a proof that holds for any value of its column. */
+    const struct place as_sent = {.graph = graph, .schemas = schemas};
+    const struct place as_computed = {.graph = graph, .schemas = schemas, .left_out = left_out};
     for (size_t i = first + 1; code == 0 && i < graph->n_tables; i++)
-        if (keys[i].text && !cut_alike(place, keys, first, i))
+        if (keys[i].text && !cut_alike(as_sent, keys, first, i) &&
+            !cut_alike(as_computed, keys, first, i))
             code = error_set(
                 error, CHXA_E_OUTSIDE_OVERWRITE,
                 "%s.%s would get rows by PARTITION BY %.200s, and %s.%s by %.200s. The views do "

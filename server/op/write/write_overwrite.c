@@ -104,6 +104,24 @@ static bool stands_in(const struct coord_write *write, size_t i)
            write->op.coord->config->shard_access == CONFIG_SHARD_ACCESS_NODE;
 }
 
+/* Compares the partition keys of the tables that lose rows. Sets op.error. */
+static int check_keys(struct coord_write *write)
+{
+    const struct ch_table *table = &write->graph->tables[0];
+    json_t *left_out = mem_made(json_object());
+    char **named;
+    size_t n_named;
+    insert_head_columns(write->query, strlen(write->query), &write->head, &named, &n_named);
+    for (size_t i = 0; n_named && i < table->n_columns; i++)
+        json_object_set_new(left_out, table->columns[i], json_true());
+    for (size_t i = 0; i < n_named; i++)
+        json_object_del(left_out, named[i]);
+    int code = view_keys_check(write->graph, write->keys, left_out, &write->op.error);
+    mem_free_texts(named, n_named);
+    json_decref(left_out);
+    return code;
+}
+
 static void checked(void *arg, int code, struct error *error)
 {
     struct coord_write *write = arg;
@@ -125,7 +143,7 @@ void write_overwrite(struct op *op)
     while (*at < n_filled(write) && !loses_rows(entry_at(write, *at)) && !stands_in(write, *at))
         ++*at;
     if (*at == n_filled(write)) {
-        if (write->keys && view_keys_check(write->graph, write->keys, &op->error))
+        if (write->keys && check_keys(write))
             op_end(op, op->error.code);
         else
             op_goto(op, write_source);
