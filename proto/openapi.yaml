@@ -1182,7 +1182,8 @@ components:
     ToOwner:
       description: >-
         Another node owns the transaction. Nothing was done; send the same request to `Location`. The body is an
-        error with code NOT_OWNER that names the owner.
+        error with code NOT_OWNER, whose `owner` and `owner_url` name the node at `Location`. If the owner has stepped
+        aside, that is the node with the copy.
       headers:
         Location:
           description: The same request at the owner.

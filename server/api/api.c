@@ -232,17 +232,17 @@ static void answer_not_ready(struct api_call *call, const char *why)
     bool may_redirect = (handler == api_commit || handler == api_rollback) &&
                         !call->api->config->forward &&
                         http_request_header(call->request, PEERS_ADDRESSEE) == NULL;
-    const char *url = may_redirect ? coord_stand_in_url(call->api->coord, call->xid) : NULL;
+    struct chxa_record shown;
     struct error error = {0};
-    if (url == NULL) {
+    if (!may_redirect || !coord_find_stand_in(call->api->coord, call->xid, &shown)) {
         error_set_caused(&error, CHXA_E_NOT_READY, coord_not_ready_causes(call->api->coord), "%s",
                          why);
         api_answer_failure(call, &error);
         return;
     }
     error_set(&error, CHXA_E_NOT_OWNER, "%s", why);
-    char *location = mem_printf("%s%s", url, http_request_head(call->request)->target);
-    api_answer_error_with(call, 307, &error, NULL, &(struct http_field){"Location", location});
+    char *location = mem_printf("%s%s", shown.owner_url, http_request_head(call->request)->target);
+    api_answer_error_with(call, 307, &error, &shown, &(struct http_field){"Location", location});
     free(location);
     error_clear(&error);
 }

@@ -56,9 +56,9 @@ void coord_halt(struct coord *coord);
 /* Returns NULL if requests are served, else what is missing (store, ClickHouse, recovery). */
 const char *coord_not_ready(const struct coord *coord);
 unsigned coord_not_ready_causes(const struct coord *coord);
-/* If this node has stepped aside, and another one has a copy of its transaction: that node's URL,
- * valid until the next turn. Otherwise NULL. */
-const char *coord_stand_in_url(struct coord *coord, const char *xid);
+/* True if this node has stepped aside, and another one has a copy of its transaction. *ret_shown is
+ * then a shallow copy of the record, with that node as the owner. It is valid until the next turn. */
+bool coord_find_stand_in(struct coord *coord, const char *xid, struct chxa_record *ret_shown);
 /* Like coord_not_ready, but also reports a store that rejects changes, and a ClickHouse that is away or loading.
  * Requests run into those anyway; this shows them on an idle node. Valid until the next turn. */
 const char *coord_trouble(const struct coord *coord);

@@ -77,16 +77,21 @@ bool resign_is_done(const struct coord *coord)
     return coord->node->resignation == RESIGN_DONE;
 }
 
-const char *coord_stand_in_url(struct coord *coord, const char *xid)
+bool coord_find_stand_in(struct coord *coord, const char *xid, struct chxa_record *ret_shown)
 {
     const struct txn *txn = txn_find(coord, xid);
     if (txn == NULL || !txn_is_ours(txn) || txn->record.parent || txn->doubt ||
         !resign_is_done(coord) || clock_monotonic_ms() < coord->node->resigned_ms + NOTICED_MS)
-        return NULL;
+        return false;
     json_t *copy = chxa_copy_read(&txn->record);
     const struct store_node *node = peers_find(coord->peers, member_text(copy, "node"));
     json_decref(copy);
-    return node && node->live ? node->url : NULL;
+    if (node == NULL || !node->live || node->url == NULL)
+        return false;
+    *ret_shown = txn->record;
+    ret_shown->owner = node->name;
+    ret_shown->owner_url = node->url;
+    return true;
 }
 
 /* ---- while recovery waits ---- */

@@ -62,6 +62,9 @@ def test_others_stand_in_for_any_user(start_machines, fault):
 
     until(lambda: other.client.get("asked")["state"] == "Committed", lambda: other.client.get("asked"))
     assert Client(other.node.url, headers=ADMIN).commit("operators").ok()["ended_by_node"] == "n2"
+    until(lambda: owner.client.commit("redirected").status == 307)
+    redirect = owner.client.commit("redirected").ok(307)
+    assert [redirect[field] for field in ("xid", "owner", "owner_url")] == ["redirected", "n2", other.node.url]
     until(lambda: Client(owner.node.url, follow=True, headers=ADMIN).commit("redirected").status == 200)
     assert other.client.recover("job", 2, commit=["sinks"]).ok()["complete"]
     other.client.rollback("open").ok()
