@@ -231,6 +231,10 @@ paths:
           in: query
           description: The share comes from a batch, so `parts_per_partition_max` does not refuse it.
           schema: {type: integer, enum: [1]}
+        - name: share_merges
+          in: query
+          description: The share's root has `batch`, so the prepare merges a partition that passes `parts_per_partition_max`.
+          schema: {type: integer, enum: [1]}
         - name: settings
           in: query
           description: >-
@@ -1652,6 +1656,9 @@ components:
           allOf: [{$ref: "#/components/schemas/Count"}]
           description: Number of parts; GET lists them.
         replay: {type: boolean}
+        not_batched:
+          type: string
+          description: In a transaction with `batch`, why this write was not batched. For people. Missing in a replay.
     Part:
       type: object
       required: [name, partition_id, rows, bytes, disk, discarded]

@@ -34,6 +34,8 @@ static void written(void *arg, const struct coord_reply *reply)
     json_t *json = chxa_write_to_json(reply->write);
     json_object_set_new(json, "xid", json_string(call->xid));
     json_object_set_new(json, "replay", json_boolean(reply->replay));
+    if (reply->not_batched)
+        json_object_set_new(json, "not_batched", json_string(reply->not_batched));
     api_answer_json(call, 200, json);
 }
 
@@ -62,6 +64,7 @@ static int read_share(const struct http_request *request, struct coord_share *sh
                                   .view = view,
                                   .user = http_request_param(request, "share_user"),
                                   .batched = http_request_param(request, "share_batched") != NULL,
+                                  .may_merge = http_request_param(request, "share_merges") != NULL,
                                   .is_foreign = !http_request_param(request, "share_secret"),
                                   .definers = http_request_param(request, "share_definers")};
     return 0;
@@ -85,7 +88,7 @@ void api_write(struct api_call *call)
     static const char own[] =
         "write_id views committed_reads overwrite sink epoch share_hop share_copies "
         "share_types share_view share_user share_batched share_secret "
-        "share_definers";
+        "share_definers share_merges";
     struct http_request *request = call->request;
     const char *query = http_request_param(request, "query");
     const char *xid = http_request_header(request, "X-Chxa-Transaction");

@@ -166,18 +166,21 @@ static bool read_header(struct reader *reader, const struct batch_body *body, bo
     return true;
 }
 
-static bool skip_row(struct reader *reader, const struct binary_types *types, bool has_defaults)
+/* It fails if the row leaves out the column at the place `needed`. */
+static bool skip_row(struct reader *reader, const struct binary_types *types, bool has_defaults,
+                     size_t needed)
 {
-    for (size_t i = 0; i < types->n; i += types->all[i].span) {
+    for (size_t i = 0, place = 0; i < types->n; i += types->all[i].span, place++) {
         bool is_default = false;
         if ((has_defaults && !take_flag(reader, &is_default)) ||
-            (!is_default && !skip_value(reader, &types->all[i])))
+            (is_default ? place == needed : !skip_value(reader, &types->all[i])))
             return false;
     }
     return true;
 }
 
-bool row_binary_joins(const struct batch_body *body, enum row_binary kind, size_t *ret_header_bytes)
+static bool skip_rows(const struct batch_body *body, enum row_binary kind, size_t needed,
+                      size_t *ret_header_bytes)
 {
     struct reader reader = reader_of(body);
     struct binary_types types = {0};
@@ -190,9 +193,30 @@ bool row_binary_joins(const struct batch_body *body, enum row_binary kind, size_
     *ret_header_bytes = body->len - left(&reader);
     good = good && types.n > 0 && left(&reader) > 0;
     while (good && left(&reader))
-        good = skip_row(&reader, &types, kind == ROW_BINARY_DEFAULTS);
+        good = skip_row(&reader, &types, kind == ROW_BINARY_DEFAULTS, needed);
     free(types.all);
     return good;
+}
+
+bool row_binary_joins(const struct batch_body *body, enum row_binary kind, size_t *ret_header_bytes)
+{
+    return skip_rows(body, kind, SIZE_MAX, ret_header_bytes);
+}
+
+bool row_binary_fills(const struct batch_body *body, enum row_binary kind, size_t place)
+{
+    if (kind == ROW_BINARY_PLAIN)
+        return true;
+    if (kind == ROW_BINARY_DEFAULTS)
+        return skip_rows(body, kind, place, &(size_t){0});
+    struct reader reader = reader_of(body);
+    const char *name;
+    size_t len;
+    uint64_t n = 0;
+    for (take_count(&reader, &n); n > 0 && take_string(&reader, &name, &len); n--)
+        if (find_column(body, place, name, len) == &body->columns[place])
+            return true;
+    return false;
 }
 
 /* ---- Native ---- */

@@ -22,6 +22,8 @@ enum row_binary {
 /* True if the body has one or more whole rows. *ret_header_bytes: where they begin. */
 bool row_binary_joins(const struct batch_body *body, enum row_binary kind,
                       size_t *ret_header_bytes);
+/* True if each row of such a body has a value for body->columns[place]. */
+bool row_binary_fills(const struct batch_body *body, enum row_binary kind, size_t place);
 
 /* True if the body has one or more whole blocks, all with the same columns and with rows. (An
  * empty block ends the input.) ret_key: a hash of the columns' names and types. */

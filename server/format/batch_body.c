@@ -10,6 +10,7 @@
 #include "format/batch_reach.h"
 
 #include <ctype.h>
+#include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -87,6 +88,11 @@ bool batch_format_needs_types(const char *name)
 
 /* ---- settings ---- */
 
+static bool is_off(const char *value)
+{
+    return strcmp(value, "0") == 0 || strcasecmp(value, "false") == 0;
+}
+
 /* True for a setting of CSV that may change where a field or a row ends. */
 static bool changes_csv(const char *name, const char *value)
 {
@@ -108,25 +114,26 @@ static bool may_span_lines(const char *text)
 bool batch_setting_joins(const char *format_name, const char *name, const char *value)
 {
     struct format format;
-    bool is_off = strcmp(value, "0") == 0 || strcasecmp(value, "false") == 0;
     if (strstr(name, "allow_errors")) /* they count in the whole INSERT */
-        return is_off;
+        return is_off(value);
     if (strstr(name, "_representation") && may_span_lines(value))
         return false;
     if (!find_format(format_name, &format))
         return true;
     if (format.header_rows && !is_json(format.shape) && strstr(name, "_names_use_header"))
-        return !is_off; /* we find the columns by their names */
+        return !is_off(value); /* we find the columns by their names */
     switch (format.shape) {
     case SHAPE_TABS:
     case SHAPE_PAIRS:
-        return is_off || !(strstr(name, "_tsv_skip_") || strstr(name, "input_format_tsv_crlf"));
+        return is_off(value) ||
+               !(strstr(name, "_tsv_skip_") || strstr(name, "input_format_tsv_crlf"));
     case SHAPE_CSV:
         return !changes_csv(name, value);
     case SHAPE_BYTES:
     case SHAPE_DEFAULTS:
     case SHAPE_BLOCKS:
-        return is_off ? !strstr(name, "_use_header") : !strstr(name, "decode_types_in_binary");
+        return is_off(value) ? !strstr(name, "_use_header")
+                             : !strstr(name, "decode_types_in_binary");
     case SHAPE_OBJECTS:
     case SHAPE_ARRAYS:
         break;
@@ -277,7 +284,8 @@ static char unescaped(char c)
     return letter ? bytes[letter - letters] : c;
 }
 
-/* Reads a TSV field, and returns its end. Of the escapes, only \xHH can give a letter. */
+/* Reads a TSV field, and returns its end. Of the escapes, only \xHH can give a letter. field may be NULL,
+ * here and below. */
 static size_t read_tsv_field(const char *data, size_t len, size_t at, struct buf *field)
 {
     for (; at < len && data[at] != '\t' && data[at] != '\n'; at++) {
@@ -291,7 +299,8 @@ static size_t read_tsv_field(const char *data, size_t len, size_t at, struct buf
                 continue;
             c = unescaped(c);
         }
-        buf_append(field, &c, 1);
+        if (field)
+            buf_append(field, &c, 1);
     }
     return at;
 }
@@ -308,9 +317,17 @@ static size_t read_csv_field(const char *data, size_t len, size_t at, char other
             continue;
         }
         at += open && data[at] == open;
-        buf_append(field, data + at, 1);
+        if (field)
+            buf_append(field, data + at, 1);
     }
     return at;
+}
+
+/* quote: NUL for TSV, else `other` for CSV. */
+static size_t read_field(const struct batch_body *body, size_t at, char quote, struct buf *field)
+{
+    return quote ? read_csv_field(body->data, body->len, at, quote, field)
+                 : read_tsv_field(body->data, body->len, at, field);
 }
 
 /* Errs towards "yes": case and white space at the end do not count. */
@@ -331,7 +348,7 @@ static bool has_column(const struct batch_body *body, const struct buf *field)
 
 /* At the start of an INSERT, a server takes a row for a header if it has only names of columns, or
  * the names of all columns and more. For the latter, we only look for the first column.
- * quote: NUL for TSV, else as for read_csv_field. */
+ * quote: as above. */
 static bool may_have_header(const struct batch_body *body, char quote)
 {
     bool only_columns = true, has_first = false;
@@ -340,8 +357,7 @@ static bool may_have_header(const struct batch_body *body, char quote)
     size_t n = 0, at = 0;
     do {
         struct buf field = {0};
-        at = quote ? read_csv_field(body->data, body->len, at, quote, &field)
-                   : read_tsv_field(body->data, body->len, at, &field);
+        at = read_field(body, at, quote, &field);
         only_columns = only_columns && has_column(body, &field);
         has_first = has_first || names_column(&field, body->columns[0].name);
         buf_clear(&field);
@@ -359,8 +375,7 @@ static struct batch_column *named_columns(const struct batch_body *body, char qu
     size_t at = 0, n = 0;
     do {
         struct buf name = {0};
-        at = quote ? read_csv_field(body->data, body->len, at, quote, &name)
-                   : read_tsv_field(body->data, body->len, at, &name);
+        at = read_field(body, at, quote, &name);
         size_t len = name.len;
         const struct batch_column *column = reach_column(body, buf_str(&name), len);
         while (*column->name == '\0' && len && is_space(name.data[len - 1]))
@@ -443,10 +458,15 @@ static bool text_joins(const struct batch_body *body, struct format format,
            (!memchr(body->data, '\'', body->len) || values_stay(body, at, '\''));
 }
 
-bool batch_body_joins(const struct batch_body *body, struct batch_header *ret_header)
+static enum row_binary row_binary_of(struct format format)
 {
     static const enum row_binary kinds[] = {ROW_BINARY_PLAIN, ROW_BINARY_NAMES,
                                             ROW_BINARY_NAMES_AND_TYPES};
+    return format.shape == SHAPE_DEFAULTS ? ROW_BINARY_DEFAULTS : kinds[format.header_rows];
+}
+
+bool batch_body_joins(const struct batch_body *body, struct batch_header *ret_header)
+{
     struct format format;
     bool joins;
     *ret_header = (struct batch_header){0};
@@ -454,10 +474,8 @@ bool batch_body_joins(const struct batch_body *body, struct batch_header *ret_he
         return false;
     if (format.shape == SHAPE_BLOCKS)
         return native_joins(body, ret_header->key);
-    if (format.shape == SHAPE_BYTES)
-        joins = row_binary_joins(body, kinds[format.header_rows], &ret_header->bytes);
-    else if (format.shape == SHAPE_DEFAULTS)
-        joins = row_binary_joins(body, ROW_BINARY_DEFAULTS, &ret_header->bytes);
+    if (format.shape == SHAPE_BYTES || format.shape == SHAPE_DEFAULTS)
+        joins = row_binary_joins(body, row_binary_of(format), &ret_header->bytes);
     else
         joins = text_joins(body, format, &ret_header->bytes);
     if (is_json(format.shape))
@@ -467,11 +485,180 @@ bool batch_body_joins(const struct batch_body *body, struct batch_header *ret_he
     return joins;
 }
 
-bool batch_body_fills(const struct batch_body *body, const char *column)
+/* ---- columns that every row has ---- */
+
+#define NO_PLACE SIZE_MAX
+
+/* Where the rows of a text format have a column. */
+struct wanted {
+    const char *name;
+    size_t place; /* NO_PLACE: behind its name */
+};
+
+/* A default may replace an empty field, and NULL in any of its spellings. A time begins with a digit. */
+static bool begins_number(const struct batch_body *body, size_t at)
 {
-    bool is_listed = false;
-    for (size_t i = 0; i < body->n_columns; i++)
-        is_listed = is_listed || strcmp(body->columns[i].name, column) == 0;
-    return is_listed && (strcasecmp(body->format, "RowBinary") == 0 ||
-                         (strcasecmp(body->format, "Native") == 0 && native_fills(body, column)));
+    at += at < body->len && (body->data[at] == '"' || body->data[at] == '\'');
+    return at < body->len && isdigit((unsigned char)body->data[at]);
+}
+
+/* Moves *at behind the text, if that stands there. */
+static bool take_text(const struct batch_body *body, size_t *at, const char *text)
+{
+    size_t len = strlen(text);
+    bool stands = len <= body->len - *at && memcmp(body->data + *at, text, len) == 0;
+    *at += stands ? len : 0;
+    return stands;
+}
+
+/* quote: as for read_field. */
+static size_t place_in_line(const struct batch_body *body, const char *column, char quote)
+{
+    size_t at = 0, place = 0;
+    do {
+        struct buf name = {0};
+        at = read_field(body, at, quote, &name);
+        size_t len = name.len - (quote && name.len && name.data[name.len - 1] == '\r');
+        bool is_it = len == strlen(column) && memcmp(buf_str(&name), column, len) == 0;
+        buf_clear(&name);
+        if (is_it)
+            return place;
+        place++;
+    } while (at < body->len && body->data[at++] != '\n');
+    return NO_PLACE;
+}
+
+static bool field_fills(const struct batch_body *body, size_t at, size_t place,
+                        struct wanted wanted, char quote)
+{
+    while (quote && (body->data[at] == ' ' || body->data[at] == '\t'))
+        at++;
+    bool is_it = wanted.place == NO_PLACE
+                     ? take_text(body, &at, wanted.name) && take_text(body, &at, "=")
+                     : place == wanted.place;
+    return is_it && begins_number(body, at);
+}
+
+static bool lines_fill(const struct batch_body *body, size_t header_bytes, struct wanted wanted,
+                       char quote)
+{
+    if (header_bytes && !body->ignores_names &&
+        (wanted.place = place_in_line(body, wanted.name, quote)) == NO_PLACE)
+        return false;
+    bool fills = true;
+    for (size_t at = header_bytes; fills && at < body->len;) {
+        size_t place = 0;
+        fills = false;
+        do {
+            fills = fills || field_fills(body, at, place++, wanted, quote);
+            at = read_field(body, at, quote, NULL);
+        } while (at < body->len && body->data[at++] != '\n');
+    }
+    return fills;
+}
+
+/* Returns where the next element of a JSON row begins, or `end`, which is the end of the row. */
+static size_t next_element(const char *data, size_t end, size_t at)
+{
+    bool in_string = false;
+    for (; at < end; at++) {
+        char c = data[at];
+        if (in_string && c == '\\')
+            at += at + 1 < end && data[at + 1] == 'u' ? 5 : 1;
+        else if (c == '"')
+            in_string = !in_string;
+        else if (!in_string && c == ',')
+            return behind_spaces(data, end, at + 1);
+        else if (!in_string && (c == '{' || c == '['))
+            at = json_end(data, end, at) - 1; /* it ends within its row */
+    }
+    return end;
+}
+
+static bool take_json_name(const struct batch_body *body, size_t *at, const char *name)
+{
+    return take_text(body, at, "\"") && take_text(body, at, name) && take_text(body, at, "\"");
+}
+
+static size_t place_in_array(const struct batch_body *body, const char *column)
+{
+    size_t end = json_end(body->data, body->len, 0), place = 0;
+    size_t open = behind_spaces(body->data, end, 0);
+    for (size_t at = behind_spaces(body->data, end, open + 1); at < end;
+         at = next_element(body->data, end, at), place++)
+        if (take_json_name(body, &(size_t){at}, column))
+            return place;
+    return NO_PLACE;
+}
+
+static bool element_fills(const struct batch_body *body, size_t at, size_t place,
+                          struct wanted wanted)
+{
+    if (wanted.place != NO_PLACE)
+        return place == wanted.place && begins_number(body, at);
+    if (!take_json_name(body, &at, wanted.name))
+        return false;
+    at = behind_spaces(body->data, body->len, at);
+    return take_text(body, &at, ":") &&
+           begins_number(body, behind_spaces(body->data, body->len, at));
+}
+
+static bool json_fills(const struct batch_body *body, size_t header_bytes, struct wanted wanted)
+{
+    if (header_bytes && (wanted.place = place_in_array(body, wanted.name)) == NO_PLACE)
+        return false;
+    bool fills = true;
+    for (size_t at = header_bytes; fills && at < body->len; at++) {
+        if (body->data[at] != '{' && body->data[at] != '[')
+            continue;
+        size_t end = json_end(body->data, body->len, at), place = 0;
+        fills = false;
+        for (at = behind_spaces(body->data, end, at + 1); !fills && at < end;
+             at = next_element(body->data, end, at))
+            fills = element_fills(body, at, place++, wanted);
+        at = end - 1;
+    }
+    return fills;
+}
+
+bool batch_setting_hides_defaults(const char *name, const char *value)
+{
+    if (strstr(name, "null_representation"))
+        return isdigit((unsigned char)*value);
+    return strstr(name, "_names_use_header") && is_off(value);
+}
+
+bool batch_body_fills(const struct batch_body *body, const struct batch_header *header,
+                      const char *column)
+{
+    struct wanted by_place = {column, 0}, by_name = {column, NO_PLACE};
+    while (by_place.place < body->n_columns &&
+           strcmp(body->columns[by_place.place].name, column) != 0)
+        by_place.place++;
+    struct format format;
+    if (by_place.place == body->n_columns)
+        return false;
+    if (!find_format(body->format, &format))
+        return strcmp(body->format, "Values") ==
+               0; /* values_join takes only literals of the type */
+    switch (format.shape) {
+    case SHAPE_TABS:
+        return lines_fill(body, header->bytes, by_place, '\0');
+    case SHAPE_PAIRS:
+        return lines_fill(body, 0, by_name, '\0');
+    case SHAPE_CSV:
+        return lines_fill(body, header->bytes, by_place, '"') &&
+               (!memchr(body->data, '\'', body->len) ||
+                lines_fill(body, header->bytes, by_place, '\''));
+    case SHAPE_OBJECTS:
+        return json_fills(body, 0, by_name);
+    case SHAPE_ARRAYS:
+        return json_fills(body, header->bytes, by_place);
+    case SHAPE_BYTES:
+    case SHAPE_DEFAULTS:
+        return row_binary_fills(body, row_binary_of(format), by_place.place);
+    case SHAPE_BLOCKS:
+        break;
+    }
+    return native_fills(body, column);
 }

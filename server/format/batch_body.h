@@ -46,8 +46,11 @@ struct batch_header {
 
 /* True if this complete body can be joined. A body without rows cannot. */
 bool batch_body_joins(const struct batch_body *body, struct batch_header *ret_header);
-/* True if no row of a body that can be joined leaves this column to its default. Only binary formats
- * show that. */
-bool batch_body_fills(const struct batch_body *body, const char *column);
+/* True if no row leaves this column, which holds a time, to its default. The body must be one that
+ * batch_body_joins or values_join has accepted, with that header. */
+bool batch_body_fills(const struct batch_body *body, const struct batch_header *header,
+                      const char *column);
+/* True if, with this setting, a row may get a default although batch_body_fills is true. */
+bool batch_setting_hides_defaults(const char *name, const char *value);
 
 #endif

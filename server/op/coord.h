@@ -80,9 +80,10 @@ struct coord_reply {
     const struct chxa_write *write;   /* a successful write; NULL if it was batched */
     const char *batched; /* write_id of a batched write, which the prepare stages at the latest */
     uint64_t body_bytes; /* size of that batched write */
-    bool replay;         /* an earlier request already did the work */
-    bool pending;        /* still running after wait_ms: ask again */
-    json_t *share;       /* for a share, in place of `write`: the answer of op/shards/share.h */
+    const char *not_batched; /* with `batch`: why a write ran by itself; else NULL */
+    bool replay;             /* an earlier request already did the work */
+    bool pending;            /* still running after wait_ms: ask again */
+    json_t *share;           /* for a share, in place of `write`: the answer of op/shards/share.h */
 };
 /* The reply and what it points to are valid during the call. */
 typedef void coord_cb(void *arg, const struct coord_reply *reply);
@@ -295,6 +296,7 @@ struct coord_share {
     const char *view;     /* the materialized view that made the rows, or NULL */
     const char *user;     /* the cluster's own, as whom a direct INSERT runs here; or NULL */
     bool batched;         /* the client has its answer already */
+    bool may_merge;       /* its root has `batch`: see op/txn/write_limits.h */
     bool is_foreign;      /* the rows' last connection would have no secret that we know of */
     const char *definers; /* as whom views may read here too: view_readers_definers */
     const char *tried_as; /* the doctor's write stands for a share of this user; hop is 0 */

@@ -75,6 +75,25 @@ static void add_names(json_t *names, const char *text, size_t len)
     }
 }
 
+/* Takes the names. */
+static bool has_clock(json_t *names)
+{
+    bool has = false;
+    const char *name;
+    json_t *unused;
+    json_object_foreach (names, name, unused)
+        has = has || chxa_has_word(clocks, name, strncasecmp);
+    json_decref(names);
+    return has;
+}
+
+static bool calls_clock(const char *rule)
+{
+    json_t *names = mem_made(json_object());
+    add_names(names, rule, strlen(rule));
+    return has_clock(names);
+}
+
 /* Adds what the table's merges compare. */
 static void add_keys(json_t *names, const struct ch_table *table, const json_t *schema)
 {
@@ -91,16 +110,30 @@ static void add_keys(json_t *names, const struct ch_table *table, const json_t *
             json_object_set_new(names, name, json_true());
 }
 
-/* sent: gets the columns whose default may have a clock, which is then not followed; or NULL. */
-static void follow_defaults(json_t *names, const json_t *schema, json_t *sent)
+/* True if each view that fills the table is known to select the column, with a type that has no NULL. */
+static bool views_fill(const struct view_graph *graph, size_t table, const char *column)
+{
+    for (size_t i = 0; i < graph->n_views; i++) {
+        const char *type = member_text(graph->views[i].types, column);
+        if (graph->views[i].target == table && (*type == '\0' || strstr(type, "Nullable")))
+            return false;
+    }
+    return true;
+}
+
+/* A default of the first table that calls a clock is not followed. Its column is added to `sent`. */
+static void follow_defaults(json_t *names, const struct view_graph *graph, size_t table,
+                            const json_t *schema, json_t *sent)
 {
     json_t *columns = json_object_get(schema, "columns"), *column;
     const char *name;
     json_object_foreach (columns, name, column) {
         const char *rule = member_at(column, 2); /* after its type, and whether it is stored */
-        if (json_object_get(names, name) && sent && may_have_clock(rule))
+        if (json_object_get(names, name) == NULL)
+            continue;
+        if (table == 0 && calls_clock(rule))
             json_object_set_new(sent, name, json_true());
-        else if (json_object_get(names, name))
+        else if (table == 0 || !chxa_has_prefix(rule, "DEFAULT") || !views_fill(graph, table, name))
             add_names(names, rule, strlen(rule));
     }
 }
@@ -144,7 +177,7 @@ static bool may_have_key(const struct view_graph *graph, const json_t *behind)
     return found;
 }
 
-/* sent: as above, for the first table. */
+/* sent: as above. */
 static json_t *find_sources(const struct view_graph *graph, json_t *behind, json_t *sent)
 {
     json_t *names = mem_made(json_object());
@@ -160,7 +193,7 @@ static json_t *find_sources(const struct view_graph *graph, json_t *behind, json
     for (size_t known = 0; known < json_object_size(names);) {
         known = json_object_size(names);
         for (size_t i = 0; i < json_array_size(schemas); i++)
-            follow_defaults(names, json_array_get(schemas, i), i ? NULL : sent);
+            follow_defaults(names, graph, i, json_array_get(schemas, i), sent);
         for (size_t i = 0; i < graph->n_views; i++) {
             follow_aliases(names, graph->views[i].definition + graph->views[i].select);
             follow_aliases(names, graph->views[i].reached);
@@ -172,42 +205,31 @@ static json_t *find_sources(const struct view_graph *graph, json_t *behind, json
 
 json_t *clock_keys_sources(const struct view_graph *graph, json_t *behind)
 {
-    return find_sources(graph, behind, NULL);
-}
-
-/* Takes the names. */
-static bool has_clock(json_t *names)
-{
-    bool has = false;
-    const char *name;
-    json_t *unused;
-    json_object_foreach (names, name, unused)
-        has = has || chxa_has_word(clocks, name, strncasecmp);
-    json_decref(names);
-    return has;
-}
-
-json_t *clock_keys_defaults(const struct view_graph *graph)
-{
-    for (size_t i = 0; i < graph->n_tables; i++)
-        if (graph->tables[i].route) /* its shards may have more */
-            return NULL;
     json_t *sent = mem_made(json_object());
-    if (!has_clock(find_sources(graph, NULL, sent)))
-        return sent;
+    json_t *names = find_sources(graph, behind, sent);
     json_decref(sent);
-    return NULL;
+    return names;
 }
 
-bool clock_keys_exist(const struct view_graph *graph, json_t *behind)
+json_t *clock_keys_defaults(const struct view_graph *graph, json_t *behind)
 {
+    json_t *sent = mem_made(json_object());
     bool may = false;
     if (!may_have_key(graph, behind))
-        return false;
+        return sent;
     for (size_t i = 0; i < graph->n_tables; i++)
         may = may || may_have_clock(graph->tables[i].schema);
     for (size_t i = 0; i < graph->n_views; i++)
         may = may || may_have_clock(graph->views[i].definition) ||
               may_have_clock(graph->views[i].reached);
-    return may && has_clock(clock_keys_sources(graph, behind));
+    if (!may || !has_clock(find_sources(graph, behind, sent)))
+        return sent;
+    json_decref(sent);
+    return NULL;
+}
+
+bool clock_keys_need_types(const struct view_graph *graph, const struct view *view)
+{
+    const struct ch_table *target = &graph->tables[view->target];
+    return (graph->clock_defaults == NULL || target->route) && may_have_clock(target->schema);
 }

@@ -16,14 +16,16 @@
 
 #include <jansson.h>
 
-/* Returns a new object, whose keys are the columns and functions that such keys are made of.
- * behind: the same of the shards behind the graph's Distributed tables, or NULL. */
+/* Returns a new object, whose keys are the columns and functions that such keys are made of, if a write
+ * sends all its clock_keys_defaults. behind: the same of the shards behind the graph's Distributed
+ * tables, or NULL. */
 json_t *clock_keys_sources(const struct view_graph *graph, json_t *behind);
 
-/* True if the graph's defaults or views put the time into such a key. */
-bool clock_keys_exist(const struct view_graph *graph, json_t *behind);
 /* Returns a new object, whose keys are the columns of the first table that a write must send to keep
- * the time out of such keys. NULL: it gets there in other ways too. */
-json_t *clock_keys_defaults(const struct view_graph *graph);
+ * the time out of such keys. It is usually empty. NULL: the time gets there in other ways too. */
+json_t *clock_keys_defaults(const struct view_graph *graph, json_t *behind);
+
+/* True if the view's `types` might show that a default of its table, with a clock, never runs. */
+bool clock_keys_need_types(const struct view_graph *graph, const struct view *view);
 
 #endif

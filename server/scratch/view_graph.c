@@ -539,12 +539,6 @@ static char *stamp_of(const struct view_graph *graph)
     return hex_of(hash);
 }
 
-static void find_clock_keys(struct view_graph *graph)
-{
-    graph->has_clock_keys = clock_keys_exist(graph, NULL);
-    graph->clock_defaults = graph->has_clock_keys ? clock_keys_defaults(graph) : NULL;
-}
-
 struct view_graph *view_graph_alone(struct ch_table *table)
 {
     struct view_graph *graph = mem_alloc(sizeof *graph);
@@ -556,7 +550,7 @@ struct view_graph *view_graph_alone(struct ch_table *table)
     *table = (struct ch_table){0};
     graph->shape = shape_of(graph);
     graph->stamp = stamp_of(graph);
-    find_clock_keys(graph);
+    graph->clock_defaults = clock_keys_defaults(graph, NULL);
     return graph;
 }
 
@@ -586,7 +580,7 @@ static void tables_loaded(struct graph_load *load)
     if (load->code == 0) {
         load->graph->shape = shape_of(load->graph);
         load->graph->stamp = stamp_of(load->graph);
-        find_clock_keys(load->graph);
+        load->graph->clock_defaults = clock_keys_defaults(load->graph, NULL);
     }
     load_end(load);
 }

@@ -51,8 +51,7 @@ struct view_graph {
     bool lacks_lookups; /* its table may have some: see view_graph_load_alone */
     char *shape; /* a hash of tables and views: graphs with the same shape can share copies */
     char *stamp; /* a hash of the views and their targets' routes; changes when any of them does */
-    bool has_clock_keys;           /* see clock_keys.h */
-    struct json_t *clock_defaults; /* with them: clock_keys_defaults */
+    struct json_t *clock_defaults; /* see clock_keys_defaults */
     /* See view_swaps.h. With a base, only the swaps and the shape are this graph's own. */
     struct view_graph *base;
     struct view_swap *swaps;

@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "ch/ch_ask.h"
 #include "proto/member.h"
+#include "scratch/clock_keys.h"
 #include "sql/view_rows.h"
 
 #include <stdlib.h>
@@ -15,6 +16,7 @@ struct types_load {
     struct ch_client *client;
     struct view_graph *graph;
     size_t at; /* the view that is asked about */
+    bool for_clocks;
     view_graph_cb *done;
     void *arg;
 };
@@ -27,7 +29,8 @@ static bool ask_next(struct types_load *load)
     for (; load->at < load->graph->n_views; load->at++) {
         const struct view *view = &load->graph->views[load->at];
         const char *select = view->definition + view->select;
-        if (view_rows_of(select) == VIEW_ROWS_GROUPS) {
+        if (view_rows_of(select) == VIEW_ROWS_GROUPS ||
+            (load->for_clocks && clock_keys_need_types(load->graph, view))) {
             ch_select(load->client, CH_JSON_ROWS("tt"), described, load, "DESCRIBE (%s)", select);
             return true;
         }
@@ -52,15 +55,17 @@ static void described(void *arg, const struct ch_answer *answer)
     }
     if (ask_next(load))
         return;
+    json_decref(load->graph->clock_defaults);
+    load->graph->clock_defaults = clock_keys_defaults(load->graph, NULL);
     load->done(load->arg, 0, &(struct error){0}, load->graph);
     load_free(load);
 }
 
-bool view_types_load(struct ch_client *client, struct view_graph *graph, view_graph_cb *done,
-                     void *arg)
+bool view_types_load(struct ch_client *client, struct view_graph *graph, bool for_clocks,
+                     view_graph_cb *done, void *arg)
 {
     struct types_load *load = mem_alloc(sizeof *load);
-    *load = (struct types_load){client, view_graph_hold(graph), 0, done, arg};
+    *load = (struct types_load){client, view_graph_hold(graph), 0, for_clocks, done, arg};
     bool asks = ask_next(load);
     if (!asks)
         load_free(load);

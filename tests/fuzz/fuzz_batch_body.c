@@ -36,7 +36,11 @@ static bool joins(const char *format, const char *data, size_t len, struct batch
     if (strcmp(format, "Values") == 0)
         return values_join(values, N_TYPES - 1, data, len);
     const struct batch_body body = {format, columns, N_TYPES, data, len, false};
-    return batch_body_joins(&body, ret_header);
+    if (!batch_body_joins(&body, ret_header))
+        return false;
+    batch_body_fills(&body, ret_header,
+                     columns[4].name); /* it trusts a body that joins, and must stay within it */
+    return true;
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

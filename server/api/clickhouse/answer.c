@@ -31,8 +31,9 @@ void proxy_answer_written(struct proxy *proxy, bool replay, const char *name, co
     const struct http_field headers[] = {{"X-ClickHouse-Query-Id", proxy->query_id},
                                          {"X-Chxa-Transaction", xid},
                                          {name, value},
+                                         {"X-Chxa-Not-Batched", proxy->not_batched},
                                          {"X-Chxa-Replay", "true"}};
-    proxy_answer(proxy, 200, headers, replay ? 4 : 3, "");
+    proxy_answer(proxy, 200, headers, replay ? 5 : 4, "");
 }
 
 void proxy_answer_rows(struct proxy *proxy, bool replay, uint64_t rows, uint64_t bytes)

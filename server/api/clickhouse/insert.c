@@ -223,6 +223,7 @@ void proxy_written(void *arg, const struct coord_reply *reply)
         return;
     if (reply->code == 0 && !reply->replay && proxy->sql.is_bound)
         sql_turn_staged(&proxy->sql, proxy->in.params.overwrite.value != NULL);
+    proxy->not_batched = proxy->implicit ? NULL : reply->not_batched;
     if (reply->code == CHXA_E_WRITE_ID_REUSED && proxy->token.drops_any)
         proxy_answer_rows(proxy, true, 0, 0);
     else if (reply->code && proxy->implicit)

@@ -33,7 +33,8 @@ struct proxy {
     bool needs_txn;                   /* none was named, and an INSERT without one is refused */
     bool reads_only;                  /* forwarded with readonly=2 */
     char write_id[CHXA_XID_BYTES_MAX + 1];
-    char *query_id; /* returned in the answer; owned */
+    char *query_id;          /* returned in the answer; owned */
+    const char *not_batched; /* of the write that is being answered; borrowed */
 
     /* transactions in SQL */
     struct sql_turn sql;

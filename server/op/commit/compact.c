@@ -25,6 +25,7 @@
 #include "op/txn/txn_writes.h"
 #include "op/txn/uncombined.h"
 #include "op/txn/waiters.h"
+#include "op/txn/write_limits.h"
 #include "proto/member.h"
 #include "record/record_overwrite.h"
 #include "sql/sql.h"
@@ -100,29 +101,42 @@ static const struct op_step compact_steps[] = {
 
 OP_KIND(compact);
 
+/* Returns how many parts a partition may keep. A branch does not know whether its root has `batch`, but
+ * only then can its shares pass the limit. Parts that were promised or copied must stay as they are. */
+static size_t parts_kept_max(const struct txn *txn)
+{
+    const struct chxa_record *record = &txn->record;
+    if (record->compact)
+        return 1;
+    bool merges = (record->batch || record->parent) && !record->copy_of && !txn->noted &&
+                  write_limits_can_merge(txn, NULL);
+    return merges ? txn->coord->config->parts_per_partition_max : SIZE_MAX;
+}
+
 /* Returns shallow copies of the parts to merge. */
-static struct chxa_part *find_parts(const struct chxa_record *record,
-                                    const struct chxa_target *target, size_t *ret_n)
+static struct chxa_part *find_parts(const struct txn *txn, const struct chxa_target *target,
+                                    size_t *ret_n)
 {
     size_t n_all = 0;
-    struct chxa_part *parts = record_parts(record, target, &n_all);
-    json_t *is_crowded = mem_made(json_object());
+    struct chxa_part *parts = record_parts(&txn->record, target, &n_all);
+    json_t *counts = mem_made(json_object());
     for (size_t i = 0; i < n_all; i++)
-        json_object_set_new(is_crowded, parts[i].partition_id,
-                            json_boolean(json_object_get(is_crowded, parts[i].partition_id)));
-    bool takes_all = uncombined_in(record, target);
+        json_object_set_new(counts, parts[i].partition_id,
+                            json_integer(member_number(counts, parts[i].partition_id) + 1));
+    size_t most = uncombined_in(&txn->record, target) ? 0 : parts_kept_max(txn);
     *ret_n = 0;
     for (size_t i = 0; i < n_all; i++)
-        if (takes_all || (record->compact && member_true(is_crowded, parts[i].partition_id)))
+        if ((size_t)member_number(counts, parts[i].partition_id) > most)
             parts[(*ret_n)++] = parts[i];
-    json_decref(is_crowded);
+    json_decref(counts);
     return parts;
 }
 
-bool compact_is_due(const struct chxa_record *record, const struct chxa_target *target)
+bool compact_is_due(const struct txn *txn, const struct chxa_target *target)
 {
     size_t n = 0;
-    free(find_parts(record, target, &n));
+    if (txn->n_parts > parts_kept_max(txn) || overwrite_in(&txn->record))
+        free(find_parts(txn, target, &n));
     return n > 0;
 }
 
@@ -132,7 +146,7 @@ void compact_start(struct txn *txn, const struct chxa_target *target, const stru
     struct compact *compact = mem_alloc(sizeof *compact);
     compact->target = target;
     compact->table = table;
-    compact->parts = find_parts(&txn->record, target, &compact->n_parts);
+    compact->parts = find_parts(txn, target, &compact->n_parts);
     compact->rows = carrier_rows(compact->parts, compact->n_parts);
     compact->done = done;
     compact->arg = arg;

@@ -2,7 +2,8 @@
  *
  * The prepare of a transaction with `compact` merges the staged parts of each partition into one. One
  * ATTACH then makes the whole partition visible. Any prepare does so with rows that were staged
- * uncombined (op/txn/uncombined.h).
+ * uncombined (op/txn/uncombined.h). With `batch`, it merges each partition that has more parts than
+ * parts_per_partition_max (op/txn/write_limits.h).
  *
  * The merged part takes the place of the partition's last part in the record. Each entry that has
  * lost a part names that partition in `merged`, and keeps its rows and bytes. It can no longer be
@@ -15,8 +16,8 @@
 
 #include "op/txn/txn.h"
 
-/* True if the record has parts of the target to merge. */
-bool compact_is_due(const struct chxa_record *record, const struct chxa_target *target);
+/* True if the transaction has parts of the target to merge. */
+bool compact_is_due(const struct txn *txn, const struct chxa_target *target);
 
 /*
  * Merges them. Call it from the transaction's prepare, when no write is running. table: the target as

@@ -14,8 +14,8 @@
  *                    After a store was restored from a backup, see leave_to_operator.
  *   after "record"   Prepared.
  *
- * branch_prepare.h describes the steps of a root or a branch, and copy_make.h the copy. With `compact`, a first pass over the
- * tables merges their parts (compact.h), because "sync" saves the final list of writes.
+ * branch_prepare.h describes the steps of a root or a branch, and copy_make.h the copy. If parts must be merged
+ * (compact.h), a first pass over the tables does that, because "sync" saves the final list of writes.
  *
  * It deletes staged parts only while the transaction is Initialized, so none that were promised.
  */
@@ -147,7 +147,7 @@ void prepare_start(struct txn *txn, bool one_phase)
 static void find_merge(struct prepare *prepare)
 {
     while (prepare->at < prepare->n_targets &&
-           !compact_is_due(&prepare->op.txn->record, prepare->targets[prepare->at]))
+           !compact_is_due(prepare->op.txn, prepare->targets[prepare->at]))
         prepare->at++;
     prepare->merges = prepare->at < prepare->n_targets;
     if (!prepare->merges)
@@ -163,8 +163,7 @@ static void start_targets(struct prepare *prepare)
     }
     prepare->needs_fillers = !prepare->again && fillers_matter(&op->txn->record);
     prepare->targets = txn_targets(op->txn, &prepare->n_targets);
-    if (op->txn->record.compact || overwrite_in(&op->txn->record))
-        find_merge(prepare);
+    find_merge(prepare);
     op_goto(op, prepare->n_targets ? prepare_check : prepare_record);
 }
 
@@ -452,10 +451,14 @@ static void prepare_compact(struct op *op)
 {
     struct prepare *prepare = (struct prepare *)op;
     const struct chxa_target *target = prepare->targets[prepare->at];
-    if (compact_is_due(&op->txn->record, target))
+    /* A try may have failed only after the merge. And a batch may have passed the limit of a table that
+     * cannot be merged. */
+    if (compact_is_due(op->txn, target) && !prepare->table.old_syntax) {
         compact_start(op->txn, target, &prepare->table, compacted, prepare);
-    else /* a try has failed only after the merge */
+    } else {
+        prepare->at++;
         compacted(prepare, 0, NULL);
+    }
 }
 
 static void room_known(void *arg, int code, struct error *error, uint64_t delay_ms)

@@ -10,7 +10,7 @@
 struct coord_shards {
     struct turn_line *turns;     /* made by the first write that has shares, see turn.h */
     struct share_grants *grants; /* likewise, see share_access.h */
-    json_t *joining; /* likewise: the tables whose members allow batches (write_forward.c) */
+    json_t *joining; /* likewise: by table, whether its members allow batches (write_forward.c) */
     TAILQ_HEAD(, branch_round) rounds; /* requests of roots to their branches */
     json_t *awaited;                   /* {node: roots that wait for it}, for the metric; or NULL */
 };

@@ -516,6 +516,7 @@ static void write_there(struct share *share, const struct coord_write_params *wr
     snprintf(types, sizeof types, "%llu", (unsigned long long)write->share.types);
     snprintf(copies, sizeof copies, "%zu", write->share.n_replicas);
     const bool checks = member_checks_readers(share->op.coord, share->attempt.node);
+    const bool merges = member_merges_parts(share->op.coord, share->attempt.node);
     const struct ch_param own[] = {
         {"query", write->query},
         {"write_id", write->write_id},
@@ -529,6 +530,7 @@ static void write_there(struct share *share, const struct coord_write_params *wr
         {"share_secret", checks && !write->share.is_foreign ? "1" : NULL},
         {"share_definers", checks ? write->share.definers : NULL},
         {"share_batched", write->share.batched ? "1" : NULL},
+        {"share_merges", merges && write->share.may_merge ? "1" : NULL},
     };
     struct ch_params params = {0};
     ch_params_add_all(&params, own, sizeof own / sizeof own[0]);
@@ -590,6 +592,7 @@ static void share_send(struct op *op)
                   .view = share->rows->view,
                   .user = is_foreign ? user : NULL,
                   .batched = origin->as_share.batched,
+                  .may_merge = origin->as_share.may_merge || op->txn->record.batch,
                   .is_foreign = is_foreign,
                   .definers = share->rows->definers},
         .flow = member_wants,

@@ -5,6 +5,7 @@
 #include "op/shards/share_member.h"
 
 #include "base/mem.h"
+#include "ch/ch_version.h"
 #include "op/shards/peers.h"
 #include "op/shards/shards_state.h"
 #include "proto/member.h"
@@ -81,6 +82,12 @@ bool member_checks_readers(struct coord *coord, const char *node)
 {
     const struct store_node *known = peers_find(coord->peers, node);
     return known && known->record_format >= CHXA_RECORD_FORMAT_CAUSES;
+}
+
+bool member_merges_parts(struct coord *coord, const char *node)
+{
+    const struct store_node *known = peers_find(coord->peers, node);
+    return known && known->version && ch_version_compare(known->version, "0.5") >= 0;
 }
 
 bool member_is_local(struct coord *coord, const struct cluster_shard *shard, const char *node)

@@ -37,7 +37,7 @@ struct forward {
     /* forward_is_ready */
     forward_ready_cb *on_ready;
     size_t n_asking;
-    bool unready;
+    const char *obstacle;
     /* the rows, by outbox and shard */
     struct share_rows *rows;
     size_t n_rows;
@@ -51,8 +51,9 @@ struct forward {
     json_t *answers;      /* of an overwrite: by node */
     struct error error;   /* the first */
     bool spoiled;
-    bool apart;      /* a member's views would treat joined writes differently */
-    size_t n_joined; /* the writes of its batch; 0: it is no batch */
+    json_t *clock_defaults; /* NULL: a member's views would treat joined writes differently */
+    size_t n_joined;        /* the writes of its batch; 0: it is no batch */
+    json_t *sent;           /* columns that each row of that batch has */
     /* of all members' answers */
     json_t *key_sources;
     bool reads_id;
@@ -101,6 +102,7 @@ struct forward *forward_new(const struct share_origin *origin, const struct inse
     forward->origin.has_settings = origin->n_settings > 0 || head->n_settings > 0;
     forward->graph = graph;
     forward->target = target;
+    forward->clock_defaults = json_copy(graph->clock_defaults);
     for (size_t i = 0; i < origin->n_settings; i++)
         add_setting(forward, origin->settings[i].name, origin->settings[i].value);
     for (size_t i = 0; i < head->n_settings; i++) {
@@ -128,6 +130,8 @@ void forward_free(struct forward *forward)
     json_decref(forward->key);
     json_decref(forward->answers);
     json_decref(forward->key_sources);
+    json_decref(forward->clock_defaults);
+    json_decref(forward->sent);
     error_clear(&forward->error);
     free(forward);
 }
@@ -155,40 +159,47 @@ static char *joining_key(const struct forward *forward)
                       graph->tables[0].database, graph->tables[0].table);
 }
 
-/* Only the members know their views, and they tell with each share. */
-static bool members_join(const struct forward *forward)
+/* Only the members know their views, and they tell with each share. Returns what they have told
+ * recently, or NULL. It has "clock_defaults" if they allow batches. */
+static json_t *recall_joining(const struct forward *forward)
 {
     char *key = joining_key(forward);
-    int64_t until_ms = member_number(forward->origin.txn->coord->shards->joining, key);
+    json_t *told = json_object_get(forward->origin.txn->coord->shards->joining, key);
     free(key);
-    return (int64_t)clock_monotonic_ms() < until_ms;
+    return (int64_t)clock_monotonic_ms() < member_number(told, "until_ms") ? told : NULL;
 }
 
-/* A no is kept as a negative time. It outlasts the yes of writes that did not reach that member. */
-static void note_joining(const struct forward *forward)
+/* A no outlasts the yes of writes that did not reach that member, and so do the columns it needs. */
+static void note_joining(struct forward *forward)
 {
     struct coord *coord = forward->origin.txn->coord;
-    int64_t now_ms = (int64_t)clock_monotonic_ms(), until_ms = now_ms + JOINING_MS;
-    char *key = joining_key(forward);
+    json_t *told = recall_joining(forward), *needed = json_object_get(told, "clock_defaults");
+    if (forward->clock_defaults && told && needed == NULL)
+        return;
+    if (forward->clock_defaults && needed)
+        json_object_update(forward->clock_defaults, needed);
     if (coord->shards->joining == NULL)
         coord->shards->joining = mem_made(json_object());
     if (json_object_size(coord->shards->joining) >= JOINING_MAX)
         json_object_clear(coord->shards->joining);
-    if (forward->apart)
-        json_object_set_new(coord->shards->joining, key, json_integer(-until_ms));
-    else if (-member_number(coord->shards->joining, key) < now_ms)
-        json_object_set_new(coord->shards->joining, key,
-                            json_integer(forward->error.code ? 0 : until_ms));
+    char *key = joining_key(forward);
+    json_object_set_new(coord->shards->joining, key,
+                        json_pack("{s:I,s:O*,s:b}", "until_ms",
+                                  (json_int_t)(clock_monotonic_ms() + JOINING_MS), "clock_defaults",
+                                  forward->clock_defaults, "failed", forward->error.code != 0));
     free(key);
 }
+
+static const char unready[] = "a shard has no running node, or would refuse the write";
 
 static void member_told(void *arg, int code, struct error *error)
 {
     struct forward *forward = arg;
     (void)error; /* the write reports it later, if it has rows for that shard */
-    forward->unready |= code != 0;
+    if (code)
+        forward->obstacle = unready;
     if (--forward->n_asking == 0)
-        forward->on_ready(forward->arg, !forward->unready);
+        forward->on_ready(forward->arg, forward->obstacle);
 }
 
 /* Any replica may become the member, and all of them may be needed. */
@@ -198,41 +209,53 @@ static void ask_shard(struct forward *forward, const struct ch_table *table,
     struct txn *txn = forward->origin.txn;
     struct error ignored = {0};
     char *node = NULL;
-    forward->unready |= member_choose(txn, table->route, shard, NULL, &node, &ignored) != 0;
-    for (size_t i = 0; i < shard->n_replicas && !forward->unready; i++) {
+    if (member_choose(txn, table->route, shard, NULL, &node, &ignored) != 0)
+        forward->obstacle = unready;
+    for (size_t i = 0; i < shard->n_replicas && !forward->obstacle; i++) {
         mem_replace(&node, NULL);
         if (member_at_replica(txn->coord, &shard->replicas[i], &node, &ignored) == 0)
             forward->n_asking +=
                 !share_access(txn->coord, caller, table, node, member_told, forward);
-        else
-            forward->unready = shard->replication != CLUSTER_INTERNAL;
+        else if (shard->replication != CLUSTER_INTERNAL)
+            forward->obstacle = unready;
     }
     free(node);
     error_clear(&ignored);
 }
 
-bool forward_is_ready(struct forward *forward, bool *ret_ready, forward_ready_cb *done, void *arg)
+bool forward_is_ready(struct forward *forward, const char **ret_obstacle, forward_ready_cb *done,
+                      void *arg)
 {
     const struct view_graph *graph = forward->graph;
     struct access_caller *caller = forward->origin.caller;
+    json_t *told = recall_joining(forward), *needed = json_object_get(told, "clock_defaults");
     forward->on_ready = done;
     forward->arg = arg;
-    forward->unready = !members_join(forward);
+    if (told == NULL)
+        forward->obstacle = "no write of the last minute has shown that the shards allow it";
+    else if (needed == NULL)
+        forward->obstacle = "a view or a default would treat a batch differently on a shard";
+    else if (member_true(told, "failed"))
+        forward->obstacle = "the last write to these shards has failed";
+    else
+        json_object_update(forward->clock_defaults, needed);
     forward->target->has_guests |= share_access_applies(caller);
     for (size_t i = 0; i < graph->n_tables; i++) {
         const struct cluster_route *route = graph->tables[i].route;
-        for (size_t j = 0; route && j < route->n_shards && !forward->unready; j++)
+        for (size_t j = 0; route && j < route->n_shards && !forward->obstacle; j++)
             if (route->shards[j].weight || route->n_shards == 1)
                 ask_shard(forward, &graph->tables[i], &route->shards[j], i ? NULL : caller);
     }
     if (forward->n_asking == 0)
-        *ret_ready = !forward->unready;
+        *ret_obstacle = forward->obstacle;
     return forward->n_asking == 0;
 }
 
-void forward_note_batch(struct forward *forward, size_t n_writes, uint64_t partitions_max)
+void forward_note_batch(struct forward *forward, size_t n_writes, uint64_t partitions_max,
+                        json_t *sent)
 {
     forward->n_joined = n_writes;
+    forward->sent = json_incref(sent);
     if (partitions_max == 0 || n_writes == 0 || partitions_max > UINT32_MAX)
         return;
     char *most = mem_printf("%llu", (unsigned long long)partitions_max * n_writes);
@@ -255,9 +278,9 @@ const struct surveyed *forward_surveyed(const struct forward *forward, size_t i)
     return i < forward->survey.n ? &forward->survey.items[i] : NULL;
 }
 
-bool forward_joins(const struct forward *forward)
+json_t *forward_clock_defaults(const struct forward *forward)
 {
-    return forward == NULL || !forward->apart;
+    return forward->clock_defaults;
 }
 
 bool forward_reads_id(const struct forward *forward)
@@ -391,15 +414,33 @@ static int check_query_id(struct forward *forward, const struct share_result *re
                      "initialQueryID(), and let the shards store or read that column");
 }
 
+static bool has_all_keys(const json_t *object, json_t *keys)
+{
+    const char *key;
+    json_t *unused;
+    json_object_foreach (keys, key, unused)
+        if (json_object_get(object, key) == NULL)
+            return false;
+    return true;
+}
+
 static int check_joins(struct forward *forward, const struct share_result *result)
 {
     json_t *sources = json_object_get(result->answer, "key_sources");
-    bool apart = !member_true(result->answer, "joins") || clock_keys_exist(forward->graph, sources);
+    json_t *needed =
+        member_true(result->answer, "joins") ? clock_keys_defaults(forward->graph, sources) : NULL;
+    bool fits = needed && has_all_keys(forward->sent, needed);
     if (forward->key_sources == NULL)
         forward->key_sources = mem_made(json_object());
     json_object_update(forward->key_sources, sources);
-    forward->apart |= apart;
-    if (!apart || forward->n_joined < 2)
+    if (needed && forward->clock_defaults) {
+        json_object_update(forward->clock_defaults, needed);
+    } else {
+        json_decref(forward->clock_defaults);
+        forward->clock_defaults = NULL;
+    }
+    json_decref(needed);
+    if (fits || forward->n_joined < 2)
         return 0;
     return error_set(result->error, CHXA_E_SCHEMA_CHANGED,
                      "node %s has a view or a default that treats a batch differently from its "

@@ -30,22 +30,25 @@ int forward_check(const struct forward *forward, struct error *error);
 
 /* For a write that would be answered before it is forwarded: finds out whether every shard has a
  * member that lets the caller insert, and whether a recent write has shown that the members' views
- * allow batches. Returns true, with *ret_ready, if that is known at once. Otherwise done is
- * called. */
-typedef void forward_ready_cb(void *arg, bool ready);
-bool forward_is_ready(struct forward *forward, bool *ret_ready, forward_ready_cb *done, void *arg);
+ * allow batches. Returns true, with *ret_obstacle, if that is known at once. Otherwise done is
+ * called. obstacle: a static text that says why the write is not batched; or NULL. */
+typedef void forward_ready_cb(void *arg, const char *obstacle);
+bool forward_is_ready(struct forward *forward, const char **ret_obstacle, forward_ready_cb *done,
+                      void *arg);
 
 /* The write is the INSERT of a batch, which has joined so many writes. Each may fill partitions_max
- * partitions; 0: the INSERT's own setting holds. */
-void forward_note_batch(struct forward *forward, size_t n_writes, uint64_t partitions_max);
+ * partitions; 0: the INSERT's own setting holds. sent: its keys are columns that each row has. */
+void forward_note_batch(struct forward *forward, size_t n_writes, uint64_t partitions_max,
+                        json_t *sent);
 /* True if that batch has several writes. */
 bool forward_is_joined(const struct forward *forward);
 /* The `reads` of all members' answers (share.h). */
 json_t *forward_reads(const struct forward *forward);
 /* The graphs of the members that tell none (share_survey.h). NULL behind the last. */
 const struct surveyed *forward_surveyed(const struct forward *forward, size_t i);
-/* False if a member has said that its views allow no batches. NULL is fine. */
-bool forward_joins(const struct forward *forward);
+/* The graph's clock_defaults, with those that the members' keys need, as far as forward_is_ready or
+ * their answers have shown. NULL: a member allows no batches. */
+json_t *forward_clock_defaults(const struct forward *forward);
 /* True if a member has answered with `reads_id`. NULL is fine. */
 bool forward_reads_id(const struct forward *forward);
 /* The `key_sources` of all members' answers, or NULL. NULL is fine. */

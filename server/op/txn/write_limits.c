@@ -71,6 +71,12 @@ static size_t fullest_partition(const struct txn *txn, const struct write_pendin
     return most;
 }
 
+bool write_limits_can_merge(const struct txn *txn, const struct ch_table *table)
+{
+    return !(table && table->old_syntax) &&
+           store_writes_record_format(txn->coord->store, CHXA_RECORD_FORMAT_FULL);
+}
+
 int write_limits_check(const struct txn *txn, struct txn_target *target,
                        const struct write_pending *pending, struct error *error)
 {
@@ -88,6 +94,8 @@ int write_limits_check(const struct txn *txn, struct txn_target *target,
     if (parts <= config->parts_per_partition_max && !txn->record.batch && !pending->is_share)
         return 0;
     for (size_t i = 0; i < pending->n_own; i++) {
+        if (pending->may_merge && write_limits_can_merge(txn, &pending->graph->tables[i]))
+            continue;
         const struct chxa_write *entry = pending->entries[i];
         const char *id = "";
         size_t most = fullest_partition(txn, pending, entry, &id);
@@ -95,9 +103,10 @@ int write_limits_check(const struct txn *txn, struct txn_target *target,
             return error_set(error, CHXA_E_TOO_MANY_PARTS,
                              "transaction %s would have %zu parts in partition %s of %s.%s, and "
                              "parts_per_partition_max is %zu: commit it, and send this write in "
-                             "another one. Larger writes, batch or compact make fewer parts",
+                             "another one. Larger writes%s make fewer parts",
                              txn_xid(txn), most, id, entry->target.database, entry->target.table,
-                             config->parts_per_partition_max);
+                             config->parts_per_partition_max,
+                             pending->may_merge ? "" : ", batch or compact");
         if (most > target->fullest)
             target->fullest = most;
     }

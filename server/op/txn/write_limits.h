@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The node's limits on a transaction's parts. They refuse the write that would pass them, so the
- * earlier writes can still be committed. Private to server/op.
+ * earlier writes can still be committed. With `batch`, a write that was not batched must cost only
+ * time. So the prepare merges a partition that has too many parts instead (op/commit/compact.h).
+ * Private to server/op.
  */
 #ifndef CHXA_OP_WRITE_LIMITS_H
 #define CHXA_OP_WRITE_LIMITS_H
@@ -22,10 +24,16 @@ struct write_pending {
     size_t n_own, n;
     bool answered; /* the INSERT of a batch: only the size of the record can refuse it */
     bool is_share;
+    bool may_merge;                 /* its root has `batch` */
+    const struct view_graph *graph; /* has a table for each of its own entries */
 };
 /* 0 or TOO_MANY_PARTS. With `batch`, and for a share, raises target->fullest. */
 int write_limits_check(const struct txn *txn, struct txn_target *target,
                        const struct write_pending *pending, struct error *error);
+
+/* True if the prepare may merge the table's parts. The scratch table of one with the old syntax takes
+ * no settings, and nodes of older releases could not read the merged entries. table may be NULL. */
+bool write_limits_can_merge(const struct txn *txn, const struct ch_table *table);
 
 /* True if another batch might pass a limit. The write must then run by itself, because a batched
  * write is answered before its parts are known. open: the batches whose rows are not staged yet. */

@@ -29,6 +29,7 @@ struct batch {
     struct view_graph *graph; /* a counted reference */
     struct batch_header header;
     uint64_t partitions_max;
+    json_t *sent;               /* as in each of its items; a counted reference */
     struct coord_write *insert; /* NULL: waiting for an earlier batch */
     bool wants;                 /* the INSERT takes bytes now */
     bool ending;                /* closed to new writes; the INSERT ends when the queue is empty */
@@ -58,6 +59,7 @@ static void batch_free(struct batch *batch)
     free(batch->query);
     free(batch->client_database);
     view_graph_release(batch->graph);
+    json_decref(batch->sent);
     free(batch);
 }
 
@@ -76,7 +78,7 @@ static void feed(struct batch *batch)
     }
     if (batch->ending && batch->wants && !batch->ended && TAILQ_EMPTY(&batch->queue)) {
         batch->ended = true;
-        write_note_batch(batch->insert, batch->n_taken, batch->partitions_max);
+        write_note_batch(batch->insert, batch->n_taken, batch->partitions_max, batch->sent);
         coord_write_end(batch->insert);
     }
 }
@@ -242,7 +244,7 @@ static bool suits(const struct batch *batch, const struct coord_write_params *pa
     if (batch->ending || strcmp(batch->header.key, item->header.key) != 0 ||
         strcmp(batch->graph->shape, item->graph->shape) != 0 ||
         batch->partitions_max != item->partitions_max || batch->skip_views != params->skip_views ||
-        batch->committed_reads != params->committed_reads ||
+        batch->committed_reads != params->committed_reads || !json_equal(batch->sent, item->sent) ||
         strcmp(batch->query, params->query) != 0 ||
         !same_text(batch->client_database, params->database))
         return false;
@@ -286,6 +288,7 @@ static struct batch *batch_new(struct txn *txn, const struct coord_write_params 
     batch->graph = view_graph_hold(item->graph);
     batch->header = item->header;
     batch->partitions_max = item->partitions_max;
+    batch->sent = json_incref(item->sent);
     batch->opened_ms = clock_monotonic_ms();
     TAILQ_INIT(&batch->queue);
     if (coord->writes->n_batches >= batches_max(coord->config) &&

@@ -35,7 +35,8 @@ struct batch_item {
     size_t len;
     struct view_graph *graph; /* the tables that it fills */
     struct batch_header header;
-    uint64_t partitions_max; /* from batch_rules_allow */
+    uint64_t partitions_max; /* from batch_rules_check */
+    json_t *sent;            /* the clock_defaults that batch_rules_check_body has found in it */
     /* Code 0: an INSERT has the body. May be called before batch_put returns. */
     void (*taken)(struct batch_item *item, int code, const struct error *error);
 };

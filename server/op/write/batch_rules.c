@@ -8,6 +8,7 @@
 #include "ch/ch_version.h"
 #include "format/batch_values.h"
 #include "proto/text.h"
+#include "scratch/outbox.h"
 #include "sql/view_groups.h"
 #include "sql/view_rows.h"
 #include "sql/view_text.h"
@@ -28,6 +29,11 @@ static bool is_values(const struct insert_head *head)
 {
     return head->source == INSERT_VALUES ||
            (head->source == INSERT_FORMAT && strcmp(head->format, "Values") == 0);
+}
+
+static const char *format_of(const struct insert_head *head)
+{
+    return is_values(head) ? "Values" : head->format;
 }
 
 /* ---- tables and views ---- */
@@ -101,32 +107,48 @@ static bool reads_source_once(const struct view *view)
     return known && reads <= 1 && !view_text_repeats_query(view->definition + view->select);
 }
 
-static bool view_joins(const struct view_graph *graph, const struct view *view)
+/* Returns what the view does that a batch would change, or NULL. */
+static const char *view_obstacle(const struct view_graph *graph, const struct view *view)
 {
     /* Two views would each add the rows of all writes, so the writes would lose their order. */
     for (const struct view *other = graph->views; other < view; other++)
         if (other->target == view->target && !ignores_order(&graph->tables[view->target]))
-            return false;
+            return "fills the same table as another view, and the order of rows matters there";
     enum view_rows rows = view_rows_of(view->definition + view->select);
-    return rows != VIEW_ROWS_DEPENDS &&
-           (rows == VIEW_ROWS_EACH ? order_survives(graph, view) : merges_groups(graph, view)) &&
-           reads_source_once(view);
+    if (rows == VIEW_ROWS_DEPENDS)
+        return "may give other rows if it gets more at once";
+    if (rows == VIEW_ROWS_EACH && !order_survives(graph, view))
+        return "has a join, which may change the order of rows";
+    if (rows != VIEW_ROWS_EACH && !merges_groups(graph, view))
+        return "aggregates, and its table might not merge the groups to the same result";
+    return reads_source_once(view) ? NULL : "may read its source twice";
 }
 
-static bool blocks_join(const struct view_graph *graph)
+static char *check_blocks(const struct view_graph *graph)
 {
     for (size_t i = 0; i < graph->n_tables; i++)
         if (view_rows_sees_block(graph->tables[i].schema))
-            return false;
-    for (size_t i = 0; i < graph->n_views; i++)
-        if (!view_joins(graph, &graph->views[i]))
-            return false;
-    return true;
+            return mem_printf("a column of %.100s.%.100s depends on the other rows of its INSERT",
+                              graph->tables[i].database, graph->tables[i].table);
+    for (size_t i = 0; i < graph->n_views; i++) {
+        const struct view *view = &graph->views[i];
+        const char *obstacle = view_obstacle(graph, view);
+        if (obstacle)
+            return mem_printf("the view %.100s.%.100s %s", view->database, view->name, obstacle);
+    }
+    return NULL;
 }
 
-bool batch_rules_graph_joins(const struct view_graph *graph)
+bool batch_rules_share_joins(const struct write_insert *share, json_t *clock_defaults)
 {
-    return blocks_join(graph) && !graph->has_clock_keys;
+    char *obstacle = check_blocks(share->graph);
+    bool joins = obstacle == NULL && clock_defaults != NULL;
+    const char *name;
+    json_t *unused;
+    json_object_foreach (clock_defaults, name, unused)
+        joins = joins && write_settings_sends(share, name);
+    free(obstacle);
+    return joins;
 }
 
 static bool has_partitions(const struct view_graph *graph)
@@ -170,26 +192,30 @@ static bool cuts_views(const struct view_graph *graph, const char *name, const c
 static bool setting_joins(const struct write_insert *insert, const struct config *config,
                           const char *name, const char *value)
 {
-    const char *format = is_values(insert->head) ? "Values" : insert->head->format;
-    return batch_setting_joins(format, name, value) && limit_joins(insert, config, name, value) &&
-           !cuts_views(insert->graph, name, value);
+    const struct view_graph *graph = insert->graph;
+    if (batch_setting_hides_defaults(name, value) &&
+        (json_object_size(graph->clock_defaults) || outbox_in(graph)))
+        return false;
+    return batch_setting_joins(format_of(insert->head), name, value) &&
+           limit_joins(insert, config, name, value) && !cuts_views(graph, name, value);
 }
 
-static bool settings_join(const struct write_insert *insert, const struct caller_profile *profile,
-                          const struct config *config)
+/* Returns the name of a setting that prevents batching, or NULL. */
+static const char *find_setting(const struct write_insert *insert,
+                                const struct caller_profile *profile, const struct config *config)
 {
     const struct insert_head *head = insert->head;
     for (size_t i = 0; i < head->n_settings; i++)
         if (!setting_joins(insert, config, head->settings[i].name, head->settings[i].value))
-            return false;
+            return head->settings[i].name;
     for (size_t i = 0; i < insert->n_settings; i++)
         if (!setting_joins(insert, config, insert->settings[i].name, insert->settings[i].value))
-            return false;
+            return insert->settings[i].name;
     for (size_t i = 0; i < profile->settings.n; i++)
         if (!setting_joins(insert, config, profile->settings.items[i].name,
                            profile->settings.items[i].value))
-            return false;
-    return true;
+            return profile->settings.items[i].name;
+    return NULL;
 }
 
 static uint64_t partitions_max(const struct write_insert *insert,
@@ -203,22 +229,30 @@ static uint64_t partitions_max(const struct write_insert *insert,
     return own ? strtoull(own, NULL, 10) : profile->partitions_max;
 }
 
-bool batch_rules_allow(const struct write_insert *insert, const struct caller_profile *profile,
-                       const struct config *config, uint64_t *ret_partitions_max)
+char *batch_rules_check(const struct write_insert *insert, const struct caller_profile *profile,
+                        const struct config *config, uint64_t *ret_partitions_max)
 {
     const struct insert_head *head = insert->head;
     const char *rest = insert->query + head->data_begin; /* a newline would start a row */
     uint64_t most = partitions_max(insert, profile);
     *ret_partitions_max = most;
-    if (most && (most < PARTITIONS_USUAL || !profile->may_lift_partitions ||
-                 insert_head_setting(head, BATCH_PARTITIONS_SETTING)))
-        return false;
     /* A query over input() sees all rows of the INSERT. */
-    return (is_values(head) ||
-            (head->source == INSERT_FORMAT && batch_format_joins(head->format))) &&
-           !head->reads && rest[strspn(rest, " \t")] == '\0' &&
-           settings_join(insert, profile, config) && blocks_join(insert->graph) &&
-           (!insert->graph->has_clock_keys || (insert->graph->clock_defaults && !is_values(head)));
+    if (head->reads || (!is_values(head) && head->source != INSERT_FORMAT))
+        return mem_strdup("its statement has a SELECT");
+    if (!is_values(head) && !batch_format_joins(head->format))
+        return mem_printf("bodies in the format %.100s cannot be joined", head->format);
+    if (rest[strspn(rest, " \t")] != '\0')
+        return mem_strdup("its statement has rows, or a line break after the format");
+    bool is_tight = most && (most < PARTITIONS_USUAL || !profile->may_lift_partitions ||
+                             insert_head_setting(head, BATCH_PARTITIONS_SETTING));
+    const char *setting =
+        is_tight ? BATCH_PARTITIONS_SETTING : find_setting(insert, profile, config);
+    if (setting)
+        return mem_printf("the setting %.100s would act differently on a batch", setting);
+    if (insert->graph->clock_defaults == NULL)
+        return mem_strdup("a view, or a default behind one, puts the current time where merges "
+                          "compare it");
+    return check_blocks(insert->graph);
 }
 
 /* ---- bodies ---- */
@@ -239,25 +273,38 @@ static bool rows_join(const struct batch_body *body)
  * all rows of the block when they compute another default from it. */
 static bool defaults_join(const struct write_insert *insert, const struct ch_caps *caps)
 {
-    const char *format = is_values(insert->head) ? "Values" : insert->head->format;
+    const char *format = format_of(insert->head);
     bool leaves_out = !chxa_has_prefix(format, "RowBinary") || strstr(format, "Defaults");
     return !insert->graph->tables[0].chains_defaults || !leaves_out ||
            ch_version_compare(caps->version, "26.7") >= 0;
 }
 
-static bool keeps_clock_out(const struct view_graph *graph, const struct batch_body *body)
+static char *check_rows(const struct batch_body *body, json_t *clock_defaults,
+                        struct batch_header *ret_header)
 {
+    *ret_header = (struct batch_header){0};
+    if (strcmp(body->format, "Values") == 0) {
+        if (!rows_join(body))
+            return mem_strdup("its VALUES have more than plain literals of simple types");
+    } else if (!batch_body_joins(body, ret_header)) {
+        return mem_strdup("its body has no rows, or might be read differently next to another one");
+    }
     const char *name;
     json_t *unused;
-    json_object_foreach (graph->clock_defaults, name, unused)
-        if (!batch_body_fills(body, name))
-            return false;
-    return true;
+    json_object_foreach (clock_defaults, name, unused)
+        if (!batch_body_fills(body, ret_header, name))
+            return mem_printf("a row may get the current time in the column %.100s, which merges "
+                              "compare",
+                              name);
+    return NULL;
 }
 
-bool batch_rules_join(const struct write_insert *insert, const struct ch_caps *caps,
-                      const struct buf *body, struct batch_header *ret_header)
+char *batch_rules_check_body(const struct write_insert *insert, const struct ch_caps *caps,
+                             json_t *clock_defaults, const struct buf *body,
+                             struct batch_header *ret_header)
 {
+    if (!defaults_join(insert, caps))
+        return mem_strdup("a default reads a column that has a default itself");
     const struct insert_head *head = insert->head;
     const struct ch_table *table = &insert->graph->tables[0];
     bool needs_types = is_values(head) || batch_format_needs_types(head->format);
@@ -272,12 +319,10 @@ bool batch_rules_join(const struct write_insert *insert, const struct ch_caps *c
             columns[i].type =
                 table_schema_type(table->schema, columns[i].name, &columns[i].type_len);
     }
-    const struct batch_body whole = {head->format, columns,   n,
-                                     body->data,   body->len, !caps->reads_names};
-    *ret_header = (struct batch_header){0};
-    bool joins = defaults_join(insert, caps) && keeps_clock_out(insert->graph, &whole) &&
-                 (is_values(head) ? rows_join(&whole) : batch_body_joins(&whole, ret_header));
+    const struct batch_body whole = {format_of(head), columns,   n,
+                                     body->data,      body->len, !caps->reads_names};
+    char *obstacle = check_rows(&whole, clock_defaults, ret_header);
     free(columns);
     mem_free_texts(named, n_named);
-    return joins;
+    return obstacle;
 }

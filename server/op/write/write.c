@@ -308,12 +308,14 @@ static void reply_what(const struct coord_write *write, struct chxa_write *shown
         return;
     }
     if (write->share.hop) {
-        reply->share = write->replaying
-                           ? json_object()
-                           : share_answer(txn, write->target, write->graph, write->write_id,
-                                          batch_rules_graph_joins(write->graph) &&
-                                              !write->reads_id && forward_joins(write->forward),
-                                          write->rows_read);
+        const struct write_insert insert = insert_of(write);
+        reply->share =
+            write->replaying
+                ? json_object()
+                : share_answer(txn, write->target, write->graph, write->write_id,
+                               batch_rules_share_joins(&insert, clock_defaults_of(write)) &&
+                                   !write->reads_id,
+                               write->rows_read);
         json_object_set(reply->share, "reads", write->reads);
         if (write->reads_id || forward_reads_id(write->forward))
             json_object_set_new(reply->share, "reads_id", json_true());
@@ -329,6 +331,7 @@ static void reply_what(const struct coord_write *write, struct chxa_write *shown
         return;
     }
     reply->write = write_find(txn, write->write_id);
+    reply->not_batched = write->replaying ? NULL : write->not_batched;
     if (reply->write && reply->write->shares) {
         *shown = *reply->write;
         forward_add_totals(shown);
@@ -358,6 +361,9 @@ static void write_finished(struct op *op, int code)
         if (known && known->loaded && known->record.state != CHXA_UNKNOWN)
             reply.record = &known->record;
     }
+    if (code == CHXA_E_TOO_MANY_PARTS && write->not_batched)
+        error_set(&op->error, code, "%s. It was not batched, because %s", error_message(&op->error),
+                  write->not_batched);
     if (code) {
         log_failure(write, code);
     } else {
@@ -414,5 +420,6 @@ static void write_release(struct op *op)
     free(write->client_database);
     access_release(write->caller);
     free(write->sink);
+    free(write->not_batched);
     free(write);
 }

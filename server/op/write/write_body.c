@@ -165,16 +165,30 @@ void coord_write_fail(struct coord_write *write, int code, const char *message)
         forward_cancel(write->forward);
 }
 
-void write_note_batch(struct coord_write *write, size_t n_writes, uint64_t partitions_max)
+void write_note_batch(struct coord_write *write, size_t n_writes, uint64_t partitions_max,
+                      json_t *sent)
 {
     if (write->forward)
-        forward_note_batch(write->forward, n_writes, partitions_max);
+        forward_note_batch(write->forward, n_writes, partitions_max, sent);
 }
 
 /* ---- batch ---- */
 
 /* The end of an INSERT takes ClickHouse some milliseconds. */
 #define BATCH_POLL_MS 2u
+
+/* The reason may have any name in it, and goes into a header. */
+void write_keep_apart(struct coord_write *write, char *reason)
+{
+    if (reason == NULL)
+        return;
+    for (char *c = reason; *c; c++)
+        if (*c < ' ' || *c > '~')
+            *c = '?';
+    free(write->not_batched);
+    write->not_batched = reason;
+    write->may_batch = false;
+}
 
 static void batch_taken(struct batch_item *item, int code, const struct error *error)
 {
@@ -207,19 +221,33 @@ static void batch_not(struct coord_write *write)
         op_next(op);
 }
 
+/* Returns why the body that was collected cannot join a batch, or NULL. */
+static char *check_collected(struct coord_write *write)
+{
+    const struct op *op = &write->op;
+    const struct write_insert insert = insert_for_batch(write);
+    if (write->kept_is_full)
+        return mem_strdup(WRITE_TOO_LARGE_TO_BATCH);
+    if (!write->body_ended)
+        return mem_strdup("its blocks had to go through an inbox");
+    char *reason = batch_rules_check_body(&insert, &op->coord->caps, clock_defaults_of(write),
+                                          &write->kept, &write->item.header);
+    if (reason == NULL && write_limits_are_near(op->txn, write->target, batch_count(op->txn)))
+        return mem_strdup("the transaction is near a limit on its parts");
+    return reason;
+}
+
 void write_batch(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
     if (write_gave_up(write))
         return;
-    bool may_join = write->may_batch && !write->unready;
-    if (may_join && !(write->inbox ? write_blocks_collect : write_collect)(write))
+    if (write->may_batch && !(write->inbox ? write_blocks_collect : write_collect)(write))
         return;
-    bool whole = may_join && write->body_ended && !write->kept_is_full;
-    write->may_batch = false; /* it has this one chance */
-    const struct write_insert insert = insert_for_batch(write);
-    if (whole && !write_limits_are_near(op->txn, write->target, batch_count(op->txn)) &&
-        batch_rules_join(&insert, &op->coord->caps, &write->kept, &write->item.header)) {
+    if (write->may_batch)
+        write_keep_apart(write, check_collected(write));
+    if (write->may_batch) {
+        const struct write_insert insert = insert_for_batch(write);
         struct coord_write_params params = {
             .query = insert.query,
             .database = write->client_database,
@@ -231,6 +259,7 @@ void write_batch(struct op *op)
         write->item.data = write->kept.data;
         write->item.len = write->kept.len;
         write->item.graph = write->graph;
+        write->item.sent = clock_defaults_of(write);
         write->item.taken = batch_taken;
         batch_put(op->txn, &params, &write->item);
     } else {

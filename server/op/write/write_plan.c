@@ -293,9 +293,10 @@ static void graph_loaded(void *arg, int code, struct error *error, struct view_g
 static void views_found(void *arg, int code, struct error *error, struct view_graph *graph)
 {
     struct coord_write *write = arg;
-    bool needs_types = write->op.txn->record.batch || write->share.hop;
+    bool may_batch = write->op.txn->record.batch || write->share.may_merge;
+    bool needs_types = may_batch || write->share.hop;
     if (code || !needs_types ||
-        !view_types_load(write->op.coord->client, graph, graph_loaded, write))
+        !view_types_load(write->op.coord->client, graph, may_batch, graph_loaded, write))
         graph_loaded(write, code, error, graph);
 }
 
@@ -388,6 +389,26 @@ static void pass_on_preference(struct coord_write *write, const struct caller_pr
         ch_params_add(&write->settings, PREFERS_LOCAL, "0");
 }
 
+/* Returns why the write cannot be batched, or NULL. user: NULL for the node's account. */
+static char *check_batching(struct coord_write *write, const struct caller_profile *profile,
+                            const char *user)
+{
+    const struct config *config = write->op.coord->config;
+    const struct write_insert joined = insert_for_batch(write);
+    if (write->overwrite.value)
+        return mem_strdup("it is an overwrite");
+    if (write->reads_id)
+        return mem_strdup("a default or a view reads the query id");
+    if (batch_must_see(write->op.txn, write->graph, write->graph))
+        return mem_strdup("its views read a table that it fills");
+    if (write->inbox && !write_blocks_may_join(write, profile, user))
+        return mem_strdup(
+            "its statement must run with the caller's login, as one with a SELECT does");
+    if (write->body_bytes_told > config->batch_body_bytes_max)
+        return mem_strdup(WRITE_TOO_LARGE_TO_BATCH);
+    return batch_rules_check(&joined, profile, config, &write->item.partitions_max);
+}
+
 /* profile: NULL if nothing needs it. */
 static void use_profile(struct coord_write *write, const struct caller_profile *profile)
 {
@@ -412,13 +433,10 @@ static void use_profile(struct coord_write *write, const struct caller_profile *
     if (user && strcmp(user, config->clickhouse_user) == 0 &&
         !(write->caller && write->caller->roles.n))
         user = NULL;
-    const struct write_insert joined = insert_for_batch(write);
     write->reads_id = write_settings_read_query_id(&insert, profile);
-    write->may_batch = profile && follows_batches(write) && !write->overwrite.value &&
-                       !write->reads_id && !batch_must_see(op->txn, write->graph, write->graph) &&
-                       (!write->inbox || write_blocks_may_join(write, profile, user)) &&
-                       write->body_bytes_told <= config->batch_body_bytes_max &&
-                       batch_rules_allow(&joined, profile, config, &write->item.partitions_max);
+    write->may_batch = profile && follows_batches(write);
+    if (write->may_batch)
+        write_keep_apart(write, check_batching(write, profile, user));
     if (write->inbox && write->inbox->is_full) /* the caller's statement computes all rows */
         user = NULL;
     if (write_name_check(write, &op->error) ||
@@ -542,10 +560,10 @@ void write_quorum(struct op *op)
 
 /* ---- shards ---- */
 
-static void shards_asked(void *arg, bool ready)
+static void shards_asked(void *arg, const char *obstacle)
 {
     struct coord_write *write = arg;
-    write->unready = !ready;
+    write_keep_apart(write, mem_strdup(obstacle));
     op_next(&write->op);
 }
 
@@ -561,11 +579,11 @@ void write_shards(struct op *op)
         .overwrite = write->overwrite,
         .skip_views = write->skip_views,
     };
-    bool ready = true;
+    const char *obstacle = NULL;
     origin.as_share.batched |= write->batches;
     write->forward = forward_new(&origin, insert_of(write).head, write->graph, write->target);
     if (forward_check(write->forward, &op->error))
         op_end(op, op->error.code);
-    else if (!write->may_batch || forward_is_ready(write->forward, &ready, shards_asked, write))
-        shards_asked(write, ready);
+    else if (!write->may_batch || forward_is_ready(write->forward, &obstacle, shards_asked, write))
+        shards_asked(write, obstacle);
 }

@@ -48,6 +48,7 @@ struct coord_write {
     bool batches;      /* it is the INSERT of a batch */
     bool reads_id;     /* its defaults or views read the query id */
     bool may_batch;    /* its statement, settings and tables allow batching */
+    char *not_batched; /* with `batch`: why it runs by itself; else NULL */
     bool collects;     /* its body is kept in `kept` */
     bool kept_is_full; /* the body goes on beyond it */
     bool batched;      /* a batch has taken the body */
@@ -96,7 +97,6 @@ struct coord_write {
     struct write_count rows_read;
     struct forward *forward; /* NULL: the graph has no outbox */
     struct turn turn;        /* for the outboxes */
-    bool unready;            /* a shard may refuse its rows, so it is not batched */
 };
 
 /* How many tables the INSERT writes to. */
@@ -140,6 +140,12 @@ static inline struct write_insert insert_for_batch(const struct coord_write *wri
 static inline bool follows_batches(const struct coord_write *write)
 {
     return write->op.txn->record.batch && !write->batches && write->share.hop == 0;
+}
+
+/* The columns that a batched write must send (scratch/clock_keys.h). NULL: none would help. */
+static inline json_t *clock_defaults_of(const struct coord_write *write)
+{
+    return write->forward ? forward_clock_defaults(write->forward) : write->graph->clock_defaults;
 }
 
 /* Where its views look for a name without a database. */
@@ -203,7 +209,7 @@ op_step_run write_inbox, write_fill, write_count_inbox;
 bool write_blocks_are_plain(const struct coord_write *write);
 /* Sets inbox->columns for such a write, unless its rows travel in another format. */
 void write_blocks_expect(struct coord_write *write);
-/* For a write with an inbox, besides batch_rules_allow. user: NULL for the node's account. */
+/* For a write with an inbox, besides batch_rules_check. user: NULL for the node's account. */
 bool write_blocks_may_join(const struct coord_write *write, const struct caller_profile *profile,
                            const char *user);
 /* As write_collect. Afterwards body_ended says whether `kept` has the rows. */
@@ -274,7 +280,12 @@ bool write_keep(struct coord_write *write, const void *data, size_t len);
 /* Frees the buffered bytes of the body. */
 void write_drop_kept(struct coord_write *write);
 /* Call before the body of a batch's INSERT ends: see forward_note_batch. */
-void write_note_batch(struct coord_write *write, size_t n_writes, uint64_t partitions_max);
+void write_note_batch(struct coord_write *write, size_t n_writes, uint64_t partitions_max,
+                      json_t *sent);
+/* Notes why the write runs by itself, and takes that text. NULL changes nothing. */
+void write_keep_apart(struct coord_write *write, char *reason);
+/* The reason for a body beyond batch_body_bytes_max. */
+#define WRITE_TOO_LARGE_TO_BATCH "its body is larger than batch_body_bytes_max, or memory is short"
 
 /* ---- write_stage.c ---- */
 

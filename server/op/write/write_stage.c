@@ -375,7 +375,9 @@ static int check_limits(struct coord_write *write)
     struct txn *txn = write->op.txn;
     struct write_pending pending = {.n_own = n_filled(write),
                                     .answered = write->batches || write->share.batched,
-                                    .is_share = write->share.hop > 0};
+                                    .is_share = write->share.hop > 0,
+                                    .may_merge = txn->record.batch || write->share.may_merge,
+                                    .graph = write->graph};
     struct coord_write *other;
     add_pending(&pending, write);
     TAILQ_FOREACH (other, &txn->write->writes, link)

@@ -227,7 +227,8 @@ def test_the_documented_grants_are_enough_for_the_nodes_account(start_shards, on
 @pytest.mark.parametrize("batch", [False, True])
 @pytest.mark.slow
 def test_a_members_limit_refuses_the_write_and_keeps_the_earlier_ones(start_shards, xid, batch):
-    shards = start_shards(each={1: {"parts_per_partition_max": 3}}, batch_age_ms=10)
+    limit = "parts_per_transaction_max" if batch else "parts_per_partition_max"
+    shards = start_shards(each={1: {limit: 3}}, batch_age_ms=10)
     table = shards.make("t", COLUMNS)
     shards.client.begin(xid, batch=batch).ok(201)
     accepted = 0

@@ -119,7 +119,8 @@ def test_many_parts_delay_a_prepare(engine, client, xid, wait_ms):
 
 @pytest.mark.parametrize("batch", [False, True])
 def test_the_write_that_passes_a_limit_is_refused(engine, store_name, start_node, table, xid, batch):
-    client = Client(start_node(engine, store_name, parts_per_partition_max=3).url)
+    limit = "parts_per_transaction_max" if batch else "parts_per_partition_max"
+    client = Client(start_node(engine, store_name, **{limit: 3}).url)
     client.begin(xid, batch=batch).ok(201)
 
     def write(k):
@@ -130,7 +131,7 @@ def test_the_write_that_passes_a_limit_is_refused(engine, store_name, start_node
     kept = [k for k, answer in enumerate(answers) if answer.status == 200]
     refused = [answer.fails("TOO_MANY_PARTS") for answer in answers if answer.status != 200]
     assert len(kept) == 3
-    assert "parts_per_partition_max is 3" in refused[0].error["message"]
+    assert f"{limit} is 3" in refused[0].error["message"]
     client.prepare(xid).ok()
     client.commit(xid).ok()
     assert engine.rows(f"SELECT k FROM {table} ORDER BY k") == [[str(k)] for k in kept]
