@@ -185,7 +185,7 @@ static void note_joining(struct forward *forward)
     char *key = joining_key(forward);
     json_object_set_new(coord->shards->joining, key,
                         json_pack("{s:I,s:O*,s:b}", "until_ms",
-                                  (json_int_t)(clock_monotonic_ms() + JOINING_MS), "clock_defaults",
+                                  (json_int_t)clock_monotonic_ms() + JOINING_MS, "clock_defaults",
                                   forward->clock_defaults, "failed", forward->error.code != 0));
     free(key);
 }
