@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from balancer import Balancer
+from balancer import Balancer, DroppingBalancer
 from recipes import LosingRelay, environment, start_kitchen  # noqa: F401
 from rest import Client, at_once, split_url, until
 from servers import ROOT
@@ -255,10 +255,11 @@ def test_another_database():
 
 @pytest.mark.parametrize("engine_name", ["25.8"])
 @pytest.mark.parametrize("dialect", ["clickhousedb", "clickhouse+http"])
-def test_behind_a_balancer_that_keeps_no_session(start_shards, dialect):
+@pytest.mark.parametrize("kind", [Balancer, DroppingBalancer])
+def test_behind_a_balancer_that_keeps_no_session(start_shards, dialect, kind):
     shards = start_shards(n_shards=1, n_replicas=2, forward="true", implicit_transactions="true")
     shards.make("orders", f"id Int64, CONSTRAINT lucky CHECK id != {BAD}", "ORDER BY id", "id")
-    balancer = Balancer(shards.nodes)
+    balancer = kind(shards.nodes)
     engine = enable(sqlalchemy.create_engine(f"{dialect}://default:@127.0.0.1:{split_url(balancer.url)[1]}/{shards.database}"))
 
     @sqlalchemy.event.listens_for(engine, "connect")
