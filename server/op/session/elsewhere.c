@@ -43,7 +43,7 @@ static void answered(void *arg, const struct peer_answer *answer)
 
 bool elsewhere_is_peer(const struct coord *coord, const struct store_node *node)
 {
-    return node->live && !coord->halted && strcmp(node->name, coord->config->node) != 0;
+    return node->live && strcmp(node->name, coord->config->node) != 0;
 }
 
 /* round: NULL if nothing waits for the answer. */
@@ -64,7 +64,8 @@ static void tell_node(struct coord *coord, const char *node, const struct sql_ne
                                          .n_params = params.n,
                                          .timeout_ms = ELSEWHERE_TIMEOUT_MS};
     /* A node that is frozen or out of reach must not delay every BEGIN. */
-    if (round && strcmp(news->event, SQL_NEWS_BOUND) == 0 && peers_is_doubted(coord->peers, node)) {
+    bool may_miss = round && round->missed && strcmp(news->event, SQL_NEWS_BOUND) == 0;
+    if (may_miss && peers_is_doubted(coord->peers, node)) {
         *round->missed = true;
         round = NULL;
     }
