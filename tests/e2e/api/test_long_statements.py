@@ -98,6 +98,7 @@ def test_who_gets_interim_answers(engine, start_node, table):
     assert engine.count(table) == 3 * len(cases)
 
 
+@pytest.mark.slow
 def test_a_failure_after_hundreds_of_progress_headers(engine, start_node):
     node = start_node(engine, "sqlite")
     statement = "SELECT sum(sleepEachRow(0.005) + throwIf(number = 599)) FROM numbers(600)"

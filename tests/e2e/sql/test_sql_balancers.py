@@ -41,6 +41,7 @@ def start_replicas(start_shards):
     return start
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("implicit", ["false", "true"])
 def test_statements_at_another_node(start_replicas, implicit):
     both = start_replicas(implicit_transactions=implicit)
@@ -120,6 +121,7 @@ def test_a_refused_begin_binds_its_session_at_all_nodes(start_replicas):
     assert both.stored() == [1]
 
 
+@pytest.mark.sample(2)
 @each_balancer
 @pytest.mark.parametrize("forward", ["false", "true"])
 def test_a_script_that_goes_on_after_errors_behind_round_robin(start_replicas, start_balancer, kind, forward):
