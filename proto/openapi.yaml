@@ -227,6 +227,12 @@ paths:
           in: query
           description: The definers of the views that made a share's rows. Each name ends with a line break.
           schema: {type: string}
+        - name: share_writer
+          in: query
+          description: >-
+            Who has sent a share's rows, as a JSON object: the `user`, the `roles` that they chose, and `has_left` if a direct
+            INSERT would come over a connection.
+          schema: {type: string}
         - name: share_batched
           in: query
           description: The share comes from a batch, so `parts_per_partition_max` does not refuse it.

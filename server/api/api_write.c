@@ -66,6 +66,7 @@ static int read_share(const struct http_request *request, struct coord_share *sh
                                   .batched = http_request_param(request, "share_batched") != NULL,
                                   .may_merge = http_request_param(request, "share_merges") != NULL,
                                   .is_foreign = !http_request_param(request, "share_secret"),
+                                  .writer = http_request_param(request, "share_writer"),
                                   .definers = http_request_param(request, "share_definers")};
     return 0;
 }
@@ -88,7 +89,7 @@ void api_write(struct api_call *call)
     static const char own[] =
         "write_id views committed_reads overwrite sink epoch share_hop share_copies "
         "share_types share_view share_user share_batched share_secret "
-        "share_definers share_merges";
+        "share_definers share_merges share_writer";
     struct http_request *request = call->request;
     const char *query = http_request_param(request, "query");
     const char *xid = http_request_header(request, "X-Chxa-Transaction");

@@ -299,6 +299,9 @@ struct coord_share {
     bool may_merge;       /* its root has `batch`: see op/txn/write_limits.h */
     bool is_foreign;      /* the rows' last connection would have no secret that we know of */
     const char *definers; /* as whom views may read here too: view_readers_definers */
+    /* Who has sent the rows, as JSON: their `user`, the `roles` that they chose, and `has_left` once
+     * the rows have taken a connection. NULL: not known. A batch has it too. */
+    const char *writer;
     const char *tried_as; /* the doctor's write stands for a share of this user; hop is 0 */
 };
 

@@ -2,57 +2,59 @@
  *
  * See view_definer.h. A user's settings are an object. Each value is a row of RULES_SETTINGS, merged
  * from all rows that apply.
+ *
+ * For each setting, we follow the rows from the INSERT's table through its views. Each of these
+ * *votes* for the value that it has in a direct INSERT. If they disagree, only those count whose text
+ * has something that the setting acts on.
  */
 #include "scratch/view_definer.h"
 
 #include "base/mem.h"
 #include "proto/member.h"
-#include "sql/no_effect.h"
+#include "scratch/view_policies.h"
 #include "sql/setting.h"
 
 #include <fnmatch.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
-/* These decide how fast a view runs, or whether it may, but not which rows it makes. */
-static const char *const harmless[] = {
-    "max_partitions_per_insert_block",
-    "readonly",
-    "force_*",
-    "*_cache*",
-    "*profiler*",
-    "memory_*",
-    "load_balancing",
-    "input_format_*",
-    "insert_quorum*",
-    "*_sync",
-    "allow_suspicious_*",
-    "allow_introspection_functions",
-    "distributed_ddl_*",
-    "output_format_pretty_*",
-    "queue_max_wait_ms",
-    "parallel_view_processing",
-    "opentelemetry_*",
-    "default_table_engine",
+/* ---- the settings that can change rows ---- */
+
+/* As in view_settings.def. */
+enum scope { SCOPE_STORED, SCOPE_QUERY, SCOPE_VALUE, SCOPE_INPUT };
+
+static const struct effect {
+    enum scope scope;
+    const char *words;
+    const char *const *names;
+} effects[] = {
+#define SETTINGS(scope, words, ...)                                                                \
+    {SCOPE_##scope, words, (const char *const[]){__VA_ARGS__, NULL}},
+#include "scratch/view_settings.def"
+#undef SETTINGS
 };
 
-/* These change no expression of a table, unless it has a subquery. */
-static const char *const for_queries[] = {
-    "*distributed*", "*replica*", "*shard*", "*group_by*", "*aggregation*", "final",
-};
-
-static bool matters(const char *name, const char *select)
+static const struct effect *effect_of(const char *name)
 {
-    for (size_t i = 0; i < sizeof harmless / sizeof *harmless; i++)
-        if (fnmatch(harmless[i], name, 0) == 0)
-            return false;
-    for (size_t i = 0; select && i < sizeof for_queries / sizeof *for_queries; i++)
-        if (fnmatch(for_queries[i], name, 0) == 0 && !strcasestr(select, "select"))
-            return false;
-    if (setting_is_about_resources(name) || no_effect(NO_EFFECT_SETTING, name) ||
-        no_effect(NO_EFFECT_PROFILE, name))
-        return false;
-    return !(select && strstr(name, "join") && !strcasestr(select, "join"));
+    for (size_t i = 0; i < sizeof effects / sizeof *effects; i++)
+        for (const char *const *at = effects[i].names; *at; at++)
+            if (fnmatch(*at, name, 0) == 0)
+                return &effects[i];
+    return NULL;
+}
+
+static bool has_any(const char *text, const char *words)
+{
+    bool has = *words == '\0';
+    while (!has && *words) {
+        char *word = mem_strndup(words, strcspn(words, "|"));
+        has = strcasestr(text, word) != NULL;
+        words += strlen(word);
+        words += *words == '|';
+        free(word);
+    }
+    return has;
 }
 
 /* ---- a user's settings ---- */
@@ -119,7 +121,7 @@ static json_t *settings_of(const json_t *rules, const struct view_user *user, bo
     return gathering.settings;
 }
 
-/* ---- comparing ---- */
+/* ---- the value of one setting ---- */
 
 static const char *value_in(const json_t *row)
 {
@@ -137,33 +139,225 @@ static const char *direct_value(const json_t *of_definer, const char *written, b
     return *max && strtod(written, NULL) > strtod(max, NULL) ? max : written;
 }
 
-static char *compare(const struct view_writer *writer, const char *definer, const char *select,
-                     bool backwards)
-{
-    json_t *own = settings_of(writer->rules, &writer->user, backwards), *row;
-    json_t *theirs = settings_of(writer->rules, &(struct view_user){.name = definer}, backwards);
+struct vote {
+    const char *value;
+    bool is_changed;         /* it overrides the profile of a later definer */
+    const char *user;        /* whose profile gives it; NULL: it is the write's */
+    const struct view *view; /* of that definer; NULL for the cluster's user */
+};
+
+struct tally {
+    struct vote vote; /* of another user, if there is one; its value is NULL without votes */
+    bool is_split;
+};
+
+struct poll {
+    const struct view_writer *writer;
+    json_t *users; /* their settings by name, for both orders of settings_of */
+    size_t order;
     const char *name;
-    char *found = NULL;
-    json_object_foreach (theirs, name, row) {
-        if (found || !matters(name, select))
-            continue;
-        const char *usual = member_at(row, SETTING_DEFAULT);
-        const char *profiled = value_in(json_object_get(own, name));
-        const char *written = writer->setting(writer->arg, name);
-        written = setting_normal(written ? written : profiled ? profiled : usual);
-        /* ClickHouse drops a value that the user has anyway. */
-        const char *direct = direct_value(row, written, profiled || strcmp(written, usual) != 0);
-        if (strcmp(setting_normal(direct), written) != 0)
-            found = mem_strdup(name);
-    }
-    json_decref(own);
-    json_decref(theirs);
-    return found;
+    const struct effect *effect; /* or NULL */
+    bool is_custom;
+    struct tally of_all, of_affected;
+};
+
+static void count(struct tally *tally, struct vote vote)
+{
+    if (tally->vote.value && strcmp(tally->vote.value, vote.value) != 0)
+        tally->is_split = true;
+    if (tally->vote.user == NULL)
+        tally->vote = vote;
 }
 
-char *view_definer_differs(const struct view_writer *writer, const char *definer,
-                           const char *select)
+static const json_t *row_of(const struct poll *poll, const json_t *settings)
 {
-    char *found = compare(writer, definer, select, false);
-    return found ? found : compare(writer, definer, select, true);
+    return json_object_get(json_array_get(settings, poll->order), poll->name);
+}
+
+/* Returns the vote of what runs as this user, after something that has the vote `before`. */
+static struct vote vote_as(const struct poll *poll, const char *user, const struct view *view,
+                           struct vote before)
+{
+    const json_t *row = user ? row_of(poll, json_object_get(poll->users, user)) : NULL;
+    if (row == NULL)
+        return before;
+    const char *value = setting_normal(direct_value(row, before.value, before.is_changed));
+    if (strcmp(value, before.value) != 0)
+        return (struct vote){value, true, user, view};
+    before.is_changed |= value_in(row) != NULL;
+    return before;
+}
+
+/* A text may also ask for any setting by name. */
+static bool affects(const struct poll *poll, const char *text, bool reads_stored)
+{
+    const struct effect *effect = poll->effect;
+    if (strstr(text, "getSetting") && strstr(text, poll->name))
+        return true;
+    return effect && has_any(text, effect->words) &&
+           (effect->scope != SCOPE_STORED || reads_stored) &&
+           (effect->scope != SCOPE_QUERY || strcasestr(text, "SELECT"));
+}
+
+static void put_rules(const struct ch_table *table, struct buf *text)
+{
+    buf_printf(text, "\n%s\n%s", table->schema, table->column_list ? table->column_list : "");
+}
+
+/* We do not know what runs behind a Distributed table. It may ask for a custom setting, too. */
+static bool may_affect_shards(const struct poll *poll, const struct ch_table *table)
+{
+    return table->route && (poll->effect || poll->is_custom);
+}
+
+static bool affects_view(const struct poll *poll, const struct view *view)
+{
+    const struct ch_table *target = &poll->writer->graph->tables[view->target];
+    struct buf text = {0};
+    bool reads_stored = false;
+    buf_printf(&text, "%s\n%s\n%s", view->definition + view->select, view->reached, target->engine);
+    put_rules(target, &text);
+    for (const struct view_read *read = view->reads.items; read < view->reads.items + view->reads.n;
+         read++) {
+        reads_stored = reads_stored || !(read->is_source || read->is_missing);
+        view_policies_put_all(poll->writer->rules, read, &text);
+    }
+    bool is_affected =
+        may_affect_shards(poll, target) || affects(poll, buf_str(&text), reads_stored);
+    buf_clear(&text);
+    return is_affected;
+}
+
+/* NOLINTNEXTLINE(misc-no-recursion): a path has each view at most once */
+static void ask_views(struct poll *poll, size_t table, struct vote before, size_t depth)
+{
+    const struct view_graph *graph = poll->writer->graph;
+    for (const struct view *view = graph->views;
+         depth < graph->n_views && view < graph->views + graph->n_views; view++) {
+        if (strcmp(view->from_table, graph->tables[table].table) != 0 ||
+            strcmp(view->from_database, graph->tables[table].database) != 0)
+            continue;
+        const struct vote vote = vote_as(poll, view->definer, view, before);
+        count(&poll->of_all, vote);
+        if (affects_view(poll, view))
+            count(&poll->of_affected, vote);
+        ask_views(poll, view->target, vote, depth + 1);
+    }
+}
+
+/* The statement and its body vote with the INSERT's own table. */
+static void ask_table(struct poll *poll, struct vote vote)
+{
+    const struct view_writer *writer = poll->writer;
+    const struct insert_head *head = writer->head;
+    const struct ch_table *table = &writer->graph->tables[0];
+    enum scope scope = poll->effect ? poll->effect->scope : SCOPE_QUERY;
+    bool has_expressions =
+        head->source == INSERT_VALUES || (head->format && strcasecmp(head->format, "Values") == 0);
+    struct buf text = {0};
+    buf_puts(&text, table->engine);
+    if (writer->computes)
+        put_rules(table, &text);
+    bool is_affected = may_affect_shards(poll, table) || affects(poll, buf_str(&text), false) ||
+                       (poll->effect && head->reads) ||
+                       (scope == SCOPE_INPUT && !writer->is_parsed);
+    if (is_affected || (scope >= SCOPE_VALUE && has_expressions))
+        count(&poll->of_affected, vote);
+    if (is_affected || (scope >= SCOPE_VALUE && (has_expressions || writer->computes)))
+        count(&poll->of_all, vote);
+    buf_clear(&text);
+}
+
+/* ---- choosing ---- */
+
+static int refuse(const struct poll *poll, struct error *error)
+{
+    const struct vote *vote = &poll->of_affected.vote;
+    const struct view_graph *graph = poll->writer->graph;
+    if (vote->view)
+        return error_set(
+            error, CHXA_E_TARGET_HAS_VIEWS,
+            "the materialized view %s.%s has the DEFINER %s, whose value of the setting %s can "
+            "change rows, and cannot apply to that view alone in a transaction: give the write the "
+            "same value, remove it from that user's profile, or write with views=skip",
+            vote->view->database, vote->view->name, vote->user, poll->name);
+    return error_set(error, graph->n_views ? CHXA_E_TARGET_HAS_VIEWS : CHXA_E_SETTING_REFUSED,
+                     "in a direct INSERT, %s.%s gets its rows as the cluster's user %s, whose "
+                     "value of the setting "
+                     "%s can change them, and cannot apply in a transaction: give the write the "
+                     "same value, or remove it from that user's profile",
+                     graph->tables[0].database, graph->tables[0].table, vote->user, poll->name);
+}
+
+/* The statement's own value would win over one in the URL. */
+static bool can_change(const struct poll *poll)
+{
+    return poll->effect && !insert_setting_refused(poll->name) &&
+           !insert_setting_reads(poll->name) &&
+           insert_head_setting(poll->writer->head, poll->name) == NULL;
+}
+
+/* usual: the setting's default. own: the writer's settings. */
+static int choose(struct poll poll, const char *usual, const json_t *own, struct ch_params *changes,
+                  struct error *error)
+{
+    const struct view_writer *writer = poll.writer;
+    const char *sent = writer->setting(writer->arg, poll.name), *written = NULL;
+    for (poll.order = 0; poll.order < 2; poll.order++) {
+        const char *profiled = value_in(row_of(&poll, own));
+        written = setting_normal(sent ? sent : profiled ? profiled : usual);
+        /* ClickHouse drops a value that the user has anyway. */
+        struct vote vote = {written, profiled || strcmp(written, usual) != 0, NULL, NULL};
+        vote = vote_as(&poll, writer->cluster_user, NULL, vote);
+        ask_table(&poll, vote);
+        ask_views(&poll, 0, vote, 0);
+    }
+    bool is_free = can_change(&poll);
+    const struct tally *tally = is_free && !poll.of_all.is_split ? &poll.of_all : &poll.of_affected;
+    if (tally->vote.user == NULL || (!tally->is_split && strcmp(tally->vote.value, written) == 0))
+        return 0;
+    if (tally->is_split || !is_free)
+        return refuse(&poll, error);
+    ch_params_add(changes, poll.name, tally->vote.value);
+    return 0;
+}
+
+static json_t *both_orders(const json_t *rules, const struct view_user *user)
+{
+    return mem_made(
+        json_pack("[o, o]", settings_of(rules, user, false), settings_of(rules, user, true)));
+}
+
+/* Adds the user's settings to `users`, and their rows to `rows`. */
+static void add_user(const json_t *rules, const char *name, json_t *users, json_t *rows)
+{
+    if (name == NULL || *name == '\0' || json_object_get(users, name))
+        return;
+    json_t *settings = both_orders(rules, &(struct view_user){.name = name});
+    json_object_update(rows, json_array_get(settings, 0));
+    json_object_set_new_nocheck(users, name, settings);
+}
+
+int view_definer_choose(const struct view_writer *writer, struct ch_params *changes,
+                        struct error *error)
+{
+    json_t *users = mem_made(json_object()), *rows = mem_made(json_object()), *row;
+    const char *name;
+    add_user(writer->rules, writer->cluster_user, users, rows);
+    for (size_t i = 0; i < writer->graph->n_views; i++)
+        add_user(writer->rules, writer->graph->views[i].definer, users, rows);
+    json_t *own = json_object_size(rows) ? both_orders(writer->rules, &writer->user) : NULL;
+    json_object_foreach (rows, name, row) {
+        const struct poll poll = {.writer = writer,
+                                  .users = users,
+                                  .name = name,
+                                  .effect = effect_of(name),
+                                  .is_custom = json_is_null(json_array_get(row, SETTING_DEFAULT))};
+        if (error->code == 0)
+            choose(poll, member_at(row, SETTING_DEFAULT), own, changes, error);
+    }
+    json_decref(own);
+    json_decref(rows);
+    json_decref(users);
+    return error->code;
 }

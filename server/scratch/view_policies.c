@@ -3,22 +3,27 @@
  * See view_policies.h. A user sees the rows that pass any of their permissive filters, and all
  * restrictive ones. We compare the texts of these filters. Equal filters still differ if they ask who
  * the user is, read a table whose own policies differ, or one that stands for tables that we do not see.
+ * A filter that we apply has the same limits, except that we put in the user's name and roles.
  */
 #include "scratch/view_policies.h"
 
 #include "base/mem.h"
 #include "proto/member.h"
 #include "proto/text.h"
+#include "sql/select_text.h"
+#include "sql/sql.h"
 #include "sql/user_functions.h"
 
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 struct comparison {
     const struct view_sight *sight;
     const json_t *policies;
     json_t *direct_roles, *staged_roles;
-    json_t *tables; /* [database, table] to compare; "" is a table without a policy of its own */
+    json_t *tables;  /* [database, table] to compare; "" is a table without a policy of its own */
+    bool is_applied; /* the account lacks the filter that is being looked at */
 };
 
 static void add_table(struct comparison *comparison, const json_t *policy, const char *table)
@@ -83,7 +88,10 @@ static void add_named(struct comparison *comparison, const char *text)
     size_t i;
     json_array_foreach (comparison->policies, i, policy) {
         const char *table = member_at(policy, POLICY_TABLE);
-        if (view_text_has_name(text, *table ? table : member_at(policy, POLICY_DATABASE)))
+        bool is_implied = *table == '\0' && comparison->is_applied && strcasestr(text, "SELECT") &&
+                          view_policy_covers(policy, comparison->sight->read->database, NULL);
+        if (is_implied ||
+            view_text_has_name(text, *table ? table : member_at(policy, POLICY_DATABASE)))
             add_table(comparison, policy, NULL);
     }
 }
@@ -151,30 +159,299 @@ static const char *compare_table(struct comparison *comparison, const json_t *ta
     return found;
 }
 
-const char *view_policies_differ(const struct view_sight *sight)
+static struct comparison comparison_begin(const struct view_sight *sight)
 {
-    struct comparison comparison = {
+    return (struct comparison){
         .sight = sight,
         .policies = json_array_get(sight->rules, RULES_POLICIES),
+        .direct_roles = view_rules_roles(sight->rules, sight->direct),
+        .staged_roles = view_rules_roles(sight->rules, sight->staged),
         .tables = mem_made(json_array()),
     };
+}
+
+/* Compares the tables that were added, unless a policy is `found` already. */
+static const char *comparison_end(struct comparison *comparison, const char *found)
+{
+    for (size_t i = 0; found == NULL && i < json_array_size(comparison->tables); i++)
+        found = compare_table(comparison, json_array_get(comparison->tables, i));
+    json_decref(comparison->direct_roles);
+    json_decref(comparison->staged_roles);
+    json_decref(comparison->tables);
+    return found;
+}
+
+static bool is_on(const json_t *policy, const struct view_read *read)
+{
+    const char *table = member_at(policy, POLICY_TABLE);
+    return view_policy_covers(policy, read->database, read->table) &&
+           (read->pattern == NULL || *table == '\0' || view_read_matches(read->pattern, table));
+}
+
+/* Returns the name of any policy on the table, or NULL. */
+static const char *any_policy(const json_t *rules, const struct view_read *read)
+{
     const json_t *policy;
-    const char *found = NULL;
     size_t i;
-    json_array_foreach (comparison.policies, i, policy) {
-        const char *pattern = sight->read->pattern, *table = member_at(policy, POLICY_TABLE);
-        if (view_policy_covers(policy, sight->read->database, sight->read->table) &&
-            (pattern == NULL || *table == '\0' || view_read_matches(pattern, table)))
+    json_array_foreach (json_array_get(rules, RULES_POLICIES), i, policy)
+        if (is_on(policy, read))
+            return member_at(policy, RULE_NAME);
+    return NULL;
+}
+
+const char *view_policies_differ(const struct view_sight *sight)
+{
+    if (any_policy(sight->rules, sight->read) == NULL)
+        return NULL;
+    struct comparison comparison = comparison_begin(sight);
+    const json_t *policy;
+    size_t i;
+    json_array_foreach (comparison.policies, i, policy)
+        if (is_on(policy, sight->read))
             add_table(&comparison, policy, sight->read->table);
+    return comparison_end(&comparison, NULL);
+}
+
+void view_policies_put_all(const json_t *rules, const struct view_read *read, struct buf *out)
+{
+    const json_t *policy;
+    size_t i;
+    json_array_foreach (json_array_get(rules, RULES_POLICIES), i, policy) {
+        char *text = is_on(policy, read) ? expand(rules, member_at(policy, POLICY_FILTER)) : NULL;
+        if (text)
+            buf_printf(out, "\n%s", text);
+        free(text);
     }
-    if (json_array_size(comparison.tables)) {
-        comparison.direct_roles = view_rules_roles(sight->rules, sight->direct);
-        comparison.staged_roles = view_rules_roles(sight->rules, sight->staged);
+}
+
+/* ---- a reader's filter for the account ---- */
+
+struct translation {
+    const struct view *view;
+    const struct view_read *read;
+    const struct view_reader *reader;
+    struct view_filters *filters;
+    /* Of the reader's user, and of the initiator if there is one, with the account. */
+    struct comparison users[2];
+    size_t n_users;
+    json_t *table, *own; /* `own` has the account's filters, as from filters_of */
+    struct buf filter;
+    const char *policy; /* of the part that was looked at last */
+};
+
+static void put_roles(json_t *roles, struct buf *out)
+{
+    const char *role, *comma = "";
+    const json_t *unused;
+    buf_puts(out, "arraySort(CAST([");
+    json_object_foreach (roles, role, unused) {
+        sql_put(out, "%s%q", comma, role);
+        comma = ", ";
     }
-    for (i = 0; found == NULL && i < json_array_size(comparison.tables); i++)
-        found = compare_table(&comparison, json_array_get(comparison.tables, i));
-    json_decref(comparison.direct_roles);
-    json_decref(comparison.staged_roles);
-    json_decref(comparison.tables);
+    buf_puts(out, "], 'Array(String)'))");
+}
+
+/* Appends the value that the reader gets from a function without arguments. False: it is not known. */
+static bool put_value(const struct translation *translation, const char *function, struct buf *out)
+{
+    const struct comparison *user = &translation->users[0];
+    if (chxa_has_word("currentUser user current_user", function, strncasecmp)) {
+        sql_string(out, translation->reader->current);
+    } else if (strcmp(function, "enabledRoles") == 0) {
+        put_roles(user->direct_roles, out);
+    } else if (strcmp(function, "currentRoles") == 0) {
+        json_t *roles = view_rules_current_roles(user->sight->rules, user->sight->direct);
+        put_roles(roles, out);
+        json_decref(roles);
+    } else {
+        return false;
+    }
+    return true;
+}
+
+/* Returns the filter with these values (malloc'd), or NULL if it cannot be read. */
+static char *with_values(const struct translation *translation, const char *filter)
+{
+    struct insert_lexer lexer = {.text = filter, .len = strlen(filter)};
+    struct buf text = {0}, value = {0};
+    struct token token;
+    size_t done = 0, end = 0;
+    while ((token = insert_lexer_next(&lexer)).kind != TOKEN_END && token.kind != TOKEN_ERROR) {
+        struct insert_lexer ahead = lexer;
+        const struct token opening = insert_lexer_next(&ahead), closing = insert_lexer_next(&ahead);
+        char *word = mem_strndup(filter + token.begin, token.end - token.begin);
+        if (token_is_char(&lexer, &opening, '(') && token_is_char(&lexer, &closing, ')') &&
+            put_value(translation, word, &value)) {
+            buf_append(&text, filter + done, token.begin - done);
+            sql_put(&text, "%b", &value);
+            done = closing.end;
+            lexer = ahead;
+        }
+        end = lexer.pos;
+        free(word);
+    }
+    buf_append(&text, filter + done, end - done); /* a comment at the end would hide what follows */
+    if (token.kind == TOKEN_END)
+        return buf_take(&text);
+    buf_clear(&text);
+    return NULL;
+}
+
+/* Notes each name that stands where a table may. In a subquery, that is also behind a comma. */
+static void note_reads(const struct translation *translation, const char *filter, bool is_applied)
+{
+    char *text = expand(translation->users[0].sight->rules, filter);
+    struct insert_lexer lexer = {.text = text, .len = strlen(text)};
+    bool is_in_from = false;
+    for (struct token token = insert_lexer_next(&lexer);
+         token.kind != TOKEN_END && token.kind != TOKEN_ERROR; token = insert_lexer_next(&lexer)) {
+        bool is_from =
+            token_is_word(&lexer, &token, "FROM") || token_is_word(&lexer, &token, "JOIN");
+        is_in_from = is_in_from || is_from;
+        if (!is_from && !token_is_word(&lexer, &token, "IN") &&
+            !(is_in_from && token_is_char(&lexer, &token, ',')))
+            continue;
+        struct insert_lexer ahead = lexer;
+        const struct token next = insert_lexer_peek(&ahead);
+        if (token_is_char(&ahead, &next, '('))
+            insert_lexer_next(&ahead);
+        char *path = select_path(&ahead);
+        const char *name = path && strchr(path, '.') ? strchr(path, '.') + 1 : path;
+        if (name)
+            view_filters_keep_bare(translation->filters, name);
+        if (name && is_applied)
+            view_filters_add_read(translation->filters, translation->view, name);
+        free(path);
+    }
+    free(text);
+}
+
+/* True if the account gets the same rows from this filter as the reader. */
+static bool suits_account(struct translation *translation, const char *filter, bool is_applied)
+{
+    bool suits = true;
+    for (size_t i = 0; i < translation->n_users; i++) {
+        translation->users[i].is_applied = is_applied;
+        suits = !filter_differs(&translation->users[i], filter) && suits;
+        translation->users[i].is_applied = false;
+    }
+    note_reads(translation, filter, is_applied);
+    return suits;
+}
+
+static void note_policy(struct translation *translation, const char *filter)
+{
+    const json_t *policy;
+    size_t i;
+    json_array_foreach (translation->users[0].policies, i, policy)
+        if (is_on(policy, translation->read) &&
+            strcmp(member_at(policy, POLICY_FILTER), filter) == 0)
+            translation->policy = member_at(policy, RULE_NAME);
+}
+
+/* Newer servers know current_user without parentheses. Most system tables differ from user to user. */
+static bool asks_otherwise(const json_t *rules, const char *filter)
+{
+    char *text = expand(rules, filter);
+    const char *table = strstr(text, "system.");
+    while (table && chxa_has_prefix(table, "system.role_grants"))
+        table = strstr(table + 1, "system.");
+    bool asks = table || strcasestr(text, "current_user") || strcasestr(text, "currentUser");
+    free(text);
+    return asks;
+}
+
+/* Appends one filter of a policy, after `joint` unless it is the first. */
+static bool put_part(struct translation *translation, const char *filter, const char *joint,
+                     struct buf *out)
+{
+    char *text = with_values(translation, filter);
+    note_policy(translation, filter);
+    bool suits = text && suits_account(translation, text, true) &&
+                 !asks_otherwise(translation->users[0].sight->rules, text);
+    if (suits)
+        buf_printf(out, "%s(%s)", out->len ? joint : "", text);
+    free(text);
+    return suits;
+}
+
+/* Adds those of a user's filters that the account lacks. */
+static bool add_user(struct translation *translation, const json_t *wanted)
+{
+    json_t *any = json_array_get(wanted, 0), *all = json_array_get(wanted, 1), *unused;
+    struct buf either = {0}, *out = &translation->filter;
+    const char *filter;
+    bool suits = true;
+    if (!json_equal(any, json_array_get(translation->own, 0)))
+        json_object_foreach (any, filter, unused)
+            suits = suits && put_part(translation, filter, " OR ", &either);
+    if (either.len)
+        sql_put(out, "%s(%b)", out->len ? " AND " : "", &either);
+    json_object_foreach (all, filter, unused)
+        if (!json_object_get(json_array_get(translation->own, 1), filter))
+            suits = suits && put_part(translation, filter, " AND ", out);
+    return suits;
+}
+
+/* A filter can only take rows away. So the account's own policies must hide none that the user sees. */
+static bool sees_enough(struct translation *translation, const json_t *wanted)
+{
+    const char *filter;
+    json_t *unused;
+    for (size_t kind = 0; kind < 2; kind++) {
+        json_t *own = json_array_get(translation->own, kind),
+               *theirs = json_array_get(wanted, kind);
+        json_object_foreach (own, filter, unused) {
+            note_policy(translation, filter);
+            if (!(kind ? json_object_get(theirs, filter) != NULL : json_equal(own, theirs)) ||
+                !suits_account(translation, filter, false))
+                return false;
+        }
+    }
+    return true;
+}
+
+static bool translate(struct translation *translation)
+{
+    bool suits = true;
+    for (size_t i = 0; suits && i < translation->n_users; i++) {
+        const struct comparison *user = &translation->users[i];
+        json_t *wanted =
+            filters_of(user, translation->table, user->sight->direct->name, user->direct_roles);
+        suits = (i > 0 || sees_enough(translation, wanted)) && add_user(translation, wanted);
+        json_decref(wanted);
+    }
+    return suits;
+}
+
+const char *view_policies_apply(const json_t *rules, const struct view *view,
+                                const struct view_read *read, const struct view_reader *reader,
+                                const char *account, struct view_filters *filters)
+{
+    struct translation translation = {view, read, reader, filters,
+                                      .policy = any_policy(rules, read)};
+    if (translation.policy == NULL)
+        return NULL;
+    const struct view_user staged = {.name = account}, initiator = {.name = reader->initiator};
+    bool is_one_user = strcmp(reader->current, account) == 0 && reader->user.n_roles == 0 &&
+                       strcmp(reader->user.name, account) == 0;
+    const struct view_sight sights[] = {{rules, read, &reader->user, &staged, is_one_user},
+                                        {rules, read, &initiator, &staged, is_one_user}};
+    translation.n_users = reader->initiator ? 2 : 1;
+    for (size_t i = 0; i < translation.n_users; i++)
+        translation.users[i] = comparison_begin(&sights[i]);
+    translation.table = mem_made(
+        json_pack("[o, o]", json_string_nocheck(read->database), json_string_nocheck(read->table)));
+    translation.own =
+        filters_of(translation.users, translation.table, read->is_source ? VIEW_NOBODY : account,
+                   translation.users[0].staged_roles);
+    const char *found = translate(&translation) ? NULL : translation.policy;
+    for (size_t i = 0; i < translation.n_users; i++)
+        found = comparison_end(&translation.users[i], found);
+    if (found == NULL)
+        view_filters_add(filters, view, read, buf_str(&translation.filter), translation.policy);
+    buf_clear(&translation.filter);
+    json_decref(translation.table);
+    json_decref(translation.own);
     return found;
 }

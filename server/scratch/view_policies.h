@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Compares the rows that the policies of view_rules.h show to two users. Pure.
+ * Compares the rows that the policies of view_rules.h show to two users, and writes the filter that
+ * lets one of them see those of the other. Pure.
  */
 #ifndef CHXA_SCRATCH_VIEW_POLICIES_H
 #define CHXA_SCRATCH_VIEW_POLICIES_H
 
+#include "scratch/view_filters.h"
 #include "scratch/view_rules.h"
 
 struct view_sight {
@@ -16,5 +18,21 @@ struct view_sight {
 
 /* Returns the name of a policy that may show them different rows, or NULL. */
 const char *view_policies_differ(const struct view_sight *sight);
+
+/* Who reads in a direct INSERT. All of it is borrowed. */
+struct view_reader {
+    struct view_user user;
+    const char *initiator; /* a second user, whose policies hold too; or NULL */
+    const char *current;   /* what currentUser() gives */
+};
+
+/* Adds the filter with which `account` gets the reader's rows from a table that the view names. Returns
+ * the name of a policy for which there is no such filter, or NULL. */
+const char *view_policies_apply(const json_t *rules, const struct view *view,
+                                const struct view_read *read, const struct view_reader *reader,
+                                const char *account, struct view_filters *filters);
+
+/* Appends the filters that anybody has on the table. */
+void view_policies_put_all(const json_t *rules, const struct view_read *read, struct buf *out);
 
 #endif

@@ -5,7 +5,9 @@
 #include "scratch/view_readers.h"
 
 #include "base/mem.h"
+#include "ch/ch_version.h"
 #include "proto/member.h"
+#include "proto/text.h"
 #include "scratch/view_definer.h"
 #include "scratch/view_policies.h"
 #include "sql/setting.h"
@@ -92,7 +94,7 @@ static bool somebody_avoids_local(const json_t *rules)
     return false;
 }
 
-/* The view's own definer has the write's value, or check_settings refuses. Plain views have the
+/* The view's own definer has the INSERT's value, or view_definer_choose refuses. Plain views have the
  * settings of theirs, of whom a read knows only the last. */
 static bool avoids_local(const struct view_writer *writer, const struct view *view,
                          const struct view_read *read)
@@ -201,21 +203,63 @@ static const char *policy_at(const struct view_writer *writer, const json_t *ser
     return policy;
 }
 
-static const char *policy_of_view(const struct view_writer *writer, const struct view *view,
-                                  const struct view_user *reader)
+static const char *policy_elsewhere(const struct view_writer *writer, const struct view *view,
+                                    const struct view_read *read, const struct view_user *reader)
 {
     const char *policy = NULL;
     const json_t *server;
-    size_t j;
+    size_t i;
+    json_array_foreach (json_array_get(writer->rules, RULES_FAR), i, server)
+        if (policy == NULL && meets_policies(writer, view, read, server))
+            policy = policy_at(writer, server, read, reader);
+    return policy;
+}
+
+/* False if the view may also reach a table in a way that passes over filters, as through Merge. */
+static bool reads_plainly(const struct view *view)
+{
+    for (const struct view_read *read = view->reads.items; read < view->reads.items + view->reads.n;
+         read++)
+        if (!(read->is_source || read->is_missing || read->is_unread || read->is_merge_tree ||
+              read->is_plain_view))
+            return false;
+    return true;
+}
+
+/* True if ClickHouse applies a filter of view_filters.h to this read, just as it applies a policy. */
+static bool takes_filter(const struct view_writer *writer, const struct view *view,
+                         const struct view_read *read)
+{
+    const char *own = writer->setting ? writer->setting(writer->arg, VIEW_FILTERS_SETTING) : NULL;
+    if (ch_version_compare(writer->version, "24.8") < 0 || (own && strcmp(own, "{}") != 0) ||
+        strstr(view->definition, VIEW_FILTERS_SETTING) ||
+        strstr(view->reached, VIEW_FILTERS_SETTING) ||
+        chxa_has_prefix(view->definition, TABLE_ALIAS))
+        return false;
+    return read->is_source || (read->is_merge_tree && !read->cluster && !read->definer &&
+                               (read->is_direct || reads_plainly(view)));
+}
+
+/* Returns a policy that stands against the view, or NULL. */
+static const char *plan_view(const struct view_writer *writer, const struct view *view,
+                             const struct view_reader *reader, struct view_filters *filters)
+{
+    const char *policy = NULL;
     for (size_t i = 0; policy == NULL && i < view->reads.n; i++) {
         const struct view_read *read = &view->reads.items[i];
-        if (!view_read_gets_rows(read, writer->current) ||
-            far_with(writer, view, read, "is_elsewhere"))
+        if (!view_read_gets_rows(read, writer->current))
             continue;
-        policy = policy_of_read(writer, writer->rules, read, reader);
-        json_array_foreach (json_array_get(writer->rules, RULES_FAR), j, server)
-            if (policy == NULL && meets_policies(writer, view, read, server))
-                policy = policy_at(writer, server, read, reader);
+        if (takes_filter(writer, view, read)) {
+            policy =
+                view_policies_apply(writer->rules, view, read, reader, writer->account, filters);
+            continue;
+        }
+        if (read->cluster || read->table) /* the setting goes along to other servers */
+            view_filters_keep_bare(filters, read->cluster ? NULL : read->table);
+        if (far_with(writer, view, read, "is_elsewhere"))
+            continue;
+        policy = policy_of_read(writer, writer->rules, read, &reader->user);
+        policy = policy ? policy : policy_elsewhere(writer, view, read, &reader->user);
     }
     return policy;
 }
@@ -238,66 +282,120 @@ static void check_untold(const struct view_writer *writer, const struct view *vi
     }
 }
 
-/* Checks the views that have the reader of `first`, as in view_readers_chain. Returns the policy, or NULL. */
-static const char *check_policies(const struct view_writer *writer, const struct view *first,
-                                  const struct view_user *reader, struct error *error)
+static void refuse_policy(const struct view_writer *writer, const struct view *view,
+                          const struct view_user *reader, const char *policy, struct error *error)
 {
+    error_set(error, CHXA_E_TARGET_HAS_VIEWS,
+              "the materialized view %s.%s could get other rows than in a direct INSERT, because "
+              "of the row policy %s. There it may read %s%s%s%s, and in a transaction as chxad's "
+              "account %s. That account must see every row that the first one sees, so exempt it. "
+              "Where a filter or the view reads through a Distributed or Merge table, both need "
+              "the same policies, which must not ask who the user is. Or give the view a DEFINER "
+              "who is exempt, or write with views=skip",
+              view->database, view->name, policy,
+              *reader->name ? "as user " : "with SQL SECURITY NONE", reader->name,
+              reader->n_roles ? " with the role " : "",
+              reader->n_roles ? reader->roles[0].value : "", writer->account);
+}
+
+/* Finds the filters of a write. Without `error`, it only finds the policy that stands against it. */
+struct planning {
+    const struct view_writer *writer;
+    struct view_filters *filters;
+    struct error *error;
+    const char *policy;
+};
+
+/* Plans the views that have the reader of `first`, as in view_readers_chain. */
+static void plan_chain(struct planning *planning, const struct view *first,
+                       const struct view_reader *reader)
+{
+    const struct view_writer *writer = planning->writer;
+    struct view_chain chain = view_readers_chain(writer->graph, first, false);
+    for (size_t i = 0; planning->policy == NULL && i < chain.n; i++) {
+        if (planning->error)
+            check_untold(writer, chain.views[i], &reader->user, planning->error);
+        planning->policy = plan_view(writer, chain.views[i], reader, planning->filters);
+        if (planning->policy && planning->error)
+            refuse_policy(writer, chain.views[i], &reader->user, planning->policy, planning->error);
+    }
+    free(chain.views);
+}
+
+static bool is_listed(const json_t *rows, const char *name)
+{
+    for (size_t i = 0; i < json_array_size(rows); i++)
+        if (strcmp(member_at(json_array_get(rows, i), 0), name) == 0)
+            return true;
+    return false;
+}
+
+/* Behind a connection without a secret, the writer's policies hold too, if the server knows the name. */
+static void plan_reader(struct planning *planning, const struct view *first, struct view_user user)
+{
+    const struct view_writer *writer = planning->writer;
+    const char *name = writer->user.name;
+    bool holds = writer->is_foreign && is_listed(json_array_get(writer->rules, RULES_USERS), name);
+    plan_chain(planning, first, &(struct view_reader){user, holds ? name : NULL, name});
+}
+
+/* On servers after 25.8, a definer may take the place of the user who began the INSERT. */
+static void plan_definer(struct planning *planning, const struct view *first, const char *name)
+{
+    const struct view_user user = {.name = name};
+    plan_reader(planning, first, user);
+    if (*name && ch_version_compare(planning->writer->version, "25.8") > 0)
+        plan_chain(planning, first, &(struct view_reader){user, NULL, name});
+}
+
+/* An older node does not tell the roles. 0.3.0 tells neither of a secret, nor of the cluster's user. */
+static void plan_guesses(struct planning *planning)
+{
+    const struct view_writer *writer = planning->writer;
+    const char *name = writer->user.name;
+    const json_t *row;
+    size_t i;
+    plan_chain(planning, NULL, &(struct view_reader){writer->user, NULL, name});
+    json_array_foreach (json_array_get(writer->rules, RULES_ROLES), i, row) {
+        const struct ch_param role = {"role", member_at(row, ROLE_NAME)};
+        if (strcmp(member_at(row, ROLE_OF_USER), name) == 0)
+            plan_chain(planning, NULL, &(struct view_reader){{name, &role, 1}, NULL, name});
+    }
+    json_array_foreach (json_array_get(writer->rules, RULES_CLUSTER_USERS), i, row)
+        if (*member_at(row, 0))
+            plan_reader(planning, NULL, (struct view_user){.name = member_at(row, 0)});
+}
+
+/* Plans each view for everybody as whom it may read. */
+static const char *plan_filters(const struct view_writer *writer, struct view_filters *filters,
+                                struct error *error)
+{
+    struct planning planning = {writer, filters, error, NULL};
+    const struct view_graph *graph = writer->graph;
     if (json_array_size(json_array_get(writer->rules, RULES_POLICIES)) == 0 &&
         json_array_size(json_array_get(writer->rules, RULES_FAR)) == 0)
         return NULL;
-    struct view_chain chain = view_readers_chain(writer->graph, first, false);
-    const char *policy = NULL;
-    for (size_t i = 0; policy == NULL && i < chain.n; i++) {
-        const struct view *view = chain.views[i];
-        if (error)
-            check_untold(writer, view, reader, error);
-        policy = policy_of_view(writer, view, reader);
-        if (policy && error)
-            error_set(
-                error, CHXA_E_TARGET_HAS_VIEWS,
-                "the materialized view %s.%s could get other rows than in a direct INSERT, because "
-                "of the row policy %s. There it may read %s%s%s%s, and in a transaction as chxad's "
-                "account %s. A policy on the view's source must not limit the first: give the view "
-                "a DEFINER who is exempt. On a table that the view joins, both need the same "
-                "filter, or none. It must not ask who the user is, nor read a Distributed or Merge "
-                "table. Or write with views=skip",
-                view->database, view->name, policy,
-                *reader->name ? "as user " : "with SQL SECURITY NONE", reader->name,
-                reader->n_roles ? " with the role " : "",
-                reader->n_roles ? reader->roles[0].value : "", writer->account);
-    }
-    free(chain.views);
-    return policy;
-}
-
-static void check_reader(const struct view_writer *writer, const char *name, struct error *error)
-{
-    if (error->code == 0)
-        check_policies(writer, NULL, &(struct view_user){.name = name}, error);
-}
-
-/* A shard's views may read with any role of the user, as a definer before them, or as the cluster's
- * user. A node of 0.3.0 does not name that one, so the users of this server's clusters count too. */
-static void check_share(const struct view_writer *writer, struct error *error)
-{
-    const json_t *row;
-    size_t i;
-    json_array_foreach (json_array_get(writer->rules, RULES_ROLES), i, row) {
-        const struct ch_param role = {"role", member_at(row, ROLE_NAME)};
-        if (error->code == 0 && strcmp(member_at(row, ROLE_OF_USER), writer->user.name) == 0)
-            check_policies(writer, NULL, &(struct view_user){writer->user.name, &role, 1}, error);
-    }
+    if (writer->is_foreign)
+        plan_reader(
+            &planning, NULL,
+            (struct view_user){.name = writer->cluster_user ? writer->cluster_user : "default"});
+    else
+        plan_reader(&planning, NULL, writer->user);
+    if (!writer->is_foreign && writer->roles == VIEW_ROLES_MAY_BE_LOST)
+        plan_reader(&planning, NULL, (struct view_user){.name = writer->user.name});
+    if (writer->roles == VIEW_ROLES_UNKNOWN)
+        plan_guesses(&planning);
     for (const char *at = writer->definers, *end; at && (end = strchr(at, '\n')); at = end + 1) {
         char *definer = mem_strndup(at, (size_t)(end - at));
-        check_reader(writer, definer, error);
+        plan_definer(&planning, NULL, definer);
         free(definer);
     }
-    if (!writer->is_foreign)
-        return;
-    check_reader(writer, writer->cluster_user ? writer->cluster_user : "default", error);
-    json_array_foreach (json_array_get(writer->rules, RULES_CLUSTER_USERS), i, row)
-        if (*member_at(row, 0))
-            check_reader(writer, member_at(row, 0), error);
+    for (const struct view *view = graph->views; view < graph->views + graph->n_views; view++)
+        if (view->definer)
+            plan_definer(&planning, view, view->definer);
+    if (writer->head && writer->head->reads)
+        view_filters_keep_bare(filters, NULL);
+    return planning.policy;
 }
 
 /* ---- the caller's policies, in spite of a definer ---- */
@@ -351,7 +449,7 @@ static void check_caller(const struct view_writer *writer, const struct view *vi
         if (!view_read_gets_rows(read, writer->current) ||
             far_with(writer, view, read, "is_elsewhere"))
             continue;
-        if (writer->is_foreign)
+        if (writer->is_foreign && !takes_filter(writer, view, read))
             policy = callers_policy_here(writer, read);
         json_array_foreach (json_array_get(writer->rules, RULES_FAR), j, server)
             if (policy == NULL && meets_policies(writer, view, read, server))
@@ -362,76 +460,11 @@ static void check_caller(const struct view_writer *writer, const struct view *vi
             error, CHXA_E_TARGET_HAS_VIEWS,
             "the materialized view %s.%s could get other rows than in a direct INSERT, because "
             "of the row policy %s. On another server than that of the INSERT, the policies of "
-            "user %s hold in spite of a DEFINER. A policy on the view's source must not limit "
-            "that user. On a joined table, that user, the DEFINER and chxad's account %s need the "
+            "user %s hold in spite of a DEFINER. On a joined table, that user, the DEFINER and "
+            "chxad's account %s need the "
             "same filter, or none. Or let the view join a local table, and give a secret to the "
             "cluster that you write to. Or write with views=skip",
             view->database, view->name, policy, writer->user.name, writer->account);
-}
-
-/* ---- the settings of another user ---- */
-
-/* They hold for the whole chain of `first`, whose texts this appends. Returns as view_definer_differs. */
-static char *setting_of_chain(const struct view_writer *writer, const struct view *first,
-                              const char *user, struct buf *text)
-{
-    struct view_chain chain = view_readers_chain(writer->graph, first, true);
-    bool is_whole = first || writer->graph->tables[0].route == NULL;
-    for (size_t i = 0; i < chain.n; i++) {
-        const struct view *behind = chain.views[i];
-        const struct ch_table *target = &writer->graph->tables[behind->target];
-        buf_printf(text, "%s\n%s\n%s\n", behind->definition + behind->select, behind->reached,
-                   target->schema);
-        is_whole = is_whole && target->route == NULL;
-    }
-    free(chain.views);
-    return *user ? view_definer_differs(writer, user, is_whole ? buf_str(text) : NULL) : NULL;
-}
-
-static void check_cluster_user(const struct view_writer *writer, struct error *error)
-{
-    const struct view *view = writer->graph->views;
-    const struct ch_table *table = writer->graph->tables;
-    struct buf text = {0};
-    buf_printf(&text, "%s\n%s\n", table->schema, table->column_list ? table->column_list : "");
-    char *setting = setting_of_chain(writer, NULL, writer->cluster_user, &text);
-    if (setting && writer->graph->n_views == 0)
-        error_set(error, CHXA_E_SETTING_REFUSED,
-                  "in a direct INSERT, %s.%s computes or checks values as the cluster's "
-                  "user %s, whose value of the setting %s would not apply in a transaction: give "
-                  "the write the same value, or remove it from that user's profile",
-                  table->database, table->table, writer->cluster_user, setting);
-    else if (setting)
-        error_set(
-            error, CHXA_E_TARGET_HAS_VIEWS,
-            "in a direct INSERT, the materialized views of %s.%s run as the cluster's user %s, "
-            "whose value of the setting %s would not apply in a transaction: give the write "
-            "the same value, remove it from that user's profile, or write with views=skip",
-            view->from_database, view->from_table, writer->cluster_user, setting);
-    free(setting);
-    buf_clear(&text);
-}
-
-static void check_settings(const struct view_writer *writer, const struct view *view,
-                           struct error *error)
-{
-    struct buf text = {0};
-    char *setting = setting_of_chain(writer, view, view->definer, &text);
-    const char *select = buf_str(&text);
-    if (setting)
-        error_set(error, CHXA_E_TARGET_HAS_VIEWS,
-                  "the materialized view %s.%s has the DEFINER %s, whose value of the setting %s "
-                  "would not apply in a transaction: give the write the same value, remove it from "
-                  "that user's profile, or write with views=skip",
-                  view->database, view->name, view->definer, setting);
-    else if (strstr(select, "Roles()") || strstr(select, "Profiles()"))
-        error_set(error, CHXA_E_TARGET_HAS_VIEWS,
-                  "the materialized view %s.%s asks for the roles or profiles of its DEFINER, and "
-                  "would see those of chxad's account: let it read a column instead, or write with "
-                  "views=skip",
-                  view->database, view->name);
-    free(setting);
-    buf_clear(&text);
 }
 
 /* ---- rules that the account may not see ---- */
@@ -470,6 +503,26 @@ static void check_hidden(const struct view_writer *writer, const struct view *vi
 
 /* ---- who asks ---- */
 
+static void check_definer_askers(const struct view_writer *writer, const struct view *view,
+                                 struct error *error)
+{
+    struct view_chain chain = view_readers_chain(writer->graph, view, true);
+    struct buf text = {0};
+    for (size_t i = 0; i < chain.n; i++) {
+        const struct view *behind = chain.views[i];
+        buf_printf(&text, "%s\n%s\n%s\n", behind->definition + behind->select, behind->reached,
+                   writer->graph->tables[behind->target].schema);
+    }
+    if (strstr(buf_str(&text), "Roles()") || strstr(buf_str(&text), "Profiles()"))
+        error_set(error, CHXA_E_TARGET_HAS_VIEWS,
+                  "the materialized view %s.%s asks for the roles or profiles of its DEFINER, and "
+                  "would see those of chxad's account: let it read a column instead, or write with "
+                  "views=skip",
+                  view->database, view->name);
+    free(chain.views);
+    buf_clear(&text);
+}
+
 /* op/write/write_settings.c checks this server's definitions. */
 static void check_far_askers(const struct view_writer *writer, const struct view *view,
                              struct error *error)
@@ -491,50 +544,71 @@ static void check_far_askers(const struct view_writer *writer, const struct view
     }
 }
 
-/* ---- the checks ---- */
+/* ---- the plan ---- */
 
-int view_readers_check(const struct view_writer *writer, struct error *error)
+struct planned_settings {
+    const struct view_writer *writer;
+    const struct ch_params *changes;
+};
+
+static const char *planned_setting(const void *arg, const char *name)
+{
+    const struct planned_settings *planned = arg;
+    const char *value = ch_params_find(planned->changes->items, planned->changes->n, name);
+    return value ? value : planned->writer->setting(planned->writer->arg, name);
+}
+
+int view_readers_plan(const struct view_writer *writer, struct view_plan *plan, struct error *error)
 {
     const struct view_graph *graph = writer->graph;
     bool is_hidden = json_is_true(json_array_get(writer->rules, RULES_ARE_HIDDEN));
-    if (!is_hidden && !check_policies(writer, NULL, &writer->user, error) && writer->is_share)
-        check_share(writer, error);
-    if (!is_hidden && error->code == 0 && writer->cluster_user)
-        check_cluster_user(writer, error);
+    struct view_writer planned = *writer;
+    planned.setting = planned_setting;
+    planned.arg = &(struct planned_settings){writer, &plan->settings};
+    if (!is_hidden &&
+        (writer->has_settings || view_definer_choose(writer, &plan->settings, error) == 0))
+        plan_filters(&planned, &plan->filters, error);
+    if (error->code == 0)
+        view_filters_check(&plan->filters, graph, error);
     for (size_t i = 0; error->code == 0 && i < graph->n_views; i++) {
         const struct view *view = &graph->views[i];
         if (is_hidden)
-            check_hidden(writer, view, error);
-        else if (view->definer &&
-                 !check_policies(writer, view, &(struct view_user){.name = view->definer}, error) &&
-                 !is_user(&writer->user, view->definer))
-            check_settings(writer, view, error);
+            check_hidden(&planned, view, error);
+        else if (view->definer && !is_user(&planned.user, view->definer))
+            check_definer_askers(&planned, view, error);
         if (!is_hidden && error->code == 0)
-            check_caller(writer, view, error);
-        check_far_askers(writer, view, error);
+            check_caller(&planned, view, error);
+        check_far_askers(&planned, view, error);
     }
     return error->code;
+}
+
+void view_plan_clear(struct view_plan *plan)
+{
+    view_filters_clear(&plan->filters);
+    ch_params_clear(&plan->settings);
 }
 
 /* The name is a user's or a role's. */
 static const char *limit_of(struct view_writer writer, const char *name)
 {
+    struct view_filters filters = {0};
     writer.user = (struct view_user){.name = name};
-    const char *policy = check_policies(&writer, NULL, &writer.user, NULL);
-    for (size_t i = 0; policy == NULL && i < writer.graph->n_views; i++) {
-        const struct view *view = &writer.graph->views[i];
-        if (view->definer)
-            policy =
-                check_policies(&writer, view, &(struct view_user){.name = view->definer}, NULL);
-    }
+    const char *policy = plan_filters(&writer, &filters, NULL);
+    const char *doubt = policy ? NULL : view_filters_doubt(&filters);
+    const json_t *row;
+    size_t i;
+    json_array_foreach (json_array_get(writer.rules, RULES_POLICIES), i, row)
+        if (doubt && strcmp(member_at(row, RULE_NAME), doubt) == 0)
+            policy = member_at(row, RULE_NAME); /* it outlives the filters */
+    view_filters_clear(&filters);
     return policy;
 }
 
-const char *view_readers_limit(const struct view_graph *graph, const json_t *rules,
-                               const char *account)
+const char *view_readers_limit(const struct view_writer *writer)
 {
-    const struct view_writer writer = {.graph = graph, .rules = rules, .account = account};
-    const char *found = limit_of(writer, "a user whom no policy names");
+    const json_t *rules = writer->rules;
+    const char *found = limit_of(*writer, "a user whom no policy names");
     const json_t *policy;
     size_t i;
     if (json_is_null(json_array_get(rules, RULES_ROLES))) /* no policy concerns the graph */
@@ -543,7 +617,7 @@ const char *view_readers_limit(const struct view_graph *graph, const json_t *rul
         for (size_t list = RULE_TO; list <= RULE_EXCEPT; list++) {
             const json_t *names = json_array_get(policy, list);
             for (size_t j = 0; found == NULL && j < json_array_size(names); j++)
-                found = limit_of(writer, member_at(names, j));
+                found = limit_of(*writer, member_at(names, j));
         }
     return found;
 }

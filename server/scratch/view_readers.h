@@ -1,31 +1,47 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Refuses a write whose views could make other rows than in a direct INSERT, because of who reads.
+ * Lets a write's views make the rows of a direct INSERT, whoever reads there; or refuses the write.
  *
  * In an INSERT, a view reads as its definer. Without one, it reads as the view before it does, or as
  * the caller. Even the new rows pass that reader's row policies. In a mirror, every view reads as the
- * node's account, and the scratch table of its source has no policy.
+ * node's account, and the scratch table of its source has no policy. So the mirror's INSERT gets the
+ * readers' filters (view_filters.h) and settings (view_definer.h). Where a filter cannot go, as behind
+ * a Distributed table, the account must have the reader's policies.
  *
  * Pure.
  */
 #ifndef CHXA_SCRATCH_VIEW_READERS_H
 #define CHXA_SCRATCH_VIEW_READERS_H
 
+#include "scratch/view_filters.h"
 #include "scratch/view_rules.h"
+#include "sql/insert_head.h"
 
 /* If this setting is off, ClickHouse treats its own shard like any other. */
 #define PREFERS_LOCAL "prefer_localhost_replica"
+
+/* What is known of the roles with which the writer reads. */
+enum view_roles {
+    VIEW_ROLES_KNOWN,
+    VIEW_ROLES_MAY_BE_LOST, /* on a connection to a shard, which leaves the default ones */
+    VIEW_ROLES_UNKNOWN, /* a share of a release before 0.5.0, which may not name the cluster's user */
+};
 
 /* All of it is borrowed. */
 struct view_writer {
     const struct view_graph *graph;
     const json_t *rules;
     const char *account; /* the node's */
+    const char *version; /* ClickHouse's */
     struct view_user user;
-    const char *current;      /* the INSERT's database; NULL: any */
-    bool is_share;            /* or a batch: the roles that the user chose are not known */
-    bool is_foreign;          /* … and a direct INSERT would log in here as the cluster's user */
-    const char *definers;     /* of a share: see view_readers_definers */
+    enum view_roles roles;
+    const struct insert_head *head; /* of the INSERT into the mirror */
+    bool is_parsed;                 /* its rows come from a shard's sender or from an inbox */
+    bool has_settings;              /* those of an earlier plan */
+    bool computes;                  /* as write_settings_computes */
+    const char *current;            /* the INSERT's database; NULL: any */
+    bool is_foreign;                /* a direct INSERT would log in here as the cluster's user */
+    const char *definers;           /* of a share: see view_readers_definers */
     const char *cluster_user; /* the cluster's own, with whose settings it would run; or NULL */
     bool checks_join_get;     /* the server demands SELECT on the table of a joinGet */
     /* Returns the value that the write or its caller's profile gives a setting, or NULL. */
@@ -48,13 +64,21 @@ struct view_chain view_readers_chain(const struct view_graph *graph, const struc
  * earlier: the same for the graph's first table. */
 char *view_readers_definers(const struct view_graph *graph, size_t table, const char *earlier);
 
-/* 0, or TARGET_HAS_VIEWS with the view, the cause and the way out. MEMBER_UNAVAILABLE: a view reads
- * from a server whose policies matter, and no node tells them. SETTING_REFUSED: there is no view,
- * and the cluster's user has other settings. */
-int view_readers_check(const struct view_writer *writer, struct error *error);
+/* What the INSERT into the mirror needs. Start with it zeroed. */
+struct view_plan {
+    struct view_filters filters;
+    struct ch_params settings; /* in place of the write's values */
+};
 
-/* Returns the name of a row policy for which some user's write is refused, or NULL. */
-const char *view_readers_limit(const struct view_graph *graph, const json_t *rules,
-                               const char *account);
+/* Fills in the plan, which the caller clears in any case. TARGET_HAS_VIEWS has the view, the cause and
+ * the way out. MEMBER_UNAVAILABLE: a view reads from a server whose policies matter, and no node tells
+ * them. SETTING_REFUSED: there is no view, and the cluster's user has a setting that cannot apply. */
+int view_readers_plan(const struct view_writer *writer, struct view_plan *plan,
+                      struct error *error);
+void view_plan_clear(struct view_plan *plan);
+
+/* Returns the name of a row policy for which some user's write may be refused, or NULL. The writer needs
+ * no user, statement or settings. */
+const char *view_readers_limit(const struct view_writer *writer);
 
 #endif

@@ -4,6 +4,7 @@
  */
 #include "scratch/view_rules.h"
 
+#include "base/clock.h"
 #include "base/mem.h"
 #include "ch/ch_ask.h"
 #include "ch/ch_codes.h"
@@ -27,9 +28,11 @@ static const char *const queries[] = {
         " AND lower(database) != 'information_schema' AND"
         " engine IN ('View', 'Distributed', 'Merge', 'Buffer', 'Alias')",
     [RULES_CLUSTER_USERS] = "SELECT DISTINCT user FROM system.clusters",
+    [RULES_USERS] = "SELECT name FROM system.users",
     [RULES_PROFILES] = APPLIES "name FROM system.settings_profiles",
     [RULES_SETTINGS] = "SELECT profile_name, user_name, role_name, inherit_profile, setting_name,"
-                       " (SELECT mapFromArrays(groupArray(name), groupArray(`default`))"
+                       " (SELECT mapFromArrays(groupArray(name),"
+                       " arrayMap(text -> toNullable(text), groupArray(`default`)))"
                        " FROM system.settings)[ifNull(setting_name, '')],"
                        " value, min, max, writability"
                        " FROM system.settings_profile_elements ORDER BY `index`",
@@ -43,7 +46,10 @@ struct rules_load {
     void *arg;
     json_t *rules;
     size_t part; /* that is being asked for */
-    bool wants_settings, is_hidden;
+    struct view_rules_wants wants;
+    struct view_rules_kept *kept;
+    uint64_t asked_ms;
+    bool is_hidden;
     uv_work_t work;
     struct policy_files files;
 };
@@ -57,21 +63,29 @@ bool view_policy_covers(const json_t *policy, const char *database, const char *
            (table == NULL || *own == '\0' || strcmp(own, table) == 0);
 }
 
-json_t *view_rules_roles(const json_t *rules, const struct view_user *user)
+json_t *view_rules_current_roles(const json_t *rules, const struct view_user *user)
 {
     json_t *roles = mem_made(json_object()), *grant;
-    size_t i, before;
+    size_t i;
     for (i = 0; i < user->n_roles; i++)
         json_object_set_new(roles, user->roles[i].value, json_true());
+    json_array_foreach (json_array_get(rules, RULES_ROLES), i, grant)
+        if (user->n_roles == 0 && *user->name &&
+            strcmp(member_at(grant, ROLE_OF_USER), user->name) == 0 &&
+            json_integer_value(json_array_get(grant, ROLE_IS_DEFAULT)))
+            json_object_set_new(roles, member_at(grant, ROLE_NAME), json_true());
+    return roles;
+}
+
+json_t *view_rules_roles(const json_t *rules, const struct view_user *user)
+{
+    json_t *roles = view_rules_current_roles(rules, user), *grant;
+    size_t i, before;
     do {
         before = json_object_size(roles);
-        json_array_foreach (json_array_get(rules, RULES_ROLES), i, grant) {
-            bool is_default = user->n_roles == 0 && *user->name &&
-                              strcmp(member_at(grant, ROLE_OF_USER), user->name) == 0 &&
-                              json_integer_value(json_array_get(grant, ROLE_IS_DEFAULT));
-            if (is_default || json_object_get(roles, member_at(grant, ROLE_OF_ROLE)))
+        json_array_foreach (json_array_get(rules, RULES_ROLES), i, grant)
+            if (json_object_get(roles, member_at(grant, ROLE_OF_ROLE)))
                 json_object_set_new(roles, member_at(grant, ROLE_NAME), json_true());
-        }
     } while (json_object_size(roles) > before);
     return roles;
 }
@@ -134,7 +148,7 @@ static bool reads_cluster_as_definer(const struct view *view)
 
 static bool is_needed(const struct rules_load *load)
 {
-    bool needs_settings = load->wants_settings;
+    bool needs_settings = load->wants.settings;
     for (size_t i = 0; i < load->graph->n_views; i++)
         needs_settings = needs_settings || load->graph->views[i].definer ||
                          (reads_cluster_as_definer(&load->graph->views[i]) && has_any_filter(load));
@@ -147,7 +161,9 @@ static bool is_needed(const struct rules_load *load)
     case RULES_PLAIN_VIEWS:
         return has_filter(load, "(") || has_filter(load, " IN ");
     case RULES_CLUSTER_USERS:
-        return has_any_filter(load);
+        return load->wants.cluster_users && has_any_filter(load);
+    case RULES_USERS:
+        return load->wants.users && has_any_filter(load);
     default:
         return needs_settings;
     }
@@ -193,11 +209,29 @@ void view_rules_ask(struct ch_client *client, enum view_rules_part part, ch_answ
 
 static ch_answer_cb answered;
 
+static bool may_keep(size_t part)
+{
+    return part == RULES_ROLES || part == RULES_PROFILES || part == RULES_SETTINGS;
+}
+
+static bool takes_kept(struct rules_load *load)
+{
+    const struct view_rules_kept *kept = load->kept;
+    if (kept->rows[load->part] == NULL ||
+        clock_monotonic_ms() - kept->read_ms[load->part] >= load->wants.age_ms ||
+        (load->part == RULES_ROLES && has_any_filter(load)))
+        return false;
+    json_array_set(load->rules, load->part, kept->rows[load->part]);
+    json_array_set_new(load->rules, RULES_ARE_KEPT, json_true());
+    return true;
+}
+
 static void load_next(struct rules_load *load)
 {
-    while (load->part < N_QUERIES && (load->is_hidden || !is_needed(load)))
+    while (load->part < N_QUERIES && (load->is_hidden || !is_needed(load) || takes_kept(load)))
         load->part++;
     if (load->part < N_QUERIES) {
+        load->asked_ms = clock_monotonic_ms();
         view_rules_ask(load->client, (enum view_rules_part)load->part, answered, load);
     } else if (load->is_hidden || has_any_filter(load)) {
         load->work.data = load;
@@ -214,6 +248,12 @@ static void answered(void *arg, const struct ch_answer *answer)
         load_end(load, answer->error);
         return;
     }
+    if (answer->code == 0 && may_keep(load->part) &&
+        load->asked_ms >= load->kept->read_ms[load->part]) {
+        json_decref(load->kept->rows[load->part]);
+        load->kept->rows[load->part] = json_incref(answer->rows);
+        load->kept->read_ms[load->part] = load->asked_ms;
+    }
     if (answer->code)
         load->is_hidden = true;
     else
@@ -222,12 +262,14 @@ static void answered(void *arg, const struct ch_answer *answer)
 }
 
 void view_rules_load(struct ch_client *client, struct view_graph *graph, json_t *far,
-                     bool wants_settings, view_rules_cb *done, void *arg)
+                     struct view_rules_wants wants, struct view_rules_kept *kept,
+                     view_rules_cb *done, void *arg)
 {
     struct rules_load *load = mem_alloc(sizeof *load);
     *load = (struct rules_load){.client = client,
                                 .graph = view_graph_hold(graph),
-                                .wants_settings = wants_settings,
+                                .wants = wants,
+                                .kept = kept,
                                 .done = done,
                                 .arg = arg,
                                 .rules = mem_made(json_array())};

@@ -24,10 +24,12 @@ enum view_rules_part {
     RULES_FUNCTIONS,     /* [name, definition] of those made in SQL, which a policy may call */
     RULES_PLAIN_VIEWS,   /* [name, SELECT, database], which a policy may read; or "Merge(" etc. */
     RULES_CLUSTER_USERS, /* [name]: with these, other servers insert into a shard */
+    RULES_USERS,         /* [name] of all that this server knows */
     RULES_PROFILES,      /* rows */
     RULES_SETTINGS,      /* rows, in the order in which they apply */
     RULES_ARE_STRICT,    /* true: see struct policy_files */
     RULES_ARE_HIDDEN,    /* true: the account lacks VIEW_RULES_GRANT, and the rows are missing */
+    RULES_ARE_KEPT,      /* true: some parts are from struct view_rules_kept */
     RULES_FILES,         /* if hidden: the text of struct policy_files, or null */
     /* Null, or objects about the other servers that the views read. Each has the index of its
      * `view`, the `cluster` and `has_addresses` of that view's struct view_read, and one of these:
@@ -53,7 +55,7 @@ enum {
     SETTING_OF_ROLE,
     SETTING_INHERITS,
     SETTING_NAME,
-    SETTING_DEFAULT,
+    SETTING_DEFAULT, /* null for a custom setting */
     SETTING_VALUE,
     SETTING_MIN,
     SETTING_MAX,
@@ -63,11 +65,25 @@ enum {
 /* False if views need nothing loaded: there are none, or the server has no such rules. */
 bool view_rules_exist(const struct ch_caps *caps, const struct view_graph *graph);
 
-/* far: for RULES_FAR, or NULL. wants_settings: even if no view has a definer. The callback owns the
+/* What the node knows of its users' roles, profiles and settings. Start with it zeroed. */
+struct view_rules_kept {
+    json_t *rows[RULES_PARTS];
+    uint64_t read_ms[RULES_PARTS]; /* monotonic */
+};
+
+struct view_rules_wants {
+    bool settings;      /* even if no view has a definer */
+    bool users;         /* RULES_USERS, if a policy covers what the views read */
+    bool cluster_users; /* RULES_CLUSTER_USERS, likewise */
+    uint64_t age_ms;    /* kept rows will do if they are younger. Roles will not for a policy */
+};
+
+/* far: for RULES_FAR, or NULL. kept: gets what is read, and must live until the callback. That owns the
  * rules. Errors as in ch_ask.h. */
 typedef void view_rules_cb(void *arg, int code, struct error *error, json_t *rules);
 void view_rules_load(struct ch_client *client, struct view_graph *graph, json_t *far,
-                     bool wants_settings, view_rules_cb *done, void *arg);
+                     struct view_rules_wants wants, struct view_rules_kept *kept,
+                     view_rules_cb *done, void *arg);
 
 /* Asks for the rows of one part. */
 void view_rules_ask(struct ch_client *client, enum view_rules_part part, ch_answer_cb *done,
@@ -84,6 +100,8 @@ struct view_user {
 
 /* Returns an object, for the caller to own, whose keys are the user's roles at any depth. */
 json_t *view_rules_roles(const json_t *rules, const struct view_user *user);
+/* The same without the roles that these have. */
+json_t *view_rules_current_roles(const json_t *rules, const struct view_user *user);
 /* True if a policy or a profile is for this user, or for one of these roles. */
 bool view_rule_applies(const json_t *rule, const char *user, const json_t *roles);
 /* True if the policy is on this table, or on its whole database. A NULL name stands for any. */

@@ -394,6 +394,8 @@ static void look_into(struct search *search, size_t at, const char *create)
     } else if (select) {
         add_named(search, select, way);
     } else if ((engine = table_engine_of(create)) != NULL) {
+        search->reads.items[at].is_merge_tree =
+            memmem(engine, strcspn(engine, "( "), "MergeTree", strlen("MergeTree")) != NULL;
         search->reads.items[at].is_on_all_shards =
             chxa_has_prefix(engine, "Replicated") && !strstr(engine, "shard}");
         add_named(search, engine, way);

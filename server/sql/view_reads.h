@@ -29,7 +29,7 @@ struct view_read {
     bool is_unread;        /* the reader only needs the right */
     bool is_missing;       /* the names are no table's, as with an alias and its column */
     bool is_on_all_shards; /* it is replicated, and its path does not tell the shards apart */
-    bool is_dictionary, is_plain_view;
+    bool is_dictionary, is_plain_view, is_merge_tree;
     bool is_looked_up; /* it is a Join table, and only joinGet asks it */
     bool is_direct;    /* the SELECT itself names the table */
     bool is_named;     /* … or a view on the way does, and all those have `behind` */

@@ -323,12 +323,20 @@ static void check_write(struct exam *exam)
 static void rules_loaded(void *arg, int code, struct error *error, json_t *rules)
 {
     struct exam *exam = arg;
-    const char *account = exam->coord->config->clickhouse_user;
-    const char *policy = rules ? view_readers_limit(exam->graph, rules, account) : NULL;
+    const struct coord_share *share = &exam->request.share;
+    const struct view_writer anybody = {.graph = exam->graph,
+                                        .rules = rules,
+                                        .account = exam->coord->config->clickhouse_user,
+                                        .version = exam->coord->caps.version,
+                                        .is_foreign = share->is_foreign,
+                                        .definers = share->definers,
+                                        .cluster_user = share->user};
+    const char *policy = rules ? view_readers_limit(&anybody) : NULL;
     if (policy)
         finding_set(exam->finding, DOCTOR_WARNING,
-                    "writable, but not for every user: the row policy %s changes what its "
-                    "materialized views read. Run chxa doctor as each user who writes",
+                    "writable, but not for every user or row: chxad cannot always give its "
+                    "materialized views the rows that the row policy %s lets them read. Run chxa "
+                    "doctor as each user who writes, and give the views one DEFINER",
                     policy);
     json_decref(rules);
     exam_next(exam, code ? error : NULL);
@@ -338,7 +346,9 @@ static void check_readers(struct exam *exam)
 {
     struct coord *coord = exam->coord;
     if (view_rules_exist(&coord->caps, exam->graph))
-        cluster_rules_load(coord, exam->graph, false, rules_loaded, exam);
+        cluster_rules_load(coord, exam->graph,
+                           (struct view_rules_wants){.users = exam->request.share.is_foreign},
+                           rules_loaded, exam);
     else
         exam_next(exam, NULL);
 }

@@ -6,6 +6,7 @@
 #define CHXA_OP_SHARDS_SHARDS_STATE_H
 
 #include "op/txn/txn.h"
+#include "scratch/view_rules.h"
 
 struct coord_shards {
     struct turn_line *turns;     /* made by the first write that has shares, see turn.h */
@@ -13,6 +14,7 @@ struct coord_shards {
     json_t *joining; /* likewise: by table, whether its members allow batches (write_forward.c) */
     TAILQ_HEAD(, branch_round) rounds; /* requests of roots to their branches */
     json_t *awaited;                   /* {node: roots that wait for it}, for the metric; or NULL */
+    struct view_rules_kept rules;      /* for views/cluster_rules.h */
 };
 
 struct txn_shards {

@@ -516,7 +516,7 @@ static void write_there(struct share *share, const struct coord_write_params *wr
     snprintf(types, sizeof types, "%llu", (unsigned long long)write->share.types);
     snprintf(copies, sizeof copies, "%zu", write->share.n_replicas);
     const bool checks = member_checks_readers(share->op.coord, share->attempt.node);
-    const bool merges = member_merges_parts(share->op.coord, share->attempt.node);
+    const bool is_recent = member_is_recent(share->op.coord, share->attempt.node);
     const struct ch_param own[] = {
         {"query", write->query},
         {"write_id", write->write_id},
@@ -529,8 +529,9 @@ static void write_there(struct share *share, const struct coord_write_params *wr
         {"share_user", checks ? write->share.user : NULL},
         {"share_secret", checks && !write->share.is_foreign ? "1" : NULL},
         {"share_definers", checks ? write->share.definers : NULL},
+        {"share_writer", is_recent ? write->share.writer : NULL},
         {"share_batched", write->share.batched ? "1" : NULL},
-        {"share_merges", merges && write->share.may_merge ? "1" : NULL},
+        {"share_merges", is_recent && write->share.may_merge ? "1" : NULL},
     };
     struct ch_params params = {0};
     ch_params_add_all(&params, own, sizeof own / sizeof own[0]);
@@ -563,6 +564,16 @@ static char *new_write_id(struct coord *coord, const char *token)
     return id;
 }
 
+/* Returns the writer of struct coord_share as it is behind a connection (malloc'd), or NULL. */
+static char *writer_behind_connection(const char *writer)
+{
+    json_t *parsed = json_loads(writer, 0, NULL);
+    json_object_set_new(parsed, "has_left", json_true());
+    char *text = json_dumps(parsed, JSON_COMPACT);
+    json_decref(parsed);
+    return text;
+}
+
 static void share_send(struct op *op)
 {
     struct share *share = (struct share *)op;
@@ -578,6 +589,8 @@ static void share_send(struct op *op)
     bool is_foreign = is_direct ? origin->as_share.is_foreign : !share->rows->has_secret;
     const char *user = is_direct ? origin->as_share.user
                                  : member_user(op->coord, share->rows->shard, share->attempt.node);
+    char *writer = is_direct ? mem_strdup(origin->as_share.writer)
+                             : writer_behind_connection(origin->as_share.writer);
     const struct coord_write_params write = {
         .xid = op->xid,
         .query = buf_str(&insert),
@@ -594,6 +607,7 @@ static void share_send(struct op *op)
                   .batched = origin->as_share.batched,
                   .may_merge = origin->as_share.may_merge || op->txn->record.batch,
                   .is_foreign = is_foreign,
+                  .writer = writer,
                   .definers = share->rows->definers},
         .flow = member_wants,
     };
@@ -602,6 +616,7 @@ static void share_send(struct op *op)
     else
         write_there(share, &write);
     op_sent(op);
+    free(writer);
     buf_clear(&insert);
 }
 

@@ -84,7 +84,7 @@ bool member_checks_readers(struct coord *coord, const char *node)
     return known && known->record_format >= CHXA_RECORD_FORMAT_CAUSES;
 }
 
-bool member_merges_parts(struct coord *coord, const char *node)
+bool member_is_recent(struct coord *coord, const char *node)
 {
     const struct store_node *known = peers_find(coord->peers, node);
     return known && known->version && ch_version_compare(known->version, "0.5") >= 0;

@@ -26,8 +26,8 @@ int member_at_replica(struct coord *coord, const struct cluster_replica *replica
                       struct error *error);
 /* False if the node runs a release that refuses share_user, share_secret and share_definers. */
 bool member_checks_readers(struct coord *coord, const char *node);
-/* False if the node runs a release that refuses share_merges. */
-bool member_merges_parts(struct coord *coord, const char *node);
+/* False if the node runs a release that refuses share_merges and share_writer. */
+bool member_is_recent(struct coord *coord, const char *node);
 /* True if a direct INSERT that prefers the local replica needs no connection for the rows that this
  * node gets. ClickHouse may not know that an address is its own. */
 bool member_is_local(struct coord *coord, const struct cluster_shard *shard, const char *node);

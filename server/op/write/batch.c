@@ -23,7 +23,7 @@ struct batch {
     TAILQ_ENTRY(batch) by_use; /* in coord->writes->batches (LRU order) until it ends */
     struct txn *txn;
     uint64_t number; /* in the transaction, from 1 */
-    char *query, *client_database;
+    char *query, *client_database, *writer;
     bool skip_views, committed_reads;
     struct ch_params settings;
     struct view_graph *graph; /* a counted reference */
@@ -58,6 +58,7 @@ static void batch_free(struct batch *batch)
     ch_params_clear(&batch->settings);
     free(batch->query);
     free(batch->client_database);
+    free(batch->writer);
     view_graph_release(batch->graph);
     json_decref(batch->sent);
     free(batch);
@@ -111,6 +112,7 @@ static void start_insert(struct batch *batch)
         .committed_reads = batch->committed_reads,
         .settings = settings.items,
         .n_settings = settings.n,
+        .share = {.writer = batch->writer},
         .flow = insert_flow,
         .batches = true,
     };
@@ -246,6 +248,7 @@ static bool suits(const struct batch *batch, const struct coord_write_params *pa
         batch->partitions_max != item->partitions_max || batch->skip_views != params->skip_views ||
         batch->committed_reads != params->committed_reads || !json_equal(batch->sent, item->sent) ||
         strcmp(batch->query, params->query) != 0 ||
+        !same_text(batch->writer, params->share.writer) ||
         !same_text(batch->client_database, params->database))
         return false;
     return ch_params_equal(&batch->settings, params->settings, params->n_settings);
@@ -282,6 +285,7 @@ static struct batch *batch_new(struct txn *txn, const struct coord_write_params 
     batch->number = ++txn->write->last_batch;
     batch->query = mem_strdup(params->query);
     batch->client_database = mem_strdup(params->database);
+    batch->writer = mem_strdup(params->share.writer);
     batch->skip_views = params->skip_views;
     batch->committed_reads = params->committed_reads;
     ch_params_add_all(&batch->settings, params->settings, params->n_settings);
@@ -351,6 +355,16 @@ size_t batch_count(const struct txn *txn)
     TAILQ_FOREACH (batch, &txn->write->batches, link)
         n++;
     return n;
+}
+
+const struct ch_table *batch_filled(const struct txn *txn, const char *table)
+{
+    const struct batch *batch;
+    TAILQ_FOREACH (batch, &txn->write->batches, link)
+        for (size_t i = 0; i < batch->graph->n_tables; i++)
+            if (strcmp(batch->graph->tables[i].table, table) == 0)
+                return &batch->graph->tables[i];
+    return NULL;
 }
 
 size_t batch_count_open(const struct coord *coord)

@@ -42,7 +42,7 @@ struct batch_item {
 };
 
 /* Queues a body. Writes share an INSERT if they have the same header and definitions, and their
- * params the same query, database, settings and options. */
+ * params the same query, database, settings, writer and options. */
 void batch_put(struct txn *txn, const struct coord_write_params *params, struct batch_item *item);
 /* True if a write with the graph `reader` must see the rows of an earlier one with `filler`. */
 bool batch_must_see(const struct txn *txn, const struct view_graph *reader,
@@ -65,6 +65,8 @@ void batch_end_all(struct coord *coord);
 
 /* The batches whose rows are not staged yet. */
 size_t batch_count(const struct txn *txn);
+/* Returns a table of this name that one of them fills, or NULL. */
+const struct ch_table *batch_filled(const struct txn *txn, const char *table);
 /* Those of all transactions that still take writes. */
 size_t batch_count_open(const struct coord *coord);
 

@@ -187,6 +187,7 @@ struct coord_write *coord_write_start(struct coord *coord, const struct coord_wr
     write->share.view = mem_strdup(params->share.view);
     write->share.user = mem_strdup(params->share.user);
     write->share.definers = mem_strdup(params->share.definers);
+    write->share.writer = mem_strdup(params->share.writer);
     write->share.tried_as = mem_strdup(params->share.tried_as);
     write->is_trial = params->is_trial;
     write->parts = params->is_parts ? write_parts_new() : NULL;
@@ -397,7 +398,9 @@ static void write_release(struct op *op)
     mem_free_text(write->share.view);
     mem_free_text(write->share.user);
     mem_free_text(write->share.definers);
+    mem_free_text(write->share.writer);
     mem_free_text(write->share.tried_as);
+    view_plan_clear(&write->plan);
     write_overwrite_clear(write);
     write_drop_kept(write);
     for (size_t i = 1; i < n_filled(write); i++)

@@ -255,6 +255,7 @@ void write_batch(struct op *op)
             .committed_reads = write->committed_reads,
             .settings = write->settings.items,
             .n_settings = write->settings.n,
+            .share = {.writer = write->share.writer},
         };
         write->item.data = write->kept.data;
         write->item.len = write->kept.len;
@@ -353,6 +354,7 @@ static void inserted(void *arg, const struct ch_answer *answer)
         if (write->values)
             write_values_explain(write->values, &op->error);
         write_name_tables(write, &op->error);
+        view_filters_explain(&write->plan.filters, answer->ch_code, &op->error);
         op_blocking(op, look_work, looked);
     } else {
         op_next_or_end(op, answer->code, answer->error);
@@ -416,6 +418,10 @@ void write_insert(struct op *op)
     if (write->share.hop)
         ch_params_append(&params, &caps->share_params);
     ch_params_append(&params, &caps->insert_params);
+    char *filters =
+        view_filters_setting(&write->plan.filters, write_graph_to_mirror(write), write->scratch);
+    ch_params_add(&params, VIEW_FILTERS_SETTING, filters);
+    free(filters);
     ch_params_add(&params, "database", write->client_database);
     struct ch_statement statement = {
         .sql = buf_str(&sql),

@@ -10,9 +10,9 @@
 #include "op/shards/views/cluster_rules.h"
 #include "op/txn/txn_writes.h"
 #include "op/write/write_names.h"
+#include "proto/member.h"
 #include "scratch/mirror.h"
 #include "scratch/outbox.h"
-#include "scratch/view_readers.h"
 #include "scratch/view_types.h"
 #include "sql/setting.h"
 #include "sql/table_engine.h"
@@ -214,23 +214,43 @@ static char *views_into(const struct view_graph *graph, size_t table)
     return buf_take(&names);
 }
 
-static void rules_loaded(void *arg, int code, struct error *error, json_t *rules)
+/* Returns false if it has ended the step. */
+static bool take_rules(struct coord_write *write, int code, struct error *error, json_t *rules)
 {
-    struct coord_write *write = arg;
     struct txn_target *target = write->target;
+    json_decref(write->rules);
     write->rules = rules;
+    write->has_old_rules = false;
     if (write_gave_up(write))
-        return;
+        return false;
     if (code) {
         op_next_or_end(&write->op, code, error);
-        return;
-    }
-    if (target->graph == write->graph) {
+    } else if (target->graph == write->graph) {
         json_decref(target->rules);
         target->rules = json_incref(rules);
         target->rules_until_ms = clock_monotonic_ms() + write->op.coord->config->access_cache_ms;
     }
-    tables_known(write);
+    return code == 0;
+}
+
+static void rules_loaded(void *arg, int code, struct error *error, json_t *rules)
+{
+    if (take_rules(arg, code, error, rules))
+        tables_known(arg);
+}
+
+/* is_anew: nothing that the node has kept will do. */
+static void ask_rules(struct coord_write *write, bool is_anew, view_rules_cb *done)
+{
+    struct coord *coord = write->op.coord;
+    const struct coord_share *share = &write->share;
+    const struct view_rules_wants wants = {
+        .settings = share->user != NULL,
+        .users = share->is_foreign,
+        .cluster_users = share->is_foreign && !share->writer && !share->tried_as,
+        .age_ms = is_anew || write->is_trial ? 0 : coord->config->access_cache_ms,
+    };
+    cluster_rules_load(coord, write->graph, wants, done, write);
 }
 
 /* In a direct INSERT, a shard computes values with the settings of the cluster's user. */
@@ -256,7 +276,7 @@ static void load_rules(struct coord_write *write)
         write->rules = json_incref(target->rules);
         tables_known(write);
     } else {
-        cluster_rules_load(coord, write->graph, write->share.user != NULL, rules_loaded, write);
+        ask_rules(write, false, rules_loaded);
     }
 }
 
@@ -324,28 +344,109 @@ static const char *setting_of(const void *arg, const char *name)
     return write_setting(&profiled->insert, profiled->profile, name);
 }
 
-/* user: NULL for the node's account. */
-static int check_readers(struct coord_write *write, const struct caller_profile *profile,
-                         const char *user)
+/* Notes who sends the rows, for the write's batch and its shares. */
+static void name_writer(struct coord_write *write)
 {
-    const char *account = write->op.coord->config->clickhouse_user;
     const struct access_caller *caller = write->caller;
-    user = write->share.tried_as ? write->share.tried_as : user;
+    if (write->share.hop || write->share.writer || write->batches ||
+        !(write->graph->n_views || outbox_in(write->graph)))
+        return;
+    const char *user = write->share.tried_as    ? write->share.tried_as
+                       : caller && caller->user ? caller->user
+                                                : write->op.coord->config->clickhouse_user;
+    json_t *writer = json_pack("{s:s, s:[]}", "user", user, "roles");
+    for (size_t i = 0; caller && i < caller->roles.n; i++)
+        json_array_append_new(json_object_get(writer, "roles"),
+                              json_string(caller->roles.items[i].value));
+    write->share.writer = json_dumps(writer, JSON_COMPACT);
+    json_decref(writer);
+}
+
+/* has_settings: as in struct view_writer. Sets op.error. */
+static int plan_views(struct coord_write *write, const struct caller_profile *profile,
+                      bool has_settings, struct view_plan *plan)
+{
+    if (write->rules == NULL)
+        return 0;
+    const struct coord *coord = write->op.coord;
+    const struct write_insert insert = insert_of(write);
+    json_t *told = json_loads(write->share.writer, 0, NULL), *role;
+    const char *user = told ? member_text(told, "user") : write->op.txn->record.user;
+    struct ch_params roles = {0};
+    size_t i;
+    json_array_foreach (json_object_get(told, "roles"), i, role)
+        ch_params_add(&roles, "role", json_string_value(role));
     const struct view_writer writer = {
         .graph = write->graph,
         .rules = write->rules,
-        .account = account,
+        .account = coord->config->clickhouse_user,
+        .version = coord->caps.version,
+        .user = {user ? user : coord->config->clickhouse_user, roles.items, roles.n},
+        .roles = told == NULL                    ? VIEW_ROLES_UNKNOWN
+                 : member_true(told, "has_left") ? VIEW_ROLES_MAY_BE_LOST
+                                                 : VIEW_ROLES_KNOWN,
+        .head = insert.head,
+        .is_parsed = insert.is_share || write->share.tried_as,
+        .has_settings = has_settings,
+        .computes = json_array_size(json_array_get(write->rules, RULES_SETTINGS)) &&
+                    write_settings_computes(&insert),
         .current = write_current_database(write),
-        .user = {user ? user : account, caller ? caller->roles.items : NULL,
-                 caller ? caller->roles.n : 0},
-        .is_share = write->share.hop > 0 || write->share.tried_as || write->batches,
         .is_foreign = write->share.is_foreign,
         .definers = write->share.definers,
         .cluster_user = write->share.user,
         .setting = setting_of,
-        .arg = &(struct profiled_insert){insert_of(write), profile},
+        .arg = &(struct profiled_insert){insert, profile},
     };
-    return write->rules ? view_readers_check(&writer, &write->op.error) : 0;
+    int code = view_readers_plan(&writer, plan, &write->op.error);
+    ch_params_clear(&roles);
+    json_decref(told);
+    return code;
+}
+
+static void rules_renewed(void *arg, int code, struct error *error, json_t *rules)
+{
+    struct coord_write *write = arg;
+    if (take_rules(write, code, error, rules))
+        op_goto(&write->op, write_profile);
+}
+
+/* Gives the write what its views need. False: it has ended the step, or will. */
+static bool follow_readers(struct coord_write *write, const struct caller_profile *profile)
+{
+    const struct ch_params *planned = &write->plan.settings;
+    name_writer(write);
+    view_plan_clear(&write->plan);
+    int code = plan_views(write, profile, write->batches, &write->plan);
+    if (code &&
+        (write->has_old_rules || json_is_true(json_array_get(write->rules, RULES_ARE_KEPT)))) {
+        error_clear(&write->op.error);
+        ask_rules(write, true, rules_renewed);
+        return false;
+    }
+    if (code) {
+        op_end(&write->op, code);
+        return false;
+    }
+    for (size_t i = write->settings.n; i-- > 0;)
+        if (ch_params_find(planned->items, planned->n, write->settings.items[i].name))
+            ch_params_remove(&write->settings, i);
+    ch_params_append(&write->settings, planned);
+    return true;
+}
+
+/* Fails if the INSERT has run with other filters than it would get now. Sets op.error. */
+static int check_filters(struct coord_write *write)
+{
+    struct view_plan now = {0};
+    int code = plan_views(write, NULL, true, &now);
+    const char *policy = code ? NULL : view_filters_differ(&write->plan.filters, &now.filters);
+    if (policy)
+        code = error_set(&write->op.error, CHXA_E_TARGET_HAS_VIEWS,
+                         "the row policy %s has changed what the materialized views of %s.%s read "
+                         "while they got these rows: write them again",
+                         policy, write->graph->tables[0].database, write->graph->tables[0].table);
+    view_plan_clear(&now);
+    return code;
 }
 
 static void rules_reloaded(void *arg, int code, struct error *error, json_t *rules)
@@ -360,8 +461,7 @@ static void rules_reloaded(void *arg, int code, struct error *error, json_t *rul
         error_move(&op->error, error);
     } else if (have_changed) {
         write->target->rules_until_ms = 0;
-        code =
-            check_readers(write, NULL, write->caller ? write->caller->user : op->txn->record.user);
+        code = check_filters(write);
         code = code ? code : write_previews_check_again(write);
     }
     write->retire |= code != 0;
@@ -373,9 +473,8 @@ static void rules_reloaded(void *arg, int code, struct error *error, json_t *rul
 
 bool write_reloads_rules(struct coord_write *write)
 {
-    struct coord *coord = write->op.coord;
     if (write->has_old_rules)
-        cluster_rules_load(coord, write->graph, false, rules_reloaded, write);
+        ask_rules(write, false, rules_reloaded);
     return write->has_old_rules;
 }
 
@@ -422,6 +521,8 @@ static void use_profile(struct coord_write *write, const struct caller_profile *
         op_end(op, op->error.code);
         return;
     }
+    if (!follow_readers(write, profile))
+        return;
     if (profile)
         write_settings_merge(profile, &write->settings);
     pass_on_preference(write, profile);
@@ -442,7 +543,6 @@ static void use_profile(struct coord_write *write, const struct caller_profile *
     if (write_name_check(write, &op->error) ||
         write_settings_check(&insert, profile, user, &op->error) ||
         write_settings_check_request(&insert, profile, write->caller, &op->error) ||
-        check_readers(write, profile, user) ||
         outbox_check_zone(&write->graph->tables[0], write->query, &write->head, write->share.types,
                           write->settings.items, write->settings.n, &op->error))
         op_end(op, op->error.code);
@@ -468,10 +568,11 @@ void write_profile(struct op *op)
     const struct write_insert insert = insert_of(write);
     const struct caller_profile *profile;
     struct caller_profile_key key;
-    if (write->batches) /* its writes have brought their settings along */
-        write_find_reads(write);
-    else if (!write_settings_key(&insert, write->caller, &key) && !follows_batches(write) &&
-             !outbox_in(write->graph))
+    if (write->batches) { /* its writes have brought their settings along */
+        if (follow_readers(write, NULL))
+            write_find_reads(write);
+    } else if (!write_settings_key(&insert, write->caller, &key) && !follows_batches(write) &&
+               !outbox_in(write->graph))
         use_profile(write, NULL);
     else if ((profile = caller_profile_get(op->coord->profiles, &key, profile_told, write)))
         use_profile(write, profile);

@@ -157,22 +157,16 @@ static const char *policy_for(const struct coord_write *write, const struct view
     return view_policies_differ(&(struct view_sight){write->rules, &read, user, &nobody, false});
 }
 
-/* Returns a row policy that limits one who may read the original. A swap has none. */
+/* Returns a row policy that limits the mirror's reads of the original. A swap has none; it only gets the
+ * filters that the write adds (view_filters.h). */
 static const char *policy_on(const struct coord_write *write, const struct view_swap *swap)
 {
-    const struct access_caller *caller = write->caller;
-    const char *name = caller && caller->user ? caller->user : write->op.txn->record.user;
     const struct view_user account = {.name = write->op.coord->config->clickhouse_user};
-    const struct view_user writer = {name, caller ? caller->roles.items : NULL,
-                                     caller ? caller->roles.n : 0};
     const char *policy = policy_for(write, swap, &account);
-    if (policy == NULL && name)
-        policy = policy_for(write, swap, &writer);
     for (size_t i = 0; i < write->graph->n_views; i++) {
         const struct view *view = &write->graph->views[i];
         for (size_t j = 0; policy == NULL && j < view->reads.n; j++) {
-            const struct view_read *read = &view->reads.items[j];
-            const char *definer = read->definer ? read->definer : view->definer;
+            const char *definer = view->reads.items[j].definer;
             if (definer)
                 policy = policy_for(write, swap, &(struct view_user){.name = definer});
         }

@@ -16,6 +16,7 @@
 #include "op/write/write_settings.h"
 #include "op/write/write_values.h"
 #include "op/write/write_watch.h"
+#include "scratch/view_readers.h"
 #include "sql/insert_head.h"
 
 struct coord_write {
@@ -70,6 +71,7 @@ struct coord_write {
     struct view_graph *graph;        /* a counted reference: the target and its views' targets */
     json_t *rules;                   /* of that graph: scratch/view_rules.h; or NULL */
     bool has_old_rules;              /* they were loaded for an earlier write */
+    struct view_plan plan;           /* what its views need under these rules */
     json_t *reads;                   /* see write_unseen.c; or NULL */
     struct write_previews *previews; /* of tables that it reads; or NULL */
     struct scratch *scratch; /* a scratch table for each table of the graph, then the previews */

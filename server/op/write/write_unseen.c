@@ -276,6 +276,22 @@ int write_check_unseen_on_shards(struct coord_write *write)
     return check_earlier_writes(write);
 }
 
+/* Adds the tables that the views' row filters read. Batches do not wait for these, so open ones count. */
+static int add_filter_reads(struct coord_write *write)
+{
+    const char *table;
+    json_t *view;
+    int code = 0;
+    json_object_foreach (write->plan.filters.reads, table, view) {
+        json_t *read = json_pack("{s:O, s:s}", "view", view, "table", table);
+        const struct ch_table *filled = batch_filled(write->op.txn, table);
+        if (code == 0 && filled && follows_batches(write))
+            code = miss(write, read, filled->database, table, "");
+        json_array_append_new(write->reads, read);
+    }
+    return code;
+}
+
 int write_check_reads(struct coord_write *write)
 {
     const struct place place = {write->graph, write->op.coord->config->node,
@@ -283,7 +299,9 @@ int write_check_reads(struct coord_write *write)
                                 write->share.hop == 0 && !txn_is_stream(write->op.txn)};
     json_decref(write->reads);
     write->reads = mem_made(json_array());
-    return add_reads(write, &place) ? write->op.error.code : check_earlier_writes(write);
+    if (add_reads(write, &place) || add_filter_reads(write))
+        return write->op.error.code;
+    return check_earlier_writes(write);
 }
 
 void write_find_reads(struct coord_write *write)

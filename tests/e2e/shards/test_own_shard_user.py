@@ -3,7 +3,7 @@
 
 import pytest
 
-from callers import PLAIN, insert, post, refused, taken, user
+from callers import PLAIN, insert, post, taken, user
 from shards import cluster_xml
 from tenants import BOSS, engine_name  # noqa: F401
 
@@ -55,31 +55,27 @@ def limit_view(engine, *more):
         engine.query(statement, settings={"user": "boss", "database": engine.database})
 
 
-def compare(shards, cluster_user, table, local, far, *words):
-    """A write stores `local` in the table, or is refused with the words where a direct INSERT stores `far`."""
+def compare(shards, cluster_user, table, local, far):
+    """A write stores `local` in the table, or `far` if ClickHouse would connect to itself."""
     here = shards.engines[0]
     shards.clickhouses.define(cluster_of("own", here, cluster_user))
     spread = here.make("spread", "k UInt8", f"ENGINE = Distributed(own, {shards.database}, t)")
     for writer, clause, settings, connects in WRITERS:
         for way in "direct", "writes", "batch":
             statement, case = f"INSERT INTO {spread} {clause} FORMAT TSV", (writer, clause, settings, way)
-            reply = insert(
+            insert(
                 way, here, shards.nodes[0], statement, b"1\n", user=writer, insert_distributed_sync=1, **settings
-            )
-            if way != "direct" and connects:
-                refused(reply, *words)
-            assert taken(here, table) == (local if not connects else far if way == "direct" else []), case
+            ).ok()
+            assert taken(here, table) == (far if connects else local), case
         if not clause and not settings:
-            found = diagnosis(shards, writer)
-            assert ('"failed"' in found) == connects, (writer, found)
-            assert not connects or all(word in found for word in words), (writer, found)
+            assert '"failed"' not in diagnosis(shards, writer), writer
 
 
 @pytest.mark.parametrize("account", ["default", "staging"])
 def test_that_users_settings(start_shards, account):
     shards = start_shards(users=USERS, profiles=PROFILES, clickhouse_user=account)
     table = shards.engines[0].make("t", "k UInt8, v UInt8 DEFAULT toHour(toDateTime(k))", PLAIN)
-    compare(shards, "tokyo", table, [b"1\t0"], [b"1\t9"], "the cluster's user tokyo", "session_timezone")
+    compare(shards, "tokyo", table, [b"1\t0"], [b"1\t9"])
 
 
 @pytest.mark.parametrize("account", ["default", "staging"])
@@ -87,7 +83,7 @@ def test_that_users_policies(start_shards, account):
     shards = start_shards(users=USERS, profiles=PROFILES, clickhouse_user=account)
     here, db = shards.engines[0], shards.database
     limit_view(here)
-    compare(shards, "link", shards.table("seen"), [b"3"], [b"1"], "the row policy p ON")
+    compare(shards, "link", shards.table("seen"), [b"3"], [b"1"])
     here.query(f"DROP ROW POLICY p ON {db}.allowed", settings={"user": "boss"})
     for way in "direct", "writes", "batch":
         statement = f"INSERT INTO {shards.table('spread')} FORMAT TSV"
@@ -113,13 +109,9 @@ def test_the_user_stays_behind_another_server(start_shards, entry):
         statement = f"INSERT INTO {spread} FORMAT TSV"
         return insert(way, here, shards.nodes[0], statement, b"1\n", user="ann", insert_distributed_sync=1)
 
-    send("direct").ok()
-    assert taken(there, shards.table("seen")) == [b"1"]
-    for way in "writes", "batch":
-        refused(send(way), "the row policy p ON")
-        assert taken(there, shards.table("seen")) == [], way
-    found = diagnosis(shards, "ann")
-    assert '"failed"' in found and "the row policy p ON" in found, found
+    for way in "direct", "writes", "batch":
+        send(way).ok()
+        assert taken(there, shards.table("seen")) == [b"1"], way
 
     there.query(f"DROP ROW POLICY p ON {db}.allowed", settings={"user": "boss"})
     assert '"failed"' not in diagnosis(shards, "ann")

@@ -20,7 +20,7 @@ class Lab:
     """Two servers. Each has a table t, whose view stores ALL in `seen`, or LIMITED under the policy."""
 
     def __init__(self, start_shards):
-        self.shards = start_shards(users=USERS, shard_access="node", clickhouse_user="staging")
+        self.shards = start_shards(users=USERS, shard_access="node", clickhouse_user="staging", access_cache_ms=0)
         self.here, self.there = self.shards.engines
         self.db = self.shards.database
         clusters = ""
@@ -56,8 +56,8 @@ class Lab:
         engine.query("SYSTEM RELOAD CONFIG")
         assert engine.query("SELECT count() FROM system.clusters WHERE user = 'link'").strip() == "0"
 
-    def compare(self, table, engine, direct, accepts, **settings):
-        """A write stores the rows of the direct INSERT, or nothing. The doctor knows which."""
+    def compare(self, table, engine, direct, accepts, depends_on_rows=False, **settings):
+        """A write stores the rows of the direct INSERT, or nothing. The doctor knows which, or warns."""
         statement = f"INSERT INTO {self.db}.{table} FORMAT TSV"
         node = self.shards.nodes[0]
         for way in "direct", "writes", "batch":
@@ -68,7 +68,8 @@ class Lab:
         if not settings:
             asked = {"database": self.db, "table": table, "user": "ann"}
             found = post(node.url, "/v1/doctor/table", b"", asked).ok().body.decode()
-            assert ('"failed"' not in found) if accepts else ('"failed"' in found and POLICY in found), found
+            verdict = '"warning"' if depends_on_rows else '"failed"'
+            assert ('"failed"' not in found) if accepts else (verdict in found and POLICY in found), found
 
 
 @pytest.fixture(name="lab")
@@ -81,7 +82,7 @@ def test_a_cluster_that_the_shard_does_not_know(lab):
     lab.spread(lab.here, "spread", "far_link")
     lab.forget_link(lab.there)
     lab.limit(lab.there, "link")
-    lab.compare("spread", lab.there, LIMITED, False)
+    lab.compare("spread", lab.there, LIMITED, True)
     lab.limit(lab.there, "dora")
     lab.compare("spread", lab.there, ALL, True)
 
@@ -92,7 +93,7 @@ def test_the_secret_is_that_of_the_senders_cluster(lab):
     for used, beside, has_secret in ("far_link", "far_secret", False), ("far_secret", "far_link", True):
         lab.spread(lab.here, "spread", used)
         lab.spread(lab.there, "beside", beside)
-        lab.compare("spread", lab.there, ALL if has_secret else LIMITED, has_secret)
+        lab.compare("spread", lab.there, ALL if has_secret else LIMITED, True)
 
 
 def test_with_a_secret_no_other_user_takes_part(lab):
@@ -110,6 +111,8 @@ def test_the_doctor_asks_for_the_writer(lab):
     lab.limit(lab.there, "staging", "t")
     lab.compare("spread", lab.there, ALL, True)
     lab.limit(lab.there, "ann")
+    lab.compare("spread", lab.there, LIMITED, True)
+    lab.limit(lab.there, "ann, staging", condition="k = 1 OR currentUser() != 'ann'")
     lab.compare("spread", lab.there, LIMITED, False)
 
 
@@ -135,7 +138,7 @@ def test_a_definer_before_the_distributed_table(lab, hops):
     lab.limit(lab.here, "ann", "unread")
     lab.compare("entry", lab.here, ALL, True)
     lab.limit(lab.here, "dora")
-    lab.compare("entry", lab.here, LIMITED, False)
+    lab.compare("entry", lab.here, LIMITED, False, depends_on_rows=True)
 
 
 def test_an_own_address_that_is_not_local(lab):
@@ -144,7 +147,7 @@ def test_an_own_address_that_is_not_local(lab):
     lab.spread(lab.here, "spread", "unseen")
     lab.compare("spread", lab.here, ALL, True)
     lab.limit(lab.here, "link")
-    lab.compare("spread", lab.here, LIMITED, False)
+    lab.compare("spread", lab.here, LIMITED, True)
 
 
 def test_a_join_at_an_own_address_that_is_not_local(lab):

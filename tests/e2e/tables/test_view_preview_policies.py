@@ -8,11 +8,13 @@ from rest import Client
 from tenants import DORAS, ONLY, ROWS, engine_name, fixture_tenants, view  # noqa: F401
 
 STAGED = b"3\tbob\n4\tann\n"
+ANNS = [b"1\tann", b"2\t", b"3\t", b"4\tann"]
 SHOWN = "CREATE VIEW w AS SELECT * FROM cust"
 CASES = {
     "all have the same filter": ((view(), ONLY + "ALL"), None),
-    "the writer is limited": ((view(), ONLY + "ann"), None),
-    "the definer is limited": ((DORAS, ONLY + "dora"), None),
+    "the writer is limited": ((view(), ONLY + "ann"), ANNS),
+    "the definer is limited": ((DORAS, ONLY + "dora"), ANNS),
+    "the writer is limited behind a plain view": ((SHOWN, view(joined="w"), ONLY + "ann"), ANNS),
     "behind a plain view": ((SHOWN, view(joined="w"), ONLY + "ann, staging"), None),
     "on a plain view": ((SHOWN, view(joined="w"), ONLY.replace("cust", "w") + "ann, staging"), None),
     "a joined view's definer is limited": (

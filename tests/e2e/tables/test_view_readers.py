@@ -33,16 +33,9 @@ REFRESHED = (
     " AS SELECT k, '' AS tenant FROM mid",
     view(joined="r"),
 )
-POLICY, SETTING = "the row policy p ON", "join_use_nulls"
+POLICY = "the row policy p ON"
 DIFFERENT = {
-    "the caller's policy": (ANNS, POLICY, ONLY + "ann", view()),
     "the account's policy": (ALL, POLICY, ONLY + "ALL EXCEPT ann", view()),
-    "on the source": (ALL[:1], POLICY, "CREATE ROW POLICY p ON ev USING k = 1 TO ALL", view()),
-    "on the database": (ALL[:1], POLICY, "CREATE ROW POLICY p ON {db}.* USING k = 1 TO ann", view()),
-    "restrictive": (ANNS, POLICY, "CREATE ROW POLICY p ON cust USING k = 1 AS RESTRICTIVE TO ann", view()),
-    "a role's role": (ANNS, POLICY, ONLY + "tenants", "GRANT tenants TO staff", "GRANT staff TO ann", view()),
-    "behind a plain view": (ANNS, POLICY, ONLY + "ann", "CREATE VIEW w AS SELECT * FROM cust", view(joined="w")),
-    "behind a view with parameters": (ANNS, POLICY, ONLY + "ann", CALLED, view(joined="{db}.w(least = 0)")),
     "behind Merge": (ANNS, POLICY, OWN, "CREATE TABLE m AS cust ENGINE = Merge({db}, '^cu')", view(joined="m")),
     "behind Merge over a plain view": (
         ANNS,
@@ -69,15 +62,23 @@ DIFFERENT = {
         "CREATE ROW POLICY q ON cust USING k IN (SELECT k FROM {db}.shown) TO ALL",
         view(),
     ),
-    "the definer's policy": (ANNS, POLICY, ONLY + "dora", DORAS),
     "the caller under a definer": (ANNS, POLICY, OWN, view("DEFINER = staging")),
-    "an earlier definer's policy": (ANNS, POLICY, ONLY + "dora", *BEHIND_DORA),
     "no security": (ALL, POLICY, ONLY + "ALL", view("SQL SECURITY NONE")),
-    "the definer's setting": (NULLS, SETTING, NULLING, DORAS),
-    "an earlier definer's setting": (NULLS, SETTING, NULLING, *BEHIND_DORA),
+}
+EQUAL = {
+    "the caller's policy": (ANNS, ONLY + "ann", view()),
+    "on the source": (ALL[:1], "CREATE ROW POLICY p ON ev USING k = 1 TO ALL", view()),
+    "on the database": (ALL[:1], "CREATE ROW POLICY p ON {db}.* USING k = 1 TO ann", view()),
+    "restrictive": (ANNS, "CREATE ROW POLICY p ON cust USING k = 1 AS RESTRICTIVE TO ann", view()),
+    "a role's role": (ANNS, ONLY + "tenants", "GRANT tenants TO staff", "GRANT staff TO ann", view()),
+    "behind a plain view": (ANNS, ONLY + "ann", "CREATE VIEW w AS SELECT * FROM cust", view(joined="w")),
+    "behind a view with parameters": (ANNS, ONLY + "ann", CALLED, view(joined="{db}.w(least = 0)")),
+    "the definer's policy": (ANNS, ONLY + "dora", DORAS),
+    "an earlier definer's policy": (ANNS, ONLY + "dora", *BEHIND_DORA),
+    "the definer's setting": (NULLS, NULLING, DORAS),
+    "an earlier definer's setting": (NULLS, NULLING, *BEHIND_DORA),
     "a profile of the definer's role": (
         NULLS,
-        SETTING,
         "CREATE SETTINGS PROFILE OR REPLACE nulls SETTINGS join_use_nulls = 1",
         "CREATE SETTINGS PROFILE OR REPLACE heir SETTINGS INHERIT nulls TO staff",
         "GRANT staff TO dora",
@@ -85,13 +86,10 @@ DIFFERENT = {
     ),
     "the definer's constraint": (
         ALL,
-        SETTING,
         "ALTER USER dora SETTINGS join_use_nulls CONST",
         "ALTER USER ann SETTINGS join_use_nulls = 1",
         DORAS,
     ),
-}
-EQUAL = {
     "one filter for all": (ANNS, ONLY + "ALL", view()),
     "another user's policies": (ALL, ONLY + "dora", "CREATE ROW POLICY p ON ev USING 0 TO dora", view()),
     "a view with parameters": (ANNS, ONLY + "ALL", CALLED, view(joined="{db}.w(least = 0)")),
@@ -120,7 +118,7 @@ def test_a_view_with_parameters_in_the_current_database(tenants):
     tenants.run(CALLED, "CREATE VIEW x AS SELECT k, tenant FROM numbers(1) AS n, w(least = 0) AS w", view(joined="x"))
     tenants.gives(ALL, database=database)
     tenants.run(ONLY + "ann")
-    tenants.gives(ANNS, POLICY, database=database)
+    tenants.gives(ANNS, database=database)
 
 
 @pytest.mark.slow
@@ -132,7 +130,7 @@ def test_a_view_with_parameters_in_another_current_database(tenants):
     tenants.run(CALLED.replace(" w ", f" {other}.w ").replace("cust", f"{other}.cust"))
     tenants.gives(ALL, database=other)
     tenants.run("DROP ROW POLICY p ON cust", ONLY.replace("cust", f"{other}.cust") + "ann")
-    tenants.gives(ANNS, POLICY, database=other)
+    tenants.gives(ANNS, database=other)
     tenants.gives(ALL, database=tenants.engine.database)
     tenants.run(f"DROP DATABASE {other}")
 
@@ -162,7 +160,8 @@ def test_the_usual_policy_for_tenants(tenants):
     assert POLICY in tenants.finding("ann", 7)["message"]
     finding = tenants.finding("staging", 0)
     assert finding["status"] == "warning" and POLICY in finding["message"]
-    manual = (servers.ROOT / "deploy/docs/views.md").read_text().split("```sql\n")[1].split(";\n```")[0]
+    section = (servers.ROOT / "deploy/docs/views.md").read_text().split("## Row policies")[1]
+    manual = section.split("```sql\n")[1].split(";\n```")[0]
     for theirs, ours in ("shop.customers", "cust"), ("shop.named", "v"), ("chxa", "staging"):
         manual = manual.replace(theirs, ours)
     tenants.run(*manual.split(";"))
@@ -191,8 +190,8 @@ def test_as_directly(tenants, case):
 def test_the_roles_in_force(tenants):
     tenants.run(ONLY + "tenants", "GRANT tenants, staff TO ann", "SET DEFAULT ROLE staff TO ann", view())
     tenants.gives(ALL)
-    tenants.gives(ANNS, POLICY, role="tenants")
-    assert tenants.finding("ann", 0)["status"] == "warning"
+    tenants.gives(ANNS, role="tenants")
+    assert tenants.finding("ann", 0)["status"] == "ok"
 
 
 @pytest.mark.slow
@@ -200,7 +199,7 @@ def test_a_write_with_the_definers_value(tenants):
     tenants.run(NULLING, DORAS)
     tenants.gives(NULLS, join_use_nulls="true")
     tenants.gives(NULLS, user="dora")
-    tenants.gives(NULLS, SETTING, join_use_nulls=0)
+    tenants.gives(NULLS, join_use_nulls=0)
 
 
 @pytest.mark.slow
@@ -227,16 +226,12 @@ def test_on_shards(start_shards):
     shards.query_all(f"CREATE TABLE dbnames.cust {PLAIN} AS SELECT arrayJoin([1, 2, 3]) AS k")
     select = "SELECT k FROM {db}.t_local WHERE k IN dbnames.cust"
     shards.query_all(f"CREATE MATERIALIZED VIEW {{db}}.v {PLAIN} AS {select}")
-    ann, bob = (Client(shards.nodes[0].url, headers={"X-ClickHouse-User": name}) for name in ("ann", "bob"))
-    for k in (2, 3):
-        ann.begin(f"ann{k}").ok(201)
-        answer = ann.write(f"ann{k}", f"INSERT INTO {table} FORMAT TSV", b"%d\n" % k)
-        assert "row policy ann ON dbnames.cust" in answer.fails("TARGET_HAS_VIEWS").error["message"]
-        ann.rollback(f"ann{k}").ok()
-    bob.begin("bob").ok(201)
-    bob.write("bob", f"INSERT INTO {table} FORMAT TSV", ROWS).ok()
-    bob.commit("bob").ok()
-    assert shards.counts("v") == [1, 2]
+    for name, counts in ("ann", [0, 1]), ("bob", [1, 3]):
+        client = Client(shards.nodes[0].url, headers={"X-ClickHouse-User": name})
+        client.begin(name).ok(201)
+        client.write(name, f"INSERT INTO {table} FORMAT TSV", ROWS).ok()
+        client.commit(name).ok()
+        assert shards.counts("v") == counts
 
 
 @pytest.mark.slow
@@ -250,9 +245,10 @@ def test_a_policy_that_is_made_between_two_writes(tenants, xid, batch, limited):
     assert not batch or first["batched"]
     tenants.run(ONLY + limited)
     second, end = ann.write(xid, tenants.insert, b"2\n"), ann.commit(xid)
-    if limited == "ann":
-        assert POLICY in (end if second.status == 200 else second).error["message"]
-    assert tenants.seen() == (ALL[:2] if limited == "dora" else ALL[:1] if end.status == 200 else [])
+    if limited == "ann" and batch:
+        assert second.ok() and POLICY in end.error["message"] and tenants.seen() == []
+    else:
+        assert tenants.seen() == (ANNS if limited == "ann" else ALL)[:2]
 
 
 @pytest.mark.slow
@@ -435,7 +431,7 @@ def test_a_second_hop(start_shards, case):
 @pytest.mark.own_account
 def test_the_clusters_own_user(start_shards):
     """Its settings change the rows. Its grants only make a direct INSERT fail."""
-    shards = start_shards(users=BOSS + user("ann"))
+    shards = start_shards(users=BOSS + user("ann"), access_cache_ms=0)
     here, there = shards.engines
 
     def run(*statements):
@@ -462,8 +458,8 @@ def test_the_clusters_own_user(start_shards):
     gives("writes", "t", ALL)
     run("ALTER USER link SETTINGS join_use_nulls = 1")
     gives("direct", "t", NULLS)
-    refused(gives("writes", "t", []), "the cluster's user link", SETTING)
-    assert SETTING in str(Tool(shards.nodes[0].url).json("doctor", f"{shards.database}.t", "--user", "ann", exit=7))
+    gives("writes", "t", NULLS)
+    Tool(shards.nodes[0].url).json("doctor", f"{shards.database}.t", "--user", "ann", exit=0)
     for way in "direct", "writes":
         gives(way, "t", NULLS, join_use_nulls=1)
         gives(way, "other", ALL)
@@ -510,8 +506,9 @@ def test_the_callers_policy_in_spite_of_a_definer(start_shards, cluster, place, 
     run(there, "CREATE ROW POLICY p ON cust USING k = 1 TO ann")
     write("direct").ok()
     assert taken(home, shards.table("seen")) == ([b"1"] if holds else [b"1", b"2"])
-    assert refused(write("writes"), POLICY, "in spite of a DEFINER") if holds else write("writes").ok()
-    assert taken(home, shards.table("seen")) == ([] if holds else [b"1", b"2"])
+    is_refused = holds and home is here  # a filter cannot follow a read to another server
+    assert refused(write("writes"), POLICY, "in spite of a DEFINER") if is_refused else write("writes").ok()
+    assert taken(home, shards.table("seen")) == ([] if is_refused else [b"1"] if holds else [b"1", b"2"])
 
 
 @pytest.mark.slow
@@ -549,7 +546,7 @@ COMPUTED = (
 @pytest.mark.slow
 @pytest.mark.own_account
 def test_the_clusters_own_user_without_views(start_shards):
-    shards = start_shards(users=BOSS + user("ann"))
+    shards = start_shards(users=BOSS + user("ann"), access_cache_ms=0)
     here, there = shards.engines
 
     def make(name, settings, columns):
@@ -578,12 +575,11 @@ def test_the_clusters_own_user_without_views(start_shards):
         if differs:
             there.query(f"INSERT INTO {table} (k) SELECT '1.7091'")
             assert stored(table) != direct, columns
-            refused(write("writes", name), f"the cluster's user {name}", *settings)
-        write("writes", name, **(settings if differs else {}))
+        assert (write("writes", name).status == 200) == ("CONSTRAINT" not in columns)
         assert stored(table) == direct, columns
     last = here.make("last", COMPUTED[0][1], PLAIN)
     there.query(f"DROP TABLE {make('hop', TOKYO, 'k String')}")
     there.make("hop", "k String", f"ENGINE = Distributed(first, {shards.database}, last)")
-    write("direct", "hop", "default").ok()
-    assert taken(here, last) == [b"1.7091\t9"]
-    refused(write("writes", "hop", "default"), "the cluster's user hop")
+    for way in "direct", "writes":
+        write(way, "hop", "default").ok()
+        assert taken(here, last) == [b"1.7091\t9"]

@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "op/shards/peers.h"
+#include "op/shards/shards_state.h"
 #include "op/shards/views/cluster_tell.h"
 #include "op/shards/views/cluster_visits.h"
 #include "op/txn/coordinator.h"
@@ -23,7 +24,7 @@
 struct inquiry {
     struct coord *coord;
     struct view_graph *graph;
-    bool wants_settings;
+    struct view_rules_wants wants;
     /* Each by its text, so that none runs twice. A further one has the view and the cluster of the
      * first on its way, the number of `hops` since, and `lacks_roles` after one without a secret. */
     json_t *visits;
@@ -117,8 +118,8 @@ static void one_ended(struct inquiry *inquiry)
     json_object_foreach (inquiry->visits, text, visit)
         if (has_our_reader(visit) && !member_true(inquiry->told, member_text(visit, "shard")))
             note(inquiry, visit, "untold");
-    view_rules_load(inquiry->coord->client, inquiry->graph, inquiry->found, inquiry->wants_settings,
-                    inquiry_end, inquiry);
+    view_rules_load(inquiry->coord->client, inquiry->graph, inquiry->found, inquiry->wants,
+                    &inquiry->coord->shards->rules, inquiry_end, inquiry);
 }
 
 /* ---- the answers ---- */
@@ -267,13 +268,13 @@ static void visits_listed(void *arg, int code, struct error *error, json_t *visi
     one_ended(inquiry);
 }
 
-void cluster_rules_load(struct coord *coord, struct view_graph *graph, bool wants_settings,
-                        view_rules_cb *done, void *arg)
+void cluster_rules_load(struct coord *coord, struct view_graph *graph,
+                        struct view_rules_wants wants, view_rules_cb *done, void *arg)
 {
     struct inquiry *inquiry = mem_alloc(sizeof *inquiry);
     *inquiry = (struct inquiry){.coord = coord,
                                 .graph = view_graph_hold(graph),
-                                .wants_settings = wants_settings,
+                                .wants = wants,
                                 .visits = mem_made(json_object()),
                                 .told = mem_made(json_object()),
                                 .found = mem_made(json_array()),

@@ -19,8 +19,7 @@
 #include "op/coord.h"
 #include "scratch/view_rules.h"
 
-/* wants_settings: as for view_rules_load. */
-void cluster_rules_load(struct coord *coord, struct view_graph *graph, bool wants_settings,
-                        view_rules_cb *done, void *arg);
+void cluster_rules_load(struct coord *coord, struct view_graph *graph,
+                        struct view_rules_wants wants, view_rules_cb *done, void *arg);
 
 #endif
