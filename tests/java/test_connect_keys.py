@@ -190,7 +190,7 @@ def test_delete_that_may_be_whole(engine, node, connect, logged, old, key):
     table = engine.make("t", COLUMNS, f"{REPLACING} ORDER BY (s, at, n)")
     events = [{**one, "test.key": key} for one in (event(1, None, old), event(2, old, None))]
     assert connect.load(node, events, DEBEZIUM) == {}
-    assert (engine.count(f"{table} FINAL"), logged("may have only the primary key")) == (0, 1)
+    assert (engine.count(f"{table} FINAL"), logged("FINAL may not show the source")) == (0, 1)
 
 
 @pytest.mark.slow

@@ -3,7 +3,7 @@
 
 import pytest
 
-from conftest import OUT, options
+from conftest import options
 from connect_driver import DEAD_LETTERS, Connect
 from flink_jobs import UPDATES, succeed
 from tenants import BOSS
@@ -140,19 +140,6 @@ def test_update_that_changes_the_sorting_key(engine, node, connect_to, clauses, 
         now[n] = row
     assert connect_to(engine.database).load(node, events + (events[4:5] if step else events[4:]), DEBEZIUM) == {}
     assert engine.query(f"SELECT n, s FROM {table} FINAL ORDER BY n") == "1\t02-09\n2\t01-09\n3\t01-02\n"
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize(
-    ("key", "warning"), [("(s, n)", "has more than the source's primary key"), ("s", "lacks a column of the source's")]
-)
-def test_warning_where_events_prove_no_loss(engine, node, connect_to, key, warning):
-    engine.make("t", CHANGES, f"ENGINE = {REPLACING} ORDER BY {key}")
-    events = [{**update(lsn, n=1, s="a"), "test.key": {"n": 1}} for lsn in (1, 2)]
-    connect = connect_to(engine.database)
-    before = (OUT / "driver.log").stat().st_size
-    assert connect.load(node, events, DEBEZIUM) == {}
-    assert (OUT / "driver.log").read_bytes()[before:].decode().count(f"its ORDER BY {warning}") == 1
 
 
 @pytest.mark.slow

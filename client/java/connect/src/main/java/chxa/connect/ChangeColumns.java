@@ -10,24 +10,15 @@ import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
-import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Supplier;
-import java.util.regex.Matcher;
-import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 import org.apache.kafka.connect.errors.ConnectException;
 import org.apache.kafka.connect.errors.DataException;
-import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 
 /** The columns of a table that say which row a change event replaces, and whether it deletes it. Thread-safe. */
 final class ChangeColumns {
-    private static final Logger LOG = LoggerFactory.getLogger(ChangeColumns.class);
     private static final String VERSION = "_version";
     private static final String DELETED = "is_deleted";
-    private static final String NAME = "(`[^`]+`|[\\w.]+)";
-    private static final Pattern ENGINE = Pattern.compile(
-        "\\w*ReplacingMergeTree\\((?:" + Destinations.LITERAL + ", )*" + NAME + "(?:, " + NAME + ")?\\)");
 
     private final String table;
     private final List<String> versions = new ArrayList<>(); // these get the position in the log
@@ -37,19 +28,17 @@ final class ChangeColumns {
     private final boolean isLog; // it stores a delete as one more row
     private final Set<String> required = new HashSet<>(); // fields of the source whose null becomes a zero
     private final List<SortingKey> keys = new ArrayList<>(); // of the tables that replace rows and get the deletes
-    private final Set<String> unchecked; // why there may be more of them
-    private final Set<String> warnings = ConcurrentHashMap.newKeySet();
-    private volatile SortingKey.OldRows oldRows = SortingKey.OldRows.UNKNOWN;
+    private final FinalPromise promise;
+    private volatile boolean lacksOldRows; // the last update came without one
 
     ChangeColumns(TableSchema schema, Destinations destinations) {
         table = schema.name();
         Map<String, ClickHouseType> columns = schema.columns();
         Destination.Definition stored = destinations.all.get(schema.isDistributed() ? 1 : 0).table;
         isLog = !stored.engine.matches(".*ReplacingMergeTree|Null");
-        Matcher engine = ENGINE.matcher(stored.engineFull);
-        engineVersion = engine.lookingAt() ? unquoted(engine.group(1)) : null;
+        engineVersion = stored.version();
         engineVersionHasDefault = schema.hasDefault(engineVersion);
-        boolean hasBoth = engineVersion != null && engine.group(2) != null;
+        boolean hasBoth = stored.mark() != null;
         if (columns.containsKey(VERSION)) {
             versions.add(VERSION);
         }
@@ -57,7 +46,7 @@ final class ChangeColumns {
             && (versions.isEmpty() || !engineVersionHasDefault)) {
             versions.add(engineVersion);
         }
-        deleted = hasBoth && columns.containsKey(unquoted(engine.group(2))) ? unquoted(engine.group(2))
+        deleted = hasBoth && columns.containsKey(stored.mark()) ? stored.mark()
             : columns.containsKey(DELETED) ? DELETED : null;
         columns.forEach((name, type) -> {
             if (!type.name().equals("Nullable") && !schema.hasDefault(name) && !versions.contains(name)
@@ -68,27 +57,15 @@ final class ChangeColumns {
         for (Destination one : destinations.all) {
             if (one.table.engine.endsWith("ReplacingMergeTree")
                 && (!one.isBehindView || deleted != null && one.gets(deleted))) {
-                Matcher its = ENGINE.matcher(one.table.engineFull);
-                keys.add(new SortingKey(one, its.lookingAt() && its.group(2) != null, this::warn));
+                keys.add(new SortingKey(one));
             }
         }
-        unchecked = destinations.unknown;
+        promise = new FinalPromise(destinations, versions, deleted);
     }
 
     List<Object> names() {
-        return Arrays.asList(versions, engineVersion, deleted, isLog, unchecked,
+        return Arrays.asList(versions, engineVersion, deleted, isLog, promise.names(),
             keys.stream().map(SortingKey::names).collect(Collectors.toList()));
-    }
-
-    /** Once, of a loss that the events do not prove. */
-    private void warn(String text) {
-        if (warnings.add(text)) {
-            LOG.warn("{}", text);
-        }
-    }
-
-    private static String unquoted(String name) {
-        return name.replace("`", "");
     }
 
     /**
@@ -100,6 +77,7 @@ final class ChangeColumns {
      */
     Map<String, Object> reach(Map<String, Object> fields, ChangeEvent event, Supplier<Map<String, Object>> before,
         LiveRows live) {
+        promise.warnOnce(event.primaryKey(), fields.keySet());
         for (SortingKey key : keys) {
             if (!key.destination.isBehindView && key.lacksPrimaryKey(fields, event) && key.engineDeletes
                 && !live.add(event, key.values(fields))) {
@@ -111,16 +89,15 @@ final class ChangeColumns {
         if (!event.isUpdate() && !event.isDelete()) {
             return null;
         }
-        unchecked.forEach(why -> warn(table + ": updates and deletes may miss their rows in other tables: " + why));
         List<SortingKey> copies = new ArrayList<>(keys);
         copies.removeIf(key -> key.destination.isBehindView && !key.isCopy(fields, event, versionFields()));
         if (event.isDelete()) {
             if (deleted != null) {
-                copies.forEach(key -> key.checkDelete(fields, event, required, oldRows));
+                copies.forEach(key -> key.checkDelete(fields, event, required, lacksOldRows));
             }
             return null;
         }
-        oldRows = event.before() == null ? SortingKey.OldRows.NOT_LOGGED : SortingKey.OldRows.LOGGED;
+        lacksOldRows = event.before() == null;
         return oldRow(fields, event, before, copies);
     }
 
@@ -148,13 +125,12 @@ final class ChangeColumns {
             return null;
         }
         if (deleted == null || keepsAll) {
-            String why = " the ORDER BY of its row in " + moved.destination.table.name + ", and " + table + " cannot "
-                + "store the delete of the old row: " + (keepsAll ? "it keeps every event. Order the view's target by "
-                + "the primary key only" : "add the column is_deleted UInt8");
             if (isCertain) {
-                throw new ConnectException("an update changes" + why);
+                throw new ConnectException("an update changes the ORDER BY of its row in "
+                    + moved.destination.table.name + ", and " + table + " cannot store the delete of the old row: "
+                    + (keepsAll ? "it keeps every event. Order the view's target by the primary key only"
+                        : "add the column is_deleted UInt8"));
             }
-            warn("an update may have changed" + why);
             return null;
         }
         // If the key is the same, the delete must lose against the new row. Between partitions, a tie is not enough.

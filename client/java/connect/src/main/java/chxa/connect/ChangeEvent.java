@@ -124,10 +124,6 @@ final class ChangeEvent {
         return get(get(envelope, "source"), "lsn") instanceof Number;
     }
 
-    boolean hasSchema() {
-        return envelope instanceof Struct;
-    }
-
     /**
      * Whether a field of the row has what Debezium sends for a column that the database has not logged: a null, a zero,
      * or the column's default. Only a schema tells the default.

@@ -8,6 +8,8 @@ import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 
 /** A table that the rows of an INSERT reach, and the fields of which it makes its columns. Immutable. */
@@ -22,14 +24,35 @@ final class Destination {
 
     /** What ClickHouse shows of a table. */
     static final class Definition {
+        private static final String NAME = "(`[^`]+`|[\\w.]+)";
+        private static final Pattern REPLACING = Pattern.compile(
+            "\\w*ReplacingMergeTree\\((?:" + Destinations.LITERAL + ", )*" + NAME + "(?:, " + NAME + ")?\\)");
+
         String name;
         String engine;
         String engineFull;
         String sortingKey;
+        /** Of the table, or of a column. */
+        boolean hasTtl;
         /** Those that {@code SELECT *} has. */
         final Set<String> ordinary = new LinkedHashSet<>();
         /** Of the columns that have a default or are computed. */
         final Map<String, String> expressions = new HashMap<>();
+
+        /** The column that a ReplacingMergeTree names as its version; null: none. */
+        String version() {
+            return argument(1);
+        }
+
+        /** Likewise, as the mark of a delete. */
+        String mark() {
+            return argument(2);
+        }
+
+        private String argument(int number) {
+            Matcher found = REPLACING.matcher(engineFull);
+            return found.lookingAt() && found.group(number) != null ? found.group(number).replace("`", "") : null;
+        }
 
         Set<String> columns() {
             Set<String> all = new LinkedHashSet<>(ordinary);
@@ -108,6 +131,12 @@ final class Destination {
         if (from != null || fields.get(column) == null) {
             inputs.getOrDefault(column, Set.of()).forEach(input -> follow(input, fields, seen, found));
         }
+    }
+
+    /** Whether a view's WHERE, or a Distributed table behind a view, decides where an event arrives. */
+    boolean isSelective() {
+        return !filtered.isEmpty() || from != null
+            && (from.isSelective() || from.isBehindView && from.table.engine.equals("Distributed"));
     }
 
     /** Whether rows arrive with this field, whatever its value is. */

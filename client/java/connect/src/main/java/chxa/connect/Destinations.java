@@ -47,6 +47,7 @@ final class Destinations {
         this.client = client;
         this.followsViews = followsViews;
         Destination.Definition table = definition(schema, schema.engine(), schema.engineFull(), schema.sortingKey());
+        table.hasTtl = hasTtl(name);
         Destination first = new Destination(table, null, Map.of(), null);
         all.add(first);
         if (route != null) { // the node tells its engine and key even to a user who may not see it
@@ -176,6 +177,7 @@ final class Destinations {
         }
         Destination.Definition table =
             definition(quoted(name), about.text("engine"), about.text("engine_full"), about.text("sorting_key"));
+        table.hasTtl = hasTtl(name);
         for (List<String> column : lists(about, "columns")) {
             if (!column.get(1).matches("MATERIALIZED|ALIAS")) {
                 table.ordinary.add(column.get(0));
@@ -185,6 +187,11 @@ final class Destinations {
             }
         }
         return table;
+    }
+
+    private boolean hasTtl(List<String> name) throws ChxaException {
+        return ask(name).stream()
+            .anyMatch(atNode -> LITERAL.matcher(atNode.text("create_table_query")).replaceAll("''").contains(" TTL "));
     }
 
     /** The answers of the nodes that have it. A shard may have views of its own. */

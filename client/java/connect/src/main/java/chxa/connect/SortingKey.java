@@ -9,7 +9,6 @@ import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
-import java.util.function.Consumer;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import java.util.stream.Collectors;
@@ -20,7 +19,7 @@ import org.apache.kafka.connect.errors.DataException;
  * table's ORDER BY, and the source by its primary key, and the two may differ. Thread-safe.
  */
 final class SortingKey {
-    static final String ADVICE = ". In PostgreSQL, set REPLICA IDENTITY FULL on the table";
+    private static final String ADVICE = ". In PostgreSQL, set REPLICA IDENTITY FULL on the table";
     private static final Pattern TTL = Pattern.compile(" TTL (.*?)(?: SETTINGS |$)");
     /** These rules do not remove every row that has expired. */
     private static final Pattern KEEPS_ROWS = Pattern.compile(" (TO DISK|TO VOLUME|RECOMPRESS|WHERE) ");
@@ -28,7 +27,6 @@ final class SortingKey {
     final Destination destination;
     /** Whether the engine names the mark of a delete, as that of a copy of the source does. */
     final boolean engineDeletes;
-    private final Consumer<String> warn;
     private final List<Set<String>> elements = new ArrayList<>(); // of ORDER BY: the columns that each one names
     private final Set<String> columns = new LinkedHashSet<>(); // all of these
     private final Set<String> bare; // the fields that are elements themselves
@@ -37,13 +35,9 @@ final class SortingKey {
     /** Whether an update gives its row another key. KEPT: the table is a history, and keeps the old row. */
     enum Move { NO, KEPT, PERHAPS, YES }
 
-    /** What the last update has shown of the old rows in PostgreSQL's log. */
-    enum OldRows { UNKNOWN, LOGGED, NOT_LOGGED }
-
-    SortingKey(Destination destination, boolean engineDeletes, Consumer<String> warn) {
-        this.engineDeletes = engineDeletes;
+    SortingKey(Destination destination) {
+        engineDeletes = destination.table.mark() != null;
         this.destination = destination;
-        this.warn = text -> warn.accept(destination.table.name + ": " + text);
         Destination.Definition table = destination.table;
         SqlText.split(table.sortingKey).forEach(element -> elements.add(table.namedIn(element)));
         elements.forEach(columns::addAll);
@@ -83,29 +77,15 @@ final class SortingKey {
 
     /** Other columns may be unique as well, so this alone proves no loss. */
     boolean lacksPrimaryKey(Map<String, Object> fields, ChangeEvent event) {
-        boolean lacks = !destination.sources(columns, fields).containsAll(event.primaryKey());
-        if (lacks) {
-            warn.accept("its ORDER BY lacks a column of the source's primary key. Rows that differ only there replace "
-                + "each other");
-        }
-        return lacks;
+        return !destination.sources(columns, fields).containsAll(event.primaryKey());
     }
 
     /** A view's target may also be a history, or have the latest row of each group. Then events go in as they are. */
     boolean isCopy(Map<String, Object> fields, ChangeEvent event, List<String> versions) {
         Set<String> primary = event.primaryKey();
         Set<String> sources = destination.sources(columns, fields);
-        if (fields().stream().anyMatch(versions::contains)) {
-            return false;
-        }
-        if (!primary.isEmpty() && sources.containsAll(primary)
-            && (primary.containsAll(sources) || engineDeletes && behind(primary).isEmpty())) {
-            return true;
-        }
-        warn.accept("updates and deletes may miss their rows in this target of a view. If it is meant as a copy of the "
-            + "source, end its ORDER BY with the primary key, name the mark of a delete in its engine, and keep the "
-            + "records' keys");
-        return false;
+        return fields().stream().noneMatch(versions::contains) && !primary.isEmpty() && sources.containsAll(primary)
+            && (primary.containsAll(sources) || engineDeletes && behind(primary).isEmpty());
     }
 
     /**
@@ -127,23 +107,15 @@ final class SortingKey {
         if (fields().stream().anyMatch(versions::contains)) {
             return Move.KEPT;
         }
-        Set<String> sources = destination.sources(columns, fields);
-        Set<String> primary = update.primaryKey();
         if (update.before() == null) {
-            if (!primary.isEmpty() && !primary.containsAll(sources)) {
-                warn.accept("its ORDER BY has more than the source's primary key, and updates come without the old "
-                    + "row. If one changes such a column, the old row stays" + ADVICE);
-            }
             return Move.NO;
         }
+        Set<String> sources = destination.sources(columns, fields);
         sources.removeIf(field -> !update.changes(field));
         if (sources.isEmpty()) {
             return Move.NO;
         }
-        if (destination.sources(behind(primary), fields).stream().anyMatch(sources::contains)) {
-            warn.accept("an update has changed a column behind the source's primary key in its ORDER BY. The old row "
-                + "stays, for such a table may be meant to keep every version. If it is not, order by the primary key "
-                + "only");
+        if (destination.sources(behind(update.primaryKey()), fields).stream().anyMatch(sources::contains)) {
             return Move.KEPT;
         }
         return sources.stream().anyMatch(bare::contains) ? Move.YES : Move.PERHAPS;
@@ -151,9 +123,10 @@ final class SortingKey {
 
     /**
      * @param required the fields whose null becomes a zero
+     * @param lacksOldRows whether the last update came without its old row
      * @throws DataException if the delete would hit another row, or expire before its own
      */
-    void checkDelete(Map<String, Object> fields, ChangeEvent delete, Set<String> required, OldRows oldRows) {
+    void checkDelete(Map<String, Object> fields, ChangeEvent delete, Set<String> required, boolean lacksOldRows) {
         String owner = destination.isBehindView ? destination.table.name + "'s " : "the table's ";
         for (String field : fields()) {
             if (fields.get(field) == null && required.contains(field)) {
@@ -170,19 +143,12 @@ final class SortingKey {
         Set<String> primary = delete.fieldsOfKey();
         Set<String> logged = primary.isEmpty() ? fields() : primary;
         for (String field : needed) {
-            boolean isLeftOut = !primary.isEmpty() && oldRows == OldRows.NOT_LOGGED && delete.isPlaceholder(field);
+            boolean isLeftOut = !primary.isEmpty() && lacksOldRows && delete.isPlaceholder(field);
             if (!logged.contains(field) && (isLeftOut || delete.hasValuesOnlyIn(logged))) {
                 throw new DataException("the delete lacks " + field + ", on which " + owner + (sorting.contains(field)
                     ? "ORDER BY depends, so the row would stay" + ADVICE + ", or order by the primary key only"
                     : "TTL depends, so the delete would expire and the row would come back" + ADVICE));
             }
-        }
-        // Without a schema, any value may be the column's default. A single field is taken to be the primary key.
-        boolean mayBeDefault = !delete.hasSchema() && (!primary.isEmpty() || needed.size() > 1);
-        if (oldRows != OldRows.LOGGED && needed.stream().anyMatch(field -> !primary.contains(field)
-            && (mayBeDefault || primary.isEmpty() && delete.isPlaceholder(field)))) {
-            warn.accept("deletes may have only the primary key, and then miss their rows. The connector can tell that "
-                + "only if the events have schemas, and the records have keys" + ADVICE);
         }
     }
 }
