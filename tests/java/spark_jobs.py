@@ -108,7 +108,8 @@ def test_names(spark, target):
         target.save(numbers(spark, 0), name=other)
         its_id = subprocess.run([sys.executable, "-B", "-c", in_python, other], check=True, stdout=subprocess.PIPE,
                                 cwd=servers.ROOT / "client" / "python", text=True).stdout.strip()
-        assert target.client.sink(f"once:{its_id}")["checkpoint"]["meta"] == {"table": target.table}
+        meta = target.client.sink(f"once:{its_id}")["checkpoint"]["meta"]
+        assert meta == {"table": target.table, "rows": 100 if other == name else 0}
 
     second = Target(target.engine, target.node, "second")
     with fails(f"has loaded the table {target.table}", "chxa retire"):

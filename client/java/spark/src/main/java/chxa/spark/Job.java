@@ -126,7 +126,7 @@ final class Job implements BatchWrite, StreamingWrite {
                 parameters.put("views", "skip");
             }
             Tasks tasks = new Tasks(options, schema, casts, transaction.id(), transaction.ownerUrl(), parameters,
-                lastBatch, sink == null ? null : sink.steadyFields());
+                lastBatch, sink == null ? null : sink.steadyFields(schema.size()));
             keepAlive(transaction);
             isBegun = true;
             return tasks;
@@ -198,21 +198,25 @@ final class Job implements BatchWrite, StreamingWrite {
 
     @Override
     public void commit(long batch, WriterCommitMessage[] messages) {
+        long rows = 0;
         long checksum = 0;
         for (WriterCommitMessage message : messages) {
             writes.addAll(((Tasks.Written) message).ids);
+            rows += ((Tasks.Written) message).rows;
             checksum += ((Tasks.Written) message).checksum;
         }
         if (batch <= lastBatch) {
             sink.requireRepeat(batch, lastBatch, overwrite, checksum); // Spark calls abort
-            LOG.warn("an earlier run has committed {}{}, so this run is a replay and loads nothing into {}", sink.name,
-                sink.isStream || options.has("batch-id") ? " up to batch " + lastBatch : "", options.tableName());
+            String numbers = batch == lastBatch ? sink.compare(rows, checksum) : "";
+            LOG.warn("an earlier run has committed {}{}, so this run is a replay and loads nothing into {}{}",
+                sink.name, sink.isStream || options.has("batch-id") ? " up to batch " + lastBatch : "",
+                options.tableName(), numbers);
             rollBack();
             return;
         }
         Transaction ending = transaction;
         LOG.info("preparing {} with {} writes into {}", ending.id(), writes.size(), options.tableName());
-        String meta = sink == null ? meta() : sink.meta(batch, overwrite);
+        String meta = sink == null ? meta() : sink.meta(batch, overwrite, rows, checksum);
         try {
             untilDone(() -> NamedWrites.prepare(client, ending, writes, meta));
         } catch (ChxaException e) {

@@ -15,6 +15,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.UUID;
+import java.util.stream.IntStream;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
 import org.apache.spark.sql.catalyst.plans.logical.V2WriteCommand;
 import org.apache.spark.sql.catalyst.trees.Origin;
@@ -25,7 +26,8 @@ import org.slf4j.LoggerFactory;
 
 /**
  * The sink of a named job or of a stream. The store remembers its last commit, with the table, the overwrite and the
- * batch's number as the meta. The names and the meta are stored, and must not change.
+ * batch's number as the meta. A name's meta also has the number of rows, and with {@code compare} the sum of their
+ * hashes; releases before 0.5.0 stored neither. The names, the meta and the hash are stored, and must not change.
  *
  * <p>A transaction's id is NAME:RANDOM, or for a micro-batch NAME:TIME.RANDOM. That time tells a batch that Spark
  * repeats from another one with the same number. Only the driver remembers what a name's writes were like.
@@ -48,6 +50,7 @@ final class Sink {
     private long place; // in the statement's text
     private String batchTime = ""; // as in the id, with its dot; "": not known
     private String lastBatchTime = "";
+    private Json lastMeta;
     private String lastOverwrite; // null: it appended
 
     private Sink(String name, boolean isStream, Options options) {
@@ -145,6 +148,7 @@ final class Sink {
         String last = checkpoint.text("xid").replaceFirst(".*:", "");
         lastBatchTime = last.substring(0, last.indexOf('.') + 1);
         Json meta = checkpoint.object("meta");
+        lastMeta = meta;
         lastOverwrite = meta.text("overwrite");
         String wayOut = ". Use another name, or free this one with `chxa retire " + name + "`";
         if (!isStream) {
@@ -228,14 +232,39 @@ final class Sink {
         }
     }
 
-    /** Null: the tasks need no checksum. */
-    int[] steadyFields() {
-        return fingerprint == null ? null : fingerprint.steadyFields;
+    /**
+     * Compares a replay with the last commit. Returns a sentence with both numbers of rows, or "" if one is not known.
+     *
+     * @throws IllegalStateException with the option compare, if the rows differ
+     */
+    String compare(long rows, long checksum) {
+        if (lastMeta.get("rows") == null) {
+            return "";
+        }
+        long earlier = lastMeta.number("rows");
+        String hashes = lastMeta.text("row_hashes");
+        String numbers = "That run had " + earlier + " rows, and this one has " + rows;
+        if (options.compare && (earlier != rows || hashes != null && !hashes.equals(Long.toHexString(checksum)))) {
+            throw new IllegalStateException("an earlier run has committed " + name + " with other rows, and nothing of "
+                + "this run was loaded. " + numbers + ". Use a new name for new rows, or leave out the option compare "
+                + "to keep the earlier rows. To replace those, "
+                + (lastOverwrite == null && earlier > 0 ? "delete them from " + options.tableName() + ", " : "")
+                + "free the name with `chxa retire " + name + "`, and run again");
+        }
+        return ". " + numbers;
     }
 
-    String meta(long batch, String overwrite) {
+    /** The fields that the checksum covers, out of this many. Null: the tasks need no checksum. */
+    int[] steadyFields(int count) {
+        return fingerprint != null ? fingerprint.steadyFields
+            : options.compare ? IntStream.range(0, count).toArray() : null;
+    }
+
+    String meta(long batch, String overwrite, long rows, long checksum) {
         String number = isStream || options.has("batch-id") ? ", \"batch\": " + batch : "";
         return "{\"table\": " + Json.quote(options.tableName()) + number
-            + (overwrite == null ? "" : ", \"overwrite\": " + Json.quote(overwrite)) + "}";
+            + (overwrite == null ? "" : ", \"overwrite\": " + Json.quote(overwrite))
+            + (isStream ? "" : ", \"rows\": " + rows)
+            + (options.compare ? ", \"row_hashes\": " + Json.quote(Long.toHexString(checksum)) : "") + "}";
     }
 }

@@ -37,17 +37,19 @@ final class Tasks implements DataWriterFactory, StreamingDataWriterFactory {
     private final String ownerUrl;
     private final HashMap<String, String> parameters;
     private final long lastBatch;
-    private final int[] steadyFields; // of the Fingerprint; null: it has none
+    private final int[] steadyFields; // those that the checksum covers; null: none is needed
 
     /** What an attempt reports to the driver. */
     static final class Written implements WriterCommitMessage {
         private static final long serialVersionUID = 1;
 
         final ArrayList<String> ids;
+        final long rows; // also those of a replay
         final long checksum; // 0 without rows
 
-        Written(List<String> ids, long checksum) {
+        Written(List<String> ids, long rows, long checksum) {
             this.ids = new ArrayList<>(ids);
+            this.rows = rows;
             this.checksum = checksum;
         }
     }
@@ -86,6 +88,7 @@ final class Tasks implements DataWriterFactory, StreamingDataWriterFactory {
         private Rows rows; // null before the first row: many tasks have none
         private Batch<Void> batch;
         private UnsafeProjection toBytes;
+        private long taken;
         private long checksum;
 
         Attempt(long id, boolean isReplay) {
@@ -95,6 +98,7 @@ final class Tasks implements DataWriterFactory, StreamingDataWriterFactory {
 
         @Override
         public void write(InternalRow row) throws IOException {
+            taken++;
             if (steadyFields != null) {
                 checksum += hash(row);
             }
@@ -144,7 +148,7 @@ final class Tasks implements DataWriterFactory, StreamingDataWriterFactory {
             if (batch != null && batch.rows() > 0) {
                 send();
             }
-            return new Written(writes.ids(), checksum);
+            return new Written(writes.ids(), taken, checksum);
         }
 
         /** The prepare drops what this attempt has staged. */

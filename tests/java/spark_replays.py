@@ -1,0 +1,62 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The tier spark: a named job that runs again, with the same rows or with others."""
+
+from spark_fixtures import engine, fails, spark, target  # noqa: F401
+from spark_session import numbers
+from tool import Tool
+
+
+def test_a_replay_is_compared(spark, target):  # noqa: F811
+    target.save(numbers(spark, 100), name="day", compare=True)
+    target.save(numbers(spark, 100, 3).orderBy("s", ascending=False).repartition(5), name="day", compare=True)
+    changed = numbers(spark, 100).selectExpr("n", "if(n = 7, 'corrected', s) s")
+    with fails("once:day with other rows", "had 100 rows, and this one has 100", f"delete them from {target.table}"):
+        target.save(changed, name="day", compare=True)
+    for count in 101, 0:
+        with fails(f"had 100 rows, and this one has {count}", "`chxa retire once:day`"):
+            target.save(numbers(spark, count), name="day", compare=True)
+    target.save(changed, name="day")
+    target.has_exactly(100)
+    assert target.staged_rows() == 100
+
+    target.engine.query(f"TRUNCATE TABLE {target.table}")
+    Tool(target.node.url)("retire", "once:day", "--force")
+    target.save(numbers(spark, 101), name="day", compare=True)
+    target.has_exactly(101)
+    with fails("compare needs the option name"):
+        target.save(numbers(spark, 1), compare=True)
+
+
+def test_the_stored_hash_stays_the_same(spark, target):  # noqa: F811
+    """Another release, or another Spark, must find the same sum."""
+    target.save(numbers(spark, 100), name="day", compare=True)
+    meta = target.client.sink("once:day")["checkpoint"]["meta"]
+    assert meta == {"table": target.table, "rows": 100, "row_hashes": "1e83b755e9348ce7"}
+
+
+def test_a_name_that_was_committed_without_compare(spark, target, folder):  # noqa: F811
+    target.save(numbers(spark, 10), name="day")
+    target.save(numbers(spark, 10, first=10), name="day", compare=True)
+    with fails("had 10 rows, and this one has 11"):
+        target.save(numbers(spark, 11), name="day", compare=True)
+    target.save(numbers(spark, 12), name="day")
+    warning = f"loads nothing into {target.table}. That run had 10 rows, and this one has 12"
+    assert warning in (folder / "spark" / "spark.log").read_text()
+    target.has_exactly(10)
+
+
+def test_a_name_that_an_earlier_release_has_committed(spark, target):  # noqa: F811
+    """Up to 0.4.0, the meta had only the table."""
+    client, xid = target.client, "once:day:earlier"
+    client.prepared(xid, target.table, b"0\trow 0\n", sink="once:day", epoch=1, meta={"table": target.table})
+    client.commit(xid).ok()
+    target.save(numbers(spark, 10), name="day", compare=True)
+    target.has_exactly(1)
+
+
+def test_only_the_last_batch_is_compared(spark, target):  # noqa: F811
+    for batch, count, first in (0, 10, 0), (1, 5, 10), (0, 10, 0), (1, 5, 10):
+        target.save(numbers(spark, count, first=first), name="each", batch_id=batch, compare=True)
+    with fails("with other rows"):
+        target.save(numbers(spark, 5), name="each", batch_id=1, compare=True)
+    target.has_exactly(15)
