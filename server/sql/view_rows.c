@@ -18,14 +18,16 @@
 static const char keywords[] = "HAVING LIMIT OFFSET DISTINCT OVER UNION INTERSECT EXCEPT ORDER ANY "
                                "RIGHT FULL PASTE ROLLUP CUBE GROUPING TOTALS APPLY";
 
-/* How the names of aggregate functions begin. A view may use them without GROUP BY. */
+/* How the names of aggregate functions begin. A view may use them without GROUP BY.
+ * tests/e2e/batch/test_function_lists.py compares this list, and `calls` below, with ClickHouse's. */
 static const char aggregates[] =
-    "analysisOf anova any approx_ arg array_agg array_concat_agg avg BIT_ boundingRatio "
-    "categorical contingency corr count covar cramersV delta distinct entropy estimateCompression "
-    "exponential first_val firstVal flameGraph group histogram intervalLength kolmogorov kurt "
-    "largestTriangle last_val lastVal lttb mannWhitney max meanZ median min nothing quantile "
-    "rankCorr retention sequence simpleLinear singleValue skew sparkbar std stochastic studentT "
-    "sum theilsU timeSeries topK uniq var welchT window";
+    "analysisOf anova any approx_ arbitrary arg array_agg array_concat_agg avg BIT_ bitwise_ "
+    "bool_ boundingRatio categorical contingency corr count covar cramersV delta distinct entropy "
+    "estimateCompression exponential first_val firstVal flameGraph gini group hierarchicalKMeans "
+    "histogram intervalLength kolmogorov kurt largestTriangle last_val lastVal lttb mannWhitney "
+    "max meanZ median mergedJSON min MVTEncode nothing quantile rankCorr regr retention sequence "
+    "simpleLinear singleValue skew sparkbar ST_AsMVT std stochastic string_agg studentT sum "
+    "theilsU timeSeries topK uniq var welchT window";
 
 /* How the names of settings begin that cut or limit what a SELECT makes of its whole block. */
 static const char settings[] = "limit offset join_default_strictness additional_ max_rows_ "

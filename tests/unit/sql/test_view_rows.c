@@ -24,6 +24,7 @@ static const struct {
     {"SELECT rowNumberInBlock() FROM d.t", VIEW_ROWS_DEPENDS},
     {"SELECT * FROM (SELECT * APPLY max FROM d.t)", VIEW_ROWS_DEPENDS},
     {"SELECT intervalLengthSum(a, b) FROM d.t", VIEW_ROWS_DEPENDS},
+    {"SELECT MVTEncode(shape) FROM d.t", VIEW_ROWS_DEPENDS},
     {"SELECT limit_cents FROM d.t SETTINGS join_use_nulls = 1", VIEW_ROWS_EACH},
     {"SELECT k FROM d.t SETTINGS join_use_nulls = 1, limit = 1", VIEW_ROWS_DEPENDS},
     {"SELECT k FROM d.t SETTINGS join_default_strictness = 'ANY'", VIEW_ROWS_DEPENDS},
