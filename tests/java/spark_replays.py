@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """The tier spark: a named job that runs again, with the same rows or with others."""
 
+import pytest
+
 from spark_fixtures import engine, fails, spark, target  # noqa: F401
 from spark_session import numbers
 from tool import Tool
@@ -60,3 +62,38 @@ def test_only_the_last_batch_is_compared(spark, target):  # noqa: F811
     with fails("with other rows"):
         target.save(numbers(spark, 5), name="each", batch_id=1, compare=True)
     target.has_exactly(15)
+
+
+@pytest.mark.parametrize("statement", ["TRUNCATE TABLE {}", "DELETE FROM {} WHERE n < 100"])
+def test_a_replay_whose_rows_are_gone(spark, target, statement):  # noqa: F811
+    """After a merge with another load, only the rows tell what a DELETE has left."""
+    target.save(numbers(spark, 100), name="day")
+    target.save(numbers(spark, 10, first=100), name="each", batch_id=0)
+    target.engine.query(f"OPTIMIZE TABLE {target.table} FINAL")
+    target.engine.query(statement.format(target.table))
+    left = target.rows()
+    with fails("once:day", "deleted, dropped or truncated", "`chxa retire once:day`", "accept-deleted=true"):
+        target.save(numbers(spark, 100), name="day")
+    target.save(numbers(spark, 100), name="day", accept_deleted=True)
+    target.save(numbers(spark, 10, first=100), name="each", batch_id=0)
+    assert target.rows() == left
+    Tool(target.node.url)("retire", "once:day", "--force")
+    target.save(numbers(spark, 100), name="day")
+    target.has_exactly(100 + len(left))
+
+
+def test_a_replay_after_other_rows_were_deleted(spark, target):  # noqa: F811
+    target.save(numbers(spark, 100), name="day", compare=True)
+    target.save(numbers(spark, 10, first=100))
+    target.engine.query(f"OPTIMIZE TABLE {target.table} FINAL")
+    target.engine.query(f"DELETE FROM {target.table} WHERE n >= 100")
+    target.save(numbers(spark, 100), name="day", compare=True)
+    target.has_exactly(100)
+    assert target.staged_rows() == 210, "the replay has not staged its rows"
+
+
+def test_the_replay_of_an_overwrite_does_not_look(spark, target):  # noqa: F811
+    target.save(numbers(spark, 100), "overwrite", name="day")
+    target.save(numbers(spark, 10), "overwrite")
+    target.save(numbers(spark, 100), "overwrite", name="day")
+    target.has_exactly(10)

@@ -152,6 +152,24 @@ public final class Transaction {
         return client.call(ownerUrl, "GET", path(), null);
     }
 
+    /**
+     * Asks whether the rows of a committed load were deleted since: {@code kept}, {@code gone}, {@code unsure} or
+     * {@code unstaged}, as in PROTOCOL.md. It changes nothing.
+     *
+     * @param repeats null if this is that load. Or the load's id, if this one is open and has the same writes
+     */
+    public String checkRows(String repeats) throws ChxaException {
+        String body = repeats == null ? null : "{\"repeats\": " + Json.quote(repeats) + "}";
+        try {
+            return client.call(ownerUrl, "POST", path() + "/check-rows", body).text("rows");
+        } catch (ChxaException e) {
+            if (e.code() != ErrorCode.TXN_NOT_FOUND && e.code() != ErrorCode.ROUTE_NOT_FOUND) {
+                throw e;
+            }
+            return repeats == null ? "kept" : "unsure"; // the record has expired, or the node is too old
+        }
+    }
+
     /** Repeats the begin, which starts the idle time anew. */
     public void keepAlive() throws ChxaException {
         HttpExchange.Answer answer = client.within(this).request("PUT", path(), options).send(ownerUrl);

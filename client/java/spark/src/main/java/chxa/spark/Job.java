@@ -47,6 +47,7 @@ final class Job implements BatchWrite, StreamingWrite {
     private Transaction transaction; // null: none that may be rolled back
     private Thread keeper;
     private long lastBatch = -1; // that the sink has committed
+    private boolean stagesReplay; // only for the node to look for these rows in the table
 
     private interface Request {
         Json send() throws ChxaException;
@@ -119,6 +120,7 @@ final class Job implements BatchWrite, StreamingWrite {
             } else {
                 long epoch = sink.takeOver(client);
                 lastBatch = sink.lastBatch(client, overwrite);
+                stagesReplay = sink.checkKept(client);
                 parameters.putAll(Map.of("sink", sink.name, "epoch", Long.toString(epoch)));
                 open(sink.newId(), ", \"sink\": " + Json.quote(sink.name) + ", \"epoch\": " + epoch, parameters);
             }
@@ -126,7 +128,7 @@ final class Job implements BatchWrite, StreamingWrite {
                 parameters.put("views", "skip");
             }
             Tasks tasks = new Tasks(options, schema, casts, transaction.id(), transaction.ownerUrl(), parameters,
-                lastBatch, sink == null ? null : sink.steadyFields(schema.size()));
+                stagesReplay ? -1 : lastBatch, sink == null ? null : sink.steadyFields(schema.size()));
             keepAlive(transaction);
             isBegun = true;
             return tasks;
@@ -207,6 +209,13 @@ final class Job implements BatchWrite, StreamingWrite {
         }
         if (batch <= lastBatch) {
             sink.requireRepeat(batch, lastBatch, overwrite, checksum); // Spark calls abort
+            if (stagesReplay) {
+                try {
+                    sink.checkStaged(transaction);
+                } catch (ChxaException e) {
+                    throw failure(e);
+                }
+            }
             String numbers = batch == lastBatch ? sink.compare(rows, checksum) : "";
             LOG.warn("an earlier run has committed {}{}, so this run is a replay and loads nothing into {}{}",
                 sink.name, sink.isStream || options.has("batch-id") ? " up to batch " + lastBatch : "",

@@ -20,7 +20,7 @@ final class Options implements Serializable {
     private static final long serialVersionUID = 1;
     private static final Logger LOG = LoggerFactory.getLogger("chxa.spark.retries");
     private static final List<String> OWN = List.of("url", "table", "user", "password", "quorum", "compact", "views",
-        "name", "compare", "batch-id", "overwrite", "write-bytes", "copies", "copies-min");
+        "name", "compare", "accept-deleted", "batch-id", "overwrite", "write-bytes", "copies", "copies-min");
     /** Spark passes these on. So it does its internal ones, which begin with two underscores. */
     private static final List<String> SPARKS = List.of("checkpointlocation", "queryname", OVERWRITE_MODE);
     private static final String NAME = "([^.`]+|`(?:[^`\\\\]|\\\\.)+`)";
@@ -36,6 +36,7 @@ final class Options implements Serializable {
     private final int copiesMin;
     final boolean compact;
     final boolean compare;
+    final boolean acceptsDeleted;
     final int writeBytes;
     /** -1: none. */
     final long batchId;
@@ -62,6 +63,7 @@ final class Options implements Serializable {
         batchId = number("batch-id", -1, 0, Long.MAX_VALUE);
         compact = "true".equals(oneOf("compact", "true", "false"));
         compare = "true".equals(oneOf("compare", "true", "false"));
+        acceptsDeleted = "true".equals(oneOf("accept-deleted", "true", "false"));
         oneOf("views", "apply", "skip", "overwrite");
         oneOf(OVERWRITE_MODE, "static", "dynamic");
         require(batchId < 0 || has("name"), "the option batch-id needs the option name");

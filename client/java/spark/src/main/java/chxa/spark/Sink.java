@@ -50,6 +50,7 @@ final class Sink {
     private long place; // in the statement's text
     private String batchTime = ""; // as in the id, with its dot; "": not known
     private String lastBatchTime = "";
+    private String lastId; // of the committed transaction
     private Json lastMeta;
     private String lastOverwrite; // null: it appended
 
@@ -145,7 +146,8 @@ final class Sink {
         if (checkpoint.isEmpty()) {
             return -1;
         }
-        String last = checkpoint.text("xid").replaceFirst(".*:", "");
+        lastId = checkpoint.text("xid");
+        String last = lastId.replaceFirst(".*:", "");
         lastBatchTime = last.substring(0, last.indexOf('.') + 1);
         Json meta = checkpoint.object("meta");
         lastMeta = meta;
@@ -229,6 +231,42 @@ final class Sink {
                 SEEN.remove(SEEN.keySet().iterator().next());
             }
             return first[0] == own[0] || first[1] == own[1];
+        }
+    }
+
+    /**
+     * After {@link #lastBatch}: checks that the rows of a named job's commit were not deleted since. Returns true if
+     * only the rows can tell. The replay must then stage them, and call {@link #checkStaged}.
+     *
+     * @throws IllegalStateException if they are gone
+     */
+    boolean checkKept(ChxaClient client) throws ChxaException {
+        if (lastId == null || isStream || options.has("batch-id") || options.acceptsDeleted) {
+            return false;
+        }
+        String answer = client.transaction(lastId, null).checkRows(null);
+        if (answer.equals("unstaged")) {
+            return true;
+        }
+        judge(answer);
+        return false;
+    }
+
+    /** @throws IllegalStateException if the table has none of the rows that the replay has staged */
+    void checkStaged(Transaction replay) throws ChxaException {
+        judge(replay.checkRows(lastId));
+    }
+
+    private void judge(String rows) {
+        if (rows.equals("gone")) {
+            throw new IllegalStateException("an earlier run has committed " + name + ", but its rows in "
+                + options.tableName() + " have been deleted, dropped or truncated since, and nothing of this run was "
+                + "loaded. To load again, free the name with `chxa retire " + name + "`, and run again. To leave the "
+                + "rows deleted, give the option accept-deleted=true. A daily job should overwrite its day, without "
+                + "a name");
+        }
+        if (!rows.equals("kept")) {
+            LOG.warn("some or all rows of {} may have been deleted since its commit", name);
         }
     }
 
