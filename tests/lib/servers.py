@@ -262,6 +262,10 @@ class ClickHouse(Server):
             raise ClickHouseError(answer.decode(errors="replace"))
         return answer if raw else answer.decode()
 
+    def without_foreign_database(self):
+        """For a block in which ClickHouse itself must not depend on it: see ClickHouse25."""
+        return contextlib.nullcontext()
+
     def rows(self, statement, **options):
         """The answer's rows, each a list of strings (TabSeparated, unescaped by nobody)."""
         return [line.split("\t") for line in self.query(statement, **options).splitlines()]
@@ -544,6 +548,7 @@ class ClickHouse25(ClickHouse26):
     name = "clickhouse25"
     engine = version = versions.WHOLE
     has_extras = True  # those two; chxad 0.4.0 and older cannot run beside them
+    detaching = threading.Lock()
 
     def choose_ports(self):
         super().choose_ports()
@@ -558,14 +563,24 @@ class ClickHouse25(ClickHouse26):
             (metadata / "zabbix.sql").write_text(f"ATTACH DATABASE zabbix ENGINE = MySQL('127.0.0.1:{port}', 'z', 'reader', '')\n")
         path.write_text(config)
 
+    @contextlib.contextmanager
+    def without_foreign_database(self):
+        with self.detaching:
+            self.query("DETACH DATABASE zabbix")
+            try:
+                yield
+            finally:
+                self.query("ATTACH DATABASE zabbix")
+
     def query(self, statement, *arguments, **options):
-        """SYSTEM STOP and START without a table go through the databases by name, and so fail only at the last one."""
+        """A SYSTEM statement without a table visits every database."""
         try:
             return super().query(statement, *arguments, **options)
         except ClickHouseError as error:
-            if re.fullmatch("SYSTEM (STOP|START) [A-Z ]+", statement) and "Connections to mysql failed" in str(error):
-                return ""
-            raise
+            if not statement.startswith("SYSTEM ") or "Connections to mysql failed" not in str(error):
+                raise
+        with self.without_foreign_database():
+            return super().query(statement, *arguments, **options)
 
     def with_own(self, users_xml):
         return super().with_own(users_xml.replace("<quotas><default/>", PACKAGED_QUOTA))

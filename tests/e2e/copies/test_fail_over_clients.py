@@ -62,7 +62,8 @@ def test_python(pair, sickness, forward):  # noqa: F811
         with sink.transaction(1) as txn:
             with pytest.raises(chxa.errors.TargetNotFound):
                 txn.raw_insert("nowhere", None, "1\n", fmt="TSV")
-            with pytest.raises(Exception, match="UNKNOWN_(TABLE|DATABASE)"):
+            # ClickHouse's own error. It may fail in its search for a similar name: see servers.ClickHouse25.
+            with pytest.raises(Exception, match="UNKNOWN_(TABLE|DATABASE)|Connections to mysql failed"):
                 txn.insert("nowhere", [[1]])
             insert(txn, 0)
     is_clean(pair)

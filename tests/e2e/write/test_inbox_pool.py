@@ -108,7 +108,8 @@ def test_a_dropped_inbox_and_a_restart(engine, table, write):
     engine.query(
         f"DROP TABLE {the_inbox(engine)}", settings={"database_atomic_wait_for_drop_and_detach_synchronously": 0}
     )
-    refused(write("(k) SELECT 90"), "CLICKHOUSE_UNAVAILABLE", "try again")
+    with engine.server.without_foreign_database():
+        refused(write("(k) SELECT 90"), "CLICKHOUSE_UNAVAILABLE", "try again")
     write("(k) SELECT 3").ok()
     engine.server.kill()
     engine.server.spawn()
