@@ -182,6 +182,16 @@ def test_views(days, new):
         assert (days.rows(), sorted(copy.rows())) == (WRITTEN, result), views
 
 
+def test_a_view_that_cannot_see_what_the_job_changes(days, new):
+    copy = Days(days.engine, days.node, "copy")
+    select = f"SELECT * FROM {days.table} WHERE n IN (SELECT n FROM {copy.table})"
+    days.engine.query(f"CREATE MATERIALIZED VIEW {days.table}_view TO {copy.table} AS {select}")
+    with fails("TARGET_HAS_VIEWS", "committed_reads"):
+        days.save(new, "overwrite", overwrite="written", views="overwrite")
+    days.save(new, "overwrite", overwrite="written", views="overwrite", **{"committed-reads": "true"})
+    assert days.rows() == copy.rows() == WRITTEN
+
+
 def test_complete_stream(spark, days, tmp_path):
     spark.conf.set(MODE, "dynamic")  # which is for batches
     for first in 0, 100:

@@ -51,15 +51,16 @@ static const char *views_of(const struct tool_options *options)
     return options->views_apply ? "apply" : NULL;
 }
 
-/* The write must find the table that gets the rows, with the same rights. Other settings may change
- * when a load is resumed. */
+/* The write must find the table that gets the rows, with the same rights, and pass its views. Other
+ * settings may change when a load is resumed. */
 static int choose_settings(struct load *load, struct chxa_error *error)
 {
     const struct tool_list *given = &load->tool->options->setting;
     struct tool_list chosen = {0};
     for (size_t i = 0; i < given->n; i++) {
         const char *setting = given->items[i];
-        if (chxa_has_prefix(setting, "database=") || chxa_has_prefix(setting, "role="))
+        if (chxa_has_prefix(setting, "database=") || chxa_has_prefix(setting, "role=") ||
+            chxa_has_prefix(setting, "committed_reads="))
             tool_list_add(&chosen, setting);
     }
     return chxa_txn_set_settings(load->txn, chosen.items, chosen.n, error);

@@ -334,6 +334,9 @@ def test_a_load_can_say_so(twins, node, home):
     load = "load", "--table", f"{twins.engine.database}.ev", str(home / "ev.csv")
     Tool(node.url).json(*load, "--setting", "committed_reads=1")
     assert twins.engine.query(f"SELECT id FROM {twins.engine.table('out')}").split() == ["2"]
+    overwrite = "--overwrite", "all", "--views-apply", "--setting", "committed_reads=1"
+    Tool(node.url)(*load, *overwrite, CHXA_USER="admin")
+    assert twins.engine.query(f"SELECT id FROM {twins.engine.table('ev')}").split() == ["2"]
 
 
 def test_the_operator_can_say_so_and_joins_still_see_staged_rows(twins, node):

@@ -75,7 +75,7 @@ final class Job implements BatchWrite, StreamingWrite {
             return;
         }
         try {
-            open("spark." + UUID.randomUUID(), "", Map.of());
+            open("spark." + UUID.randomUUID(), "", ofEachWrite());
             transaction.rollback();
             forget(transaction);
             transaction = null;
@@ -112,7 +112,7 @@ final class Job implements BatchWrite, StreamingWrite {
 
     /** Spark does not call abort if this fails. */
     private Tasks begin() {
-        Map<String, String> parameters = new HashMap<>();
+        Map<String, String> parameters = new HashMap<>(ofEachWrite());
         boolean isBegun = false;
         try {
             if (sink == null) {
@@ -139,6 +139,11 @@ final class Job implements BatchWrite, StreamingWrite {
                 rollBack();
             }
         }
+    }
+
+    /** Returns the parameters that the write without rows needs too. */
+    private Map<String, String> ofEachWrite() {
+        return "true".equalsIgnoreCase(options.get("committed-reads")) ? Map.of("committed_reads", "1") : Map.of();
     }
 
     /** Checks the columns, begins, and states the overwrite in a write without rows. */

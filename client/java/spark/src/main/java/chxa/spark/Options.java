@@ -20,7 +20,8 @@ final class Options implements Serializable {
     private static final long serialVersionUID = 1;
     private static final Logger LOG = LoggerFactory.getLogger("chxa.spark.retries");
     private static final List<String> OWN = List.of("url", "table", "user", "password", "quorum", "compact", "views",
-        "name", "compare", "accept-deleted", "batch-id", "overwrite", "write-bytes", "copies", "copies-min");
+        "name", "compare", "accept-deleted", "batch-id", "overwrite", "write-bytes", "copies", "copies-min",
+        "committed-reads");
     /** Spark passes these on. So it does its internal ones, which begin with two underscores. */
     private static final List<String> SPARKS = List.of("checkpointlocation", "queryname", OVERWRITE_MODE);
     private static final String NAME = "([^.`]+|`(?:[^`\\\\]|\\\\.)+`)";
@@ -65,6 +66,7 @@ final class Options implements Serializable {
         compare = "true".equals(oneOf("compare", "true", "false"));
         acceptsDeleted = "true".equals(oneOf("accept-deleted", "true", "false"));
         oneOf("views", "apply", "skip", "overwrite");
+        oneOf("committed-reads", "true", "false");
         oneOf(OVERWRITE_MODE, "static", "dynamic");
         require(batchId < 0 || has("name"), "the option batch-id needs the option name");
         require(!compare || has("name"), "the option compare needs the option name");
