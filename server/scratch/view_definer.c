@@ -22,7 +22,7 @@
 /* ---- the settings that can change rows ---- */
 
 /* As in view_settings.def. */
-enum scope { SCOPE_STORED, SCOPE_QUERY, SCOPE_VALUE, SCOPE_INPUT };
+enum scope { SCOPE_REMOTE, SCOPE_STORED, SCOPE_QUERY, SCOPE_VALUE, SCOPE_INPUT };
 
 static const struct effect {
     enum scope scope;
@@ -188,14 +188,14 @@ static struct vote vote_as(const struct poll *poll, const char *user, const stru
     return before;
 }
 
-/* A text may also ask for any setting by name. */
-static bool affects(const struct poll *poll, const char *text, bool reads_stored)
+/* True if the setting can change what this text computes. Settings of a scope before `first` cannot,
+ * unless the text asks for them by name. */
+static bool affects(const struct poll *poll, const char *text, enum scope first)
 {
     const struct effect *effect = poll->effect;
     if (strstr(text, "getSetting") && strstr(text, poll->name))
         return true;
-    return effect && has_any(text, effect->words) &&
-           (effect->scope != SCOPE_STORED || reads_stored) &&
+    return effect && effect->scope >= first && has_any(text, effect->words) &&
            (effect->scope != SCOPE_QUERY || strcasestr(text, "SELECT"));
 }
 
@@ -214,16 +214,17 @@ static bool affects_view(const struct poll *poll, const struct view *view)
 {
     const struct ch_table *target = &poll->writer->graph->tables[view->target];
     struct buf text = {0};
-    bool reads_stored = false;
+    enum scope first = SCOPE_QUERY;
     buf_printf(&text, "%s\n%s\n%s", view->definition + view->select, view->reached, target->engine);
     put_rules(target, &text);
     for (const struct view_read *read = view->reads.items; read < view->reads.items + view->reads.n;
          read++) {
-        reads_stored = reads_stored || !(read->is_source || read->is_missing);
+        enum scope own = read->cluster || read->table == NULL ? SCOPE_REMOTE : SCOPE_STORED;
+        if (!read->is_source && !read->is_missing && own < first)
+            first = own;
         view_policies_put_all(poll->writer->rules, read, &text);
     }
-    bool is_affected =
-        may_affect_shards(poll, target) || affects(poll, buf_str(&text), reads_stored);
+    bool is_affected = may_affect_shards(poll, target) || affects(poll, buf_str(&text), first);
     buf_clear(&text);
     return is_affected;
 }
@@ -258,9 +259,9 @@ static void ask_table(struct poll *poll, struct vote vote)
     buf_puts(&text, table->engine);
     if (writer->computes)
         put_rules(table, &text);
-    bool is_affected = may_affect_shards(poll, table) || affects(poll, buf_str(&text), false) ||
-                       (poll->effect && head->reads) ||
-                       (scope == SCOPE_INPUT && !writer->is_parsed);
+    bool is_affected =
+        may_affect_shards(poll, table) || affects(poll, buf_str(&text), SCOPE_QUERY) ||
+        (poll->effect && head->reads) || (scope == SCOPE_INPUT && !writer->is_parsed);
     if (is_affected || (scope >= SCOPE_VALUE && has_expressions))
         count(&poll->of_affected, vote);
     if (is_affected || (scope >= SCOPE_VALUE && (has_expressions || writer->computes)))
