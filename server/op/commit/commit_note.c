@@ -15,8 +15,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define PARTS_MAX      500U /* they must fit into a meta */
-#define NOTE_BYTES_MAX (128U << 10U)
+#define ATTACHED_FORMAT 1
+#define PARTS_MAX       500U /* they must fit into a meta */
+#define NOTE_BYTES_MAX  (128U << 10U)
 
 json_int_t commit_note_content(const struct chxa_record *record, const struct chxa_target *target)
 {
@@ -110,8 +111,9 @@ void commit_note_outcome(const struct commit *commit, struct chxa_record *record
     bool is_wanted = record->meta && strcmp(record->meta, COMMIT_NOTE_WANTED) == 0;
     if (!is_wanted && !is_named_load(record))
         return;
-    json_t *tables = note_tables(commit);
-    json_t *note = is_wanted ? json_pack("{s:o}", COMMIT_NOTE_KEY, tables) : tables;
+    json_t *note = json_pack("{s:o}", COMMIT_NOTE_KEY, note_tables(commit));
+    if (!is_wanted)
+        json_object_set_new(note, "format", json_integer(ATTACHED_FORMAT));
     char *text = mem_made(json_dumps(note, JSON_COMPACT));
     if (is_wanted)
         mem_replace(&record->meta, text);
@@ -119,4 +121,14 @@ void commit_note_outcome(const struct commit *commit, struct chxa_record *record
         mem_replace(&record->attached, text);
     free(text);
     json_decref(note);
+}
+
+json_t *commit_note_read(const struct chxa_record *record)
+{
+    const char *text = record->attached ? record->attached : record->meta;
+    json_t *note = text ? json_loads(text, 0, NULL) : NULL;
+    bool is_newer = json_integer_value(json_object_get(note, "format")) > ATTACHED_FORMAT;
+    json_t *tables = is_newer ? NULL : json_incref(json_object_get(note, COMMIT_NOTE_KEY));
+    json_decref(note);
+    return tables;
 }

@@ -7,8 +7,8 @@
  *                              "content": commit_note_content, "parts": as in op/session/part_fate.h,
  *                              "ttl": its TTL, if any, "expires_s": when that may remove a row}}}
  *
- * A named load's meta is its client's. So its record gets the same tables in the field `attached`,
- * which earlier releases pass over. Streams, and ids that chxad has made up, get no note.
+ * A named load's meta is its client's. So its record gets the same in the field `attached`, with
+ * a "format", and earlier releases pass over it. Streams, and ids that chxad has made up, get no note.
  *
  * What the commit does not know is left out. Pure.
  */
@@ -22,5 +22,8 @@
 
 /* A hash of the values that the transaction has staged for a table. 0: an earlier process did. */
 json_int_t commit_note_content(const struct chxa_record *record, const struct chxa_target *target);
+
+/* Returns the tables of a record's note (a new reference), or NULL if it has none that we can read. */
+json_t *commit_note_read(const struct chxa_record *record);
 
 #endif

@@ -353,10 +353,9 @@ void rerun_judge_here(struct coord *coord, const struct rerun_question *question
                       void *arg)
 {
     const struct chxa_record *record = question->record;
-    json_t *meta = record->meta ? json_loads(record->meta, 0, NULL) : NULL;
     json_t *copy = chxa_copy_read(record);
-    json_t *note = question->note ? question->note : json_object_get(meta, COMMIT_NOTE_KEY);
-    note = record->attached ? json_loads(record->attached, 0, NULL) : json_incref(note);
+    json_t *note = question->note && record->attached == NULL ? json_incref(question->note)
+                                                              : commit_note_read(record);
     struct judging *judging = mem_alloc(sizeof *judging);
     *judging = (struct judging){
         .walk = {.coord = coord, .note = note},
@@ -372,7 +371,6 @@ void rerun_judge_here(struct coord *coord, const struct rerun_question *question
     bool has_oddity = record->heuristic || record->converted_to;
     judging->seen[RERUN_RETRY] = has_oddity || judging->walk.n_filled == 0;
     json_decref(copy);
-    json_decref(meta);
     if (has_oddity)
         judging_end(judging, 0, NULL);
     else
