@@ -171,6 +171,7 @@ def check_of_transaction(at, option):
     assert f"BEGIN TRANSACTION SETTINGS {option.setting} = {more}" in at.insert("void", {name: more}, txn=plain)
     assert at.insert("void", {name: nothing}, txn=plain) == ""
     if at.port != "rest":
+        at.free()  # after an error, the native driver has a new connection
         assert at.insert("void", asked) == ""
         [implicit] = at.client.list(prefix="insert:").ok()["transactions"]
         assert implicit.get(name, False) == (name != "batch" and value), implicit
