@@ -369,6 +369,7 @@ static void write_finished(struct op *op, int code)
         log_failure(write, code);
     } else {
         if (!write->replaying && !write->batched) {
+            write_constraints_warn(write);
             count_write(write);
             txn_add_write(txn, &write->write);
             for (size_t i = 1; i < n_filled(write); i++)

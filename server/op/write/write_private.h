@@ -252,6 +252,13 @@ int write_check_reads(struct coord_write *write);
 /* The same when the shares are staged, with what their views have read. */
 int write_check_unseen_on_shards(struct coord_write *write);
 
+/* ---- write_constraints.c ---- */
+
+/* Adds advice to the error of a constraint that names a table which the transaction has written. */
+void write_constraints_explain(const struct txn *txn, struct error *error);
+/* Logs that the write has passed such a constraint, once per transaction. */
+void write_constraints_warn(const struct coord_write *write);
+
 /* ---- write_preview.c ---- */
 
 op_step_run write_preview_partitions, write_preview_lend, write_preview_fill;

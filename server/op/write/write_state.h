@@ -17,6 +17,7 @@ struct txn_write {
     TAILQ_HEAD(, coord_write) writes; /* those in flight */
     json_t *pasts;                    /* by table, see write_written.c; or NULL */
     bool has_missed_rows;             /* a stream's view has, and the log says so */
+    bool has_blind_constraint;        /* the log says so: write_constraints.c */
     uint64_t last_batch;
     TAILQ_HEAD(batch_list, batch) batches; /* in the order of their first write */
 };
