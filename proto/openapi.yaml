@@ -384,6 +384,7 @@ paths:
               additionalProperties: false
               properties:
                 repeats: {type: string, description: The committed load. The path then names an open transaction with the same writes.}
+                same_bytes: {type: boolean, description: "With repeats: the client has checked that the writes have the same bytes."}
       responses:
         "200":
           description: PROTOCOL.md explains the answers, under "Deleted rows".

@@ -9,6 +9,7 @@
 #include "api/api_private.h"
 
 #include "op/session/rerun.h"
+#include "proto/member.h"
 
 #include <string.h>
 
@@ -35,8 +36,11 @@ static void load_read(void *arg, const struct coord_reply *reply)
 {
     struct api_call *call = arg;
     const struct chxa_record *record = reply->record;
-    const struct rerun_question question = {.record = record,
-                                            .repeat = repeated_xid(call) ? call->xid : NULL};
+    const struct rerun_question question = {
+        .record = record,
+        .repeat = repeated_xid(call) ? call->xid : NULL,
+        .has_same_bytes = repeated_xid(call) && member_true(call->body, "same_bytes"),
+    };
     if (reply->code)
         api_answered(call, reply);
     else if (record->state != CHXA_COMMITTED)

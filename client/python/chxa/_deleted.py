@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Asks the node whether the rows of a committed load were deleted since.
 
-After a DELETE, the node may need the rows themselves to tell. The replay's inserts then go into a
+After a DELETE or a copy, the node may need the rows themselves to tell. The replay's inserts then go into a
 transaction of their own, which is rolled back.
 """
 
@@ -47,13 +47,18 @@ class DeletedRows:
         if repeat := self._repeat:
             self._node.touch(repeat, self._begin, {})
 
-    def are_gone(self) -> bool:
+    def are_gone(self, *, same_bytes: bool) -> bool:
         """Call it after the last insert. It asks again, because the block itself may have deleted them."""
         if self._answer is None:
-            self._answer = self._ask(self._repeat, {"repeats": self._xid}) if self._repeat else self._ask(self._xid, {})
+            body: Json = {"repeats": self._xid, "same_bytes": same_bytes}
+            self._answer = self._ask(self._repeat, body) if self._repeat else self._ask(self._xid, {})
             self.close()
             if self._answer in ("unsure", "unstaged"):
-                log.warning("some or all rows of %s may have been deleted since its commit", self._xid)
+                log.warning(
+                    "some or all rows of %s may have been deleted since its commit. "
+                    "chxad cannot tell, so look at the table",
+                    self._xid,
+                )
         return self._answer == "gone"
 
     def close(self) -> None:

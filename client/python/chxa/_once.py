@@ -64,7 +64,9 @@ class _Replay(Transaction):
             super()._stage(write_id, rows, settings)
 
     def _meta(self) -> Any:
-        if self._deleted and self._deleted.are_gone():
+        earlier = self._earlier_meta.get("sha256") if isinstance(self._earlier_meta, dict) else None
+        is_same = earlier == _sha256(self._writes)
+        if self._deleted and self._deleted.are_gone(same_bytes=is_same):
             raise errors.WriteIdReused(
                 f"an earlier run has committed {self.xid}, but its rows in a table have been deleted, dropped or "
                 f"truncated since, and nothing of this run was loaded. To load again, remove what is left of that "
@@ -72,8 +74,7 @@ class _Replay(Transaction):
                 f"rows deleted, pass accept_deleted=True. A daily job should replace its day with txn.overwrite, "
                 f"under a new name for each run"
             )
-        earlier = self._earlier_meta.get("sha256") if isinstance(self._earlier_meta, dict) else None
-        if self._compare and self._writes and earlier != _sha256(self._writes):
+        if self._compare and self._writes and not is_same:
             raise errors.WriteIdReused(self._explain(earlier == _sha256(set())))
         return self._earlier_meta
 

@@ -3,7 +3,7 @@
  * Refuses the replay of a committed load whose rows were deleted since: it would succeed, and leave
  * the table without them.
  *
- * After a DELETE, the node may need the rows themselves to tell. The files are then read once more,
+ * After a DELETE or a copy, the node may need the rows themselves to tell. The files are then read once more,
  * into a transaction that is rolled back.
  */
 #include "client/tool/ask.h"
@@ -21,7 +21,8 @@ static int ask_rows(struct load *load, const struct load *repeat, const char **r
 {
     struct chxa_error error;
     json_t *answer = NULL;
-    json_t *body = tool_keep_json(json_pack("{s:s*}", "repeats", repeat ? load->xid : NULL));
+    json_t *body = tool_keep_json(
+        repeat ? json_pack("{s:s, s:b}", "repeats", load->xid, "same_bytes", true) : json_object());
     int rc =
         ask(load->tool, repeat ? repeat->owner_url : NULL, "POST",
             ask_txn_path(repeat ? repeat->xid : load->xid, "/check-rows"), body, &answer, &error);
@@ -37,7 +38,8 @@ static int conclude(struct load *load, const char *rows)
 {
     struct chxa_error error = {.code = CHXA_ERR_WRITE_ID_REUSED};
     if (strcmp(rows, "unsure") == 0 || strcmp(rows, "unstaged") == 0)
-        tool_complain("warning: some or all rows of %s may have been deleted since its commit",
+        tool_complain("warning: some or all rows of %s may have been deleted since its commit. "
+                      "chxad cannot tell, so look at the table",
                       load->xid);
     if (strcmp(rows, "gone") != 0)
         return TOOL_OK;

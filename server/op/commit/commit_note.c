@@ -4,6 +4,7 @@
  */
 #include "op/commit/commit_note.h"
 
+#include "base/hash.h"
 #include "base/mem.h"
 #include "op/commit/commit_private.h"
 #include "op/txn/txn_writes.h"
@@ -16,6 +17,7 @@
 #include <string.h>
 
 #define ATTACHED_FORMAT 1
+#define COLUMNS_DIGITS  12U
 #define PARTS_MAX       500U /* they must fit into a meta */
 #define NOTE_BYTES_MAX  (128U << 10U)
 
@@ -31,6 +33,18 @@ json_int_t commit_note_content(const struct chxa_record *record, const struct ch
         }
     }
     return (json_int_t)(sum >> 1U);
+}
+
+json_int_t commit_note_columns(const json_t *schema)
+{
+    char *text = json_dumps(json_object_get(schema, "columns"), JSON_COMPACT | JSON_SORT_KEYS);
+    char digest[HASH_HEX_BYTES + 1];
+    struct hash *hash = hash_new();
+    hash_text(hash, text ? text : "");
+    hash_final(hash, digest);
+    free(text);
+    digest[COLUMNS_DIGITS] = '\0';
+    return strtoll(digest, NULL, 16);
 }
 
 static json_t *note_part(const struct commit_table *table, const struct commit_part *part)
@@ -72,6 +86,7 @@ static json_t *note_table(const struct commit *commit, const struct commit_table
     json_t *noted = json_pack(
         "{s:s, s:s, s:I, s:o*}", "identity", member_text(schema, "uuid"), "path", buf_str(&path),
         "content", commit_note_content(&commit->op.txn->record, table->target), "parts", parts);
+    json_object_set_new(noted, "columns", json_integer(commit_note_columns(schema)));
     if (*member_text(schema, "ttl"))
         note_ttl(table, member_text(schema, "ttl"), noted);
     buf_clear(&path);

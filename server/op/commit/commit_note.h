@@ -5,6 +5,7 @@
  *
  *   {"attached": {"db.table": {"identity": its UUID, "path": in ZooKeeper, in hex,
  *                              "content": commit_note_content, "parts": as in op/session/part_fate.h,
+ *                              "columns": commit_note_columns,
  *                              "ttl": its TTL, if any, "expires_s": when that may remove a row}}}
  *
  * A named load's meta is its client's. So its record gets the same in the field `attached`, with
@@ -22,6 +23,8 @@
 
 /* A hash of the values that the transaction has staged for a table. 0: an earlier process did. */
 json_int_t commit_note_content(const struct chxa_record *record, const struct chxa_target *target);
+/* Returns a hash of the columns' names, types and defaults. schema: a parsed ch_table.schema. */
+json_int_t commit_note_columns(const json_t *schema);
 
 /* Returns the tables of a record's note (a new reference), or NULL if it has none that we can read. */
 json_t *commit_note_read(const struct chxa_record *record);

@@ -31,13 +31,15 @@ const char rerun_meta[] = COMMIT_NOTE_WANTED;
 struct judging {
     struct walk walk;
     const char *repeat;
+    bool has_same_data; /* so only defaults can make its rows differ */
     bool is_ours;
     bool has_copy; /* so its tables are replicas, even if a stand-in has left no note */
     bool seen[RERUN_N_VERDICTS]; /* the verdicts on the tables so far */
     /* Of the current table */
     json_t *parts;
     struct fate_question question;
-    bool is_another; /* a replica that was created again, maybe with the same rows */
+    bool is_another; /* it was created again, maybe with the same rows */
+    bool is_altered; /* a load's table has other columns now */
     bool is_behind;  /* it has not read all of its log */
     bool fetches;    /* it may yet get the parts */
     rerun_cb *done;
@@ -156,6 +158,22 @@ static bool has_same_rows(const struct judging *judging)
     return txn && content && content == commit_note_content(&txn->record, &target);
 }
 
+static void compare_rows(struct judging *judging)
+{
+    const struct filled *filled = current(judging);
+    const struct rows_leeway leeway = {
+        .is_remade = is_load(judging) && (judging->is_another || judging->is_altered),
+        .has_defaults = !has_same_rows(judging),
+        .partitions = filled->partitions,
+        .n_partitions = filled->n_partitions,
+    };
+    if (leeway.has_defaults && (!judging->has_same_data || filled->by_view))
+        table_judged(judging, RERUN_SPLIT);
+    else
+        rows_left_find_like(judging->walk.coord, judging->repeat, filled->database, filled->table,
+                            &leeway, rows_found, judging);
+}
+
 static void rows_counted(void *arg, const struct ch_answer *answer)
 {
     struct judging *judging = arg;
@@ -167,33 +185,39 @@ static void rows_counted(void *arg, const struct ch_answer *answer)
         judging_wait(judging, "A DELETE is running");
     else if (judging->repeat == NULL)
         table_judged(judging, RERUN_UNSTAGED);
-    else if (!has_same_rows(judging))
-        table_judged(judging, RERUN_SPLIT);
     else
-        rows_left_find(judging->walk.coord, judging->repeat, current(judging)->database,
-                       current(judging)->table, rows_found, judging);
+        compare_rows(judging);
 }
 
+/* Which parts may have some of the rows. */
+enum reach {
+    REACH_COVERS,    /* those that were merged or mutated from theirs */
+    REACH_LATER,     /* also the later ones, which may have copies */
+    REACH_PARTITION, /* all in their partitions: a plain table may give a block number again */
+    REACH_TABLE,     /* all: another table may have other partitions */
+};
+
 /* Appends the condition that the part with this name may have some of the rows. */
-static void put_covers(const struct judging *judging, const char *partition, const char *name,
-                       struct buf *sql)
+static void put_reach(const struct judging *judging, enum reach reach, const char *partition,
+                      const char *name, struct buf *sql)
 {
-    buf_puts(sql, "(0");
-    for (size_t i = 0; i < json_array_size(judging->parts); i++) {
+    buf_puts(sql, reach == REACH_TABLE ? "(1" : "(0");
+    for (size_t i = 0; reach != REACH_TABLE && i < json_array_size(judging->parts); i++) {
         const json_t *part = json_array_get(judging->parts, i), *block = json_array_get(part, 2);
         size_t from = strlen(member_at(part, 0)) + strlen("_") + 1;
         sql_put(sql, " OR %s = %q", partition, member_at(part, 0));
-        if (json_is_integer(block))
-            buf_printf(sql,
-                       " AND %lld BETWEEN toInt64OrZero(splitByChar('_', substring(%s, %zu))[1])"
-                       " AND toInt64OrZero(splitByChar('_', substring(%s, %zu))[2])",
-                       (long long)json_integer_value(block), name, from, name, from);
+        if (json_is_integer(block) && reach != REACH_PARTITION)
+            buf_printf(sql, " AND %lld <= toInt64OrZero(splitByChar('_', substring(%s, %zu))[2])",
+                       (long long)json_integer_value(block), name, from);
+        if (json_is_integer(block) && reach == REACH_COVERS)
+            buf_printf(sql, " AND %lld >= toInt64OrZero(splitByChar('_', substring(%s, %zu))[1])",
+                       (long long)json_integer_value(block), name, from);
     }
     buf_puts(sql, ")");
 }
 
 /* A row policy may hide rows from us, so it counts as one. */
-static void count_rows(struct judging *judging)
+static void count_rows(struct judging *judging, enum reach reach)
 {
     const struct filled *filled = current(judging);
     struct buf sql = {0};
@@ -204,7 +228,7 @@ static void count_rows(struct judging *judging)
             " WHERE ",
             filled->database, filled->table, filled->database, filled->table, filled->database,
             filled->table);
-    put_covers(judging, "_partition_id", "_part", &sql);
+    put_reach(judging, reach, "_partition_id", "_part", &sql);
     ch_select_tables(judging->walk.coord->client, CH_ROW("nn"), rows_counted, judging, "%b", &sql);
 }
 
@@ -221,10 +245,14 @@ static void fate_found(void *arg, int code, struct error *error, enum part_fate 
         table_judged(judging, RERUN_RETRY);
     else if (judging->is_behind)
         judging_wait(judging, "This replica may not have them yet");
+    else if (is_load(judging) && judging->is_another)
+        count_rows(judging, REACH_TABLE);
+    else if (is_load(judging))
+        count_rows(judging, lacks_parts ? REACH_PARTITION : REACH_LATER);
     else if (lacks_parts)
         table_judged(judging, fate == FATE_DROPPED ? RERUN_NEW : RERUN_SPLIT);
     else
-        count_rows(judging);
+        count_rows(judging, REACH_COVERS);
 }
 
 static void tasks_read(void *arg, const struct ch_answer *answer)
@@ -257,7 +285,7 @@ static void read_tasks(struct judging *judging, const char *path)
             " FROM system.replicas WHERE database = %q AND table = %q), unread.2, countIf(type IN "
             "('GET_PART', 'ATTACH_PART', 'MERGE_PARTS') AND ",
             path, filled->database, filled->table, filled->database, filled->table);
-    put_covers(judging, "splitByChar('_', new_part_name)[1]", "new_part_name", &sql);
+    put_reach(judging, REACH_COVERS, "splitByChar('_', new_part_name)[1]", "new_part_name", &sql);
     sql_put(&sql,
             "), countIf(type IN ('DROP_RANGE', 'REPLACE_RANGE')) FROM system.replication_queue"
             " WHERE database = %q AND table = %q",
@@ -306,6 +334,8 @@ static void window_read(void *arg, int code, struct error *error, const struct t
                           window->identity && strcmp(identity, window->identity) != 0;
     if (!judging->is_ours && !is_replica)
         table_judged(judging, RERUN_UNSEEN);
+    else if (window->engine && judging->is_another && !is_replica && is_load(judging))
+        count_rows(judging, REACH_TABLE);
     else if (window->engine == NULL || (judging->is_another && !is_replica))
         table_judged(judging, RERUN_NEW);
     else
@@ -315,26 +345,26 @@ static void window_read(void *arg, int code, struct error *error, const struct t
 /* ---- a load's TTL ---- */
 
 /* The parts knew when they expire, but only under the TTL that the table had then. */
-static bool may_have_expired(const struct judging *judging, const struct ch_table *table)
+static bool may_have_expired(const json_t *noted, const json_t *schema)
 {
-    const json_t *noted = walk_noted(&judging->walk);
-    json_t *schema = json_loads(table->schema, 0, NULL);
     const char *ttl = member_text(schema, "ttl");
-    bool may = strcmp(ttl, member_text(noted, "ttl")) != 0 ||
-               (*ttl && member_number(noted, "expires_s") <= clock_wall_ms() / 1000);
-    json_decref(schema);
-    return may;
+    return strcmp(ttl, member_text(noted, "ttl")) != 0 ||
+           (*ttl && member_number(noted, "expires_s") <= clock_wall_ms() / 1000);
 }
 
 static void table_loaded(void *arg, int code, struct error *error, struct ch_table *table)
 {
     struct judging *judging = arg;
+    const json_t *noted = walk_noted(&judging->walk);
+    json_t *schema = code ? NULL : json_loads(table->schema, 0, NULL);
+    judging->is_altered = member_number(noted, "columns") != commit_note_columns(schema);
     if (code && chxa_error_retryable(code))
         judging_wait(judging, error_message(error));
-    else if (code == 0 && may_have_expired(judging, table))
+    else if (code == 0 && may_have_expired(noted, schema))
         table_judged(judging, RERUN_RETRY);
     else
         walk_on(&judging->walk, window_read);
+    json_decref(schema);
 }
 
 static void judge_next_table(struct judging *judging)
@@ -349,6 +379,23 @@ static void judge_next_table(struct judging *judging)
         walk_on(&judging->walk, window_read);
 }
 
+/* The client knows that it has sent the same bytes. But a query may make other values of them, a shard
+ * may get other rows, and some of the writes may not have been staged again. */
+static bool has_same_data(struct coord *coord, const struct rerun_question *question)
+{
+    const struct txn *txn = question->has_same_bytes ? txn_find(coord, question->repeat) : NULL;
+    uint64_t rows = 0, earlier_rows = 0;
+    for (size_t i = 0; txn && i < txn->record.n_writes; i++) {
+        const struct chxa_write *write = &txn->record.writes[i];
+        if (write->view == NULL && (!write->is_literal || write->shares))
+            return false;
+        rows += write->view ? 0 : write->rows;
+    }
+    for (size_t i = 0; i < question->record->n_writes; i++)
+        earlier_rows += question->record->writes[i].view ? 0 : question->record->writes[i].rows;
+    return txn && rows == earlier_rows;
+}
+
 void rerun_judge_here(struct coord *coord, const struct rerun_question *question, rerun_cb *done,
                       void *arg)
 {
@@ -360,6 +407,7 @@ void rerun_judge_here(struct coord *coord, const struct rerun_question *question
     *judging = (struct judging){
         .walk = {.coord = coord, .note = note},
         .repeat = question->repeat,
+        .has_same_data = has_same_data(coord, question),
         .is_ours = strcmp(record->owner, coord->config->node) == 0 && record->picked == NULL,
         .has_copy = strcmp(member_text(copy, "node"), coord->config->node) == 0,
         .done = done,

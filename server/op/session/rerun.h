@@ -7,9 +7,13 @@
  * Rows that this node's server cannot see are judged by a node that sees them (rerun_nodes.c).
  *
  * The replay of a named load, whose record has `attached`, gets the same look. A new run then fails
- * and stores nothing, so three things differ. One table that has lost all the load's rows is enough,
- * whatever its views have kept. Rows that a TTL may have removed count as kept. So do those that no
- * running node can see.
+ * and stores nothing, and its user is told to load again. So some things differ:
+ *
+ *   - One table that has lost all the load's rows is enough, whatever its views have kept.
+ *   - Rows that a TTL may have removed count as kept. So do those that no running node can see.
+ *   - Parts that are gone prove nothing, for an overwrite or a copy of the table has their rows in
+ *     other parts. If there are such parts, the rows are compared, as after a DELETE.
+ *   - If the same bytes have made other rows, the columns without a default are compared.
  *
  * Threads: the loop's. The callback may be called at once.
  */
@@ -33,7 +37,8 @@ enum rerun_verdict {
 struct rerun_question {
     const struct chxa_record *record; /* committed, with its writes */
     json_t *note;                     /* of dedup_note; NULL: its meta may have one */
-    const char *repeat; /* or NULL: the open transaction of an equal INSERT; lives until done */
+    const char *repeat;  /* or NULL: the open transaction of an equal INSERT; lives until done */
+    bool has_same_bytes; /* with a load's repeat: its client has compared the writes */
 };
 /* An error is worth a retry. */
 typedef void rerun_cb(void *arg, int code, struct error *error, enum rerun_verdict verdict);

@@ -33,7 +33,7 @@ struct round {
     const char *repeat;
     json_t *branches; /* those that are left */
     bool seen[RERUN_N_VERDICTS];
-    bool has_parts, overwrites, is_load;
+    bool has_parts, overwrites, is_load, has_same_bytes;
     /* Of the current root or branch */
     struct chxa_record record; /* without its writes */
     json_t *note;
@@ -184,7 +184,7 @@ static void judged_here(void *arg, int code, struct error *error, enum rerun_ver
 
 static void judge(struct round *round, const struct chxa_record *record, json_t *note)
 {
-    const struct rerun_question question = {record, note, round->repeat};
+    const struct rerun_question question = {record, note, round->repeat, round->has_same_bytes};
     round->overwrites |= record->overwrites;
     round->has_parts |= record->total_parts != 0;
     chxa_record_copy(record, &round->record);
@@ -215,6 +215,7 @@ void rerun_judge(struct coord *coord, const struct rerun_question *question, rer
     *round = (struct round){
         .coord = coord,
         .repeat = question->repeat,
+        .has_same_bytes = question->has_same_bytes,
         .is_load = root->attached != NULL,
         .branches = root->heuristic ? json_array() : chxa_branches_elsewhere(root),
         .done = done,

@@ -10,12 +10,11 @@
 #include "op/commit/carrier.h"
 #include "op/txn/txn_writes.h"
 #include "proto/member.h"
+#include "sql/select_text.h"
 #include "sql/sql.h"
 
 #include <stdlib.h>
 #include <string.h>
-
-#define WHOLE_ROW "sipHash128(toString(tuple(*)))"
 
 struct search {
     struct coord *coord;
@@ -24,6 +23,7 @@ struct search {
     struct chxa_target target;
     struct chxa_part *parts;
     size_t n_parts;
+    struct rows_leeway leeway;
     struct buf sql;
     enum rows_left left;
     struct error error;
@@ -56,14 +56,54 @@ static void search_end(void *arg, const struct ch_answer *dropped)
 
 /* ---- the query ---- */
 
-/* Returns an expression that no UPDATE or merge changes in a row. Graphite rounds times in its key. */
-static char *key_of(const struct ch_table *table)
+static bool has_default(const json_t *column)
 {
-    json_t *schema = json_loads(table->schema, 0, NULL);
-    const char *key = strstr(table->engine, "Graphite") ? "" : member_text(schema, "sorting_key");
-    char *text = mem_printf("toString(tuple(_partition_id%s%s))", *key ? ", " : "", key);
-    json_decref(schema);
-    return text;
+    return *member_at(column, 2) != '\0';
+}
+
+/* True if this key of the table has the same value in the batch and in the earlier rows. */
+static bool is_steady(const struct search *search, const json_t *schema, const char *key)
+{
+    const json_t *columns = json_object_get(schema, "columns");
+    struct insert_lexer lexer = select_lexer(member_text(schema, key));
+    bool is = true;
+    while (is && search->leeway.has_defaults) {
+        struct token token = insert_lexer_next(&lexer);
+        if (token.kind == TOKEN_END || token.kind == TOKEN_ERROR)
+            return token.kind == TOKEN_END;
+        if (token.kind != TOKEN_WORD && token.kind != TOKEN_QUOTED)
+            continue;
+        char *name = token_name(&lexer, &token);
+        is = name && !has_default(json_object_get(columns, name));
+        free(name);
+    }
+    return is;
+}
+
+/* Returns an expression that no UPDATE or merge changes in a row. Graphite rounds times in its key. */
+static char *key_of(const struct search *search, const struct ch_table *table, const json_t *schema)
+{
+    bool has_key = !strstr(table->engine, "Graphite") && is_steady(search, schema, "sorting_key");
+    const char *key = has_key ? member_text(schema, "sorting_key") : "";
+    return mem_printf("toString(tuple(%s%s%s))",
+                      is_steady(search, schema, "partition_key") ? "_partition_id" : "0",
+                      *key ? ", " : "", key);
+}
+
+/* Returns an expression for a hash of the values that are compared. */
+static char *row_of(const struct search *search, const json_t *schema)
+{
+    json_t *columns = json_object_get(schema, "columns"), *column;
+    const char *name;
+    struct buf sql = {0};
+    if (!search->leeway.has_defaults)
+        return mem_strdup("sipHash128(toString(tuple(*)))");
+    buf_puts(&sql, "sipHash128(toString(tuple(0");
+    json_object_foreach (columns, name, column)
+        if (!has_default(column))
+            sql_put(&sql, ", %i", name);
+    buf_puts(&sql, ")))");
+    return buf_take(&sql);
 }
 
 static bool merges_change_rows(const struct ch_table *table)
@@ -73,7 +113,7 @@ static bool merges_change_rows(const struct ch_table *table)
 }
 
 /* A row policy may hide rows from us, and a mutation that still runs may yet delete some. */
-static void put_doubts(struct buf *sql, const struct ch_table *table)
+static void put_doubts(struct buf *sql, const struct ch_table *table, bool is_remade)
 {
     struct buf where = {0};
     sql_put(&where, "WHERE database = %q AND table IN (%q, '')", table->database, table->table);
@@ -84,32 +124,55 @@ static void put_doubts(struct buf *sql, const struct ch_table *table)
         " %d + (SELECT countIf(NOT match(command, '^[(]?(DELETE|UPDATE .?_row_exists)'))"
         " FROM system.mutations %s) + (SELECT count() FROM system.parts_columns %s"
         " AND column = '_block_number') AS _chxa_changes", /* a lightweight UPDATE needs it */
-        buf_str(&where), buf_str(&where), merges_change_rows(table), buf_str(&where),
+        buf_str(&where), buf_str(&where), is_remade || merges_change_rows(table), buf_str(&where),
         buf_str(&where));
     buf_clear(&where);
 }
 
+/* A default may have sent the earlier rows to other partitions, which another table may not have. */
+static void put_partitions(struct search *search, const json_t *schema, const char *batch)
+{
+    const struct rows_leeway *leeway = &search->leeway;
+    if (is_steady(search, schema, "partition_key")) {
+        buf_printf(&search->sql, "_partition_id IN (SELECT _partition_id FROM %s)", batch);
+    } else if (leeway->is_remade) {
+        buf_puts(&search->sql, "1");
+    } else {
+        buf_puts(&search->sql, "_partition_id IN (''");
+        for (size_t i = 0; i < leeway->n_partitions; i++)
+            sql_put(&search->sql, ", %q", leeway->partitions[i]);
+        buf_puts(&search->sql, ")");
+    }
+}
+
+/* Without the values of its keys, an equal row may be that of another day: it proves nothing. */
 static void make_query(struct search *search, const struct ch_table *table)
 {
     struct buf *sql = &search->sql, name = {0};
+    json_t *schema = json_loads(table->schema, 0, NULL);
+    bool has_keys =
+        is_steady(search, schema, "partition_key") && is_steady(search, schema, "sorting_key");
     unsigned long long rows = 0;
     for (size_t i = 0; i < search->n_parts; i++)
         rows += search->parts[i].rows;
     sql_table(&name, search->coord->config->database, search->carrier);
-    char *batch = buf_take(&name), *key = key_of(table);
-    put_doubts(sql, table);
+    char *batch = buf_take(&name), *key = key_of(search, table, schema);
+    char *row = row_of(search, schema);
+    put_doubts(sql, table, search->leeway.is_remade);
     buf_printf(sql,
                " SELECT multiIf(_chxa_hides > 0 OR (SELECT count() FROM %s) != %llu, 'some',"
                " countIf(_chxa_equal OR _chxa_changes > 0) = 0, 'none',"
                " _chxa_mutates = 0 AND countIf(_chxa_equal) >= %llu AND uniqExactIf(_chxa_row, "
-               "_chxa_equal) ="
-               " (SELECT uniqExact(" WHOLE_ROW ") FROM %s), 'all', 'some')",
-               batch, rows, rows, batch);
+               "_chxa_equal) = (SELECT uniqExact(%s) FROM %s), '%s', 'some')",
+               batch, rows, rows, row, batch, has_keys ? "all" : "some");
     sql_put(sql,
-            " FROM (SELECT " WHOLE_ROW " AS _chxa_row, _chxa_row IN (SELECT " WHOLE_ROW " FROM %s)"
-            " AS _chxa_equal FROM %t WHERE _partition_id IN (SELECT _partition_id FROM %s)"
-            " AND %s IN (SELECT %s FROM %s))",
-            batch, table->database, table->table, batch, key, key, batch);
+            " FROM (SELECT %s AS _chxa_row, _chxa_row IN (SELECT %s FROM %s) AS _chxa_equal"
+            " FROM %t WHERE ",
+            row, row, batch, table->database, table->table);
+    put_partitions(search, schema, batch);
+    buf_printf(sql, " AND %s IN (SELECT %s FROM %s))", key, key, batch);
+    json_decref(schema);
+    free(row);
     free(key);
     free(batch);
 }
@@ -186,9 +249,20 @@ static void table_loaded(void *arg, int code, struct error *error, struct ch_tab
 void rows_left_find(struct coord *coord, const char *xid, const char *database, const char *table,
                     rows_left_cb *done, void *arg)
 {
+    rows_left_find_like(coord, xid, database, table, &(struct rows_leeway){0}, done, arg);
+}
+
+void rows_left_find_like(struct coord *coord, const char *xid, const char *database,
+                         const char *table, const struct rows_leeway *leeway, rows_left_cb *done,
+                         void *arg)
+{
     struct search *search = mem_alloc(sizeof *search);
-    *search = (struct search){
-        .coord = coord, .xid = mem_strdup(xid), .left = LEFT_SOME, .done = done, .arg = arg};
+    *search = (struct search){.coord = coord,
+                              .xid = mem_strdup(xid),
+                              .leeway = *leeway,
+                              .left = LEFT_SOME,
+                              .done = done,
+                              .arg = arg};
     table_cache_load(coord->tables, &coord->caps, TABLE_KNOWN, database, table, NULL, table_loaded,
                      search);
 }

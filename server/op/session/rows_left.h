@@ -21,4 +21,17 @@ typedef void rows_left_cb(void *arg, int code, struct error *error, enum rows_le
 void rows_left_find(struct coord *coord, const char *xid, const char *database, const char *table,
                     rows_left_cb *done, void *arg);
 
+/* How the earlier rows may differ from the batch's. */
+struct rows_leeway {
+    bool is_remade;    /* as after an UPDATE: the table is another one, or has other columns */
+    bool has_defaults; /* in each column with a default, such as now() */
+    /* With has_defaults: the partitions that the earlier rows went to */
+    char *const *partitions;
+    size_t n_partitions;
+};
+/* The same with some leeway. The partitions must live until done. */
+void rows_left_find_like(struct coord *coord, const char *xid, const char *database,
+                         const char *table, const struct rows_leeway *leeway, rows_left_cb *done,
+                         void *arg);
+
 #endif

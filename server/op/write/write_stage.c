@@ -17,6 +17,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 /* ---- journal, announce ---- */
 
@@ -402,6 +403,8 @@ void write_record(struct op *op)
     hash_final(write->hash, own->body_hash);
     write->hash = NULL;
     own->view = mem_strdup(write->share.view);
+    own->is_literal = write->head.format && !write->head.reads && own->view == NULL &&
+                      strcasecmp(write->head.format, "Values") != 0;
     const char *views = write->graph->stamp;
     if (!write->skip_views && !is_described(txn, own, true, views))
         own->target.views = mem_strdup(views);

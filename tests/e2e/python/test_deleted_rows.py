@@ -7,82 +7,14 @@ import uuid
 
 import pytest
 
-from callers import new_name
+from daily_job import COLUMNS, DAY, DELETE, MERGE, OTHER_DAY, PLAIN, REPLICATED, Job, job  # noqa: F401
 from python_package import chxa, connect, engine_name, library, store_name  # noqa: F401
-from rest import Client, until
+from rest import until
 from servers import ROOT
 from sql_session import Session
 from tool import Tool
 
-COLUMNS = "day Date, id UInt32"
-MONTHLY = "PARTITION BY toYYYYMM(day) ORDER BY id"
-PLAIN = f"ENGINE = MergeTree {MONTHLY}"
-REPLICATED = f"ENGINE = ReplicatedMergeTree('/deleted/{{database}}/{{table}}', 'r') {MONTHLY}"
-DAY = "2100-12-25"
-OTHER_DAY = "INSERT INTO {t} (day, id) VALUES ('2100-12-24', 10)"
-MERGE = "OPTIMIZE TABLE {t} FINAL"
-DELETE = f"DELETE FROM {{t}} WHERE day = '{DAY}'"
 WAYS = pytest.mark.parametrize("way", ["python", "file", "pipe"])
-
-
-class Job:
-    """Loads the ids 1 and 2 for one day, always under the same name."""
-
-    def __init__(self, engine, node, folder, way, table):
-        self.engine, self.node, self.way, self.table = engine, node, way, table
-        self.name, self.tool, self.file = new_name(), Tool(node.url), folder / "day.csv"
-        self.rows = f"day,id\n{DAY},1\n{DAY},2\n"
-        self.stores()
-
-    def run(self, accepts=False, status=0):
-        """Returns the error, or what the tool has said."""
-        if self.way != "python":
-            self.file.write_text(self.rows)
-            words = ["load", "-t", self.table.replace("`", ""), "--format", "CSVWithNames", "--txn", self.name]
-            words += ["--accept-deleted"] * accepts + [self.file] * (self.way == "file")
-            return self.tool(*words, input=self.rows.encode(), exit=status).err
-        try:
-            with chxa.transaction(chxa.Node(self.node.url), self.name, accept_deleted=accepts) as txn:
-                txn.raw_insert(self.table, ["day", "id"], self.rows, fmt="CSVWithNames")
-        except chxa.errors.WriteIdReused as error:
-            assert status, error
-            return str(error)
-        assert not status
-        return ""
-
-    def then(self, *statements):
-        for statement in statements:
-            self.engine.query(statement.replace("{t}", self.table), settings={"mutations_sync": 2})
-        return self
-
-    def has(self, ids):
-        found = self.engine.query(f"SELECT id FROM {self.table} WHERE id < 10 ORDER BY id").split()
-        assert list(map(int, found)) == ids
-        assert not Client(self.node.url).list(unfinished=1).ok()["transactions"]
-
-    def stores(self, ids=(1, 2)):
-        said = self.run()
-        self.has(list(ids))
-        return said
-
-    def fails_until_freed(self):
-        """Does what the error says."""
-        said = self.run(status=5)
-        assert "deleted, dropped or truncated" in said
-        assert re.search("accept.deleted", said)
-        self.run(accepts=True)
-        self.has([])
-        command = re.search(r"chxa ((?:retire|forget) [\w:]+)", said)[1]
-        self.tool(*command.split(), *["--force"] * (self.way == "python"))
-        self.stores()
-
-
-@pytest.fixture
-def job(engine, node, tmp_path):
-    def start(way, definition=PLAIN, columns=COLUMNS):
-        return Job(engine, node, tmp_path, way, engine.make(new_name(), columns, definition))
-
-    return start
 
 
 @WAYS
