@@ -60,6 +60,8 @@ void load_resume_plan(struct load *load);
 const char *load_resume_shared_id(const struct load *load, size_t first);
 /* The id belongs to another load; nothing was changed. */
 int load_resume_refuse(struct load *load, const char *why);
+/* The same for a file that does not match its write in a prepared or committed load. */
+int load_resume_refuse_changed(struct load *load, const char *name);
 
 /* Refuses the replay of a committed load whose rows are gone, or sets needs_rows. */
 int load_deleted_look(struct load *load);

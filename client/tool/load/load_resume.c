@@ -21,18 +21,34 @@
 /* Large files and views need parts too, so shared writes take a tenth of the node's limit. */
 #define SHARE_OF_LIMIT 10U
 
-int load_resume_refuse(struct load *load, const char *why)
+static int refuse(struct load *load, const char *why, const char *advice)
 {
     struct chxa_error error = {.code = CHXA_ERR_WRONG_STATE};
     snprintf(error.message, sizeof error.message, "%s", why);
     if (load->tool->document)
         json_object_set_new(load->tool->document, "error", ask_error_json(&error));
-    tool_complain("%s. Nothing was loaded: give each load a --txn of its own", error.message);
+    tool_complain("%s. Nothing was loaded: %s", error.message, advice);
     if (load->is_spent)
         tool_complain(
             "%s has put no rows into a table. To use this id again, free it: chxa forget %s%s",
             load->xid, chxa_dashes(load->xid), load->xid);
     return TOOL_REFUSED;
+}
+
+int load_resume_refuse(struct load *load, const char *why)
+{
+    return refuse(load, why, "give each load a --txn of its own");
+}
+
+/* The statement for a file depends on the table's columns, so the file itself may be the same. */
+int load_resume_refuse_changed(struct load *load, const char *name)
+{
+    return refuse(
+        load,
+        tool_printf("%s %s; %s differs from what was loaded then (rows, table or format), "
+                    "or the table's columns have changed since",
+                    load->xid, load->past, name),
+        "if these are the same rows, do not load them again. Only other rows need another --txn");
 }
 
 /* ---- shared writes ---- */

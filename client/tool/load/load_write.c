@@ -205,9 +205,7 @@ static int refuse_changed(struct body *body)
     struct load *load = body->load;
     const char *name = name_of(body, body->n_most);
     if (*load->past)
-        return load_resume_refuse(
-            load, tool_printf("%s %s; %s differs from what was loaded then (rows, table or format)",
-                              load->xid, load->past, name));
+        return load_resume_refuse_changed(load, name);
     return load_resume_refuse(
         load, tool_printf("%s differs from what %s has staged of it (rows, table or format)", name,
                           load->xid));
