@@ -18,7 +18,7 @@ def test_bad_rows_are_skipped_aloud_and_never_stored(make):
     rows = "4294967297,2024-01-01\n2,2024-02-30\n3,2024-01-31\n"
     options = (*LENIENT, "--txn", "days")
     days.loads("a.csv", rows, [[3, "2024-01-31"]], *options, says="2 bad rows skipped, the first in line 1")
-    again = days.tool.json(*days.words, *options, days.folder / "a.csv")
+    again = days.tool.json(*days.words, *options, "--accept-deleted", days.folder / "a.csv")  # `loads` has truncated
     assert (again["rows"], again["files"][0]["skipped"]) == (1, 2)
     days.refuses("a.csv", rows + "4,03/04/2024\n", 4, "swapped", *LENIENT)
     objects = '{"ID": 4294967297, "day": "2024-01-01"}\n{"id": 3, "day": "2024-01-31"}\n'
