@@ -12,12 +12,21 @@
 
 #define INTERVAL_MS_MIN 1000U
 
-/* Older versions of Go fail a request at its sixth interim answer. No version waits longer for
- * one. */
-static bool is_go(const struct http_request *request)
+/* True if the client is known to skip interim answers that it has not asked for. Others may fail a
+ * request that succeeds: Node's fetch at the first one, and older versions of Go at the sixth. */
+static bool takes_interim_answers(const struct http_request *request)
 {
+    static const char *const prefixes[] = {"curl/", "Java/", "Python-urllib/", "python-urllib3/",
+                                           "python-requests/"};
     const char *agent = http_request_header(request, "User-Agent");
-    return agent && (strstr(agent, "Go-http-client/") || strstr(agent, "clickhouse-go/"));
+    if (agent == NULL)
+        return false;
+    for (size_t i = 0; i < sizeof prefixes / sizeof *prefixes; i++)
+        if (chxa_has_prefix(agent, prefixes[i]))
+            return true;
+    /* ClickHouse's drivers put the name of the application first. */
+    return strstr(agent, "clickhouse-connect/") ||
+           (strstr(agent, "clickhouse-js/") && strstr(agent, "lv:nodejs/"));
 }
 
 void progress_start(struct http_request *request)
@@ -28,7 +37,7 @@ void progress_start(struct http_request *request)
     /* clickhouse-connect sends only the interval if the user's profile asks for progress. */
     bool is_wanted = wanted ? !setting_is_off(wanted) : interval != NULL;
     /* A node that relays a request keeps its client waiting by itself. */
-    if (!is_wanted || is_go(request) || http_request_header(request, RELAY_MARK))
+    if (!is_wanted || !takes_interim_answers(request) || http_request_header(request, RELAY_MARK))
         return;
     if (interval == NULL || !chxa_number(interval, INTERVAL_MS_MIN, UINT32_MAX, &interval_ms))
         interval_ms = INTERVAL_MS_MIN;

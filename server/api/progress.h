@@ -10,7 +10,7 @@
 
 #include "http/http.h"
 
-/* Does nothing unless the request's URL asks for progress. */
+/* Does nothing unless the request's URL asks for progress, and its client takes such answers. */
 void progress_start(struct http_request *request);
 
 #endif

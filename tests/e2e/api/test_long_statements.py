@@ -16,6 +16,15 @@ DEFINITION = "ENGINE = MergeTree ORDER BY k"
 TIMEOUT_SECONDS, STATEMENT_SECONDS = 15, 18  # clickhouse-connect asks for an interval of 10 seconds or more
 THROWN = 395
 PROGRESS = {"send_progress_in_http_headers": 1, "http_headers_progress_interval_ms": 1000}
+TAKERS = [
+    "shop clickhouse-connect/0.8.0 (lv:py/3.11.2; mode:sync; os:linux)",
+    "shop clickhouse-js/1.23.1 (lv:nodejs/v20.19.0; os:linux)",
+    "Java/17.0.15",
+    "Python-urllib/3.11",
+    "python-urllib3/2.2.0",
+    "python-requests/2.32.0",
+]
+OTHERS = [None, "node", "clickhouse-js/1.23.1", "Go-http-client/1.1", "Java-http-client/11.0.2", "not-curl/1"]
 
 pytestmark = pytest.mark.parametrize("engine_name", ["25.8"])
 
@@ -69,11 +78,11 @@ def test_real_clients(engine, start_node, start_balancer, table):
     assert keys(engine, table) == [100 * place + n for place in range(len(ways)) for n in range(STATEMENT_SECONDS)]
 
 
-def answer(node, statement, head="", version="1.1", **parameters):
+def answer(node, statement, agent="curl/8.5.0", version="1.1", **parameters):
     """All bytes that come back."""
     target = urllib.parse.urlencode({"query": statement, **parameters})
     with Client(node.url).raw() as connection, connection.makefile("rb") as file:
-        head = f"Host: x\r\nContent-Length: 0\r\nConnection: close\r\n{head}"
+        head = "Host: x\r\nContent-Length: 0\r\nConnection: close\r\n" + (f"User-Agent: {agent}\r\n" if agent else "")
         connection.sendall(f"POST /?{target} HTTP/{version}\r\n{head}\r\n".encode())
         return file.read()
 
@@ -89,13 +98,34 @@ def test_who_gets_interim_answers(engine, start_node, table):
         (False, {**PROGRESS, "send_progress_in_http_headers": 0}),
         (False, {**PROGRESS, "http_headers_progress_interval_ms": 600_000}),
         (False, {**PROGRESS, "version": "1.0"}),
-        (False, {**PROGRESS, "head": "User-Agent: Go-http-client/1.1\r\n"}),
+        *((True, {**PROGRESS, "agent": agent}) for agent in TAKERS),
+        *((False, {**PROGRESS, "agent": agent}) for agent in OTHERS),
     ]
     answers = at_once(len(cases), lambda place: answer(node, statement, **cases[place][1]))
     for (gets, case), text in zip(cases, answers, strict=True):
         assert text.startswith(b"HTTP/1.1 100 " if gets else b"HTTP/1.1 200 "), (case, text)
         assert text.replace(b"HTTP/1.1 100 Continue\r\n\r\n", b"").startswith(b"HTTP/1.1 200 "), (case, text)
     assert engine.count(table) == 3 * len(cases)
+
+
+FETCH = """
+const [url, body] = process.argv.slice(1)
+fetch(url, { method: 'POST', body }).then(async answer => console.log(answer.status, await answer.text()))
+"""
+
+
+def test_fetch_and_curl_get_their_answers(engine, start_node, table):
+    url = f"{start_node(engine, 'sqlite').url}/?{urllib.parse.urlencode(PROGRESS)}"
+    fetch, curl = ["node", "-e", FETCH, url], ["curl", "-sS", "-i", url, "-d"]
+    commands = [
+        [*fetch, "SELECT 7 + sleep(2.5)"],
+        [*fetch, f"INSERT INTO {table} {slow_rows(0, 3)}"],
+        [*curl, f"INSERT INTO {table} {slow_rows(3, 3)}"],
+    ]
+    selected, inserted, shown = at_once(len(commands), lambda place: said(commands[place]))
+    assert (selected.split(), inserted.split()) == (["200", "7"], ["200"])
+    assert shown.startswith("HTTP/1.1 100 ") and "HTTP/1.1 200 " in shown
+    assert keys(engine, table) == [*range(6)]
 
 
 @pytest.mark.slow

@@ -89,7 +89,8 @@ def test_a_commit_is_waited_for(engine, start_node, table):
         assert attaches.wait(90)
         target = urllib.parse.urlencode({**session.parameters, "query": "ROLLBACK", "send_progress_in_http_headers": 1})
         with Client(node.url).raw() as late:
-            late.sendall(f"POST /?{target} HTTP/1.1\r\nHost: x\r\nContent-Length: 0\r\n\r\n".encode())
+            head = "Host: x\r\nUser-Agent: curl/8.5.0\r\nContent-Length: 0\r\n"
+            late.sendall(f"POST /?{target} HTTP/1.1\r\n{head}\r\n".encode())
             is_waiting = late.recv(100).startswith(b"HTTP/1.1 100")
             may_attach.set()
             assert is_waiting and b"the rows are stored" in read_response(late).body
