@@ -365,6 +365,15 @@ static int name_query(struct proxy *proxy, struct error *error)
 static int check_insert(struct proxy *proxy, const char *statement, struct error *error)
 {
     const char *why = coord_not_ready(proxy->api->coord);
+    const char *session_id = http_request_param(proxy->request, "session_id");
+    if (proxy->needs_txn && session_id && *session_id)
+        return error_set(error, CHXA_E_INVALID_REQUEST,
+                         "this INSERT requires a transaction, but its session has none at node %s; "
+                         "nothing was inserted. The session has sent no BEGIN, its transaction has "
+                         "ended, or its BEGIN went to another node, as when that one has stopped. "
+                         "Send ROLLBACK and start again with BEGIN, or name a transaction with "
+                         "chxa_txn",
+                         proxy->api->config->node);
     if (proxy->needs_txn)
         return error_set(
             error, CHXA_E_INVALID_REQUEST,

@@ -118,8 +118,10 @@ void binding_set_state(struct coord *coord, struct binding *binding, enum sql_st
         log_debug("session", "key=%.8s xid=%s from=%s to=%s", binding->key,
                   binding->xid ? binding->xid : "-", names[binding->state], names[state]);
     binding->state = state;
-    if (state == SQL_FREE || state == SQL_REFUSED)
+    if (state == SQL_FREE || state == SQL_REFUSED) {
         mem_replace(&binding->xid, NULL);
+        binding->is_restored = false;
+    }
     if (sql_state_is_bound(state))
         return;
     place_set(coord->sessions, binding, false);
@@ -301,6 +303,7 @@ static void take_markers(struct coord *coord, const struct session_markers *mark
         binding->created_ms = marker->created_ms;
         binding->root = mem_strdup(marker->root);
         binding->is_newer = marker->is_newer;
+        binding->is_restored = binding->xid != NULL;
         binding->expires_ms = clock_monotonic_ms() + time_left_ms(coord->config, marker);
         binding->user = mem_strdup(marker->user);
         binding->address = mem_strdup(marker->address);

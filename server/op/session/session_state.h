@@ -24,6 +24,7 @@ struct binding {
     struct statement *waiting; /* the ROLLBACKs that wait for the lock, oldest first */
     bool has_unnamed;          /* an INSERT has joined its transaction without naming it */
     bool has_moved;            /* since its BEGIN: see SQL_NEWS_MOVED */
+    bool is_restored;          /* its transaction was begun by an earlier process */
     bool owes_overwrite;       /* its BEGIN had chxa_overwrite, and no INSERT so far */
     char *token;    /* of its last BEGIN, until the other nodes are told that it is free */
     bool is_untold; /* a running node may not know of that BEGIN */

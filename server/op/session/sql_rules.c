@@ -192,10 +192,20 @@ static struct sql_ruling decide_rollback(enum sql_state state, const struct sql_
     return state == SQL_ENDING ? refuse(SQL_FREE, SQL_NOT_OPEN) : act(SQL_FREE, SQL_ANSWER);
 }
 
+/* True if nothing is left of the transaction, and the client's ROLLBACK may have gone elsewhere. */
+static bool is_left_behind(const struct sql_facts *facts)
+{
+    enum chxa_state record = facts->record;
+    return (facts->is_restored || facts->has_moved) && !facts->is_unread &&
+           (record == CHXA_ABORTING || record == CHXA_ABORTED || record == CHXA_UNKNOWN);
+}
+
 static struct sql_ruling decide_inside(enum sql_state state, const struct sql_facts *facts)
 {
     enum txn_verb verb = facts->verb;
     bool is_open = state == SQL_OPEN && facts->record == CHXA_INITIALIZED;
+    if (verb == VERB_BEGIN && is_left_behind(facts))
+        return decide_begin(facts);
     if (verb == VERB_BEGIN || (facts->has_moved && (verb == VERB_INSERT || verb == VERB_COMMIT))) {
         /* The COMMIT of the new script must not get the answer for the old one. */
         enum sql_refusal refusal = verb == VERB_BEGIN ? SQL_NESTED : SQL_MOVED;

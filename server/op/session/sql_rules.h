@@ -3,7 +3,8 @@
  * The rules of transactions in SQL, for any port: what a statement does in a session. No I/O.
  *
  * A session is *bound* from its BEGIN until COMMIT, ROLLBACK or PREPARE TRANSACTION frees it.
- * Nothing else does, so the rest of a script never goes straight into a table.
+ * Nothing else does, so the rest of a script never goes straight into a table. A second BEGIN is
+ * refused, unless the transaction is rolled back and its client may have ended it at another node.
  *
  *   FREE ──BEGIN──> OPEN ──COMMIT, PREPARE──> ENDING ──its outcome──> COMMITTED or FREE
  *     │               ├──a statement fails──> FAILED ───┐
@@ -46,7 +47,8 @@ struct sql_facts {
     bool names_own;   /* the id in the statement is that of the session's transaction */
     bool names_other; /* a header or parameter names another transaction */
     bool has_moved; /* the session has begun or rolled back elsewhere, and nothing names its own */
-    bool may_stray; /* a later INSERT could miss the session, and go straight into its table */
+    bool is_restored; /* its transaction is from before a restart, so news of a move may be lost */
+    bool may_stray;   /* a later INSERT could miss the session, and go straight into its table */
     bool is_clickhouses; /* ClickHouse's own transactions are on, and the statement may be theirs */
     bool has_changed;    /* the session has, unseen, so an INSERT may have meant something else */
     bool only_appends;   /* its BEGIN had chxa_overwrite, but none of its INSERTs */

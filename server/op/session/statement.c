@@ -99,6 +99,7 @@ static struct sql_facts facts_of(const struct sql_turn *turn, const struct sql_r
         .only_appends =
             is_inside && turn->binding && turn->binding->owes_overwrite && turn->binding->n_writes,
         .has_moved = turn->binding && turn->binding->has_moved && request->named == NULL,
+        .is_restored = turn->binding && turn->binding->is_restored,
         .may_stray =
             request->is_implicit || (turn->coord->config->forward && !request->requires_txn),
     };
@@ -262,10 +263,10 @@ static struct sql_news move_of(const struct statement *statement)
     const struct sql_facts *facts = &statement->facts;
     const struct sql_turn *turn = statement->turn;
     bool forwards = turn->coord->config->forward;
-    bool is_here = sql_rules_subject(state_of(turn), facts->verb) == SQL_ABOUT_OWN;
+    bool is_here = sql_rules_subject(state_of(turn), facts->verb) == SQL_ABOUT_OWN &&
+                   !facts->has_moved && !facts->is_restored;
     bool begins = facts->verb == VERB_BEGIN && forwards && !facts->may_stray && !is_here;
-    bool rolls_back =
-        facts->verb == VERB_ROLLBACK && (forwards ? !is_here || facts->has_moved : strays(turn));
+    bool rolls_back = facts->verb == VERB_ROLLBACK && (forwards ? !is_here : strays(turn));
     if (turn->coord->not_ready || statement->op.error.code || facts->is_malformed ||
         facts->names_other)
         return (struct sql_news){0};
@@ -340,8 +341,13 @@ static void decide(struct statement *statement)
     facts->is_clickhouses =
         may_be_clickhouses(statement) && turn->coord->sessions->clickhouses_own == OWN_ON;
     struct sql_ruling ruling = sql_rules_decide(state_of(turn), facts);
-    statement->binds = facts->verb == VERB_BEGIN && ruling.state == SQL_REFUSED && turn->binding &&
-                       turn->binding->has_place;
+    bool begins = facts->verb == VERB_BEGIN && ruling.state == SQL_REFUSED;
+    statement->binds = begins && turn->binding && turn->binding->has_place;
+    if (begins) { /* it is no longer about a transaction that the session has left behind */
+        *statement->xid = '\0';
+        statement->created_ms = 0;
+        mem_replace(&statement->state_text, NULL);
+    }
     follow(statement, ruling);
 }
 

@@ -105,6 +105,43 @@ def test_a_node_stops_or_starts_between_two_inserts(start_replicas):
     assert both.stored() == [1]
 
 
+def test_a_session_returns_to_a_node_that_was_stopped(start_replicas):
+    both = start_replicas(forward="true")
+    table, (first, second) = both.table, both.nodes
+
+    def at_both():
+        here = Session(first, chxa_txn_required=1)
+        return here, Session(second, **here.parameters)
+
+    (here, there), (careless, _), (busy, busy_there) = at_both(), at_both(), at_both()
+    for session in here, careless, busy:
+        session.begin().run(insert(table, 90))
+    first.stop()
+    there.fails(insert(table, 91), "its session has none at node n2", "another node", number=BAD_ARGUMENTS)
+    there.run("ROLLBACK", "BEGIN", insert(table, 1), "COMMIT")
+    busy_there.run("ROLLBACK", "BEGIN", insert(table, 92))
+    first.start()
+
+    here.fails(insert(table, 93), "restarted")
+    here.begin().run(insert(table, 2), "COMMIT")
+    here.begin().run(insert(table, 94))
+    for _ in range(2):
+        here.fails("BEGIN", "a transaction already")
+
+    careless.fails(insert(table, 95), "restarted")
+    bare = Session(first, session_id=careless.parameters["session_id"])
+    assert b"restarted" not in bare.fails("BEGIN", "BEGIN needs", number=BAD_ARGUMENTS).body
+    careless.fails(insert(table, 96), "BEGIN has failed")
+    careless.fails("COMMIT")
+
+    # This one was amid a transaction at the other node, and later returns there too.
+    busy.begin().run(insert(table, 3), "COMMIT")
+    busy_there.fails(insert(table, 97), "at another node")
+    busy_there.begin().run(insert(table, 4), "COMMIT")
+    assert both.stored() == [1, 2, 3, 4]
+    assert not any("/v1/sessions/news" in node.log_tail(10_000) for node in both.nodes)
+
+
 def test_a_refused_begin_binds_its_session_at_all_nodes(start_replicas):
     both = start_replicas(forward="true")
     here, there, table = both.here, both.there, both.table
@@ -158,7 +195,8 @@ def test_the_configurations_of_the_manual(start_replicas, start_balancer, kind, 
     named = Session(both.nodes[0], chxa_txn_required=1).begin("long")
     statement = f"INSERT INTO {table} SELECT 2000000 + sleep(2)"
     for to in (balancer, both.nodes[1]):
-        ask(to.url, body=statement, chxa_txn="long", send_progress_in_http_headers=1).ok()
+        headers = {"User-Agent": "Python-urllib/3.11"}
+        ask(to.url, body=statement, headers=headers, chxa_txn="long", send_progress_in_http_headers=1).ok()
     named.run("COMMIT")
     assert both.stored()[-3:] == [1000000, 2000000, 2000000]
 

@@ -9,7 +9,8 @@
 
 #include <stdlib.h>
 
-#define OPEN_RECORD .record = CHXA_INITIALIZED
+#define OPEN_RECORD     .record = CHXA_INITIALIZED
+#define RESTORED(state) .is_restored = true, .record = CHXA_##state
 #define ROW(from, to, action, refusal, ...)                                                        \
     {                                                                                              \
         SQL_##from, {.has_session = true, __VA_ARGS__},                                            \
@@ -66,6 +67,17 @@ static const struct {
     ROW(RESTORED, FREE, ROLLBACK, NOT_OPEN, .verb = VERB_COMMIT, OPEN_RECORD),
     ROW(RESTORED, RESTORED, COMMIT, ACCEPTED, .verb = VERB_COMMIT, .record = CHXA_COMMITTING),
     ROW(RESTORED, FREE, ANSWER, ACCEPTED, .verb = VERB_ROLLBACK),
+    /* a BEGIN of a session that comes back from another node */
+    ROW(RESTORED, REFUSED, BEGIN, ACCEPTED, .verb = VERB_BEGIN, RESTORED(ABORTED)),
+    ROW(RESTORED, REFUSED, BEGIN, ACCEPTED, .verb = VERB_BEGIN, RESTORED(UNKNOWN)),
+    ROW(FAILED, REFUSED, BEGIN, ACCEPTED, .verb = VERB_BEGIN, RESTORED(ABORTING)),
+    ROW(FAILED, REFUSED, BEGIN, ACCEPTED, .verb = VERB_BEGIN, .has_moved = true,
+        .record = CHXA_ABORTED),
+    ROW(FAILED, FAILED, ANSWER, NESTED, .verb = VERB_BEGIN, .record = CHXA_ABORTED),
+    ROW(RESTORED, FAILED, ANSWER, NESTED, .verb = VERB_BEGIN, RESTORED(PREPARED)),
+    ROW(RESTORED, FAILED, ANSWER, NESTED, .verb = VERB_BEGIN, RESTORED(COMMITTED)),
+    ROW(RESTORED, FAILED, ANSWER, CAUSE, .verb = VERB_BEGIN, RESTORED(UNKNOWN), .is_unread = true),
+    ROW(RESTORED, RESTORED, ANSWER, NOT_OPEN, .verb = VERB_INSERT, RESTORED(ABORTED)),
     /* the end */
     ROW(OPEN, ENDING, COMMIT, ACCEPTED, .verb = VERB_COMMIT, OPEN_RECORD),
     ROW(OPEN, ENDING, PREPARE, ACCEPTED, .verb = VERB_PREPARE, .names_own = true, OPEN_RECORD),
@@ -143,6 +155,7 @@ struct world {
     unsigned seed;
     enum sql_state state;
     enum chxa_state record;
+    bool is_restored;
     /* As the client sees it: */
     bool is_inside;  /* it has sent BEGIN, and no statement that ends a transaction since */
     bool is_asked;   /* it has asked to commit or prepare this transaction */
@@ -178,6 +191,7 @@ static struct sql_facts make_facts(struct world *world)
     facts.is_second = sql_state_is_bound(world->state) && one_in(world, 20);
     facts.names_other = is_own && one_in(world, 20);
     facts.names_own = is_own && facts.verb >= VERB_PREPARE && !one_in(world, 4);
+    facts.is_restored = is_own && world->is_restored;
     facts.may_stray = one_in(world, 30);
     facts.is_unread = one_in(world, 20);
     facts.record = is_own && !facts.is_unread ? world->record : CHXA_UNKNOWN;
@@ -191,7 +205,7 @@ static enum sql_outcome carry_out(struct world *world, enum sql_action action)
         return one_in(world, 2) ? SQL_UNSURE : SQL_NOT_DONE;
     if (action == SQL_BEGIN) {
         world->record = CHXA_INITIALIZED;
-        world->is_asked = world->lacks_rows = false;
+        world->is_asked = world->lacks_rows = world->is_restored = false;
         return SQL_DONE;
     }
     enum txn_event event = action == SQL_PREPARE  ? TXN_PREPARE
@@ -260,8 +274,10 @@ static void meanwhile(struct world *world)
         world->record = txn_next(world->record, TXN_EXPIRE).next;
     if (one_in(world, 3))
         world->record = txn_next(world->record, TXN_FINISH).next;
-    if (one_in(world, 30) && world->state != SQL_REFUSED) /* a restart */
+    if (one_in(world, 30) && world->state != SQL_REFUSED) { /* a restart */
         world->state = has_one ? SQL_RESTORED : SQL_FREE;
+        world->is_restored = has_one;
+    }
 }
 
 START_TEST(no_script_breaks_an_invariant)
