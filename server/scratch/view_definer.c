@@ -13,6 +13,7 @@
 #include "proto/member.h"
 #include "scratch/view_policies.h"
 #include "sql/setting.h"
+#include "sql/values_guard.h"
 
 #include <fnmatch.h>
 #include <stdlib.h>
@@ -158,6 +159,7 @@ struct poll {
     const char *name;
     const struct effect *effect; /* or NULL */
     bool is_custom;
+    const char *server_zone; /* "" unless an empty value of this setting stands for it */
     struct tally of_all, of_affected;
 };
 
@@ -174,6 +176,14 @@ static const json_t *row_of(const struct poll *poll, const json_t *settings)
     return json_object_get(json_array_get(settings, poll->order), poll->name);
 }
 
+static const char *effective(const struct poll *poll, const char *value)
+{
+    if (*poll->server_zone == '\0')
+        return value;
+    const char *zone = *value ? value : poll->server_zone;
+    return strcmp(zone, "Etc/UTC") == 0 ? "UTC" : zone;
+}
+
 /* Returns the vote of what runs as this user, after something that has the vote `before`. */
 static struct vote vote_as(const struct poll *poll, const char *user, const struct view *view,
                            struct vote before)
@@ -182,7 +192,7 @@ static struct vote vote_as(const struct poll *poll, const char *user, const stru
     if (row == NULL)
         return before;
     const char *value = setting_normal(direct_value(row, before.value, before.is_changed));
-    if (strcmp(value, before.value) != 0)
+    if (strcmp(effective(poll, value), effective(poll, before.value)) != 0)
         return (struct vote){value, true, user, view};
     before.is_changed |= value_in(row) != NULL;
     return before;
@@ -246,6 +256,16 @@ static void ask_views(struct poll *poll, size_t table, struct vote before, size_
     }
 }
 
+/* We do not see the rows yet, but know which functions they may call. */
+static bool may_affect_values(const struct poll *poll)
+{
+    struct buf words = {0};
+    values_guard_put_words(&words);
+    bool is_affected = !poll->writer->is_guarded || has_any(buf_str(&words), poll->effect->words);
+    buf_clear(&words);
+    return is_affected;
+}
+
 /* The statement and its body vote with the INSERT's own table. */
 static void ask_table(struct poll *poll, struct vote vote)
 {
@@ -262,7 +282,7 @@ static void ask_table(struct poll *poll, struct vote vote)
     bool is_affected =
         may_affect_shards(poll, table) || affects(poll, buf_str(&text), SCOPE_QUERY) ||
         (poll->effect && head->reads) || (scope == SCOPE_INPUT && !writer->is_parsed);
-    if (is_affected || (scope >= SCOPE_VALUE && has_expressions))
+    if (is_affected || (scope >= SCOPE_VALUE && has_expressions && may_affect_values(poll)))
         count(&poll->of_affected, vote);
     if (is_affected || (scope >= SCOPE_VALUE && (has_expressions || writer->computes)))
         count(&poll->of_all, vote);
@@ -279,8 +299,11 @@ static int refuse(const struct poll *poll, struct error *error)
         return error_set(
             error, CHXA_E_TARGET_HAS_VIEWS,
             "the materialized view %s.%s has the DEFINER %s, whose value of the setting %s can "
-            "change rows, and cannot apply to that view alone in a transaction: give the write the "
-            "same value, remove it from that user's profile, or write with views=skip",
+            "change rows, and cannot apply to that view alone in a transaction: remove it from "
+            "that "
+            "user's profile, or write with views=skip. Or give the write the same value, which "
+            "then "
+            "holds for all views and for the write's own rows, and can change those too",
             vote->view->database, vote->view->name, vote->user, poll->name);
     return error_set(error, graph->n_views ? CHXA_E_TARGET_HAS_VIEWS : CHXA_E_SETTING_REFUSED,
                      "in a direct INSERT, %s.%s gets its rows as the cluster's user %s, whose "
@@ -339,6 +362,18 @@ static void add_user(const json_t *rules, const char *name, json_t *users, json_
     json_object_set_new_nocheck(users, name, settings);
 }
 
+/* True if the write may reach another server, which has a time zone of its own. */
+static bool leaves_server(const struct view_graph *graph)
+{
+    bool leaves = false;
+    for (size_t i = 0; i < graph->n_tables; i++)
+        leaves = leaves || graph->tables[i].route;
+    for (const struct view *view = graph->views; view < graph->views + graph->n_views; view++)
+        for (size_t i = 0; i < view->reads.n; i++)
+            leaves = leaves || view->reads.items[i].cluster;
+    return leaves;
+}
+
 int view_definer_choose(const struct view_writer *writer, struct ch_params *changes,
                         struct error *error)
 {
@@ -349,7 +384,10 @@ int view_definer_choose(const struct view_writer *writer, struct ch_params *chan
         add_user(writer->rules, writer->graph->views[i].definer, users, rows);
     json_t *own = json_object_size(rows) ? both_orders(writer->rules, &writer->user) : NULL;
     json_object_foreach (rows, name, row) {
+        bool has_zone = strcmp(name, "session_timezone") == 0 && !leaves_server(writer->graph);
         const struct poll poll = {.writer = writer,
+                                  .server_zone =
+                                      has_zone ? member_at(row, SETTING_SERVER_ZONE) : "",
                                   .users = users,
                                   .name = name,
                                   .effect = effect_of(name),

@@ -237,6 +237,7 @@ struct translation {
     json_t *table, *own; /* `own` has the account's filters, as from filters_of */
     struct buf filter;
     const char *policy; /* of the part that was looked at last */
+    bool limits_account;
 };
 
 static void put_roles(json_t *roles, struct buf *out)
@@ -418,7 +419,8 @@ static bool translate(struct translation *translation)
         const struct comparison *user = &translation->users[i];
         json_t *wanted =
             filters_of(user, translation->table, user->sight->direct->name, user->direct_roles);
-        suits = (i > 0 || sees_enough(translation, wanted)) && add_user(translation, wanted);
+        translation->limits_account = i == 0 && !sees_enough(translation, wanted);
+        suits = !translation->limits_account && add_user(translation, wanted);
         json_decref(wanted);
     }
     return suits;
@@ -426,7 +428,8 @@ static bool translate(struct translation *translation)
 
 const char *view_policies_apply(const json_t *rules, const struct view *view,
                                 const struct view_read *read, const struct view_reader *reader,
-                                const char *account, struct view_filters *filters)
+                                const char *account, struct view_filters *filters,
+                                bool *ret_limits_account)
 {
     struct translation translation = {view, read, reader, filters,
                                       .policy = any_policy(rules, read)};
@@ -446,6 +449,7 @@ const char *view_policies_apply(const json_t *rules, const struct view *view,
         filters_of(translation.users, translation.table, read->is_source ? VIEW_NOBODY : account,
                    translation.users[0].staged_roles);
     const char *found = translate(&translation) ? NULL : translation.policy;
+    *ret_limits_account = translation.limits_account;
     for (size_t i = 0; i < translation.n_users; i++)
         found = comparison_end(&translation.users[i], found);
     if (found == NULL)

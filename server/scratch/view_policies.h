@@ -27,10 +27,12 @@ struct view_reader {
 };
 
 /* Adds the filter with which `account` gets the reader's rows from a table that the view names. Returns
- * the name of a policy for which there is no such filter, or NULL. */
+ * the name of a policy for which there is no such filter, or NULL. Sets *ret_limits_account if the
+ * cause is the account's own filter. */
 const char *view_policies_apply(const json_t *rules, const struct view *view,
                                 const struct view_read *read, const struct view_reader *reader,
-                                const char *account, struct view_filters *filters);
+                                const char *account, struct view_filters *filters,
+                                bool *ret_limits_account);
 
 /* Appends the filters that anybody has on the table. */
 void view_policies_put_all(const json_t *rules, const struct view_read *read, struct buf *out);

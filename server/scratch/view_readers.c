@@ -240,28 +240,71 @@ static bool takes_filter(const struct view_writer *writer, const struct view *vi
                                (read->is_direct || reads_plainly(view)));
 }
 
-/* Returns a policy that stands against the view, or NULL. */
-static const char *plan_view(const struct view_writer *writer, const struct view *view,
-                             const struct view_reader *reader, struct view_filters *filters)
+/* Why a policy stands against a view. */
+enum cause {
+    CAUSE_ACCOUNT, /* it hides more from the account than from the reader */
+    CAUSE_FILTER,  /* the account cannot evaluate the reader's filter */
+    CAUSE_READER,  /* it limits the reader, and the read takes no filter */
+    CAUSE_BOTH,    /* the same, and the account is limited too */
+    CAUSE_DEFINER, /* it limits the definer of a plain view, and may depend on who writes */
+    CAUSE_SERVER,  /* it is met over a connection */
+};
+
+struct obstacle {
+    const char *policy; /* NULL: there is none */
+    enum cause cause;
+    const char *definer; /* for CAUSE_DEFINER */
+};
+
+static bool is_limited(const json_t *rules, const struct view_read *read,
+                       const struct view_user *user)
 {
-    const char *policy = NULL;
-    for (size_t i = 0; policy == NULL && i < view->reads.n; i++) {
-        const struct view_read *read = &view->reads.items[i];
-        if (!view_read_gets_rows(read, writer->current))
-            continue;
-        if (takes_filter(writer, view, read)) {
-            policy =
-                view_policies_apply(writer->rules, view, read, reader, writer->account, filters);
-            continue;
-        }
-        if (read->cluster || read->table) /* the setting goes along to other servers */
-            view_filters_keep_bare(filters, read->cluster ? NULL : read->table);
-        if (far_with(writer, view, read, "is_elsewhere"))
-            continue;
-        policy = policy_of_read(writer, writer->rules, read, &reader->user);
-        policy = policy ? policy : policy_elsewhere(writer, view, read, &reader->user);
+    const struct view_user nobody = {.name = VIEW_NOBODY};
+    return view_policies_differ(&(struct view_sight){rules, read, user, &nobody, false}) != NULL;
+}
+
+/* For a read that takes no filter, and may get other rows on this server. */
+static enum cause cause_here(const struct view_writer *writer, const struct view_read *read,
+                             const struct view_user *reader)
+{
+    const struct view_user account = {.name = writer->account};
+    if (read->definer)
+        return CAUSE_DEFINER;
+    if (read->is_source || !is_limited(writer->rules, read, &account))
+        return CAUSE_READER;
+    return is_limited(writer->rules, read, reader) ? CAUSE_BOTH : CAUSE_ACCOUNT;
+}
+
+static struct obstacle plan_read(const struct view_writer *writer, const struct view *view,
+                                 const struct view_read *read, const struct view_reader *reader,
+                                 struct view_filters *filters)
+{
+    const char *policy;
+    if (takes_filter(writer, view, read)) {
+        bool limits_account = false;
+        policy = view_policies_apply(writer->rules, view, read, reader, writer->account, filters,
+                                     &limits_account);
+        return (struct obstacle){policy, limits_account ? CAUSE_ACCOUNT : CAUSE_FILTER, NULL};
     }
-    return policy;
+    if (read->cluster || read->table) /* the setting goes along to other servers */
+        view_filters_keep_bare(filters, read->cluster ? NULL : read->table);
+    if (far_with(writer, view, read, "is_elsewhere"))
+        return (struct obstacle){0};
+    policy = policy_of_read(writer, writer->rules, read, &reader->user);
+    if (policy)
+        return (struct obstacle){policy, cause_here(writer, read, &reader->user), read->definer};
+    policy = policy_elsewhere(writer, view, read, &reader->user);
+    return (struct obstacle){policy, CAUSE_SERVER, NULL};
+}
+
+static struct obstacle plan_view(const struct view_writer *writer, const struct view *view,
+                                 const struct view_reader *reader, struct view_filters *filters)
+{
+    struct obstacle obstacle = {0};
+    for (size_t i = 0; obstacle.policy == NULL && i < view->reads.n; i++)
+        if (view_read_gets_rows(&view->reads.items[i], writer->current))
+            obstacle = plan_read(writer, view, &view->reads.items[i], reader, filters);
+    return obstacle;
 }
 
 /* In a cluster with a secret, the other servers read as the caller, or in some versions as ours does. */
@@ -282,20 +325,44 @@ static void check_untold(const struct view_writer *writer, const struct view *vi
     }
 }
 
+#define TAKES_NO_FILTER                                                                            \
+    "chxad can apply a reader's filter only to a local MergeTree table, not to a view or through " \
+    "a Merge or Distributed table, and not beside " VIEW_FILTERS_SETTING
+
+static const char *const advice[] = {
+    [CAUSE_ACCOUNT] = "That account must see every row that the reader sees: exempt the account",
+    [CAUSE_FILTER] = "A filter would give that account another result: let it read only local "
+                     "tables without policies, and ask only for the user's name and roles. Or "
+                     "exempt the reader",
+    [CAUSE_READER] =
+        TAKES_NO_FILTER ": exempt the reader, or give the view a DEFINER who is exempt",
+    [CAUSE_BOTH] = TAKES_NO_FILTER ": exempt both, or give them the same policies, which must not "
+                                   "ask who the user is",
+    [CAUSE_SERVER] = "On the servers behind a Distributed table or a cluster, all who read need "
+                     "the same policies, which must not ask who the user is. Or exempt them there",
+};
+
 static void refuse_policy(const struct view_writer *writer, const struct view *view,
-                          const struct view_user *reader, const char *policy, struct error *error)
+                          const struct view_user *reader, struct obstacle obstacle,
+                          struct error *error)
 {
+    struct buf why = {0};
+    if (obstacle.cause == CAUSE_DEFINER)
+        buf_printf(&why,
+                   "It reads that table through a view with the DEFINER %s, whose filter may "
+                   "depend on who writes: exempt the reader %s",
+                   obstacle.definer, obstacle.definer);
+    else
+        buf_printf(
+            &why, "There it may read %s%s%s%s, and in a transaction as chxad's account %s. %s",
+            *reader->name ? "as user " : "with SQL SECURITY NONE", reader->name,
+            reader->n_roles ? " with the role " : "", reader->n_roles ? reader->roles[0].value : "",
+            writer->account, advice[obstacle.cause]);
     error_set(error, CHXA_E_TARGET_HAS_VIEWS,
               "the materialized view %s.%s could get other rows than in a direct INSERT, because "
-              "of the row policy %s. There it may read %s%s%s%s, and in a transaction as chxad's "
-              "account %s. That account must see every row that the first one sees, so exempt it. "
-              "Where a filter or the view reads through a Distributed or Merge table, both need "
-              "the same policies, which must not ask who the user is. Or give the view a DEFINER "
-              "who is exempt, or write with views=skip",
-              view->database, view->name, policy,
-              *reader->name ? "as user " : "with SQL SECURITY NONE", reader->name,
-              reader->n_roles ? " with the role " : "",
-              reader->n_roles ? reader->roles[0].value : "", writer->account);
+              "of the row policy %s. %s. Or write with views=skip",
+              view->database, view->name, obstacle.policy, buf_str(&why));
+    buf_clear(&why);
 }
 
 /* Finds the filters of a write. Without `error`, it only finds the policy that stands against it. */
@@ -315,9 +382,10 @@ static void plan_chain(struct planning *planning, const struct view *first,
     for (size_t i = 0; planning->policy == NULL && i < chain.n; i++) {
         if (planning->error)
             check_untold(writer, chain.views[i], &reader->user, planning->error);
-        planning->policy = plan_view(writer, chain.views[i], reader, planning->filters);
+        struct obstacle obstacle = plan_view(writer, chain.views[i], reader, planning->filters);
+        planning->policy = obstacle.policy;
         if (planning->policy && planning->error)
-            refuse_policy(writer, chain.views[i], &reader->user, planning->policy, planning->error);
+            refuse_policy(writer, chain.views[i], &reader->user, obstacle, planning->error);
     }
     free(chain.views);
 }

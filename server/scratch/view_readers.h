@@ -37,6 +37,7 @@ struct view_writer {
     enum view_roles roles;
     const struct insert_head *head; /* of the INSERT into the mirror */
     bool is_parsed;                 /* its rows come from a shard's sender or from an inbox */
+    bool is_guarded;                /* its VALUES must pass sql/values_guard.h */
     bool has_settings;              /* those of an earlier plan */
     bool computes;                  /* as write_settings_computes */
     const char *current;            /* the INSERT's database; NULL: any */

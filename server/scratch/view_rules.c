@@ -34,7 +34,8 @@ static const char *const queries[] = {
                        " (SELECT mapFromArrays(groupArray(name),"
                        " arrayMap(text -> toNullable(text), groupArray(`default`)))"
                        " FROM system.settings)[ifNull(setting_name, '')],"
-                       " value, min, max, writability"
+                       " value, min, max, writability, if((SELECT count() FROM system.settings"
+                       " WHERE name = 'session_timezone' AND changed) = 0, timezone(), '')"
                        " FROM system.settings_profile_elements ORDER BY `index`",
 };
 #define N_QUERIES (sizeof queries / sizeof *queries)
@@ -48,7 +49,7 @@ struct rules_load {
     size_t part; /* that is being asked for */
     struct view_rules_wants wants;
     struct view_rules_kept *kept;
-    uint64_t asked_ms;
+    uint64_t asked_ms, n_drops; /* when that part was asked for */
     bool is_hidden;
     uv_work_t work;
     struct policy_files files;
@@ -148,7 +149,7 @@ static bool reads_cluster_as_definer(const struct view *view)
 
 static bool is_needed(const struct rules_load *load)
 {
-    bool needs_settings = load->wants.settings;
+    bool needs_settings = load->wants.settings_of != NULL;
     for (size_t i = 0; i < load->graph->n_views; i++)
         needs_settings = needs_settings || load->graph->views[i].definer ||
                          (reads_cluster_as_definer(&load->graph->views[i]) && has_any_filter(load));
@@ -214,6 +215,47 @@ static bool may_keep(size_t part)
     return part == RULES_ROLES || part == RULES_PROFILES || part == RULES_SETTINGS;
 }
 
+#define KNOWN_MAX 100000u
+
+/* Notes a user, or the definer of a view. Returns true if it is new. */
+static bool meet(struct view_rules_kept *kept, const struct view *view, const char *user)
+{
+    if (user == NULL)
+        return false;
+    char *key = view ? mem_printf("%s\n%s.%s\n%s", user, view->database, view->name, view->identity)
+                     : mem_strdup(user);
+    bool is_new = json_object_get(kept->known, key) == NULL;
+    if (is_new)
+        json_object_set_new_nocheck(kept->known, key, json_true());
+    free(key);
+    return is_new;
+}
+
+/* Drops the kept rows if they may be older than a view or a user that they would be used for. A user
+ * without rows would count as having no settings. */
+static void drop_outdated(const struct rules_load *load)
+{
+    struct view_rules_kept *kept = load->kept;
+    const struct view_graph *graph = load->graph;
+    if (kept->known == NULL)
+        kept->known = mem_made(json_object());
+    if (json_object_size(kept->known) > KNOWN_MAX)
+        json_object_clear(kept->known);
+    bool has_new = meet(kept, NULL, load->wants.settings_of);
+    for (const struct view *view = graph->views; view < graph->views + graph->n_views; view++) {
+        has_new |= meet(kept, view, view->definer);
+        for (size_t i = 0; i < view->reads.n; i++)
+            has_new |= meet(kept, view, view->reads.items[i].definer);
+    }
+    if (!has_new)
+        return;
+    kept->n_drops++;
+    for (size_t part = 0; part < RULES_PARTS; part++) {
+        json_decref(kept->rows[part]);
+        kept->rows[part] = NULL;
+    }
+}
+
 static bool takes_kept(struct rules_load *load)
 {
     const struct view_rules_kept *kept = load->kept;
@@ -232,6 +274,7 @@ static void load_next(struct rules_load *load)
         load->part++;
     if (load->part < N_QUERIES) {
         load->asked_ms = clock_monotonic_ms();
+        load->n_drops = load->kept->n_drops;
         view_rules_ask(load->client, (enum view_rules_part)load->part, answered, load);
     } else if (load->is_hidden || has_any_filter(load)) {
         load->work.data = load;
@@ -248,7 +291,7 @@ static void answered(void *arg, const struct ch_answer *answer)
         load_end(load, answer->error);
         return;
     }
-    if (answer->code == 0 && may_keep(load->part) &&
+    if (answer->code == 0 && may_keep(load->part) && load->n_drops == load->kept->n_drops &&
         load->asked_ms >= load->kept->read_ms[load->part]) {
         json_decref(load->kept->rows[load->part]);
         load->kept->rows[load->part] = json_incref(answer->rows);
@@ -277,5 +320,6 @@ void view_rules_load(struct ch_client *client, struct view_graph *graph, json_t 
         json_array_append_new(load->rules, json_null());
     if (far)
         json_array_set(load->rules, RULES_FAR, far);
+    drop_outdated(load);
     load_next(load);
 }

@@ -60,6 +60,7 @@ enum {
     SETTING_MIN,
     SETTING_MAX,
     SETTING_WRITABILITY,
+    SETTING_SERVER_ZONE, /* what an empty session_timezone stands for; "" if that is not known */
 };
 
 /* False if views need nothing loaded: there are none, or the server has no such rules. */
@@ -69,13 +70,15 @@ bool view_rules_exist(const struct ch_caps *caps, const struct view_graph *graph
 struct view_rules_kept {
     json_t *rows[RULES_PARTS];
     uint64_t read_ms[RULES_PARTS]; /* monotonic */
+    json_t *known;                 /* as keys: views and users that are older than the rows */
+    uint64_t n_drops;              /* how often the rows were dropped for a new one */
 };
 
 struct view_rules_wants {
-    bool settings;      /* even if no view has a definer */
-    bool users;         /* RULES_USERS, if a policy covers what the views read */
-    bool cluster_users; /* RULES_CLUSTER_USERS, likewise */
-    uint64_t age_ms;    /* kept rows will do if they are younger. Roles will not for a policy */
+    const char *settings_of; /* a user besides the definers, or NULL; lives until the callback */
+    bool users;              /* RULES_USERS, if a policy covers what the views read */
+    bool cluster_users;      /* RULES_CLUSTER_USERS, likewise */
+    uint64_t age_ms; /* kept rows will do if they are younger. Roles will not for a policy */
 };
 
 /* far: for RULES_FAR, or NULL. kept: gets what is read, and must live until the callback. That owns the

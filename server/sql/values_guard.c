@@ -30,6 +30,16 @@ static const char others[] =
 
 static const char query_words[] = "SELECT FROM WITH IN";
 
+void values_guard_put_words(struct buf *out)
+{
+    buf_printf(out, "%s %s ::", constants, others);
+    for (const char *at = types; *at; at += strspn(at, " ")) {
+        size_t len = strcspn(at, " ");
+        buf_printf(out, " to%.*s", (int)len, at);
+        at += len;
+    }
+}
+
 static bool is_word_char(char c)
 {
     return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '_';

@@ -63,4 +63,7 @@ bool values_guard_put(struct values_guard *guard, const char *data, size_t len, 
 /* The rows have ended. */
 bool values_guard_end(struct values_guard *guard, struct buf *out);
 
+/* Appends the words that may pass, with spaces between them. */
+void values_guard_put_words(struct buf *out);
+
 #endif

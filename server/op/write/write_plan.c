@@ -245,7 +245,7 @@ static void ask_rules(struct coord_write *write, bool is_anew, view_rules_cb *do
     struct coord *coord = write->op.coord;
     const struct coord_share *share = &write->share;
     const struct view_rules_wants wants = {
-        .settings = share->user != NULL,
+        .settings_of = share->user,
         .users = share->is_foreign,
         .cluster_users = share->is_foreign && !share->writer && !share->tried_as,
         .age_ms = is_anew || write->is_trial ? 0 : coord->config->access_cache_ms,
@@ -387,6 +387,7 @@ static int plan_views(struct coord_write *write, const struct caller_profile *pr
                                                  : VIEW_ROLES_KNOWN,
         .head = insert.head,
         .is_parsed = insert.is_share || write->share.tried_as,
+        .is_guarded = write->caller && !write->caller->is_node,
         .has_settings = has_settings,
         .computes = json_array_size(json_array_get(write->rules, RULES_SETTINGS)) &&
                     write_settings_computes(&insert),

@@ -82,9 +82,9 @@ class Twins:
         self.shards.query_all(f"TRUNCATE TABLE {database}.out")
         return rows
 
-    def send(self, way, table, rows, **parameters):
+    def send(self, way, table, rows, form="TSV", **parameters):
         database = self.databases[way == "direct"]
-        statement = f"INSERT INTO {database}.{table} FORMAT TSV"
+        statement = f"INSERT INTO {database}.{table} FORMAT {form}"
         settings = {"insert_distributed_sync": 1, "insert_deduplicate": 0, "database": database, **parameters}
         if way == "direct":  # else a shard remembers the policies of an earlier test's user of this name
             settings["quota_key"] = database
@@ -309,10 +309,85 @@ def test_a_definers_setting_that_would_change_other_rows(twins):
     twins.run(view(JOIN, "owner"), view(ROLLUP, name="w"), "ALTER USER owner SETTINGS join_use_nulls = 1")
     assert any("\\N" in row for row in twins.agree("loader", tables=["ev"]))
     twins.run("DROP VIEW w", view(LOOSE_JOIN, name="w"))
-    twins.refuses("loader", "DEFINER owner", "join_use_nulls")
+    twins.refuses("loader", "DEFINER owner", "join_use_nulls", "holds for all views")
     twins.agree("loader", tables=["ev"], join_use_nulls=1)
     twins.run("ALTER USER owner SETTINGS NONE")
     twins.agree("loader", tables=["ev"])  # at once: a refusal does not go by what the node has kept
+
+
+@pytest.mark.parametrize("twins", [{"access_cache_ms": 600_000}], ids=["cached"], indirect=True)
+def test_a_new_definer_or_view_has_its_settings_at_once(twins):
+    def has_nulls():
+        return any("\\N" in row for row in twins.agree("loader", tables=["ev"], ways=["writes"]))
+
+    twins.run(view(JOIN, "owner"))
+    assert not has_nulls()
+    twins.once("CREATE USER OR REPLACE fresh SETTINGS join_use_nulls = 1", "GRANT SELECT, INSERT ON db*.* TO fresh")
+    twins.run("DROP VIEW v", view(JOIN, "fresh"))
+    assert has_nulls()
+    twins.run("DROP VIEW v", "ALTER USER owner SETTINGS join_use_nulls = 1", view(JOIN, "owner"))
+    assert has_nulls()
+
+
+VALUES = b"(1, '2026-01-01 20:00:00', 'acme', 0, 5, 0), (2, toDateTime(86400), 'acme', 1, 2 + 3, 0)"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("twins", [{"access_cache_ms": 0}], ids=["uncached"], indirect=True)
+def test_a_definers_setting_that_changes_no_other_row(twins):
+    sent = {"rows": VALUES, "form": "Values"}
+    for setting, value in (
+        ("transform_null_in", "nullIf(uid, 0) IN (NULL, 1)"),
+        ("enable_extended_results_for_datetime_functions", "toStartOfMonth(toDate32('1950-05-05') + uid)"),
+        ("output_format_json_quote_64bit_integers", "toJSONString(id)"),
+    ):
+        twins.run(view(f"SELECT '' AS a, toString({value}) AS b, id AS n FROM ev", "owner"))
+        usual = twins.agree("loader", tables=["ev"], ways=(), **sent)
+        twins.once(f"ALTER USER owner SETTINGS {setting} = 1")
+        assert twins.agree("loader", tables=["ev"], **sent) != usual
+        twins.run("DROP VIEW v")
+    twins.run(view(ROLLUP, "owner"), "ALTER USER owner SETTINGS date_time_output_format = 'iso'")
+    twins.refuses("loader", "date_time_output_format", **sent)  # VALUES may call toString
+    zone = twins.shards.query_all("SELECT timezone()")[0].strip().removeprefix("Etc/")
+    twins.once(f"ALTER USER owner SETTINGS session_timezone = '{zone}'")
+    twins.agree("loader", tables=["ev"])
+    twins.once("ALTER USER owner SETTINGS session_timezone = 'Pacific/Auckland'")
+    twins.refuses("loader", "session_timezone")
+    twins.agree("loader", tables=["ev"], session_timezone=zone)
+
+
+# What the view joins, the table with the policy, who must be exempt, and the set-up.
+NO_FILTER = {
+    "a plain view": ("j", "j", "acme", "CREATE VIEW j AS SELECT * FROM dim"),
+    "a materialized view": (
+        "j",
+        "j",
+        "acme",
+        "CREATE MATERIALIZED VIEW j ENGINE = MergeTree ORDER BY uid POPULATE AS SELECT * FROM dim",
+    ),
+    "a definer's view": ("j", "dim", "owner", "CREATE VIEW j DEFINER = owner AS SELECT * FROM dim"),
+    "merge": ("merge({db}, '^dim$')", "dim", "acme"),
+}
+
+
+@pytest.mark.slow
+def test_the_advice_of_a_refusal_ends_it(twins):
+    def follow(table, advice, exempt):
+        reply, _ = twins.send("writes", "ev", MIXED, user="acme")
+        assert refused(reply, "TARGET_HAS_VIEWS", advice) and reply.body.count(b"exempt the") == 1
+        twins.run(policy(f"{table} USING 1 TO {exempt}", "q"))
+        twins.agree("acme", tables=["ev"], ways=["writes"])
+        twins.run("DROP VIEW v", "DROP VIEW IF EXISTS j", f"DROP ROW POLICY p, q ON {table}")
+
+    for joined, table, reader, *statements in NO_FILTER.values():
+        twins.run(*statements, view(LOOSE_JOIN.replace("dim", joined)))
+        twins.run(policy(f"{table} USING tenant = currentUser() TO acme, owner"))
+        follow(table, "exempt the reader" + " owner" * (reader == "owner"), reader)
+    twins.run(view(LOOSE_JOIN + " SETTINGS additional_table_filters = {{'ev': 'id > 0'}}"))
+    twins.run(policy("dim USING tenant = currentUser() TO acme"))
+    follow("dim", "exempt the reader", "acme")
+    twins.run(view(LOOSE_JOIN), policy("dim USING tenant = currentUser() TO ALL"))
+    follow("dim", "exempt the account", "chxa")
 
 
 def test_a_definer_adds_no_statement(start_shards, xid):
