@@ -17,6 +17,7 @@ def node(engine, start_node):
     return start_node(engine, "sqlite", implicit_transactions="true")
 
 
+@pytest.mark.slow
 def test_every_name_of_an_encoding(engine, node, table):
     names = {"gz": "gzip", "GZ": "gzip", "zst": "zstd", "brotli": "br", "auto": "clear", "none": "clear"}
     for key, (name, packing) in enumerate(names.items()):

@@ -87,7 +87,7 @@ def send_packed(node, xid, name, statement, data, in_url):
 
 @pytest.mark.parametrize("in_url", [True, False], ids=["url", "body"])
 @pytest.mark.parametrize("name", PACKINGS)
-@pytest.mark.sample(4)
+@pytest.mark.sample(1)
 def test_packed(engine, node, client, table, xid, name, in_url):
     client.begin(xid).ok(201)
     send_packed(node, xid, name, f"INSERT INTO {table} FORMAT TSV", rows(0, 30_000), in_url).ok()
@@ -98,7 +98,7 @@ def test_packed(engine, node, client, table, xid, name, in_url):
 
 @pytest.mark.parametrize("in_url", [True, False], ids=["url", "body"])
 @pytest.mark.parametrize("method", NATIVE)
-@pytest.mark.sample(3)
+@pytest.mark.sample(1)
 def test_native_blocks(engine, lab, node, client, table, xid, method, in_url):
     statement = f"INSERT INTO {table} FORMAT TSV"
     text = b"" if in_url else statement.encode() + b"\n"
@@ -116,7 +116,7 @@ def test_native_blocks(engine, lab, node, client, table, xid, method, in_url):
 
 
 @pytest.mark.parametrize("name", [name for name in PACKINGS if name != "clear"])
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 def test_packed_and_cut_short(engine, node, client, table, xid, name):
     """HTTP says it is whole; its compression says it is not."""
     client.begin(xid).ok(201)

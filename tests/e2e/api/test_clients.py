@@ -42,6 +42,7 @@ def java():
     return java_client()
 
 
+@pytest.mark.slow
 def test_java_client_v2(engine, node, java, only_26):
     seen = run(["java", "-cp", "target/classes:target/dependency/*", "ClientV2"], java, node, engine)
     check(seen, 10_304, engine)

@@ -236,6 +236,7 @@ def test_nothing_from_a_client_is_markup(engine, client, page, browser, node):
     engine.query(f"RENAME TABLE {engine.table(evil + '2')} TO {table}")
 
 
+@pytest.mark.slow
 @once
 def test_a_link_runs_no_script_here(node, browser):
     """A URL may choose the Content-Type of ClickHouse's answer. A script in it would be one of this node's own page."""
@@ -297,6 +298,7 @@ def test_a_node_that_is_down(start_pair, browser):
     one.start()
 
 
+@pytest.mark.slow
 def test_a_node_that_is_silent(start_pair, browser):
     """The page waits for no other node for long."""
     _, (one, two) = start_pair(session_timeout_ms=20000)

@@ -251,6 +251,7 @@ def secure(request, engine_name, authority):
         proxy.close()
 
 
+@pytest.mark.slow
 def test_to_clickhouse(secure, start_node, authority, xid):
     engine, url = secure
     table = engine.make("t", COLUMNS, DEFINITION)

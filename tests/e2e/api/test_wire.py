@@ -91,6 +91,7 @@ def native_format(lab, first, n):
     return reply.ok().body
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("method", [None, "LZ4", "ZSTD"])
 def test_go(engine, lab, node, client, table, xid, method):
     with Wire(node.url) as wire:

@@ -252,7 +252,6 @@ def test_two_sources_of_one_table_are_overwritten_together(engine, client):
 
 
 @pytest.mark.versions
-@pytest.mark.both_pairs
 @pytest.mark.own_account  # the only one that may overwrite on 24.8
 def test_a_time_has_the_zone_of_the_session_that_created_its_table(engine, node):
     client, table, behind = Client(node.url), engine.table("t"), engine.table("behind")

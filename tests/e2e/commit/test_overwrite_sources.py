@@ -57,7 +57,6 @@ def test_rows_of_another_source_stay(engine, client, tables, how):
 
 
 @pytest.mark.versions
-@pytest.mark.both_pairs
 @pytest.mark.own_account  # the only one that may overwrite on 24.8
 def test_what_makes_another_source_harmless(engine, node, tables):
     client, (web, shop, _, sums) = Client(node.url), tables

@@ -119,6 +119,7 @@ def test_an_owner_without_its_lock(pair):  # noqa: F811
     pair.has_once(2)
 
 
+@pytest.mark.slow
 def test_many_writers_move_it_at_once(pair):  # noqa: F811
     """Each starts a stand-in. The later ones find that the transaction has moved, and must leave it alone."""
     table, second, xids = pair.make(), pair.survivor.client, [f"x{n}" for n in range(10)]

@@ -119,6 +119,7 @@ def test_a_request_to_a_lost_process_ends_when_the_next_has_its_lock(start_machi
     pair.has(ROWS, 1)
 
 
+@pytest.mark.slow
 def test_the_error_names_each_node(start_machines, names):
     ports = {place: servers.free_port() for place in (1, 2)}
     each = {at: {"listen": f"{OLD}:{port}", "advertise": f"http://pod.test:{port}"} for at, port in ports.items()}

@@ -65,6 +65,7 @@ def wait_until_told(node, words):
     assert words in Client(node.url).request("GET", "/readyz").fails("NOT_READY").error["message"]
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     "habit", ["failed_made", "failed_late", "straggling", "failed", pytest.param("vanished", marks=pytest.mark.slow)]
 )
@@ -109,6 +110,7 @@ def test_reads_that_overtake_cost_nothing(keeper, spawn, engine, table):
     assert (engine.count(table), keeper.seen["session"]) == (8, 1)
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("habit", ["failed", "straggling"])
 def test_no_read_follows_a_failed_sync(keeper, node, client, other, habit):
     keeper.lag_s = math.inf

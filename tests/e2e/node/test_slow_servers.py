@@ -53,6 +53,7 @@ def gate_at():
         gate.opened.set()
 
 
+@pytest.mark.slow
 @one_engine
 @pytest.mark.parametrize("quorum", [None, pytest.param(2, marks=pytest.mark.slow)])
 def test_a_slow_check_is_joined(shards, gate_at, quorum):
@@ -80,6 +81,7 @@ def test_a_slow_check_is_joined(shards, gate_at, quorum):
     assert "commit blocked" not in shards.nodes[0].log_tail(100)
 
 
+@pytest.mark.slow
 def test_the_tables_of_a_commit_are_checked_together(engine, start_node, gate_at, xid):
     path = f"/together/{engine.server.folder.name}/{engine.database}"
     tables = [

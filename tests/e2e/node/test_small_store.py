@@ -90,6 +90,7 @@ def test_a_sink_lets_go_of_what_its_checkpoint_answers_for(engine, table, store_
     assert (gone["sink"]["checkpoint"]["xid"], gone["history_starts_ms"]) == ("committed", history)
 
 
+@pytest.mark.slow
 @zookeeper
 def test_nothing_stays_of_an_expired_record(engine, table, start_node):
     node = start_node(engine, "zookeeper", retention_ms=4000, sink_retention_ms=1000)

@@ -53,6 +53,7 @@ def test_a_name_without_an_answer_holds_up_neither_start_nor_stop(keeper, engine
     assert node.stop() == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("dns", ["silent", "down", "denies"])
 def test_a_name_keeps_its_address_until_dns_denies_it(keeper, engine, table, home, names, start_node, dns):
     node = start_node(engine, "zookeeper", kind=names.chxad, store=f"zookeeper:keeper.test:{keeper.port}/{home.name}")

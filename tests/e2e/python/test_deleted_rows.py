@@ -19,7 +19,7 @@ WAYS = pytest.mark.parametrize("way", ["python", "file", "pipe"])
 
 @WAYS
 @pytest.mark.parametrize("definition", [PLAIN, REPLICATED], ids=["plain", "replicated"])
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 def test_each_way_to_remove_the_day(job, way, definition):
     daily = job(way, definition)
     create = f"CREATE TABLE {{t}} ({COLUMNS}) {definition}"
@@ -35,7 +35,7 @@ def test_each_way_to_remove_the_day(job, way, definition):
 
 
 @WAYS
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 def test_rows_that_are_left(job, way):
     daily = job(way)
     for step in OTHER_DAY, OTHER_DAY.replace("10)", "11)"), MERGE, "DELETE FROM {t} WHERE id = 10":

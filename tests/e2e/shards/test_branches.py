@@ -314,7 +314,6 @@ def test_branches_follow_a_dead_owner(start_shards):
     assert shards.counts("t_local") == [0, 2] and not shards.engines[1].staged()
 
 
-@pytest.mark.slow
 def test_only_the_root_is_ever_idle(start_shards):
     shards = start_shards(each={0: {"idle_timeout_ms": 3000}, 1: {"idle_timeout_ms": 300}})
     owner = shards.client

@@ -75,6 +75,7 @@ def test_keys_of_every_integer_type(twins):
         assert all(twins(columns=f"k {kind}, s String").load(body=numbers_of(kind, 1)).same())
 
 
+@pytest.mark.slow
 def test_key_expressions(shards, twins):
     keys = [
         "toInt16(k)",
@@ -130,6 +131,7 @@ def test_keys_that_read_more_than_the_row(only_26, twins):
     looked_up.run("DROP TABLE @by_dictionary", "DROP DICTIONARY @places")  # no idle outbox depends on it
 
 
+@pytest.mark.slow
 def test_a_setting_moves_no_row(only_26, twins):
     columns = f"{KS}, t DateTime DEFAULT k, z DateTime('Asia/Tokyo') DEFAULT k"
     body = "".join(f"{1700000000 + 10000 * i}\tv,{i},w\n" for i in range(50)).encode()
@@ -197,7 +199,6 @@ def test_no_shard_converts_times_in_the_session_zone(only_26, twins):
     twins(columns="k Int32, s DateTime", local="k Int64, s DateTime", cluster="all").load(**zone).same()
 
 
-@pytest.mark.slow
 def test_a_shard_converts_its_rows(shards, twins):
     """18.16 converts no rows that it gets from another server."""
 
@@ -267,7 +268,6 @@ def test_a_null_table_feeds_the_shards(twins):
     twins(source, *views, cluster="last").load("INSERT INTO @source FORMAT TSV").same()
 
 
-@pytest.mark.slow
 def test_a_view_leaves_columns_to_the_defaults(only_26, twins):
     twins(
         "CREATE TABLE @source (k Int8) ENGINE = Null",
@@ -286,7 +286,6 @@ def test_a_distributed_table_over_distributed_ones(twins):
     ).same()
 
 
-@pytest.mark.slow
 def test_views_can_be_skipped_on_the_shards(shards, twins):
     loaded = twins(*SUMS, view("t", "gd"), view("d", "g"))
     xid = loaded.begin()

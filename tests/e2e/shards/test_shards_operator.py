@@ -62,7 +62,6 @@ def test_a_shard_that_is_down(shards, browser):  # noqa: F811
     assert [line.split("\t")[0] for line in browser.text().splitlines() if " ago\t" in line] == ["load-1"]
 
 
-@pytest.mark.slow
 def test_a_shard_that_is_blocked(shards):
     tool = Tool(shards.nodes[0].url)
     branch = shards.client.prepared("load-1", shards.make("t", "k UInt32"), ROWS)["branches"][1]["xid"]

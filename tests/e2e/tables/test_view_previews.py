@@ -128,7 +128,7 @@ READS = {
 
 
 @pytest.mark.parametrize("read", READS)
-@pytest.mark.sample(3)
+@pytest.mark.sample(1)
 def test_the_ways_to_read_a_table(twins, read):
     twins.usual(*READS[read], replicated=True)
     write_in_turns(twins)

@@ -211,6 +211,7 @@ def shard_lines(node, table, *words, exit=0):
     return [(shard["name"], shard["status"], shard["message"]) for shard in check["shards"]]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("engine_name", ["26.7"])
 def test_a_line_for_each_shard(shards):
     table, local = shards.make("t", COLUMNS), f"{shards.database}.t_local"

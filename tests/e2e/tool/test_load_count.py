@@ -9,6 +9,7 @@ from tool import Tool
 pytestmark = pytest.mark.usefixtures("only_26")
 
 
+@pytest.mark.slow
 def test_an_empty_pipe(engine, node, client):
     table, chxa = make(engine, "t"), Tool(node.url)
     load = ("load", "--user", "admin", "-t", f"{engine.database}.t", "--format", "TSV", "--overwrite")

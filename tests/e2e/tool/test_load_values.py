@@ -107,6 +107,7 @@ def parquet(**columns):
     return data.getvalue()
 
 
+@pytest.mark.slow
 def test_an_enum_never_gets_a_value_that_it_does_not_have(make, engine):
     levels = make("levels", f"id UInt8, v {LEVEL}")
     for bad in ("", "medium", "257"):
@@ -202,6 +203,7 @@ def test_times_keep_their_instant(make, engine):
             stores(times, {text: f"2024-03-04 {clock}{zeros}" for text, clock in TIMES.items()}, *options)
 
 
+@pytest.mark.slow
 def test_times_without_options(make):
     times = make("times", "id UInt8, v DateTime('Europe/Berlin')")
     stores(times, {text: f"2024-03-04 {clock}" for text, clock in TIMES.items()})
@@ -241,6 +243,7 @@ def test_a_number_without_quotes_is_the_same_time_on_every_version(make):
     times.loads("a.tsv", "1709546400.5\t[1709546400500]\n", stored)
 
 
+@pytest.mark.slow
 def test_numbers_and_identifiers(make):
     numbers = make("numbers", "id UInt8, v Nullable(Int32)")
     stores(
@@ -275,6 +278,7 @@ def test_elements_are_checked_like_columns(make):
     lists.refuses("a.csv", 'n,s\n[],"[""a"",""b""]"\n', 2, '["a","b"]" has double quotes', advice="['a','b']")
 
 
+@pytest.mark.slow
 @modern
 def test_keys_within_a_value(make):
     users = make("users", f"u {PERSON}, more Array({PERSON}), m Map(UInt8, UInt8), n Nested(x UInt8)")
@@ -377,6 +381,7 @@ def test_quotes_with_backslashes(make):
     people.loads("path.csv", '"C:\\dir\\",Oslo\n', [["C:\\dir\\", "Oslo"]])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("state", ["Initialized", "Prepared", "Committed"])
 @modern
 def test_a_load_of_the_earlier_reading_is_resumed(make, engine, state):
@@ -397,6 +402,7 @@ def test_a_load_of_the_earlier_reading_is_resumed(make, engine, state):
     assert [row[0] for row in table.take_rows()] == ([1, 2] if state == "Committed" else [1])
 
 
+@pytest.mark.slow
 @modern
 def test_numbers_between_the_extremes_of_parquet(make):
     grades = "Enum8('a' = -1, 'b' = 1, 'z' = 5)"

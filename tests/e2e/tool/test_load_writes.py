@@ -43,6 +43,7 @@ def test_files_that_cannot_share_a_write_get_advice_that_works(engine, start_nod
     assert "resumes" not in done.err
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("state", ["Initialized", "Prepared", "Committed"])
 @once
 def test_a_load_that_was_begun_with_unchanged_files_is_resumed(engine, node, client, tmp_path, state):

@@ -80,6 +80,7 @@ def test_list_says_what_is_in_doubt(tool, make, client, engine):
     assert set(ids(tool.json("list", "--all"))) == {open_, prepared, done}
 
 
+@pytest.mark.slow
 @once
 def test_filters(tool, make, engine, client):
     assert "--all" in tool("list").out
@@ -110,6 +111,7 @@ def test_filters(tool, make, engine, client):
     assert tool.json(*words, "{", exit=2)["error"]["code"] == "INVALID_REQUEST"
 
 
+@pytest.mark.slow
 @once
 def test_many_jobs_are_few_questions(tool, client):
     """What each sink committed last is asked for by job; when there are too many jobs, for all at once."""
@@ -369,6 +371,7 @@ def wait_dead(tool, name):
     return until(lambda: next((node for node in tool.json("nodes")["nodes"] if node["node"] == name and not node["live"]), None))
 
 
+@pytest.mark.slow
 def test_a_dead_node(pair):
     (one, two), (first, second) = pair
     for xid, node, engine in (("a", first, one), ("b", second, two), ("c", second, two)):
@@ -420,6 +423,7 @@ def test_a_dead_node(pair):
     assert two.count(two.table("t")) == 4
 
 
+@pytest.mark.slow
 @once
 def test_a_job_is_one_row(tool, make):
     """Its dead subtasks are alike; --sink tells them one by one."""
@@ -925,6 +929,7 @@ def terminal(tool):
     terminal.close()
 
 
+@pytest.mark.slow
 @once
 def test_a_person_lists_shows_and_rolls_back(terminal, make, client):
     xid, other = make("Prepared", sink="orders.3", epoch=2, meta={"offset": 17}), make("Prepared")
@@ -960,6 +965,7 @@ def test_a_person_lists_shows_and_rolls_back(terminal, make, client):
     assert client.get(other)["state"] == "Prepared"
 
 
+@pytest.mark.slow
 def test_a_person_who_waits_is_told():
     silent = socket.create_server(("127.0.0.1", 0))  # accepts, and never answers
     url = f"http://127.0.0.1:{silent.getsockname()[1]}"
@@ -975,6 +981,7 @@ def test_a_person_who_waits_is_told():
         silent.close()
 
 
+@pytest.mark.slow
 @once
 def test_a_narrow_terminal(tool, make, client):
     long = "a-transaction-with-a-long-name." + "x" * 60
@@ -990,6 +997,7 @@ def test_a_narrow_terminal(tool, make, client):
         terminal.close()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("engine_name", ["26.7"])
 def test_a_load_shows_its_progress(engine, table, start_node, tmp_path):
     path = tmp_path / "rows.tsv"

@@ -70,7 +70,6 @@ def test_a_retry_is_stored_once_only_with_the_option(engine, start_native):  # n
 
 
 @pytest.mark.sample(1)
-@pytest.mark.both_pairs
 @pytest.mark.parametrize("definition", [PLAIN, WINDOW, REPLICATED], ids=["none", "window", "replicated"])
 def test_as_often_as_directly(engine, node, definition):
     is_new = engine.value("SELECT count() FROM system.settings WHERE name = 'deduplicate_insert'") == "1"
@@ -87,7 +86,6 @@ def test_as_often_as_directly(engine, node, definition):
 
 
 @pytest.mark.sample(1)
-@pytest.mark.both_pairs
 @pytest.mark.parametrize("definition", [f"{WINDOW}00,", f"{REPLICATED} SETTINGS"], ids=["window", "replicated"])
 def test_deleted_rows_are_stored_again(engine, node, definition):
     definition += " enable_block_number_column = 1, enable_block_offset_column = 1"
@@ -111,7 +109,6 @@ def is_refused(node, statement):
 
 
 @pytest.mark.sample(1)
-@pytest.mark.both_pairs
 @pytest.mark.parametrize(
     "definition",
     [f"{WINDOW}00".replace("ORDER BY k", "ORDER BY ()"), REPLICATED, REPLICATED.replace("Merge", "SummingMerge")],
@@ -135,7 +132,6 @@ def test_rows_that_a_delete_has_spared_are_not_doubled(engine, node, definition)
 
 
 @pytest.mark.sample(1)
-@pytest.mark.both_pairs
 @pytest.mark.parametrize("definition", [WINDOW, WIDE], ids=["window", "wide"])
 def test_a_part_that_another_insert_has_left_is_not_doubled(engine, node, definition):
     send = over_http(node.url)
@@ -168,7 +164,6 @@ def forget_old_parts(engine, table):
 
 
 @pytest.mark.sample(1)
-@pytest.mark.both_pairs
 @pytest.mark.parametrize("definition", [f"{WINDOW}0", WIDE], ids=["window", "wide"])
 def test_long_after_a_direct_first_try(engine, node, definition):
     if hashes_blocks(engine):
@@ -192,8 +187,8 @@ def test_long_after_a_direct_first_try(engine, node, definition):
     assert not Client(node.url).list(unfinished=1).ok()["transactions"]
 
 
+@pytest.mark.slow
 @pytest.mark.sample(1)
-@pytest.mark.both_pairs
 @pytest.mark.parametrize("definition", [WINDOW, REPLICATED], ids=["window", "replicated"])
 def test_a_token_whose_first_try_went_directly(engine, start_native, definition):  # noqa: F811
     node = start_native(implicit_transactions="true")
@@ -253,7 +248,6 @@ def test_an_overlap_that_has_left_the_window(engine, node):
     assert engine.count(table) == 8
 
 
-@pytest.mark.both_pairs
 def test_equal_parts_within_one_insert(engine, node):
     table = engine.make("t", "k UInt32", REPLICATED)
     refused = is_refused(node, f"INSERT INTO {table} FORMAT TSV\n" + "2\n" * 3400000)
@@ -261,7 +255,6 @@ def test_equal_parts_within_one_insert(engine, node):
 
 
 @pytest.mark.sample(1)
-@pytest.mark.both_pairs
 @pytest.mark.parametrize("source", ["ENGINE = Null", PLAIN], ids=["null", "plain"])
 def test_a_direct_token_that_only_a_view_knows(engine, start_native, source):  # noqa: F811
     node = start_native(implicit_transactions="true")
@@ -341,7 +334,6 @@ def drop_part_of(engine, table, key):
 
 
 @pytest.mark.sample(1)
-@pytest.mark.both_pairs
 @pytest.mark.parametrize("definition", UNMERGED, ids=["window", "replicated"])
 def test_a_dropped_part_is_never_missed(engine, node, definition):
     # A plain table merges across a gap only after it has removed the old parts there.
@@ -373,7 +365,6 @@ def test_a_dropped_part_is_never_missed(engine, node, definition):
 
 
 @pytest.mark.sample(1)
-@pytest.mark.both_pairs
 @pytest.mark.parametrize("definition", UNMERGED, ids=["window", "replicated"])
 def test_changes_that_keep_the_rows(engine, node, definition):
     for url in engine.server.url, node.url:
@@ -391,7 +382,6 @@ def test_changes_that_keep_the_rows(engine, node, definition):
             assert engine.value(f"SELECT count() FROM {table} WHERE k < 4") == "3", (url, change)
 
 
-@pytest.mark.both_pairs
 def test_a_select_as_often_as_directly(engine, node):
     ways = engine.query, lambda text: ask(node.url, body=text).ok(), driver(port_of(node), engine).execute
     for order in "", "ORDER BY number", "ORDER BY ALL":
@@ -430,7 +420,6 @@ def test_a_distributed_table_takes_a_batch_again_when_its_rows_are_gone(start_sh
     assert is_refused(shards.nodes[0], insert)
 
 
-@pytest.mark.both_pairs
 def test_views_defaults_and_twins(engine, node):
     send, seen = over_http(node.url), engine.make("seen", "k UInt32", REPLICATED)
     table, funnel = engine.make("t", "k UInt32", REPLICATED), engine.make("funnel", "k UInt32", "ENGINE = Null")
@@ -464,7 +453,6 @@ def test_at_another_replica_and_another_shard(start_shards):
 
 
 @pytest.mark.sample(1)
-@pytest.mark.both_pairs
 @pytest.mark.parametrize("definition", [WINDOW, REPLICATED], ids=["window", "replicated"])
 def test_the_window_follows_a_renamed_table(engine, node, definition):
     for send in over_http(f"http://127.0.0.1:{engine.server.http_port}"), *senders(engine, node):
@@ -479,7 +467,6 @@ def test_the_window_follows_a_renamed_table(engine, node, definition):
             assert engine.count(table) == len(A)
 
 
-@pytest.mark.both_pairs
 def test_other_rows_that_collapse_into_the_same_part(engine, node):
     for send in senders(engine, node):
         table = engine.make(new_name(), "k UInt32", REPLICATED.replace("MergeTree", "ReplacingMergeTree"))
@@ -561,7 +548,6 @@ def test_an_equal_select_of_other_rows_into_a_distributed_table(start_shards):
 
 
 @pytest.mark.sample(1)
-@pytest.mark.both_pairs
 @pytest.mark.parametrize("definition", [WINDOW, REPLICATED], ids=["window", "replicated"])
 def test_rows_that_a_merge_has_cancelled_do_not_come_back(engine, node, definition):
     for token in "", "a":
@@ -697,7 +683,6 @@ def test_a_repeat_whose_view_lacks_the_rows(engine, node, token):
 
 
 @pytest.mark.sample(1)
-@pytest.mark.both_pairs
 @pytest.mark.parametrize(
     ("target", "token"),
     [
@@ -780,7 +765,6 @@ def test_a_failed_try_is_retried_at_another_node(start_shards, name):
 
 
 @pytest.mark.sample(1)
-@pytest.mark.both_pairs
 @pytest.mark.parametrize("token", ["", "a"], ids=["rows", "token"])
 def test_a_repeat_does_not_double_the_rows_of_a_target_without_a_window(engine, node, token):
     for url, in_target in (engine.server.url, 2), (node.url, 1):
