@@ -8,7 +8,7 @@
 #include "api/caller.h"
 #include "api/old_names.h"
 #include "api/progress.h"
-#include "api/relay.h"
+#include "api/relay/relay.h"
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/metrics.h"

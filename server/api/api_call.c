@@ -6,7 +6,7 @@
 #include "api/api_private.h"
 #include "api/caller.h"
 #include "api/old_names.h"
-#include "api/relay.h"
+#include "api/relay/relay.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"

@@ -22,7 +22,7 @@
 #include "api/clickhouse/proxy.h"
 
 #include "api/caller.h"
-#include "api/relay.h"
+#include "api/relay/relay.h"
 #include "api/request_options.h"
 #include "base/hash.h"
 #include "base/mem.h"

@@ -2,7 +2,7 @@
  *
  * /v1/sinks: list, get (last commit and open transactions), forget, and recover in one request.
  */
-#include "api/relay.h"
+#include "api/relay/relay.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/metrics.h"

@@ -4,7 +4,7 @@
  */
 #include "api/progress.h"
 
-#include "api/relay.h"
+#include "api/relay/relay.h"
 #include "proto/text.h"
 #include "sql/setting.h"
 

@@ -12,7 +12,7 @@
  */
 #include "api/clickhouse/proxy.h"
 
-#include "api/relay.h"
+#include "api/relay/relay.h"
 #include "base/mem.h"
 #include "op/session/once.h"
 #include "op/session/outcome.h"

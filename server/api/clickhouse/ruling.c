@@ -4,7 +4,7 @@
  */
 #include "api/clickhouse/proxy.h"
 
-#include "api/relay.h"
+#include "api/relay/relay.h"
 #include "base/metrics.h"
 
 void proxy_ask_ruling(struct api_call *call)

@@ -7,7 +7,7 @@
 
 #include "op/doctor/doctor.h"
 #include "op/txn/txn.h"
-#include "scratch/policy_files.h"
+#include "scratch/readers/policy_files.h"
 
 /* ---- findings (doctor_finding.c) ---- */
 

@@ -16,7 +16,7 @@
 #include "op/txn/upward.h"
 #include "proto/member.h"
 #include "scratch/outbox.h"
-#include "scratch/view_readers.h"
+#include "scratch/readers/view_readers.h"
 #include "sql/setting.h"
 
 #include <stdio.h>

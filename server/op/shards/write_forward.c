@@ -18,8 +18,8 @@
 #include "record/record_overwrite.h"
 #include "scratch/clock_keys.h"
 #include "scratch/outbox.h"
-#include "scratch/policy_files.h"
-#include "scratch/view_readers.h"
+#include "scratch/readers/policy_files.h"
+#include "scratch/readers/view_readers.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -28,7 +28,7 @@ struct txn_target {
     TAILQ_ENTRY(txn_target) link;
     struct view_graph *alone; /* the table by itself */
     struct view_graph *graph; /* the table and its views' targets; NULL until needed */
-    struct json_t *rules;     /* of `graph`: scratch/view_rules.h; or NULL */
+    struct json_t *rules;     /* of `graph`: scratch/readers/view_rules.h; or NULL */
     uint64_t rules_until_ms;  /* monotonic */
     uint64_t *quorums; /* the largest that a write asked for, in the order of the graph's tables */
     size_t n_quorums;

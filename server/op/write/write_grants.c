@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Refuses a write if a definer lacks a grant for its view, or if the writer would get rows through a
- * view without the right to read them (scratch/view_grants.h). A yes is kept for access_cache_ms.
+ * view without the right to read them (scratch/readers/view_grants.h). A yes is kept for access_cache_ms.
  *
  * It looks only as far as it must:
  *   1. at system.grants and the roles;
@@ -18,8 +18,8 @@
 #include "ch/ch_version.h"
 #include "op/write/write_state.h"
 #include "proto/member.h"
-#include "scratch/policy_files.h"
-#include "scratch/view_grants.h"
+#include "scratch/readers/policy_files.h"
+#include "scratch/readers/view_grants.h"
 #include "sql/sql.h"
 
 #include <stdlib.h>

@@ -23,7 +23,7 @@
 #include "proto/text.h"
 #include "record/record_branch.h"
 #include "record/record_overwrite.h"
-#include "scratch/view_policies.h"
+#include "scratch/readers/view_policies.h"
 #include "scratch/view_swaps.h"
 #include "sql/sql.h"
 

@@ -16,7 +16,7 @@
 #include "op/write/write_settings.h"
 #include "op/write/write_values.h"
 #include "op/write/write_watch.h"
-#include "scratch/view_readers.h"
+#include "scratch/readers/view_readers.h"
 #include "sql/insert_head.h"
 
 struct coord_write {
@@ -69,7 +69,7 @@ struct coord_write {
     uint64_t drop_bytes_max;         /* the caller's limit for an overwrite; 0: none */
     unsigned n_aliases;              /* that it has followed to its target */
     struct view_graph *graph;        /* a counted reference: the target and its views' targets */
-    json_t *rules;                   /* of that graph: scratch/view_rules.h; or NULL */
+    json_t *rules;                   /* of that graph: scratch/readers/view_rules.h; or NULL */
     bool has_old_rules;              /* they were loaded for an earlier write */
     struct view_plan plan;           /* what its views need under these rules */
     json_t *reads;                   /* see write_unseen.c; or NULL */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Loads the access rules for a graph's views (scratch/view_rules.h). If a view joins a Distributed
+ * Loads the access rules for a graph's views (scratch/readers/view_rules.h). If a view joins a Distributed
  * table, the policies of that cluster's servers count too. Our account may not read those, so we ask
  * the node beside each server. Where none tells, the log has a warning. If no replica of a shard tells,
  * and the cluster has a secret, the rules say so: that shard reads as two different users.
@@ -17,7 +17,7 @@
 #define CHXA_OP_SHARDS_VIEWS_CLUSTER_RULES_H
 
 #include "op/coord.h"
-#include "scratch/view_rules.h"
+#include "scratch/readers/view_rules.h"
 
 void cluster_rules_load(struct coord *coord, struct view_graph *graph,
                         struct view_rules_wants wants, view_rules_cb *done, void *arg);

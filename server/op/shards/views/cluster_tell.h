@@ -2,7 +2,7 @@
  *
  * Answers a visit (cluster_visits.h) for the node's own server. The answer is an object:
  *
- *   reads     the tables that give rows here: see RULES_FAR in scratch/view_rules.h
+ *   reads     the tables that give rows here: see RULES_FAR in scratch/readers/view_rules.h
  *   further   the visits that these lead to, as through a second Distributed table
  *   asks      if anything read asks for the `user` or the `roles`; `alias`: a named table's column does
  *   policies  missing if the account may not see them; with any, also roles, functions and views
@@ -13,7 +13,7 @@
 #define CHXA_OP_SHARDS_VIEWS_CLUSTER_TELL_H
 
 #include "op/coord.h"
-#include "scratch/view_rules.h"
+#include "scratch/readers/view_rules.h"
 
 void cluster_tell(struct coord *coord, const char *reads, view_rules_cb *done, void *arg);
 

@@ -6,7 +6,7 @@
 
 #include "base/mem.h"
 #include "ch/ch_ask.h"
-#include "scratch/policy_files.h"
+#include "scratch/readers/policy_files.h"
 #include "sql/insert_lexer.h"
 #include "sql/sql.h"
 

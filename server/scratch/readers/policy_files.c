@@ -3,7 +3,7 @@
  * See policy_files.h. ClickHouse writes its merged configuration to preprocessed_configs/, always as
  * XML, and has a file in access/ for each thing that SQL has made.
  */
-#include "scratch/policy_files.h"
+#include "scratch/readers/policy_files.h"
 
 #include "base/buf.h"
 #include "base/mem.h"

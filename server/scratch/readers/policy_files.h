@@ -2,8 +2,8 @@
  *
  * What ClickHouse's own files say about row policies and grants, where its system tables do not.
  */
-#ifndef CHXA_SCRATCH_POLICY_FILES_H
-#define CHXA_SCRATCH_POLICY_FILES_H
+#ifndef CHXA_SCRATCH_READERS_POLICY_FILES_H
+#define CHXA_SCRATCH_READERS_POLICY_FILES_H
 
 #include <stdbool.h>
 

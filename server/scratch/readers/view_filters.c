@@ -3,7 +3,7 @@
  * See view_filters.h. A table's new rows and its stored rows have separate entries, because the first
  * are in the mirror.
  */
-#include "scratch/view_filters.h"
+#include "scratch/readers/view_filters.h"
 
 #include "base/mem.h"
 #include "ch/ch_codes.h"

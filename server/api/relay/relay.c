@@ -2,9 +2,9 @@
  *
  * See relay.h. Both directions are streamed, with back-pressure.
  */
-#include "api/relay.h"
+#include "api/relay/relay.h"
 
-#include "api/relay_watch.h"
+#include "api/relay/relay_watch.h"
 #include "api/write_params.h"
 #include "base/clock.h"
 #include "base/mem.h"

@@ -2,14 +2,14 @@
  *
  * See view_readers.h.
  */
-#include "scratch/view_readers.h"
+#include "scratch/readers/view_readers.h"
 
 #include "base/mem.h"
 #include "ch/ch_version.h"
 #include "proto/member.h"
 #include "proto/text.h"
-#include "scratch/view_definer.h"
-#include "scratch/view_policies.h"
+#include "scratch/readers/view_definer.h"
+#include "scratch/readers/view_policies.h"
 #include "sql/setting.h"
 #include "sql/sql.h"
 

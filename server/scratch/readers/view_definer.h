@@ -7,10 +7,10 @@
  * the user's constraints allow. In a mirror, all views have the settings of the one INSERT. So that
  * INSERT takes the user's value, unless this could change other rows of it.
  */
-#ifndef CHXA_SCRATCH_VIEW_DEFINER_H
-#define CHXA_SCRATCH_VIEW_DEFINER_H
+#ifndef CHXA_SCRATCH_READERS_VIEW_DEFINER_H
+#define CHXA_SCRATCH_READERS_VIEW_DEFINER_H
 
-#include "scratch/view_readers.h"
+#include "scratch/readers/view_readers.h"
 
 /* Adds the values that the INSERT must have in place of the write's. Errors as of view_readers_plan,
  * if no value suits all of its parts. */

@@ -2,14 +2,14 @@
  *
  * See view_rules.h.
  */
-#include "scratch/view_rules.h"
+#include "scratch/readers/view_rules.h"
 
 #include "base/clock.h"
 #include "base/mem.h"
 #include "ch/ch_ask.h"
 #include "ch/ch_codes.h"
 #include "proto/member.h"
-#include "scratch/policy_files.h"
+#include "scratch/readers/policy_files.h"
 
 #include <stdlib.h>
 #include <string.h>

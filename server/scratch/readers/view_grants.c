@@ -3,7 +3,7 @@
  * See view_grants.h. A user has what any *holder* has: the user, or one of the roles. A holder's rows
  * go from the general to the special, so the last one that covers a column decides.
  */
-#include "scratch/view_grants.h"
+#include "scratch/readers/view_grants.h"
 
 #include "base/mem.h"
 #include "proto/member.h"

@@ -10,11 +10,11 @@
  *
  * Pure.
  */
-#ifndef CHXA_SCRATCH_VIEW_READERS_H
-#define CHXA_SCRATCH_VIEW_READERS_H
+#ifndef CHXA_SCRATCH_READERS_VIEW_READERS_H
+#define CHXA_SCRATCH_READERS_VIEW_READERS_H
 
-#include "scratch/view_filters.h"
-#include "scratch/view_rules.h"
+#include "scratch/readers/view_filters.h"
+#include "scratch/readers/view_rules.h"
 #include "sql/insert_head.h"
 
 /* If this setting is off, ClickHouse treats its own shard like any other. */

@@ -3,11 +3,11 @@
  * Compares the rows that the policies of view_rules.h show to two users, and writes the filter that
  * lets one of them see those of the other. Pure.
  */
-#ifndef CHXA_SCRATCH_VIEW_POLICIES_H
-#define CHXA_SCRATCH_VIEW_POLICIES_H
+#ifndef CHXA_SCRATCH_READERS_VIEW_POLICIES_H
+#define CHXA_SCRATCH_READERS_VIEW_POLICIES_H
 
-#include "scratch/view_filters.h"
-#include "scratch/view_rules.h"
+#include "scratch/readers/view_filters.h"
+#include "scratch/readers/view_rules.h"
 
 struct view_sight {
     const json_t *rules;

@@ -7,10 +7,10 @@
  *
  * Pure.
  */
-#ifndef CHXA_SCRATCH_VIEW_GRANTS_H
-#define CHXA_SCRATCH_VIEW_GRANTS_H
+#ifndef CHXA_SCRATCH_READERS_VIEW_GRANTS_H
+#define CHXA_SCRATCH_READERS_VIEW_GRANTS_H
 
-#include "scratch/view_needs.h"
+#include "scratch/readers/view_needs.h"
 
 struct view_grants {
     json_t *rows;  /* of view_grants_put_query */

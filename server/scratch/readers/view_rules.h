@@ -7,8 +7,8 @@
  *
  * Threads: the loop's. The callback comes on a later turn, exactly once.
  */
-#ifndef CHXA_SCRATCH_VIEW_RULES_H
-#define CHXA_SCRATCH_VIEW_RULES_H
+#ifndef CHXA_SCRATCH_READERS_VIEW_RULES_H
+#define CHXA_SCRATCH_READERS_VIEW_RULES_H
 
 #include "scratch/view_graph.h"
 

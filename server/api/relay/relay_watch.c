@@ -2,7 +2,7 @@
  *
  * See relay_watch.h.
  */
-#include "api/relay_watch.h"
+#include "api/relay/relay_watch.h"
 
 #include "base/clock.h"
 #include "base/mem.h"

@@ -3,7 +3,7 @@
  * A sink's recover with `forward = true`. The client cannot repeat it at the other owners, so this
  * node does, at all of them at once, and puts their lines into its own answer.
  */
-#include "api/relay.h"
+#include "api/relay/relay.h"
 #include "base/mem.h"
 #include "proto/json_exact.h"
 #include "proto/member.h"

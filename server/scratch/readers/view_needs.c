@@ -2,7 +2,7 @@
  *
  * See view_needs.h.
  */
-#include "scratch/view_needs.h"
+#include "scratch/readers/view_needs.h"
 
 #include "base/mem.h"
 #include "proto/text.h"

@@ -7,11 +7,11 @@
  * *votes* for the value that it has in a direct INSERT. If they disagree, only those count whose text
  * has something that the setting acts on.
  */
-#include "scratch/view_definer.h"
+#include "scratch/readers/view_definer.h"
 
 #include "base/mem.h"
 #include "proto/member.h"
-#include "scratch/view_policies.h"
+#include "scratch/readers/view_policies.h"
 #include "sql/setting.h"
 #include "sql/values_guard.h"
 
@@ -32,7 +32,7 @@ static const struct effect {
 } effects[] = {
 #define SETTINGS(scope, words, ...)                                                                \
     {SCOPE_##scope, words, (const char *const[]){__VA_ARGS__, NULL}},
-#include "scratch/view_settings.def"
+#include "scratch/readers/view_settings.def"
 #undef SETTINGS
 };
 

@@ -9,8 +9,8 @@
  *
  * Pure.
  */
-#ifndef CHXA_SCRATCH_VIEW_FILTERS_H
-#define CHXA_SCRATCH_VIEW_FILTERS_H
+#ifndef CHXA_SCRATCH_READERS_VIEW_FILTERS_H
+#define CHXA_SCRATCH_READERS_VIEW_FILTERS_H
 
 #include "scratch/scratch_table.h"
 #include "scratch/view_graph.h"

@@ -8,10 +8,10 @@
  *
  * Pure. The needs borrow from the graph, and from the writer's texts.
  */
-#ifndef CHXA_SCRATCH_VIEW_NEEDS_H
-#define CHXA_SCRATCH_VIEW_NEEDS_H
+#ifndef CHXA_SCRATCH_READERS_VIEW_NEEDS_H
+#define CHXA_SCRATCH_READERS_VIEW_NEEDS_H
 
-#include "scratch/view_readers.h"
+#include "scratch/readers/view_readers.h"
 
 struct view_need {
     const char *user;

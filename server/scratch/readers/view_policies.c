@@ -5,7 +5,7 @@
  * the user is, read a table whose own policies differ, or one that stands for tables that we do not see.
  * A filter that we apply has the same limits, except that we put in the user's name and roles.
  */
-#include "scratch/view_policies.h"
+#include "scratch/readers/view_policies.h"
 
 #include "base/mem.h"
 #include "proto/member.h"
