@@ -12,6 +12,7 @@ from real_clients import check, run
 pytestmark = pytest.mark.own_account  # the programs create their tables
 
 
+@pytest.mark.slow
 def test_curl(engine, node):
     seen = run([CLIENTS / "curl" / "client.sh"], None, node, engine)
     check(seen, 10_005, engine)

@@ -68,6 +68,7 @@ def test_clients_get_what_they_got(client, engine):
 # ---- what it shows ----
 
 
+@pytest.mark.slow
 @each
 @pytest.mark.sample(1)
 def test_what_is_in_doubt(engine, client, page, browser, node):

@@ -158,6 +158,7 @@ def test_rust(engine, lab, node, client, table, xid):
     assert engine.count(table) == 300
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("where", ["between chunks", "in a chunk", "in a block"])
 def test_rust_cancels_by_breaking_off(engine, lab, node, client, table, xid, where):
     client.begin(xid).ok(201)

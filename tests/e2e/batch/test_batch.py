@@ -253,7 +253,7 @@ def written(client, xid, statement, bodies):
 @pytest.mark.parametrize("store_name", ["sqlite"])
 @pytest.mark.parametrize("kind", PIECES)
 @pytest.mark.own_account  # only it may end VALUES within a comment
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 def test_rows_are_those_of_the_bodies_alone(engine, client, xid, kind):
     """Bodies that ClickHouse accepts one by one are the same rows when they are batched, or, seldom, refused."""
     alone, target = [engine.make(name, "a String, b String", "ENGINE = MergeTree ORDER BY a") for name in ("alone", "target")]
@@ -292,6 +292,7 @@ def random_rows(chance):
     return (chance.choice([",", ", ", "\n,\n"]).join(rows) + chance.choice(["", "", "\n", ",", ";"] if odd else ["", "\n"])).encode()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("store_name", ["sqlite"])
 @pytest.mark.parametrize("listed", [False, True])
 @pytest.mark.sample(1)
@@ -339,6 +340,7 @@ def test_values_are_one_insert(engine, node, client, xid, table):
 TORN = {"TSKV": (b"a=1\tb=2\n", b"a=3"), "CSV": (b"1,2\n", b"3,"), "TSV": (b"1\t2\n", b"3\t")}
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("store_name", ["sqlite"])
 @pytest.mark.parametrize("kind", TORN)
 def test_a_torn_last_row_is_refused_as_ever(engine, client, xid, kind):

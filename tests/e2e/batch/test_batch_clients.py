@@ -13,6 +13,7 @@ def inserter(request):
     inserter.stop()
 
 
+@pytest.mark.sample(1)
 def test_small_inserts_are_one(only_26, engine, start_node, inserter, xid):
     node = start_node(engine, "sqlite", batch_idle_ms=20000, batch_age_ms=60000)
     client = Client(node.url)

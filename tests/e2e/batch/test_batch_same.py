@@ -218,6 +218,7 @@ WHOLE_BLOCKS = [
 ]
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     ("select", "target", "settings", "joins"),
     [*WHOLE_BLOCKS[:3], *(pytest.param(*case, marks=pytest.mark.slow) for case in WHOLE_BLOCKS[3:])],
@@ -322,6 +323,7 @@ NEIGHBOURS = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.both_pairs
 def test_a_value_does_not_depend_on_the_body_before(only_26, engine, client, xid):
     for number, (columns, kind, *bodies) in enumerate(NEIGHBOURS):
@@ -361,7 +363,7 @@ CLOCKS = [
 ]
 
 
-@pytest.mark.sample(3)
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(("columns", "layout", "select", "joins"), CLOCKS)
 def test_the_time_keeps_rows_apart(only_26, engine, client, xid, columns, layout, select, joins):
     kept = table = engine.make("t", f"k UInt32, {columns}", layout)
@@ -415,7 +417,7 @@ AGGREGATED_TIMES = [
 ]
 
 
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(("kind", "stored", "read", "value", "joins"), AGGREGATED_TIMES)
 def test_an_aggregate_gets_the_time_of_each_write(only_26, engine, client, xid, kind, stored, read, value, joins):
     table = engine.make("t", f"k UInt32, v UInt8, {STAMP}", PLAIN)

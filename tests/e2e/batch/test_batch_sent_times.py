@@ -119,6 +119,7 @@ VIEWS = [
 ]
 
 
+@pytest.mark.slow
 def test_views_that_compare_the_time(engine, client):
     for behind, select, read, joins in VIEWS:
         twins = Twins(
@@ -145,6 +146,7 @@ def test_a_default_that_only_sounds_like_a_clock(engine, client, xid):
     twins.same(ROWS)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("engine_name", ["25.8"])
 def test_a_distributed_table(start_shards, xid):
     shards = start_shards(**STAYS_OPEN)

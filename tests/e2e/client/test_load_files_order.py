@@ -58,6 +58,7 @@ def test_more_names_than_the_offsets_hold(job):
     assert found == load(job)[1] == [*numbers, 100]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("records_are_kept", [True, False])
 @pytest.mark.sample(1)
 def test_offsets_of_version_0_1(job, records_are_kept):

@@ -61,6 +61,7 @@ def parts(engine, table):
     return int(engine.value(f"SELECT uniqExact(_part) FROM {table}"))
 
 
+@pytest.mark.slow
 def test_they_begin_unless_they_are_stopped(engine, start):
     client = Client(start().url)
     stopped, kept = engine.make("stopped", COLUMNS, PLAIN), engine.make("kept", COLUMNS, EXPIRED)

@@ -65,6 +65,7 @@ def test_the_three_values(engine, client, kind):
     assert_clean(engine, client)
 
 
+@pytest.mark.slow
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("kind", KINDS)
 def test_a_reader_sees_a_partition_old_or_new(engine, client, kind):

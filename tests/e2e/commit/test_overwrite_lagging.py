@@ -38,6 +38,7 @@ def engine(lab, home, engine_name):
     member.close()
 
 
+@pytest.mark.slow
 @pytest.mark.versions
 @pytest.mark.parametrize("engine_name", ["25.8", "26.7"])
 def test_a_new_partition_of_another_replica_is_emptied(engine, start_node):

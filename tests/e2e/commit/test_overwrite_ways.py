@@ -28,6 +28,7 @@ def make(pair, name, columns=days.COLUMNS, layout=days.LAYOUT):
     return pair.table(name)
 
 
+@pytest.mark.slow
 def test_a_table_corrects_itself(pair):
     """Without views the inbox's parts are staged. With views, its rows are inserted again."""
     table, copy = make(pair, "t"), make(pair, "copy")

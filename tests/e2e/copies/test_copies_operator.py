@@ -61,6 +61,7 @@ def test_a_node_that_cannot_read_its_disk_steps_aside(pair):  # noqa: F811
     pair.is_clean(0, 1)
 
 
+@pytest.mark.slow
 def test_offers_and_covered_parts_are_no_finding(pair):  # noqa: F811
     owner, other = pair[0], pair[1]
     other.server.query(f"SYSTEM STOP FETCHES {pair.table}")

@@ -35,6 +35,7 @@ def mend(machine, fault):
     machine.node.wait_up()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", FAULTS)
 def test_others_stand_in_for_any_user(start_machines, fault):
     replicas = start(start_machines)

@@ -248,6 +248,7 @@ def test_each_shard_outlives_a_machine(start_machines, lost):
     replicas.is_clean(*(place for place in range(4) if place not in places))
 
 
+@pytest.mark.slow
 def test_the_nodes_setting_gives_copies_to_every_kind_of_commit(start_machines):
     replicas = Replicas(start_machines(1, 2, copies=2, commit_retry_ms=100))
     owner, other = replicas[0], replicas[1]

@@ -22,7 +22,7 @@ def succeeds(result):
 
 
 @pytest.mark.own_account  # input() needs a grant
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("compression", COMPRESSIONS)
 def test_a_nightly_script(engine, node, home, compression):
     home.joinpath("rows.csv").write_text("1,a\n2,b\n")

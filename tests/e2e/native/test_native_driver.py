@@ -111,7 +111,7 @@ def last_packet(link):
 
 @pytest.mark.both_pairs
 @pytest.mark.parametrize("ending", ["cancel", "cancel, then the end", "close", "rollback"])
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 def test_an_unfinished_insert_stores_nothing(engine, node, table, ending):
     session = driver(port_of(node), engine)
     link = begin_rows(session)

@@ -48,6 +48,7 @@ def runs_as(engine):
     return engine.query("SELECT user FROM system.processes WHERE query_id = 'nightly'").strip()
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("port", ["http", "native"])
 @pytest.mark.parametrize("slow_part", ["select", pytest.param("view", marks=pytest.mark.slow)])
 def test_a_second_run_and_kill_query(engine, node, table, pool, port, slow_part):

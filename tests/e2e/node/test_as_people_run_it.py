@@ -136,6 +136,7 @@ def test_a_renamed_column_is_still_noticed(engine, client):
     assert engine.count(table) == 0
 
 
+@pytest.mark.slow
 def test_an_idle_node_is_not_in_the_query_log(own, start_node):
     def logged():
         own.query("SYSTEM FLUSH LOGS")

@@ -264,6 +264,7 @@ COMMIT_KINDS = {
 COMMIT_PARTS = 60
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("store_name", ("sqlite",))
 @pytest.mark.parametrize("attach_parts_max", (100, 10))
 @pytest.mark.memory

@@ -56,6 +56,7 @@ def test_altered_over_a_restart(engine, table, node, client, xid):
     assert "more was UInt64" in client.prepare(xid).fails("SCHEMA_CHANGED").error["message"]
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("running", (False, True), ids=("while chxad is down", "while it runs"))
 def test_the_folder_is_removed(engine, table, node, client, xid, running):
     """It does not look empty: that would commit nothing, and say that all is well."""

@@ -47,6 +47,7 @@ def test_rows_that_are_left(job, way):
     daily.has([1])
 
 
+@pytest.mark.slow
 def test_a_view_and_another_table_keep_their_rows(engine, node):
     orders, totals, customers = (engine.make(name, COLUMNS, PLAIN) for name in ("orders", "totals", "customers"))
     engine.query(f"CREATE MATERIALIZED VIEW {engine.table('v')} TO {totals} AS SELECT * FROM {orders}")
@@ -67,7 +68,8 @@ def test_a_view_and_another_table_keep_their_rows(engine, node):
     assert [engine.count(table) for table in (orders, totals, customers)] == [0, 0, 1]
 
 
-@pytest.mark.sample(2)
+@pytest.mark.slow
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("rule", ["", " DELETE WHERE id < 10"])
 @pytest.mark.parametrize("is_added", [False, True])
 def test_a_ttl(job, engine, rule, is_added):

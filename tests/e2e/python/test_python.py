@@ -64,6 +64,7 @@ def test_stores_what_a_direct_insert_stores(engine, node):
     assert sorted(engine.rows(f"SELECT * FROM {staged}")) == sorted(engine.rows(f"SELECT * FROM {direct}"))
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("kind", [Oops, KeyboardInterrupt])
 def test_after_an_exception_only_the_next_run_counts(shop, client, kind):
     for prepare in (False, True):
@@ -77,6 +78,7 @@ def test_after_an_exception_only_the_next_run_counts(shop, client, kind):
     assert shop.numbers() == [2, 3]
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("batch", [False, True])
 def test_after_a_success_nothing_is_loaded_and_other_rows_are_reported(shop, client, batch):
     shop.load("day-1", [1, 2], batch=batch)
@@ -159,6 +161,7 @@ def test_runs_at_once_load_once(shop, engine, node):
     assert shop.numbers() == list(range(5))
 
 
+@pytest.mark.slow
 def test_threads_share_a_transaction(shop, engine, node):
     shared = connect(node.url, engine, autogenerate_session_id=False)
     for _ in range(2):
@@ -255,6 +258,8 @@ def test_options_reach_the_node(shop, client):
         txn.rollback()
 
 
+@pytest.mark.slow
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("first_quorum", [2, 0])
 def test_no_run_succeeds_before_the_quorum(shop, engine, first_quorum):
     pair = TwoReplicas(engine)
@@ -301,6 +306,7 @@ def test_sink_keeps_offsets_with_the_rows(shop):
         sink.transaction()
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("decision, numbers", [(None, []), (False, []), (True, [1])])
 def test_sink_settles_a_prepared_transaction(shop, client, decision, numbers):
     txn = chxa.Sink(shop.client, "job").transaction(2)

@@ -16,6 +16,7 @@ def test_what_is_no_list_of_nodes():
             chxa.Node(wrong)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("engine_name", ["25.8"])
 @pytest.mark.parametrize("fault", ["stop", pytest.param("freeze", marks=pytest.mark.slow)])
 def test_a_write_finds_its_owner_and_a_load_leaves_a_node(start_pair, engine_name, fault):  # noqa: F811

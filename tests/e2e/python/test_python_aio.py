@@ -51,6 +51,7 @@ def test_tasks_share_a_transaction(shop, engine, node):
     assert shop.column("orders") == list(range(15))
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("cancelled", [False, True])
 def test_an_insert_that_has_not_returned_is_never_committed(shop, engine, node, client, cancelled):
     reading, go_on = threading.Event(), threading.Event()

@@ -49,6 +49,7 @@ def test_a_load_of_the_first_release_is_replayed(shop, client):
     assert txn.replay
 
 
+@pytest.mark.slow
 @pytest.mark.versions
 def test_polars_stores_what_a_direct_insert_stores(engine, node):
     polars, pandas = library("polars"), library("pandas")
@@ -72,6 +73,7 @@ def test_polars_stores_what_a_direct_insert_stores(engine, node):
     assert sorted(engine.rows(f"SELECT * FROM {staged}")) == sorted(engine.rows(f"SELECT * FROM {direct}"))
 
 
+@pytest.mark.slow
 @pytest.mark.versions
 def test_threads_need_no_special_client(shop):
     with chxa.transaction(shop.client, "day-1") as txn:
@@ -112,6 +114,8 @@ def test_the_job_that_replaces_a_day_keeps_its_rows_and_logs_the_replay(shop, en
         assert shop.column("orders") == [1, 2]
 
 
+@pytest.mark.slow
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("first, name", [([], "day 1"), ([1], "day-1")])
 def test_the_message_says_how_to_free_a_name(shop, node, first, name):
     shop.load(name, first)

@@ -33,6 +33,7 @@ def convert(client, xid="load"):
     return client.request("POST", client.path(xid, "resolve", wait_ms=60000), b'{"action": "convert"}')
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "before, after, why, counts",
     [(PLAIN, REPLICATED, "would double", [10, 10]), (REPLICATED, PLAIN, "would not get the rows", None)],

@@ -94,6 +94,7 @@ def test_the_caller_needs_the_right_on_every_shard(start_shards):
     assert held_by(shards, "last") == [old(1, 2, 3), {(1, 1): 3}]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("engine_name", ["25.8"])
 def test_commits_through_one_node_have_one_order(shards, engine_name):
     """A reader delays the second shard. The first one must not run ahead, or the branches would race."""
@@ -139,6 +140,7 @@ def make_apart(shards, name, *layouts):
     return table
 
 
+@pytest.mark.slow
 def test_the_shards_must_be_partitioned_alike(shards):
     client, daily, row = shards.client, ("DateTime", "toDate(at)"), b"2026-12-01 22:00:00\t0\n"
     unlike = [("DateTime", key) for key in ("toStartOfMonth(at)", "toYYYYMM(at)", "tuple()", "(toDate(at), k)")]

@@ -70,6 +70,7 @@ def test_the_only_shard_is_this_server(engine, client):
 # ---- keys and weights ----
 
 
+@pytest.mark.slow
 def test_keys_of_every_integer_type(twins):
     for kind in INTEGERS:
         assert all(twins(columns=f"k {kind}, s String").load(body=numbers_of(kind, 1)).same())
@@ -169,6 +170,7 @@ def test_each_table_has_its_own_defaults(twins):
     ).load().same("SELECT *, m FROM @t")
 
 
+@pytest.mark.slow
 def test_columns_that_differ(twins):
     twins(
         columns=f"{KS}, a Array(String) DEFAULT [s], t DateTime('Asia/Tokyo') DEFAULT toDateTime(k + 100000), "

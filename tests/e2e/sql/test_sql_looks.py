@@ -58,6 +58,7 @@ def test_a_bound_session(engine, start_node, table):
     assert keys(engine, table) == [1] * 22 + [2] * 11 + [3, 4, 4, 4]
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("batch", [0, 1])
 def test_a_direct_change_amid_a_loop(engine, start_node, table, batch):
     node = start_node(engine, "sqlite", kind=Skipping)

@@ -23,6 +23,7 @@ def assert_bound(session, table):
     session.run("ROLLBACK", insert(table, 1))
 
 
+@pytest.mark.sample(1)
 def test_a_begin_in_a_request_that_chxad_cannot_take(engine, start_node, table, implicit):
     node = start_node(engine, "sqlite", implicit_transactions=implicit)
     form = '--b\r\nContent-Disposition: form-data; name="query"\r\n\r\nBEGIN TRANSACTION\r\n--b--\r\n'

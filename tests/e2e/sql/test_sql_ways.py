@@ -41,6 +41,7 @@ def script(engine, table, send):
     engine.query(f"TRUNCATE TABLE {table}")
 
 
+@pytest.mark.slow
 def test_compressed_bodies(engine, node, table):
     session = Session(node)
 

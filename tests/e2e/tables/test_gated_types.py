@@ -26,6 +26,7 @@ def insert(table):
     return f"INSERT INTO {table} (k) SETTINGS {SETTING} = 1 FORMAT TSV"
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("replicated", [False, True], ids=["plain", "replicated"])
 def test_it_is_committed_after_a_restart(engine, node, xid, replicated):
     kind = f"ReplicatedMergeTree('/gated/{engine.database}', 'r1')" if replicated else "MergeTree"

@@ -65,7 +65,7 @@ def check(engine, table):
 
 @pytest.mark.parametrize("settings", ("", WIDE), ids=("compact", "wide"))
 @pytest.mark.parametrize("alters", ALTERS)
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 def test_altered_before_the_write(engine, client, xid, alters, settings):
     """Old ALTERs are none of the new rows' business; not when they are merged either."""
     if engine.is_old and (settings or "RENAME" in "".join(ALTERS[alters])):

@@ -311,6 +311,7 @@ SHORT_NAMES = (
 )
 
 
+@pytest.mark.sample(1)
 def test_short_names_of_a_guest(engine, guest, lookups, xid):
     run(engine, SHORT_NAMES)
     assert_as_direct(guest, engine, f"{xid}.1")
@@ -331,6 +332,7 @@ def test_a_short_name_in_a_ttl(engine, guest, lookups, xid):
     assert staged == direct
 
 
+@pytest.mark.sample(1)
 def test_short_names_in_a_conversion(engine, client, lookups, xid):
     run(engine, SHORT_NAMES)
     write(client, engine, xid).ok()

@@ -92,7 +92,7 @@ def test_aggregating(engine, client, xid):
 
 
 @pytest.mark.parametrize("key", PARTITIONS)
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 def test_partition_keys(engine, client, xid, key):
     definition = f"ENGINE = MergeTree {PARTITIONS[key]} ORDER BY (key, day)"
     twins(
@@ -303,7 +303,7 @@ ODD_NAMES = ["back`tick", 'double"quote', "single'quote", "dot.dot", "two words"
 
 
 @pytest.mark.parametrize("name", ODD_NAMES)
-@pytest.mark.sample(3)
+@pytest.mark.sample(1)
 def test_names_that_need_quoting(engine, client, xid, name):
     """The same odd name for the database, the table and a column."""
     odd = Engine(engine.server, f"{engine.database} {name}")

@@ -167,6 +167,7 @@ def test_behind_a_view(engine, node, client, xid):
     assert_as_direct(engine, node, "t")
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     ("policy", "kind"),
     [("tiered", "MergeTree"), ("cold_first", "MergeTree"), slow("tiered", "ReplicatedMergeTree('/added/{}', 'r')")],

@@ -65,7 +65,7 @@ ENOUGH = {
 
 
 @pytest.mark.parametrize("case", LACKING)
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 def test_refused_until_the_doctors_grant_is_given(tenants, case):
     tenants.run(*LACKING[case])
     refused(tenants.write("direct"), "Code: 497")

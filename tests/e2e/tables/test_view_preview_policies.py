@@ -31,7 +31,7 @@ CASES = {
 
 @pytest.mark.parametrize("batch", [False, True])
 @pytest.mark.parametrize("case", CASES)
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 def test_the_view_gets_the_rows_of_a_direct_insert(tenants, xid, case, batch):
     statements, rows = CASES[case]
     tenants.run(*statements)

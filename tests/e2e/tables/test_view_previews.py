@@ -88,7 +88,7 @@ def write_in_turns(twins, **fields):
 
 
 @pytest.mark.parametrize("replicated, batch", [(True, False), (False, True), (False, False), (True, True)])
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 def test_a_dimension_and_its_facts_commit_together(twins, replicated, batch):
     twins.usual(JOIN, replicated=replicated)
     write_in_turns(twins, batch=batch)

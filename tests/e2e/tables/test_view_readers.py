@@ -170,7 +170,7 @@ def test_the_usual_policy_for_tenants(tenants):
 
 
 @pytest.mark.parametrize("case", DIFFERENT)
-@pytest.mark.sample(3)
+@pytest.mark.sample(1)
 def test_refused(tenants, case):
     rows, cause, *statements = DIFFERENT[case]
     tenants.run(*statements)
@@ -179,7 +179,7 @@ def test_refused(tenants, case):
 
 
 @pytest.mark.parametrize("case", EQUAL)
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 def test_as_directly(tenants, case):
     rows, *statements = EQUAL[case]
     tenants.run(*statements)

@@ -257,7 +257,7 @@ CHANGES = {
 
 @pytest.mark.parametrize("restarted", [False, True])
 @pytest.mark.parametrize("change", CHANGES)
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 def test_views_change_before_prepare(engine, node, client, xid, change, restarted):
     """The rows are not what the views would make of them now."""
     if engine.is_old and change == "altered":
@@ -378,7 +378,7 @@ WAYS = [by_rest, by_clickhouse_client, by_statement, in_pieces]
 
 @pytest.mark.parametrize("batch", [False, True])
 @pytest.mark.parametrize("way", WAYS, ids=lambda way: way.__name__)
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 def test_ways_to_write(engine, node, client, xid, way, batch):
     source = engine.make("src", SOURCE, PARTED)
     sums = sums_of(engine, source)

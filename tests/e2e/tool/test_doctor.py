@@ -37,6 +37,7 @@ def assert_nothing_left(engine, node):
     until(lambda: not engine.rows(copies), lambda: engine.rows(copies))
 
 
+@pytest.mark.slow
 @pytest.mark.versions
 def test_the_verdict_is_that_of_a_write(engine, node, client, xid):
     for name in ("plain", "fed", "feeds", "feeds memory", "odd.`name"):

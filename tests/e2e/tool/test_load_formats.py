@@ -76,6 +76,7 @@ def test_an_error_starts_with_one_short_line(make):
     codes.refuses("codes.csv", rows, 5, 'code_70 (FixedString(1)): ')
 
 
+@pytest.mark.slow
 def test_a_fault_deep_in_a_file(make):
     lists = make("lists", "name String, id UInt32, tags Array(UInt8)")
     start = "name,id,tags\n" + '"two\nlines",1,[1]\n' + "Ann,2,[2]\n" * 60_000

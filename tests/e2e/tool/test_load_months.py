@@ -87,6 +87,7 @@ def test_every_spelling(engine, node, tmp_path):
         stores(loader, times, *mode)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("only_26")
 def test_fractions_zones_and_elements(engine, node, tmp_path):
     loader = Loader(engine, node, tmp_path, "t", "id UInt32, v Nullable(DateTime64(3, 'Europe/Berlin'))")

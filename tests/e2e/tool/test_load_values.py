@@ -132,6 +132,7 @@ def test_an_enum_never_gets_a_value_that_it_does_not_have(make, engine):
         pairs.refuses("a.json", '{"id": 1, "v": null}', 1, "is no value")
 
 
+@pytest.mark.slow
 def test_an_empty_value_is_null_or_the_default(make, engine):
     types = ["Int32", "Float64", "Decimal(9, 2)", "Date", "DateTime", "UUID"] + (
         [] if engine.is_old else ["Bool", "IPv4"]
@@ -194,6 +195,7 @@ TIMES = {
 }
 
 
+@pytest.mark.slow
 def test_times_keep_their_instant(make, engine):
     for scale in (0,) if engine.is_old else (0, 3, 6, 9):
         name = f"DateTime64({scale}, 'Europe/Berlin')" if scale else "DateTime('Europe/Berlin')"
@@ -267,6 +269,7 @@ def test_numbers_and_identifiers(make):
         refuses(ids, UUID, bad, "is not a UUID")
 
 
+@pytest.mark.slow
 def test_elements_are_checked_like_columns(make):
     lists = make("lists", "n Array(Array(Nullable(UInt8))), at Array(DateTime('UTC')), s Array(String)")
     stored = [[[[1, None], [7]], ["2024-03-04 08:00:00"], ["a'],\"b"]]]
@@ -335,6 +338,7 @@ def test_the_range_index_of_pandas(make):
     keyed.loads("a.parquet", unnamed, [[0, "a"], [0, "b"]], says="1 column left to the default")
 
 
+@pytest.mark.slow
 def test_lines_that_are_no_rows(make):
     people, sums = make("people"), make("sums", "region String, shop String, n UInt32")
     sums.refuses(

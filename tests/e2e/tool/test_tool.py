@@ -789,6 +789,7 @@ def test_a_pipe_that_breaks_off_is_not_committed(tool, client, engine, table):
     tool("rollback", "--force", "broken")
 
 
+@pytest.mark.sample(1)
 @once
 @pytest.mark.parametrize("state", ["Prepared", "Committed"])
 def test_a_load_is_known_by_its_files(tool, client, engine, table, tmp_path, state):

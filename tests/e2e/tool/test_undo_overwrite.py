@@ -12,7 +12,7 @@ PAGE = servers.ROOT / "deploy" / "docs" / "undo-overwrite.md"
 
 
 @pytest.mark.usefixtures("only_26")
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("kept", ["ALL", "ID '20261225'"])
 @pytest.mark.parametrize("kind", ["MergeTree", "ReplicatedReplacingMergeTree"])
 def test_the_old_rows_come_back(engine, node, tmp_path, monkeypatch, kind, kept):

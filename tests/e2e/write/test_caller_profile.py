@@ -129,6 +129,7 @@ def test_callers_do_not_share_a_batch(only_26, engine, node, xid):
     assert [row[1][11:13] for row in taken(engine, table)] == ["00", "00", "09"]
 
 
+@pytest.mark.slow
 @pytest.mark.versions
 def test_formats(engine, node):
     versions.skip_unless_users(engine.server.version)
@@ -289,6 +290,7 @@ def test_a_profile_after_a_setting(only_26, engine, node):
         same_as_direct(engine, node, "single", table, insert, bodies, [["0", "a"]], **parameters)
 
 
+@pytest.mark.slow
 def test_the_current_user_behind_what_a_view_reads(only_26, engine, node):
     guest, own = client_of(node, "single"), client_of(node, "default")
     columns = "k UInt8, who String ALIAS currentUser(), via String ALIAS lower(who), n String ALIAS toString(k)"

@@ -49,6 +49,7 @@ def row(k, **values):
     return f"({k}, {', '.join({**USUAL, **values}.values())})"
 
 
+@pytest.mark.slow
 def test_constants(engine, node):
     """18.16 refuses many of them by itself."""
     table = engine.make("t", COLUMNS, PLAIN)

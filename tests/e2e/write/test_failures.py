@@ -104,6 +104,7 @@ def test_the_machine_has_restarted(engine, store_name, start_node):
     assert engine.staged() == []
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("with_view", [False, True])
 def test_scratch_tables_are_dropped(engine, table, client, xid, with_view):
     """By somebody who tidies up: the next write is told to try again, and then there is a new one."""
@@ -174,7 +175,7 @@ def test_body_cut_short_then_half_closed(writes, cut):
 
 @pytest.mark.parametrize("cut", ["content-length", "no last chunk", "inside a chunk"])
 @pytest.mark.parametrize("how", ["close", "reset"])
-@pytest.mark.sample(3)
+@pytest.mark.sample(1)
 def test_client_vanishes(writes, cut, how):
     headers, body = CUTS[cut]
     connection = writes.client.raw()
@@ -227,7 +228,7 @@ BROKEN = {
 
 
 @pytest.mark.parametrize("fault", BROKEN)
-@pytest.mark.sample(3)
+@pytest.mark.sample(1)
 def test_broken_framing(writes, fault):
     headers, body = BROKEN[fault]
     with writes.client.raw() as connection:

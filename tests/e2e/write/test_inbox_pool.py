@@ -35,6 +35,7 @@ def the_inbox(engine):
     return inbox.replace("\t", ".")
 
 
+@pytest.mark.sample(1)
 def test_rows_of_others_stay_out(engine, node, table, write, xid):
     client = Client(node.url, headers={"X-ClickHouse-User": "ann"})
     client.begin(xid).ok(201)

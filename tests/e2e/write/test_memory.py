@@ -64,6 +64,7 @@ def test_five_gigabytes(engine, node, xid):
     assert most < LIMIT
 
 
+@pytest.mark.slow
 @pytest.mark.memory
 def test_four_times_the_limit(engine, node, xid):
     assert write_volume(engine, node, xid, 4 * LIMIT) < LIMIT

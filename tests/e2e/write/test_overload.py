@@ -44,6 +44,7 @@ def test_too_many_queries(engine, client, table, xid):
     assert engine.rows(f"SELECT * FROM {table}") == [["1", "a"]]
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     ("limit", "code"), [("max_memory_usage_for_user", "BUSY"), ("max_memory_usage", "CLICKHOUSE_REJECTED")]
 )
@@ -65,6 +66,7 @@ def crowded(engine, limits, kind="MergeTree"):
     return engine.make("crowded", COLUMNS, definition)
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("kind", ["MergeTree", "ReplicatedMergeTree"])
 def test_too_many_parts(engine, client, xid, kind):
     table = crowded(engine, "parts_to_delay_insert = 3, parts_to_throw_insert = 3", kind)
@@ -117,6 +119,7 @@ def test_many_parts_delay_a_prepare(engine, client, xid, wait_ms):
 # ---- the node's limits of parts ----
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("batch", [False, True])
 def test_the_write_that_passes_a_limit_is_refused(engine, store_name, start_node, table, xid, batch):
     limit = "parts_per_transaction_max" if batch else "parts_per_partition_max"

@@ -84,7 +84,7 @@ class Spoiled:
 
 @pytest.mark.parametrize("how", ["restore", "insert_by_hand"])
 @pytest.mark.parametrize("schema", SCHEMAS)
-@pytest.mark.sample(3)
+@pytest.mark.sample(1)
 def test_parts_that_came_between_two_writes(engine, start_node, home, schema, how):
     spoiled = Spoiled(engine, start_node, schema, home)
     getattr(spoiled, how)()
@@ -93,6 +93,7 @@ def test_parts_that_came_between_two_writes(engine, start_node, home, schema, ho
     assert spoiled.keys() == [*range(10), *range(20, 24)]
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("schema", ["replacing", "null"])
 def test_a_restore_during_a_write(engine, start_node, home, schema):
     """The write has more rows than it stores, so no count shows the restored ones."""

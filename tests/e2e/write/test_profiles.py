@@ -11,7 +11,7 @@ from rest import Client, until
 
 
 @pytest.mark.parametrize("user", ["empty", "extreme", "short", "cached", "paged", "careful", "stable", "verbose"])
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 def test_the_profile_of_the_node(engine, start_node, xid, user):
     if engine.is_old and user in NEWER:
         pytest.skip("18.16 lacks these settings")
@@ -64,6 +64,7 @@ def test_a_constraint_is_reported_at_the_start(only_26, engine, home):
         node.kill()
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     ("account", "caller", "batch"),
     [("quorate", "quorate", False), ("quorate", "default", False), ("default", "quorate", True)],

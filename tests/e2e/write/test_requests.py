@@ -132,6 +132,7 @@ def test_roles_on_shards_and_through_the_relay(only_26, start_shards, xid):
     assert shards.counts("t_local") == [2, 2]
 
 
+@pytest.mark.slow
 def test_query_parameters_wherever_the_statement_stands(only_26, engine, node):
     table = engine.make("t", "k Int32, s String", PLAIN)
     parameters = {"param_x": "1", "param_p": "it's (", "param_d": engine.database, "param_t": "t"}

@@ -27,7 +27,7 @@ def selects(node):
 
 
 @pytest.mark.parametrize("user, access", [("ann", "clickhouse"), ("default", "clickhouse"), ("ann", "none")])
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 def test_settings_and_the_database(engine, start_node, user, access):
     node = start_node(engine, "sqlite", implicit_transactions="true", access=access)
     table = engine.make("t", "k UInt8, s String", PLAIN)

@@ -40,6 +40,7 @@ def test_a_sample(rig, kind):
     tally.check()
 
 
+@pytest.mark.slow
 def test_a_silent_limit_of_the_account_cuts_no_share(rig):
     rig.define({"leaf": {"max_rows_to_read_leaf": "100000", "read_overflow_mode_leaf": "break"}}, of_accounts=True)
     rows = "".join(f"{k}\n" for k in range(400_000)).encode()

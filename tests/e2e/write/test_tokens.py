@@ -68,6 +68,7 @@ def test_wherever_the_token_stands(engine, node):
     refused(reply, "give the write an id")
 
 
+@pytest.mark.slow
 def test_partitions(engine, node):
     table = engine.make("t", "k UInt8", f"ENGINE = MergeTree PARTITION BY k ORDER BY k {WINDOW}0")
 

@@ -36,7 +36,7 @@ DOORS = {"v1": by_v1, "v1 in chunks": in_chunks, "clickhouse": by_clickhouse}
 
 @pytest.mark.parametrize("batch", [False, True], ids=["plain", "batched"])
 @pytest.mark.parametrize("door", DOORS)
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 def test_only_whole_bodies_are_taken(engine, node, client, table, xid, door, batch):
     client.begin(xid, batch=batch).ok(201)
     statement = f"INSERT INTO {table} FORMAT TSV"
@@ -78,6 +78,7 @@ def test_what_is_packed_is_judged_by_its_rows(client, table, xid):
         assert answer["replay"] is (name != "clear")
 
 
+@pytest.mark.slow
 def test_a_length_is_needed(client, node, table, xid):
     client.begin(xid).ok(201)
     statement = f"INSERT INTO {table} FORMAT TSV"
