@@ -328,9 +328,9 @@ START_TEST(bad_row_in_a_long_body)
         ck_assert_int_gt(answer.ch_code, 0);
         lab_answer_clear(&answer);
     }
-    /* And the table that does not exist, known before the first row. */
+    /* And the column that does not exist, known before the first row. */
     struct lab_answer answer = {0};
-    struct ch_request *request = upload("INSERT INTO " LAB_DATABASE ".no FORMAT TSV", &answer);
+    struct ch_request *request = upload("INSERT INTO " LAB_DATABASE ".t (no) FORMAT TSV", &answer);
     for (size_t sent = 0; sent < 64u << 20; sent += sizeof rows) {
         if (!write_rows(request, &answer, rows, sizeof rows))
             break;
@@ -339,7 +339,7 @@ START_TEST(bad_row_in_a_long_body)
         ch_upload_end(request);
     wait_for(&answer);
     ck_assert_int_eq(answer.code, CHXA_E_CLICKHOUSE_REJECTED);
-    ck_assert_int_eq(answer.ch_code, 60);
+    ck_assert_int_eq(answer.ch_code, 16);
     lab_answer_clear(&answer);
 }
 
