@@ -83,9 +83,11 @@ def test_a_third_replica_takes_the_place_of_a_lost_copy(start_machines):
 
 
 def test_a_restart_keeps_the_copy(pair):  # noqa: F811
+    """The owner starts last: if it finds the other node away, it rightly makes a new copy."""
     old = pair.prepared("x")["copy"]["id"]
     for machine in pair.machines:
         machine.node.bury()
+    for machine in reversed(pair.machines):
         machine.node.spawn()
         machine.node.wait_up()
     says_single(pair[0], 0)
