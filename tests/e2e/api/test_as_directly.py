@@ -27,6 +27,7 @@ def test_every_name_of_an_encoding(engine, node, table):
     assert keys(engine, table) == sorted(2 * [*range(len(names))])
 
 
+@pytest.mark.slow
 def test_the_statuses_on_which_shippers_retry(engine, node, table):
     slow = engine.make("slow", "k UInt32, nap UInt8 MATERIALIZED sleepEachRow(0.2)", DEFINITION)
     cases = [

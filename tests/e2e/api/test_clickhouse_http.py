@@ -45,6 +45,7 @@ def test_the_whole_job_by_hand(engine, node, client, table, xid):
     assert numbers(engine, table) == list(range(16))
 
 
+@pytest.mark.slow
 def test_the_answer_of_a_write(node, client, table, xid):
     client.begin(xid).ok(201)
     query_id = str(uuid.uuid4())
@@ -85,6 +86,7 @@ def send_packed(node, xid, name, statement, data, in_url):
     return ask(node.url, body=body, headers=headers, chxa_txn=xid, **parameters)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("in_url", [True, False], ids=["url", "body"])
 @pytest.mark.parametrize("name", PACKINGS)
 @pytest.mark.sample(1)
@@ -115,6 +117,7 @@ def test_native_blocks(engine, lab, node, client, table, xid, method, in_url):
     assert engine.count(table) == 10_000
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", [name for name in PACKINGS if name != "clear"])
 @pytest.mark.sample(1)
 def test_packed_and_cut_short(engine, node, client, table, xid, name):
@@ -305,6 +308,7 @@ def test_parameters_of_a_select(engine, node, client, table, xid, only_26):
     assert numbers(engine, table) == [5]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [20_000, 200_000])
 def test_a_long_statement_in_the_body(engine, node, client, table, xid, size):
     client.begin(xid).ok(201)
@@ -316,6 +320,7 @@ def test_a_long_statement_in_the_body(engine, node, client, table, xid, size):
     assert engine.count(table) == size // 16 + 1
 
 
+@pytest.mark.slow
 def test_views_get_the_rows_or_not(engine, node, client, table, xid):
     engine.query(f"CREATE MATERIALIZED VIEW {engine.table('v')} ENGINE = MergeTree ORDER BY n AS SELECT n FROM {table}")
     client.begin(xid).ok(201)
@@ -379,6 +384,7 @@ def test_our_own_words_do_not_reach_clickhouse(node, client, xid):
     assert ask(node.url, path="/?chxa_txn=x&query=SELECT+1&chxa_views=skip&max_threads=1").ok().body == b"1\n"
 
 
+@pytest.mark.slow
 @pytest.mark.own_account
 def test_statements_are_proxied(engine, node):
     full = engine.table("made")
@@ -410,6 +416,7 @@ def test_a_big_body_streams(engine, node, table):
     assert node.memory_peak_bytes() - before < 8 << 20
 
 
+@pytest.mark.slow
 def test_an_error_in_the_middle_of_a_body(engine, node, table):
     body = itertools.chain([b"bad\n"], itertools.repeat(rows(0, 10_000), 300))
     host, port = split_url(node.url)
@@ -450,6 +457,7 @@ def test_clickhouse_is_away(engine, node):
 # ---- proxy = reads, none ----
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("settings", [{"proxy": "reads"}, {"proxy": "none"}, {"implicit_transactions": "true"}], ids=str)
 def test_a_balancer_asks_whether_somebody_is_there(engine, start_node, settings):
     node = start_node(engine, "sqlite", **settings)

@@ -116,6 +116,7 @@ def test_a_long_list_comes_in_pages(client, page, browser):
     assert len(seen) == 512 and sorted(seen + rest) == ids
 
 
+@pytest.mark.slow
 @once
 def test_a_transaction(engine, client, page, browser):
     table = engine.make("clicks", COLUMNS, DEFINITION)

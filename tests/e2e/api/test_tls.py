@@ -320,6 +320,7 @@ def not_ready(node, word):
     return message if word in message else None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("engine_name", ["26.7"])
 def test_a_cut_answer_is_not_whole(engine, table, start_node, authority):
     """Closed without close_notify: the client of a proxied query sees that rows are missing."""

@@ -52,6 +52,7 @@ def test_begin_here_commit_there(pair, xid):
     assert engine.staged() == other.staged() == []
 
 
+@pytest.mark.slow
 def test_rollback_there(pair, xid):
     (engine, other), (first, second) = pair
     one, follower = Client(first.url), Client(second.url, follow=True)
@@ -73,6 +74,7 @@ def test_begin_of_a_transaction_that_the_other_owns(pair, xid):
         assert answer["owner"] == "n1"
 
 
+@pytest.mark.slow
 def test_each_node_owns_its_own(pair, xid):
     (engine, other), (first, second) = pair
     clients = Client(first.url), Client(second.url)
@@ -85,6 +87,7 @@ def test_each_node_owns_its_own(pair, xid):
     assert engine.count(engine.table("t")) == other.count(other.table("t")) == 2
 
 
+@pytest.mark.slow
 def test_nodes(pair):
     _, (first, second) = pair
     for server in (first, second):

@@ -93,6 +93,7 @@ def test_a_change_that_was_not_found_is_never_made(keeper, engine, store, start_
     assert until(lambda: (answer := client.list(unfinished=1)).status == 200 and answer)["transactions"] == []
 
 
+@pytest.mark.slow
 def test_reads_that_overtake_cost_nothing(keeper, spawn, engine, table):
     keeper.chances = {"overtaken": 1}
     node = spawn()
@@ -110,6 +111,7 @@ def test_reads_that_overtake_cost_nothing(keeper, spawn, engine, table):
     assert (engine.count(table), keeper.seen["session"]) == (8, 1)
 
 
+@pytest.mark.slow
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("habit", ["failed", "straggling"])
 def test_no_read_follows_a_failed_sync(keeper, node, client, other, habit):

@@ -124,6 +124,7 @@ def test_waiting_commits_share_their_looks(engine, start_node):
     assert engine.count(pair.there) == len(xids)
 
 
+@pytest.mark.slow
 @one_engine
 def test_a_deleted_lock_is_taken_again(shards):
     table, owner = shards.make("t", COLUMNS), shards.client

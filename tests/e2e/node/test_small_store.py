@@ -66,6 +66,7 @@ def test_a_finished_record_lists_parts_with_dates_in_their_names(only_18, engine
     assert client.get(xid).ok()["writes"] == writes
 
 
+@pytest.mark.slow
 def test_a_sink_lets_go_of_what_its_checkpoint_answers_for(engine, table, store_name, start_node):
     node = start_node(engine, store_name, sink_retention_ms=1000)
     client = Client(node.url)

@@ -69,6 +69,7 @@ def test_the_verdict_is_that_of_a_write(engine, node, client, xid):
     client.rollback(xid).ok()
 
 
+@pytest.mark.slow
 @pytest.mark.versions
 def test_a_view_that_has_lost_a_column(engine, node):
     source, prices = engine.make("t", COLUMNS, PLAIN), engine.make("prices", "k UInt32, y UInt8", PLAIN)
@@ -82,6 +83,7 @@ def test_a_view_that_has_lost_a_column(engine, node):
     assert f"materialized view {engine.database}.v" in check["message"]
 
 
+@pytest.mark.slow
 def test_operands_and_text(engine, node):
     engine.make("t", COLUMNS, PLAIN)
     tool, database = Tool(node.url), engine.database

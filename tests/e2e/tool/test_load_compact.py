@@ -7,6 +7,7 @@ from days import held, make, old, rows
 from tool import Tool
 
 
+@pytest.mark.slow
 @pytest.mark.own_account
 def test_files_become_one_part_for_each_partition(engine, node, client, tmp_path):
     table, chxa = make(engine, "t", days=(1,)), Tool(node.url)

@@ -62,6 +62,7 @@ def test_ambiguous_files_are_refused_with_the_option_that_settles_it(make):
     sales.refuses("early.csv", GOOD.replace("2024-03-04", "1965-03-04"), 2, "out of range")
 
 
+@pytest.mark.slow
 def test_an_error_starts_with_one_short_line(make):
     wide = make("wide", ", ".join(f"measure_{i} UInt32" for i in range(80)))
     rows = ",".join(["1"] * 80) + "\n" + ",".join(["1"] * 70 + ["n/a"] + ["1"] * 9) + "\n"
@@ -128,6 +129,7 @@ def test_parquet(make, engine):
     assert shown["results"][0]["preview"] == [["name", "city"], *PEOPLE]
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("only_26")
 def test_compression_is_known_by_content(make):
     sales = make("sales")
@@ -139,6 +141,7 @@ def test_compression_is_known_by_content(make):
     sales.refuses("book.csv", b"PK\3\4" + bytes(100), 0, "workbook")
 
 
+@pytest.mark.slow
 def test_what_loaded_before_still_loads(make, engine):
     notes = make("notes", "id UInt32, note String DEFAULT 'none', twice UInt64 MATERIALIZED id * 2")
     notes.loads("left-out.csv", "id\n1\n", [[1, "none"]], *NAMED, says="1 column left to the default")
@@ -199,6 +202,7 @@ def test_files_are_checked_without_the_proxy(engine, start_node, tmp_path):
     assert "as they would be sent" in sales.tool(*sales.words, "--dry-run", tmp_path / "a.csv").out
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("only_26")
 def test_types_of_newer_servers(make):
     nested = make("nested", "id UInt8, n Nested(x UInt8)")

@@ -24,6 +24,7 @@ def parquet(values, **options):
     return file.getvalue()
 
 
+@pytest.mark.slow
 def test_totals_on_top(engine, node, tmp_path):
     sales = Loader(engine, node, tmp_path, "sales", "region String, amount UInt32")
     report = "region,amount\nTotal,60\nNorth,10\nSouth,20\nWest,30\n"
@@ -34,6 +35,7 @@ def test_totals_on_top(engine, node, tmp_path):
     sales.loads("a.csv", f"region,amount\nTotal,5\n{many}", [["Total", 5]] + [["shop", 2]] * 30000)
 
 
+@pytest.mark.slow
 def test_doubles_beyond_float32(engine, node, tmp_path):
     table = Loader(engine, node, tmp_path, "narrow", "x Nullable(Float32)")
     for values in [1, 1e39], [-sys.float_info.max, None], [math.inf, 1e39, math.nan, 0]:

@@ -14,6 +14,7 @@ from tool import CHXA, Tool
 pytestmark = pytest.mark.parametrize("engine_name", ["26.7"])
 
 
+@pytest.mark.slow
 def test_once_under_a_name(engine, node):
     table, tool = engine.make("t", "k UInt8", PLAIN), Tool(node.url)
     load = ("load", "--txn", "day", "--query", f"INSERT INTO {table} SELECT * FROM numbers({{n:UInt8}})")

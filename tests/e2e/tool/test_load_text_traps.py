@@ -13,6 +13,7 @@ def make(engine, node, tmp_path):
     return lambda name, columns=None: Loader(engine, node, tmp_path, name, columns)
 
 
+@pytest.mark.slow
 def test_bad_rows_are_skipped_aloud_and_never_stored(make):
     days = make("days", "id UInt32, day Date")
     rows = "4294967297,2024-01-01\n2,2024-02-30\n3,2024-01-31\n"
@@ -39,6 +40,7 @@ def test_the_way_out_for_totals_keeps_the_header(make):
     assert "--no-header" not in sums.refuses("a.csv", "town,name,amount\nRome,Ann,1\n", 1, "is no column").err
 
 
+@pytest.mark.slow
 def test_files_of_one_load_that_differ(make):
     def load(loader, first, second, *options, status=0):
         paths = loader.file("a.csv", first), loader.file("b.csv", second)

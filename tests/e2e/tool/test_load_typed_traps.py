@@ -17,6 +17,7 @@ def parquet(engine, select):
     return engine.query(f"SELECT {select} FORMAT Parquet", raw=True)
 
 
+@pytest.mark.slow
 def test_a_document_is_not_taken_for_a_row(make):
     people = make("people")
     rows = '[{"name": "Ann", "city": "Oslo"}, {"name": "Bo", "city": "Rome"}]'
@@ -34,6 +35,7 @@ def test_numbers_for_dates_in_json(make):
     times.refuses("a.json", '{"at": 1735084800}', 1, "would be in 1970")
 
 
+@pytest.mark.slow
 def test_values_in_parquet(make, engine):
     table = make("facts", "tags Array(UInt8), id UInt32, day Date, at DateTime('UTC')")
     good = "[1] AS tags, 4294967295. AS id, toDate32('2149-06-06') AS day, toDateTime64(1, 9) AS at"
@@ -64,6 +66,7 @@ def test_names_in_parquet(make, engine):
     orders.refuses("a.parquet", parquet(engine, "1 AS `Order ID`, 2 AS OrderId"), 0, "could be column order_id")
 
 
+@pytest.mark.slow
 def test_the_content_wins_over_the_suffix(make, engine):
     people = make("people")
     for name in ("a.parquet.gz", "a.parquet.gzip"):

@@ -160,6 +160,7 @@ def test_an_empty_value_is_null_or_the_default(make, engine):
         stores(make("truths", "id UInt8, v Bool DEFAULT true"), {"False": False, "1": True, "": True})
 
 
+@pytest.mark.slow
 def test_the_zero_date_of_mysql(make, engine):
     zeros = {"0000-00-00 00:00:00": None, "0000-00-00": None, "0000-00-00 00:00:00.000000": None}
     for i, name in enumerate(["Date", "DateTime"] + ([] if engine.is_old else ["DateTime64(3)"])):
@@ -220,6 +221,7 @@ def test_times_without_options(make):
     refuses(days, "2024-03-04", "2024-03-04 10:05:00", "has a time of day")
 
 
+@pytest.mark.slow
 @modern
 def test_random_instants(make):
     chance, cases = random.Random(1), {"1969-12-31T23:59:58.5Z": "1969-12-31 23:59:58.500000"}
@@ -308,6 +310,7 @@ def test_keys_within_a_value(make):
     users.refuses("a.parquet", parquet(more=[[{"name": "Bo", "age": 256}]]), 0, "more.age (UInt8): 256 is out of range")
 
 
+@pytest.mark.slow
 @modern
 def test_values_in_parquet(make):
     facts = make("facts", f"e {LEVEL}, id UUID, at Nullable(DateTime64(6, 'UTC')), n UInt8")
@@ -327,6 +330,7 @@ def test_values_in_parquet(make):
     facts.loads("a.parquet", good, [["high", UUID, "2024-03-04 10:00:00.500000", 7]], says="")
 
 
+@pytest.mark.slow
 @modern
 def test_the_range_index_of_pandas(make):
     pandas = library("pandas")
@@ -355,6 +359,7 @@ def test_lines_that_are_no_rows(make):
     people.refuses("crash.csv", b"name,city\nAnn,Oslo\nBo,Ro" + bytes(8), 3, "NUL bytes")
 
 
+@pytest.mark.slow
 def test_json_with_a_hole_is_refused_though_it_is_well_formed(make):
     people, hole = make("people"), bytes(4096)
     good = b'{"name": "Ann", "city": "Oslo"}\n{"name": "Bo", "city": "Rome"}\n'
@@ -371,6 +376,7 @@ def test_json_with_a_hole_is_refused_though_it_is_well_formed(make):
     people.loads("own.json", b'{"name": "A\0\0\0\0n", "city": "Oslo"}\n', [["A\0\0\0\0n", "Oslo"]])
 
 
+@pytest.mark.slow
 def test_quotes_with_backslashes(make):
     people = make("people")
     rows = '"he said \\"hi\\"",Oslo\n"a\\\\b, \\"c\\"",Rome\n'
@@ -450,6 +456,7 @@ def test_numbers_between_the_extremes_of_parquet(make):
     masked.loads("a.parquet", good.getvalue(), [["b"]] * 100 + [["z"]] * 100 + [[None]] * 100)
 
 
+@pytest.mark.slow
 def test_csv_with_a_tuple_spread_over_fields(make, engine_name):
     spread = make("spread", f"id UInt8, t Tuple(Int8, String), v {LEVEL}")
     good = '1,-2,"a,\nb",low\n'
@@ -463,6 +470,7 @@ def test_csv_with_a_tuple_spread_over_fields(make, engine_name):
         spread.refuses("a.csv", "v,t,id\n,1,x,2\n", 2, "the Enum has none", *named)
 
 
+@pytest.mark.slow
 def test_the_totals_of_a_rollup_are_no_rows(make):
     sums = make("sums", "region Nullable(String), city Nullable(String), n Int32")
     rollup = "region,city,n\nN,a,1\nN,b,2\nN,NULL,3\nS,a,3\nS,b,7\nS,NULL,10\nNULL,NULL,13\n"
@@ -471,6 +479,7 @@ def test_the_totals_of_a_rollup_are_no_rows(make):
     sums.loads("a.csv", "N,a,1\nN,b,2\nN,\\N,4\n", [["N", "a", 1], ["N", "b", 2], ["N", None, 4]])
 
 
+@pytest.mark.slow
 @modern
 def test_a_dry_run_asks_once_for_a_right_that_the_user_lacks(make):
     versions.skip_unless_users(versions.CHOSEN)

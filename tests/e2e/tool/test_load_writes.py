@@ -14,6 +14,7 @@ from rest import Client, split_url
 once = pytest.mark.usefixtures("only_26")
 
 
+@pytest.mark.slow
 def test_more_files_than_a_transaction_may_have_parts(engine, start_node, tmp_path):
     node = start_node(engine, "sqlite", parts_per_partition_max=30)
     table = Loader(engine, node, tmp_path, "t", "id UInt32, code FixedString(3)")
@@ -93,6 +94,7 @@ class Overloaded(Relay):
         return False
 
 
+@pytest.mark.slow
 @once
 def test_a_load_waits_for_an_overloaded_node(engine, start_node, tmp_path):
     relay = Overloaded(0)

@@ -223,6 +223,7 @@ def test_forget(tool, make, client):
     assert client.get(xid)["state"] == "Prepared"
 
 
+@pytest.mark.slow
 @once
 def test_several_and_from_standard_input(tool, make, client, engine, table):
     one, two, open_ = make("Prepared"), make("Prepared"), make("Initialized")
@@ -243,6 +244,7 @@ def test_several_and_from_standard_input(tool, make, client, engine, table):
     assert client.get(four)["state"] == "Prepared"
 
 
+@pytest.mark.slow
 @once
 def test_dry_run_changes_nothing(tool, make, client, node):
     made = [make("Initialized"), make("Prepared", sink="job.1", epoch=3), make("Committed")]
@@ -270,6 +272,7 @@ def test_dry_run_changes_nothing(tool, make, client, node):
 # ---- sinks and nodes ----
 
 
+@pytest.mark.slow
 def test_recover(tool, make, client, engine, table):
     done = make("Committed", sink="job.1", epoch=3, meta={"offset": 1})
     keep, drop = make("Prepared", sink="job.1", epoch=3), make("Prepared", sink="job.1", epoch=3)
@@ -300,6 +303,7 @@ def test_recover(tool, make, client, engine, table):
     assert "nothing was open" in tool("recover", "job.1").out
 
 
+@pytest.mark.slow
 @once
 def test_sinks(tool, make):
     assert tool("sinks", "--all").out == "there is no sink\n"
@@ -322,6 +326,7 @@ def test_sinks(tool, make):
     tool("sinks", "nobody", exit=4)
 
 
+@pytest.mark.slow
 @once
 def test_retire(tool, make, client):
     open_ = make("Prepared", sink="job.1", epoch=3)
@@ -352,6 +357,7 @@ def pair(start_pair):
     return engines, nodes
 
 
+@pytest.mark.slow
 def test_show_asks_the_owner(pair):
     """Until the prepare it alone knows the writes."""
     (one, _), (first, second) = pair
@@ -487,6 +493,7 @@ def test_an_owner_that_lives_is_not_abandoned(tool, make, client):
 # ---- a commit that is blocked ----
 
 
+@pytest.mark.slow
 def test_blocked(tool, make, client, engine, table):
     xid = make("Prepared")
     engine.query(f"DROP TABLE {table}")
@@ -538,6 +545,7 @@ def test_retry_after_mending(tool, make, engine, table):
     assert engine.count(table) == 2
 
 
+@pytest.mark.slow
 @once
 @pytest.mark.own_account  # nobody asks the stopped ClickHouse for a grant
 def test_restore(tool, make, engine, table):
@@ -563,6 +571,7 @@ def test_restore(tool, make, engine, table):
     assert "Committed" in again and "client" not in again and "chxa commit" not in again
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(
     "convert" not in openapi_check.spec()["components"]["schemas"]["Resolve"]["properties"]["action"]["enum"],
     reason="this chxad does not convert",
@@ -595,6 +604,7 @@ def test_convert(tool, make, engine):
 # ---- fsck ----
 
 
+@pytest.mark.slow
 def test_fsck(tool, make, engine):
     make("Prepared")
     assert "nothing out of order" in tool("fsck").out
@@ -618,6 +628,7 @@ def test_fsck(tool, make, engine):
 # ---- what is wrong from the start ----
 
 
+@pytest.mark.slow
 @once
 def test_usage(tool):
     nowhere = Tool("http://127.0.0.1:1")  # nothing is sent
@@ -658,6 +669,7 @@ def test_usage(tool):
     assert nowhere("--version").out.startswith("chxa ")
 
 
+@pytest.mark.slow
 @once
 def test_nobody_there(tool, engine):
     port = servers.free_port()
@@ -696,6 +708,7 @@ def test_a_node_that_is_not_ready_has_its_row(lonely):
     assert "ClickHouse" in nodes[0]["why"] and nodes[0]["in_doubt"] is None
 
 
+@pytest.mark.slow
 @once
 def test_nothing_of_a_record_reaches_the_terminal(tool, client, make):
     nasty = "\x1b]0;owned\x07 \x9b31m \u202e \x1b[2J"
@@ -712,6 +725,7 @@ def test_nothing_of_a_record_reaches_the_terminal(tool, client, make):
 # ---- load ----
 
 
+@pytest.mark.slow
 def test_load(tool, client, engine, table, tmp_path):
     path = tmp_path / "rows.tsv"
     path.write_bytes(ROWS * 1000)
@@ -827,6 +841,7 @@ def test_a_load_is_known_by_its_files(tool, client, engine, table, tmp_path, sta
     assert engine.count(table) == 2
 
 
+@pytest.mark.slow
 @once
 def test_a_load_goes_on_with_its_own_transaction_only(tool, client, engine, table, tmp_path):
     one, bad = tmp_path / "one.csv", tmp_path / "bad.csv"
@@ -889,6 +904,7 @@ def test_a_load_that_fails_leaves_nothing(tool, client, engine, table, tmp_path)
     tool("load", "--table", f"{engine.database}.t", good, "--txn", "gone", exit=5)
 
 
+@pytest.mark.slow
 @once
 def test_ctrl_c_rolls_back(tool, client, engine, table):
     process = tool.start(
@@ -1031,6 +1047,7 @@ def test_a_load_shows_its_progress(engine, table, start_node, tmp_path):
 # ---- completion ----
 
 
+@pytest.mark.slow
 @once
 def test_bash_completion(tool, make):
     xid = make("Prepared")
@@ -1056,6 +1073,7 @@ def test_bash_completion(tool, make):
     assert complete("chxa", "list", "--owner", "n") == []
 
 
+@pytest.mark.slow
 @once
 def test_zsh_completion(tool, make):
     xid = make("Prepared")
@@ -1077,6 +1095,7 @@ def test_zsh_completion(tool, make):
         terminal.close()
 
 
+@pytest.mark.slow
 @once
 def test_the_manual_formats(tool, tmp_path):
     for page in ("chxa.1", "chxad.8", "chxad.conf.5"):

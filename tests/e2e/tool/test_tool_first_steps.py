@@ -27,6 +27,7 @@ def test_the_port_of_clickhouse_fails_at_once(engine, home):
     assert engine.count(table) == 0
 
 
+@pytest.mark.slow
 def test_an_id_without_rows_can_be_freed(engine, node, home):
     table, tool, path = engine.make("t", COLUMNS, PLAIN), Tool(node.url), home / "a.csv"
     load = ("load", "--txn", "day-1", "--table", table)
@@ -44,6 +45,7 @@ def test_an_id_without_rows_can_be_freed(engine, node, home):
     assert engine.rows(f"SELECT n FROM {table}") == [["1"]]
 
 
+@pytest.mark.slow
 def test_the_help_of_load_is_its_own_and_its_examples_run(engine, node, home):
     tool, table = Tool(node.url), engine.make("t", COLUMNS, PLAIN)
     text = tool("help", "load").out
