@@ -32,7 +32,7 @@ class Side:
         clickhouse.query(f"CREATE TABLE db.t ({COLUMNS}) ENGINE = MergeTree ORDER BY key")
         self.table = Table(clickhouse, "db.t")
         node = servers.Chxad(lab.folder / name, name, lab.store("zookeeper", name), clickhouse, {"log_level": "warn"})
-        node.command = lambda: [program, *servers.Chxad.command(node)[1:]]
+        node.program = program
         self.url = lab.program(name, lambda: node).url
         for kind, size in LOADS.values():
             self.seconds(kind, size)

@@ -29,6 +29,7 @@ class Lab:
     def __init__(self, folder):
         self.folder = folder
         self.running = {}
+        self.temporary = []  # keys of what runs only until the comparison ends
         self.names = itertools.count(1)
 
     def _once(self, key, make):
@@ -71,6 +72,16 @@ class Lab:
     def program(self, name, make):
         """A client's program that stays for all rounds."""
         return self._once(name, make)
+
+    def start_for_comparison(self, server):
+        """Starts a server that end_comparison() ends."""
+        self._once(server.folder, lambda: server)
+        self.temporary.append(server.folder)
+        return server
+
+    def end_comparison(self):
+        while self.temporary:
+            self.running.pop(self.temporary.pop()).kill()
 
     def cpu_seconds(self):
         """What the servers and such programs have used so far."""

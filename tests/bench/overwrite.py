@@ -14,8 +14,8 @@ MONTH = "202612"
 KINDS = ("MergeTree", "ReplicatedMergeTree")
 
 
-def post(connection, path, body=b"", method="POST", **parameters):
-    connection.request(method, f"{path}?{urllib.parse.urlencode(parameters)}", body)
+def post(connection, path, body=b"", method="POST", headers=None, **parameters):
+    connection.request(method, f"{path}?{urllib.parse.urlencode(parameters)}", body, headers or {})
     response = connection.getresponse()
     answer = response.read()
     if response.status not in (200, 201):

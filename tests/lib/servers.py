@@ -655,6 +655,7 @@ class Chxad(Server):
     """The server under test. Its address is the one that it prints."""
 
     name = "chxad"
+    program = BUILD / "chxad"
     address = ""
     # Longer than its own deadline, stop_timeout_ms.
     stop_seconds = 40
@@ -681,7 +682,7 @@ class Chxad(Server):
             **({} if "clickhouse_user" in self.options else getattr(self.clickhouse, "account", {})),
             **self.options,
         }
-        command = [BUILD / "chxad"]
+        command = [self.program]
         for key, value in flags.items():
             command += [f"--{key}", str(value)]
         return command
