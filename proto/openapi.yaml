@@ -620,7 +620,7 @@ paths:
                 repeat: {type: string, description: An open transaction at this node that has staged the same INSERT.}
       responses:
         "200":
-          description: Nothing has changed. server/op/session/rerun.h explains the verdicts.
+          description: Nothing has changed. server/op/dedup/reused_id.h explains the verdicts.
           content:
             application/json:
               schema:
@@ -650,7 +650,7 @@ paths:
                 views: {type: boolean, description: The targets of its views deduplicate too.}
       responses:
         "200":
-          description: server/op/session/overlap.h explains the kinds. Without a token, `none` leaves a claim for each part.
+          description: server/op/dedup/partial_repeat.h explains the kinds. Without a token, `none` leaves a claim for each part.
           content:
             application/json:
               schema:

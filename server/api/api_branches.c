@@ -5,8 +5,8 @@
  */
 #include "api/api_private.h"
 #include "api/clickhouse/implicit_rerun.h"
-#include "op/session/overlap.h"
-#include "op/session/rerun.h"
+#include "op/dedup/partial_repeat.h"
+#include "op/dedup/reused_id.h"
 #include "op/shards/views/cluster_tell.h"
 #include "op/shards/views/far_fillers.h"
 #include "proto/member.h"
@@ -115,18 +115,18 @@ void api_branch_look(struct api_call *call)
     free(token);
 }
 
-static void rows_judged(void *arg, int code, struct error *error, enum rerun_verdict verdict)
+static void rows_judged(void *arg, int code, struct error *error, enum reused_id_verdict verdict)
 {
     if (code)
         api_answer_error(arg, code, "%s", error_message(error));
     else
-        api_answer_json(arg, 200, json_pack("{s:s}", "verdict", rerun_verdict_name(verdict)));
+        api_answer_json(arg, 200, json_pack("{s:s}", "verdict", reused_id_verdict_name(verdict)));
 }
 
 static void judged_read(void *arg, const struct coord_reply *reply)
 {
     struct api_call *call = arg;
-    const struct rerun_question question = {
+    const struct reused_id_question question = {
         .record = reply->record,
         .note = json_object_get(call->body, "note"),
         .repeat = json_string_value(json_object_get(call->body, "repeat"))};
@@ -137,7 +137,7 @@ static void judged_read(void *arg, const struct coord_reply *reply)
         api_answer_error(call, CHXA_E_WRONG_STATE,
                          "%s is not a committed transaction with this created_ms", call->xid);
     else
-        rerun_judge_here(call->api->coord, &question, rows_judged, call);
+        reused_id_judge_here(call->api->coord, &question, rows_judged, call);
 }
 
 void api_branch_judge(struct api_call *call)
@@ -145,12 +145,12 @@ void api_branch_judge(struct api_call *call)
     coord_get(call->api->coord, call->xid, judged_read, call);
 }
 
-static void overlap_found(void *arg, int code, const struct error *error, enum overlap found)
+static void overlap_found(void *arg, int code, const struct error *error, enum partial_repeat found)
 {
     if (code)
         api_answer_error(arg, code, "%s", error_message(error));
     else
-        api_answer_json(arg, 200, json_pack("{s:s}", "found", overlap_name(found)));
+        api_answer_json(arg, 200, json_pack("{s:s}", "found", partial_repeat_name(found)));
 }
 
 static void overlap_read(void *arg, const struct coord_reply *reply)
@@ -161,7 +161,7 @@ static void overlap_read(void *arg, const struct coord_reply *reply)
     else if (reply->record->state != CHXA_INITIALIZED)
         api_answer_error(call, CHXA_E_WRONG_STATE, "%s is not an open branch", call->xid);
     else
-        overlap_answer(call->api->coord, call->xid, call->body, overlap_found, call);
+        partial_repeat_answer(call->api->coord, call->xid, call->body, overlap_found, call);
 }
 
 void api_branch_overlap(struct api_call *call)

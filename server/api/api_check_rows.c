@@ -1,21 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * /v1/transactions/{xid}/check-rows: tells the replay of a named load whether the load's rows are
- * gone (op/session/rerun.h). It changes nothing.
+ * gone (op/dedup/reused_id.h). It changes nothing.
  *
  * With `repeats`, the path names the open transaction that has staged the same rows again. So the
  * request reaches the node that has them.
  */
 #include "api/api_private.h"
 
-#include "op/session/rerun.h"
+#include "op/dedup/reused_id.h"
 #include "proto/member.h"
 
 #include <string.h>
 
-static const char *const answers[RERUN_N_VERDICTS] = {
-    [RERUN_RETRY] = "kept",        [RERUN_NEW] = "gone",      [RERUN_SPLIT] = "unsure",
-    [RERUN_UNSTAGED] = "unstaged", [RERUN_UNSEEN] = "unsure",
+static const char *const answers[REUSED_N_VERDICTS] = {
+    [REUSED_RETRY] = "kept",        [REUSED_NEW] = "gone",      [REUSED_SPLIT] = "unsure",
+    [REUSED_UNSTAGED] = "unstaged", [REUSED_UNSEEN] = "unsure",
 };
 
 static const char *repeated_xid(const struct api_call *call)
@@ -23,7 +23,7 @@ static const char *repeated_xid(const struct api_call *call)
     return json_string_value(json_object_get(call->body, "repeats"));
 }
 
-static void judged(void *arg, int code, struct error *error, enum rerun_verdict verdict)
+static void judged(void *arg, int code, struct error *error, enum reused_id_verdict verdict)
 {
     if (code)
         api_answer_error(arg, code, "%s", error_message(error));
@@ -36,7 +36,7 @@ static void load_read(void *arg, const struct coord_reply *reply)
 {
     struct api_call *call = arg;
     const struct chxa_record *record = reply->record;
-    const struct rerun_question question = {
+    const struct reused_id_question question = {
         .record = record,
         .repeat = repeated_xid(call) ? call->xid : NULL,
         .has_same_bytes = repeated_xid(call) && member_true(call->body, "same_bytes"),
@@ -46,11 +46,11 @@ static void load_read(void *arg, const struct coord_reply *reply)
     else if (record->state != CHXA_COMMITTED)
         api_answer_error(call, CHXA_E_WRONG_STATE, "%s is not committed", record->xid);
     else if (record->attached == NULL || record->overwrites)
-        judged(call, 0, NULL, RERUN_RETRY);
+        judged(call, 0, NULL, REUSED_RETRY);
     else if (question.repeat && !access_owns(call->caller, record->user))
-        judged(call, 0, NULL, RERUN_SPLIT);
+        judged(call, 0, NULL, REUSED_SPLIT);
     else
-        rerun_judge(call->api->coord, &question, judged, call);
+        reused_id_judge(call->api->coord, &question, judged, call);
 }
 
 static void repeat_read(void *arg, const struct coord_reply *reply)

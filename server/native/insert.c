@@ -12,7 +12,7 @@
 
 #include "base/mem.h"
 #include "callers/session_apply.h"
-#include "op/session/once.h"
+#include "op/dedup/retried_batch.h"
 #include "op/session/outcome.h"
 #include "proto/text.h"
 #include "sql/insert_head.h"
@@ -103,7 +103,7 @@ static void written(void *arg, const struct coord_reply *reply)
                                             .text = statement->options.insert};
         struct hash *sent = statement->exchange.sent;
         statement->exchange.sent = NULL;
-        once_commit(node->coord, &insert, sent, reply->record, committed, statement);
+        retried_batch_commit(node->coord, &insert, sent, reply->record, committed, statement);
     } else {
         if (statement->txn == TXN_BOUND && !reply->replay)
             sql_turn_staged(&statement->turn, statement->options.own.overwrite != NULL);
@@ -227,12 +227,12 @@ static void begin_implicit(struct native_statement *statement)
 {
     struct coord *coord = node_of(statement)->coord;
     const struct coord_begin params = {.options = statement->options.own.begin,
-                                       .meta = once_meta(node_of(statement)->config),
+                                       .meta = retried_batch_meta(node_of(statement)->config),
                                        .caller = statement->caller};
     char *made = coord_op_id(coord);
     snprintf(statement->xid, sizeof statement->xid, "insert:%s", made);
     free(made);
-    statement->exchange.sent = once_hash_new(node_of(statement)->config);
+    statement->exchange.sent = retried_batch_hash_new(node_of(statement)->config);
     coord_begin(coord, statement->xid, &params, begun, statement);
 }
 

@@ -6,7 +6,7 @@
 
 #include "api/clickhouse/implicit_token.h"
 #include "base/mem.h"
-#include "op/session/rerun.h"
+#include "op/dedup/reused_id.h"
 #include "proto/member.h"
 #include "record/record_branch.h"
 
@@ -26,7 +26,7 @@ const char *implicit_rerun_branch_meta(const char *root)
     bool is_implicit = chxa_has_prefix(root, IMPLICIT_PREFIX) ||
                        chxa_has_prefix(root, RERUN_PREFIX) ||
                        chxa_has_prefix(root, IMPLICIT_TOKEN_PREFIX);
-    return is_implicit ? rerun_meta : NULL;
+    return is_implicit ? reused_id_meta : NULL;
 }
 
 static struct coord *coord_of(const struct implicit_rerun *rerun)
@@ -57,7 +57,7 @@ static void end_judged(struct implicit_rerun *rerun, int code, const struct erro
     if (code)
         error_set(&error, code, "%s", error_message(cause));
     else
-        rerun_refuse(rerun->earlier.xid, &error);
+        reused_id_refuse(rerun->earlier.xid, &error);
     end(rerun, &error);
 }
 
@@ -135,12 +135,12 @@ static void named_read(void *arg, const struct coord_reply *reply)
 
 /* ---- after the write ---- */
 
-static void judged_again(void *arg, int code, struct error *error, enum rerun_verdict verdict)
+static void judged_again(void *arg, int code, struct error *error, enum reused_id_verdict verdict)
 {
     struct implicit_rerun *rerun = arg;
-    if (code == 0 && verdict == RERUN_NEW)
+    if (code == 0 && verdict == REUSED_NEW)
         coord_get(coord_of(rerun), rerun->named, named_read, rerun);
-    else if (code == 0 && verdict == RERUN_RETRY)
+    else if (code == 0 && verdict == REUSED_RETRY)
         rerun->done(rerun->arg, &(struct coord_reply){.record = &rerun->earlier, .replay = true});
     else
         end_judged(rerun, code, error);
@@ -149,9 +149,9 @@ static void judged_again(void *arg, int code, struct error *error, enum rerun_ve
 static void earlier_read_again(void *arg, const struct coord_reply *reply)
 {
     struct implicit_rerun *rerun = arg;
-    const struct rerun_question question = {.record = reply->record, .repeat = rerun->xid};
+    const struct reused_id_question question = {.record = reply->record, .repeat = rerun->xid};
     if (reply->code == 0 && is_earlier(rerun, reply->record))
-        rerun_judge(coord_of(rerun), &question, judged_again, rerun);
+        reused_id_judge(coord_of(rerun), &question, judged_again, rerun);
     else
         end_busy(rerun, reply->code ? reply->error : NULL);
 }
@@ -206,14 +206,14 @@ static void name_new_run(struct implicit_rerun *rerun)
     rerun->is_new = true;
 }
 
-static void judged(void *arg, int code, struct error *error, enum rerun_verdict verdict)
+static void judged(void *arg, int code, struct error *error, enum reused_id_verdict verdict)
 {
     struct implicit_rerun *rerun = arg;
-    if (code || verdict == RERUN_SPLIT) {
+    if (code || verdict == REUSED_SPLIT) {
         end_judged(rerun, code, error);
         return;
     }
-    if (verdict != RERUN_RETRY)
+    if (verdict != REUSED_RETRY)
         name_new_run(rerun);
     end(rerun, &(struct error){0});
 }
@@ -235,7 +235,8 @@ static void earlier_read(void *arg, const struct coord_reply *reply)
     chxa_record_copy(reply->record, &rerun->earlier);
     memcpy(rerun->query_hash, insert->query_hash, sizeof rerun->query_hash);
     memcpy(rerun->body_hash, insert->body_hash, sizeof rerun->body_hash);
-    rerun_judge(coord_of(rerun), &(struct rerun_question){.record = reply->record}, judged, rerun);
+    reused_id_judge(coord_of(rerun), &(struct reused_id_question){.record = reply->record}, judged,
+                    rerun);
 }
 
 bool implicit_rerun_find(struct implicit_rerun *rerun, const struct chxa_record *found,

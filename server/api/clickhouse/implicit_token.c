@@ -6,8 +6,8 @@
 
 #include "base/log.h"
 #include "base/mem.h"
-#include "op/session/dedup.h"
-#include "op/session/rerun.h"
+#include "op/dedup/dedup.h"
+#include "op/dedup/reused_id.h"
 #include "proto/member.h"
 #include "record/record_branch.h"
 #include "tables/table_window.h"
@@ -176,23 +176,23 @@ static void obey(struct search *search, enum dedup_verdict verdict)
     error_clear(&error);
 }
 
-static void shards_judged(void *arg, int code, struct error *cause, enum rerun_verdict verdict)
+static void shards_judged(void *arg, int code, struct error *cause, enum reused_id_verdict verdict)
 {
     struct search *search = arg;
     if (code)
         search_end(search, code, cause);
     else
-        obey(search, verdict == RERUN_SPLIT ? DEDUP_UNKNOWN : search->verdict);
+        obey(search, verdict == REUSED_SPLIT ? DEDUP_UNKNOWN : search->verdict);
 }
 
 static void root_read(void *arg, const struct coord_reply *reply)
 {
     struct search *search = arg;
-    const struct rerun_question question = {.record = reply->record, .note = search->note};
+    const struct reused_id_question question = {.record = reply->record, .note = search->note};
     if (reply->code || reply->record->created_ms != search->record.created_ms)
         forgotten(search, reply);
     else
-        rerun_judge(search->call->api->coord, &question, shards_judged, search);
+        reused_id_judge(search->call->api->coord, &question, shards_judged, search);
 }
 
 /* Each shard has its own window, so a drop on only some of them makes only those forget the token. */
@@ -215,14 +215,14 @@ static void judged(void *arg, int code, struct error *cause, enum dedup_verdict 
         obey(search, verdict);
 }
 
-static void retry_judged(void *arg, int code, struct error *cause, enum rerun_verdict verdict)
+static void retry_judged(void *arg, int code, struct error *cause, enum reused_id_verdict verdict)
 {
     struct search *search = arg;
     struct error error = {0};
-    if (code == 0 && verdict == RERUN_NEW)
+    if (code == 0 && verdict == REUSED_NEW)
         coord_get(search->call->api->coord, search->token->xid, read_again, search);
-    else if (code == 0 && verdict == RERUN_SPLIT)
-        search_end(search, rerun_refuse(search->record.xid, &error), &error);
+    else if (code == 0 && verdict == REUSED_SPLIT)
+        search_end(search, reused_id_refuse(search->record.xid, &error), &error);
     else /* after a DELETE, ClickHouse still knows the token */
         search_end(search, code, cause);
     error_clear(&error);
@@ -233,11 +233,11 @@ static void writes_read(void *arg, const struct coord_reply *reply)
     struct search *search = arg;
     const struct dedup_question question = {
         .record = reply->record, .note = search->note, .scope = search->scope};
-    const struct rerun_question retry = {.record = reply->record, .note = search->note};
+    const struct reused_id_question retry = {.record = reply->record, .note = search->note};
     if (reply->code || reply->record->created_ms != search->record.created_ms)
         forgotten(search, reply);
     else if (search->is_retry)
-        rerun_judge(search->call->api->coord, &retry, retry_judged, search);
+        reused_id_judge(search->call->api->coord, &retry, retry_judged, search);
     else
         dedup_judge(search->call->api->coord, &question, judged, search);
 }

@@ -3,7 +3,7 @@
  * insert_deduplication_token in an implicit transaction.
  *
  * The token names the transaction, "token:<hash>", so a repeat is a replay. Where ClickHouse would have
- * forgotten the token (op/session/dedup.h), we forget that transaction. Where nothing tells, the repeat
+ * forgotten the token (op/dedup/dedup.h), we forget that transaction. Where nothing tells, the repeat
  * is refused. The note is the meta of an empty transaction, "token:<hash>:<created_ms>".
  *
  * Each shard of a replicated table has its own window. The first one to get a token has that name, as

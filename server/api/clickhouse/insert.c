@@ -14,9 +14,9 @@
 
 #include "api/relay/relay.h"
 #include "base/mem.h"
-#include "op/session/once.h"
+#include "op/dedup/retried_batch.h"
+#include "op/dedup/reused_id.h"
 #include "op/session/outcome.h"
-#include "op/session/rerun.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -166,7 +166,7 @@ static void commit_implicit(struct proxy *proxy, const struct chxa_record *recor
         params->settings.items, params->settings.n, params->statement};
     struct hash *sent = proxy->in.sent;
     proxy->in.sent = NULL;
-    once_commit(proxy->api->coord, &insert, sent, record, committed, proxy);
+    retried_batch_commit(proxy->api->coord, &insert, sent, record, committed, proxy);
 }
 
 static void retry_forgotten(void *arg, const struct coord_reply *reply)
@@ -289,9 +289,10 @@ static void begin_implicit(struct proxy *proxy)
     if (!proxy->is_trying)
         LIST_INSERT_HEAD(&proxy->api->tries, proxy, try_link);
     proxy->is_trying = true;
-    const char *meta = *proxy->token.xid ? proxy->token.meta : once_meta(proxy->api->config);
+    const char *meta =
+        *proxy->token.xid ? proxy->token.meta : retried_batch_meta(proxy->api->config);
     const struct coord_begin params = {.caller = proxy->call->caller,
-                                       .meta = is_named(proxy) ? rerun_meta : meta,
+                                       .meta = is_named(proxy) ? reused_id_meta : meta,
                                        .options = proxy->in.options.begin};
     coord_begin(proxy->api->coord, proxy->xid, &params, begun, proxy);
 }
@@ -321,7 +322,7 @@ static void name_implicit(struct proxy *proxy)
     free(made);
     proxy->rerun.in = &proxy->in;
     memcpy(proxy->rerun.named, proxy->xid, sizeof proxy->xid);
-    proxy->in.sent = once_hash_new(proxy->api->config);
+    proxy->in.sent = retried_batch_hash_new(proxy->api->config);
     const char *token = write_params_setting(&proxy->in.taken, proxy->call, INSERT_TOKEN);
     if (proxy->in.params.overwrite.value && token && *token)
         api_answer_error(proxy->call, CHXA_E_SETTING_REFUSED,

@@ -4,7 +4,7 @@
  * which says where its parts went. That costs no query, and no change of the store:
  *
  *   {"attached": {"db.table": {"identity": its UUID, "path": in ZooKeeper, in hex,
- *                              "content": commit_note_content, "parts": as in op/session/part_fate.h,
+ *                              "content": commit_note_content, "parts": as in op/dedup/part_fate.h,
  *                              "columns": commit_note_columns,
  *                              "ttl": its TTL, if any, "expires_s": when that may remove a row}}}
  *

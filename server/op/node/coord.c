@@ -10,6 +10,7 @@
 #include "base/metrics.h"
 #include "op/commit/commit.h"
 #include "op/copies/copies.h"
+#include "op/dedup/dedup.h"
 #include "op/node/node.h"
 #include "op/node/node_state.h"
 #include "op/repair/repair.h"
@@ -168,6 +169,7 @@ struct coord *coord_new(uv_loop_t *loop, const struct config *config, const char
     coord->profiles = caller_profiles_new(client, config, &coord->caps);
     coord->node = mem_alloc(sizeof *coord->node);
     bindings_open(coord);
+    dedup_open(coord);
     repair_open(coord);
     commits_open(coord);
     write_open(coord);

@@ -27,7 +27,6 @@ void bindings_open(struct coord *coord)
     coord->sessions = mem_alloc(sizeof *coord->sessions);
     TAILQ_INIT(&coord->sessions->active);
     TAILQ_INIT(&coord->sessions->committed);
-    TAILQ_INIT(&coord->sessions->onces);
     coord->sessions->places = mem_made(json_object());
     coord->sessions->strays = mem_made(json_object());
     coord->sessions->listed_after = UINT64_MAX;

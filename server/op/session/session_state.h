@@ -46,7 +46,6 @@ struct coord_sessions {
     struct binding_list committed; /* SQL_COMMITTED and without a turn, oldest first */
     LIST_HEAD(, binding) orphans;
     uint64_t n_orphans_ever;
-    TAILQ_HEAD(, once) onces; /* implicit transactions that are being deduplicated */
     size_t n_active, n_committed, n_places;
     json_t *places; /* {user: how many are taken} */
     json_t *strays; /* {key: {node: token}}: sessions that are bound at other nodes, oldest first */

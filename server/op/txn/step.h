@@ -49,6 +49,7 @@ enum op_scope {
     FOR_PREVIEW,
     FOR_COPIES,
     FOR_SQL,
+    FOR_DEDUP,
     FOR_UPGRADE,
     FOR_RETENTION,
 };

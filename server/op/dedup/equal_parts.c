@@ -1,20 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See twins.h. The last two questions are asked only if the one before has left a twin:
+ * See equal_parts.h. The last two questions are asked only if the one before has left a twin:
  *
  *   parts to fetch ──> equal parts ──> the window ──> claims ──> their fate ──> their rows
  *
  * The functions stand in the reverse order of their calls.
  */
-#include "op/session/twins.h"
+#include "op/dedup/equal_parts.h"
 
 #include "base/mem.h"
 #include "ch/ch_ask.h"
 #include "ch/ch_version.h"
 #include "op/copies/replica_proof.h"
-#include "op/session/part_claims.h"
-#include "op/session/part_fate.h"
-#include "op/session/rows_left.h"
+#include "op/dedup/part_claims.h"
+#include "op/dedup/part_fate.h"
+#include "op/dedup/rows_left.h"
 #include "op/txn/txn_writes.h"
 #include "proto/member.h"
 #include "sql/sql.h"
@@ -40,7 +40,7 @@ struct search {
     bool has_claimed;           /* only a claim tells of one of the twins */
     bool may_lag;               /* … and this replica may have yet to fetch it */
     bool is_undecided;          /* the commit of a twin is */
-    twins_cb *done;
+    equal_parts_cb *done;
     void *arg;
     struct replica *replica; /* NULL: it has no parts to fetch */
 };
@@ -50,7 +50,8 @@ static const char *partition_of(const char *key)
     return key + CHXA_IDENTITY_DIGITS + 1;
 }
 
-static void search_end(struct search *search, int code, const struct error *error, enum twins found)
+static void search_end(struct search *search, int code, const struct error *error,
+                       enum equal_parts found)
 {
     search->done(search->arg, code, error, found);
     if (search->claims)
@@ -66,13 +67,13 @@ static void search_end(struct search *search, int code, const struct error *erro
 static void search_wait(struct search *search, const char *cause)
 {
     struct error error = {0};
-    search_end(search, error_set(&error, CHXA_E_BUSY, "%s", cause), &error, TWINS_NONE);
+    search_end(search, error_set(&error, CHXA_E_BUSY, "%s", cause), &error, EQUAL_NONE);
     error_clear(&error);
 }
 
 static void claims_taken(void *arg, int code, const struct error *error)
 {
-    search_end(arg, code, error, TWINS_NONE);
+    search_end(arg, code, error, EQUAL_NONE);
 }
 
 /* The table has no rows of the twins. */
@@ -87,7 +88,7 @@ static void none_left(struct search *search)
 static void rows_found(void *arg, int code, struct error *error, enum rows_left left)
 {
     if (code || left != LEFT_NONE)
-        search_end(arg, code, error, TWINS_STORED);
+        search_end(arg, code, error, EQUAL_STORED);
     else
         none_left(arg);
 }
@@ -102,7 +103,7 @@ static void fate_found(void *arg, int code, struct error *error, enum part_fate 
         rows_left_find(search->coord, search->xid, search->database, search->table, rows_found,
                        search);
     else
-        search_end(search, code, error, TWINS_STORED);
+        search_end(search, code, error, EQUAL_STORED);
 }
 
 static uint64_t number_at(const json_t *twin, size_t i)
@@ -145,7 +146,7 @@ static void window_read(void *arg, int code, struct error *error, const struct t
     search->may_lag |= search->has_token && search->is_foreign && window->queued;
     search->may_lag &= !have_all_passed;
     if (code)
-        search_end(search, code, error, TWINS_NONE);
+        search_end(search, code, error, EQUAL_NONE);
     else if (json_array_size(search->twins))
         part_fate_find(search->coord->client, &question, fate_found, search);
     else
@@ -178,7 +179,7 @@ static void claims_read(void *arg, int code, const struct error *error)
     size_t n = json_array_size(search->twins);
     bool has_all = json_object_size(search->matched) == json_object_size(search->staged);
     if (code) {
-        search_end(search, code, error, TWINS_NONE);
+        search_end(search, code, error, EQUAL_NONE);
     } else if (n == 0 || (search->needs_all && !has_all)) {
         part_claims_take(search->claims, claims_taken, search);
     } else if (search->is_undecided) {
@@ -205,7 +206,7 @@ static void parts_listed(void *arg, const struct ch_answer *answer)
         free(key);
     }
     if (answer->code)
-        search_end(search, answer->code, answer->error, TWINS_NONE);
+        search_end(search, answer->code, answer->error, EQUAL_NONE);
     else
         part_claims_read(search->claims, claim_found, claims_read, search);
 }
@@ -246,7 +247,7 @@ static void replicas_read(void *arg, int code, struct error *error,
         free(hash);
     }
     if (code)
-        search_end(search, code, error, TWINS_NONE);
+        search_end(search, code, error, EQUAL_NONE);
     else
         list_parts(search);
     error_clear(&behind);
@@ -256,7 +257,7 @@ static void replica_loaded(void *arg, int code, struct error *error, struct repl
 {
     struct search *search = arg;
     if (code) {
-        search_end(search, code, error, TWINS_NONE);
+        search_end(search, code, error, EQUAL_NONE);
         return;
     }
     json_t *partitions = json_object(), *unused;
@@ -272,7 +273,7 @@ static void lag_read(void *arg, const struct ch_answer *answer)
 {
     struct search *search = arg;
     if (answer->code)
-        search_end(search, answer->code, answer->error, TWINS_NONE);
+        search_end(search, answer->code, answer->error, EQUAL_NONE);
     else if (ch_number(answer->rows, 0, 0) && json_object_size(search->staged))
         replica_load(search->coord->client, &search->coord->caps, search->database, search->table,
                      replica_loaded, search);
@@ -294,7 +295,7 @@ static bool is_one_block(const struct chxa_part *parts, size_t n_parts)
 }
 
 /* ClickHouse knows a token in each partition, whatever the rows are. */
-static void find_token(struct search *search, const struct twins_question *question,
+static void find_token(struct search *search, const struct equal_parts_question *question,
                        const struct chxa_record *own, const struct chxa_part *parts, size_t n_parts)
 {
     char digest[HASH_HEX_BYTES + 1];
@@ -325,8 +326,8 @@ static char *key_of(const struct chxa_part *part, const char *origin)
     return mem_printf("%.*s %s", (int)CHXA_IDENTITY_DIGITS, digest, part->partition_id);
 }
 
-void twins_find(struct coord *coord, const struct twins_question *question, twins_cb *done,
-                void *arg)
+void equal_parts_find(struct coord *coord, const struct equal_parts_question *question,
+                      equal_parts_cb *done, void *arg)
 {
     const struct txn *txn = txn_find(coord, question->xid);
     const struct chxa_target *target = question->target;
@@ -357,7 +358,7 @@ void twins_find(struct coord *coord, const struct twins_question *question, twin
     free(parts);
     if (n_parts == 0 ||
         (!hashes_blocks && !question->origin && json_object_size(search->staged) < n_asked)) {
-        search_end(search, 0, NULL, n_parts ? TWINS_STAGED : TWINS_NONE);
+        search_end(search, 0, NULL, n_parts ? EQUAL_STAGED : EQUAL_NONE);
         return;
     }
     search->claims =

@@ -2,7 +2,7 @@
  *
  * See rows_left.h.
  */
-#include "op/session/rows_left.h"
+#include "op/dedup/rows_left.h"
 
 #include "base/log.h"
 #include "base/mem.h"

@@ -14,28 +14,28 @@
  * A batch is dropped only if its table still has the earlier rows. In doubt, it is refused.
  *
  * Any other batch is refused if ClickHouse may drop one of its parts, or dropped if it is proven to
- * repeat a direct INSERT (overlap.h). An INSERT with a token gets only this check, also without
+ * repeat a direct INSERT (partial_repeat.h). An INSERT with a token gets only this check, also without
  * implicit_deduplication.
  *
  * Threads: the loop's.
  */
-#ifndef CHXA_OP_SESSION_ONCE_H
-#define CHXA_OP_SESSION_ONCE_H
+#ifndef CHXA_OP_DEDUP_RETRIED_BATCH_H
+#define CHXA_OP_DEDUP_RETRIED_BATCH_H
 
 #include "base/hash.h"
-#include "op/session/dedup.h"
+#include "op/dedup/dedup.h"
 
 /* Returns a hash for the INSERT's bytes, or NULL if none is needed. The caller frees it. */
-struct hash *once_hash_new(const struct config *config);
+struct hash *retried_batch_hash_new(const struct config *config);
 
 /* Returns the meta for the begin of an implicit transaction that has no other, or NULL. */
-const char *once_meta(const struct config *config);
+const char *retried_batch_meta(const struct config *config);
 
 /* sent: that hash, which is taken.
  * record: as the reply to its only write has it. What the insert borrows must live until done.
  * The reply is that of a commit. For a repeat it has `replay` and the earlier record.
  * A record may lack its writes. */
-void once_commit(struct coord *coord, const struct dedup_insert *insert, struct hash *sent,
-                 const struct chxa_record *record, coord_cb *done, void *arg);
+void retried_batch_commit(struct coord *coord, const struct dedup_insert *insert, struct hash *sent,
+                          const struct chxa_record *record, coord_cb *done, void *arg);
 
 #endif

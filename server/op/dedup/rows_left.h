@@ -8,8 +8,8 @@
  *
  * Threads: the loop's. The callback may be called at once.
  */
-#ifndef CHXA_OP_SESSION_ROWS_LEFT_H
-#define CHXA_OP_SESSION_ROWS_LEFT_H
+#ifndef CHXA_OP_DEDUP_ROWS_LEFT_H
+#define CHXA_OP_DEDUP_ROWS_LEFT_H
 
 #include "op/coord.h"
 

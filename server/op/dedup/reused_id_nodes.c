@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See rerun.h. The root and each of its branches are judged by the first node that sees their tables:
+ * See reused_id.h. The root and each of its branches are judged by the first node that sees their tables:
  *
  *   this node ──> their owner ──> each other live node
  *
  * The functions stand in the reverse order of their calls.
  */
-#include "op/session/rerun.h"
+#include "op/dedup/reused_id.h"
 
 #include "base/mem.h"
 #include "op/shards/peers.h"
@@ -18,12 +18,12 @@
 #include <string.h>
 
 /* As nodes send them. */
-static const char *const verdict_names[RERUN_N_VERDICTS] = {
-    [RERUN_RETRY] = "retry",       [RERUN_NEW] = "new",       [RERUN_SPLIT] = "split",
-    [RERUN_UNSTAGED] = "unstaged", [RERUN_UNSEEN] = "unseen",
+static const char *const verdict_names[REUSED_N_VERDICTS] = {
+    [REUSED_RETRY] = "retry",       [REUSED_NEW] = "new",       [REUSED_SPLIT] = "split",
+    [REUSED_UNSTAGED] = "unstaged", [REUSED_UNSEEN] = "unseen",
 };
 
-const char *rerun_verdict_name(enum rerun_verdict verdict)
+const char *reused_id_verdict_name(enum reused_id_verdict verdict)
 {
     return verdict_names[verdict];
 }
@@ -32,14 +32,14 @@ struct round {
     struct coord *coord;
     const char *repeat;
     json_t *branches; /* those that are left */
-    bool seen[RERUN_N_VERDICTS];
+    bool seen[REUSED_N_VERDICTS];
     bool has_parts, overwrites, is_load, has_same_bytes;
     /* Of the current root or branch */
     struct chxa_record record; /* without its writes */
     json_t *note;
     json_t *others;     /* the nodes that are left to ask; NULL: the owner is being asked */
     struct error error; /* the first */
-    rerun_cb *done;
+    reused_id_cb *done;
     void *arg;
 };
 
@@ -54,9 +54,9 @@ static void clear_current(struct round *round)
 
 static void round_end(struct round *round, int code, struct error *error)
 {
-    round->seen[RERUN_RETRY] |= round->is_load ? round->overwrites || !round->has_parts
-                                               : round->overwrites && !round->has_parts;
-    round->done(round->arg, code, error, rerun_sum(round->seen));
+    round->seen[REUSED_RETRY] |= round->is_load ? round->overwrites || !round->has_parts
+                                                : round->overwrites && !round->has_parts;
+    round->done(round->arg, code, error, reused_id_sum(round->seen));
     clear_current(round);
     json_decref(round->branches);
     free(round);
@@ -65,7 +65,7 @@ static void round_end(struct round *round, int code, struct error *error)
 static void round_wait(struct round *round, const char *cause)
 {
     struct error error = {0};
-    round_end(round, rerun_wait(cause, &error), &error);
+    round_end(round, reused_id_wait(cause, &error), &error);
     error_clear(&error);
 }
 
@@ -83,7 +83,7 @@ static void judge_next(struct round *round)
     json_decref(branch);
 }
 
-static void judged(struct round *round, enum rerun_verdict verdict)
+static void judged(struct round *round, enum reused_id_verdict verdict)
 {
     round->seen[verdict] = true;
     judge_next(round);
@@ -121,7 +121,7 @@ static void ask_another(struct round *round)
     } else if (round->error.code == CHXA_E_BUSY) { /* the owner has said why */
         round_end(round, round->error.code, &round->error);
     } else if (round->is_load) {
-        judged(round, RERUN_RETRY);
+        judged(round, REUSED_RETRY);
     } else {
         round_wait(round, round->error.code ? error_message(&round->error)
                                             : "No running node has a replica of their tables");
@@ -141,25 +141,25 @@ static void nodes_listed(void *arg, const struct store_result *result)
     ask_another(round);
 }
 
-static enum rerun_verdict verdict_in(const struct peer_answer *answer)
+static enum reused_id_verdict verdict_in(const struct peer_answer *answer)
 {
-    for (int i = 0; answer->code == 0 && i < RERUN_N_VERDICTS; i++)
+    for (int i = 0; answer->code == 0 && i < REUSED_N_VERDICTS; i++)
         if (strcmp(member_text(answer->body, "verdict"), verdict_names[i]) == 0)
-            return (enum rerun_verdict)i;
-    return RERUN_UNSEEN;
+            return (enum reused_id_verdict)i;
+    return REUSED_UNSEEN;
 }
 
 /* A node of 0.3.0 has no such route. Its rows count as kept, as they do for that release. */
 static void answered(void *arg, const struct peer_answer *answer)
 {
     struct round *round = arg;
-    enum rerun_verdict verdict = verdict_in(answer);
-    if (verdict != RERUN_UNSEEN) {
+    enum reused_id_verdict verdict = verdict_in(answer);
+    if (verdict != REUSED_UNSEEN) {
         judged(round, verdict);
     } else if (round->others) {
         ask_another(round);
     } else if (answer->code == CHXA_E_ROUTE_NOT_FOUND) {
-        judged(round, RERUN_RETRY);
+        judged(round, REUSED_RETRY);
     } else {
         if (answer->code)
             error_move(&round->error, answer->error);
@@ -169,12 +169,12 @@ static void answered(void *arg, const struct peer_answer *answer)
 
 /* ---- this node ---- */
 
-static void judged_here(void *arg, int code, struct error *error, enum rerun_verdict verdict)
+static void judged_here(void *arg, int code, struct error *error, enum reused_id_verdict verdict)
 {
     struct round *round = arg;
     if (code)
         round_end(round, code, error);
-    else if (verdict != RERUN_UNSEEN)
+    else if (verdict != REUSED_UNSEEN)
         judged(round, verdict);
     else if (strcmp(round->record.owner, round->coord->config->node) != 0)
         ask(round, round->record.owner);
@@ -184,13 +184,13 @@ static void judged_here(void *arg, int code, struct error *error, enum rerun_ver
 
 static void judge(struct round *round, const struct chxa_record *record, json_t *note)
 {
-    const struct rerun_question question = {record, note, round->repeat, round->has_same_bytes};
+    const struct reused_id_question question = {record, note, round->repeat, round->has_same_bytes};
     round->overwrites |= record->overwrites;
     round->has_parts |= record->total_parts != 0;
     chxa_record_copy(record, &round->record);
     round->note = json_incref(note);
     if (record->total_parts || record->heuristic || record->converted_to)
-        rerun_judge_here(round->coord, &question, judged_here, round);
+        reused_id_judge_here(round->coord, &question, judged_here, round);
     else
         judge_next(round);
 }
@@ -202,13 +202,13 @@ static void branch_read(void *arg, const struct coord_reply *reply)
     if (reply->code && reply->code != CHXA_E_TXN_NOT_FOUND)
         round_wait(round, error_message(reply->error));
     else if (reply->code || reply->record->state != CHXA_COMMITTED)
-        judged(round, RERUN_RETRY);
+        judged(round, REUSED_RETRY);
     else
         judge(round, reply->record, NULL);
 }
 
-void rerun_judge(struct coord *coord, const struct rerun_question *question, rerun_cb *done,
-                 void *arg)
+void reused_id_judge(struct coord *coord, const struct reused_id_question *question,
+                     reused_id_cb *done, void *arg)
 {
     const struct chxa_record *root = question->record;
     struct round *round = mem_alloc(sizeof *round);

@@ -4,8 +4,8 @@
  *
  * Threads: the loop's.
  */
-#ifndef CHXA_OP_SESSION_WALK_H
-#define CHXA_OP_SESSION_WALK_H
+#ifndef CHXA_OP_DEDUP_FILLED_TABLES_H
+#define CHXA_OP_DEDUP_FILLED_TABLES_H
 
 #include "op/coord.h"
 #include "tables/table_window.h"
@@ -20,7 +20,7 @@ struct filled {
 };
 
 /* The first member of its user's struct. */
-struct walk {
+struct filled_tables {
     struct coord *coord;
     struct chxa_record record; /* without its writes */
     struct filled *filled;
@@ -29,15 +29,15 @@ struct walk {
 };
 
 /* Returns the key of the write's table in a note, malloc'd. */
-char *walk_key(const struct chxa_write *write);
+char *filled_tables_key(const struct chxa_write *write);
 /* The record must have its writes. */
-void walk_begin(struct walk *walk, const struct chxa_record *record);
+void filled_tables_list(struct filled_tables *tables, const struct chxa_record *record);
 /* Keeps one entry for each table. It drops those that views have filled, unless there are no others. */
-void walk_narrow(struct walk *walk);
-/* Loads the window of the table walk->at; done gets the walk. False if there is none. */
-bool walk_on(struct walk *walk, table_window_cb *done);
-/* What the note says of the table walk->at, or NULL. */
-const json_t *walk_noted(const struct walk *walk);
-void walk_clear(struct walk *walk);
+void filled_tables_narrow(struct filled_tables *tables);
+/* Loads the window of the table tables->at; done gets the tables. False if there is none. */
+bool filled_tables_load(struct filled_tables *tables, table_window_cb *done);
+/* What the note says of the table tables->at, or NULL. */
+const json_t *filled_tables_noted(const struct filled_tables *tables);
+void filled_tables_clear(struct filled_tables *tables);
 
 #endif

@@ -3,12 +3,12 @@
  * See dedup.h. A note is {"db.table": {"identity": …, "path": …, "views": how many,
  * "blocks": {"partition id": number}}}.
  */
-#include "op/session/dedup.h"
+#include "op/dedup/dedup.h"
 
 #include "base/mem.h"
-#include "op/session/part_fate.h"
-#include "op/session/rows_left.h"
-#include "op/session/walk.h"
+#include "op/dedup/filled_tables.h"
+#include "op/dedup/part_fate.h"
+#include "op/dedup/rows_left.h"
 #include "op/txn/coordinator.h"
 #include "op/txn/uncombined.h"
 #include "op/write/write_settings.h"
@@ -115,22 +115,22 @@ void dedup_find_scope(struct coord *coord, const struct dedup_insert *insert, de
 /* ---- the note ---- */
 
 struct noting {
-    struct walk walk;
+    struct filled_tables tables;
     dedup_note_cb *done;
     void *arg;
 };
 
 static void noting_end(struct noting *noting, int code, struct error *error)
 {
-    noting->done(noting->arg, code, error, noting->walk.note);
-    walk_clear(&noting->walk);
+    noting->done(noting->arg, code, error, noting->tables.note);
+    filled_tables_clear(&noting->tables);
     free(noting);
 }
 
 static void note_table(void *arg, int code, struct error *error, const struct table_window *window)
 {
     struct noting *noting = arg;
-    struct walk *walk = &noting->walk;
+    struct filled_tables *tables = &noting->tables;
     if (code) {
         noting_end(noting, code, error);
         return;
@@ -139,11 +139,11 @@ static void note_table(void *arg, int code, struct error *error, const struct ta
     for (size_t i = 0; i < window->n_partitions; i++)
         json_object_set_new(blocks, window->partitions[i].id,
                             json_integer((json_int_t)window->partitions[i].last_block));
-    json_object_set_new(walk->note, walk->filled[walk->at++].key,
+    json_object_set_new(tables->note, tables->filled[tables->at++].key,
                         json_pack("{s:s?, s:s, s:I, s:o}", "identity", window->identity, "path",
                                   window->path, "views", (json_int_t)window->n_views, "blocks",
                                   blocks));
-    if (!walk_on(walk, note_table))
+    if (!filled_tables_load(tables, note_table))
         noting_end(noting, 0, NULL);
 }
 
@@ -152,8 +152,8 @@ void dedup_note(struct coord *coord, const struct chxa_record *record, dedup_not
 {
     struct noting *noting = mem_alloc(sizeof *noting);
     *noting = (struct noting){{.coord = coord, .note = json_object()}, done, arg};
-    walk_begin(&noting->walk, record);
-    if (!walk_on(&noting->walk, note_table))
+    filled_tables_list(&noting->tables, record);
+    if (!filled_tables_load(&noting->tables, note_table))
         noting_end(noting, 0, NULL);
 }
 
@@ -164,7 +164,7 @@ json_t *dedup_list_parts(const struct chxa_record *record)
     size_t n = 0;
     for (size_t i = 0; i < record->n_writes; i++) {
         const struct chxa_write *write = &record->writes[i];
-        char *key = walk_key(write);
+        char *key = filled_tables_key(write);
         if (json_object_get(tables, key) == NULL)
             json_object_set_new(tables, key, json_array());
         json_t *parts = json_object_get(tables, key);
@@ -186,7 +186,7 @@ json_t *dedup_list_parts(const struct chxa_record *record)
 /* ---- what a table remembers ---- */
 
 struct judging {
-    struct walk walk;
+    struct filled_tables tables;
     enum dedup_scope scope;
     json_t *parts;
     json_t *emptied; /* see list_emptied */
@@ -233,8 +233,8 @@ static enum dedup_verdict judge_partition(const struct table_window *window, con
 /* False if the table does not deduplicate this INSERT, or is not the one that got its rows. */
 static bool may_remember(const struct judging *judging, const struct table_window *window)
 {
-    const struct filled *filled = &judging->walk.filled[judging->walk.at];
-    const json_t *noted = walk_noted(&judging->walk);
+    const struct filled *filled = &judging->tables.filled[judging->tables.at];
+    const json_t *noted = filled_tables_noted(&judging->tables);
     const char *identity = json_string_value(json_object_get(noted, "identity"));
     const char *path = json_string_value(json_object_get(noted, "path"));
     return window->blocks && (!filled->by_view || judging->scope == DEDUP_VIEWS_TOO) &&
@@ -245,9 +245,9 @@ static bool may_remember(const struct judging *judging, const struct table_windo
 static enum dedup_verdict judge_table(const struct judging *judging,
                                       const struct table_window *window)
 {
-    const struct chxa_record *record = &judging->walk.record;
-    const struct filled *filled = &judging->walk.filled[judging->walk.at];
-    const json_t *noted = walk_noted(&judging->walk);
+    const struct chxa_record *record = &judging->tables.record;
+    const struct filled *filled = &judging->tables.filled[judging->tables.at];
+    const json_t *noted = filled_tables_noted(&judging->tables);
     if (!may_remember(judging, window))
         return DEDUP_STORES;
     if (!judging->is_ours && !chxa_has_prefix(window->engine, "Replicated"))
@@ -269,11 +269,11 @@ static enum dedup_verdict judge_table(const struct judging *judging,
 
 static void judging_end(struct judging *judging, int code, struct error *error)
 {
-    const struct filled *first = judging->walk.filled;
+    const struct filled *first = judging->tables.filled;
     judging->done(judging->arg, code, error, judging->verdict,
                   first->n_partitions && strcmp(first->partitions[0], "all") == 0,
                   judging->has_window);
-    walk_clear(&judging->walk);
+    filled_tables_clear(&judging->tables);
     json_decref(judging->parts);
     json_decref(judging->emptied);
     free(judging);
@@ -288,7 +288,8 @@ static bool has_lost_rows(const struct judging *judging, const struct table_wind
     json_t *block;
     if (!judging->is_ours && *window->path == '\0')
         return false;
-    json_object_foreach (json_object_get(walk_noted(&judging->walk), "blocks"), id, block) {
+    json_object_foreach (json_object_get(filled_tables_noted(&judging->tables), "blocks"), id,
+                         block) {
         const struct window_partition *partition = partition_in(window, id);
         if (partition == NULL || partition->first_block > (uint64_t)json_integer_value(block))
             return true;
@@ -296,9 +297,9 @@ static bool has_lost_rows(const struct judging *judging, const struct table_wind
     return false;
 }
 
-static bool has_new_view(const struct walk *walk, const struct table_window *window)
+static bool has_new_view(const struct filled_tables *tables, const struct table_window *window)
 {
-    const json_t *n_views = json_object_get(walk_noted(walk), "views");
+    const json_t *n_views = json_object_get(filled_tables_noted(tables), "views");
     return n_views && window->n_views > (uint64_t)json_integer_value(n_views);
 }
 
@@ -306,29 +307,29 @@ static bool has_new_view(const struct walk *walk, const struct table_window *win
 static void view_read(void *arg, int code, struct error *error, const struct table_window *window)
 {
     struct judging *judging = arg;
-    if (code == 0 && has_new_view(&judging->walk, window))
+    if (code == 0 && has_new_view(&judging->tables, window))
         judging->verdict = DEDUP_UNKNOWN;
     else if (code == 0 && has_lost_rows(judging, window))
         judging->verdict = !judging->is_ours && window->queued ? DEDUP_LAGS : DEDUP_UNKNOWN;
-    judging->walk.at++;
-    if (code || judging->verdict != DEDUP_DROPS || !walk_on(&judging->walk, view_read))
+    judging->tables.at++;
+    if (code || judging->verdict != DEDUP_DROPS || !filled_tables_load(&judging->tables, view_read))
         judging_end(judging, code, error);
 }
 
 /* If the first table drops the rows, the views behind it do not get them. */
 static void table_judged(struct judging *judging, enum dedup_verdict verdict)
 {
-    struct walk *walk = &judging->walk;
-    judging->verdict = walk->at == 0 || verdict == judging->verdict ? verdict : DEDUP_UNKNOWN;
-    bool is_source = !walk->filled[walk->at++].by_view;
+    struct filled_tables *tables = &judging->tables;
+    judging->verdict = tables->at == 0 || verdict == judging->verdict ? verdict : DEDUP_UNKNOWN;
+    bool is_source = !tables->filled[tables->at++].by_view;
     bool asks_views = judging->verdict == DEDUP_DROPS && judging->scope == DEDUP_VIEWS_TOO;
     if (asks_views && judging->has_new_view) {
         judging->verdict = DEDUP_UNKNOWN;
         judging_end(judging, 0, NULL);
     } else if (is_source && judging->verdict != DEDUP_STORES) {
-        if (!asks_views || !walk_on(walk, view_read))
+        if (!asks_views || !filled_tables_load(tables, view_read))
             judging_end(judging, 0, NULL);
-    } else if (!walk_on(walk, window_read)) {
+    } else if (!filled_tables_load(tables, window_read)) {
         judging_end(judging, 0, NULL);
     }
 }
@@ -354,8 +355,8 @@ static void fate_found(void *arg, int code, struct error *error, enum part_fate 
     } else if (judging->may_lag) {
         table_judged(judging, DEDUP_LAGS);
     } else if (fate == FATE_THINNED) {
-        const struct filled *filled = &judging->walk.filled[judging->walk.at];
-        rows_left_find(judging->walk.coord, judging->repeat, filled->database, filled->table,
+        const struct filled *filled = &judging->tables.filled[judging->tables.at];
+        rows_left_find(judging->tables.coord, judging->repeat, filled->database, filled->table,
                        rows_found, judging);
     } else {
         table_judged(judging, fate == FATE_DROPPED ? DEDUP_STORES : DEDUP_UNKNOWN);
@@ -380,7 +381,8 @@ static bool list_emptied(struct judging *judging, const struct table_window *win
         return false;
     json_decref(judging->emptied);
     judging->emptied = json_array();
-    json_object_foreach (json_object_get(walk_noted(&judging->walk), "blocks"), id, block) {
+    json_object_foreach (json_object_get(filled_tables_noted(&judging->tables), "blocks"), id,
+                         block) {
         const struct window_partition *partition = partition_in(window, id);
         if (partition == NULL || partition->first_block > (uint64_t)json_integer_value(block))
             json_array_append_new(judging->emptied, json_pack("[s, s, O]", id, "", block));
@@ -389,10 +391,11 @@ static bool list_emptied(struct judging *judging, const struct table_window *win
 }
 
 /* One server may have several replicas of a table, each under its own name. */
-static bool is_other_replica(const struct walk *walk, const struct table_window *window)
+static bool is_other_replica(const struct filled_tables *tables, const struct table_window *window)
 {
-    const struct filled *filled = &walk->filled[walk->at];
-    const char *identity = json_string_value(json_object_get(walk_noted(walk), "identity"));
+    const struct filled *filled = &tables->filled[tables->at];
+    const char *identity =
+        json_string_value(json_object_get(filled_tables_noted(tables), "identity"));
     return filled->has_other_name && *window->path && identity && window->identity &&
            strcmp(identity, window->identity) != 0;
 }
@@ -400,21 +403,21 @@ static bool is_other_replica(const struct walk *walk, const struct table_window 
 static void window_read(void *arg, int code, struct error *error, const struct table_window *window)
 {
     struct judging *judging = arg;
-    const struct walk *walk = &judging->walk;
+    const struct filled_tables *tables = &judging->tables;
     if (code) {
         judging_end(judging, code, error);
         return;
     }
-    judging->has_new_view = has_new_view(walk, window);
+    judging->has_new_view = has_new_view(tables, window);
     judging->has_window |= window->blocks != 0;
-    judging->is_ours &= !is_other_replica(walk, window);
+    judging->is_ours &= !is_other_replica(tables, window);
     judging->may_lag = !judging->is_ours && window->queued;
     enum dedup_verdict verdict = judge_table(judging, window);
-    const struct filled *filled = &walk->filled[walk->at];
+    const struct filled *filled = &tables->filled[tables->at];
     if (verdict == DEDUP_STORES && list_emptied(judging, window)) {
         const struct fate_question question = {filled->database, filled->table, judging->emptied,
                                                .may_cancel = true};
-        part_fate_find(walk->coord->client, &question, emptied_found, judging);
+        part_fate_find(tables->coord->client, &question, emptied_found, judging);
         return;
     }
     if (verdict == DEDUP_STORES || verdict == DEDUP_LAGS || judging->parts == NULL) {
@@ -425,14 +428,14 @@ static void window_read(void *arg, int code, struct error *error, const struct t
         .database = filled->database,
         .table = filled->table,
         .parts = json_object_get(judging->parts, filled->key),
-        .blocks = json_object_get(walk_noted(walk), "blocks"),
-        .since_s = (uint64_t)walk->record.created_ms / 1000,
+        .blocks = json_object_get(filled_tables_noted(tables), "blocks"),
+        .since_s = (uint64_t)tables->record.created_ms / 1000,
         .has_marks = *window->path != '\0',
         .may_cancel = uncombined_engine_cancels(window->engine),
     };
     /* Without a note, the parts tell more than their times. */
     judging->by_blocks = question.blocks ? verdict : DEDUP_DROPS;
-    part_fate_find(walk->coord->client, &question, fate_found, judging);
+    part_fate_find(tables->coord->client, &question, fate_found, judging);
 }
 
 void dedup_judge(struct coord *coord, const struct dedup_question *question, dedup_verdict_cb *done,
@@ -441,7 +444,7 @@ void dedup_judge(struct coord *coord, const struct dedup_question *question, ded
     const struct chxa_record *record = question->record;
     struct judging *judging = mem_alloc(sizeof *judging);
     *judging = (struct judging){
-        .walk = {.coord = coord, .note = json_incref(question->note)},
+        .tables = {.coord = coord, .note = json_incref(question->note)},
         .scope = question->scope,
         .parts = json_incref(question->parts),
         .repeat = question->repeat,
@@ -450,14 +453,15 @@ void dedup_judge(struct coord *coord, const struct dedup_question *question, ded
         .done = done,
         .arg = arg,
     };
-    walk_begin(&judging->walk, record);
-    if (question->table && judging->walk.n_filled) {
-        struct filled *first = judging->walk.filled;
+    filled_tables_list(&judging->tables, record);
+    if (question->table && judging->tables.n_filled) {
+        struct filled *first = judging->tables.filled;
         first->has_other_name = strcmp(first->database, question->database) != 0 ||
                                 strcmp(first->table, question->table) != 0;
         mem_replace(&first->database, question->database);
         mem_replace(&first->table, question->table);
     }
-    if (!walk_on(&judging->walk, window_read)) /* it had no rows, or all went to other shards */
+    if (!filled_tables_load(&judging->tables,
+                            window_read)) /* it had no rows, or all went to other shards */
         judging_end(judging, 0, NULL);
 }

@@ -10,19 +10,19 @@
  *
  * Threads: the loop's. The callback may be called at once.
  */
-#ifndef CHXA_OP_SESSION_TWINS_H
-#define CHXA_OP_SESSION_TWINS_H
+#ifndef CHXA_OP_DEDUP_EQUAL_PARTS_H
+#define CHXA_OP_DEDUP_EQUAL_PARTS_H
 
 #include "op/coord.h"
 
-enum twins {
-    TWINS_NONE,
-    TWINS_STORED, /* one may be in the deduplication window, and some of its rows may be left */
-    TWINS_STAGED, /* before 26.7: the staged parts have one among themselves */
+enum equal_parts {
+    EQUAL_NONE,
+    EQUAL_STORED, /* one may be in the deduplication window, and some of its rows may be left */
+    EQUAL_STAGED, /* before 26.7: the staged parts have one among themselves */
 };
 
 /* What it points to lives until done. */
-struct twins_question {
+struct equal_parts_question {
     const char *xid; /* the open transaction that this process has staged the parts in */
     const struct chxa_target *target;
     const char *window_name; /* part_claims_window_name */
@@ -34,8 +34,8 @@ struct twins_question {
 };
 
 /* An error is worth a retry. */
-typedef void twins_cb(void *arg, int code, const struct error *error, enum twins found);
-void twins_find(struct coord *coord, const struct twins_question *question, twins_cb *done,
-                void *arg);
+typedef void equal_parts_cb(void *arg, int code, const struct error *error, enum equal_parts found);
+void equal_parts_find(struct coord *coord, const struct equal_parts_question *question,
+                      equal_parts_cb *done, void *arg);
 
 #endif

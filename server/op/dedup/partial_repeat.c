@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See overlap.h. The functions stand in the reverse order of their calls.
+ * See partial_repeat.h. The functions stand in the reverse order of their calls.
  */
-#include "op/session/overlap.h"
+#include "op/dedup/partial_repeat.h"
 
 #include "base/mem.h"
-#include "op/session/block_ids.h"
-#include "op/session/part_claims.h"
-#include "op/session/twins.h"
+#include "op/dedup/block_ids.h"
+#include "op/dedup/equal_parts.h"
+#include "op/dedup/part_claims.h"
 #include "op/txn/txn.h"
 #include "tables/table_window.h"
 
@@ -19,24 +19,24 @@ struct place {
     struct chxa_target target; /* only its names */
     size_t source;             /* the place that its INSERT or share went to; maybe itself */
     char *token;               /* as its window knows it; or NULL */
-    char *origin;              /* as in twins.h; or NULL */
+    char *origin;              /* as in equal_parts.h; or NULL */
     bool has_parts, has_window;
 };
 
 struct search {
     struct coord *coord;
-    struct overlap_question question;
+    struct partial_repeat_question question;
     struct place *places;
     size_t n_places, at;
     char window_name[HASH_HEX_BYTES + 1]; /* of that place */
-    overlap_cb *done;
+    partial_repeat_cb *done;
     void *arg;
 };
 
 static void look_at(struct search *search, size_t at);
 
 static void search_end(struct search *search, int code, const struct error *error,
-                       enum overlap found)
+                       enum partial_repeat found)
 {
     search->done(search->arg, code, error, found);
     for (size_t i = 0; i < search->n_places; i++) {
@@ -48,11 +48,11 @@ static void search_end(struct search *search, int code, const struct error *erro
     free(search);
 }
 
-static void twins_found(void *arg, int code, const struct error *error, enum twins found)
+static void twins_found(void *arg, int code, const struct error *error, enum equal_parts found)
 {
     struct search *search = arg;
-    if (code || found != TWINS_NONE)
-        search_end(search, code, error, found == TWINS_STAGED ? OVERLAP_ITSELF : OVERLAP_TWIN);
+    if (code || found != EQUAL_NONE)
+        search_end(search, code, error, found == EQUAL_STAGED ? REPEAT_ITSELF : REPEAT_EQUAL_PART);
     else
         look_at(search, search->at + 1);
 }
@@ -60,13 +60,13 @@ static void twins_found(void *arg, int code, const struct error *error, enum twi
 static void ids_found(void *arg, int code, struct error *error, enum block_ids found)
 {
     struct search *search = arg;
-    const struct twins_question question = {
+    const struct equal_parts_question question = {
         search->question.xid, &search->places[search->at].target, search->window_name,
         search->places[search->at].token, search->places[search->at].origin};
     if (code || found != IDS_NONE)
-        search_end(search, code, error, found == IDS_ALL ? OVERLAP_ALL : OVERLAP_SOME);
+        search_end(search, code, error, found == IDS_ALL ? REPEAT_ALL : REPEAT_SOME);
     else
-        twins_find(search->coord, &question, twins_found, search);
+        equal_parts_find(search->coord, &question, twins_found, search);
 }
 
 static void window_read(void *arg, int code, struct error *error, const struct table_window *window)
@@ -86,7 +86,7 @@ static void window_read(void *arg, int code, struct error *error, const struct t
         part_claims_window_name(search->coord, window, question.database, question.table,
                                 search->window_name);
     if (code)
-        search_end(search, code, error, OVERLAP_NONE);
+        search_end(search, code, error, REPEAT_NONE);
     else if (place->has_window && place->origin)
         ids_found(search, 0, NULL, IDS_NONE);
     else if (place->has_window)
@@ -109,7 +109,7 @@ static void look_at(struct search *search, size_t at)
         at++;
     search->at = at;
     if (at == search->n_places)
-        search_end(search, 0, NULL, OVERLAP_NONE);
+        search_end(search, 0, NULL, REPEAT_NONE);
     else
         table_window_load(search->coord->client, &search->coord->caps,
                           search->places[at].target.database, search->places[at].target.table, NULL,
@@ -144,8 +144,8 @@ static void list_places(struct search *search, const struct chxa_record *record)
     }
 }
 
-void overlap_find_here(struct coord *coord, const struct overlap_question *question,
-                       overlap_cb *done, void *arg)
+void partial_repeat_find_here(struct coord *coord, const struct partial_repeat_question *question,
+                              partial_repeat_cb *done, void *arg)
 {
     const struct txn *txn = txn_find(coord, question->xid);
     struct search *search = mem_alloc(sizeof *search);

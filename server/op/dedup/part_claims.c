@@ -2,7 +2,7 @@
  *
  * See part_claims.h. Both the reading and the taking go through the parts one by one.
  */
-#include "op/session/part_claims.h"
+#include "op/dedup/part_claims.h"
 
 #include "base/mem.h"
 #include "op/commit/commit_note.h"

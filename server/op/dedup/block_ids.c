@@ -6,12 +6,12 @@
  *
  * The functions stand in the reverse order of their calls.
  */
-#include "op/session/block_ids.h"
+#include "op/dedup/block_ids.h"
 
 #include "base/mem.h"
 #include "ch/ch_version.h"
-#include "op/session/part_fate.h"
-#include "op/session/rows_left.h"
+#include "op/dedup/part_fate.h"
+#include "op/dedup/rows_left.h"
 #include "op/txn/txn_writes.h"
 #include "proto/member.h"
 #include "scratch/view_graph.h"

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See overlap.h. The root's node looks first, and then asks the nodes of its branches one by one.
+ * See partial_repeat.h. The root's node looks first, and then asks the nodes of its branches one by one.
  * A token may have any bytes, so it travels in hex.
  */
-#include "op/session/overlap.h"
+#include "op/dedup/partial_repeat.h"
 
 #include "base/mem.h"
 #include "op/shards/peers.h"
@@ -15,12 +15,12 @@
 #include <string.h>
 
 /* As nodes send them. */
-static const char *const names[OVERLAP_N_KINDS] = {
-    [OVERLAP_NONE] = "none", [OVERLAP_ALL] = "all",       [OVERLAP_SOME] = "some",
-    [OVERLAP_TWIN] = "twin", [OVERLAP_ITSELF] = "itself",
+static const char *const names[REPEAT_N_KINDS] = {
+    [REPEAT_NONE] = "none",       [REPEAT_ALL] = "all",       [REPEAT_SOME] = "some",
+    [REPEAT_EQUAL_PART] = "twin", [REPEAT_ITSELF] = "itself",
 };
 
-const char *overlap_name(enum overlap found)
+const char *partial_repeat_name(enum partial_repeat found)
 {
     return names[found];
 }
@@ -31,17 +31,17 @@ struct round {
     struct coord *coord;
     json_t *branches, *body;
     size_t n_asked;
-    overlap_cb *done;
+    partial_repeat_cb *done;
     void *arg;
 };
 
 static peer_answer_cb answered;
 
-static void looked(void *arg, int code, const struct error *error, enum overlap found)
+static void looked(void *arg, int code, const struct error *error, enum partial_repeat found)
 {
     struct round *round = arg;
     const json_t *branch = json_array_get(round->branches, round->n_asked++);
-    if (code || found != OVERLAP_NONE || branch == NULL) {
+    if (code || found != REPEAT_NONE || branch == NULL) {
         round->done(round->arg, code, error, found);
         json_decref(round->branches);
         json_decref(round->body);
@@ -61,15 +61,15 @@ static void looked(void *arg, int code, const struct error *error, enum overlap 
 /* A node of 0.3.0 has no such route, and stores what it gets. A later one may know more kinds. */
 static void answered(void *arg, const struct peer_answer *answer)
 {
-    enum overlap found = answer->code ? OVERLAP_NONE : OVERLAP_SOME;
-    for (int i = 0; answer->code == 0 && i < OVERLAP_N_KINDS; i++)
+    enum partial_repeat found = answer->code ? REPEAT_NONE : REPEAT_SOME;
+    for (int i = 0; answer->code == 0 && i < REPEAT_N_KINDS; i++)
         if (strcmp(member_text(answer->body, "found"), names[i]) == 0)
-            found = (enum overlap)i;
+            found = (enum partial_repeat)i;
     looked(arg, answer->code == CHXA_E_ROUTE_NOT_FOUND ? 0 : answer->code, answer->error, found);
 }
 
-void overlap_find(struct coord *coord, const struct overlap_question *question, overlap_cb *done,
-                  void *arg)
+void partial_repeat_find(struct coord *coord, const struct partial_repeat_question *question,
+                         partial_repeat_cb *done, void *arg)
 {
     const struct txn *txn = txn_find(coord, question->xid);
     struct buf token = {0};
@@ -85,18 +85,18 @@ void overlap_find(struct coord *coord, const struct overlap_question *question, 
         .arg = arg,
     };
     buf_clear(&token);
-    overlap_find_here(coord, question, looked, round);
+    partial_repeat_find_here(coord, question, looked, round);
 }
 
 /* ---- a branch's node ---- */
 
 struct asked {
     char *token;
-    overlap_cb *done;
+    partial_repeat_cb *done;
     void *arg;
 };
 
-static void asked_end(void *arg, int code, const struct error *error, enum overlap found)
+static void asked_end(void *arg, int code, const struct error *error, enum partial_repeat found)
 {
     struct asked *asked = arg;
     asked->done(asked->arg, code, error, found);
@@ -104,17 +104,17 @@ static void asked_end(void *arg, int code, const struct error *error, enum overl
     free(asked);
 }
 
-void overlap_answer(struct coord *coord, const char *xid, const json_t *body, overlap_cb *done,
-                    void *arg)
+void partial_repeat_answer(struct coord *coord, const char *xid, const json_t *body,
+                           partial_repeat_cb *done, void *arg)
 {
     const char *hex = member_text(body, "token");
     struct asked *asked = mem_alloc(sizeof *asked);
     *asked = (struct asked){mem_array(strlen(hex) / 2 + 1, 1), done, arg};
     for (char *at = asked->token; hex[0] && hex[1]; hex += 2)
         *at++ = (char)(chxa_hex_value(hex[0]) * 16 + chxa_hex_value(hex[1]));
-    const struct overlap_question question = {.xid = xid,
-                                              .token = *asked->token ? asked->token : NULL,
-                                              .is_async = member_true(body, "async"),
-                                              .with_views = member_true(body, "views")};
-    overlap_find_here(coord, &question, asked_end, asked);
+    const struct partial_repeat_question question = {.xid = xid,
+                                                     .token = *asked->token ? asked->token : NULL,
+                                                     .is_async = member_true(body, "async"),
+                                                     .with_views = member_true(body, "views")};
+    partial_repeat_find_here(coord, &question, asked_end, asked);
 }

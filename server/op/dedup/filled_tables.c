@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See walk.h.
+ * See filled_tables.h.
  */
-#include "op/session/walk.h"
+#include "op/dedup/filled_tables.h"
 
 #include "base/mem.h"
 #include "op/txn/coordinator.h"
@@ -12,7 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-char *walk_key(const struct chxa_write *write)
+char *filled_tables_key(const struct chxa_write *write)
 {
     struct buf key = {0};
     sql_table(&key, write->target.database, write->target.table);
@@ -28,18 +28,18 @@ static void add_partition(struct filled *filled, const char *id)
     filled->partitions[filled->n_partitions++] = mem_strdup(id);
 }
 
-void walk_begin(struct walk *walk, const struct chxa_record *record)
+void filled_tables_list(struct filled_tables *tables, const struct chxa_record *record)
 {
-    chxa_record_copy(record, &walk->record);
-    walk->filled = mem_array(record->n_writes + 1, sizeof *walk->filled);
+    chxa_record_copy(record, &tables->record);
+    tables->filled = mem_array(record->n_writes + 1, sizeof *tables->filled);
     for (size_t i = 0; i < record->n_writes; i++) {
         const struct chxa_write *write = &record->writes[i];
         if (chxa_write_part_count(write) == 0)
             continue;
-        struct filled *filled = &walk->filled[walk->n_filled++];
+        struct filled *filled = &tables->filled[tables->n_filled++];
         filled->database = mem_strdup(write->target.database);
         filled->table = mem_strdup(write->target.table);
-        filled->key = walk_key(write);
+        filled->key = filled_tables_key(write);
         filled->by_view = write->view != NULL;
         for (size_t j = 0; j < write->n_parts; j++)
             add_partition(filled, write->parts[j].partition_id);
@@ -59,14 +59,14 @@ static void filled_clear(struct filled *filled)
     mem_free_texts(filled->partitions, filled->n_partitions);
 }
 
-void walk_narrow(struct walk *walk)
+void filled_tables_narrow(struct filled_tables *tables)
 {
-    struct filled *all = walk->filled;
+    struct filled *all = tables->filled;
     bool has_direct = false;
     size_t n = 0;
-    for (size_t i = 0; i < walk->n_filled; i++)
+    for (size_t i = 0; i < tables->n_filled; i++)
         has_direct |= !all[i].by_view;
-    for (size_t i = 0; i < walk->n_filled; i++) {
+    for (size_t i = 0; i < tables->n_filled; i++) {
         size_t same = 0;
         while (same < n && strcmp(all[same].key, all[i].key) != 0)
             same++;
@@ -77,30 +77,30 @@ void walk_narrow(struct walk *walk)
         else
             all[n++] = all[i];
     }
-    walk->n_filled = n;
+    tables->n_filled = n;
 }
 
-bool walk_on(struct walk *walk, table_window_cb *done)
+bool filled_tables_load(struct filled_tables *tables, table_window_cb *done)
 {
-    const struct coord *coord = walk->coord;
-    if (walk->at == walk->n_filled)
+    const struct coord *coord = tables->coord;
+    if (tables->at == tables->n_filled)
         return false;
-    const struct filled *filled = &walk->filled[walk->at];
+    const struct filled *filled = &tables->filled[tables->at];
     table_window_load(coord->client, &coord->caps, filled->database, filled->table,
-                      (const char *const *)filled->partitions, filled->n_partitions, done, walk);
+                      (const char *const *)filled->partitions, filled->n_partitions, done, tables);
     return true;
 }
 
-void walk_clear(struct walk *walk)
+void filled_tables_clear(struct filled_tables *tables)
 {
-    for (size_t i = 0; i < walk->n_filled; i++)
-        filled_clear(&walk->filled[i]);
-    free(walk->filled);
-    chxa_record_clear(&walk->record);
-    json_decref(walk->note);
+    for (size_t i = 0; i < tables->n_filled; i++)
+        filled_clear(&tables->filled[i]);
+    free(tables->filled);
+    chxa_record_clear(&tables->record);
+    json_decref(tables->note);
 }
 
-const json_t *walk_noted(const struct walk *walk)
+const json_t *filled_tables_noted(const struct filled_tables *tables)
 {
-    return json_object_get(walk->note, walk->filled[walk->at].key);
+    return json_object_get(tables->note, tables->filled[tables->at].key);
 }

@@ -2,7 +2,7 @@
  *
  * See part_fate.h. The answer has a line for each part of the partitions, active or not.
  */
-#include "op/session/part_fate.h"
+#include "op/dedup/part_fate.h"
 
 #include "base/mem.h"
 #include "ch/ch_ask.h"

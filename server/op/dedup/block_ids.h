@@ -12,8 +12,8 @@
  *
  * Threads: the loop's. The callback may be called at once.
  */
-#ifndef CHXA_OP_SESSION_BLOCK_IDS_H
-#define CHXA_OP_SESSION_BLOCK_IDS_H
+#ifndef CHXA_OP_DEDUP_BLOCK_IDS_H
+#define CHXA_OP_DEDUP_BLOCK_IDS_H
 
 #include "op/coord.h"
 

@@ -1,7 +1,29 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tells whether ClickHouse would drop the repeat of an INSERT that we have committed. It cannot
- * deduplicate for us, because it never sees the INSERT at its table.
+ * dedup/ decides whether an implicit INSERT repeats an earlier one. ClickHouse cannot deduplicate for
+ * us, because it never sees the INSERT at its table. So we find out what it would do, and then store
+ * all of the rows or none.
+ *
+ *   the INSERT has       an earlier transaction is found by       and is judged by
+ *   a token              its name (api/…/implicit_token.h)        dedup_judge
+ *   a known query id     its name (api/…/implicit_rerun.h)        reused_id.h
+ *   neither              its rows (retried_batch.h), if           dedup_judge
+ *                        implicit_deduplication is on
+ *
+ *   Do its settings allow deduplication? ──no──────────────────────────────────────> store
+ *     │ dedup_find_scope
+ *   Has it come through us before? ──yes──> Does the table still know it? ──yes────> drop
+ *     │ no                                    │ no                        ──unsure─> refuse
+ *     ├<──────────────────────────────────────┘
+ *   Has a direct INSERT left its block ids? ──all, with their rows─────────────────> drop
+ *     │ no         partial_repeat.h:        ──some─────────────────────────────────> refuse
+ *     │            block_ids.h, equal_parts.h
+ *   Has another INSERT left an equal part? ──yes───────────────────────────────────> refuse
+ *     │ no
+ *   store
+ *
+ * An answer counts only while the earlier rows are there. part_fate.h tells what has become of their
+ * parts, and after a DELETE, rows_left.h looks for the rows themselves.
  *
  * ClickHouse forgets an INSERT when its rows are truncated or dropped, or the table's window has moved
  * on. Block numbers tell which is the case. After the commit we make a *note* of the highest one in
@@ -10,8 +32,8 @@
  *
  * Threads: the loop's. A callback may be called at once, and may move its error out.
  */
-#ifndef CHXA_OP_SESSION_DEDUP_H
-#define CHXA_OP_SESSION_DEDUP_H
+#ifndef CHXA_OP_DEDUP_DEDUP_H
+#define CHXA_OP_DEDUP_DEDUP_H
 
 #include "op/coord.h"
 #include "sql/insert_head.h"
@@ -65,5 +87,8 @@ typedef void dedup_verdict_cb(void *arg, int code, struct error *error, enum ded
 /* The question is copied. */
 void dedup_judge(struct coord *coord, const struct dedup_question *question, dedup_verdict_cb *done,
                  void *arg);
+
+/* Sets up the node's state. For node/. */
+void dedup_open(struct coord *coord);
 
 #endif

@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See once.h. The functions stand in the reverse order of their calls.
+ * See retried_batch.h. The functions stand in the reverse order of their calls.
  */
-#include "op/session/once.h"
+#include "op/dedup/retried_batch.h"
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "op/dedup/dedup_state.h"
+#include "op/dedup/part_claims.h"
+#include "op/dedup/partial_repeat.h"
+#include "op/dedup/reused_id.h"
+#include "op/dedup/rows_left.h"
 #include "op/session/outcome.h"
-#include "op/session/overlap.h"
-#include "op/session/part_claims.h"
-#include "op/session/rerun.h"
-#include "op/session/rows_left.h"
-#include "op/session/session_state.h"
 #include "proto/member.h"
 #include "record/record_branch.h"
 #include "scratch/outbox.h"
@@ -48,7 +48,7 @@ struct once {
         router;        /* the names of its Distributed table, if that fills `table` itself */
     uint64_t own_rows; /* of that share */
     bool is_repeat;
-    enum overlap overlap;
+    enum partial_repeat overlap;
     struct error unanswered; /* why that is not known */
     char *token;             /* or NULL. With one, only the overlap counts: there is no claim */
     bool is_async;
@@ -79,7 +79,7 @@ static void finish(struct once *once, const char *xid, enum txn_event event, con
 static struct once *first_of(const struct coord *coord, const char *claim)
 {
     struct once *once;
-    TAILQ_FOREACH (once, &coord->sessions->onces, link)
+    TAILQ_FOREACH (once, &coord->dedup->batches, link)
         if (strcmp(once->claim, claim) == 0)
             break;
     return once;
@@ -97,7 +97,7 @@ static void once_end(void *arg, const struct coord_reply *reply)
     struct once *once = arg;
     once->done(once->arg, reply);
     if (once->claim) {
-        TAILQ_REMOVE(&once->coord->sessions->onces, once, link);
+        TAILQ_REMOVE(&once->coord->dedup->batches, once, link);
         struct once *next = first_of(once->coord, once->claim);
         if (next)
             coord_get(next->coord, next->claim, claim_read, next);
@@ -123,7 +123,7 @@ static void look_again(uv_timer_t *pause)
     struct once *once = pause->data;
     json_decref(once->earlier);
     once->earlier = NULL;
-    once->overlap = OVERLAP_NONE;
+    once->overlap = REPEAT_NONE;
     error_clear(&once->unanswered);
     if (once->claim)
         coord_get(once->coord, once->claim, claim_read, once);
@@ -157,8 +157,8 @@ static void once_fail(struct once *once, int code, const char *cause)
 static void once_refuse(struct once *once, const char *cause)
 {
     struct error error = {0};
-    char *earlier = once->overlap != OVERLAP_NONE
-                        ? mem_strdup(once->overlap == OVERLAP_ITSELF ? "itself" : "an earlier one")
+    char *earlier = once->overlap != REPEAT_NONE
+                        ? mem_strdup(once->overlap == REPEAT_ITSELF ? "itself" : "an earlier one")
                         : mem_printf("transaction %s, which was committed", once->committed.xid);
     error_set(&error, CHXA_E_TARGET_UNSUPPORTED,
               "this INSERT looks like a repeat of %s. chxad cannot "
@@ -254,32 +254,32 @@ static void store_nothing(void *arg, const struct coord_reply *claim_ended)
     (void)claim_ended;
     if (once->unanswered.code)
         once_fail(once, once->unanswered.code, error_message(&once->unanswered));
-    else if (once->overlap == OVERLAP_ALL && once->is_alone)
+    else if (once->overlap == REPEAT_ALL && once->is_alone)
         drop_as_directly(once);
-    else if (once->overlap == OVERLAP_ALL)
+    else if (once->overlap == REPEAT_ALL)
         once_refuse(once, "a table has its rows from a direct INSERT, but its views, other shards "
                           "or other replicas may not");
-    else if (once->overlap == OVERLAP_SOME)
+    else if (once->overlap == REPEAT_SOME)
         once_refuse(once, once->token ? "a direct INSERT had its token, but the table may not have "
                                         "all of its rows"
                                       : "the table has some of its rows from a direct INSERT");
     else if (once->token)
         once_refuse(once, "its token has reached this table or its views before, under another "
                           "table's name or through another node");
-    else if (once->overlap == OVERLAP_ITSELF)
+    else if (once->overlap == REPEAT_ITSELF)
         once_refuse(once, "its rows make several equal parts, of which ClickHouse keeps one");
     else
         once_refuse(once, "the table has an equal part from another batch, another user or a "
                           "direct INSERT");
 }
 
-static void overlap_found(void *arg, int code, const struct error *error, enum overlap found)
+static void overlap_found(void *arg, int code, const struct error *error, enum partial_repeat found)
 {
     struct once *once = arg;
     once->overlap = found;
     if (code)
         error_set(&once->unanswered, code, "%s", error_message(error));
-    if (code == 0 && found == OVERLAP_NONE)
+    if (code == 0 && found == REPEAT_NONE)
         commit(once->coord, once->caller, once->own.xid, once->claim ? committed : once_end, once);
     else if (once->claim)
         finish(once, once->claim, TXN_COMMIT, NULL, store_nothing);
@@ -289,10 +289,10 @@ static void overlap_found(void *arg, int code, const struct error *error, enum o
 
 static void find_overlap(struct once *once)
 {
-    const struct overlap_question question = {once->own.xid, once->token, once->is_async,
-                                              once->scope == DEDUP_VIEWS_TOO,
-                                              *once->sent ? once->sent : NULL};
-    overlap_find(once->coord, &question, overlap_found, once);
+    const struct partial_repeat_question question = {once->own.xid, once->token, once->is_async,
+                                                     once->scope == DEDUP_VIEWS_TOO,
+                                                     *once->sent ? once->sent : NULL};
+    partial_repeat_find(once->coord, &question, overlap_found, once);
 }
 
 static void claimed(void *arg, const struct coord_reply *reply)
@@ -333,7 +333,7 @@ static void dropped(void *arg, const struct coord_reply *reply)
     struct once *once = arg;
     (void)reply;
     log_info("a repeated INSERT is not stored again", "xid=%s earlier=%s", once->own.xid,
-             once->overlap == OVERLAP_ALL ? "direct" : once->committed.xid);
+             once->overlap == REPEAT_ALL ? "direct" : once->committed.xid);
     coord_forget(once->coord, once->caller, once->own.xid, succeed, once);
 }
 
@@ -417,14 +417,14 @@ static void router_loaded(void *arg, int code, struct error *error, struct ch_ta
 }
 
 /* We see no window of another shard, so only the end of all its rows frees an equal batch. */
-static void shards_judged(void *arg, int code, struct error *error, enum rerun_verdict verdict)
+static void shards_judged(void *arg, int code, struct error *error, enum reused_id_verdict verdict)
 {
     struct once *once = arg;
     if (code)
         once_fail(once, code, error_message(error));
-    else if (verdict == RERUN_NEW)
+    else if (verdict == REUSED_NEW)
         claim_anew(once);
-    else if (verdict == RERUN_SPLIT && once->view_has_window && !once->selects)
+    else if (verdict == REUSED_SPLIT && once->view_has_window && !once->selects)
         once_refuse(once, "its views' tables may still have the earlier rows");
     else if (once->router.table)
         table_cache_load(once->coord->tables, &once->coord->caps, TABLE_KNOWN,
@@ -435,11 +435,11 @@ static void shards_judged(void *arg, int code, struct error *error, enum rerun_v
 
 static void judge_shards(struct once *once, const struct chxa_record *earlier)
 {
-    const struct rerun_question question = {
+    const struct reused_id_question question = {
         .record = earlier,
         .note = earlier->meta ? NULL : json_object_get(once->earlier, "note"),
         .repeat = once->own.xid};
-    rerun_judge(once->coord, &question, shards_judged, once);
+    reused_id_judge(once->coord, &question, shards_judged, once);
 }
 
 static bool is_earlier(const struct once *once, const struct chxa_record *record)
@@ -518,7 +518,7 @@ static void find_claim(struct once *once)
     hash_final(once->rows, digest);
     once->rows = NULL;
     once->claim = mem_printf("rows:%s", digest);
-    TAILQ_INSERT_TAIL(&once->coord->sessions->onces, once, link);
+    TAILQ_INSERT_TAIL(&once->coord->dedup->batches, once, link);
     if (first_of(once->coord, once->claim) == once)
         coord_get(once->coord, once->claim, claim_read, once);
 }
@@ -705,20 +705,26 @@ static json_int_t sum_of_views(const struct chxa_record *record)
     return (json_int_t)(sum >> 1U);
 }
 
+void dedup_open(struct coord *coord)
+{
+    coord->dedup = mem_alloc(sizeof *coord->dedup);
+    TAILQ_INIT(&coord->dedup->batches);
+}
+
 /* The write's own fingerprint has a random key. */
-struct hash *once_hash_new(const struct config *config)
+struct hash *retried_batch_hash_new(const struct config *config)
 {
     return config->implicit_deduplication ? hash_new() : NULL;
 }
 
 /* The claims of its parts need their block numbers. */
-const char *once_meta(const struct config *config)
+const char *retried_batch_meta(const struct config *config)
 {
-    return config->implicit_deduplication ? rerun_meta : NULL;
+    return config->implicit_deduplication ? reused_id_meta : NULL;
 }
 
-void once_commit(struct coord *coord, const struct dedup_insert *insert, struct hash *sent,
-                 const struct chxa_record *record, coord_cb *done, void *arg)
+void retried_batch_commit(struct coord *coord, const struct dedup_insert *insert, struct hash *sent,
+                          const struct chxa_record *record, coord_cb *done, void *arg)
 {
     const char *token = insert->setting(insert->arg, INSERT_TOKEN);
     const struct chxa_write *filled = first_filled(record);

@@ -8,8 +8,8 @@
  *
  * Threads: the loop's. A callback may be called at once. An error is worth a retry.
  */
-#ifndef CHXA_OP_SESSION_PART_CLAIMS_H
-#define CHXA_OP_SESSION_PART_CLAIMS_H
+#ifndef CHXA_OP_DEDUP_PART_CLAIMS_H
+#define CHXA_OP_DEDUP_PART_CLAIMS_H
 
 #include "base/hash.h"
 #include "op/coord.h"

@@ -8,8 +8,8 @@
  *
  * Threads: the loop's.
  */
-#ifndef CHXA_OP_SESSION_PART_FATE_H
-#define CHXA_OP_SESSION_PART_FATE_H
+#ifndef CHXA_OP_DEDUP_PART_FATE_H
+#define CHXA_OP_DEDUP_PART_FATE_H
 
 #include "tables/table.h"
 

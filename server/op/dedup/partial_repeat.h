@@ -1,0 +1,54 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Tells whether ClickHouse would drop some of the parts that an implicit transaction has staged,
+ * although no equal batch came through us before (retried_batch.h).
+ *
+ *   the INSERT has   we look at
+ *   no token         the block ids of its table (block_ids.h), and then for twins (equal_parts.h)
+ *   a token          the same
+ *
+ * If its table does not deduplicate, its views may. Without a token, ClickHouse knows their parts by
+ * the block as it was sent, so there we can only look for twins that came through us.
+ *
+ * Each node that has a branch looks at its own shard (partial_repeat_nodes.c).
+ *
+ * Threads: the loop's. The callback may be called at once.
+ */
+#ifndef CHXA_OP_DEDUP_PARTIAL_REPEAT_H
+#define CHXA_OP_DEDUP_PARTIAL_REPEAT_H
+
+#include "op/coord.h"
+
+enum partial_repeat {
+    REPEAT_NONE,
+    REPEAT_ALL,        /* a direct INSERT has left all parts of one table, with all their rows */
+    REPEAT_SOME,       /* … or only some */
+    REPEAT_EQUAL_PART, /* another INSERT has left an equal part */
+    REPEAT_ITSELF,     /* two of the staged parts are equal */
+    REPEAT_N_KINDS
+};
+
+/* The texts live until done. */
+struct partial_repeat_question {
+    const char *xid;   /* the open root or branch that this process has staged the parts in */
+    const char *token; /* or NULL */
+    bool is_async;     /* as in dedup_scope_cb */
+    bool with_views;   /* DEDUP_VIEWS_TOO */
+    const char *sent;  /* a hash of its statement and data; NULL: not known */
+};
+
+/* An error is worth a retry. */
+typedef void partial_repeat_cb(void *arg, int code, const struct error *error,
+                               enum partial_repeat found);
+/* xid is a root's. The question is copied. */
+void partial_repeat_find(struct coord *coord, const struct partial_repeat_question *question,
+                         partial_repeat_cb *done, void *arg);
+/* The same without asking other nodes. */
+void partial_repeat_find_here(struct coord *coord, const struct partial_repeat_question *question,
+                              partial_repeat_cb *done, void *arg);
+/* Answers the request of a root's node. The body lives until done. */
+void partial_repeat_answer(struct coord *coord, const char *xid, const json_t *body,
+                           partial_repeat_cb *done, void *arg);
+const char *partial_repeat_name(enum partial_repeat found);
+
+#endif
