@@ -57,7 +57,7 @@ static struct binding *binding_new(struct coord_sessions *sessions, const char *
     return binding;
 }
 
-/* It must be in no list. */
+/* Removes the binding from the tree, and frees it. It must be in no list. */
 static void binding_free(struct coord_sessions *sessions, struct binding *binding)
 {
     tdelete(binding, &sessions->by_key, compare_keys);
@@ -70,6 +70,7 @@ static void binding_free(struct coord_sessions *sessions, struct binding *bindin
     free(binding);
 }
 
+/* True if the binding is kept only to answer a repeated COMMIT. */
 static bool rests(const struct binding *binding)
 {
     return binding->state == SQL_COMMITTED && binding->n_turns == 0;
@@ -82,6 +83,7 @@ static void forget_commit(struct coord_sessions *sessions, struct binding *bindi
     binding_free(sessions, binding);
 }
 
+/* Counts one more turn that uses the binding, and returns it. */
 static struct binding *binding_hold(struct coord_sessions *sessions, struct binding *binding)
 {
     if (rests(binding)) {
@@ -94,6 +96,8 @@ static struct binding *binding_hold(struct coord_sessions *sessions, struct bind
     return binding;
 }
 
+/* Counts one turn less. After the last, a free session is forgotten, and a committed one is kept
+ * for a repeated COMMIT. */
 static void binding_release(struct coord_sessions *sessions, struct binding *binding)
 {
     if (--binding->n_turns || sql_state_is_bound(binding->state))
@@ -135,7 +139,7 @@ void binding_set_state(struct coord *coord, struct binding *binding, enum sql_st
     mem_replace(&binding->token, NULL);
 }
 
-/* How long it stays bound without use. */
+/* Returns how long the session stays bound without use. */
 static uint64_t lifetime_ms(const struct config *config, const struct binding *binding)
 {
     return binding->is_orphan ? config->idle_timeout_ms : config->retention_ms;
@@ -278,8 +282,9 @@ void sql_turn_staged(struct sql_turn *turn, bool overwrites)
 
 /* ---- after a restart ---- */
 
-/* The file is as old as the BEGIN, and its transaction may have run for long. A script also needs
- * time to find the node again, whatever the wall clock says. */
+/* Returns how long a restored session stays bound. Its marker is as old as the BEGIN, and the
+ * transaction may have run for long. A script also needs time to find the node again, whatever the
+ * wall clock says. */
 static uint64_t time_left_ms(const struct config *config, const struct session_marker *marker)
 {
     if (marker->address)
@@ -291,6 +296,7 @@ static uint64_t time_left_ms(const struct config *config, const struct session_m
     return ms < config->retention_ms ? ms : config->retention_ms;
 }
 
+/* Makes a binding for each marker whose session has none. */
 static void take_markers(struct coord *coord, const struct session_markers *markers)
 {
     for (size_t i = 0; i < markers->n_items; i++) {
@@ -344,7 +350,8 @@ size_t bindings_abort_open(struct coord *coord)
 
 /* ---- before recovery ---- */
 
-/* The proxy works without the store, but recovery does not. This changes nothing. */
+/* Reads the markers before recovery does, because the proxy works without the store and recovery
+ * does not. It changes nothing on disk. */
 struct bindings {
     struct op op;
     char **roots;

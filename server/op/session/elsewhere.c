@@ -46,7 +46,7 @@ bool elsewhere_is_peer(const struct coord *coord, const struct store_node *node)
     return node->live && strcmp(node->name, coord->config->node) != 0;
 }
 
-/* round: NULL if nothing waits for the answer. */
+/* Sends the news to one node. round: NULL if nothing waits for the answer. */
 static void tell_node(struct coord *coord, const char *node, const struct sql_news *news,
                       struct round *round)
 {
@@ -101,6 +101,8 @@ bool sql_news_tell(struct coord *coord, const struct sql_news *news, sql_told_cb
 
 /* ---- the others ---- */
 
+/* Notes that a session has gone on at another node, and rolls back here if an INSERT has relied on
+ * the session alone. */
 static void note_move(struct coord *coord, const char *key)
 {
     struct binding *binding = binding_find(coord->sessions, key);
@@ -111,6 +113,7 @@ static void note_move(struct coord *coord, const char *key)
         binding_abort(coord, binding, "its session got a BEGIN or a ROLLBACK at another node");
 }
 
+/* Notes that another node has bound the session. */
 static void note_begin(struct coord *coord, const struct sql_news *news)
 {
     struct binding *binding = binding_find(coord->sessions, news->key);
@@ -119,6 +122,7 @@ static void note_begin(struct coord *coord, const struct sql_news *news)
     strays_note(coord->sessions, news);
 }
 
+/* Rolls back the session's transaction, because one of its INSERTs went to another node. */
 static void note_stray(struct coord *coord, const char *key)
 {
     struct binding *binding = binding_find(coord->sessions, key);

@@ -53,7 +53,8 @@ static bool is_of(const struct binding *binding, const char *login, const char *
     return strcmp(binding->user, login) == 0 && strcmp(binding->address, address) == 0;
 }
 
-/* A refused BEGIN has left no transaction, so its orphan gets an id that none has. */
+/* Returns the id by which a client frees the orphan; malloc'd. A refused BEGIN has left no
+ * transaction, so its orphan gets an id that none has. */
 static char *orphan_id(const struct binding *binding)
 {
     return binding->xid ? mem_strdup(binding->xid) : mem_printf("refused:%.16s", binding->key);
@@ -84,6 +85,7 @@ uint64_t sql_orphans_count(const struct coord *coord)
     return coord->sessions->n_orphans_ever;
 }
 
+/* Stops counting the session as an orphan, and frees it if nothing else will. */
 static void release(struct coord *coord, struct binding *binding)
 {
     orphan_set(coord->sessions, binding, false);

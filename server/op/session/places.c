@@ -19,6 +19,7 @@ static const char *user_of(const struct binding *binding)
     return binding->user ? binding->user : "";
 }
 
+/* Returns the number of the user's bound sessions. */
 static json_int_t places_of(const struct coord_sessions *sessions, const char *user)
 {
     return json_integer_value(json_object_get(sessions->places, user));
@@ -65,7 +66,8 @@ static bool is_chosen(const struct binding *binding, const struct sql_choice *ch
            (choice->key == NULL || chxa_has_prefix(binding->key, choice->key));
 }
 
-/* Its client has no reason to stop, and its next INSERT would go straight into its table. */
+/* True if the session is in use, so that an operator must not free it: its client's next INSERT
+ * would go straight into its table. */
 static bool is_active(struct coord *coord, const struct binding *binding)
 {
     return binding->n_turns || binding->is_newer ||
@@ -96,7 +98,7 @@ json_t *sql_sessions_list(struct coord *coord, const struct sql_choice *choice, 
     return json_pack("{s:o, s:I}", "sessions", list, "total", (json_int_t)n);
 }
 
-/* Frees one after the other, so that their markers occupy one worker. */
+/* Frees the chosen sessions one by one, so that their markers occupy only one worker. */
 struct freeing {
     struct coord *coord;
     char **keys;

@@ -43,12 +43,13 @@ struct sql_turn {
  * store, and calls done. If that fails, every session counts as bound. */
 bool sql_sessions_load(struct coord *coord, void (*done)(void *arg), void *arg);
 
-/* session_id may be NULL. */
+/* Starts a request's turn. session_id may be NULL. */
 void sql_turn_open(struct sql_turn *turn, struct coord *coord, const struct access_caller *caller,
                    const char *session_id);
 /* Locks a bound session. Call it once the caller is logged in. */
 void sql_turn_take(struct sql_turn *turn);
-/* Touches only memory. Calling it again is harmless. */
+/* Ends the turn, and unlocks its session. It touches only memory, and calling it again is
+ * harmless. */
 void sql_turn_leave(struct sql_turn *turn);
 
 struct sql_request {
@@ -76,15 +77,17 @@ struct sql_reply {
 /* The reply is valid during the call. */
 typedef void sql_cb(void *arg, const struct sql_reply *reply);
 
-/* Returns true, without calling done, for a read that may pass. The request is copied. */
+/* Runs a statement by the rules of its session. Returns true, without calling done, for a read that
+ * may pass. The request is copied. */
 bool sql_turn_run(struct sql_turn *turn, const struct sql_request *asked, sql_cb *done, void *arg);
 /* True if the session's transaction is open, and batches its writes. */
 bool sql_turn_batches(const struct sql_turn *turn);
 /* Lets ClickHouse finish those batches now, because a commit is about to follow. */
 void sql_turn_end_batches(const struct sql_turn *turn);
-/* After SQL_STAGE: the transaction has one more write. */
+/* Counts a write that has succeeded after SQL_STAGE. */
 void sql_turn_staged(struct sql_turn *turn, bool overwrites);
-/* The request of a turn that was taken has failed, and was not a read. The reply has that error. */
+/* Fails the session's transaction, because a request that was not a read has failed. The turn must
+ * have been taken. The reply has that error. */
 void sql_turn_fail(struct sql_turn *turn, const struct error *error, sql_cb *done, void *arg);
 
 /* ---- native connections ----
@@ -97,22 +100,25 @@ void sql_turn_fail(struct sql_turn *turn, const struct error *error, sql_cb *don
  * ROLLBACK or a BEGIN speaks only for its own connection, which *disowns* the orphans so far.
  */
 
-/* The connection is ending. If the session is bound, it becomes an orphan. */
+/* Makes a bound session an orphan, because its connection is ending. */
 void sql_session_lose(struct coord *coord, const struct access_caller *caller,
                       const char *session_id);
-/* The session's connection has closed. Rolls back its transaction, unless that is prepared or got its
- * COMMIT, and frees the session, unless it is an orphan. No statement of it may be running. */
+/* Cleans up after the session's connection has closed: rolls back its transaction, unless that is
+ * prepared or got its COMMIT, and frees the session, unless it is an orphan. No statement of it may
+ * be running. */
 void sql_session_close(struct coord *coord, const struct access_caller *caller,
                        const char *session_id);
-/* The orphans that there have been. */
+/* Returns how many orphans there have been since the start. */
 uint64_t sql_orphans_count(const struct coord *coord);
-/* WRONG_STATE: the caller may be the client of an orphan after the first n_disowned. */
+/* Checks that an implicit INSERT may run. WRONG_STATE: the caller may be the client of an orphan
+ * after the first n_disowned. */
 int sql_orphans_check(const struct coord *coord, const char *login, const char *address,
                       uint64_t n_disowned, struct error *error);
 /* Frees the caller's orphan with the id in that error, if there is one. True if it had no transaction, so that
  * nothing is left to roll back. */
 bool sql_orphan_free(struct coord *coord, const struct access_caller *caller, const char *id);
-/* A BEGIN has succeeded. It counts as the retry of the caller's refused ones, whose clients got an error. */
+/* Frees the caller's orphans whose BEGIN was refused. Call it after a BEGIN has succeeded: that
+ * counts as their retry, since their clients got an error. */
 void sql_orphans_free_refused(struct coord *coord, const char *login, const char *address);
 
 /* ---- other nodes ----
@@ -147,9 +153,10 @@ struct sql_news {
 };
 /* refusal: that of a node, or NULL. A node that does not answer is only a warning. */
 typedef void sql_told_cb(void *arg, const struct error *refusal);
-/* Only with forward = true. Returns true, without calling done, if there is nobody to tell. The news
- * is copied. */
+/* Sends the news to the other live nodes, if forward = true. Returns true, without calling done, if
+ * there is nobody to tell. The news is copied. */
 bool sql_news_tell(struct coord *coord, const struct sql_news *news, sql_told_cb *done, void *arg);
+/* Acts on the news from another node. */
 int sql_news_take(struct coord *coord, const struct sql_news *news, struct error *error);
 
 /* A statement *strays* if its session is bound at another node, and not at this one. */
@@ -174,10 +181,11 @@ struct sql_choice {
     const char *user; /* "": it is not known */
     const char *key;  /* or its beginning */
 };
-/* As openapi.yaml describes it, oldest first. */
+/* Lists the chosen sessions as openapi.yaml describes it, oldest first. */
 json_t *sql_sessions_list(struct coord *coord, const struct sql_choice *choice, size_t limit);
-/* Keeps those with a running statement or an open transaction. done may be called at once. */
 typedef void sql_freed_cb(void *arg, size_t n_freed, size_t n_kept);
+/* Frees the chosen sessions, except those with a running statement or an open transaction. done may
+ * be called at once. */
 void sql_sessions_free(struct coord *coord, const struct sql_choice *choice, sql_freed_cb *done,
                        void *arg);
 

@@ -65,7 +65,7 @@ struct binding *binding_find(const struct coord_sessions *sessions, const char *
 void sql_turn_bind(struct sql_turn *turn);
 /* Gives the turn the lock of its binding, which is not locked. */
 void sql_turn_lock(struct sql_turn *turn);
-/* The one setter of a binding's state. */
+/* Changes a binding's state. Nothing else may. */
 void binding_set_state(struct coord *coord, struct binding *binding, enum sql_state state);
 /* Returns its transaction if that is open, else NULL. */
 struct txn *binding_txn(struct coord *coord, const struct binding *binding);
@@ -86,20 +86,23 @@ void binding_expire(struct coord *coord, struct binding *binding, void (*done)(v
 
 /* True if the node is another one, and can be asked. */
 bool elsewhere_is_peer(const struct coord *coord, const struct store_node *node);
-/* Tells all the news at once, as sql_news_tell does, whatever forward is. With done NULL, nothing
- * waits. Otherwise *ret_missed is set if a running node may not have got them. */
+/* Sends all the news to the other nodes, as sql_news_tell does, but even without forward = true.
+ * With done NULL, nothing waits. Otherwise *ret_missed is set if a running node may not have got
+ * them. */
 bool elsewhere_tell(struct coord *coord, const struct sql_news *news, size_t n_news,
                     bool *ret_missed, sql_told_cb *done, void *arg);
 
 /* ---- strays.c ---- */
 
+/* Notes that a session is bound at another node. */
 void strays_note(struct coord_sessions *sessions, const struct sql_news *bound);
 void strays_forget(struct coord_sessions *sessions, const struct sql_news *freed);
 
 /* ---- places.c ---- */
 
-/* BUSY: a limit is reached. */
+/* Checks that the binding's user may bind one more session. BUSY: a limit is reached. */
 int place_check(const struct coord *coord, const struct binding *binding, struct error *error);
+/* Makes the binding count against the limits, or no longer. */
 void place_set(struct coord_sessions *sessions, struct binding *binding, bool has_place);
 void places_collect_metrics(void *coord);
 

@@ -53,6 +53,7 @@ static struct sql_ruling refuse(enum sql_state state, enum sql_refusal refusal)
     return (struct sql_ruling){state, SQL_ANSWER, refusal};
 }
 
+/* Refuses the statement, and first rolls back the transaction if that is still open. */
 static struct sql_ruling undo(enum sql_state state, enum chxa_state record,
                               enum sql_refusal refusal)
 {
@@ -60,8 +61,8 @@ static struct sql_ruling undo(enum sql_state state, enum chxa_state record,
                                refusal};
 }
 
-/* The statement is refused, so the session's transaction can never be whole. One that has got its
- * COMMIT is whole already. */
+/* Refuses the statement, and fails the session's transaction, which now lacks it. One that has got
+ * its COMMIT is whole already, and stays. */
 static struct sql_ruling fail(enum sql_state state, const struct sql_facts *facts,
                               enum sql_refusal refusal)
 {
@@ -77,7 +78,8 @@ static enum sql_refusal not_open(const struct sql_facts *facts)
 
 /* ---- FREE and REFUSED ---- */
 
-/* The session is bound before the begin, which may fail: a script must not go on without it. */
+/* Rules on a BEGIN. It binds the session even if it fails, because a script must not go on without
+ * its transaction. */
 static struct sql_ruling decide_begin(const struct sql_facts *facts)
 {
     enum sql_state state = facts->has_session ? SQL_REFUSED : SQL_FREE;
@@ -90,7 +92,7 @@ static struct sql_ruling decide_begin(const struct sql_facts *facts)
     return facts->is_unread ? refuse(state, SQL_CAUSE) : act(state, SQL_BEGIN);
 }
 
-/* COMMIT PREPARED and ROLLBACK PREPARED, which leave the session as it is. */
+/* Rules on COMMIT PREPARED and ROLLBACK PREPARED, which leave the session as it is. */
 static struct sql_ruling decide_named(enum sql_state state, const struct sql_facts *facts)
 {
     if (facts->is_unread)
@@ -102,7 +104,8 @@ static struct sql_ruling decide_named(enum sql_state state, const struct sql_fac
     return act(state, SQL_COMMIT);
 }
 
-/* A COMMIT or ROLLBACK that is sent again may reach a node that never knew its session. */
+/* Rules on a statement that names a transaction in a free session. A COMMIT or ROLLBACK that is
+ * sent again may reach a node that never knew its session. */
 static struct sql_ruling decide_ended(const struct sql_facts *facts)
 {
     bool is_aborted = facts->record == CHXA_ABORTING || facts->record == CHXA_ABORTED;
@@ -160,7 +163,7 @@ static struct sql_ruling decide_refused(const struct sql_facts *facts)
 
 /* ---- a session with a transaction ---- */
 
-/* action: SQL_PREPARE or SQL_COMMIT. */
+/* Rules on a COMMIT or PREPARE of the session's transaction. action: SQL_COMMIT or SQL_PREPARE. */
 static struct sql_ruling decide_promise(enum sql_state state, const struct sql_facts *facts,
                                         enum sql_action action)
 {

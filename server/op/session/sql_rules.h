@@ -108,8 +108,10 @@ enum sql_subject sql_rules_subject(enum sql_state state, enum txn_verb verb);
 bool sql_rules_may_repeat(enum sql_state state, const struct sql_facts *facts);
 /* True if the statement stops a running one, and waits for it instead of being refused. */
 bool sql_rules_interrupts(const struct sql_facts *facts);
+/* Returns what the statement does in a session of that state. */
 struct sql_ruling sql_rules_decide(enum sql_state state, const struct sql_facts *facts);
-/* done: the ruling whose action has ended. record: the transaction's state afterwards. */
+/* Returns the ruling that follows an action. done: the ruling whose action has ended. record: the
+ * transaction's state afterwards. */
 struct sql_ruling sql_rules_conclude(struct sql_ruling done, enum sql_outcome outcome,
                                      enum chxa_state record);
 /* True if the end of the session, such as a closed connection, rolls back its transaction. */

@@ -115,7 +115,8 @@ static struct statement *statement_new(struct sql_turn *turn, sql_cb *done, void
     return statement;
 }
 
-/* A BEGIN that gets no place fails, and binds its session only in memory. */
+/* Counts the session of a BEGIN against the limits. Beyond them the BEGIN fails, and binds its
+ * session only in memory. */
 static void ask_for_place(struct statement *statement, const struct sql_request *request)
 {
     struct coord *coord = statement->turn->coord;
@@ -199,6 +200,7 @@ void statement_free_session(struct sql_turn *turn, sql_cb *done, void *arg)
     op_start(&statement->op, &statement_kind, turn->coord, NULL, statement_mark);
 }
 
+/* Gives the session the ruling's state, and goes to the step that does its action. */
 static void follow(struct statement *statement, struct sql_ruling ruling)
 {
     struct binding *binding = statement->turn->binding;
@@ -223,6 +225,7 @@ static void follow(struct statement *statement, struct sql_ruling ruling)
 
 /* ---- ask ---- */
 
+/* True if the statement may be meant for ClickHouse's own transactions. */
 static bool may_be_clickhouses(const struct statement *statement)
 {
     const struct sql_request *request = &statement->request;
@@ -279,7 +282,8 @@ static struct sql_news move_of(const struct statement *statement)
     return (struct sql_news){0};
 }
 
-/* Even a BEGIN that is about to be refused binds its session, so the other nodes must know of it. */
+/* Returns the news that the session is bound here, with a new token. The other nodes must know that
+ * even if the BEGIN is about to be refused. */
 static struct sql_news bind_elsewhere(const struct sql_turn *turn)
 {
     struct binding *binding = turn->binding;
@@ -320,7 +324,8 @@ static void statement_tell(struct op *op)
 
 /* ---- read ---- */
 
-/* Returns the subject's state. An xid that was forgotten may stand for another transaction now. */
+/* Notes the record of the statement's transaction, and returns its state. UNKNOWN if the xid was
+ * forgotten, and stands for another transaction now. */
 static enum chxa_state take_record(struct statement *statement, const struct chxa_record *record)
 {
     if (record == NULL || (statement->created_ms && statement->created_ms != record->created_ms))
@@ -461,7 +466,8 @@ static void begun(void *arg, const struct coord_reply *reply)
     conclude(statement, statement->op.error.code ? SQL_NOT_DONE : SQL_DONE, record);
 }
 
-/* A node that has begun to stop, or has lost its store, takes no request. */
+/* Ends the statement and returns true if the node takes no requests, because it has begun to stop
+ * or has lost its store. */
 static bool is_held_up(struct statement *statement)
 {
     const char *not_ready = statement->op.coord->not_ready;
@@ -514,7 +520,8 @@ static void ended(void *arg, const struct coord_reply *reply)
     conclude(statement, is_unsure ? SQL_UNSURE : code ? SQL_NOT_DONE : SQL_DONE, record);
 }
 
-/* Every user can read it, so it has no text of the statement or its rows. */
+/* Returns the reason to store with the rollback (malloc'd), or NULL if the client asked for it.
+ * Every user can read it, so it has no text of the statement or its rows. */
 static char *rollback_reason(const struct statement *statement)
 {
     if (statement->ruling.refusal == SQL_ACCEPTED)
@@ -645,6 +652,7 @@ static const struct {
     "BEGIN needs the setting or query parameter chxa_txn_required = 1 in each statement, because " \
     "a client that reconnects would commit its INSERTs one by one (implicit_transactions = true)"
 
+/* True if the statement's error already ends with the transaction's state. */
 static bool ends_with_state(const struct statement *statement)
 {
     const char *found = statement->state_text

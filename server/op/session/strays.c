@@ -43,7 +43,8 @@ void strays_note(struct coord_sessions *sessions, const struct sql_news *bound)
         json_object_del(strays, json_object_iter_key(json_object_iter(strays)));
 }
 
-/* The token tells whether a later BEGIN has overtaken this news. */
+/* Removes the note that the news is about, unless a later BEGIN, with another token, has overtaken
+ * it. Without a token, removes all notes of the session. */
 void strays_forget(struct coord_sessions *sessions, const struct sql_news *freed)
 {
     json_t *nodes = json_object_get(sessions->strays, freed->key);
@@ -79,6 +80,7 @@ struct question {
     char *node, *token; /* of the session's note when we asked; the token may be NULL */
 };
 
+/* Updates our notes from a node's list of its bound sessions. */
 static void take_list(const struct question *question, const json_t *body)
 {
     struct coord_sessions *sessions = question->check->coord->sessions;
