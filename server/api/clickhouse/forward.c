@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "base/metrics.h"
+#include "ch/ch_codes.h"
 #include "http/reply.h"
 #include "sql/insert_head.h"
 
@@ -13,9 +14,15 @@
 #include <string.h>
 #include <strings.h>
 
-#define CH_READONLY "164"
-/* What ClickHouse says to a BEGIN: not implemented, a syntax error, or an unknown setting. */
-#define CH_REFUSES_BEGIN "48 62 115"
+/* True if ClickHouse's exception is one that we answer ourselves: its refusal of a BEGIN, or of a
+ * change under our readonly. */
+static bool is_ours_to_answer(const struct proxy *proxy, long ch_code)
+{
+    if (proxy->may_begin)
+        return ch_code == CH_NOT_IMPLEMENTED || ch_code == CH_SYNTAX_ERROR ||
+               ch_code == CH_UNKNOWN_SETTING;
+    return ch_code == CH_READONLY;
+}
 
 static void answer_drained(struct http_request *request, void *arg)
 {
@@ -44,8 +51,7 @@ static void answer_head(void *arg, int status, const struct ch_param *from, size
     session_turn_answered(&proxy->turn, status == 200);
     for (size_t i = 0; (proxy->reads_only || proxy->may_begin) && i < n_from; i++)
         if (strcasecmp(from[i].name, "X-ClickHouse-Exception-Code") == 0)
-            proxy->is_stopped = chxa_has_word(proxy->may_begin ? CH_REFUSES_BEGIN : CH_READONLY,
-                                              from[i].value, strncmp);
+            proxy->is_stopped = is_ours_to_answer(proxy, strtol(from[i].value, NULL, 10));
     if (proxy->is_stopped)
         return;
     /* Without a last chunk to wait for, the client's next statement may come before answer_end. */
