@@ -2,12 +2,12 @@
  *
  * See scratch.h. The states of a table, or of a whole mirror:
  *
- *   CREATING ──> IDLE <──> LENT
+ *   CREATING <─> IDLE <──> LENT
  *      │           │         │
  *      └───────────┴─────────┴────> RETIRED <──> DROPPING ──> gone
  *
- * CREATING: mirror.c. RETIRED: until its query is gone from system.processes. A new inbox
- * skips IDLE: it is made for the borrower that found none.
+ * CREATING: mirror.c, and again while its grants are checked. RETIRED: until its query is gone from
+ * system.processes. A new inbox skips IDLE: it is made for the borrower that found none.
  *
  * Each step starts the next step, or calls entry_retire or entry_free; then it calls step_ended. An
  * unknown outcome always leads to entry_retire, so a statement that still runs can only affect a
@@ -23,6 +23,7 @@
 #include "ch/ch_ask.h"
 #include "ch/ch_codes.h"
 #include "scratch/mirror.h"
+#include "sql/sql.h"
 
 #include <assert.h>
 #include <inttypes.h>
@@ -37,6 +38,8 @@
 #define RETRY_MS_MAX  30000u
 #define BOUND_IDLE_MS 1000u
 #define UNBIND_MS     2000u
+#define PAUSE_MS      5000u
+#define BULKY_BYTES   (256u << 20)
 
 enum entry_state { ENTRY_CREATING, ENTRY_IDLE, ENTRY_LENT, ENTRY_RETIRED, ENTRY_DROPPING };
 
@@ -52,6 +55,7 @@ struct entry {
     enum entry_state state;
     uint64_t since_ms;  /* when it entered the state */
     bool has_successor; /* its replacement has been started */
+    bool was_used;      /* since its grants were last checked */
     bool promised;      /* in grow: reserved for a borrower, or unavailable */
     size_t n_dropped;   /* DROP statements completed */
     const void *asker;  /* of scratch_unbind, who waits for the DROP; only compared */
@@ -393,6 +397,7 @@ static struct entry *entry_create(struct scratch_pool *pool, struct view_graph *
 static void entry_lend(struct entry *entry, struct borrower *borrower)
 {
     entry_set_state(entry, ENTRY_LENT);
+    entry->was_used = true;
     view_graph_replace(&entry->graph, borrower->graph); /* it may name a newer table's folder */
     for (size_t i = 0; i < entry->graph->n_tables; i++)
         entry->tables[i].schema = entry->graph->tables[i].schema;
@@ -728,15 +733,66 @@ static bool has_expired(const struct entry *entry, uint64_t now)
            (entry->tables[0].binds && idle_ms >= BOUND_IDLE_MS);
 }
 
+/* Lends the table again, or retires it: the next write then makes a copy, and reports what is missing. */
+static void grants_checked(void *arg, const struct ch_answer *answer)
+{
+    struct entry *entry = arg;
+    struct scratch_pool *pool = entry->pool;
+    entry->request = NULL;
+    if (ch_grants(answer) && !pool->closing) {
+        entry_set_state(entry, ENTRY_IDLE);
+        entry->since_ms -= PAUSE_MS;
+    } else {
+        entry_retire(entry, NULL);
+    }
+    step_ended(pool);
+}
+
+/* Asks whether the account may still insert into the originals, which a commit needs. */
+static void check_grants(struct entry *entry)
+{
+    struct buf grants = {0};
+    entry->was_used = false;
+    for (size_t i = 0; entry->pool->caps->asks_grants && i < entry->graph->n_tables; i++) {
+        const struct ch_table *table = &entry->graph->tables[i];
+        if (table->n_disks)
+            sql_put(&grants, "%sINSERT ON %t", grants.len ? ", " : "", table->database,
+                    table->table);
+    }
+    if (grants.len == 0)
+        return;
+    entry_set_state(entry, ENTRY_CREATING);
+    entry->request =
+        ch_run(entry->pool->client, NULL, grants_checked, entry, "CHECK GRANT %b", &grants);
+}
+
+/* True if the copies may keep much disk space from being freed. A preview links a whole table, and
+ * nobody has measured the parts of an outbox or of a refused INSERT. An inbox keeps only small writes. */
+static bool is_bulky(const struct entry *entry)
+{
+    uint64_t bytes = 0;
+    for (const struct scratch *table = entry->tables;
+         table < entry->tables + entry->graph->n_tables; table++) {
+        if (table->n_staged < table->n_parts && entry->home == NULL)
+            return true;
+        bytes += table->staged_bytes;
+    }
+    return bytes > BULKY_BYTES || entry->graph->n_swaps;
+}
+
 static void tend_idle(struct entry *entry, uint64_t now)
 {
     uint64_t rows_ms = entry->pool->config.rows_idle_ms;
+    if (rows_ms > PAUSE_MS && is_bulky(entry))
+        rows_ms = PAUSE_MS;
     bool is_stale = rows_ms && now - entry->since_ms >= rows_ms;
     if (has_expired(entry, now) || (is_stale && entry->home)) {
         entry_drop(entry);
     } else if (is_stale && has_more_parts(entry, 0)) {
         make_successor(entry->pool, entry);
         entry_drop(entry);
+    } else if (entry->was_used && now - entry->since_ms >= PAUSE_MS) {
+        check_grants(entry);
     }
 }
 

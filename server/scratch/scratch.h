@@ -25,7 +25,10 @@
  * needs no query. A table with more than parts_max parts is dropped; its replacement is created in
  * advance. With tables_max tables, an acquire waits up to timeout_ms for a release, then gets BUSY.
  * An idle table is dropped after idle_ms, or (longest idle first) when another target needs room.
- * One with rows is replaced after rows_idle_ms, so that a quiet server holds none of ours.
+ * One with rows is replaced after rows_idle_ms, so that a quiet server holds none of ours. That is
+ * longer than a usual checkpoint interval, so two things come sooner, after a pause of five seconds:
+ * a table that holds much disk space is replaced, and the account's grants on the originals of any
+ * other are checked again, as they would be for a new copy.
  *
  * A copy binds if it names a dictionary, a Join or a Set table: ClickHouse then refuses to drop
  * these, or their database. Such a copy stays idle only for a second, which serves a stream of

@@ -21,8 +21,9 @@ struct scratch {
     int64_t metadata_version; /* the target's, when it had this structure */
     struct part_entry last;   /* the part with the highest block; no name: no parts yet */
     size_t n_parts;           /* created so far */
-    struct part_watch *watch; /* NULL until its first write */
-    char *holds;              /* of a preview: a line for each thing that it was given; or NULL */
+    uint64_t n_staged, staged_bytes; /* of those parts; the borrower counts them */
+    struct part_watch *watch;        /* NULL until its first write */
+    char *holds; /* of a preview: a line for each thing that it was given; or NULL */
 };
 
 /* True if any pool, past or present, may have made a table of that name. Pure. */

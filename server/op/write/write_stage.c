@@ -214,6 +214,8 @@ static int link_table(struct coord_write *write, const struct filled *filled, st
     int code = scratch_list(scratch, &fresh, error);
     if (code == 0)
         code = link_parts(write, filled, &fresh, error);
+    scratch->n_staged += filled->entry->n_parts;
+    scratch->staged_bytes += filled->entry->bytes;
     /* A part that has moved may have lost files while they were being linked. */
     for (size_t i = 0; i < fresh.n_entries && code == 0; i++)
         if (!part_stands(&fresh.entries[i], scratch->paths))
