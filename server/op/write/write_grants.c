@@ -223,12 +223,25 @@ static void roles_told(void *arg, const struct ch_answer *answer)
         audit_end(audit, NULL);
 }
 
+/* Returns the roles that this write has read with its rules, or NULL. Kept ones will not do, or a REVOKE
+ * would take twice access_cache_ms. */
+static json_t *roles_just_read(const struct coord_write *write)
+{
+    json_t *roles = json_array_get(write->rules, RULES_ROLES);
+    bool are_old =
+        write->has_old_rules || json_is_true(json_array_get(write->rules, RULES_ARE_KEPT));
+    return json_is_array(roles) && !are_old ? roles : NULL;
+}
+
 static void grants_told(void *arg, const struct ch_answer *answer)
 {
     struct audit *audit = arg;
+    json_t *roles = roles_just_read(audit->write);
     audit->grants.rows = json_incref(answer->rows);
     if (answer->code)
         roles_told(audit, answer);
+    else if (roles)
+        roles_told(audit, &(struct ch_answer){.rows = roles});
     else
         view_rules_ask(audit->write->op.coord->client, RULES_ROLES, roles_told, audit);
 }

@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "ch/ch_ask.h"
 #include "ch/ch_codes.h"
+#include "ch/ch_shared.h"
 #include "proto/member.h"
 #include "scratch/readers/policy_files.h"
 
@@ -40,6 +41,12 @@ static const char *const queries[] = {
 };
 #define N_QUERIES (sizeof queries / sizeof *queries)
 
+/* Asks for two parts in one request. Each row has its part, and then the columns of both. */
+#define ROLES_AND_PROFILES                                                                         \
+    "SELECT 'role', *, 0, [], [], '' FROM (%s) UNION ALL SELECT 'profile', NULL, NULL, '', 0, * "  \
+    "FROM (%s)"
+#define COLUMNS_OF_EACH 4U
+
 struct rules_load {
     struct ch_client *client;
     struct view_graph *graph;
@@ -50,6 +57,7 @@ struct rules_load {
     struct view_rules_wants wants;
     struct view_rules_kept *kept;
     uint64_t asked_ms, n_drops; /* when that part was asked for */
+    bool with_profiles;         /* it is RULES_ROLES, and that query has the profiles too */
     bool is_hidden;
     uv_work_t work;
     struct policy_files files;
@@ -147,13 +155,13 @@ static bool reads_cluster_as_definer(const struct view *view)
     return false;
 }
 
-static bool is_needed(const struct rules_load *load)
+static bool is_needed(const struct rules_load *load, size_t part)
 {
     bool needs_settings = load->wants.settings_of != NULL;
     for (size_t i = 0; i < load->graph->n_views; i++)
         needs_settings = needs_settings || load->graph->views[i].definer ||
                          (reads_cluster_as_definer(&load->graph->views[i]) && has_any_filter(load));
-    switch (load->part) {
+    switch (part) {
     case RULES_POLICIES:
         return load->graph->n_views != 0;
     case RULES_ROLES:
@@ -205,7 +213,7 @@ static void files_read(uv_work_t *work, int status)
 void view_rules_ask(struct ch_client *client, enum view_rules_part part, ch_answer_cb *done,
                     void *arg)
 {
-    ch_select_tables(client, CH_JSON_ROWS(""), done, arg, "%s", queries[part]);
+    ch_select_shared(client, CH_JSON_ROWS(""), done, arg, "%s", queries[part]);
 }
 
 static ch_answer_cb answered;
@@ -256,12 +264,20 @@ static void drop_outdated(const struct rules_load *load)
     }
 }
 
+/* True if the kept rows of that part are young enough. */
+static bool is_kept(const struct rules_load *load, size_t part)
+{
+    return load->kept->rows[part] &&
+           clock_monotonic_ms() - load->kept->read_ms[part] < load->wants.age_ms;
+}
+
+/* True if the current part needs no query: the rules have it, or get it from the kept rows. */
 static bool takes_kept(struct rules_load *load)
 {
     const struct view_rules_kept *kept = load->kept;
-    if (kept->rows[load->part] == NULL ||
-        clock_monotonic_ms() - kept->read_ms[load->part] >= load->wants.age_ms ||
-        (load->part == RULES_ROLES && has_any_filter(load)))
+    if (json_is_array(json_array_get(load->rules, load->part)))
+        return true;
+    if (!is_kept(load, load->part) || (load->part == RULES_ROLES && has_any_filter(load)))
         return false;
     json_array_set(load->rules, load->part, kept->rows[load->part]);
     json_array_set_new(load->rules, RULES_ARE_KEPT, json_true());
@@ -270,18 +286,56 @@ static bool takes_kept(struct rules_load *load)
 
 static void load_next(struct rules_load *load)
 {
-    while (load->part < N_QUERIES && (load->is_hidden || !is_needed(load) || takes_kept(load)))
+    while (load->part < N_QUERIES &&
+           (load->is_hidden || !is_needed(load, load->part) || takes_kept(load)))
         load->part++;
     if (load->part < N_QUERIES) {
         load->asked_ms = clock_monotonic_ms();
         load->n_drops = load->kept->n_drops;
-        view_rules_ask(load->client, (enum view_rules_part)load->part, answered, load);
+        load->with_profiles = load->part == RULES_ROLES && is_needed(load, RULES_PROFILES) &&
+                              !is_kept(load, RULES_PROFILES);
+        if (load->with_profiles)
+            ch_select_shared(load->client, CH_JSON_ROWS("t"), answered, load, ROLES_AND_PROFILES,
+                             queries[RULES_ROLES], queries[RULES_PROFILES]);
+        else
+            view_rules_ask(load->client, (enum view_rules_part)load->part, answered, load);
     } else if (load->is_hidden || has_any_filter(load)) {
         load->work.data = load;
         uv_queue_work(ch_client_loop(load->client), &load->work, read_files, files_read);
     } else {
         load_end(load, &(struct error){0});
     }
+}
+
+/* Gives the rules the rows of a part, and keeps them for the node unless it has newer ones. */
+static void take_rows(struct rules_load *load, size_t part, json_t *rows)
+{
+    struct view_rules_kept *kept = load->kept;
+    json_array_set(load->rules, part, rows);
+    if (may_keep(part) && load->n_drops == kept->n_drops && load->asked_ms >= kept->read_ms[part]) {
+        json_decref(kept->rows[part]);
+        kept->rows[part] = json_incref(rows);
+        kept->read_ms[part] = load->asked_ms;
+    }
+}
+
+/* Splits the answer to ROLES_AND_PROFILES, and takes both parts. */
+static void take_roles_and_profiles(struct rules_load *load, const json_t *rows)
+{
+    json_t *roles = mem_made(json_array()), *profiles = mem_made(json_array()), *row;
+    size_t i;
+    json_array_foreach (rows, i, row) {
+        bool is_role = strcmp(member_at(row, 0), "role") == 0;
+        size_t first = is_role ? 1 : 1 + COLUMNS_OF_EACH;
+        json_t *own = mem_made(json_array());
+        for (size_t j = first; j < first + COLUMNS_OF_EACH; j++)
+            json_array_append(own, json_array_get(row, j));
+        json_array_append_new(is_role ? roles : profiles, own);
+    }
+    take_rows(load, RULES_ROLES, roles);
+    take_rows(load, RULES_PROFILES, profiles);
+    json_decref(roles);
+    json_decref(profiles);
 }
 
 static void answered(void *arg, const struct ch_answer *answer)
@@ -291,16 +345,12 @@ static void answered(void *arg, const struct ch_answer *answer)
         load_end(load, answer->error);
         return;
     }
-    if (answer->code == 0 && may_keep(load->part) && load->n_drops == load->kept->n_drops &&
-        load->asked_ms >= load->kept->read_ms[load->part]) {
-        json_decref(load->kept->rows[load->part]);
-        load->kept->rows[load->part] = json_incref(answer->rows);
-        load->kept->read_ms[load->part] = load->asked_ms;
-    }
     if (answer->code)
         load->is_hidden = true;
+    else if (load->with_profiles)
+        take_roles_and_profiles(load, answer->rows);
     else
-        json_array_set(load->rules, load->part++, answer->rows);
+        take_rows(load, load->part, answer->rows);
     load_next(load);
 }
 
