@@ -624,8 +624,7 @@ static void table_loaded(void *arg, int code, struct error *error, struct ch_tab
         graph_loaded(making, 0, error, now);
         view_graph_release(now);
     } else {
-        view_graph_load(params->client, params->tables, params->caps, table, params->graph,
-                        graph_loaded, making);
+        view_graph_load(params->client, params->tables, params->caps, table, graph_loaded, making);
     }
 }
 

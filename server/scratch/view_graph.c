@@ -2,7 +2,8 @@
  *
  * See view_graph.h. We walk the graph from the INSERT's table, using the answers so far. One query
  * fetches the missing entries, and the walk restarts until none are missing. Then all tables are
- * loaded together.
+ * loaded together. The first query asks for all that the table's last walk has needed, so there is
+ * seldom a second one.
  */
 #include "scratch/view_graph.h"
 
@@ -10,6 +11,7 @@
 #include "base/mem.h"
 #include "ch/ch_ask.h"
 #include "ch/ch_bytes.h"
+#include "ch/ch_shared.h"
 #include "proto/member.h"
 #include "scratch/clock_keys.h"
 #include "scratch/view_swaps.h"
@@ -46,6 +48,7 @@ struct graph_load {
     json_t *definitions;
     char **wanted; /* names to ask for: database, name, … */
     size_t n_wanted;
+    json_t *used;     /* the names that this walk has looked up: [[database, name], …] */
     json_t *patterns; /* [database or null, pattern] of names to ask for */
     size_t n_patterns_asked;
     view_graph_ask_cb *ask_far; /* or NULL */
@@ -161,10 +164,13 @@ bool view_graph_reads_from(const struct view_graph *graph, const struct view_gra
 
 static void load_end(struct graph_load *load)
 {
+    if (load->cache)
+        table_cache_relate(load->cache, &load->root, load->code ? NULL : load->used);
     load->done(load->arg, load->code, &load->error, load->code ? NULL : load->graph);
     view_graph_release(load->graph);
     json_decref(load->definitions);
     json_decref(load->patterns);
+    json_decref(load->used);
     mem_free_texts(load->wanted, load->n_wanted);
     ch_table_clear(&load->root);
     error_clear(&load->error);
@@ -197,12 +203,24 @@ static void want(struct graph_load *load, const char *database, const char *name
     load->wanted[load->n_wanted++] = mem_strdup(name);
 }
 
+/* Returns the definition that the walk needs, or NULL after adding it to the next query. */
+static const json_t *use_definition(struct graph_load *load, const char *database, const char *name)
+{
+    const json_t *definition = find_definition(load, database, name), *used;
+    size_t i;
+    if (definition == NULL)
+        want(load, database, name);
+    json_array_foreach (load->used, i, used)
+        if (strcmp(member_at(used, NAME), name) == 0 &&
+            strcmp(member_at(used, DATABASE), database) == 0)
+            return definition;
+    json_array_append_new(load->used, json_pack("[s, s]", database, name));
+    return definition;
+}
+
 static const char *find_or_want(void *arg, const char *database, const char *name)
 {
-    const json_t *definition = find_definition(arg, database, name);
-    if (definition == NULL)
-        want(arg, database, name);
-    return definition ? member_at(definition, CREATE) : "";
+    return member_at(use_definition(arg, database, name), CREATE);
 }
 
 static const char *find_uuid(void *arg, const char *database, const char *name)
@@ -470,26 +488,25 @@ static int walk(struct graph_load *load)
     view_graph_release(load->graph);
     load->graph = mem_alloc(sizeof *load->graph);
     load->graph->holders = 1;
+    json_array_clear(load->used);
     if (load->traced)
         return trace(load);
     ensure_table(load->graph, load->root.database, load->root.table);
     for (size_t i = 0; !load->skips_views && source_at(load, i, &database, &name); i++) {
-        const json_t *source = find_definition(load, database, name);
+        const json_t *source = use_definition(load, database, name);
         const json_t *fires = json_array_get(source, FIRES);
-        if (source == NULL)
-            want(load, database, name);
-        else
+        if (source)
             add_alias(load->graph, source);
         for (size_t j = 0; j < json_array_size(fires); j++) {
             const char *view_database = member_at(json_array_get(fires, j), 0);
             const char *view_name = member_at(json_array_get(fires, j), 1);
-            const json_t *view = find_definition(load, view_database, view_name);
+            const json_t *view = use_definition(load, view_database, view_name);
             if (view == NULL)
-                want(load, view_database, view_name);
-            else if (*member_at(view, CREATE) == '\0')
+                continue;
+            if (*member_at(view, CREATE) == '\0')
                 return view_hidden(load, view_database, view_name);
-            else if (!find_view(load->graph, view_database, view_name) &&
-                     add_view(load, view, member_at(source, DATABASE), member_at(source, NAME)))
+            if (!find_view(load->graph, view_database, view_name) &&
+                add_view(load, view, member_at(source, DATABASE), member_at(source, NAME)))
                 return load->code;
         }
     }
@@ -620,7 +637,8 @@ static void load_tables(struct graph_load *load)
         load->slots[i] = (struct slot){load, i + 1};
         wanted[i] = (struct ch_table_wanted){table->database, table->table, NULL, &load->slots[i]};
     }
-    table_cache_load_several(load->cache, load->caps, TABLE_KNOWN, wanted, n, table_loaded);
+    const struct table_request request = {.ask = TABLE_KNOWN, .fresh = load->root.fresh};
+    table_cache_request(load->cache, load->caps, &request, wanted, n, table_loaded);
     free(wanted);
 }
 
@@ -758,7 +776,7 @@ static void ask(struct graph_load *load)
     if (load->ask_far)
         load->ask_far(load->arg, buf_str(&sql), shape, definitions_answered, load);
     else
-        ch_select_tables(load->client, shape, definitions_answered, load, "%s", buf_str(&sql));
+        ch_select_shared(load->client, shape, definitions_answered, load, "%s", buf_str(&sql));
     buf_clear(&sql);
 }
 
@@ -779,6 +797,7 @@ static struct graph_load *load_new(const struct ch_caps *caps, view_graph_cb *do
     struct graph_load *load = mem_alloc(sizeof *load);
     load->definitions = json_array();
     load->patterns = json_array();
+    load->used = json_array();
     load->caps = caps;
     load->done = done;
     load->arg = arg;
@@ -816,20 +835,17 @@ void view_graph_trace(struct ch_client *client, const struct ch_caps *caps, cons
 }
 
 void view_graph_load(struct ch_client *client, struct table_cache *tables,
-                     const struct ch_caps *caps, const struct ch_table *table,
-                     const struct view_graph *known, view_graph_cb *done, void *arg)
+                     const struct ch_caps *caps, const struct ch_table *table, view_graph_cb *done,
+                     void *arg)
 {
     struct graph_load *load = load_new(caps, done, arg);
     load->client = client;
     load->cache = tables;
     ch_table_copy(table, &load->root);
-    for (size_t i = 0; known && i < known->n_tables; i++)
-        want(load, known->tables[i].database, known->tables[i].table);
-    for (size_t i = 0; known && i < known->n_views; i++) {
-        const struct view *view = &known->views[i];
-        want(load, view->database, view->name);
-        free(view_text_reached(view->definition + view->select, find_or_want, load));
-    }
+    const json_t *related = table_cache_related(tables, table), *name;
+    size_t i;
+    json_array_foreach (related, i, name)
+        want(load, member_at(name, DATABASE), member_at(name, NAME));
     step(load);
 }
 

@@ -80,14 +80,14 @@ struct view_graph *view_graph_alone(struct ch_table *table);
 
 /*
  * Asks ClickHouse for the graph. table: freshly loaded, with at least one view (ch_table.n_views).
- * known: an older graph, which saves queries, or NULL. TARGET_HAS_VIEWS: a view cannot be applied;
+ * The other tables will be as fresh as that one. TARGET_HAS_VIEWS: a view cannot be applied;
  * the message has its name, the reason, and what to do. Other errors as in ch_http.h. caps must
  * live until the callback, which may hold the graph.
  */
 typedef void view_graph_cb(void *arg, int code, struct error *error, struct view_graph *graph);
 void view_graph_load(struct ch_client *client, struct table_cache *tables,
-                     const struct ch_caps *caps, const struct ch_table *table,
-                     const struct view_graph *known, view_graph_cb *done, void *arg);
+                     const struct ch_caps *caps, const struct ch_table *table, view_graph_cb *done,
+                     void *arg);
 
 /* The same without the table's views, for a graph that lacks its lookups. */
 void view_graph_load_alone(struct ch_client *client, const struct ch_caps *caps,

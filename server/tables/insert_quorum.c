@@ -47,6 +47,15 @@ int insert_quorum_check(const struct ch_table *table, uint64_t quorum, uint64_t 
     return 0;
 }
 
+bool insert_quorum_is_none(const struct insert_quorum *insert)
+{
+    for (size_t i = 0; i < insert->n_tables; i++)
+        if (insert->tables[i].replicated && !insert->tables[i].account_has_no_quorum)
+            return false;
+    return insert->quorum == NULL && insert->parallel == NULL && insert->at_least < 2 &&
+           insert->listed < 2 && insert->copies < 2;
+}
+
 static void asking_end(struct asking *asking, struct error *error)
 {
     asking->done(asking->arg, error->code, error, asking->quorums);

@@ -26,6 +26,9 @@ struct insert_quorum {
         *parallel; /* the INSERT's insert_quorum and insert_quorum_parallel, or NULL */
 };
 
+/* True if the INSERT is known to need no other replica, so there is nothing to load. Pure. */
+bool insert_quorum_is_none(const struct insert_quorum *insert);
+
 /*
  * quorums: the number of replicas for each table, 0 for none; valid during the call. Errors:
  *   SETTING_REFUSED  a table has too few replicas, or the quorum is not parallel

@@ -7,6 +7,7 @@
 
 #include "base/mem.h"
 #include "ch/ch_ask.h"
+#include "ch/ch_shared.h"
 #include "sql/sql.h"
 #include "staging/part_files.h"
 
@@ -25,13 +26,31 @@ void replica_free(struct replica *replica)
     free(replica);
 }
 
+struct replica *replica_of(const struct ch_table *table, const struct ch_caps *caps)
+{
+    struct replica *replica = mem_alloc(sizeof *replica);
+    bool is_auxiliary = strcmp(table->zookeeper_name, "default") != 0;
+    *replica = (struct replica){
+        .database = mem_strdup(table->database),
+        .table = mem_strdup(table->table),
+        .zookeeper = is_auxiliary ? mem_strdup(table->zookeeper_name) : NULL,
+        .path = mem_strdup(table->zookeeper_path),
+        .own_path = mem_strdup(table->replica_path),
+        .attach_adds_id = caps->attach_adds_id,
+        .lacks_limits = true,
+    };
+    return replica;
+}
+
 /* A query in flight. */
 struct question {
     struct ch_client *client;
     const struct replica *about; /* borrowed until the callback */
     void (*done)(void);          /* one of the callbacks; cast back where it is called */
     void *arg;
-    struct replica *replica;      /* replica_load */
+    struct replica *replica;              /* replica_load */
+    const struct replica *const *several; /* replica_lists_load_several */
+    size_t n_several;
     struct replica_trace *traces; /* replica_traces_load */
     size_t n_traces;
     struct replica_parts parts; /* replica_parts_load */
@@ -168,34 +187,58 @@ static void ids_read(struct replica_lists *lists, const char *name, uint64_t n, 
     }
 }
 
-/* A znode's cversion counts added plus deleted children, which gives exact numbers for the log. But
+/* These are selected for all children of the table's znode: a condition costs more than their rows. */
+#define LISTS_SELECT                                                                               \
+    "SELECT name, cversion, numChildren, czxid, mzxid, pzxid, substring(value, 1, 1)"
+enum {
+    LIST_NAME,
+    LIST_CHANGES,
+    LIST_CHILDREN,
+    LIST_CZXID,
+    LIST_MZXID,
+    LIST_PZXID,
+    LIST_VALUE,
+    LIST_PATH
+};
+
+/* Reads a replica's lists; by_path: from the rows with its path.
+ *
+ * A znode's cversion counts added plus deleted children, which gives exact numbers for the log. But
  * an INSERT may add its id, delete it and add it again, so for the ids we use the zxid of the last
  * change. */
-static void lists_known(void *arg, const struct ch_answer *answer)
+static struct replica_lists lists_read(const struct replica *replica, const json_t *rows,
+                                       bool by_path)
 {
-    struct question *question = arg;
     struct replica_lists lists = {.cleared = UINT64_MAX};
-    const json_t *rows = answer->rows;
     for (size_t i = 0; i < ch_row_count(rows); i++) {
-        const char *name = ch_text(rows, i, 0);
-        uint64_t changes = ch_number(rows, i, 1), children = ch_number(rows, i, 2);
-        uint64_t last = ch_number(rows, i, 3);
+        const char *name = ch_text(rows, i, LIST_NAME), *value = ch_text(rows, i, LIST_VALUE);
+        uint64_t changes = ch_number(rows, i, LIST_CHANGES);
+        uint64_t children = ch_number(rows, i, LIST_CHILDREN);
+        if (by_path && strcmp(ch_text(rows, i, LIST_PATH), replica->path) != 0)
+            continue;
         if (strcmp(name, "alter_partition_version") == 0) {
-            lists.cleared = last;
+            lists.cleared = ch_number(rows, i, LIST_MZXID);
         } else if (strcmp(name, "lost_part_count") == 0) {
-            lists.lost = last;
+            lists.lost = *value && *value != '0' ? ch_number(rows, i, LIST_MZXID) : 0;
         } else if (strcmp(name, "log") == 0) {
-            lists.born = last;
+            lists.born = ch_number(rows, i, LIST_CZXID);
             lists.now.log = (changes + children) / 2 + 1; /* + 1, because 0 means unknown */
             lists.log_deleted = changes > children ? (changes - children) / 2 : 0;
         } else {
-            ids_read(&lists, name, children, last);
+            ids_read(&lists, name, children, ch_number(rows, i, LIST_PZXID));
         }
     }
-    if (!question->about->attach_adds_id)
+    if (!replica->attach_adds_id)
         lists.now.ids = 0;
     else if (lists.cleared != UINT64_MAX && lists.cleared > lists.now.ids)
         lists.now.ids = lists.cleared;
+    return lists;
+}
+
+static void lists_known(void *arg, const struct ch_answer *answer)
+{
+    struct question *question = arg;
+    const struct replica_lists lists = lists_read(question->about, answer->rows, false);
     ((replica_lists_cb *)question->done)(question->arg, answer->code, answer->error, &lists);
     question_free(question);
 }
@@ -206,17 +249,38 @@ void replica_lists_load(struct ch_client *client, const struct replica *replica,
     struct question *question = question_new(client, replica, arg);
     question->done = (void (*)(void))done;
     struct buf sql = {0};
-    buf_puts(&sql, "SELECT name, cversion, numChildren, multiIf(name = 'log', czxid, name IN "
-                   "('alter_partition_version', 'lost_part_count'), mzxid, pzxid)");
+    buf_puts(&sql, LISTS_SELECT);
     from_zookeeper(replica, replica->path, "", &sql);
-    buf_puts(&sql,
-             " AND name IN ('log', 'blocks', 'deduplication_hashes', 'alter_partition_version',"
-             " 'lost_part_count') AND NOT (name = 'lost_part_count' AND value IN ('', '0'))");
     for (int i = 0; oldest && i <= replica->newer_ids; i++) {
-        sql_put(&sql, " UNION ALL SELECT %q, 0, 0, min(czxid)", id_folders[i]);
+        sql_put(&sql, " UNION ALL SELECT %q, 0, 0, 0, 0, min(czxid), ''", id_folders[i]);
         from_zookeeper(replica, replica->path, id_folders[i], &sql);
     }
-    ch_select(client, CH_ROWS("tiii"), lists_known, question, "%b", &sql);
+    ch_select(client, CH_ROWS("tiiiiit"), lists_known, question, "%b", &sql);
+}
+
+static void several_lists_known(void *arg, const struct ch_answer *answer)
+{
+    struct question *question = arg;
+    struct replica_lists *lists = mem_array(question->n_several, sizeof *lists);
+    for (size_t i = 0; i < question->n_several; i++)
+        lists[i] = lists_read(question->several[i], answer->rows, true);
+    ((replica_lists_cb *)question->done)(question->arg, answer->code, answer->error, lists);
+    free(lists);
+    question_free(question);
+}
+
+void replica_lists_load_several(struct ch_client *client, const struct replica *const *replicas,
+                                size_t n, replica_lists_cb *done, void *arg)
+{
+    struct question *question = question_new(client, NULL, arg);
+    question->done = (void (*)(void))done;
+    question->several = replicas;
+    question->n_several = n;
+    struct buf paths = {0};
+    for (size_t i = 0; i < n; i++)
+        sql_put(&paths, i ? ", %q" : "%q", replicas[i]->path);
+    ch_select_shared(client, CH_ROWS("tiiiiitt"), several_lists_known, question,
+                     LISTS_SELECT ", path FROM system.zookeeper WHERE path IN (%b)", &paths);
 }
 
 /* True if no id that was added after the zxid `then` has expired. The folder that takes a part's id

@@ -23,7 +23,10 @@ struct replica {
     /* Minimum times that ZooKeeper keeps a merged part, and the deduplication id of a published
      * part. The second applies only while there are fewer than ids_max ids. */
     uint64_t parts_kept_ms, ids_kept_ms, ids_max;
+    bool lacks_limits; /* those three were not loaded */
 };
+/* Returns the replica of a table that has a replica_path, without its limits. Pure. */
+struct replica *replica_of(const struct ch_table *table, const struct ch_caps *caps);
 void replica_free(struct replica *replica);
 
 /* Appends the FROM and WHERE that list the children of a znode; " AND …" may follow. zookeeper: the
@@ -60,6 +63,10 @@ typedef void replica_lists_cb(void *arg, int code, struct error *error,
 /* oldest: reads all ids, which takes a while. */
 void replica_lists_load(struct ch_client *client, const struct replica *replica, bool oldest,
                         replica_lists_cb *done, void *arg);
+/* Loads the lists of n replicas on the default ZooKeeper with one query, and gives done an array of
+ * them. The replicas and their array must live until then. */
+void replica_lists_load_several(struct ch_client *client, const struct replica *const *replicas,
+                                size_t n, replica_lists_cb *done, void *arg);
 /* Pure. True if either list still has everything added since `then`, so a part in neither list was
  * never published. early: too little time has passed for an id to expire. ids_max: as in replica. */
 bool replica_lists_whole(const struct replica_lists *now, const struct replica_counts *then,

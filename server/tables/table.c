@@ -26,6 +26,7 @@
 #include "tables/table_file.h"
 #include "tables/table_hidden.h"
 #include "tables/table_mutations.h"
+#include "tables/table_signs.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -43,6 +44,7 @@
 #define SETTINGS_DROPPED "table_disk = 0"
 
 #define ENTRIES_MAX 4096u /* cache size; the oldest entry is evicted */
+#define NEXT_MAX    64u   /* tables in a query of signs; more would be too old by their turn */
 
 struct known {
     TAILQ_ENTRY(known) link;
@@ -50,12 +52,15 @@ struct known {
     uint64_t loaded_ms;
     bool may_have_renames; /* see table_mutations.h */
     bool sure;             /* the definition matches the file that table.stamp describes */
+    struct table_signs signs;
+    json_t *related; /* see table_cache_relate */
 };
 
 struct table_cache {
     struct ch_client *client;
     TAILQ_HEAD(known_list, known) known; /* newest first */
     size_t n_known, n_loading;
+    uint64_t moment; /* counts up: it orders requests and queries, whatever the clock does */
 };
 
 struct loading {
@@ -64,9 +69,9 @@ struct loading {
     ch_table_cb *done;
     void *arg;
     bool views_only; /* everything else is cached */
-    /* A replicated table is queried several times per transaction, and one disk needs no policy. If
-     * it got more disks, this load finds them by their paths. */
-    bool skips_volumes;
+    struct table_freshness fresh;
+    uint64_t moment; /* before its first query */
+    struct table_signs signs;
     /* Only a replica needs the metadata version, which adds half to the query's time. */
     bool asks_version;
     /* Only a table that may have renames needs system.mutations (table_mutations.h). */
@@ -90,6 +95,7 @@ struct loading {
 struct together {
     uv_work_t work;
     enum table_ask ask;
+    json_t *next;     /* as in table_request */
     char *fault_step; /* the calling step, for fault injection */
     struct loading **loadings;
     size_t n;
@@ -104,6 +110,9 @@ void ch_table_clear(struct ch_table *table)
     free(table->engine_full);
     free(table->column_list);
     mem_free_texts(table->cold_paths, table->n_cold);
+    free(table->zookeeper_name);
+    free(table->zookeeper_path);
+    free(table->replica_path);
     free(table->hot_disk);
     free(table->server_path);
     free(table->schema);
@@ -131,6 +140,9 @@ void ch_table_copy(const struct ch_table *from, struct ch_table *ret)
     copy.engine_plain = mem_strdup(from->engine_plain);
     copy.engine_full = mem_strdup(from->engine_full);
     copy.column_list = mem_strdup(from->column_list);
+    copy.zookeeper_name = mem_strdup(from->zookeeper_name);
+    copy.zookeeper_path = mem_strdup(from->zookeeper_path);
+    copy.replica_path = mem_strdup(from->replica_path);
     copy.hot_disk = mem_strdup(from->hot_disk);
     copy.server_path = mem_strdup(from->server_path);
     copy.schema = mem_strdup(from->schema);
@@ -257,15 +269,15 @@ static char *load_sql(const struct ch_caps *caps, struct loading *const *loading
     buf_puts(&sql, ") UNION ALL SELECT 'column', [name, type, default_kind, default_expression],"
                    " database, table FROM system.columns WHERE ");
     put_which(&sql, loadings, n, "table");
-    table_disks_put_sql(caps, n > 1 || !loadings[0]->skips_volumes, &sql);
+    table_disks_put_sql(caps, &sql);
     bool with_renames = false;
     for (size_t i = 0; i < n; i++)
         with_renames |= loadings[i]->asks_renames;
     if (caps->has_mutations && with_renames) {
-        buf_puts(&sql, " UNION ALL SELECT 'alter', [concat(command, ', ', mutation_id)],"
+        buf_puts(&sql, " UNION ALL SELECT 'alter', [" SIGNS_RENAME "],"
                        " database, table FROM system.mutations WHERE ");
         put_which(&sql, loadings, n, "table");
-        buf_puts(&sql, " AND match(command, '^[(]?RENAME COLUMN ')");
+        buf_puts(&sql, " AND " SIGNS_IS_RENAME);
     }
     if (loadings[0]->in_hex)
         buf_puts(&sql, ")");
@@ -536,6 +548,27 @@ static bool has_ephemeral(const json_t *rows)
     return false;
 }
 
+/* Notes the signs of a writable replica. Any other one has none, and is described anew each time. */
+static void read_signs(struct loading *loading, const json_t *rows, const json_t *texts)
+{
+    if (strcmp(member_at(texts, TABLE_REPLICA), "1") != 0 || loading->table.metadata_version < 0 ||
+        loading->table.is_hidden || loading->in_hex || !loading->caps->has_mutations) {
+        table_signs_clear(&loading->signs);
+        return;
+    }
+    json_t *renames = all_of(rows, "alter");
+    const struct table_signs_told told = {
+        .metadata_version = loading->table.metadata_version,
+        .engine = member_at(texts, TABLE_ENGINE),
+        .engine_full = member_at(texts, TABLE_ENGINE_FULL),
+        .zookeeper_path = member_at(texts, TABLE_REPLICA_PATH),
+        .data_paths = row_of(rows, "paths"),
+        .renames = renames,
+    };
+    table_signs_set(&loading->signs, &told, loading->moment);
+    json_decref(renames);
+}
+
 static int read_rows(struct loading *loading, const json_t *rows)
 {
     struct ch_table *table = &loading->table;
@@ -562,6 +595,7 @@ static int read_rows(struct loading *loading, const json_t *rows)
         return code;
     read_schema(loading, rows, texts);
     read_shape(table, texts);
+    read_signs(loading, rows, texts);
     /* An Alias does not hand on such columns. Its view (view_graph.h) does likewise, so count it. */
     table->n_views += is_alias && has_ephemeral(rows);
     const char *create = member_at(texts, TABLE_CREATE_QUERY);
@@ -678,9 +712,11 @@ static void check_disks(uv_work_t *work)
 static void loading_end(struct loading *loading)
 {
     loading->cache->n_loading--;
+    loading->table.fresh = loading->fresh;
     loading->done(loading->arg, loading->code, &loading->error, &loading->table);
     ch_table_clear(&loading->table);
     error_clear(&loading->error);
+    table_signs_clear(&loading->signs);
     free(loading->staged_uuid);
     free(loading->definition);
     free(loading->table_path);
@@ -704,6 +740,8 @@ static void forget(struct table_cache *cache, struct known *known)
     TAILQ_REMOVE(&cache->known, known, link);
     cache->n_known--;
     ch_table_clear(&known->table);
+    table_signs_clear(&known->signs);
+    json_decref(known->related);
     free(known);
 }
 
@@ -726,6 +764,38 @@ static struct known *find(const struct table_cache *cache, const char *database,
     return NULL;
 }
 
+struct table_freshness table_cache_now(struct table_cache *cache)
+{
+    struct table_freshness now;
+    cache->moment++;
+    for (size_t sign = 0; sign < TABLE_SIGNS; sign++)
+        now.since[sign] = cache->moment;
+    return now;
+}
+
+void table_cache_relate(struct table_cache *cache, const struct ch_table *table, json_t *names)
+{
+    struct known *known = find(cache, table->database, table->table);
+    if (known == NULL)
+        return;
+    json_decref(known->related);
+    known->related = json_incref(names);
+}
+
+const json_t *table_cache_related(const struct table_cache *cache, const struct ch_table *table)
+{
+    const struct known *known = find(cache, table->database, table->table);
+    return known ? known->related : NULL;
+}
+
+/* True if the entry is too old to trust. Signs show a new configuration, but not which of a tiered
+ * table's disks has the most room. */
+static bool has_expired(const struct known *known)
+{
+    return (!known->table.replicated || known->table.tiered) &&
+           clock_monotonic_ms() - known->loaded_ms >= TABLE_CACHE_MS;
+}
+
 /* Returns the cache entry if it is valid and its files are unchanged. Returns NULL if it is not the
  * table that rows were staged for, because we must ask where that one went. Also NULL if the entry
  * was added after this load began, because we did not stat its files. */
@@ -733,8 +803,7 @@ static struct known *find_same(const struct loading *loading)
 {
     struct known *known = find(loading->cache, loading->table.database, loading->table.table);
     if (known == NULL || loading->definition == NULL || !known->sure ||
-        !table_stamp_equal(&loading->before, &known->table.stamp) ||
-        clock_monotonic_ms() - known->loaded_ms >= TABLE_CACHE_MS)
+        !table_stamp_equal(&loading->before, &known->table.stamp) || has_expired(known))
         return NULL;
     char *uuid = table_schema_uuid(known->table.schema);
     bool same = strcmp(loading->staged_uuid, uuid) == 0;
@@ -748,7 +817,7 @@ static void take_known(struct loading *loading, const struct known *known)
     ch_table_copy(&known->table, &loading->table);
     loading->table.stamp.subfolders = loading->before.subfolders;
     loading->table.is_settled = true;
-    loading->table.is_recalled = !loading->views_only;
+    loading->table.is_recalled = !loading->views_only && !known->table.replicated;
     loading_end(loading);
 }
 
@@ -759,6 +828,7 @@ static void loaded(struct loading *loading)
     const struct ch_table *table = &loading->table;
     struct known *before = find(cache, table->database, table->table);
     loading->table.is_settled = table_stamp_settled(&table->stamp, loading->began_ms);
+    json_t *related = before ? json_incref(before->related) : NULL;
     if (before && loading->code == CHXA_E_TARGET_NOT_FOUND)
         before->sure = false; /* keep the UUID, so that later loads also report a rename */
     else
@@ -769,14 +839,19 @@ static void loaded(struct loading *loading)
         mem_replace(&known->table.moved_to, NULL); /* applies to this caller only */
         known->loaded_ms = clock_monotonic_ms();
         known->may_have_renames = loading->may_have_renames;
+        known->related = json_incref(related);
+        known->signs = loading->signs;
+        loading->signs = (struct table_signs){0};
         /* The columns of an Alias are in another table's file. */
-        known->sure = !table->replicated && strcmp(table->engine, TABLE_ALIAS) != 0 &&
+        known->sure = (!table->replicated || known->signs.expected) &&
+                      strcmp(table->engine, TABLE_ALIAS) != 0 &&
                       table_stamp_equal(&loading->before, &table->stamp) &&
                       table_stamp_settled(&table->stamp, clock_wall_ms());
         TAILQ_INSERT_HEAD(&cache->known, known, link);
         if (++cache->n_known > ENTRIES_MAX)
             forget(cache, TAILQ_LAST(&cache->known, known_list));
     }
+    json_decref(related);
     loading_end(loading);
 }
 
@@ -1067,6 +1142,76 @@ static void load_views(struct loading *loading)
                      &sql);
 }
 
+/* ---- confirming replicated tables ---- */
+
+/* Loads that wait for one query of signs. */
+struct confirming {
+    struct table_cache *cache;
+    struct loading **loadings;
+    size_t n;
+    json_t *names; /* of their tables, and of those that are loaded next */
+    unsigned asked;
+    uint64_t moment;
+};
+
+static void signs_answered(void *arg, const struct ch_answer *answer)
+{
+    struct confirming *confirming = arg;
+    json_t *parsed = table_signs_parse(answer->rows), *name;
+    size_t i;
+    json_array_foreach (confirming->names, i, name) {
+        struct known *known = find(confirming->cache, member_at(name, 0), member_at(name, 1));
+        if (known &&
+            (answer->code || !table_signs_confirm(&known->signs, confirming->asked,
+                                                  confirming->moment, parsed, &known->table)))
+            known->sure = false;
+    }
+    for (i = 0; i < confirming->n; i++) {
+        struct loading *loading = confirming->loadings[i];
+        const struct known *known = find_same(loading);
+        if (answer->code) {
+            loading->code =
+                error_set(&loading->error, answer->code, "%s", error_message(answer->error));
+            loading_end(loading);
+        } else if (known && !table_signs_unseen(&known->signs, &loading->fresh)) {
+            take_known(loading, known);
+        } else {
+            load_alone(loading);
+        }
+    }
+    json_decref(parsed);
+    json_decref(confirming->names);
+    free(confirming->loadings);
+    free(confirming);
+}
+
+/* Adds the table to the query, if its signs can confirm it. */
+static void add_name(struct confirming *confirming, const char *database, const char *table)
+{
+    const struct known *known = find(confirming->cache, database, table);
+    if (known && known->sure && known->table.replicated)
+        json_array_append_new(confirming->names, json_pack("[s, s]", database, table));
+}
+
+/* Sends the query for the loads that `due` has collected, and takes them over. */
+static void confirm(const struct confirming *due, const json_t *next)
+{
+    struct confirming *confirming = mem_alloc(sizeof *confirming);
+    const json_t *name;
+    size_t i;
+    *confirming = *due;
+    confirming->cache = due->loadings[0]->cache;
+    confirming->moment = ++confirming->cache->moment;
+    confirming->names = mem_made(json_array());
+    for (i = 0; i < due->n; i++)
+        add_name(confirming, due->loadings[i]->table.database, due->loadings[i]->table.table);
+    json_array_foreach (next, i, name)
+        if (json_array_size(confirming->names) < NEXT_MAX)
+            add_name(confirming, member_at(name, 0), member_at(name, 1));
+    table_signs_ask(confirming->cache->client, due->loadings[0]->caps, due->asked,
+                    confirming->names, signs_answered, confirming);
+}
+
 /* ---- checking the definition files ---- */
 
 static void look(uv_work_t *work)
@@ -1083,12 +1228,20 @@ static void looked(uv_work_t *work, int status)
 {
     struct together *together = work->data;
     struct loading **loadings = together->loadings;
+    struct confirming due = {0};
     size_t n = 0, n_whole = 0;
     for (size_t i = 0; i < together->n; i++) {
         struct loading *loading = loadings[i];
         const struct known *known =
             status == 0 && together->ask != TABLE_ANEW ? find_same(loading) : NULL;
-        if (known && together->ask == TABLE_KNOWN && known->table.route == NULL) {
+        bool has_signs = known && known->table.replicated;
+        unsigned signs = has_signs ? table_signs_due(&known->signs, &loading->fresh) : 0;
+        if (signs) {
+            due.asked |= signs;
+            due.loadings = mem_grow(due.loadings, due.n, sizeof(struct loading *));
+            due.loadings[due.n++] = loading;
+        } else if (has_signs ||
+                   (known && together->ask == TABLE_KNOWN && known->table.route == NULL)) {
             take_known(loading, known);
         } else {
             loading->views_only = known != NULL;
@@ -1096,9 +1249,14 @@ static void looked(uv_work_t *work, int status)
         }
     }
     fault_step_resume(together->fault_step);
+    if (due.n)
+        confirm(&due, together->next);
+    json_decref(together->next);
     for (size_t i = 0; i < n; i++) {
         if (loadings[i]->views_only)
             load_views(loadings[i]);
+        else if (loadings[i]->asks_version && loadings[i]->caps->has_metadata_version)
+            load_alone(loadings[i]);
         else
             loadings[n_whole++] = loadings[i];
     }
@@ -1125,6 +1283,7 @@ static struct loading *loading_new(struct table_cache *cache, const struct ch_ca
     loading->cache = cache;
     loading->caps = caps;
     loading->began_ms = clock_wall_ms();
+    loading->moment = ++cache->moment;
     loading->done = done;
     loading->arg = wanted->arg;
     loading->table.database = mem_strdup(wanted->database);
@@ -1136,8 +1295,6 @@ static struct loading *loading_new(struct table_cache *cache, const struct ch_ca
             table_schema_uuid(wanted->staged ? wanted->staged : known->table.schema);
     loading->asks_version = known && known->table.replicated;
     loading->asks_renames = !caps->has_loader || (known && known->may_have_renames);
-    loading->skips_volumes =
-        known && known->table.replicated && known->table.n_disks == 1 && !known->table.tiered;
     if (known && known->table.definition) {
         loading->definition = mem_strdup(known->table.definition);
         loading->table_path = mem_strdup(stamp_folder(&known->table));
@@ -1145,19 +1302,32 @@ static struct loading *loading_new(struct table_cache *cache, const struct ch_ca
     return loading;
 }
 
+void table_cache_request(struct table_cache *cache, const struct ch_caps *caps,
+                         const struct table_request *request, const struct ch_table_wanted *wanted,
+                         size_t n, ch_table_cb *done)
+{
+    struct together *together = mem_alloc(sizeof *together);
+    const struct known *first =
+        request->ask == TABLE_VIEWS ? find(cache, wanted->database, wanted->table) : NULL;
+    together->ask = request->ask;
+    together->next = json_incref(request->next || first == NULL ? request->next : first->related);
+    together->n = n;
+    together->loadings = mem_array(n, sizeof(struct loading *));
+    for (size_t i = 0; i < n; i++) {
+        together->loadings[i] = loading_new(cache, caps, &wanted[i], done);
+        together->loadings[i]->fresh = request->fresh;
+    }
+    together->fault_step = fault_step_take();
+    together->work.data = together;
+    uv_queue_work(ch_client_loop(cache->client), &together->work, look, looked);
+}
+
 void table_cache_load_several(struct table_cache *cache, const struct ch_caps *caps,
                               enum table_ask ask, const struct ch_table_wanted *wanted, size_t n,
                               ch_table_cb *done)
 {
-    struct together *together = mem_alloc(sizeof *together);
-    together->ask = ask;
-    together->n = n;
-    together->loadings = mem_array(n, sizeof(struct loading *));
-    for (size_t i = 0; i < n; i++)
-        together->loadings[i] = loading_new(cache, caps, &wanted[i], done);
-    together->fault_step = fault_step_take();
-    together->work.data = together;
-    uv_queue_work(ch_client_loop(cache->client), &together->work, look, looked);
+    const struct table_request request = {.ask = ask, .fresh = table_cache_now(cache)};
+    table_cache_request(cache, caps, &request, wanted, n, done);
 }
 
 void table_cache_load(struct table_cache *cache, const struct ch_caps *caps, enum table_ask ask,

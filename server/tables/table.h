@@ -64,6 +64,7 @@ struct ch_caps {
     struct ch_params share_params; /* the same, for rows from an outbox */
     struct ch_params inbox_read_params; /* the same, for rows from an inbox */
     struct ch_params fill_params; /* for a user's own INSERT into an inbox; has insert_params */
+    struct ch_params sign_params; /* make a query of table_signs.h cheaper */
     struct ch_params unlimited_params; /* lift the limit on partitions, if the account may */
     /* How materialized views behave, as probed by view_probe.h. */
     char *views_trouble; /* why the probe failed, or NULL */
@@ -86,6 +87,14 @@ struct ch_disk {      /* where staged parts of tables on this disk live */
 /* The engine that hands its rows to another table. It has no disks, and its copy is a Null. */
 #define TABLE_ALIAS "Alias"
 
+/* What shows that a replicated table has not changed: see table_signs.h. */
+enum table_sign { SIGN_DEFINITION, SIGN_COLUMNS, SIGN_REPLICA, SIGN_RENAMES, TABLE_SIGNS };
+
+/* The moment after which each sign must have been read; 0: the caller does not depend on it. */
+struct table_freshness {
+    uint64_t since[TABLE_SIGNS];
+};
+
 struct ch_table {
     char *database;
     char *table;
@@ -101,7 +110,9 @@ struct ch_table {
     bool is_hidden;  /* its ZooKeeper is one that system.zookeeper does not show */
     /* A short hash of its path in ZooKeeper, so all replicas have the same; "": none, or unknown. */
     char path_hash[17];
-    bool old_syntax; /* MergeTree(date, key, granularity): part names carry dates */
+    char *zookeeper_name, *zookeeper_path, *replica_path; /* of a writable replica; NULL: unknown */
+    bool account_has_no_quorum; /* insert_quorum is 0 for the node's account; false if unknown */
+    bool old_syntax;            /* MergeTree(date, key, granularity): part names carry dates */
     /* The ALTER count of a replicated table. ClickHouse 26.2 and later applies the missing ALTERs
      * to a part with a lower number. So each part gets the table's number right before its ATTACH
      * (op/commit/commit.c), which is free if it was staged with that number. TABLE_VERSION_NONE: this
@@ -127,8 +138,9 @@ struct ch_table {
     char *structure;  /* of a Distributed table: its columns and constraints, for a CREATE */
     size_t n_views;   /* materialized views that read from it */
     bool is_recalled; /* ClickHouse was not asked (TABLE_KNOWN), so n_views may be stale */
-    char *definition; /* absolute path of ClickHouse's definition file; NULL: unknown */
-    struct table_stamp stamp; /* that file's stamp, taken after ClickHouse answered */
+    struct table_freshness fresh; /* what its load has asked for */
+    char *definition;             /* absolute path of ClickHouse's definition file; NULL: unknown */
+    struct table_stamp stamp;     /* that file's stamp, taken after ClickHouse answered */
     bool is_settled; /* the file was settled before we asked, so the answer is of that file */
     /* New db.name of the table that `staged` describes (table_cache_load). NULL: not renamed,
      * dropped, or unknown. */
@@ -166,8 +178,8 @@ void ch_caps_probe(struct ch_client *client, ch_caps_cb *done, void *arg);
  * Invariant: a cached answer equals what ClickHouse would have answered when the definition file
  * was checked, except for the views (see TABLE_VIEWS). An entry is used only if the file was
  * settled (table_stamp.h) and is unchanged since before the query. It expires after TABLE_CACHE_MS,
- * to catch changes that no file shows, such as a restart with another configuration. Replicated
- * tables are always queried, because their definition changes elsewhere first. The shards of a
+ * to catch changes that no file shows, such as a restart with another configuration. A replicated
+ * table's entry needs its signs instead (table_signs.h), which also count its views. The shards of a
  * Distributed table are always checked, because the configuration is reloaded without a restart.
  */
 #define TABLE_CACHE_MS 10000u
@@ -199,7 +211,7 @@ void table_cache_load(struct table_cache *cache, const struct ch_caps *caps, enu
                       ch_table_cb *done, void *arg);
 
 /* Loads one or more tables with one query, which costs little more than for a single table.
- * Replicated tables may need another query each. done is called once per table, with its arg, on
+ * Replicated tables that have changed need another query each. done is called once per table, with its arg, on
  * any later turn. */
 struct ch_table_wanted {
     const char *database, *table;
@@ -209,6 +221,27 @@ struct ch_table_wanted {
 void table_cache_load_several(struct table_cache *cache, const struct ch_caps *caps,
                               enum table_ask ask, const struct ch_table_wanted *wanted, size_t n,
                               ch_table_cb *done);
+
+/* Returns the present moment, for all signs. The two functions above load with that. */
+struct table_freshness table_cache_now(struct table_cache *cache);
+
+/* A load that shares the signs of replicated tables with the other loads of its request. */
+struct table_request {
+    enum table_ask ask;
+    struct table_freshness fresh;
+    /* [[database, table], …] that are loaded next, so their signs are read too. NULL: with TABLE_VIEWS,
+     * the first table's related ones. */
+    json_t *next;
+};
+void table_cache_request(struct table_cache *cache, const struct ch_caps *caps,
+                         const struct table_request *request, const struct ch_table_wanted *wanted,
+                         size_t n, ch_table_cb *done);
+
+/* Notes the views and tables that an INSERT into this one has involved, as [[database, name], …] or
+ * NULL. That is only a hint, which lets the next INSERT ask for all of them in one query. */
+void table_cache_relate(struct table_cache *cache, const struct ch_table *table, json_t *names);
+/* Returns that note, valid until the next turn of the loop; or NULL. */
+const json_t *table_cache_related(const struct table_cache *cache, const struct ch_table *table);
 
 /* Returns a malloc'd copy of path without doubled or trailing slashes. Pure. */
 char *ch_path_clean(const char *path);

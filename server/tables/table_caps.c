@@ -105,6 +105,13 @@ static const struct ch_param insert_settings[] = {
     {"materialized_views_ignore_errors", "0"},
 };
 
+/* Together, these save a fifth of a small query of system tables. The old analyzer is on its way out, so
+ * it is last, and only servers before 26 get it. */
+static const struct ch_param sign_settings[] = {
+    {"max_threads", "1"},
+    {"enable_analyzer", "0"},
+};
+
 /* Starting threads costs a small INSERT more time than they save. */
 static const struct ch_param one_thread_settings[] = {
     {"input_format_parallel_parsing", "0"},
@@ -167,6 +174,7 @@ void ch_caps_clear(struct ch_caps *caps)
     ch_params_clear(&caps->drop_params);
     ch_params_clear(&caps->insert_params);
     ch_params_clear(&caps->one_thread_params);
+    ch_params_clear(&caps->sign_params);
     ch_params_clear(&caps->guest_params);
     ch_params_clear(&caps->share_params);
     ch_params_clear(&caps->inbox_read_params);
@@ -215,6 +223,7 @@ static char *caps_sql(void)
     put_names(&sql, drop_settings, COUNT(drop_settings));
     put_names(&sql, insert_settings, COUNT(insert_settings));
     put_names(&sql, one_thread_settings, COUNT(one_thread_settings));
+    put_names(&sql, sign_settings, COUNT(sign_settings));
     put_names(&sql, guest_settings, COUNT(guest_settings));
     put_names(&sql, share_settings, COUNT(share_settings));
     put_names(&sql, inbox_read_settings, COUNT(inbox_read_settings));
@@ -321,6 +330,8 @@ static void caps_read(const json_t *rows, struct ch_caps *caps)
     add_known(rows, drop_settings, COUNT(drop_settings), &caps->drop_params);
     add_known(rows, insert_settings, COUNT(insert_settings), &caps->insert_params);
     add_known(rows, one_thread_settings, COUNT(one_thread_settings), &caps->one_thread_params);
+    bool has_old_analyzer = caps->version && ch_version_compare(caps->version, "26.1") < 0;
+    add_known(rows, sign_settings, COUNT(sign_settings) - !has_old_analyzer, &caps->sign_params);
     add_known(rows, guest_settings, COUNT(guest_settings), &caps->guest_params);
     add_known(rows, share_settings, COUNT(share_settings), &caps->share_params);
     add_known(rows, unlimited_settings, COUNT(unlimited_settings), &caps->unlimited_params);
@@ -349,8 +360,9 @@ static void try_settings(void *arg, int code, struct error *error)
 {
     struct caps_probe *probe = arg;
     struct ch_caps *caps = &probe->caps;
-    struct ch_params *lists[] = {&caps->insert_params, &caps->one_thread_params,
-                                 &caps->create_params, &caps->drop_params, &caps->unlimited_params};
+    struct ch_params *lists[] = {&caps->insert_params,    &caps->one_thread_params,
+                                 &caps->create_params,    &caps->drop_params,
+                                 &caps->unlimited_params, &caps->sign_params};
     size_t i = probe->n_tried++;
     if (code || i == COUNT(lists))
         probe_end(probe, code, error);

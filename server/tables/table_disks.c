@@ -22,7 +22,7 @@ struct place {
     bool is_hot;        /* on the first volume */
 };
 
-void table_disks_put_sql(const struct ch_caps *caps, bool with_volumes, struct buf *sql)
+void table_disks_put_sql(const struct ch_caps *caps, struct buf *sql)
 {
     if (!caps->has_disks)
         return;
@@ -31,9 +31,8 @@ void table_disks_put_sql(const struct ch_caps *caps, bool with_volumes, struct b
             " FROM system.disks",
             caps->has_disk_encrypted ? "toString(is_encrypted)" : "'0'",
             caps->has_disk_cache ? "cache_path" : "''");
-    if (with_volumes)
-        buf_puts(sql, " UNION ALL SELECT 'volume', arrayConcat([policy_name,"
-                      " toString(volume_priority)], disks), '', '' FROM system.storage_policies");
+    buf_puts(sql, " UNION ALL SELECT 'volume', arrayConcat([policy_name,"
+                  " toString(volume_priority)], disks), '', '' FROM system.storage_policies");
 }
 
 /* 18.16 shows <root>//data/… once a table was renamed. */

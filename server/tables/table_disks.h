@@ -23,8 +23,8 @@ struct table_disks_told {
     const json_t *volumes; /* the texts of each row 'volume' */
 };
 
-/* Appends the rows 'disk', and maybe 'volume', to a UNION of (kind, texts, database, table). */
-void table_disks_put_sql(const struct ch_caps *caps, bool with_volumes, struct buf *sql);
+/* Appends the rows 'disk' and 'volume' to a UNION of (kind, texts, database, table). */
+void table_disks_put_sql(const struct ch_caps *caps, struct buf *sql);
 
 /* Fills in the table's disks, hot and cold. TARGET_UNSUPPORTED: it has no plain disk. */
 int table_disks_read(const struct ch_caps *caps, const struct table_disks_told *told,

@@ -188,22 +188,29 @@ OP_KIND(commit);
 #define CLEAR_TRIES     3u
 #define CLEAR_RETRY_MS  20u
 
-static void start(struct txn *txn, bool recovering, bool checks)
+static struct commit *start(struct txn *txn, bool recovering, bool checks)
 {
     struct commit *commit = mem_alloc(sizeof *commit);
     commit->checks = checks;
     commit->one_phase = txn->record.state == CHXA_INITIALIZED;
     commit->obey = txn->record.state == CHXA_COMMITTED;
     commit->epoch = store_epoch(txn->coord->store);
+    commit->fresh = table_cache_now(txn->coord->tables);
     txn->op = &commit->op;
     txn->commit_waits = txn->record.state == CHXA_PREPARED && txn->record.blocked;
     op_start(&commit->op, &commit_kind, txn->coord, txn,
              recovering || commit_needs_clickhouse(commit, txn) ? commit_quiet : commit_check);
+    return commit;
 }
 
 void commit_start(struct txn *txn, bool recovering)
 {
     start(txn, recovering, false);
+}
+
+void commit_start_checked(struct txn *txn, const struct table_freshness *fresh)
+{
+    start(txn, false, false)->fresh = *fresh;
 }
 
 void commit_start_check(struct txn *txn)
@@ -403,6 +410,7 @@ static void commit_checked(void *arg, int code, struct error *error, struct ch_t
     struct commit *commit = arg;
     struct op *op = &commit->op;
     struct commit_table *table = commit_table(commit);
+    table->was_checked = true;
     if (code == CHXA_E_CLICKHOUSE_UNAVAILABLE) {
         commit_wait_for_clickhouse(commit, error);
         return;
@@ -448,6 +456,25 @@ static void commit_checked(void *arg, int code, struct error *error, struct ch_t
         op_goto(op, commit_look);
 }
 
+/* Loads the current table. Its first check in a pass shares one query with the tables after it. */
+static void load_table(struct commit *commit)
+{
+    struct coord *coord = commit->op.coord;
+    const struct commit_table *table = commit_table(commit);
+    const struct table_request request = {
+        .ask = table->unsure ? TABLE_ANEW : TABLE_KNOWN,
+        .fresh = table->was_checked ? table_cache_now(coord->tables) : commit->fresh,
+        .next = mem_made(json_array()),
+    };
+    for (size_t i = commit->at + 1; i < commit->n_tables; i++)
+        json_array_append_new(request.next, json_pack("[s, s]", commit->tables[i].target->database,
+                                                      commit->tables[i].target->table));
+    const struct ch_table_wanted wanted = {table->target->database, table->target->table,
+                                           table->target->schema, commit};
+    table_cache_request(coord->tables, &coord->caps, &request, &wanted, 1, commit_checked);
+    json_decref(request.next);
+}
+
 void commit_check(struct op *op)
 {
     struct commit *commit = (struct commit *)op;
@@ -489,9 +516,7 @@ void commit_check(struct op *op)
     if (ahead.table && !commit_is_decided(commit) && commit->blocks == 0)
         commit_checked(commit, 0, &error, &ahead);
     else
-        table_cache_load(op->coord->tables, &op->coord->caps,
-                         table->unsure ? TABLE_ANEW : TABLE_KNOWN, table->target->database,
-                         table->target->table, table->target->schema, commit_checked, commit);
+        load_table(commit);
     ch_table_clear(&ahead);
     error_clear(&error);
 }
@@ -698,6 +723,18 @@ static struct chxa_part *commit_chunk_parts(const struct commit *commit, size_t 
 
 /* ---- decide ---- */
 
+/* Starts the pass that attaches. Its checks read the renames anew: an ATTACH would not notice one that
+ * this replica has yet to apply. It fails by itself if a session or a grant was lost since pass one. */
+static void start_pass_two(struct commit *commit)
+{
+    commit->fresh.since[SIGN_RENAMES] =
+        table_cache_now(commit->op.coord->tables).since[SIGN_RENAMES];
+    for (size_t i = 0; i < commit->n_tables; i++)
+        commit->tables[i].was_checked = false;
+    commit->at = 0;
+    commit_take_turn(commit);
+}
+
 static void commit_decided(struct op *op, int code)
 {
     struct commit *commit = (struct commit *)op;
@@ -708,8 +745,7 @@ static void commit_decided(struct op *op, int code)
         if (op->txn->record.branches)
             commit_tell_branches(commit);
         commit_forget_troubles(commit);
-        commit->at = 0;
-        commit_take_turn(commit);
+        start_pass_two(commit);
     } else if (code == CHXA_E_STORE_CONFLICT) {
         commit_restart(commit);
     } else if (code == CHXA_E_BUSY) {

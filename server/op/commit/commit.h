@@ -12,6 +12,8 @@ void prepare_start(struct txn *txn, bool one_phase);
 /* recovering: the record already says Committing, so check the disk first. Or it says Committed
  * because another node has ended it: then attach nothing, and dispose of the remaining parts. */
 void commit_start(struct txn *txn, bool recovering);
+/* Starts the second half of a one-phase commit, whose prepare has loaded the tables with `fresh`. */
+void commit_start_checked(struct txn *txn, const struct table_freshness *fresh);
 /* Runs the checks of a prepared branch's commit, and ends like a prepare. */
 void commit_start_check(struct txn *txn);
 /* True while that runs. */

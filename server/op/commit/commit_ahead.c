@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Asks ClickHouse about all tables of a commit at once, for the pass before the decision. That pass
- * takes the tables in turn, and a replicated one needs three queries.
+ * takes the tables in turn, and each replicated one needs its signs and ZooKeeper's lists.
  *
  * It only keeps good answers. The steps ask again for whatever is missing, and handle the errors.
  */
@@ -10,82 +10,99 @@
 #include "base/mem.h"
 
 #include <stdlib.h>
+#include <string.h>
 
-#define AT_ONCE 16u
+#define AT_ONCE 64u /* their names must fit into a query */
 
-struct ahead {
-    struct commit *commit;
+/* The load of one table. */
+struct slot {
+    struct ahead *ahead;
     struct commit_table *table;
 };
 
-static void start_more(struct commit *commit);
+struct ahead {
+    struct commit *commit;
+    size_t next; /* the first table that is not asked for yet */
+    struct slot slots[AT_ONCE];
+    size_t n_slots, n_loading;
+    /* Those of them whose lists are asked for */
+    struct commit_table *listed[AT_ONCE];
+    const struct replica *replicas[AT_ONCE];
+    size_t n_listed;
+};
 
-static void ahead_end(struct ahead *ahead)
-{
-    struct commit *commit = ahead->commit;
-    free(ahead);
-    commit->n_ahead--;
-    start_more(commit);
-    if (commit->n_ahead == 0)
-        op_goto(&commit->op, commit_check);
-}
+static void load_more(struct ahead *ahead);
 
 static void lists_loaded(void *arg, int code, struct error *error,
                          const struct replica_lists *lists)
 {
     struct ahead *ahead = arg;
     (void)error;
-    if (code == 0) {
-        ahead->table->counts = lists->now;
-        ahead->table->replica->newer_ids = lists->newer_ids;
-    }
-    ahead_end(ahead);
+    for (size_t i = 0; code == 0 && i < ahead->n_listed; i++)
+        commit_take_lists(ahead->listed[i], &lists[i]);
+    load_more(ahead);
 }
 
-static void replica_loaded(void *arg, int code, struct error *error, struct replica *replica)
+/* Asks for the lists of the writable replicas that use the default ZooKeeper. */
+static void load_lists(struct ahead *ahead)
 {
-    struct ahead *ahead = arg;
     const struct coord *coord = ahead->commit->op.coord;
-    (void)error;
-    ahead->table->replica = code ? NULL : replica;
-    if (code == 0 && !replica->readonly && coord->caps.may_drop_repeats)
-        replica_lists_load(coord->client, replica, false, lists_loaded, ahead);
+    ahead->n_listed = 0;
+    for (size_t i = 0; i < ahead->n_slots; i++) {
+        struct commit_table *table = ahead->slots[i].table;
+        if (table->ahead.replica_path == NULL ||
+            strcmp(table->ahead.zookeeper_name, "default") != 0)
+            continue;
+        table->replica = replica_of(&table->ahead, &coord->caps);
+        ahead->replicas[ahead->n_listed] = table->replica;
+        ahead->listed[ahead->n_listed++] = table;
+    }
+    if (ahead->n_listed && coord->caps.may_drop_repeats)
+        replica_lists_load_several(coord->client, ahead->replicas, ahead->n_listed, lists_loaded,
+                                   ahead);
     else
-        ahead_end(ahead);
+        load_more(ahead);
 }
 
 static void table_loaded(void *arg, int code, struct error *error, struct ch_table *table)
 {
-    struct ahead *ahead = arg;
-    const struct coord *coord = ahead->commit->op.coord;
+    const struct slot *slot = arg;
     (void)error;
     if (code == 0)
-        ch_table_copy(table, &ahead->table->ahead);
-    if (code == 0 && table->replicated)
-        replica_load(coord->client, &coord->caps, table->database, table->table, replica_loaded,
-                     ahead);
-    else
-        ahead_end(ahead);
+        ch_table_copy(table, &slot->table->ahead);
+    if (--slot->ahead->n_loading == 0)
+        load_lists(slot->ahead);
 }
 
-static void start_more(struct commit *commit)
+/* Loads the next tables. After the last one, it runs the step "check" again. */
+static void load_more(struct ahead *ahead)
 {
+    struct commit *commit = ahead->commit;
     const struct coord *coord = commit->op.coord;
-    while (commit->next_ahead < commit->n_tables && commit->n_ahead < AT_ONCE) {
-        struct ahead *ahead = mem_alloc(sizeof *ahead);
-        *ahead = (struct ahead){commit, &commit->tables[commit->next_ahead++]};
-        const struct chxa_target *target = ahead->table->target;
-        commit->n_ahead++;
-        table_cache_load(coord->tables, &coord->caps, TABLE_KNOWN, target->database, target->table,
-                         target->schema, table_loaded, ahead);
+    struct ch_table_wanted wanted[AT_ONCE];
+    size_t n = 0;
+    for (; n < AT_ONCE && ahead->next < commit->n_tables; n++) {
+        ahead->slots[n] = (struct slot){ahead, &commit->tables[ahead->next++]};
+        const struct chxa_target *target = ahead->slots[n].table->target;
+        wanted[n] = (struct ch_table_wanted){target->database, target->table, target->schema,
+                                             &ahead->slots[n]};
     }
+    if (n == 0) {
+        free(ahead);
+        op_goto(&commit->op, commit_check);
+        return;
+    }
+    const struct table_request request = {.ask = TABLE_KNOWN, .fresh = commit->fresh};
+    ahead->n_slots = ahead->n_loading = n;
+    table_cache_request(coord->tables, &coord->caps, &request, wanted, n, table_loaded);
 }
 
 bool commit_loads_ahead(struct commit *commit)
 {
     if (commit->n_tables < 2 || commit_is_decided(commit) || commit->blocks)
         return false;
-    commit->next_ahead = 0;
-    start_more(commit);
+    struct ahead *ahead = mem_alloc(sizeof *ahead);
+    ahead->commit = commit;
+    load_more(ahead);
     return true;
 }

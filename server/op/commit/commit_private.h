@@ -44,6 +44,7 @@ struct commit_table {
     size_t n_paths;
     struct ch_table now;     /* as of the last check */
     struct ch_table ahead;   /* loaded for the first check (commit_ahead.c); no name: it was not */
+    bool was_checked;        /* in this pass, so another check needs signs of its own */
     bool altered;            /* the table was altered after that check */
     bool was_altered;        /* the same since any check, also if it catches up */
     bool catches_up;         /* a replica that applies later ALTERs to the parts that it attaches */
@@ -76,7 +77,7 @@ struct commit {
     struct commit_table *tables;
     size_t n_tables, at;
     struct commit_table *renamed; /* the one that commit_renamed.c asks about */
-    size_t next_ahead, n_ahead; /* the next table to load ahead, and those that are being loaded */
+    struct table_freshness fresh; /* for the first check of each table in this pass */
     size_t *chunk; /* the parts of the current ALTER, as indexes into the table's parts */
     size_t n_chunk;
     struct error rejection;   /* ClickHouse's error for that ALTER */
@@ -267,6 +268,8 @@ void commit_confirm_plain(struct commit *commit);
 /* ---- commit_replica.c ---- */
 
 op_step_run commit_replica, commit_confirm;
+/* Keeps what the table's journal needs of ZooKeeper's lists. */
+void commit_take_lists(struct commit_table *table, const struct replica_lists *lists);
 /* Writes the clones' names in the table to the journal, so that we can ask ZooKeeper about them
  * after they are gone. Best effort. Worker thread. */
 void commit_note_seen(const struct commit *commit);

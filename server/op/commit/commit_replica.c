@@ -106,6 +106,12 @@ static void listed(struct op *op)
         replica_parts_load(op->coord->client, commit_table(commit)->replica, strays_known, commit);
 }
 
+void commit_take_lists(struct commit_table *table, const struct replica_lists *lists)
+{
+    table->counts = lists->now;
+    table->replica->newer_ids = lists->newer_ids;
+}
+
 static void lists_known(void *arg, int code, struct error *error, const struct replica_lists *lists)
 {
     struct commit *commit = arg;
@@ -117,8 +123,7 @@ static void lists_known(void *arg, int code, struct error *error, const struct r
         commit_wait_for_clickhouse(commit, error);
         return;
     }
-    commit_table(commit)->counts = lists->now;
-    commit_table(commit)->replica->newer_ids = lists->newer_ids;
+    commit_take_lists(commit_table(commit), lists);
     op_goto(&commit->op, commit_look);
 }
 
@@ -165,6 +170,8 @@ void commit_replica(struct op *op)
     bool is_read = table->now.metadata_version != TABLE_VERSION_UNREAD;
     if (table->replica && !table->replica->readonly && counted && is_read && !table->unsure)
         op_goto(op, commit_look);
+    else if (table->replica == NULL && table->now.replica_path)
+        replica_known(commit, 0, NULL, replica_of(&table->now, &op->coord->caps));
     else
         replica_load(op->coord->client, &op->coord->caps, table->target->database,
                      table->target->table, replica_known, commit);
@@ -348,6 +355,20 @@ static void traces_known(void *arg, int code, struct error *error,
     json_decref(partitions);
 }
 
+static void limits_known(void *arg, int code, struct error *error, struct replica *replica)
+{
+    struct commit *commit = arg;
+    struct commit_table *table = commit_table(commit);
+    if (code) {
+        commit_wait_for_clickhouse(commit, error);
+        return;
+    }
+    replica->newer_ids = table->replica->newer_ids;
+    replica_free(table->replica);
+    table->replica = replica;
+    commit_confirm(&commit->op);
+}
+
 void commit_confirm(struct op *op)
 {
     struct commit *commit = (struct commit *)op;
@@ -355,6 +376,11 @@ void commit_confirm(struct op *op)
     size_t n;
     if (!table->now.replicated) {
         commit_confirm_plain(commit);
+        return;
+    }
+    if (table->replica->lacks_limits) {
+        replica_load(op->coord->client, &op->coord->caps, table->target->database,
+                     table->target->table, limits_known, commit);
         return;
     }
     struct commit_part **parts = doubted_parts(table, &n);

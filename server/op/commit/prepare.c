@@ -56,6 +56,7 @@ struct prepare {
     uint64_t drain_until_ms;
     const struct chxa_target **targets;
     size_t n_targets, at;
+    struct table_freshness fresh; /* the moment at which its writes had ended */
     unsigned failed_merges;
     bool needs_fillers;      /* "check" has yet to look for other sources: scratch/fillers.h */
     bool merges;             /* it is in the first pass */
@@ -162,6 +163,7 @@ static void start_targets(struct prepare *prepare)
         return;
     }
     prepare->needs_fillers = !prepare->again && fillers_matter(&op->txn->record);
+    prepare->fresh = table_cache_now(op->coord->tables);
     prepare->targets = txn_targets(op->txn, &prepare->n_targets);
     find_merge(prepare);
     op_goto(op, prepare->n_targets ? prepare_check : prepare_record);
@@ -395,12 +397,10 @@ static void prepare_checked(void *arg, int code, struct error *error, struct ch_
     ch_table_copy(table, &prepare->table);
     /* The table fits the rows. Now check its views. */
     struct coord *coord = op->coord;
-    const struct txn_target *seen = txn_find_target(op->txn, prepare->targets[prepare->at]);
     if (views_hold(prepare, NULL) || (table->n_views == 0 && views_hold(prepare, VIEW_STAMP_NONE)))
         table_good(prepare);
     else
-        view_graph_load(coord->client, coord->tables, &coord->caps, table,
-                        seen ? seen->graph : NULL, views_loaded, prepare);
+        view_graph_load(coord->client, coord->tables, &coord->caps, table, views_loaded, prepare);
 }
 
 static void fillers_checked(void *arg, int code, struct error *error)
@@ -427,9 +427,18 @@ static void prepare_check(struct op *op)
     target_done(prepare); /* clean up after a failed attempt */
     prepare->parts = record_parts(&op->txn->record, target, &prepare->n_parts);
     bool counts_later = prepare->counting == COUNT_LATER && views_hold(prepare, VIEW_STAMP_NONE);
-    table_cache_load(op->coord->tables, &op->coord->caps,
-                     counts_later || views_hold(prepare, NULL) ? TABLE_KNOWN : TABLE_VIEWS,
-                     target->database, target->table, target->schema, prepare_checked, prepare);
+    const struct table_request request = {
+        .ask = counts_later || views_hold(prepare, NULL) ? TABLE_KNOWN : TABLE_VIEWS,
+        .fresh = prepare->fresh,
+        .next = mem_made(json_array()),
+    };
+    for (size_t i = prepare->at + 1; i < prepare->n_targets; i++)
+        json_array_append_new(request.next, json_pack("[s, s]", prepare->targets[i]->database,
+                                                      prepare->targets[i]->table));
+    const struct ch_table_wanted wanted = {target->database, target->table, target->schema,
+                                           prepare};
+    table_cache_request(op->coord->tables, &op->coord->caps, &request, &wanted, 1, prepare_checked);
+    json_decref(request.next);
 }
 
 static void compacted(void *arg, int code, struct error *error)
@@ -764,7 +773,7 @@ static void prepare_finished(struct op *op, int code)
     branch_round_free(prepare->round);
     op->txn->drain = NULL;
     if (code == 0 && prepare->one_phase)
-        commit_start(op->txn, false);
+        commit_start_checked(op->txn, &prepare->fresh);
     else
         txn_op_finished(op->txn, op, prepare->one_phase ? TXN_COMMIT : TXN_PREPARE, code);
 }

@@ -142,11 +142,18 @@ static void target_loaded(void *arg, int code, struct error *error, struct ch_ta
     use_target(write);
 }
 
+/* Loads the table, with the signs that the write depends on. A rename that this replica has yet to
+ * apply changes no row here, and only a write that may go to another node heeds a read-only replica. */
 static void load_target(struct coord_write *write)
 {
     struct coord *coord = write->op.coord;
-    table_cache_load(coord->tables, &coord->caps, TABLE_VIEWS, write->write.target.database,
-                     write->write.target.table, NULL, target_loaded, write);
+    const struct chxa_target *named = &write->write.target;
+    const struct ch_table_wanted wanted = {named->database, named->table, NULL, write};
+    struct table_request request = {.ask = TABLE_VIEWS, .fresh = table_cache_now(coord->tables)};
+    request.fresh.since[SIGN_RENAMES] = 0;
+    if (!write->op.txn->fails_over && write->share.hop == 0)
+        request.fresh.since[SIGN_REPLICA] = 0;
+    table_cache_request(coord->tables, &coord->caps, &request, &wanted, 1, target_loaded);
 }
 
 /* With an old definition, a write would silently lose the values of a column that was added. */
@@ -328,7 +335,7 @@ void write_views(struct op *op)
         use_graph(write, write->seen);
     else
         view_graph_load(coord->client, coord->tables, &coord->caps, &write->seen->tables[0],
-                        write->target->graph, views_found, write);
+                        views_found, write);
 }
 
 /* ---- profile ---- */
@@ -647,6 +654,7 @@ void write_quorum(struct op *op)
         else if (code == 0 && asked.tables[i].route == NULL) /* else the members check it */
             code = insert_quorum_check(&asked.tables[i], asked.at_least, 0, &op->error);
     }
+    asks = asks && !insert_quorum_is_none(&asked);
     if (asks && write->target->quorum_key) {
         char *key = quorum_key(&asked);
         asks = strcmp(key, write->target->quorum_key) != 0;
