@@ -150,15 +150,11 @@ static void parts_read(void *arg, const struct ch_answer *answer)
                          lookup->replica->database, lookup->replica->table);
 }
 
-/* ClickHouse reads each znode of the folder, whatever the condition and the columns are. */
-static void replica_loaded(void *arg, int code, struct error *error, struct replica *replica)
+/* Selects the ids with our endings. ClickHouse reads each znode of the folder for that, whatever the
+ * condition and the columns are. */
+static void read_folder(struct lookup *lookup)
 {
-    struct lookup *lookup = arg;
-    if (code) {
-        lookup_end(lookup, code, error, false);
-        return;
-    }
-    lookup->replica = replica;
+    const struct replica *replica = lookup->replica;
     char *path = mem_printf("%s/%s", replica->path, lookup->question.folder);
     struct buf sql = {0};
     const char *ending;
@@ -173,6 +169,64 @@ static void replica_loaded(void *arg, int code, struct error *error, struct repl
     free(path);
 }
 
+/* Ends the lookup if ClickHouse has read nothing but the znode that always exists. */
+static void candidates_counted(void *arg, const struct ch_answer *answer)
+{
+    uint64_t n_read;
+    if (answer->code == 0 && ch_answer_count(answer, "read_rows", &n_read) && n_read == 1)
+        lookup_end(arg, 0, answer->error, false);
+    else
+        read_folder(arg);
+}
+
+/* Appends a condition that makes ClickHouse read the znodes whose paths begin with parent/name. */
+static void put_prefix(struct buf *sql, const char *parent, const char *name)
+{
+    char *path = mem_printf("%s/%s", parent, name);
+    struct buf pattern = {0};
+    for (const char *c = path; *c; c++)
+        buf_printf(&pattern, *c == '_' || *c == '%' ? "\\%c" : "%c", *c);
+    buf_puts(&pattern, "%");
+    sql_put(sql, "path LIKE %q", buf_str(&pattern));
+    buf_clear(&pattern);
+    free(path);
+}
+
+/* Finds out whether any candidate exists. system.zookeeper can read single znodes only for a LIKE, each
+ * of which adds to what is read. They then fail that condition, since `path` is their parent, but the
+ * answer's summary counts them. The table's znode "columns" shows that this server works that way. */
+static void count_candidates(struct lookup *lookup)
+{
+    static const struct ch_param params[] = {{"allow_unrestricted_reads_from_keeper", "1"}};
+    char *folder = mem_printf("%s/%s", lookup->replica->path, lookup->question.folder);
+    struct buf sql = {0};
+    const char *id;
+    json_t *unused;
+    buf_puts(&sql, "SELECT name FROM system.zookeeper WHERE ");
+    json_object_foreach (lookup->question.candidates, id, unused) {
+        put_prefix(&sql, folder, id);
+        buf_puts(&sql, " AND ");
+    }
+    put_prefix(&sql, lookup->replica->path, "columns");
+    const struct ch_statement statement = {
+        .sql = buf_str(&sql), .params = params, .n_params = 1, .shape = CH_ROWS("t")};
+    ch_query(lookup->client, &statement, candidates_counted, lookup);
+    buf_clear(&sql);
+    free(folder);
+}
+
+static void replica_loaded(void *arg, int code, struct error *error, struct replica *replica)
+{
+    struct lookup *lookup = arg;
+    lookup->replica = replica;
+    if (code)
+        lookup_end(lookup, code, error, false);
+    else if (lookup->question.candidates && replica->zookeeper == NULL)
+        count_candidates(lookup);
+    else
+        read_folder(lookup);
+}
+
 void table_ids_find(struct ch_client *client, const struct ch_caps *caps,
                     const struct ids_question *question, table_ids_cb *done, void *arg)
 {
@@ -181,6 +235,10 @@ void table_ids_find(struct ch_client *client, const struct ch_caps *caps,
     *lookup = (struct lookup){
         .client = client, .question = *question, .ids = json_object(), .done = done, .arg = arg};
     lookup->question.table = NULL;
+    if (table->replica_path) {
+        replica_loaded(lookup, 0, NULL, replica_of(table, caps));
+        return;
+    }
     if (table->replicated) {
         replica_load(client, caps, table->database, table->table, replica_loaded, lookup);
         return;

@@ -14,7 +14,10 @@
 
 struct ids_question {
     const struct ch_table *table;
-    json_t *endings;    /* as keys */
+    json_t *endings; /* as keys */
+    /* The few whole ids that the INSERT itself can get, as keys; or NULL. If a replicated table has
+     * none of them, its other ids are not read. */
+    json_t *candidates;
     const char *folder; /* a replicated table's, in ZooKeeper; a literal */
     uint64_t window;    /* the number of ids that a plain table keeps */
 };
@@ -23,7 +26,7 @@ struct ids_question {
  * is_behind: with ids, this replica has work left, so it may lack those parts.
  * Errors: as in ch_ask.h; IO_FAILED. */
 typedef void table_ids_cb(void *arg, int code, struct error *error, json_t *ids, bool is_behind);
-/* The endings must not change until done. */
+/* The endings and candidates must not change until done. */
 void table_ids_find(struct ch_client *client, const struct ch_caps *caps,
                     const struct ids_question *question, table_ids_cb *done, void *arg);
 

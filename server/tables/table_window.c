@@ -1,20 +1,44 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See table_window.h. Each line of the answer has a kind, two texts and four numbers.
+ * See table_window.h. Each line of the answer has a kind, three texts and four numbers. The query has no
+ * subquery, because ClickHouse would spend most of its time on analysing those.
  */
 #include "tables/table_window.h"
 
+#include "base/clock.h"
 #include "base/mem.h"
 #include "ch/ch_ask.h"
 #include "proto/text.h"
 #include "sql/sql.h"
+#include "sql/table_engine.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 #define N_NUMBERS 4U
 
+enum setting { PLAIN_BLOCKS, REPLICATED_BLOCKS, REPLICATED_SECONDS, SETTINGS };
+
+static const char *const names[SETTINGS] = {
+    [PLAIN_BLOCKS] = "non_replicated_deduplication_window",
+    [REPLICATED_BLOCKS] = "replicated_deduplication_window",
+    [REPLICATED_SECONDS] = "replicated_deduplication_window_seconds",
+};
+
+/* The defaults of the node's ClickHouse. They are kept for TABLE_CACHE_MS, unless it restarts. */
+static struct defaults {
+    uint64_t values[SETTINGS];
+    uint64_t started_s;
+    uint64_t until_ms; /* monotonic */
+} kept;
+
 struct load {
+    struct ch_client *client;
+    const struct ch_caps *caps;
+    char *sql; /* without the defaults */
+    bool asks_defaults;
+    struct defaults defaults;
+    const char *engine_full; /* in the answer */
     table_window_cb *done;
     void *arg;
 };
@@ -30,36 +54,26 @@ bool table_window_has_passed(const struct table_window *window,
                             (is_replicated && partition->newest_s > written_s + window->seconds));
 }
 
-/* The table's own value of a setting, or else the server's. */
-static void put_setting(struct buf *sql, const char *name, const char *defaults)
+static void put_defaults(struct buf *sql, const struct ch_caps *caps)
 {
-    sql_put(sql,
-            "toUInt64OrZero(extract(concat(engine_full, (SELECT concat(' %s = ', max(value))"
-            " FROM system.%s WHERE name = %q)), ' %s = \\'?([0-9]+)'))",
-            name, defaults, name, name);
+    static const char select[] = " UNION ALL SELECT 'setting', name, value, '', 0, 0, 0, 0";
+    sql_put(sql, "%s FROM system.merge_tree_settings WHERE name = %q", select, names[PLAIN_BLOCKS]);
+    sql_put(sql, "%s FROM system.%smerge_tree_settings WHERE name IN (%q, %q)", select,
+            caps->has_replicated_settings ? "replicated_" : "", names[REPLICATED_BLOCKS],
+            names[REPLICATED_SECONDS]);
 }
 
 static void put_table(struct buf *sql, const struct ch_caps *caps, const char *database,
                       const char *table)
 {
-    const char *replicated =
-        caps->has_replicated_settings ? "replicated_merge_tree_settings" : "merge_tree_settings";
     sql_put(sql,
-            "SELECT 'table' AS kind, engine AS a, toString(%s) AS b,"
-            " toUInt64(multiIf(engine LIKE 'Replicated%sMergeTree', ",
-            caps->has_uuid ? "uuid" : "toUInt32(metadata_modification_time)", "%");
-    put_setting(sql, "replicated_deduplication_window", replicated);
-    buf_puts(sql, ", engine LIKE '%MergeTree', ");
-    put_setting(sql, "non_replicated_deduplication_window", "merge_tree_settings");
-    buf_puts(sql, ", 0)) AS c, ");
-    put_setting(sql, "replicated_deduplication_window_seconds", replicated);
-    sql_put(sql,
-            " AS d, toUInt64(length(dependencies_table)) AS e,"
-            " toUInt64(toUInt32(now()) - uptime()) AS f"
+            "SELECT 'table' AS kind, engine, toString(%s) AS identity, engine_full,"
+            " length(dependencies_table) AS a, toUInt32(now()) AS b, uptime() AS c, 0 AS d"
             " FROM system.tables WHERE database = %q AND name = %q"
-            " UNION ALL SELECT 'queue', hex(zookeeper_path), '', toUInt64(queue_size), 0, 0, 0"
+            " UNION ALL SELECT 'queue', hex(zookeeper_path), '', '', queue_size, 0, 0, 0"
             " FROM system.replicas WHERE database = %q AND table = %q",
-            database, table, database, table);
+            caps->has_uuid ? "uuid" : "toUInt32(metadata_modification_time)", database, table,
+            database, table);
 }
 
 static void put_parts(struct buf *sql, const char *database, const char *table,
@@ -69,27 +83,30 @@ static void put_parts(struct buf *sql, const char *database, const char *table,
     for (size_t i = 0; i < n_partitions; i++)
         sql_put(sql, ", %q", partitions[i]);
     sql_put(sql,
-            "), partition_id, '') AS id, '', toUInt64(min(min_block_number)),"
-            " toUInt64(max(max_block_number)), toUInt64(toUInt32(min(modification_time))),"
-            " toUInt64(toUInt32(max(modification_time))) FROM system.parts"
+            "), partition_id, '') AS id, '', '', toUInt64(min(min_block_number)),"
+            " toUInt64(max(max_block_number)), toUInt32(min(modification_time)),"
+            " toUInt32(max(modification_time)) FROM system.parts"
             " WHERE database = %q AND table = %q AND active AND rows > 0 GROUP BY id",
             database, table);
 }
 
-static void read_row(const json_t *rows, size_t row, struct table_window *window)
+static void read_row(struct load *load, const json_t *rows, size_t row, struct table_window *window)
 {
     const char *kind = ch_text(rows, row, 0), *a = ch_text(rows, row, 1),
                *b = ch_text(rows, row, 2);
     uint64_t n[N_NUMBERS];
     for (size_t i = 0; i < N_NUMBERS; i++)
-        n[i] = ch_number(rows, row, 3 + i);
+        n[i] = ch_number(rows, row, 4 + i);
     if (strcmp(kind, "table") == 0) {
         window->engine = a;
         window->identity = b;
-        window->blocks = n[0];
-        window->seconds = n[1];
-        window->n_views = n[2];
-        window->started_s = n[3];
+        window->n_views = n[0];
+        window->started_s = n[1] - n[2];
+        load->engine_full = ch_text(rows, row, 3);
+    } else if (strcmp(kind, "setting") == 0) {
+        for (size_t i = 0; i < SETTINGS; i++)
+            if (strcmp(a, names[i]) == 0)
+                load->defaults.values[i] = strtoull(b, NULL, 10);
     } else if (strcmp(kind, "queue") == 0) {
         window->path = a;
         window->queued = n[0];
@@ -102,14 +119,50 @@ static void read_row(const json_t *rows, size_t row, struct table_window *window
     }
 }
 
+/* Returns the table's own value of a setting, or else the server's. */
+static uint64_t value_of(const struct load *load, enum setting setting)
+{
+    uint64_t value = load->defaults.values[setting];
+    table_engine_number(load->engine_full, names[setting], &value);
+    return value;
+}
+
+static ch_answer_cb answered;
+
+static void ask(struct load *load, bool with_defaults)
+{
+    struct buf defaults = {0};
+    load->asks_defaults = with_defaults;
+    load->defaults = with_defaults ? (struct defaults){0} : kept;
+    if (with_defaults)
+        put_defaults(&defaults, load->caps);
+    ch_select_tables(load->client, CH_ROWS("ttttnnnn"), answered, load, "%s%b", load->sql,
+                     &defaults);
+}
+
 static void answered(void *arg, const struct ch_answer *answer)
 {
     struct load *load = arg;
     struct table_window window = {.path = ""};
     for (size_t i = 0; i < ch_row_count(answer->rows); i++)
-        read_row(answer->rows, i, &window);
+        read_row(load, answer->rows, i, &window);
+    if (load->asks_defaults && window.engine) {
+        kept = load->defaults;
+        kept.started_s = window.started_s;
+        kept.until_ms = clock_monotonic_ms() + TABLE_CACHE_MS;
+    } else if (window.started_s > load->defaults.started_s + 1) { /* both are rounded */
+        free(window.partitions);
+        ask(load, true);
+        return;
+    }
+    if (window.engine && strstr(window.engine, "MergeTree")) {
+        bool is_replicated = chxa_has_prefix(window.engine, "Replicated");
+        window.blocks = value_of(load, is_replicated ? REPLICATED_BLOCKS : PLAIN_BLOCKS);
+        window.seconds = value_of(load, REPLICATED_SECONDS);
+    }
     load->done(load->arg, answer->code, answer->error, &window);
     free(window.partitions);
+    free(load->sql);
     free(load);
 }
 
@@ -119,9 +172,10 @@ void table_window_load(struct ch_client *client, const struct ch_caps *caps, con
 {
     struct load *load = mem_alloc(sizeof *load);
     struct buf sql = {0};
-    *load = (struct load){done, arg};
     put_table(&sql, caps, database, table);
     if (n_partitions)
         put_parts(&sql, database, table, partitions, n_partitions);
-    ch_select_tables(client, CH_ROWS("tttnnnn"), answered, load, "%b", &sql);
+    *load = (struct load){
+        .client = client, .caps = caps, .sql = buf_take(&sql), .done = done, .arg = arg};
+    ask(load, clock_monotonic_ms() >= kept.until_ms);
 }

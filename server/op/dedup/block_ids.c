@@ -22,16 +22,18 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define ASKED_MAX    4000U /* their ids must fit into a query */
-#define TOKEN_BLOCKS 256U  /* 26.7 hashes the number of the last block that it has joined */
-#define ENDING       "%llu_%llu"
+#define ASKED_MAX      4000U /* their ids must fit into a query */
+#define TOKEN_BLOCKS   256U  /* 26.7 hashes the number of the last block that it has joined */
+#define CANDIDATES_MAX 9U    /* ZooKeeper lists the names of all ids for each */
+#define ENDING         "%llu_%llu"
 
 struct search {
     struct coord *coord;
     struct block_ids_question question;
-    json_t *endings; /* as keys */
-    json_t *wanted;  /* as keys: the id of each part; with a token, its partition */
-    json_t *known;   /* the earlier parts, as in part_fate.h */
+    json_t *endings;    /* as keys */
+    json_t *wanted;     /* as keys: the id of each part; with a token, its partition */
+    json_t *candidates; /* as in struct ids_question */
+    json_t *known;      /* the earlier parts, as in part_fate.h */
     bool knows_all, is_behind;
     block_ids_cb *done;
     void *arg;
@@ -42,6 +44,7 @@ static void search_end(struct search *search, int code, struct error *error, enu
     search->done(search->arg, code, error, found);
     json_decref(search->endings);
     json_decref(search->wanted);
+    json_decref(search->candidates);
     json_decref(search->known);
     free(search);
 }
@@ -199,6 +202,32 @@ static void add_part(struct search *search, const struct chxa_part *part)
     free(id);
 }
 
+/* Returns the ids that ClickHouse could give these parts, or NULL if they are many or unknown. Each block
+ * makes at least one part, so a token's blocks have the first n_parts endings. */
+static json_t *list_candidates(const struct search *search, size_t n_parts)
+{
+    const struct block_ids_question *question = &search->question;
+    if (question->source || question->is_async || hashes_blocks(search->coord) ||
+        ch_version_compare(search->coord->caps.version, "25.8") < 0 ||
+        json_object_size(search->wanted) * (question->token ? n_parts : 1) > CANDIDATES_MAX)
+        return NULL;
+    if (question->token == NULL)
+        return json_incref(search->wanted);
+    json_t *ids = mem_made(json_object()), *unused;
+    const char *partition, *ending;
+    size_t block = 0;
+    json_object_foreach (search->endings, ending, unused) {
+        if (block++ == n_parts)
+            break;
+        json_object_foreach (search->wanted, partition, unused) {
+            char *id = mem_printf("%s_%s", partition, ending);
+            json_object_set_new(ids, id, json_true());
+            free(id);
+        }
+    }
+    return ids;
+}
+
 /* Before 26.7, a replicated table has other ids for asynchronous INSERTs, with the token as it is. */
 static void table_loaded(void *arg, int code, struct error *error, struct ch_table *table)
 {
@@ -229,6 +258,7 @@ static void table_loaded(void *arg, int code, struct error *error, struct ch_tab
     } else if (search->question.token) {
         add_token(search, "");
     }
+    question.candidates = search->candidates = list_candidates(search, n_parts);
     table_ids_find(coord->client, &coord->caps, &question, ids_found, search);
 }
 
@@ -247,6 +277,8 @@ void block_ids_find(struct coord *coord, const struct block_ids_question *questi
                               .known = json_array(),
                               .done = done,
                               .arg = arg};
-    table_cache_load(coord->tables, &coord->caps, TABLE_KNOWN, question->database, question->table,
-                     NULL, table_loaded, search);
+    /* The write has just loaded the table, and the commit will check it. So no sign is needed. */
+    const struct ch_table_wanted wanted = {question->database, question->table, NULL, search};
+    table_cache_request(coord->tables, &coord->caps, &(struct table_request){.ask = TABLE_KNOWN},
+                        &wanted, 1, table_loaded);
 }
