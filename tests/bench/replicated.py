@@ -33,7 +33,8 @@ class Site:
         self.lab = lab
         name = f"site{next(lab.names)}"
         self.clickhouse = lab.start_for_comparison(self._server(lab.folder / f"ch-{name}", lab.zookeeper))
-        self.clickhouse.query("CREATE DATABASE dbbench")
+        for database in ("dbbench", "dbapart"):
+            self.clickhouse.query(f"CREATE DATABASE {database}")
         options = {"log_level": "warn", "implicit_transactions": "true", **servers.PATIENT}
         node = servers.Chxad(lab.folder / name, name, lab.store(store, name), self.clickhouse, options)
         self.node = lab.start_for_comparison(node)
@@ -45,8 +46,8 @@ class Site:
         server.settings = "<allow_zookeeper_write>1</allow_zookeeper_write>"  # to fill a deduplication window
         return server
 
-    def table(self, columns=COLUMNS, kind="ReplicatedMergeTree", order="key"):
-        name = f"dbbench.t{next(self.lab.names)}"
+    def table(self, columns=COLUMNS, kind="ReplicatedMergeTree", order="key", database="dbbench"):
+        name = f"{database}.t{next(self.lab.names)}"
         arguments = f"('/bench/{name}', 'r1')" if kind.startswith("Replicated") else ""
         self.clickhouse.query(
             f"CREATE TABLE {name} ({columns}) ENGINE = {kind}{arguments} ORDER BY {order} SETTINGS {MANY_PARTS}"
@@ -78,9 +79,9 @@ class Profile:
 class Target:
     """A table with so many summing views, and the rows that they must hold."""
 
-    def __init__(self, site, kind="ReplicatedMergeTree", views=0, has_definer=False):
+    def __init__(self, site, kind="ReplicatedMergeTree", views=0, has_definer=False, database="dbbench"):
         self.site = site
-        self.table = site.table(kind=kind)
+        self.table = site.table(kind=kind, database=database)
         self.sums = [self._view(kind, has_definer) for _ in range(views)]
         self.keys = itertools.count()
         self.stored = []  # a list, because several threads add to it
@@ -189,6 +190,11 @@ def neighbours(lab, engine, store, size):
     crowded, empty = Site(lab, store), Site(lab, store)
     with concurrent.futures.ThreadPoolExecutor(16) as pool:  # so that ZooKeeper syncs many changes at once
         list(pool.map(lambda _: crowded.table(), range(others)))
-    for views, label in enumerate(("no view", "a summing view")):
-        sides = (Target(site, views=views).checkpoints(count) for site in (crowded, empty))
-        yield Cell("neighbours", engine, store, f"{others} other tables, {label}", views, *sides, reach=1.2, **TIME)
+    places = {
+        "in another database": {"database": "dbapart"},
+        "in its database": {},
+        "in its database; with a view": {"views": 1},
+    }
+    for x, (label, shape) in enumerate(places.items()):
+        sides = (Target(site, **shape).checkpoints(count) for site in (crowded, empty))
+        yield Cell("neighbours", engine, store, f"{others} tables {label}", x, *sides, reach=1.2, **TIME)
