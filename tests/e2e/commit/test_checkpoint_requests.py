@@ -39,17 +39,17 @@ class Recorder(Relay):
     def passed(self, way, data, source, to):
         if way == "up":
             if data.startswith((b"POST /", b"GET /")):
-                self.last[source] = bytearray()
+                self.last[source] = bytearray(data)
                 self.requests.append(self.last[source])
-            self.last[source] += data
+            else:
+                self.last[source] += data
         return super().passed(way, data, source, to)
 
     def take(self):
         """Returns the statements since the last call."""
-        requests, self.requests = self.requests, []
         statements = []
-        for request in requests:
-            head, _, body = request.decode(errors="replace").partition("\r\n\r\n")
+        while self.requests:
+            head, _, body = self.requests.pop(0).decode(errors="replace").partition("\r\n\r\n")
             statements += urllib.parse.parse_qs(urllib.parse.urlsplit(head.split()[1]).query).get("query", [body])
         return [statement for statement in statements if not BY_THE_CLOCK.match(statement)]
 
