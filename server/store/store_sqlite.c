@@ -28,6 +28,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -816,12 +817,24 @@ static int set_wal(sqlite3 *db)
     return rc;
 }
 
+/* Says why the file cannot be opened. After it has failed to create a file, SQLite tries to read it,
+ * and reports only that second error. */
+static int why_not_opened(const struct sqlite_store *store)
+{
+    int reason = sqlite3_system_errno(store->db);
+    char *path = mem_strdup(store->path);
+    if (reason == ENOENT && access(dirname(path), W_OK) != 0)
+        reason = errno;
+    free(path);
+    return reason;
+}
+
 static int sqlite_open_db(struct sqlite_store *store, const struct config *config,
                           struct error *error)
 {
     int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX;
     if (sqlite3_open_v2(store->path, &store->db, flags, NULL) != SQLITE_OK) {
-        int reason = sqlite3_system_errno(store->db);
+        int reason = why_not_opened(store);
         return error_set(error, CHXA_E_STORE_UNAVAILABLE,
                          "%s: %s: %s (its folder must exist, and chxad's user must own it)",
                          store->path, sqlite3_errmsg(store->db), strerror(reason));
