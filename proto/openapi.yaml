@@ -917,6 +917,7 @@ paths:
       summary: Commit and roll back in a throwaway table
       description: The table is created and dropped as the caller. A second self-test at the same time is answered with BUSY.
       parameters:
+        - {$ref: "#/components/parameters/RelayTo"}
         - {name: database, in: query, description: "Default: one where the node's account and the caller have the grants.", schema: {type: string}}
         - {name: replicated, in: query, schema: {type: integer, enum: [0, 1], default: 0}}
       responses:
@@ -934,6 +935,7 @@ paths:
         Checks this node only. Transactions that change during the check are left out. A second fsck at the same time is
         answered with BUSY.
       parameters:
+        - {$ref: "#/components/parameters/RelayTo"}
         - name: limit
           in: query
           description: Most findings in one answer; `truncated` says that there are more.
@@ -946,6 +948,7 @@ paths:
 
   /v1/lost:
     parameters:
+      - {$ref: "#/components/parameters/RelayTo"}
       - name: name
         in: query
         required: true
@@ -1022,6 +1025,7 @@ paths:
 
   /v1/sessions:
     parameters:
+      - {$ref: "#/components/parameters/RelayTo"}
       - {name: login, in: query, description: Only the sessions of this user., schema: {type: string}}
       - {name: key, in: query, description: Only those whose key begins so., schema: {type: string}}
     get:
@@ -1103,6 +1107,8 @@ paths:
       operationId: readyz
       security: []
       summary: Transactions are served
+      parameters:
+        - {$ref: "#/components/parameters/RelayTo"}
       responses:
         "200":
           description: They are.
@@ -1128,6 +1134,11 @@ components:
         A user of ClickHouse. `X-ClickHouse-User` and `X-ClickHouse-Key`, or the parameters `user` and `password`, do the
         same. Without any of them, the request is from ClickHouse's user `default` without a password.
   parameters:
+    RelayTo:
+      name: relay_to
+      in: query
+      description: The node that must answer. Another node relays the request, which needs `forward` and a login.
+      schema: {type: string}
     Xid:
       name: xid
       in: path
@@ -1963,6 +1974,9 @@ components:
       type: object
       required: [nodes]
       properties:
+        relays:
+          type: boolean
+          description: This node has `forward`, and all running nodes know `relay_to`.
         nodes:
           type: array
           items:

@@ -241,6 +241,21 @@ char *ask_query_add(const char *query, const char *name, const char *value)
     return tool_printf("%s%c%s=%s", query, strchr(query, '?') ? '&' : '?', name, encode(value));
 }
 
+int ask_nodes(struct tool *tool, json_t **ret_answer)
+{
+    int rc = ask_get(tool, "nodes", "/v1/nodes", ret_answer);
+    tool->relays = member_true(*ret_answer, "relays");
+    return rc;
+}
+
+const char *ask_route(const struct tool *tool, const json_t *node, const char **path)
+{
+    if (!tool->relays || !member_true(node, "live"))
+        return member_text(node, "url");
+    *path = ask_query_add(*path, "relay_to", member_text(node, "node"));
+    return NULL;
+}
+
 json_t *ask_live_nodes(struct tool *tool)
 {
     struct chxa_error error;

@@ -38,6 +38,12 @@ int ask_failed(struct tool *tool, const char *what, const struct chxa_error *err
 /* {"code", "message", "retryable", "outcome"} */
 json_t *ask_error_json(const struct chxa_error *error);
 
+/* Gets the list of nodes, and notes how they are reached. Reports an error. */
+int ask_nodes(struct tool *tool, json_t **ret_answer);
+/* Returns the base_url for a request about one node of that list. If the given address relays the
+ * request, that is NULL, and *path then names the node. */
+const char *ask_route(const struct tool *tool, const json_t *node, const char **path);
+
 /* The live nodes by name, {"n1": true, …}, for the caller to decref; NULL when the list could not
  * be read. */
 json_t *ask_live_nodes(struct tool *tool);

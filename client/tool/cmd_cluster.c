@@ -90,23 +90,26 @@ static const char *count_cell(const json_t *entry, const char *name)
 /* ---- nodes ---- */
 
 /* Asks the node itself why it is not ready. Returns NULL if it is ready. */
-static const char *why_not_ready(struct tool *tool, const char *url)
+static const char *why_not_ready(struct tool *tool, const json_t *node)
 {
     struct chxa_error error;
     char *body = NULL;
-    int code = chxa_request(ask_quick(tool), url, "GET", "/readyz", NULL, &body, NULL, &error);
+    const char *path = "/readyz";
+    const char *url = ask_route(tool, node, &path);
+    int code = chxa_request(ask_quick(tool), url, "GET", path, NULL, &body, NULL, &error);
     chxa_free(body);
     return code == CHXA_OK ? NULL
                            : tool_printf("%s: %s", chxa_error_name(code), text_safe(error.message));
 }
 
 /* A node that has stepped aside holds no lock, but it answers. */
-static const char *why_down(struct tool *tool, const char *url)
+static const char *why_down(struct tool *tool, const json_t *node)
 {
-    const char *why = *url ? why_not_ready(tool, url) : NULL,
+    const char *why = *member_text(node, "url") ? why_not_ready(tool, node) : NULL,
                *code = chxa_error_name(CHXA_ERR_NOT_READY);
-    return why && strncmp(why, code, strlen(code)) == 0
-               ? why
+    return why && strncmp(why, code, strlen(code)) == 0 ? why
+           : tool->relays
+               ? "chxad does not run there, or has no connection to its store or its ClickHouse"
                : "chxad does not run there, or has no connection to its store";
 }
 
@@ -129,8 +132,7 @@ static void add_node(struct tool *tool, struct table *table, json_t *node, const
 {
     bool live = member_true(node, "live"), listed = !json_is_null(json_object_get(node, "live"));
     bool down = listed && !live;
-    const char *why = down ? why_down(tool, member_text(node, "url"))
-                           : why_not_ready(tool, member_text(node, "url"));
+    const char *why = down ? why_down(tool, node) : why_not_ready(tool, node);
     int64_t read_only = member_number(node, "read_only_tables");
     if (why == NULL && read_only)
         why = tool_printf(
@@ -182,6 +184,7 @@ int tool_cmd_nodes(struct tool *tool)
         return ask_failed(tool, "nodes", &error);
     }
     const json_t *nodes = json_object_get(answer, "nodes");
+    tool->relays = member_true(answer, "relays");
     json_t *down = tool_keep_json(json_object());
     size_t i;
     json_array_foreach (nodes, i, node)

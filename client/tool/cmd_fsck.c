@@ -57,8 +57,9 @@ static void put_finding(const struct tool *tool, const char *node, const json_t 
 static int ask_fsck(struct tool *tool, const json_t *node, json_t **ret_answer)
 {
     struct chxa_error error;
-    int rc = ask(tool, member_text(node, "url"), "GET", "/v1/fsck?limit=10000", NULL, ret_answer,
-                 &error);
+    const char *path = "/v1/fsck?limit=10000";
+    const char *url = ask_route(tool, node, &path);
+    int rc = ask(tool, url, "GET", path, NULL, ret_answer, &error);
     return rc == TOOL_OK ? rc : ask_failed(tool, member_text(node, "node"), &error);
 }
 
@@ -102,7 +103,7 @@ static int check_node(struct tool *tool, const json_t *node, json_t *last, size_
 int tool_cmd_fsck(struct tool *tool)
 {
     json_t *answer;
-    int rc = ask_get(tool, "nodes", "/v1/nodes", &answer);
+    int rc = ask_nodes(tool, &answer);
     if (tool->document)
         json_object_set_new(tool->document, "nodes", json_array());
     size_t i, n_findings = 0, n_nodes = 0;
@@ -176,7 +177,8 @@ static int change(struct tool *tool, const json_t *node, const char *method, con
     const char *path = ask_query_add("/v1/lost", "name", name);
     if (tool->options->force && strcmp(method, "POST") == 0)
         path = ask_query_add(path, "force", "1");
-    int rc = ask(tool, member_text(node, "url"), method, path, NULL, ret_answer, ret_error);
+    const char *url = ask_route(tool, node, &path);
+    int rc = ask(tool, url, method, path, NULL, ret_answer, ret_error);
     return ret_error->code == CHXA_ERR_ROUTE_NOT_FOUND ? TOOL_NOT_FOUND : rc;
 }
 
@@ -254,7 +256,7 @@ static int for_each_folder(struct tool *tool,
                 tool->operands[i]);
     if (tool->document)
         json_object_set_new(tool->document, "results", json_array());
-    int rc = ask_get(tool, "nodes", "/v1/nodes", &answer);
+    int rc = ask_nodes(tool, &answer);
     if (rc != TOOL_OK)
         return rc;
     const json_t *node = the_node(tool, json_object_get(answer, "nodes"));

@@ -63,8 +63,8 @@ static int ask_node(struct tool *tool, struct table *table, const json_t *node)
         path = ask_query_add(path, "login", tool->operands[0]);
     if (tool->options->session)
         path = ask_query_add(path, "key", tool->options->session);
-    if (ask(tool, member_text(node, "url"), tool->options->frees ? "DELETE" : "GET", path, NULL,
-            &answer, &error))
+    const char *url = ask_route(tool, node, &path);
+    if (ask(tool, url, tool->options->frees ? "DELETE" : "GET", path, NULL, &answer, &error))
         return ask_failed(tool, name, &error);
     put_answer(tool, table, name, answer);
     return TOOL_OK;
@@ -81,7 +81,7 @@ int tool_cmd_sessions(struct tool *tool)
     if (tool->document)
         json_object_set_new(tool->document, "by_node", json_object());
     table_init(&table, columns, sizeof columns / sizeof *columns);
-    int rc = ask_get(tool, "nodes", "/v1/nodes", &answer);
+    int rc = ask_nodes(tool, &answer);
     const json_t *nodes = json_object_get(answer, "nodes");
     for (size_t i = 0; i < json_array_size(nodes); i++)
         rc = tool_exit_worse(rc, ask_node(tool, &table, json_array_get(nodes, i)));

@@ -136,7 +136,7 @@ static void put_sums(const struct tool *tool, const json_t *record)
             tool, "rows",
             tool_printf(
                 "until the prepare only its owner knows them, and that node (%s) does not answer",
-                member_text(record, "owner_url")));
+                member_text(record, *member_text(record, "owner_url") ? "owner_url" : "owner")));
         return;
     }
     size_t i, n_writes = 0;

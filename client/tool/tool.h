@@ -40,6 +40,7 @@ struct tool {
     unsigned deadline_ms;                      /* per step, including retries */
     struct chxa_client *client;
     struct chxa_client *quick; /* has a short deadline; opened on first use (ask_quick) */
+    bool relays;               /* the given address leads to every node (ask_nodes) */
     bool colour;               /* standard output supports colours */
     unsigned width;            /* columns of the terminal; 0: not a terminal, no limit */
     json_t *document;          /* with --json, printed at the end; else NULL */

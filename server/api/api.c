@@ -195,6 +195,14 @@ static void read_body(struct api_call *call)
         call->route->handler(call);
 }
 
+/* True if the request asks about one node, and names another than this one. */
+static bool is_for_other_node(const struct api_call *call)
+{
+    const char *node = http_request_param(call->request, RELAY_TO);
+    bool takes_it = call->route->params || call->route->handler == api_readyz;
+    return takes_it && node && strcmp(node, call->api->config->node) != 0;
+}
+
 /* Any node can abandon or move a transaction, or forget a finished one. */
 static void find_node(struct api_call *call)
 {
@@ -260,6 +268,8 @@ static void dispatch(struct api_call *call)
         answer_not_ready(call, why);
     else if (!read_params(call))
         return;
+    else if (is_for_other_node(call))
+        api_check_access(call, USER, relay_to_node); /* that node checks the route's access */
     else
         api_check_access(call, route->access, find_node);
 }

@@ -4,6 +4,7 @@
  * retiring one.
  */
 #include "api/api_private.h"
+#include "api/relay/relay.h"
 #include "base/log.h"
 #include "base/metrics.h"
 #include "proto/text.h"
@@ -63,7 +64,9 @@ static void answer_nodes(void *arg)
     struct api_call *call = arg;
     json_t *nodes = call->answer;
     call->answer = NULL;
-    api_answer_json(call, 200, json_pack("{s:o}", "nodes", nodes));
+    api_answer_json(
+        call, 200,
+        json_pack("{s:o,s:b}", "nodes", nodes, "relays", relay_reaches_nodes(call, nodes)));
 }
 
 static void nodes_listed(void *arg, const struct store_result *result)

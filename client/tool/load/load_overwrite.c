@@ -202,7 +202,7 @@ static bool is_replaced(const struct survey *survey, const char *id)
 
 /* Returns [[partition id, rows], …], or NULL. The format is not one of JSON, because ClickHouse
  * would put a refusal into it, which libchxa then takes for a passing fault. */
-static const json_t *ask_counts(struct tool *tool, const char *node, const char *select)
+static const json_t *ask_counts(struct tool *tool, const json_t *record, const char *select)
 {
     struct chxa_error error;
     json_t *answer = NULL;
@@ -210,17 +210,20 @@ static const json_t *ask_counts(struct tool *tool, const char *node, const char 
         tool_printf("SELECT toJSONString(map('rows', groupArray([chxa_id, toString(chxa_rows)]))) "
                     "FROM (%s GROUP BY chxa_id) FORMAT TSVRaw",
                     select);
-    (void)ask(tool, node, "GET", ask_query_add("/", "query", sql), NULL, &answer, &error);
+    const char *url = member_text(record, "owner_url"), *path = ask_query_add("/", "query", sql);
+    if (*url == '\0') /* with `forward`, the transaction's id leads to its owner */
+        path = ask_query_add(path, "chxa_txn", member_text(record, "xid"));
+    (void)ask(tool, url, "GET", path, NULL, &answer, &error);
     return error.code == CHXA_OK ? json_object_get(answer, "rows") : NULL;
 }
 
 /* system.parts also counts rows that a policy hides, but an ordinary user may not read it. */
-static const json_t *ask_old(struct tool *tool, const char *node, const json_t *write)
+static const json_t *ask_old(struct tool *tool, const json_t *record, const json_t *write)
 {
     const char *database = member_text(write, "database");
     const char *table = member_text(write, "table");
     const json_t *rows =
-        ask_counts(tool, node,
+        ask_counts(tool, record,
                    tool_printf("SELECT partition_id AS chxa_id, sum(rows) AS chxa_rows "
                                "FROM system.parts WHERE active AND database = %s AND table = %s "
                                "AND NOT startsWith(partition_id, 'patch-')",
@@ -229,7 +232,7 @@ static const json_t *ask_old(struct tool *tool, const char *node, const json_t *
     if (rows)
         return rows;
     return ask_counts(
-        tool, node,
+        tool, record,
         tool_printf("SELECT _partition_id AS chxa_id, count() AS chxa_rows FROM %s.%s",
                     load_quote(database, strlen(database), '`'),
                     load_quote(table, strlen(table), '`')));
@@ -237,11 +240,9 @@ static const json_t *ask_old(struct tool *tool, const char *node, const json_t *
 
 static void count_old(struct survey *survey, const json_t *record, const json_t *write)
 {
-    const char *node = member_text(record, "owner_url");
     if (!loses_rows(survey, write))
         return;
-    bool is_reachable = *node || json_array_size(survey->records) == 1;
-    const json_t *rows = is_reachable ? ask_old(survey->load->tool, node, write) : NULL;
+    const json_t *rows = ask_old(survey->load->tool, record, write);
     survey->lacks_old |= rows == NULL;
     for (size_t i = 0; i < json_array_size(rows); i++) {
         const json_t *row = json_array_get(rows, i);

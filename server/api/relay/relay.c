@@ -10,6 +10,8 @@
 #include "base/mem.h"
 #include "base/metrics.h"
 #include "op/shards/peers.h"
+#include "proto/member.h"
+#include "proto/text.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -21,7 +23,7 @@
 struct relay {
     struct api_call *call;
     api_handler *here, *leave;
-    char *xid, *owner;
+    char *xid, *owner;      /* xid NULL: the request names its node, and no other may answer it */
     const struct buf *body; /* NULL: it is unread */
     struct ch_request *sent;
     struct relay_watch *watch;
@@ -196,10 +198,15 @@ static void answer_end(void *arg, const struct ch_answer *end)
         api_call_free(call);
     } else if (relay->aborted) {
         api_answer_code(call, relay->aborted);
-    } else if (only_looks(call) && http_request_body_bytes(call->request) == 0) {
+    } else if (relay->xid && only_looks(call) && http_request_body_bytes(call->request) == 0) {
         relay->here(call);
     } else if (end->code == CHXA_E_BUSY) {
         api_answer_error(call, end->code, "too many requests wait for node %s", relay->owner);
+    } else if (relay->xid == NULL) {
+        api_answer_error(call,
+                         only_looks(call) ? CHXA_E_MEMBER_UNAVAILABLE : CHXA_E_OWNER_UNAVAILABLE,
+                         "node %s gets no answer from node %s: %s", call->api->config->node,
+                         relay->owner, end->reason);
     } else {
         answer_unavailable(call, relay->xid, relay->owner, end->reason);
     }
@@ -210,19 +217,17 @@ static void answer_end(void *arg, const struct ch_answer *end)
 /* ---- whose it is ---- */
 
 /* Returns false if the owner is not running. */
-static bool send_to_owner(struct relay *relay)
+static bool send_to_owner(struct relay *relay, struct error *error)
 {
     static const struct ch_proxy_handler answer = {answer_head, answer_data, body_drained};
     static const struct http_body_handler body = {body_data, body_end, body_abort};
     struct api_call *call = relay->call;
-    struct error error = {0};
     int64_t body_bytes = http_request_body_bytes(call->request);
-    uint64_t timeout_ms = only_looks(call) && call->route->access != PROXIED ? LOOK_TIMEOUT_MS : 0;
+    uint64_t timeout_ms =
+        relay->xid && only_looks(call) && call->route->access != PROXIED ? LOOK_TIMEOUT_MS : 0;
     if (relay_start(call, relay->owner, body_bytes, timeout_ms, &answer, answer_end, relay,
-                    &relay->sent, &error)) {
-        error_clear(&error);
+                    &relay->sent, error))
         return false;
-    }
     relay->reading = body_bytes != 0 && relay->body == NULL;
     if (body_bytes != 0 && relay->body) {
         ch_upload_write(relay->sent, buf_str(relay->body), relay->body->len);
@@ -252,8 +257,10 @@ static void session_known(void *arg, int code, struct error *error)
     (void)error;
     if (code && code != CHXA_E_CLICKHOUSE_UNAVAILABLE)
         snprintf(session->digest, sizeof session->digest, "unknown");
-    if (!send_to_owner(relay))
+    struct error unsent = {0};
+    if (!send_to_owner(relay, &unsent))
         stay_here(relay);
+    error_clear(&unsent);
 }
 
 /* A session stays bound to an aborted transaction, and only the owner can take its ROLLBACK. */
@@ -314,4 +321,38 @@ void relay_statement_or(struct api_call *call, const char *xid, api_handler *her
 {
     find_owner((struct relay){.call = call, .here = here, .leave = leave, .may_be_bound = true},
                xid);
+}
+
+/* ---- a named node ---- */
+
+void relay_to_node(struct api_call *call)
+{
+    const char *node = http_request_param(call->request, RELAY_TO);
+    const char *why = coord_not_ready(call->api->coord), *own = call->api->config->node;
+    struct relay *relay = mem_alloc(sizeof *relay);
+    struct error error = {0};
+    *relay = (struct relay){.call = call, .owner = mem_strdup(node)};
+    if (!chxa_name_valid(node))
+        error_set(&error, CHXA_E_INVALID_REQUEST,
+                  RELAY_TO " must be the name of a node, as listed by GET /v1/nodes");
+    else if (!relay_is_allowed(call))
+        error_set(&error, CHXA_E_INVALID_REQUEST,
+                  "node %s does not relay to node %s" API_BALANCER_ADVICE, own, node);
+    else if (why)
+        error_set(&error, CHXA_E_MEMBER_UNAVAILABLE, "node %s cannot relay to node %s: %s", own,
+                  node, why);
+    else if (send_to_owner(relay, &error))
+        return;
+    api_answer_failure(call, &error);
+    relay_free(relay);
+}
+
+bool relay_reaches_nodes(const struct api_call *call, const json_t *nodes)
+{
+    for (size_t i = 0; i < json_array_size(nodes); i++) {
+        const json_t *node = json_array_get(nodes, i);
+        if (member_true(node, "live") && strverscmp(member_text(node, "version"), "0.5.0") < 0)
+            return false;
+    }
+    return call->api->config->forward;
 }

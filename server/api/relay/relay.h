@@ -12,6 +12,8 @@
 #include "api/api_private.h"
 
 #define RELAY_MARK "X-Chxa-Relayed-By"
+/* The parameter with which a request about one node, such as fsck, names that node. */
+#define RELAY_TO "relay_to"
 
 /* True if this node may pass the request on. */
 bool relay_is_allowed(const struct api_call *call);
@@ -24,6 +26,10 @@ void relay_read_or(struct api_call *call, const char *xid, const struct buf *bod
 /* Like relay_or, for a statement whose session may be bound to xid at the owner. */
 void relay_statement_or(struct api_call *call, const char *xid, api_handler *here,
                         api_handler *leave);
+/* Relays the call to the node in its RELAY_TO, or answers with an error. */
+void relay_to_node(struct api_call *call);
+/* True if every running node of this list can be asked with RELAY_TO. */
+bool relay_reaches_nodes(const struct api_call *call, const json_t *nodes);
 /* Answers a request that met NOT_OWNER here: the owner is down, or has only just begun the
  * transaction. record may be NULL. */
 void relay_answer_missed(struct api_call *call, const char *xid, const struct chxa_record *record);

@@ -4,6 +4,7 @@
  */
 #include "api/relay/relay_watch.h"
 
+#include "api/relay/relay.h"
 #include "base/clock.h"
 #include "base/mem.h"
 #include "op/shards/peers.h"
@@ -79,7 +80,8 @@ struct relay_watch *relay_watch_start(const struct api_call *call, const char *o
         .limit_ms =
             GRACE_MS + (runs_statement ? call->api->config->clickhouse_timeout_ms : call->wait_ms),
         .moved_ms = clock_monotonic_ms(),
-        .is_query = runs_statement || call->route->access == PROXIED,
+        .is_query = runs_statement || call->route->access == PROXIED ||
+                    http_request_param(call->request, RELAY_TO) != NULL,
     };
     uv_timer_init(ch_client_loop(call->api->clickhouse), &watch->timer);
     watch->timer.data = watch;

@@ -3,8 +3,8 @@
  * Tells when to give up on a relayed request: its owner has lost the lock, or has been silent for
  * longer than the request can take. A node can keep its lock while the way to it is cut.
  *
- * A statement has no longest time. It goes on while the owner answers other requests, and while its
- * client is there.
+ * A statement has no longest time, nor has a request for a named node, such as fsck. It goes on
+ * while the owner answers other requests, and while its client is there.
  */
 #ifndef CHXA_API_RELAY_WATCH_H
 #define CHXA_API_RELAY_WATCH_H
