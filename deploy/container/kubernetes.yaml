@@ -4,13 +4,13 @@
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: clickhouse
+  name: clickhouse-files
 data:
   cluster.xml: |
     <clickhouse>
       <remote_servers>
         <main>
-          <secret from_env="CLICKHOUSE_PASSWORD"/>
+          <secret from_env="CHXAD_PASSWORD"/>
           <shard>
             <internal_replication>true</internal_replication>
             <replica><host>clickhouse-0.clickhouse</host><port>9000</port></replica>
@@ -26,20 +26,51 @@ data:
       </zookeeper>
       <interserver_http_host from_env="POD_HOST"/>
       <interserver_http_credentials>
-        <user>replica</user><password from_env="CLICKHOUSE_PASSWORD"/>
+        <user>replica</user><password from_env="CHXAD_PASSWORD"/>
       </interserver_http_credentials>
       <!-- A pod comes back with a new address. -->
       <disable_internal_dns_cache>1</disable_internal_dns_cache>
       <!-- No probe succeeds before the tables are loaded. -->
       <async_load_databases>false</async_load_databases>
     </clickhouse>
+  # chxad's account, and an ordinary user. ClickHouse's image makes the user admin.
+  users.xml: |
+    <clickhouse>
+      <users>
+        <chxa>
+          <password from_env="CHXAD_PASSWORD"/>
+          <networks><ip>::/0</ip></networks>
+          <profile>default</profile>
+          <!-- The grants of deploy/docs/security.md. In place of *.* you can name your databases. -->
+          <grants>
+            <query>GRANT SELECT, INSERT, dictGet ON *.*</query>
+            <query>GRANT OPTIMIZE, SYSTEM MERGES ON *.*</query>
+            <query>GRANT ALTER DELETE ON *.*</query>
+            <query>GRANT ALL ON chxa.*</query>
+            <query>GRANT ALL ON chxa_s_*.*</query>
+            <query>GRANT SELECT ON system.*</query>
+            <query>GRANT TABLE ENGINE ON *</query>
+          </grants>
+        </chxa>
+        <loader>
+          <password from_env="LOADER_PASSWORD"/>
+          <networks><ip>::/0</ip></networks>
+          <profile>default</profile>
+          <grants>
+            <query>GRANT ALL ON default.*</query>
+            <query>GRANT INSERT ON chxa_s_by_loader.*</query>
+          </grants>
+        </loader>
+      </users>
+    </clickhouse>
 ---
-# For clients: http://chxa:8124 leads to a pod that is ready.
+# For writers: http://chxa:8124 leads to a pod whose ClickHouse and chxad are both ready.
 apiVersion: v1
 kind: Service
 metadata:
   name: chxa
 spec:
+  sessionAffinity: ClientIP # a transaction in SQL lives in the pod of its BEGIN
   selector: {app: clickhouse}
   ports:
     - {name: clickhouse, port: 8123}
@@ -47,6 +78,7 @@ spec:
     - {name: chxad, port: 8124}
 ---
 # For the pods themselves: a name for each, also while it is not ready.
+# For readers who must not depend on chxad: http://clickhouse:8123 has the addresses of both pods.
 apiVersion: v1
 kind: Service
 metadata:
@@ -92,20 +124,36 @@ spec:
           requiredDuringSchedulingIgnoredDuringExecution:
             - {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: clickhouse}}}
       # Both containers run as ClickHouse's user: chxad links and renames ClickHouse's files, and only their owner may.
-      securityContext: {runAsUser: 101, runAsGroup: 101, fsGroup: 101, fsGroupChangePolicy: OnRootMismatch}
+      securityContext:
+        runAsUser: 101
+        runAsGroup: 101
+        runAsNonRoot: true
+        fsGroup: 101
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: {type: RuntimeDefault}
       terminationGracePeriodSeconds: 90 # chxad's preStop and stop_timeout_ms; the rest is for ClickHouse
       initContainers:
         # With restartPolicy it runs as long as the pod, and is stopped after chxad has finished its commits.
         - name: clickhouse
           restartPolicy: Always
           image: docker.io/clickhouse/clickhouse-server:25.8
+          securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
+          command: # a user without a password of its own gets that of chxad's account
+            - bash
+            - -c
+            - CLICKHOUSE_PASSWORD=${ADMIN_PASSWORD:-$CHXAD_PASSWORD} LOADER_PASSWORD=${LOADER_PASSWORD:-$CHXAD_PASSWORD} exec /entrypoint.sh
           ports: [{containerPort: 8123}, {containerPort: 9000}, {containerPort: 9009}]
           env:
             - name: POD
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - {name: POD_HOST, value: $(POD).clickhouse}
-            - {name: CLICKHOUSE_USER, value: chxa}
-            - name: CLICKHOUSE_PASSWORD
+            - {name: CLICKHOUSE_USER, value: admin}
+            - {name: CLICKHOUSE_DEFAULT_ACCESS_MANAGEMENT, value: "1"}
+            - name: ADMIN_PASSWORD
+              valueFrom: {secretKeyRef: {name: clickhouse, key: admin, optional: true}}
+            - name: LOADER_PASSWORD
+              valueFrom: {secretKeyRef: {name: clickhouse, key: loader, optional: true}}
+            - name: CHXAD_PASSWORD
               valueFrom: {secretKeyRef: {name: clickhouse, key: password}}
           startupProbe: # an hour to load the tables
             httpGet: {path: /ping, port: 8123}
@@ -124,9 +172,11 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /var/lib/clickhouse}
             - {name: cluster, mountPath: /etc/clickhouse-server/config.d/cluster.xml, subPath: cluster.xml}
+            - {name: cluster, mountPath: /etc/clickhouse-server/users.d/chxa.xml, subPath: users.xml}
       containers:
         - name: chxad
-          image: chxa
+          image: chxa:0.5.0
+          securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}, readOnlyRootFilesystem: true}
           args:
             - --node=$(POD)
             - --listen=0.0.0.0:8124
@@ -162,9 +212,9 @@ spec:
             - {name: password, mountPath: /etc/chxa/secret, readOnly: true}
       volumes:
         - name: cluster
-          configMap: {name: clickhouse}
+          configMap: {name: clickhouse-files}
         - name: password
-          secret: {secretName: clickhouse, defaultMode: 0440}
+          secret: {secretName: clickhouse, defaultMode: 0440, items: [{key: password, path: password}]}
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:
@@ -230,10 +280,11 @@ spec:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
             - {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: zookeeper}}}
-      securityContext: {runAsUser: 1000, runAsGroup: 1000, fsGroup: 1000}
+      securityContext: {runAsUser: 1000, runAsGroup: 1000, runAsNonRoot: true, fsGroup: 1000, seccompProfile: {type: RuntimeDefault}}
       containers:
         - name: zookeeper
           image: docker.io/library/zookeeper:3.8
+          securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
           command: [bash, -c, "echo 1${POD##*-} > /data/myid && exec zkServer.sh start-foreground /conf/zoo.cfg"]
           env:
             - name: POD
