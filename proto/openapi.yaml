@@ -293,6 +293,46 @@ paths:
         "307": {$ref: "#/components/responses/ToOwner"}
         default: {$ref: "#/components/responses/Failed"}
 
+  /v1/transactions/{xid}/audit:
+    parameters:
+      - {$ref: "#/components/parameters/Xid"}
+      - {$ref: "#/components/parameters/OfSink"}
+    post:
+      tags: [transactions]
+      operationId: audit
+      summary: Show the rows of a prepared transaction as tables in the caller's database; served by the owner
+      responses:
+        "200":
+          description: The tables are on the owner's ClickHouse, until the transaction ends or the owner restarts.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [tables, left_out]
+                properties:
+                  tables:
+                    type: array
+                    items:
+                      type: object
+                      required: [database, table, audit_database, audit_table]
+                      properties:
+                        database: {type: string}
+                        table: {type: string}
+                        audit_database: {type: string}
+                        audit_table: {type: string}
+                  left_out:
+                    type: array
+                    description: The tables that the caller may not audit.
+                    items:
+                      type: object
+                      required: [database, table, reason]
+                      properties:
+                        database: {type: string}
+                        table: {type: string}
+                        reason: {type: string, description: For people.}
+        "307": {$ref: "#/components/responses/ToOwner"}
+        default: {$ref: "#/components/responses/Failed"}
+
   /v1/transactions/{xid}/commit:
     parameters:
       - {$ref: "#/components/parameters/Xid"}

@@ -67,7 +67,8 @@ static char *insert_text(struct wire_text sql)
 static bool is_echo(struct wire_text name)
 {
     return wire_is(name, "chxa_begin") || wire_is(name, "chxa_prepare") ||
-           wire_is(name, "chxa_commit") || wire_is(name, "chxa_rollback");
+           wire_is(name, "chxa_commit") || wire_is(name, "chxa_rollback") ||
+           wire_is(name, "chxa_audit");
 }
 
 /* Drivers quote a value once or twice, and a SET gives a number its type. No good value has quotes. */

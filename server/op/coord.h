@@ -84,6 +84,7 @@ struct coord_reply {
     bool replay;             /* an earlier request already did the work */
     bool pending;            /* still running after wait_ms: ask again */
     json_t *share;           /* for a share, in place of `write`: the answer of op/shards/share.h */
+    json_t *audit;           /* for an audit, in place of `record`: as openapi.yaml describes it */
 };
 /* The reply and what it points to are valid during the call. */
 typedef void coord_cb(void *arg, const struct coord_reply *reply);
@@ -141,6 +142,9 @@ void coord_prepare(struct coord *coord, struct access_caller *caller, const char
 void coord_commit_quorum(struct coord *coord, struct access_caller *caller, const char *xid,
                          uint64_t quorum, uint64_t n_writes, const char *reason, const char *meta,
                          uint64_t wait_ms, coord_cb *done, void *arg);
+/* Shows the caller, who must not be NULL, the rows of a prepared transaction (op/audit/audit.h). */
+void coord_audit(struct coord *coord, struct access_caller *caller, const char *xid, coord_cb *done,
+                 void *arg);
 /* An operator's action on a blocked commit. */
 enum coord_resolve {
     COORD_RESOLVE_NONE,

@@ -22,6 +22,7 @@
 #include "base/mem.h"
 #include "ch/ch_ask.h"
 #include "ch/ch_codes.h"
+#include "scratch/audit_name.h"
 #include "scratch/mirror.h"
 #include "sql/sql.h"
 
@@ -860,18 +861,18 @@ static bool start_failed(struct scratch_pool *pool, const struct ch_answer *answ
 
 static void leftover_dropped(void *arg, const struct ch_answer *answer);
 
-/* Its user's statement may still run, and we may not kill it. So this DROP must not wait. */
-static struct ch_request *drop_left_inbox(struct scratch_pool *pool, const char *database,
-                                          const char *name)
+struct ch_request *scratch_drop_in_use(struct ch_client *client, const struct ch_caps *caps,
+                                       const char *database, const char *name, ch_answer_cb *done,
+                                       void *arg)
 {
     struct ch_params params = {0};
-    for (size_t i = 0; i < pool->caps->drop_params.n; i++) {
-        const struct ch_param *param = &pool->caps->drop_params.items[i];
+    for (size_t i = 0; i < caps->drop_params.n; i++) {
+        const struct ch_param *param = &caps->drop_params.items[i];
         ch_params_add(&params, param->name,
                       strstr(param->name, "synchronously") ? "0" : param->value);
     }
-    struct ch_request *request = ch_run(pool->client, &params, leftover_dropped, pool,
-                                        "DROP TABLE IF EXISTS %t", database, name);
+    struct ch_request *request =
+        ch_run(client, &params, done, arg, "DROP TABLE IF EXISTS %t", database, name);
     ch_params_clear(&params);
     return request;
 }
@@ -883,8 +884,10 @@ static void drop_next_leftover(struct scratch_pool *pool)
     while (pool->starting.at < ch_row_count(rows)) {
         const char *name = ch_text(rows, pool->starting.at, 0);
         const char *inbox = ch_text(rows, pool->starting.at++, 1);
-        if (inbox_owns(pool->database, name) && scratch_owns(inbox)) {
-            pool->starting.request = drop_left_inbox(pool, name, inbox);
+        if (inbox_owns(pool->database, name) &&
+            (scratch_owns(inbox) || audit_name_matches(inbox))) {
+            pool->starting.request =
+                scratch_drop_in_use(pool->client, pool->caps, name, inbox, leftover_dropped, pool);
             return;
         }
         bool is_table = scratch_owns(name);

@@ -67,9 +67,9 @@ int scratch_pool_new(uv_loop_t *loop, struct ch_client *client, const struct scr
 void scratch_pool_close(struct scratch_pool *pool, uint64_t deadline_ms,
                         void (*on_closed)(void *arg), void *arg);
 
-/* Creates the database if missing and drops every left-over scratch table and inbox. Must succeed
- * once before the first acquire (NOT_READY). caps must outlive the pool. Tables that cannot be dropped are
- * left. Errors: CLICKHOUSE_*, CANCELLED. */
+/* Creates the database if missing and drops every left-over scratch table, inbox and audit table. Must
+ * succeed once before the first acquire (NOT_READY). caps must outlive the pool. Tables that cannot be
+ * dropped are left. Errors: CLICKHOUSE_*, CANCELLED. */
 typedef void scratch_done_cb(void *arg, int code, struct error *error);
 void scratch_pool_start(struct scratch_pool *pool, const struct ch_caps *caps,
                         scratch_done_cb *done, void *arg);
@@ -119,6 +119,11 @@ bool scratch_unbind(struct scratch_pool *pool, const struct ch_table *table, con
 char *scratch_pool_name(struct scratch_pool *pool);
 /* True if this pool made a table of that name, even if it was dropped since. */
 bool scratch_pool_made(const struct scratch_pool *pool, const char *name);
+
+/* Drops a table without waiting for its user's statements, which we may not kill. */
+struct ch_request *scratch_drop_in_use(struct ch_client *client, const struct ch_caps *caps,
+                                       const char *database, const char *name, ch_answer_cb *done,
+                                       void *arg);
 
 struct scratch_stats {
     size_t idle, lent, retired, creating, waiting;

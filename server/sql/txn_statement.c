@@ -125,6 +125,7 @@ static enum txn_verb verb_of_setting(const struct reader *reader)
         enum txn_verb verb;
     } settings[] = {{"chxa_begin", VERB_BEGIN},
                     {"chxa_prepare", VERB_PREPARE},
+                    {"chxa_audit", VERB_AUDIT},
                     {"chxa_commit", VERB_COMMIT_PREPARED},
                     {"chxa_rollback", VERB_ROLLBACK_PREPARED}};
     struct token name = reader->token;
@@ -153,7 +154,8 @@ static void read_set(struct reader *reader, struct txn_statement *statement)
     else
         statement->problem = "expected = and the transaction's id in single quotes";
     if (statement->problem == NULL && (!is_first || take_char(reader, ',')))
-        statement->problem = "a SET that begins or ends a transaction can have no other setting";
+        statement->problem =
+            "a SET that begins, audits or ends a transaction can have no other setting";
 }
 
 /* The current token follows COMMIT or ROLLBACK. */

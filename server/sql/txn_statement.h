@@ -8,6 +8,7 @@
  *   PREPARE TRANSACTION 'id'                                SET chxa_prepare = 'id'
  *   COMMIT PREPARED 'id'                                    SET chxa_commit = 'id'
  *   ROLLBACK PREPARED 'id'                                  SET chxa_rollback = 'id'
+ *                                                           SET chxa_audit = 'id'
  *
  * A BEGIN or START may end with SETTINGS, and options of a transaction (options.def).
  * Case and comments do not matter. `;` and `FORMAT x` may follow. The second column is for
@@ -37,6 +38,7 @@ enum txn_verb {
     VERB_PREPARE,
     VERB_COMMIT_PREPARED,
     VERB_ROLLBACK_PREPARED,
+    VERB_AUDIT,
     VERB_COUNT
 };
 
@@ -48,7 +50,7 @@ struct txn_statement {
     bool is_clickhouses;              /* ClickHouse's experimental transactions have it, too */
 };
 
-/* True for the verbs that begin or end a transaction. */
+/* True for the verbs that begin, audit or end a transaction. */
 bool txn_verb_controls(enum txn_verb verb);
 
 /* Reads one of the statements above. All others are VERB_OTHER, mostly by their first word.

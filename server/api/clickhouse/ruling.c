@@ -37,11 +37,11 @@ void proxy_served_elsewhere(struct api_call *call)
     proxy_free(call->proxy);
 }
 
-/* Any node and any operator may end a prepared transaction. Returns true if it sees to that. */
+/* Any node and any operator may end or audit a prepared transaction. True if it sees to that. */
 static bool ends_another_way(struct proxy *proxy, const struct sql_reply *reply)
 {
     enum txn_verb verb = proxy->statement.verb;
-    if (verb != VERB_COMMIT_PREPARED && verb != VERB_ROLLBACK_PREPARED)
+    if (verb != VERB_COMMIT_PREPARED && verb != VERB_ROLLBACK_PREPARED && verb != VERB_AUDIT)
         return false;
     if (reply->error->code != CHXA_E_NOT_OWNER || !proxy->api->config->forward)
         return api_asks_operator(proxy->call, reply->error->code, reply->error);

@@ -14,6 +14,7 @@
 #include "staging/part_verify.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #define ALTER_BYTES_MAX 100000U /* well below max_query_size */
 
@@ -157,6 +158,15 @@ static void carrier_release(struct op *op)
     mem_free_texts(carrier->paths, carrier->n_paths);
     free(carrier->create);
     free(carrier);
+}
+
+char *carrier_disk(const struct ch_table *table, const struct chxa_target *target,
+                   const struct chxa_part *part)
+{
+    for (size_t i = 0; table->hot_disk && i < table->n_disks; i++)
+        if (strcmp(table->disks[i].root, target->roots[part->disk]) == 0)
+            return table->disks[i].name;
+    return table->hot_disk;
 }
 
 json_t *carrier_rows(const struct chxa_part *parts, size_t n_parts)

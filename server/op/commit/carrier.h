@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * A carrier is a private table that gets links of staged parts, so that a statement can read them:
- * the REPLACE PARTITION of an overwrite, the OPTIMIZE of a compaction, or the SELECT of a conversion.
- * The parts stay staged.
+ * the REPLACE PARTITION of an overwrite, the OPTIMIZE of a compaction, or the SELECT of a conversion
+ * or an audit. The parts stay staged.
  *
  * After a crash, recovery finds a scratch table, and drops it.
  *
@@ -29,6 +29,11 @@ struct carrier_plan {
 typedef void carrier_cb(void *arg, int code, struct error *error);
 void carrier_make(const struct op *user, const struct carrier_plan *plan, carrier_cb *done,
                   void *arg);
+
+/* Returns the `hot_disk` for a carrier of this part, borrowed from the table. The carrier of a tiered
+ * table has one disk. That must be the parts', not the one with the most room. */
+char *carrier_disk(const struct ch_table *table, const struct chxa_target *target,
+                   const struct chxa_part *part);
 
 /* Returns {partition id: rows} of the parts. */
 json_t *carrier_rows(const struct chxa_part *parts, size_t n_parts);

@@ -219,16 +219,6 @@ static void compact_look(struct op *op)
     op_blocking(op, look_work, worked);
 }
 
-/* The carrier of a tiered table has one disk. That must be the parts', not the one with the most room. */
-static char *disk_of_parts(const struct compact *compact)
-{
-    const struct ch_table *table = compact->table;
-    for (size_t i = 0; table->hot_disk && i < table->n_disks; i++)
-        if (strcmp(table->disks[i].root, compact->target->roots[compact->parts[0].disk]) == 0)
-            return table->disks[i].name;
-    return table->hot_disk;
-}
-
 static void compact_carry(struct op *op)
 {
     struct compact *compact = (struct compact *)op;
@@ -240,7 +230,7 @@ static void compact_carry(struct op *op)
     compact->carrier = scratch_pool_name(coord->pool);
     compact->paths = mem_array(compact->target->n_roots, sizeof *compact->paths);
     struct ch_table like = *compact->table;
-    like.hot_disk = disk_of_parts(compact);
+    like.hot_disk = carrier_disk(compact->table, compact->target, compact->parts);
     like.engine_full = table_engine_with_settings(like.engine_full, coord->caps.merge_settings, "");
     struct buf create = {0};
     ch_table_scratch_ddl(&like, coord->config->database, compact->carrier, &create);

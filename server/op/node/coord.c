@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/metrics.h"
+#include "op/audit/audit.h"
 #include "op/commit/commit.h"
 #include "op/copies/copies.h"
 #include "op/dedup/dedup.h"
@@ -89,6 +90,7 @@ static void sweep(uv_timer_t *timer)
     resign_sweep(coord);
     if (coord->stopping)
         return;
+    audits_sweep(coord);
     commits_sweep(coord);
     /* While the store is down, nothing can be recorded and no client is served. Recovery resets the
      * idle times. */
@@ -170,6 +172,7 @@ struct coord *coord_new(uv_loop_t *loop, const struct config *config, const char
     coord->node = mem_alloc(sizeof *coord->node);
     bindings_open(coord);
     dedup_open(coord);
+    audits_open(coord);
     repair_open(coord);
     commits_open(coord);
     write_open(coord);

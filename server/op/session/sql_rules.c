@@ -20,8 +20,8 @@ enum sql_subject sql_rules_subject(enum sql_state state, enum txn_verb verb)
 {
     if (has_transaction(state))
         return SQL_ABOUT_OWN;
-    bool names =
-        verb == VERB_PREPARE || verb == VERB_COMMIT_PREPARED || verb == VERB_ROLLBACK_PREPARED;
+    bool names = verb == VERB_PREPARE || verb == VERB_AUDIT || verb == VERB_COMMIT_PREPARED ||
+                 verb == VERB_ROLLBACK_PREPARED;
     return names ? SQL_ABOUT_NAMED : SQL_ABOUT_NONE;
 }
 
@@ -92,11 +92,13 @@ static struct sql_ruling decide_begin(const struct sql_facts *facts)
     return facts->is_unread ? refuse(state, SQL_CAUSE) : act(state, SQL_BEGIN);
 }
 
-/* Rules on COMMIT PREPARED and ROLLBACK PREPARED, which leave the session as it is. */
+/* Rules on an audit, COMMIT PREPARED and ROLLBACK PREPARED, which leave the session as it is. */
 static struct sql_ruling decide_named(enum sql_state state, const struct sql_facts *facts)
 {
     if (facts->is_unread)
         return refuse(state, SQL_CAUSE);
+    if (facts->verb == VERB_AUDIT)
+        return act(state, SQL_AUDIT);
     if (facts->verb == VERB_ROLLBACK_PREPARED && facts->record != CHXA_UNKNOWN)
         return act(state, SQL_ROLLBACK);
     if (facts->record == CHXA_UNKNOWN || facts->record == CHXA_INITIALIZED)
@@ -248,6 +250,8 @@ struct sql_ruling sql_rules_decide(enum sql_state state, const struct sql_facts 
         return fail(state, facts, SQL_NAMES_OTHER);
     if (verb == VERB_READ || verb == VERB_SET)
         return act(state, SQL_PASS);
+    if (verb == VERB_AUDIT)
+        return refuse(state, SQL_AUDIT_INSIDE);
     return state == SQL_REFUSED ? decide_refused(facts) : decide_inside(state, facts);
 }
 

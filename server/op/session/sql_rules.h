@@ -63,6 +63,7 @@ enum sql_action {
     SQL_STAGE,  /* write into the session's transaction. If that fails, decide with has_failed */
     SQL_BEGIN,
     SQL_PREPARE,
+    SQL_AUDIT,
     SQL_COMMIT,
     SQL_ROLLBACK, /* with a refusal: the rollback comes before that answer */
 };
@@ -85,6 +86,7 @@ enum sql_refusal {
     SQL_MOVED,
     SQL_ONLY_APPENDS,
     SQL_TOO_LATE,
+    SQL_AUDIT_INSIDE,
 };
 
 struct sql_ruling {

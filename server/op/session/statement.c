@@ -61,7 +61,7 @@ static const struct op_step statement_steps[] = {
     {"reserve", statement_reserve, STEP_SENDS, FOR_SQL},
     /* BEGIN: begin the transaction */
     {"begin", statement_begin, STEP_LEADS, FOR_SQL},
-    /* prepare, commit or roll it back */
+    /* prepare, audit, commit or roll it back */
     {"end", statement_end, STEP_LEADS, FOR_SQL},
     /* sync the marker of a BEGIN, or remove that of a free session */
     {"mark", statement_mark, STEP_SENDS, FOR_SQL},
@@ -543,6 +543,9 @@ static void statement_end(struct op *op)
     if (statement->ruling.action == SQL_PREPARE) {
         coord_prepare(op->coord, caller, statement->xid, (struct coord_stated){.count = n_writes},
                       NULL, wait_ms, ended, statement);
+    } else if (statement->ruling.action == SQL_AUDIT) {
+        mem_replace(&statement->state_text, NULL); /* its errors name the state if that matters */
+        coord_audit(op->coord, caller, statement->xid, ended, statement);
     } else if (statement->ruling.action == SQL_COMMIT) {
         coord_commit_quorum(op->coord, caller, statement->xid, 0, n_writes, NULL, NULL, wait_ms,
                             ended, statement);
@@ -642,6 +645,9 @@ static const struct {
     [SQL_TOO_LATE] = {CHXA_E_WRONG_STATE,
                       "the ROLLBACK came while the session's COMMIT was running, and that has "
                       "succeeded: the rows are stored, and the session is free"},
+    [SQL_AUDIT_INSIDE] =
+        {CHXA_E_WRONG_STATE,
+         "an audit needs a session without a transaction: send PREPARE TRANSACTION 'id' first"},
     [SQL_MOVED] = {CHXA_E_WRONG_STATE,
                    "the session has got a BEGIN or a ROLLBACK at another node since its BEGIN at "
                    "this one: keep a session at one node, or name the transaction with chxa_txn "

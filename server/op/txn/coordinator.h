@@ -70,6 +70,7 @@ struct coord {
     struct coord_node *node;
     struct coord_sessions *sessions;
     struct coord_dedup *dedup;
+    struct coord_audits *audits;
     struct coord_repair *repair;
     struct coord_commits *commits;
     struct coord_writes *writes;

@@ -47,6 +47,7 @@ enum op_scope {
     FOR_OVERWRITE,
     FOR_COMPACT,
     FOR_PREVIEW,
+    FOR_AUDIT,
     FOR_COPIES,
     FOR_SQL,
     FOR_DEDUP,

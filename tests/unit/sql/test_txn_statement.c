@@ -33,6 +33,7 @@ static const struct {
     {"SET chxa_prepare = 'a'", "a", VERB_PREPARE, false},
     {"COMMIT PREPARED 'a'", "a", VERB_COMMIT_PREPARED, false},
     {"SET chxa_commit = 'a'", "a", VERB_COMMIT_PREPARED, false},
+    {"SET chxa_audit = 'a'", "a", VERB_AUDIT, false},
     {"ROLLBACK PREPARED 'a'", "a", VERB_ROLLBACK_PREPARED, false},
     {"SET chxa_rollback = 'a'", "a", VERB_ROLLBACK_PREPARED, false},
 };
