@@ -49,7 +49,7 @@ bool advice_converts(const json_t *record)
     /* A converted root has asked its branches already. Its reason names the one that could not. */
     bool is_done = json_array_size(json_object_get(record, "branches")) &&
                    *member_text(record, "converted_to");
-    return member_true(record, "blocked") && !is_done &&
+    return member_true(record, "blocked") && !is_done && !member_true(record, "deletes") &&
            chxa_has_cause(record, CAUSE_TABLE_ALTERED);
 }
 
@@ -167,6 +167,12 @@ static void put_stake(FILE *out, const json_t *record)
  * may have got its rows although the view's source has not. */
 static void put_reload(FILE *out, const json_t *record, bool is_unsure)
 {
+    if (member_true(record, "deletes")) {
+        fputs("run the job again with its DELETE, which replaces whatever this run has left. First "
+              "look in the tables where no DELETE covers its rows, or they may get them twice",
+              out);
+        return;
+    }
     fputs(is_unsure ? "look in its tables, where some of the rows may be, and load only the others "
                       "from their source"
                     : "load the rows that were given up from their source, but no others",
@@ -365,6 +371,11 @@ static void advise_blocked(FILE *why, FILE *next, const json_t *record)
     put_stake(next, record);
     bool is_unsure = chxa_has_cause(record, CAUSES_HAZARD);
     fputs(". Only if it cannot be fixed, ", next);
+    if (advice_is(record, "Prepared") && member_true(record, "deletes")) {
+        fputs("roll it back, and run the job again:\n", next);
+        put_command(next, "rollback", xid, is_unsure ? "--reason TEXT" : "");
+        return;
+    }
     if (advice_is(record, "Prepared") && !is_unsure && *member_text(record, "parent") == '\0') {
         fputs("either drop all its rows. Its client's commit then fails, and that client or you "
               "must write them again:\n",
@@ -401,6 +412,12 @@ static void advise_decided(FILE *why, FILE *next, const json_t *record)
     bool is_decided = advice_is(record, "Committing");
     fputs(is_decided ? ". To wait for that:\n" : ". Then look again:\n", next);
     put_command(next, is_decided ? "commit" : "show", xid, "");
+    if (is_decided && chxa_has_cause(record, CAUSE_MUTATION_AWAITED))
+        fputs("\nReaders may see old rows beside the new ones until then. A mutation waits for "
+              "merges, for earlier mutations, and after SYSTEM STOP MERGES; system.mutations says "
+              "why it fails. Only if it can never finish, end it with KILL MUTATION, and run the "
+              "job again",
+              next);
     if (is_decided && chxa_has_cause(record, CAUSE_QUORUM_AWAITED)) {
         fputs("\nsystem.replication_queue on the other replicas says why they lack the rows. If "
               "one never returns, end the commit with the rows on fewer replicas:\n",
@@ -488,6 +505,12 @@ static void advise_finished(FILE *why, FILE *next, const json_t *record)
         fputs("some of its rows are in the table as they were before the ALTER. Unless that was "
               "mended since, drop their parts, and restore the rows that this lists:\nchxa fsck",
               next);
+        return;
+    }
+    if (chxa_has_cause(record, CAUSE_MUTATION_GONE)) {
+        fputs(reason, why);
+        fputs("unless that was done since, ", next);
+        put_reload(next, record, true);
         return;
     }
     bool is_unknown = strcmp(heuristic, "hazard") == 0;

@@ -190,6 +190,12 @@ paths:
             `written`: those that the transaction has rows for. Or partition ids, with commas between them: rows for
             others are OUTSIDE_OVERWRITE. The write may have no rows. The caller needs ALTER DELETE.
           schema: {type: string, minLength: 1, example: "20261225,20261226"}
+        - name: delete
+          in: query
+          description: >-
+            A condition, as behind WHERE. The commit deletes the table's rows that match it, and then adds the
+            transaction's own. The same without rows is the query `DELETE FROM table WHERE …`. The caller needs ALTER DELETE.
+          schema: {type: string, minLength: 1, example: "day = '2026-12-25'"}
         - {$ref: "#/components/parameters/OfSink"}
         - name: epoch
           in: query
@@ -1559,6 +1565,9 @@ components:
         overwrites:
           type: boolean
           description: Its commit replaces partitions, so it is not empty even without parts. Missing if false.
+        deletes:
+          type: boolean
+          description: Its commit runs a DELETE, so it is not empty even without parts. Missing if false.
         discarded_parts: {$ref: "#/components/schemas/Count"}
         discarded_rows: {$ref: "#/components/schemas/Count"}
         writes:
@@ -1603,6 +1612,9 @@ components:
         overwrite:
           type: string
           description: The partitions that this table loses. Missing if it loses none, and once the transaction has ended.
+        deletes:
+          type: boolean
+          description: It has a DELETE for this table. Missing if false, and once the transaction has ended.
         part_count: {$ref: "#/components/schemas/Count"}
         parts:
           type: array
@@ -1701,6 +1713,7 @@ components:
       properties:
         xid: {$ref: "#/components/schemas/Id"}
         overwrite: {$ref: "#/components/schemas/Write/properties/overwrite"}
+        deletes: {$ref: "#/components/schemas/Write/properties/deletes"}
         write_id: {$ref: "#/components/schemas/Id"}
         seq: {type: integer, format: int64, minimum: 1}
         view: {$ref: "#/components/schemas/View"}

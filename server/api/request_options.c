@@ -82,9 +82,14 @@ int request_options_take_insert(struct http_request *request, const char *own,
     const char *wrong = txn_options_add(&options->begin, beside);
     if (wrong)
         return error_set(error, CHXA_E_INVALID_REQUEST, "%s", wrong);
+    if (options->delete)
+        read_option(&reader, OPTION_delete, true);
     if (options->overwrite) {
         read_option(&reader, OPTION_overwrite, true);
         read_option(&reader, OPTION_views, true);
     }
-    return error->code ? error->code : options_check_insert(options, error);
+    /* A TRUNCATE is an overwrite without that option. */
+    if (error->code || insert_head_removes(statement, strlen(statement)))
+        return error->code;
+    return options_check_insert(options, error);
 }

@@ -121,7 +121,7 @@ static bool is_misspelled(const char *name)
 /* Query parameters that nothing can use are left out, because 18.16 knows none. */
 static bool may_use_parameters(const struct write_params *params, const struct api_call *call)
 {
-    return strchr(params->statement, '{') ||
+    return strchr(params->statement, '{') || params->condition_has_braces ||
            (params->is_parsed && insert_head_has_values(&params->head) &&
             coord_caps(call->api->coord)->has_parallel_quorum);
 }

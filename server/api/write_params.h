@@ -17,10 +17,11 @@
 
 /* The caller owns it, and starts with it zeroed. */
 struct write_params {
-    char *statement;         /* for the coordinator */
-    struct insert_head head; /* of the statement as it was sent */
-    bool is_parsed;          /* else the coordinator will refuse the statement */
-    const char *database;    /* the current one; NULL: that of the node's account */
+    char *statement;           /* for the coordinator */
+    struct insert_head head;   /* of the statement as it was sent */
+    bool condition_has_braces; /* chxa_delete may use query parameters; set it before the read */
+    bool is_parsed;            /* else the coordinator will refuse the statement */
+    const char *database;      /* the current one; NULL: that of the node's account */
     struct ch_params settings;
     struct ch_params own; /* these two as in struct coord_own */
     bool reads;

@@ -290,11 +290,11 @@ static int refuse_delete(const struct question *question, const struct access_ca
                          const struct ch_answer *answer, struct error *error)
 {
     struct buf text = {0};
-    buf_printf(&text, "user %s may not overwrite %s.%s. ", caller->user, question->database,
-               question->table);
+    buf_printf(&text, "user %s may not overwrite %s.%s, or delete from it.  ", caller->user,
+               question->database, question->table);
     if (answer->ch_code == CH_SYNTAX_ERROR)
-        buf_puts(&text,
-                 "This ClickHouse has no CHECK GRANT, so only chxad's own account may overwrite");
+        buf_puts(&text, "This ClickHouse has no CHECK GRANT, so only chxad's own account may "
+                        "overwrite or delete");
     else
         sql_put(&text, "To allow it: GRANT ALTER DELETE ON %t TO %i", question->database,
                 question->table, caller->user);

@@ -106,7 +106,7 @@ static void written(void *arg, const struct coord_reply *reply)
         retried_batch_commit(node->coord, &insert, sent, reply->record, committed, statement);
     } else {
         if (statement->txn == TXN_BOUND && !reply->replay)
-            sql_turn_staged(&statement->turn, statement->options.own.overwrite != NULL);
+            sql_turn_staged(&statement->turn, options_remove_rows(&statement->options.own));
         statement_end(statement);
     }
 }
@@ -165,7 +165,7 @@ static void stop_fill(void *arg, const struct error *why)
     exchange_break(arg, why->code, error_message(why));
 }
 
-/* Only the repeat of a statement without rows asks for a body. */
+/* Only a DELETE, a TRUNCATE, or the repeat of a statement without rows asks for a body. */
 static void flow(void *arg, bool want)
 {
     struct native_statement *statement = arg;
@@ -179,7 +179,10 @@ static struct ch_params parameters_of(const struct native_statement *statement)
     struct ch_params params = {0};
     struct client_setting setting;
     struct wire_text list = statement->query.parameters;
-    while (strchr(statement->options.insert, '{') && client_setting_next(&list, &setting)) {
+    const char *condition = statement->options.own.delete;
+    bool uses_some =
+        strchr(statement->options.insert, '{') || (condition && strchr(condition, '{'));
+    while (uses_some && client_setting_next(&list, &setting)) {
         char *name = wire_copy(setting.name), *value = client_setting_value(&setting);
         if (name && value && !chxa_has_prefix(name, "chxa_")) {
             char *in_url = mem_printf("param_%s", name);
@@ -209,6 +212,11 @@ static void start_write(struct native_statement *statement)
     params.settings = parameters.items;
     params.n_settings = parameters.n;
     coord_write_take_options(&params, &statement->options.own);
+    /* A condition is frozen over HTTP, outside of the connection's session. */
+    if (statement->head.verb == HEAD_DELETE || params.condition)
+        statement->caller->has_temporary_tables = statement->session.n_tables > 0;
+    if (statement->head.verb != HEAD_INSERT)
+        statement_keep_alive(statement);
     statement->write = coord_write_start(node_of(statement)->coord, &params, written, statement);
     ch_params_clear(&parameters);
     if (statement->abort.code)

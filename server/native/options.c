@@ -71,7 +71,7 @@ static bool is_echo(struct wire_text name)
            wire_is(name, "chxa_audit");
 }
 
-/* Drivers quote a value once or twice, and a SET gives a number its type. No good value has quotes. */
+/* Drivers quote a value once or twice, and a SET gives a number its type. Only a condition has quotes. */
 static char *bare_value(struct wire_text value)
 {
     static const char number[] = "UInt64_";
@@ -87,8 +87,10 @@ static char *bare_value(struct wire_text value)
 static int take_option(struct native_options *options, const struct client_setting *setting,
                        struct error *error)
 {
-    char *name = wire_copy(setting->name), *value = bare_value(setting->value);
+    char *name = wire_copy(setting->name);
     const struct option_row *row = name ? option_find(name) : NULL;
+    char *value = row && row->kind == OPTION_CONDITION ? client_setting_value(setting)
+                                                       : bare_value(setting->value);
     if (row)
         options_set(&options->own, row, value ? value : "", error);
     else
@@ -132,6 +134,8 @@ static int read_insert(struct wire_text sql, struct native_options *options, str
     struct clause_reader reader = {options, error};
     if (insert_head_kind(sql.data, sql.len, true) == INSERT_KIND_INSERT)
         options->insert = insert_text(sql);
+    else if (insert_head_removes(sql.data, sql.len))
+        options->insert = wire_copy(sql);
     char *left = options->insert
                      ? own_settings_take(options->insert, any_name, NULL, take_of_clause, &reader)
                      : NULL;
@@ -185,7 +189,8 @@ int native_options_read(const struct client_query *query, struct native_options 
             return error->code;
     if (read_insert(query->sql, ret_options, error) || check_set(query->sql, error))
         return error->code;
-    return ret_options->insert ? options_check_insert(&ret_options->own, error) : 0;
+    bool is_insert = ret_options->insert && !insert_head_removes(query->sql.data, query->sql.len);
+    return is_insert ? options_check_insert(&ret_options->own, error) : 0;
 }
 
 void native_options_clear(struct native_options *options)

@@ -138,6 +138,11 @@ static bool may_pass(struct native_statement *statement, struct error *error)
 {
     struct wire_text sql = statement->query.sql;
     enum insert_kind kind = insert_head_kind(sql.data, sql.len, true);
+    const struct connection *connection = statement->connection;
+    /* A driver may have reconnected between its BEGIN and this DELETE or TRUNCATE. */
+    if (kind == INSERT_KIND_OTHER && insert_head_removes(sql.data, sql.len))
+        return sql_orphans_check(connection->port->node.coord, statement->caller->login,
+                                 statement->caller->address, connection->n_disowned, error) == 0;
     if (kind == INSERT_KIND_OTHER)
         return true;
     if (kind == INSERT_KIND_UNREADABLE) {
@@ -226,7 +231,7 @@ static struct sql_request request_of(const struct native_statement *statement)
         .requires_txn = true, /* so a BEGIN is never for ClickHouse's own transactions */
         .options = statement->options.own.begin,
         .is_implicit = is_implicit(statement),
-        .overwrites = statement->options.own.overwrite != NULL,
+        .overwrites = options_remove_rows(&statement->options.own),
     };
     txn_statement_read(sql.data, sql.len, true, &request.statement);
     if (request.statement.verb == VERB_OTHER)
@@ -274,7 +279,8 @@ static void note_verb(const struct native_statement *statement, enum txn_verb ve
     struct connection *connection = statement->connection;
     if (verb == VERB_BEGIN)
         connection->inserts = GUARD_UNKNOWN;
-    else if (verb == VERB_INSERT)
+    else if (verb == VERB_INSERT &&
+             !insert_head_removes(statement->query.sql.data, statement->query.sql.len))
         note_guard(&connection->inserts, !is_implicit(statement));
     if (!txn_verb_controls(verb))
         note_guard(&connection->statements, statement->options.own.txn_required != NULL);

@@ -368,6 +368,7 @@ struct coord_write_params {
     bool committed_reads;     /* views may miss staged rows that cannot be shown to them */
     struct txn_options needs; /* INVALID_REQUEST unless the transaction has them */
     struct coord_overwrite overwrite;
+    const char *condition;           /* of the rows that its table loses first; or NULL */
     uint64_t body_bytes;             /* as declared by the client; 0: unknown */
     const struct ch_param *settings; /* the client's settings */
     size_t n_settings;

@@ -14,6 +14,7 @@
 #include "proto/json_exact.h"
 #include "proto/member.h"
 #include "record/record_branch.h"
+#include "record/record_delete.h"
 #include "record/record_overwrite.h"
 #include "record/record_summary.h"
 
@@ -22,9 +23,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define WRITE_FORMAT        1U /* the record's number covers its writes */
-#define WRITE_FORMAT_NEWEST 2U /* … but not a journal's, which an older node must not append */
-#define FORMAT_GATHER       2u /* how 8f42924 said `batch` */
+#define WRITE_FORMAT         1U /* the record's number covers its writes */
+#define WRITE_FORMAT_REPLACE 2U /* … but not a journal's, which an older node must not append */
+#define WRITE_FORMAT_DELETE  3U /* likewise, with `condition` */
+#define FORMAT_GATHER        2u /* how 8f42924 said `batch` */
 
 #define RECORD_TEXT_MAX     (960u << 10) /* leaves room for paths in a 1 MiB ZooKeeper request */
 #define NAME_BYTES_MAX      1024u
@@ -247,7 +249,9 @@ void chxa_record_sum(struct chxa_record *record, const struct chxa_record *whole
     json_decref(tables);
     struct chxa_totals sum = chxa_record_totals(whole);
     record->stopped_entries = 0;
-    record->overwrites = false;
+    record->overwrites = record->deletes = false;
+    for (size_t i = 0; i < whole->n_writes; i++)
+        record->deletes |= whole->writes[i].condition != NULL;
     for (size_t i = 0; i < whole->n_writes; i++)
         record->overwrites |= whole->writes[i].overwrite && !whole->writes[i].dropped;
     record->total_rows = sum.rows;
@@ -452,16 +456,24 @@ static bool overwrite_is_good(const struct chxa_write *write)
     return good;
 }
 
+static bool condition_is_good(const struct chxa_write *write)
+{
+    return write->condition == NULL ||
+           (write->condition_number > 0 && write->target.n_roots > 0 && write->overwrite == NULL);
+}
+
 static unsigned write_format(const struct chxa_write *write)
 {
-    return write->overwrite || write->merged ? WRITE_FORMAT_NEWEST : WRITE_FORMAT;
+    if (write->condition)
+        return WRITE_FORMAT_DELETE;
+    return write->overwrite || write->merged ? WRITE_FORMAT_REPLACE : WRITE_FORMAT;
 }
 
 static bool write_is_good(const struct chxa_write *write)
 {
     const struct chxa_target *target = &write->target;
     bool good = are_good(write_fields, write) && write->seq > 0 && target->n_roots <= ROOTS_MAX &&
-                write->n_parts <= PARTS_MAX && overwrite_is_good(write);
+                write->n_parts <= PARTS_MAX && overwrite_is_good(write) && condition_is_good(write);
     for (size_t i = 0; good && i < target->n_roots; i++)
         good = is_root(target->roots[i]);
     for (size_t i = 0; good && i < write->n_parts; i++)
@@ -560,7 +572,8 @@ static bool needs_causes(const struct chxa_record *record)
 /* Takes the oldest format that loses nothing, so that a node can go back to an older release. */
 int chxa_record_encode(const struct chxa_record *record, char **ret_text)
 {
-    unsigned format = needs_causes(record)             ? CHXA_RECORD_FORMAT_CAUSES
+    unsigned format = record->deletes                  ? CHXA_RECORD_FORMAT_DELETE
+                      : needs_causes(record)           ? CHXA_RECORD_FORMAT_CAUSES
                       : chxa_record_needs_full(record) ? CHXA_RECORD_FORMAT_FULL
                                                        : CHXA_RECORD_FORMAT_PLAIN;
     return chxa_record_encode_as(record, format, ret_text);
@@ -814,10 +827,12 @@ static json_t *parts_to_json(const struct chxa_record *record, const struct chxa
     return parts;
 }
 
-static void put_overwrite(json_t *json, const struct chxa_write *write)
+static void put_removal(json_t *json, const struct chxa_write *write)
 {
     if (write->overwrite && !write->dropped)
         json_object_set_new(json, "overwrite", json_string(write->overwrite));
+    if (write->condition)
+        json_object_set_new(json, "deletes", json_true());
 }
 
 static json_t *writes_to_json(const struct chxa_record *record)
@@ -828,7 +843,7 @@ static json_t *writes_to_json(const struct chxa_record *record)
             continue;
         json_t *write = json_object();
         put_shown(write, write_fields, &record->writes[i]);
-        put_overwrite(write, &record->writes[i]);
+        put_removal(write, &record->writes[i]);
         /* Clients take every entry without a view for a write of their own. */
         if (record->parent == NULL && record->writes[i].view == NULL &&
             chxa_is_share(record, record->writes[i].write_id))
@@ -914,6 +929,8 @@ json_t *chxa_record_to_json(const struct chxa_record *record, enum chxa_shown sh
     put_shown(json, record_fields, &copy);
     if (overwrite_in(record))
         json_object_set_new(json, "overwrites", json_true());
+    if (delete_in(record))
+        json_object_set_new(json, "deletes", json_true());
     if (record->compact)
         json_object_set_new(json, "compact", json_true());
     put_copies(json, record);
@@ -935,7 +952,7 @@ json_t *chxa_write_to_json(const struct chxa_write *write)
         return NULL;
     json_t *json = json_object();
     put_shown(json, write_fields, write);
-    put_overwrite(json, write);
+    put_removal(json, write);
     put_total(json, "parts", chxa_write_part_count(write));
     return json;
 }

@@ -23,7 +23,8 @@
 #define CHXA_IDENTITY_DIGITS 15u /* of a part's identity, in hex */
 
 /* The number in a stored record. deploy/docs/upgrade.md has the table of formats. */
-#define CHXA_RECORD_FORMAT        5u /* the newest that we read */
+#define CHXA_RECORD_FORMAT        6u /* the newest that we read */
+#define CHXA_RECORD_FORMAT_DELETE 6u /* only for a record with `deletes` */
 #define CHXA_RECORD_FORMAT_CAUSES 5u /* for a record with a reason; older formats lack `causes` */
 #define CHXA_RECORD_FORMAT_FULL   4u /* only if chxa_record_needs_full, or with a summary of parts */
 #define CHXA_RECORD_FORMAT_PLAIN  3u /* all others, so that 0.2.0 can read them */
@@ -106,6 +107,12 @@ static inline bool chxa_record_needs_full(const struct chxa_record *record)
 {
     return record->stopped_entries || record->overwrites || record->compact || record->copies ||
            record->copy_of;
+}
+
+/* True if the commit removes rows. For an Initialized record, see removal_in (record_delete.h). */
+static inline bool chxa_record_removes(const struct chxa_record *record)
+{
+    return record->overwrites || record->deletes;
 }
 
 /* A reason, for people and for programs. The text is borrowed, and may be NULL. */

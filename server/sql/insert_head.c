@@ -234,12 +234,32 @@ static char *unquoted(const char *text, size_t len)
     return value;
 }
 
+/* True if `unquoted` reads the literal as ClickHouse would. That keeps the backslash of \_, say. */
+static bool has_plain_escapes(const char *text, size_t len)
+{
+    for (size_t i = 0; i + 1 < len; i++)
+        if (text[i] == '\0' ||
+            (text[i] == '\\' && (text[++i] == '\0' || !strchr("\\'nrt", text[i]))))
+            return false;
+    return true;
+}
+
+#define DELETE_OPTION "chxa_delete"
+
+static int refuse_condition(struct parse *parse)
+{
+    return error_set(
+        parse->error, CHXA_E_INVALID_QUERY,
+        DELETE_OPTION
+        " takes a condition in single quotes: double each quote and each backslash in it");
+}
+
 /* Parses "= value". Newer servers read a bare name as `= 1`. */
 static int parse_setting_value(struct parse *parse, struct insert_setting *setting)
 {
     if (!at_char(parse, '=')) {
         setting->value = mem_strdup("1");
-        return 0;
+        return strcmp(setting->name, DELETE_OPTION) == 0 ? refuse_condition(parse) : 0;
     }
     do
         advance(parse);
@@ -261,6 +281,8 @@ static int parse_setting_value(struct parse *parse, struct insert_setting *setti
     }
     size_t len = setting->end - begin;
     setting->value = quoted ? unquoted(text, len) : mem_strndup(text, len);
+    if (strcmp(setting->name, DELETE_OPTION) == 0 && !(quoted && has_plain_escapes(text, len)))
+        return refuse_condition(parse);
     return 0;
 }
 
@@ -552,9 +574,94 @@ static int parse_leading_with(struct parse *parse)
     return 0;
 }
 
+static bool take_word(struct parse *parse, const char *word)
+{
+    bool is_there = at_word(parse, word);
+    if (is_there)
+        advance(parse);
+    return is_there;
+}
+
+/* Skips the condition of a DELETE, up to its SETTINGS clause or its end. */
+static int skip_condition(struct parse *parse)
+{
+    struct insert_head *head = parse->head;
+    head->source_begin = head->condition_end = parse->token.begin;
+    while (parse->token.kind != TOKEN_END && parse->token.kind != TOKEN_ERROR &&
+           !at_char(parse, ';') && !(at_word(parse, "SETTINGS") && setting_follows(parse))) {
+        head->condition_end = parse->token.end;
+        if (!at_char(parse, '('))
+            advance(parse);
+        else if (skip_brackets(parse, &head->condition_end))
+            return parse->error->code;
+    }
+    return 0;
+}
+
+/* Parses what follows the word DELETE. */
+static int parse_delete(struct parse *parse)
+{
+    parse->head->verb = HEAD_DELETE;
+    parse->head->reads = true;
+    if (!take_word(parse, "FROM"))
+        return syntax_error(parse, "FROM");
+    if (parse_target(parse))
+        return parse->error->code;
+    if (!take_word(parse, "WHERE"))
+        return syntax_error(parse, "WHERE (a transaction takes DELETE FROM table WHERE …, without "
+                                   "ON CLUSTER or IN PARTITION)");
+    return skip_condition(parse);
+}
+
+/* Parses what follows the word TRUNCATE. */
+static int parse_truncate(struct parse *parse)
+{
+    parse->head->verb = HEAD_TRUNCATE;
+    if (at_word(parse, "DATABASE") || at_word(parse, "TEMPORARY") || at_word(parse, "ALL"))
+        return syntax_error(parse, "TABLE (a transaction truncates one lasting table at a time)");
+    take_word(parse, "TABLE");
+    if (take_word(parse, "IF") && !take_word(parse, "EXISTS"))
+        return syntax_error(parse, "EXISTS");
+    if (parse_target(parse))
+        return parse->error->code;
+    parse->head->source_begin = parse->token.begin;
+    if (at_word(parse, "ON"))
+        return syntax_error(parse,
+                            "the end (a transaction takes TRUNCATE TABLE without ON CLUSTER)");
+    take_word(parse, "SYNC");
+    return 0;
+}
+
+/* Parses a DELETE or a TRUNCATE. A NUL would cut off a part of the condition later. */
+static int parse_removal(struct parse *parse)
+{
+    bool deletes = at_word(parse, "DELETE");
+    if (memchr(parse->lexer.text, '\0', parse->lexer.len))
+        return error_set(parse->error, CHXA_E_INVALID_QUERY,
+                         "the statement has a NUL: write it as \\0");
+    advance(parse);
+    if ((deletes ? parse_delete(parse) : parse_truncate(parse)) ||
+        (at_word(parse, "SETTINGS") && parse_settings(parse)))
+        return parse->error->code;
+    while (at_char(parse, ';'))
+        advance(parse);
+    parse->head->source = INSERT_SELECT;
+    parse->head->data_begin = parse->lexer.len;
+    return parse->token.kind == TOKEN_END ? 0 : syntax_error(parse, "the end of the statement");
+}
+
+bool insert_head_removes(const char *text, size_t len)
+{
+    struct parse parse = {.lexer = {.text = text, .len = len}};
+    advance(&parse);
+    return at_word(&parse, "DELETE") || at_word(&parse, "TRUNCATE");
+}
+
 static int parse_insert(struct parse *parse)
 {
     advance(parse);
+    if (at_word(parse, "DELETE") || at_word(parse, "TRUNCATE"))
+        return parse_removal(parse);
     if (at_word(parse, "WITH")) {
         int code = parse_leading_with(parse);
         if (code)

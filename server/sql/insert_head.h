@@ -9,6 +9,10 @@
  * heredocs, no space before a bracket. Text that ClickHouse versions read differently (nested
  * comments, odd escapes in a name) is refused.
  *
+ * The two other statements that can be a write are parsed like an INSERT_SELECT:
+ * DELETE FROM [db.]table WHERE … [SETTINGS …], and TRUNCATE [TABLE] [IF EXISTS] [db.]table [SYNC]
+ * [SETTINGS …].
+ *
  * Everything after `FORMAT X` is data; a statement in the URL normally has none. If the text is
  * only the start of a body, a result is final only if data_begin < len. Otherwise read more first
  * (`FORMAT JS|ONEachRow`). An INSERT_SELECT needs the whole text. Errors are not final either: a
@@ -31,6 +35,8 @@ enum insert_source {
     INSERT_SELECT, /* SELECT or WITH: no body */
 };
 
+enum head_verb { HEAD_INSERT, HEAD_DELETE, HEAD_TRUNCATE };
+
 /* An entry of a SETTINGS clause. */
 struct insert_setting {
     char *name, *value; /* unquoted, as in a URL */
@@ -50,6 +56,8 @@ struct insert_head {
     bool reads; /* may read other data: it has a query, or a setting of insert_setting_reads */
     struct insert_setting *settings; /* of all SETTINGS clauses, in order */
     size_t n_settings;
+    enum head_verb verb;
+    size_t condition_end; /* of a DELETE, whose condition begins at source_begin */
     enum insert_source source;
     char *format; /* for INSERT_FORMAT, as written; else NULL */
     /* Offset right after FORMAT X or VALUES, before any whitespace; len for INSERT_SELECT. */
@@ -84,6 +92,8 @@ enum insert_kind {
 /* Classifies a statement by its start; never UNDECIDED if `whole`. The result is also INSERT if a
  * server might read a later INSERT INTO as a separate statement; insert_head_parse refuses that. */
 enum insert_kind insert_head_kind(const char *text, size_t len, bool whole);
+/* True if the first word is DELETE or TRUNCATE. */
+bool insert_head_removes(const char *text, size_t len);
 /* Why the lexer cannot read a text of INSERT_KIND_UNREADABLE; NULL if it can. */
 const char *insert_head_problem(const char *text, size_t len);
 /* True if a statement that starts so cannot change what its session holds. */

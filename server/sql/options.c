@@ -14,13 +14,14 @@
 
 #define COPIES_MAX 2U
 
-#define RULE_FLAG   " must be 0 or 1"
-#define RULE_COPIES " must be 1 or 2. For more replicas, add a quorum"
-#define RULE_YES    " may only be 1"
-#define RULE_ID     " must be 1-280 characters of A-Z a-z 0-9 . _ : -"
-#define RULE_XID    RULE_ID
-#define RULE_VIEWS  " must be apply, skip or overwrite"
-#define RULE_NUMBER " must be a whole number"
+#define RULE_FLAG      " must be 0 or 1"
+#define RULE_COPIES    " must be 1 or 2. For more replicas, add a quorum"
+#define RULE_YES       " may only be 1"
+#define RULE_ID        " must be 1-280 characters of A-Z a-z 0-9 . _ : -"
+#define RULE_XID       RULE_ID
+#define RULE_VIEWS     " must be apply, skip or overwrite"
+#define RULE_CONDITION " must be a condition, as behind WHERE"
+#define RULE_NUMBER    " must be a whole number"
 #define RULE_PARTITIONS                                                                            \
     " must be all, written, or partition ids as in system.parts.partition_id, with commas "        \
     "between them"
@@ -80,6 +81,8 @@ static bool is_valid(enum option_kind kind, const char *value, uint64_t *ret_num
         return chxa_choice(value, "apply|skip|overwrite") >= 0;
     case OPTION_PARTITIONS:
         return are_partitions(value);
+    case OPTION_CONDITION: /* the write checks it */
+        return true;
     }
     return false;
 }
@@ -220,6 +223,11 @@ int options_check_insert(const struct options *options, struct error *error)
     return error_set(error, CHXA_E_INVALID_REQUEST,
                      "chxa_views = 'overwrite' needs chxa_overwrite on the same INSERT (at "
                      "/writes, views=overwrite needs overwrite)");
+}
+
+bool options_remove_rows(const struct options *options)
+{
+    return options->overwrite || options->delete;
 }
 
 bool options_need_txn(const struct options *options)

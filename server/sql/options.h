@@ -26,6 +26,7 @@ enum option_kind {
     OPTION_ID,
     OPTION_VIEWS,
     OPTION_PARTITIONS,
+    OPTION_CONDITION,
     OPTION_NUMBER,
 };
 
@@ -82,6 +83,8 @@ int options_set(struct options *options, const struct option_row *row, const cha
                 struct error *error);
 /* INVALID_REQUEST unless all options of an INSERT fit together. */
 int options_check_insert(const struct options *options, struct error *error);
+/* True if an INSERT with these options also removes rows. */
+bool options_remove_rows(const struct options *options);
 /* True if an INSERT with these options must not go straight into its table. */
 bool options_need_txn(const struct options *options);
 /* The INSERT gets a transaction of its own. It has no other write to join, and a repeat must find it

@@ -287,7 +287,7 @@ enum txn_verb txn_statement_sort(const char *text, size_t len, bool whole)
     enum txn_verb verb = VERB_OTHER;
     if (!whole && is_cut(&reader))
         return VERB_UNDECIDED;
-    if (at_word(&reader, "INSERT") ||
+    if (at_word(&reader, "INSERT") || insert_head_removes(text, len) ||
         (has_with && insert_head_kind(text, len, whole) == INSERT_KIND_INSERT))
         return VERB_INSERT;
     if (at_any(&reader, reads) || reader.token.kind == TOKEN_END || take_char(&reader, '('))

@@ -30,7 +30,7 @@ enum txn_verb {
     VERB_UNDECIDED, /* the text is too short to tell */
     VERB_READ,      /* changes nothing: SELECT, SHOW … */
     VERB_SET,       /* changes only the session: SET, USE */
-    VERB_INSERT,
+    VERB_INSERT,    /* a write: also DELETE and TRUNCATE */
     VERB_OTHER,
     VERB_BEGIN,
     VERB_COMMIT,

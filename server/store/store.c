@@ -330,6 +330,8 @@ static unsigned format_for(const struct store_op *op, const struct chxa_record *
     bool summarizes = op->writes && chxa_summary_is(op->writes);
     bool has_listed =
         record->format >= CHXA_RECORD_FORMAT_FULL && !store_state_unfinished(record->state);
+    if (record->deletes)
+        return CHXA_RECORD_FORMAT_DELETE;
     if ((record->reason || record->causes) &&
         store_writes_record_format(op->store, CHXA_RECORD_FORMAT_CAUSES))
         return CHXA_RECORD_FORMAT_CAUSES;

@@ -32,8 +32,10 @@ struct ch_caps {
     bool has_disk_cache;       /* system.disks.cache_path */
     bool has_loader;           /* system.asynchronous_loader */
     bool has_mutations;        /* system.mutations */
-    bool has_zookeeper_names;  /* tables may be on several ZooKeepers, and say which */
-    bool hides_zookeepers;     /* they may, but system.zookeeper shows only the default one */
+    bool has_deterministic;    /* system.functions.deterministic */
+    bool cache_refuses_rand; /* the query cache can stand in for that; the first DELETE probes it */
+    bool has_zookeeper_names;     /* tables may be on several ZooKeepers, and say which */
+    bool hides_zookeepers;        /* they may, but system.zookeeper shows only the default one */
     bool has_replicated_settings; /* system.replicated_merge_tree_settings */
     bool has_drop_sync;           /* database_atomic_wait_for_drop_and_detach_synchronously */
     bool has_parallel_quorum;     /* insert_quorum_parallel, and the function getSetting */
@@ -63,8 +65,9 @@ struct ch_caps {
     struct ch_params guest_params; /* the same, if the user may not read with the node's rights */
     struct ch_params share_params; /* the same, for rows from an outbox */
     struct ch_params inbox_read_params; /* the same, for rows from an inbox */
-    struct ch_params fill_params; /* for a user's own INSERT into an inbox; has insert_params */
-    struct ch_params sign_params; /* make a query of table_signs.h cheaper */
+    struct ch_params fill_params;   /* for a user's own INSERT into an inbox; has insert_params */
+    struct ch_params sign_params;   /* make a query of table_signs.h cheaper */
+    struct ch_params delete_params; /* for statements with the condition of a DELETE */
     struct ch_params unlimited_params; /* lift the limit on partitions, if the account may */
     /* How materialized views behave, as probed by view_probe.h. */
     char *views_trouble; /* why the probe failed, or NULL */

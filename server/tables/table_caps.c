@@ -156,6 +156,19 @@ static const struct ch_param drop_settings[] = {
     {"max_partition_size_to_drop", "0"},
 };
 
+/* These make a DELETE a mutation that nobody waits for, with a constant in the place of its fence. */
+static const struct ch_param delete_settings[] = {
+    {"enable_lightweight_delete", "1"},
+    {"lightweight_delete_mode", "alter_update"},
+    {"lightweight_deletes_sync", "0"},
+    {"mutations_sync", "0"},
+    {"allow_nondeterministic_mutations", "1"},
+    {"mutations_execute_nondeterministic_on_initiator", "1"},
+    {"mutations_execute_subqueries_on_initiator", "0"},
+    {"validate_mutation_query", "1"},
+    {"max_query_size", "4194304"},
+};
+
 /* Other settings that we probe for. */
 static const char *const query_settings[] = {"insert_keeper_max_retries", "insert_quorum_parallel",
                                              "input_format_with_names_use_header"};
@@ -172,6 +185,7 @@ void ch_caps_clear(struct ch_caps *caps)
     free(caps->merge_settings);
     ch_params_clear(&caps->create_params);
     ch_params_clear(&caps->drop_params);
+    ch_params_clear(&caps->delete_params);
     ch_params_clear(&caps->insert_params);
     ch_params_clear(&caps->one_thread_params);
     ch_params_clear(&caps->sign_params);
@@ -200,7 +214,7 @@ static char *caps_sql(void)
              " UNION ALL SELECT 'database', currentDatabase()"
              " UNION ALL SELECT concat('column ', table), name FROM system.columns"
              " WHERE database = 'system' AND table IN ('tables', 'disks', 'replicas', 'zookeeper',"
-             " 'databases')"
+             " 'databases', 'functions')"
              " UNION ALL SELECT 'table', name FROM system.tables"
              " WHERE database = 'system' AND name IN ('disks', 'mutations', "
              "'replicated_merge_tree_settings', 'asynchronous_loader')"
@@ -221,6 +235,7 @@ static char *caps_sql(void)
                    " UNION ALL SELECT 'setting', name FROM system.settings WHERE name IN (");
     put_names(&sql, create_settings, COUNT(create_settings));
     put_names(&sql, drop_settings, COUNT(drop_settings));
+    put_names(&sql, delete_settings, COUNT(delete_settings));
     put_names(&sql, insert_settings, COUNT(insert_settings));
     put_names(&sql, one_thread_settings, COUNT(one_thread_settings));
     put_names(&sql, sign_settings, COUNT(sign_settings));
@@ -306,6 +321,7 @@ static void caps_read(const json_t *rows, struct ch_caps *caps)
     caps->has_disk_encrypted = has_row(rows, "column disks", "is_encrypted");
     caps->has_disk_cache = has_row(rows, "column disks", "cache_path");
     caps->has_loader = has_row(rows, "table", "asynchronous_loader");
+    caps->has_deterministic = has_row(rows, "column functions", "deterministic");
     caps->has_mutations = has_row(rows, "table", "mutations");
     caps->has_zookeeper_names = has_row(rows, "column replicas", "zookeeper_name") &&
                                 has_row(rows, "column zookeeper", "zookeeperName");
@@ -328,6 +344,7 @@ static void caps_read(const json_t *rows, struct ch_caps *caps)
     add_kind(rows, "create", "1", &caps->create_params);
     add_known(rows, create_settings, COUNT(create_settings), &caps->create_params);
     add_known(rows, drop_settings, COUNT(drop_settings), &caps->drop_params);
+    add_known(rows, delete_settings, COUNT(delete_settings), &caps->delete_params);
     add_known(rows, insert_settings, COUNT(insert_settings), &caps->insert_params);
     add_known(rows, one_thread_settings, COUNT(one_thread_settings), &caps->one_thread_params);
     bool has_old_analyzer = caps->version && ch_version_compare(caps->version, "26.1") < 0;

@@ -23,8 +23,7 @@
 /* An id is "all", or is made of numbers, or is a hash. This one explains itself in ClickHouse's logs. */
 #define NO_PARTITION "chxa-removes-old-parts"
 
-int table_replace_check(const struct ch_caps *caps, const struct ch_table *table,
-                        struct error *error)
+const char *table_replace_obstacle(const struct ch_caps *caps, const struct ch_table *table)
 {
     const char *why = NULL;
     if (ch_version_compare(caps->version, OLDEST_VERSION) < 0)
@@ -33,6 +32,13 @@ int table_replace_check(const struct ch_caps *caps, const struct ch_table *table
         why = "it was created with the old MergeTree syntax";
     else if (table->tiered)
         why = "it has disks that are not local";
+    return why;
+}
+
+int table_replace_check(const struct ch_caps *caps, const struct ch_table *table,
+                        struct error *error)
+{
+    const char *why = table_replace_obstacle(caps, table);
     return why ? error_set(error, CHXA_E_TARGET_UNSUPPORTED, "%s.%s cannot be overwritten: %s",
                            table->database, table->table, why)
                : 0;

@@ -10,6 +10,8 @@
 #include "staging/part_files.h"
 #include "tables/replica.h"
 
+/* Returns why the server or the table rules out an overwrite or a DELETE (static), or NULL. */
+const char *table_replace_obstacle(const struct ch_caps *caps, const struct ch_table *table);
 /* TARGET_UNSUPPORTED if the server or the table rules out an overwrite. */
 int table_replace_check(const struct ch_caps *caps, const struct ch_table *table,
                         struct error *error);

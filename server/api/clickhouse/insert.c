@@ -222,7 +222,7 @@ void proxy_written(void *arg, const struct coord_reply *reply)
     if (api_asks_operator(proxy->call, reply->code, reply->error))
         return;
     if (reply->code == 0 && !reply->replay && proxy->sql.is_bound)
-        sql_turn_staged(&proxy->sql, proxy->in.params.overwrite.value != NULL);
+        sql_turn_staged(&proxy->sql, options_remove_rows(&proxy->in.options));
     proxy->not_batched = proxy->implicit ? NULL : reply->not_batched;
     if (reply->code == CHXA_E_WRITE_ID_REUSED && proxy->token.drops_any)
         proxy_answer_rows(proxy, true, 0, 0);
@@ -324,9 +324,11 @@ static void name_implicit(struct proxy *proxy)
     memcpy(proxy->rerun.named, proxy->xid, sizeof proxy->xid);
     proxy->in.sent = retried_batch_hash_new(proxy->api->config);
     const char *token = write_params_setting(&proxy->in.taken, proxy->call, INSERT_TOKEN);
-    if (proxy->in.params.overwrite.value && token && *token)
+    if (options_remove_rows(&proxy->in.options) && token && *token)
         api_answer_error(proxy->call, CHXA_E_SETTING_REFUSED,
-                         "an overwrite takes no " INSERT_TOKEN ": give it a query_id instead");
+                         "%s takes no " INSERT_TOKEN ": give it a query_id instead",
+                         proxy->in.options.overwrite ? "an overwrite"
+                                                     : "an INSERT with chxa_delete");
     else if (bytes >= (int)sizeof proxy->xid)
         api_answer_error(proxy->call, CHXA_E_INVALID_REQUEST, "the query id is too long");
     else if (implicit_token_find(proxy->call, &proxy->in.taken,
@@ -392,7 +394,7 @@ static void session_known(void *arg, int code, struct error *error)
 {
     struct proxy *proxy = arg;
     /* A temporary table takes no transaction, and the client has asked for none. */
-    if (code == 0 && proxy->implicit && proxy->in.params.overwrite.value == NULL &&
+    if (code == 0 && proxy->implicit && !options_remove_rows(&proxy->in.options) &&
         write_params_is_temporary(&proxy->in.taken, proxy->call) &&
         http_request_param(proxy->request, "close_session") == NULL &&
         http_request_header(proxy->request, WRITE_RELAYED_SESSION) == NULL) {

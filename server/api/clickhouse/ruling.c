@@ -22,7 +22,7 @@ void proxy_ask_ruling(struct api_call *call)
         .cause = proxy->cause.code ? &proxy->cause : NULL,
         .is_stranger = proxy->is_stranger,
         .has_changed = session_has_changed(call->caller),
-        .overwrites = proxy->in.options.overwrite != NULL,
+        .overwrites = options_remove_rows(&proxy->in.options),
     };
     proxy->is_ruled = sql_turn_run(&proxy->sql, &request, proxy_ruled, proxy);
     if (proxy->is_ruled)
@@ -145,10 +145,11 @@ static void stray_told(void *arg, const struct error *refusal)
 {
     struct proxy *proxy = arg;
     (void)refusal; /* only a native INSERT can get one */
-    api_answer_error(proxy->call, CHXA_E_WRONG_STATE,
-                     "the session's BEGIN went to node %s, so this INSERT would be outside of its "
-                     "transaction. Nothing was inserted: send ROLLBACK. " SQL_STRAY_ADVICE,
-                     proxy->bound_at);
+    api_answer_error(
+        proxy->call, CHXA_E_WRONG_STATE,
+        "the session's BEGIN went to node %s, so this statement would be outside of its "
+        "transaction. Nothing was inserted or deleted: send ROLLBACK. " SQL_STRAY_ADVICE,
+        proxy->bound_at);
 }
 
 void proxy_refuse_stray(struct proxy *proxy)

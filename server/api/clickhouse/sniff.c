@@ -38,8 +38,10 @@ static bool try_insert(struct proxy *proxy, bool whole)
     const char *text = buf_str(&proxy->text);
     size_t len = proxy->text.len, in_url = proxy->body_at ? proxy->body_at - 1 : 0;
     bool done = true;
-    if (in_url && insert_head_parse_with(text, in_url, write_params_find, proxy->request, &head,
-                                         &error) == 0) {
+    /* The condition of a DELETE may go on in the body. */
+    if (in_url && !insert_head_removes(text, len) &&
+        insert_head_parse_with(text, in_url, write_params_find, proxy->request, &head, &error) ==
+            0) {
         stage(proxy, &head, in_url, proxy->body_at);
         insert_head_clear(&head);
         return true;
@@ -83,7 +85,15 @@ bool proxy_try_unbound(struct proxy *proxy, bool whole)
 {
     bool has_all = whole || (proxy->text.len < SNIFF_BYTES &&
                              (int64_t)proxy->raw.len == http_request_body_bytes(proxy->request));
+    /* It would delete at once, although its client is between BEGIN and COMMIT at another node. */
+    bool removes = insert_head_removes(buf_str(&proxy->text), proxy->text.len);
+    if (removes && proxy->bound_at == NULL)
+        proxy->bound_at = mem_strdup(sql_stray_node(&proxy->sql));
     sql_turn_leave(&proxy->sql);
+    if (removes && proxy->bound_at) {
+        proxy_refuse_stray(proxy);
+        return true;
+    }
     if (has_all && named_query_kill(proxy->call->caller, buf_str(&proxy->text), proxy->text.len)) {
         proxy_answer(proxy, 200, NULL, 0, "");
         return true;

@@ -28,6 +28,9 @@
  *   another node ended it    pass two       outlast                 clear
  *   overwrite in a cluster   explain, ask   rivals                  decide
  *   overwrite                look           survey … seal           the next table
+ *   DELETE, undecided        look           try                     the next table
+ *   DELETE, decided          look           bar … enter             clone
+ *   … and at the end         pass two       await, persist          quorum
  *
  * Invariants
  *   - Every table is checked before the decision. No row is visible before the decision.
@@ -43,6 +46,7 @@
  *     commit_replica.c say when a part is in its table, and commit_identity.c asks again after a wait.
  *
  * A table that is overwritten has other steps, and its own invariants: see commit_overwrite.c.
+ * For one that gets a DELETE, see delete/commit_delete.c.
  *
  * A root (branch.h) also asks its branches before the decision, and waits for them after it. A branch
  * runs the first pass when it is asked. It commits only after its root's decision, so it then skips
@@ -74,6 +78,7 @@
 #include "ch/ch_version.h"
 #include "op/commit/commit.h"
 #include "op/commit/commit_state.h"
+#include "op/commit/delete/commit_delete.h"
 #include "op/commit/quorum.h"
 #include "op/commit/spent.h"
 #include "op/copies/copies.h"
@@ -159,6 +164,26 @@ static const struct op_step commit_steps[] = {
     {"flush", commit_flush, STEP_SENDS, FOR_OVERWRITE},
     /* journal the table as done */
     {"seal", commit_seal, STEP_SENDS, FOR_OVERWRITE},
+    /* DELETE, from "look" in pass one: make a dry run */
+    {"try", commit_try, STEP_LEADS, FOR_DELETE},
+    /* in pass two: drop the last fence, so that no DELETE can begin */
+    {"bar", commit_bar, STEP_SENDS, FOR_DELETE},
+    /* wait for those that have begun */
+    {"hush", commit_hush, STEP_READS, FOR_DELETE},
+    /* look for the mutation, and sync its file */
+    {"find", commit_find, STEP_READS, FOR_DELETE},
+    /* if there is none: journal the name of a new fence */
+    {"arm", commit_arm, STEP_SENDS, FOR_DELETE},
+    /* create it */
+    {"fence", commit_fence, STEP_SENDS, FOR_DELETE},
+    /* DELETE FROM …; back to "bar" */
+    {"queue", commit_queue, STEP_SENDS, FOR_DELETE},
+    /* journal the mutation as queued; then attach the parts */
+    {"enter", commit_enter, STEP_SENDS, FOR_DELETE},
+    /* after all tables: wait until a mutation has finished */
+    {"await", commit_await, STEP_READS, FOR_DELETE},
+    /* sync its parts, and journal that the old rows are gone */
+    {"persist", commit_persist, STEP_SENDS, FOR_DELETE},
     /* with a copy: let that attach the parts */
     {"yield", commit_yield, STEP_LEADS, FOR_COPIES},
     /* after a takeover: wait until the staged parts are spare */
@@ -239,6 +264,7 @@ void commit_forget_tables(struct commit *commit)
         part_list_clear(&table->listed);
         free(table->hashes);
         commit_overwrite_free(table->overwrite);
+        commit_delete_free(table->deletion);
         error_clear(&table->trouble);
     }
     free(commit->tables);
@@ -263,7 +289,9 @@ static void read_tables(struct commit *commit)
         struct commit_table *table = &commit->tables[commit->n_tables];
         struct chxa_part *parts = record_parts(&txn->record, targets[i], &table->n_parts);
         table->overwrite = commit_overwrite_new(&txn->record, targets[i]);
-        if (table->n_parts == 0 && table->overwrite == NULL) { /* the table need not even exist */
+        table->deletion = commit_delete_new(&txn->record, targets[i]);
+        bool loses_rows = table->overwrite || table->deletion;
+        if (table->n_parts == 0 && !loses_rows) { /* the table need not even exist */
             free(parts);
             continue;
         }
@@ -279,7 +307,7 @@ static void read_tables(struct commit *commit)
          * journal knows which its replica has. */
         table->unsent = !table->unsure && !txn->coord->set_back && !txn->record.copy_of &&
                         txn->record.created_ms >= txn->coord->history_ms && !txn->doubt;
-        if (table->overwrite == NULL)
+        if (!loses_rows)
             commit_take_converted(commit, table);
     }
     free(targets);
@@ -325,6 +353,8 @@ void commit_take_turn(struct commit *commit)
         op_goto(op, commit_may_have_rivals(commit) ? commit_rivals : commit_decide);
     else if (commit->obey)
         op_goto(op, op->txn->record.ended_by_node ? commit_outlast : commit_clear);
+    else if (commit_find_awaited(commit))
+        op_goto(op, commit_await);
     else if (op->txn->record.branches && !commit->gathered)
         op_goto(op, commit_gather);
     else
@@ -353,7 +383,7 @@ static void table_lost(struct commit *commit, struct error *error)
 {
     struct commit_table *table = commit_table(commit);
     bool any_open = false;
-    if (table->overwrite && !commit->obey) {
+    if ((table->overwrite || table->deletion) && !commit->obey) {
         commit_cannot_overwrite(commit, error);
         return;
     }
@@ -578,6 +608,8 @@ static void look_and_read_work(struct op *op)
     commit_look_work(op);
     if (op->work_code == 0)
         op->work_code = commit_find_damage((struct commit *)op, &op->work_error);
+    if (op->work_code == 0 && commit_table((struct commit *)op)->deletion)
+        op->work_code = commit_delete_look((struct commit *)op, &op->work_error);
 }
 
 static bool is_settled(const struct commit_part *part)
@@ -667,6 +699,8 @@ static void plan_undecided(struct commit *commit)
     if (n) {
         commit_tell_unusable(commit, n, first);
         commit_trouble(commit, &commit->op.error);
+    } else if (commit_owes_delete(table)) {
+        op_goto(&commit->op, commit_try);
     } else {
         commit_next_table(commit);
     }
@@ -687,6 +721,8 @@ void commit_plan(struct commit *commit)
             table->parts[i].hopeless = table->parts[i].todo == PART_VANISHED;
         commit_tell_unusable(commit, n_vanished, first);
         op_goto(op, commit_retreat);
+    } else if (commit_owes_delete(table)) {
+        op_goto(op, commit_bar);
     } else if (commit->n_chunk && commit_must_vet(commit)) {
         op_goto(op, commit_vet);
     } else if (commit->n_chunk) {

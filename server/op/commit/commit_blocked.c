@@ -27,6 +27,7 @@
 #include "base/mem.h"
 #include "ch/ch_ask.h"
 #include "op/commit/commit_state.h"
+#include "op/commit/delete/commit_delete.h"
 #include "op/txn/promise.h"
 #include "op/txn/saved.h"
 #include "op/txn/store_restored.h"
@@ -267,14 +268,21 @@ static bool any_hopeless(const struct commit_table *table)
     return false;
 }
 
+static void give_up_table(struct commit *commit, const struct error *error);
+
 void commit_trouble(struct commit *commit, struct error *error)
 {
     struct op *op = &commit->op;
     struct commit_table *table = commit_table(commit);
+    if (op->txn->record.discarding && commit_owes_delete(table) && any_hopeless(table)) {
+        give_up_table(commit, error);
+        return;
+    }
     error_move(&table->trouble, error);
     look_again(commit);
     bool refused = commit->rejection.code && !commit->passing;
-    if (op->txn->record.discarding && table->overwrite == NULL && (any_hopeless(table) || refused))
+    if (op->txn->record.discarding && table->overwrite == NULL && !commit_owes_delete(table) &&
+        (any_hopeless(table) || refused))
         op_goto(op, commit_discard);
     else
         commit_next_table(commit);
@@ -596,19 +604,25 @@ void commit_follow(struct op *op)
 /* ---- discard ---- */
 
 /* Each of its partitions may be old or new, so the outcome is `hazard`. */
-void commit_cannot_overwrite(struct commit *commit, struct error *error)
+static void give_up_table(struct commit *commit, const struct error *error)
 {
     struct commit_table *table = commit_table(commit);
-    if (!commit->op.txn->record.discarding) {
-        commit_trouble(commit, error);
-        return;
-    }
-    log_warn("overwrite given up", "xid=%s table=\"%s.%s\" because=\"%s\"", commit->op.xid,
-             table->target->database, table->target->table, error_message(error));
+    log_warn(table->overwrite ? "overwrite given up" : "DELETE given up",
+             "xid=%s table=\"%s.%s\" because=\"%s\"", commit->op.xid, table->target->database,
+             table->target->table, error_message(error));
     for (size_t i = 0; i < table->n_parts; i++)
-        commit_lose(commit, &table->parts[i]);
+        if (table->parts[i].fate != FATE_GIVEN_UP)
+            commit_lose(commit, &table->parts[i]);
     table->done = table->given_up = commit->hazard = true;
     commit_next_table(commit);
+}
+
+void commit_cannot_overwrite(struct commit *commit, struct error *error)
+{
+    if (commit->op.txn->record.discarding)
+        give_up_table(commit, error);
+    else
+        commit_trouble(commit, error);
 }
 
 static bool is_to_discard(const struct commit_part *part)
@@ -704,8 +718,9 @@ void commit_outcome(struct op *op, struct chxa_record *record)
     if (commit->hazard || commit->unexplained)
         record->heuristic = CHXA_HEURISTIC_HAZARD;
     else if (!converted || commit->n_lost > sum.discarded_parts)
-        record->heuristic = !converted && commit->n_lost == sum.parts ? CHXA_HEURISTIC_ROLLED_BACK
-                                                                      : CHXA_HEURISTIC_MIXED;
+        record->heuristic = !converted && !now->deletes && commit->n_lost == sum.parts
+                                ? CHXA_HEURISTIC_ROLLED_BACK
+                                : CHXA_HEURISTIC_MIXED;
     chxa_record_set_discarded(record, now, commit->lost, commit->n_lost);
     shorten_discarded(record);
 }

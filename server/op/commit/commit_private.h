@@ -38,6 +38,7 @@ struct commit_part {
 struct commit_table {
     const struct chxa_target *target;
     struct commit_overwrite *overwrite; /* NULL: its parts are attached to what it has */
+    struct commit_delete *deletion;     /* NULL: it gets no DELETE */
     struct commit_part *parts;          /* in write order */
     size_t n_parts;
     char **paths; /* the table's folder on each root */
@@ -63,7 +64,7 @@ struct commit_table {
     bool suspect;                 /* at "record": another table may have its name by now */
     uint64_t upset_s;             /* … as in replica_view */
     bool unproven;                /* … its replica may have lost attached parts since */
-    bool given_up;                /* an operator has given up its overwrite */
+    bool given_up;                /* an operator has given up its overwrite or DELETE */
     struct error trouble;         /* why the table is blocked; code 0: it is not */
 };
 
@@ -291,7 +292,7 @@ void commit_wait_for_clickhouse(struct commit *commit, const struct error *error
 /* Blocks the current table until the next attempt and moves on, or goes to "discard" if an operator
  * asked for that. Takes ownership of the error's text. */
 void commit_trouble(struct commit *commit, struct error *error);
-/* The same for an overwrite that no retry may mend. If an operator has asked to discard, it gives up
+/* The same for an overwrite or a DELETE that no retry may mend. If an operator has asked to discard, it gives up
  * the whole table. */
 void commit_cannot_overwrite(struct commit *commit, struct error *error);
 /* Sets op->error: n parts of the table are missing. `first` is the index of the first one. */

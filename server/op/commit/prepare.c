@@ -39,6 +39,8 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "op/commit/delete/dry_run.h"
+#include "record/record_delete.h"
 #include "record/record_overwrite.h"
 #include "scratch/fillers.h"
 #include "staging/part_verify.h"
@@ -74,7 +76,7 @@ struct prepare {
 };
 
 static op_step_run prepare_drain, prepare_keep, prepare_branches, prepare_check, prepare_compact,
-    prepare_limits, prepare_recount, prepare_sync, prepare_copy, prepare_record;
+    prepare_try, prepare_limits, prepare_recount, prepare_sync, prepare_copy, prepare_record;
 
 static const struct op_step prepare_steps[] = {
     /* refuse new writes, end batches, wait (bounded) for the rest */
@@ -85,6 +87,8 @@ static const struct op_step prepare_steps[] = {
     {"check", prepare_check, STEP_READS | STEP_CACHED, FOR_ALL},
     /* per target: merge the parts of each partition; back to check */
     {"compact", prepare_compact, STEP_LEADS, FOR_COMPACT},
+    /* per target with a DELETE: make a dry run, unless the commit follows at once */
+    {"try", prepare_try, STEP_LEADS, FOR_DELETE},
     /* per target: wait or refuse if it is full, or ATTACH would fail */
     {"limits", prepare_limits, STEP_LEADS | STEP_CACHED, FOR_ALL},
     /* per target without views: ask if it has got one; no wait */
@@ -158,7 +162,8 @@ static void find_merge(struct prepare *prepare)
 static void start_targets(struct prepare *prepare)
 {
     struct op *op = &prepare->op;
-    if (overwrite_check(&op->txn->record, &op->error)) {
+    if (overwrite_check(&op->txn->record, &op->error) ||
+        delete_check(&op->txn->record, &op->error)) {
         op_end(op, op->error.code);
         return;
     }
@@ -281,7 +286,9 @@ static int views_changed(const struct prepare *prepare, const char *what, struct
 static void table_good(struct prepare *prepare)
 {
     txn_note(prepare->op.txn, NULL);
-    op_goto(&prepare->op, prepare->merges ? prepare_compact : prepare_limits);
+    bool tries = !prepare->one_phase && !prepare->again &&
+                 delete_find(&prepare->op.txn->record, prepare->targets[prepare->at]);
+    op_goto(&prepare->op, prepare->merges ? prepare_compact : tries ? prepare_try : prepare_limits);
 }
 
 static void views_loaded(void *arg, int code, struct error *error, struct view_graph *now)
@@ -468,6 +475,23 @@ static void prepare_compact(struct op *op)
         prepare->at++;
         compacted(prepare, 0, NULL);
     }
+}
+
+static void tried(void *arg, int code, struct error *error)
+{
+    struct op *op = arg;
+    if (code == 0) {
+        op_next(op);
+        return;
+    }
+    error_move(&op->error, error);
+    prepare_failed(op, code);
+}
+
+static void prepare_try(struct op *op)
+{
+    struct prepare *prepare = (struct prepare *)op;
+    dry_run_start(op, prepare->targets[prepare->at], &prepare->table, tried, op);
 }
 
 static void room_known(void *arg, int code, struct error *error, uint64_t delay_ms)

@@ -71,7 +71,7 @@ OP_KIND(stand_in);
 
 static bool has_parts(const struct chxa_record *record)
 {
-    return record->overwrites || record->old_writes || record->total_parts ||
+    return chxa_record_removes(record) || record->old_writes || record->total_parts ||
            chxa_record_totals(record).parts;
 }
 

@@ -617,7 +617,7 @@ static const struct chxa_write *first_filled(const struct chxa_record *record)
         const struct chxa_write *write = &record->writes[i];
         if (chxa_is_share(record, write->write_id))
             continue;
-        if (write->overwrite)
+        if (write->overwrite || write->condition)
             break;
         if (write->n_parts)
             return write->parts[0].content ? write : NULL;

@@ -185,7 +185,7 @@ static void judged_here(void *arg, int code, struct error *error, enum reused_id
 static void judge(struct round *round, const struct chxa_record *record, json_t *note)
 {
     const struct reused_id_question question = {record, note, round->repeat, round->has_same_bytes};
-    round->overwrites |= record->overwrites;
+    round->overwrites |= chxa_record_removes(record);
     round->has_parts |= record->total_parts != 0;
     chxa_record_copy(record, &round->record);
     round->note = json_incref(note);

@@ -34,7 +34,7 @@ struct visit {
 
 typedef void visit_step(struct visit *visit);
 static visit_step check_node, check_clickhouse, check_grants, check_profile, check_caller,
-    check_inbox, check_store, check_disks, list_tables;
+    check_inbox, check_store, check_disks, check_mutations, list_tables;
 
 static const struct {
     visit_step *run;
@@ -42,7 +42,8 @@ static const struct {
 } steps[] = {
     {check_node, false},   {check_clickhouse, false}, {check_grants, true},
     {check_profile, true}, {check_caller, true},      {check_inbox, true},
-    {check_store, false},  {check_disks, false},      {list_tables, true},
+    {check_store, false},  {check_disks, false},      {check_mutations, false},
+    {list_tables, true},
 };
 #define N_STEPS (sizeof steps / sizeof steps[0])
 
@@ -368,6 +369,17 @@ static void disks_seen(void *arg, const struct coord_disk *disks, size_t n_disks
     if (!visit->coord->config->fsync)
         finding_set(add_finding(visit, "fsync"), DOCTOR_WARNING,
                     "the setting fsync is off: a power cut can lose committed rows");
+    visit_next(visit);
+}
+
+/* Names the commits that wait for a DELETE. There is no finding without one. */
+static void check_mutations(struct visit *visit)
+{
+    const struct txn *txn;
+    TAILQ_FOREACH (txn, &visit->coord->txns, link)
+        if (txn->note && (txn->note_causes & CAUSE_MUTATION_AWAITED))
+            finding_set(add_finding(visit, "delete"), DOCTOR_WARNING,
+                        "a commit is %s. See chxa show %s", txn->note, txn_xid(txn));
     visit_next(visit);
 }
 

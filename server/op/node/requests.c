@@ -333,12 +333,16 @@ static void answer_resolve(struct waiter *waiter)
         waiter_answer_error(waiter, CHXA_E_WRONG_STATE,
                             "transaction %s is not blocked: there is nothing to %s", txn_xid(txn),
                             discards ? "give up" : "convert");
-    } else if (record->overwrites && (converts || (discards && waits))) {
+    } else if (chxa_record_removes(record) && (converts || (discards && waits))) {
         waiter_answer_error(waiter, CHXA_E_BLOCKED,
-                            "transaction %s overwrites partitions, so its rows cannot be %s: %s, "
+                            "transaction %s %s, so its rows cannot be %s: %s, "
                             "and run the job again",
-                            txn_xid(txn), converts ? "converted" : "discarded",
-                            waits ? "roll it back" : "fix the table or discard the overwrite");
+                            txn_xid(txn),
+                            record->overwrites ? "overwrites partitions" : "has a DELETE",
+                            converts ? "converted" : "discarded",
+                            waits                ? "roll it back"
+                            : record->overwrites ? "fix the table or discard the overwrite"
+                                                 : "fix the table or discard its rows");
     } else if (converts && record->discarding) {
         waiter_answer_error(
             waiter, CHXA_E_WRONG_STATE,

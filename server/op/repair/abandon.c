@@ -155,7 +155,8 @@ static void abandon_record(struct op *op)
     next->op_id = coord_op_id(op->coord);
     if (next->state == CHXA_COMMITTED)
         record_discard_all(next, record);
-    if (next->state == CHXA_COMMITTED && (next->n_discarded || next->branches || next->overwrites))
+    if (next->state == CHXA_COMMITTED &&
+        (next->n_discarded || next->branches || chxa_record_removes(next)))
         next->heuristic = CHXA_HEURISTIC_HAZARD;
     store_settle_abandon(op->coord->store, next,
                          clock_monotonic_ms() + op->coord->config->store_timeout_ms, was_recorded,

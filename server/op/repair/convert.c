@@ -177,6 +177,8 @@ static void convert_hold(struct op *op)
         convert_failed(
             convert,
             "a conversion would append the rows, but this transaction must overwrite partitions");
+    else if (txn->record.deletes)
+        convert_failed(convert, "a conversion would append the rows without the DELETE");
     else if (strlen(convert->other) > CHXA_XID_BYTES_MAX)
         convert_failed(convert, "the transaction id is too long: the converted rows need one that "
                                 "is longer by \"" CHXA_TAIL_CONVERTED "\"");

@@ -36,7 +36,7 @@
 #include "base/mem.h"
 #include "proto/text.h"
 #include "record/record_branch.h"
-#include "record/record_overwrite.h"
+#include "record/record_delete.h"
 #include "staging/part_files.h"
 #include "store/store_settle.h"
 
@@ -194,7 +194,7 @@ static void look_at_parts(struct restore *restore)
         if (is_here)
             op->work_code = staged_look(root, true, restore->name, record, restore->staged,
                                         &restore->left, &op->work_error);
-        if (is_here && overwrite_in(record) && staged_was_decided(root, true, restore->name))
+        if (is_here && removal_in(record) && staged_was_decided(root, true, restore->name))
             restore->left = true;
     }
     for (size_t i = 0; i < n_parts; i++)
@@ -492,7 +492,7 @@ static void created(void *arg, const struct store_result *result)
 static bool is_broken_overwrite(const struct restore *restore)
 {
     const struct chxa_record *record = &restore->record;
-    return overwrite_in(record) &&
+    return removal_in(record) &&
            (restore->given_up || restore->left || record->token || restore->n_staged == 0 ||
             restore->n_staged != chxa_record_totals(record).parts || restore->unprepared);
 }
@@ -503,9 +503,9 @@ static void restore_create(struct op *op)
     struct chxa_record *record = &restore->record;
     if (is_broken_overwrite(restore)) {
         op_fail(op, CHXA_E_WRONG_STATE,
-                "the rows in lost/%s belong to an overwrite that was begun, given up or spread "
+                "the rows in lost/%s belong to %s that was begun, given up or spread "
                 "over shards, or that is not whole: run the job again, and clear the folder",
-                restore->name);
+                restore->name, delete_in(record) ? "a DELETE" : "an overwrite");
         return;
     }
     begin_anew(restore);

@@ -72,8 +72,8 @@ int sql_orphans_check(const struct coord *coord, const char *login, const char *
     char *id = orphan_id(binding);
     error_set(error, CHXA_E_WRONG_STATE,
               "a connection of user %s from %s has ended between its BEGIN and its COMMIT. "
-              "This INSERT may belong to that transaction, so nothing was inserted. Send "
-              "ROLLBACK first on the connection that inserts. To free all connections, send "
+              "This statement may belong to that transaction, so nothing was inserted or deleted. "
+              "Send ROLLBACK first on the connection that writes. To free all connections, send "
               "SET chxa_rollback = '%s' to node %s, or wait for idle_timeout_ms",
               login, address, id, coord->config->node);
     free(id);

@@ -64,7 +64,7 @@ struct sql_request {
     const struct error *cause;
     bool is_stranger; /* the cause is that the login cannot be checked now */
     bool has_changed; /* see session_has_changed */
-    bool overwrites;  /* it has chxa_overwrite */
+    bool overwrites;  /* it has chxa_overwrite or chxa_delete */
 };
 
 struct sql_reply {

@@ -632,16 +632,18 @@ static const struct {
     [SQL_IRREVERSIBLE] =
         {CHXA_E_WRONG_STATE,
          "a rollback could not undo this statement, so it was not run. A transaction allows only "
-         "INSERT, SELECT, WITH, SHOW, DESCRIBE, EXISTS, EXPLAIN, SET and USE. In place of a DELETE "
-         "or TRUNCATE, overwrite the rows: see \"Replace a part of a partition\" in overwrite.md"},
+         "INSERT, DELETE FROM, TRUNCATE TABLE, SELECT, WITH, SHOW, DESCRIBE, EXISTS, EXPLAIN, SET "
+         "and USE. In place of ALTER … DELETE, send DELETE FROM table WHERE …. In place of an "
+         "UPDATE, delete the rows and insert them again: see load-again.md"},
     [SQL_NOT_OPEN] = {CHXA_E_WRONG_STATE, "the session's transaction cannot take this statement"},
     [SQL_OTHER_ID] = {CHXA_E_WRONG_STATE, "the session's transaction has another id, and an id is "
                                           "fixed at the begin: use BEGIN TRANSACTION 'id'"},
     [SQL_NOT_PREPARED] = {CHXA_E_WRONG_STATE, "no prepared transaction has this id"},
     [SQL_CHANGED] = {CHXA_E_SETTING_REFUSED, SESSION_CHANGED_DIRECTLY},
-    [SQL_ONLY_APPENDS] = {CHXA_E_INVALID_REQUEST,
-                          "the BEGIN had chxa_overwrite, but no INSERT, so the rows would be "
-                          "appended: give it to an INSERT of each table that is to be overwritten"},
+    [SQL_ONLY_APPENDS] =
+        {CHXA_E_INVALID_REQUEST,
+         "the BEGIN had chxa_overwrite or chxa_delete, but no INSERT, so the rows would be "
+         "appended: give it to an INSERT of each table that is to lose rows"},
     [SQL_TOO_LATE] = {CHXA_E_WRONG_STATE,
                       "the ROLLBACK came while the session's COMMIT was running, and that has "
                       "succeeded: the rows are stored, and the session is free"},

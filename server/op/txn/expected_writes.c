@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "op/txn/txn_writes.h"
 #include "record/record_branch.h"
+#include "record/record_delete.h"
 #include "record/record_overwrite.h"
 
 #define WRITE_AGAIN "roll back and write the rows again"
@@ -81,6 +82,7 @@ static int check_names(const struct txn *txn, const json_t *names, struct error 
                          "but this prepare does not list that write: " WRITE_AGAIN,
                          record->xid, merged);
     json_decref(missing);
+    code = code ? code : delete_check_kept(record, names, error);
     return code ? code : overwrite_check_kept(record, names, error);
 }
 

@@ -45,6 +45,7 @@ enum op_scope {
     FOR_INBOX,
     FOR_SHARDS,
     FOR_OVERWRITE,
+    FOR_DELETE,
     FOR_COMPACT,
     FOR_PREVIEW,
     FOR_AUDIT,

@@ -122,7 +122,7 @@ static bool had_folder(const struct txn *txn, int64_t touched_ms)
     if (txn->lost_disk)
         return false;
     if (record->state == CHXA_PREPARED)
-        return record->branches || record->overwrites || chxa_record_totals(record).parts;
+        return record->branches || chxa_record_removes(record) || chxa_record_totals(record).parts;
     return record->has_writes && !txn->coord->history.rebooted &&
            touched_ms + TICK_MS >= record->created_ms;
 }

@@ -341,7 +341,7 @@ bool batch_end_before(struct txn *txn, const struct view_graph *graph, uint64_t 
     struct batch *batch;
     bool any = false;
     TAILQ_FOREACH (batch, &txn->write->batches, link)
-        if (batch->number <= *behind && goes_before(batch, graph)) {
+        if (batch->number <= *behind && (graph == NULL || goes_before(batch, graph))) {
             end_batch(batch);
             any = true;
         }

@@ -52,6 +52,7 @@ void batch_end(struct txn *txn);
 /*
  * Ends the current batches that a write with this graph must follow. Call it with *behind = 0,
  * and repeat until it returns false. It ignores batches opened later, so the write cannot starve.
+ * Without a graph, it ends all.
  */
 bool batch_end_before(struct txn *txn, const struct view_graph *graph, uint64_t *behind);
 

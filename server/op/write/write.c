@@ -40,6 +40,7 @@
 #include "op/txn/answered_writes.h"
 #include "op/txn/txn_writes.h"
 #include "op/txn/upward.h"
+#include "op/write/delete/write_delete.h"
 #include "op/write/write.h"
 #include "op/write/write_state.h"
 #include "record/record_overwrite.h"
@@ -87,6 +88,8 @@ static const struct op_step write_steps[] = {
     {"shards", write_shards, STEP_LEADS, FOR_SHARDS},
     /* with `batch`: join a small write with others */
     {"batch", write_batch, STEP_LEADS, FOR_SOME},
+    /* a DELETE: check the caller, and freeze the condition */
+    {"freeze", write_freeze, STEP_LEADS, FOR_DELETE},
     /* lock a disk that gets its first rows; first write: create the transaction's journal */
     {"journal", write_journal, STEP_SENDS, FOR_SOME},
     /* first write: set has_writes in the store */
@@ -151,6 +154,7 @@ void coord_write_take_options(struct coord_write_params *params, const struct op
     params->committed_reads =
         options->committed_reads && strcmp(options->committed_reads, "1") == 0;
     params->overwrite.value = options->overwrite;
+    params->condition = options->delete;
     if (views)
         params->overwrite.views =
             strcmp(views, "overwrite") == 0 ? COORD_VIEWS_OVERWRITE : COORD_VIEWS_KEEP;
@@ -181,6 +185,7 @@ struct coord_write *coord_write_start(struct coord *coord, const struct coord_wr
     write->overwrite.views = params->overwrite.views;
     if (params->overwrite.value)
         write->overwrite.value = mem_made(overwrite_parse(params->overwrite.value));
+    write->condition = mem_strdup(params->condition);
     write->caller = access_hold(params->caller);
     write->batches = params->batches;
     write->share = params->share;
@@ -419,6 +424,7 @@ static void write_release(struct op *op)
     error_clear(&write->abort);
     error_clear(&write->unwritable);
     free(write->query);
+    free(write->condition);
     free(write->query_id);
     free(write->write_id);
     free(write->client_database);

@@ -9,6 +9,7 @@
 #include "op/copies/stand_in.h"
 #include "op/shards/share_take.h"
 #include "op/txn/answered_writes.h"
+#include "op/write/delete/write_delete.h"
 #include "op/write/write_state.h"
 
 #include <stdlib.h>
@@ -332,6 +333,10 @@ static void hash_statement(const struct coord_write *write, bool with_parameters
         hash_text(hash, write->overwrite.value);
         hash_text(hash, write->overwrite.views == COORD_VIEWS_OVERWRITE ? "views" : "");
     }
+    if (write->condition) {
+        hash_update(hash, "\0delete", sizeof "\0delete");
+        hash_text(hash, write->condition);
+    }
     hash_final(hash, ret_hash);
 }
 
@@ -346,7 +351,7 @@ static bool is_same_statement(const struct coord_write *write, const char *query
     const struct chxa_write *earlier = write_find(write->op.txn, write->write_id);
     hash_of(write->query, strlen(write->query), bare);
     return earlier && earlier->bare_hash && write->overwrite.value == NULL &&
-           strcmp(query_hash, bare) == 0;
+           write->condition == NULL && strcmp(query_hash, bare) == 0;
 }
 
 void write_compare(struct op *op)
@@ -364,7 +369,10 @@ void write_compare(struct op *op)
         refuse_for_state(op, op->txn, CHXA_E_WRONG_STATE);
     } else if (known.body_hash == NULL) {
         name_target(write);
-        op_next(op);
+        if (write_take_removal(write))
+            op_end(op, op->error.code);
+        else
+            op_next(op);
     } else if (!is_same_statement(write, known.query_hash)) {
         op_fail(op, CHXA_E_WRITE_ID_REUSED, "write_id %s was used with another statement",
                 write->write_id);
@@ -440,6 +448,12 @@ void write_access(struct op *op)
     const struct insert_head *head = &write->head;
     if (write_gave_up(write))
         return;
+    if (write->verb == HEAD_DELETE) {
+        if (access_delete(write->caller, write->write.target.database, write->write.target.table,
+                          access_told, write))
+            op_next(op);
+        return;
+    }
     char *clauses =
         mem_strndup(write->query + head->target_end, head->source_begin - head->target_end);
     struct ch_params settings = access_settings(write);

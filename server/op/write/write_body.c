@@ -13,6 +13,7 @@
 #include "ch/ch_ask.h"
 #include "op/txn/answered_writes.h"
 #include "op/txn/write_limits.h"
+#include "op/write/delete/write_delete.h"
 #include "op/write/write_names.h"
 #include "scratch/outbox.h"
 #include "tables/table_replace.h"
@@ -43,7 +44,8 @@ bool coord_write_needs_body(const struct coord_write *write)
     const char *rest = write->query + head->data_begin;
     /* After FROM INFILE, clickhouse-client sends the statement with its semicolon. */
     const char *no_rows = write->own.filler ? " \t\r\n;" : " \t\r\n";
-    return head->source != INSERT_SELECT && rest[strspn(rest, no_rows)] == '\0';
+    return write->verb == HEAD_INSERT && head->source != INSERT_SELECT &&
+           rest[strspn(rest, no_rows)] == '\0';
 }
 
 void write_drop_kept(struct coord_write *write)
@@ -118,6 +120,12 @@ void coord_write_data(struct coord_write *write, const void *data, size_t len)
     }
     if (write->replaying || write->upload == NULL)
         return;
+    if (write->verb != HEAD_INSERT) {
+        coord_write_fail(
+            write, CHXA_E_INVALID_REQUEST,
+            "a DELETE or TRUNCATE takes no body: put the whole statement into `query`");
+        return;
+    }
     if (write->head.source == INSERT_SELECT) {
         coord_write_fail(write, CHXA_E_INVALID_REQUEST, "an INSERT … SELECT takes no body");
         return;
@@ -153,6 +161,8 @@ void coord_write_fail(struct coord_write *write, int code, const char *message)
     error_set(&write->abort, code, "%s", message);
     if (write->parts)
         write_parts_wake(write);
+    else if (write->freezing)
+        ch_request_cancel(write->freezing);
     else if (write->is_filling)
         write->own.filler->stop(write->arg, &write->abort);
     else if (write->upload && write->watch)
@@ -215,10 +225,12 @@ static void batch_not(struct coord_write *write)
     struct op *op = &write->op;
     if (write->own.filler)
         write_blocks_drop(write);
-    if (follows_batches(write) && batch_end_before(op->txn, write->graph, &write->behind))
+    /* The subqueries of a DELETE may name any table. */
+    const struct view_graph *graph = write->condition ? NULL : write->graph;
+    if (follows_batches(write) && batch_end_before(op->txn, graph, &write->behind))
         op_retry(op, NULL, BATCH_POLL_MS);
     else
-        op_next(op);
+        op_goto(op, write->condition ? write_freeze : write_journal);
 }
 
 /* Returns why the body that was collected cannot join a batch, or NULL. */

@@ -229,8 +229,7 @@ static void put_statement(const struct coord_write *write, struct buf *sql)
     buf_clear(&whole);
 }
 
-/* The caller clears the result. */
-static struct ch_params fill_params(const struct coord_write *write)
+struct ch_params write_caller_params(const struct coord_write *write, const char *database)
 {
     static const char *const selecting[] = {"profile", "compatibility"};
     const struct ch_caps *caps = &write->op.coord->caps;
@@ -246,9 +245,7 @@ static struct ch_params fill_params(const struct coord_write *write)
         if (!insert_setting_selects(write->own.params.items[i].name))
             ch_params_add_item(&params, write->own.params.items[i]);
     ch_params_append(&params, &caps->fill_params);
-    ch_params_add(&params, "database", write->client_database);
-    if (session_turn_expects(&write->inbox->turn))
-        ch_params_add(&params, "session_check", "1");
+    ch_params_add(&params, "database", database);
     return params;
 }
 
@@ -296,7 +293,9 @@ static void fill(void *arg)
     }
     struct ch_param account[ACCESS_ACCOUNT_HEADERS];
     struct buf sql = {0};
-    struct ch_params params = fill_params(write);
+    struct ch_params params = write_caller_params(write, write->client_database);
+    if (session_turn_expects(&write->inbox->turn))
+        ch_params_add(&params, "session_check", "1");
     put_statement(write, &sql);
     struct ch_statement statement = {
         .sql = buf_str(&sql),

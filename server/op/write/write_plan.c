@@ -9,6 +9,7 @@
 #include "op/copies/copies.h"
 #include "op/shards/views/cluster_rules.h"
 #include "op/txn/txn_writes.h"
+#include "op/write/delete/write_delete.h"
 #include "op/write/write_names.h"
 #include "proto/member.h"
 #include "scratch/mirror.h"
@@ -44,7 +45,10 @@ static void tables_known(struct coord_write *write)
             return;
         }
     }
-    op_goto(&write->op, write->overwrite.value ? write_overwrite : write_source);
+    if (write_check_deletes(write))
+        op_end(&write->op, write->op.error.code);
+    else
+        op_goto(&write->op, write->overwrite.value ? write_overwrite : write_source);
 }
 
 #define ALIASES_MAX 16u
@@ -504,6 +508,8 @@ static char *check_batching(struct coord_write *write, const struct caller_profi
     const struct write_insert joined = insert_for_batch(write);
     if (write->overwrite.value)
         return mem_strdup("it is an overwrite");
+    if (write->condition)
+        return mem_strdup("it deletes rows");
     if (write->reads_id)
         return mem_strdup("a default or a view reads the query id");
     if (batch_must_see(write->op.txn, write->graph, write->graph))
@@ -547,6 +553,8 @@ static void use_profile(struct coord_write *write, const struct caller_profile *
     if (write->may_batch)
         write_keep_apart(write, check_batching(write, profile, user));
     if (write->inbox && write->inbox->is_full) /* the caller's statement computes all rows */
+        user = NULL;
+    if (write->verb != HEAD_INSERT) /* it has no rows */
         user = NULL;
     if (write_name_check(write, &op->error) ||
         write_settings_check(&insert, profile, user, &op->error) ||

@@ -22,6 +22,7 @@
 #include "op/txn/txn_writes.h"
 #include "proto/text.h"
 #include "record/record_branch.h"
+#include "record/record_delete.h"
 #include "record/record_overwrite.h"
 #include "scratch/readers/view_policies.h"
 #include "scratch/view_swaps.h"
@@ -196,6 +197,11 @@ static int check_swap(const struct coord_write *write, const struct view_swap *s
     if (policy)
         return error_set(trouble, code, "the row policy %s limits %s.%s", policy, swap->database,
                          swap->name);
+    if (delete_find(
+            &write->op.txn->record,
+            &(struct chxa_target){.database = (char *)swap->database, .table = (char *)swap->name}))
+        return error_set(trouble, code, "the DELETE for %s.%s runs only at the commit",
+                         swap->database, swap->name);
     if (is_also_read_elsewhere(write->graph, swap))
         return error_set(trouble, code, "a view also reads %s.%s through a cluster or remote()",
                          swap->database, swap->name);

@@ -41,7 +41,9 @@ struct coord_write {
         struct ch_params params;
         bool reads;
         const struct coord_filler *filler;
-    } own; /* as struct coord_own */
+    } own;               /* as struct coord_own */
+    enum head_verb verb; /* of the statement as it was sent: see delete/write_delete.h */
+    char *condition;     /* of its DELETE, or NULL; after "freeze", the frozen one */
     struct insert_head head;
     struct access_caller *caller; /* a counted reference; NULL: the node itself */
     struct coord_share share;     /* its view is owned */
@@ -77,6 +79,7 @@ struct coord_write {
     struct scratch *scratch; /* a scratch table for each table of the graph, then the previews */
     bool retire;             /* the scratch tables' contents are unknown: do not reuse them */
     char *query_id;          /* of the INSERT */
+    struct ch_request *freezing; /* a statement of "freeze" with the caller's login; or NULL */
     struct ch_request *upload;
     bool is_filling;             /* own.filler runs the statement, in the place of an upload */
     bool is_long;                /* its statement reads, so only the transaction limits its time */
@@ -165,7 +168,7 @@ static inline bool write_runs_lookup(const struct coord_write *write, const stru
 /* A view's entry is recorded only if it changes the view's table. */
 static inline bool changes_table(const struct chxa_write *entry)
 {
-    return entry->n_parts || entry->overwrite;
+    return entry->n_parts || entry->overwrite || entry->condition;
 }
 
 /* A table that the INSERT wrote to, and its entry. Index 0 is the target; views' targets follow. */
@@ -204,6 +207,10 @@ bool write_reloads_rules(struct coord_write *write);
 
 op_step_run write_source, write_grant, write_inbox_kind;
 op_step_run write_inbox, write_fill, write_count_inbox;
+/* True for a name that ClickHouse would not take for a setting in a URL. */
+bool write_is_parameter(const char *name);
+/* Returns the URL's parameters for a statement with the caller's login. The caller clears them. */
+struct ch_params write_caller_params(const struct coord_write *write, const char *database);
 
 /* ---- write_blocks.c ---- */
 

@@ -74,6 +74,8 @@ void write_source(struct op *op)
     write->is_long = is_guest || write->own.filler;
     if (write->unwritable.code)
         op_next_or_end(op, write->unwritable.code, &write->unwritable);
+    else if (write->verb == HEAD_DELETE)
+        use_none(write);
     else if (write->own.filler || (is_guest && (write->head.reads || write->own.reads)))
         use_inbox(write, NULL, false);
     else if (!is_guest || !insert_head_has_values(&write->head) || caller->has_temporary_tables)
@@ -147,7 +149,7 @@ void write_grant(struct op *op)
 /* ---- kind ---- */
 
 /* ClickHouse would not take these for settings in a URL, so they must never get into ours. */
-static bool is_parameter(const char *name)
+bool write_is_parameter(const char *name)
 {
     static const char names[] = "query user password database role decompress session_id "
                                 "session_timeout session_check close_session readonly";
@@ -195,11 +197,11 @@ static void settle_settings(struct coord_write *write)
         const struct insert_setting *setting = &head->settings[i];
         const char *name = setting->name;
         bool is_reset = strcasecmp(setting->value, "DEFAULT") == 0;
-        write->inbox->lacks_setting |= is_reset || is_parameter(name);
+        write->inbox->lacks_setting |= is_reset || write_is_parameter(name);
         if (setting_for_all(head, name) != setting || is_reset)
             continue;
         write->caller->has_filters |= is_filter(name, setting->value);
-        if (is_for_copy(caps, name) && !is_parameter(name) &&
+        if (is_for_copy(caps, name) && !write_is_parameter(name) &&
             (!insert_setting_refused(name) || insert_setting_selects(name)))
             ch_params_add(&all, name, setting->value);
     }

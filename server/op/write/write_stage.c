@@ -12,7 +12,9 @@
 #include "op/txn/roots.h"
 #include "op/txn/txn_writes.h"
 #include "op/txn/write_limits.h"
+#include "op/write/delete/write_delete.h"
 #include "op/write/write_state.h"
+#include "staging/staging_delete.h"
 #include "tables/table_replace.h"
 
 #include <stdlib.h>
@@ -332,6 +334,9 @@ static void record_work(struct op *op)
             entries[n++] = *entry;
     }
     op->work_code = write_begin_overwrites(write, &op->work_error);
+    if (op->work_code == 0 && write->condition)
+        op->work_code = staged_delete_begin(op->xid, &write->write, write->condition,
+                                            op->coord->config->fsync, &op->work_error);
     if (op->work_code == 0)
         op->work_code = staged_writes_add(op->txn->home, op->xid, entries, n, &op->work_error);
     free(entries);
@@ -396,7 +401,7 @@ void write_record(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
     struct txn *txn = op->txn;
-    if (write_check_overwrites(write) || check_limits(write)) {
+    if (write_check_overwrites(write) || write_check_deletes(write) || check_limits(write)) {
         op_blocking(op, unlink_work, unlinked);
         return;
     }

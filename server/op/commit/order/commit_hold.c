@@ -23,6 +23,7 @@
 #include "op/txn/txn_writes.h"
 #include "op/txn/waiters.h"
 #include "record/record_branch.h"
+#include "record/record_delete.h"
 #include "record/record_overwrite.h"
 
 #include <stdlib.h>
@@ -115,10 +116,10 @@ static bool is_ahead(const struct txn *other, const struct txn *txn, bool overwr
     bool is_older = txn->commit->ticket == 0 || its->ticket < txn->commit->ticket;
     bool are_roots = chxa_record_is_root(&txn->record) && chxa_record_is_root(&other->record);
     bool claims = !overwrites && its->claim_ms && its->claim_ms > clock_monotonic_ms() &&
-                  (is_older || overwrite_in(&other->record)) &&
+                  (is_older || removal_in(&other->record)) &&
                   (its->claim_binds_branches || txn->record.parent == NULL);
     return (other->record.state == CHXA_COMMITTING || other->deciding || claims) && other != txn &&
-           txn_is_ours(other) && (overwrites || are_roots || overwrite_in(&other->record));
+           txn_is_ours(other) && (overwrites || are_roots || removal_in(&other->record));
 }
 
 /* Returns true, and says why, if another transaction goes first. */
@@ -127,7 +128,7 @@ static bool must_wait(const struct commit *commit)
     struct txn *txn = commit->op.txn;
     const struct txn *other = NULL;
     struct obstacle worst = {0};
-    bool overwrites = overwrite_in(&txn->record);
+    bool overwrites = removal_in(&txn->record);
     TAILQ_FOREACH (other, &txn->coord->txns, link)
         if (is_ahead(other, txn, overwrites))
             compare(commit, other, &worst);
@@ -137,8 +138,9 @@ static bool must_wait(const struct commit *commit)
         txn->commit->ticket = ++txn->coord->op_counter;
     txn->commit->claim_ms = worst.hold == HOLD_LONG ? 0 : clock_monotonic_ms() + CLAIM_MS;
     txn->commit->claim_binds_branches = worst.hold == HOLD_HERE;
+    const char *removes = overwrite_in(&worst.txn->record) ? "overwrites" : "deletes from";
     txn_note(txn, "waiting for the commit of transaction %s, which %s %s", txn_xid(worst.txn),
-             worst.is_overwrite ? "overwrites" : "also writes into", worst.table);
+             worst.is_overwrite ? removes : "also writes into", worst.table);
     free(worst.table);
     return true;
 }

@@ -10,6 +10,7 @@
  * for decided ones, so there is no deadlock.
  *
  * A record does not say which tables are replicas of each other, so equal names count as one table.
+ * A DELETE counts as an overwrite of all partitions.
  */
 #include "op/commit/commit_overwrite.h"
 
@@ -18,7 +19,7 @@
 #include "op/txn/promise.h"
 #include "op/txn/waiters.h"
 #include "record/record_branch.h"
-#include "record/record_overwrite.h"
+#include "record/record_delete.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -37,10 +38,11 @@ struct search {
 bool commit_may_have_rivals(const struct commit *commit)
 {
     const struct chxa_record *record = &commit->op.txn->record;
-    if (record->parent || !overwrite_in(record))
+    if (record->parent || !removal_in(record))
         return false;
     for (size_t i = 0; i < commit->n_tables; i++)
-        if (commit->tables[i].overwrite && commit->tables[i].now.replicated)
+        if ((commit->tables[i].overwrite || commit->tables[i].deletion) &&
+            commit->tables[i].now.replicated)
             return true;
     return chxa_record_is_root(record);
 }
@@ -102,9 +104,9 @@ static void record_read(void *arg, const struct store_result *result)
     char *table = is_unfinished ? contested_table(&txn->record, other) : NULL;
     if (table) {
         search->has_found = true;
-        txn_note(txn,
-                 "waiting for the commit of transaction %s, which overwrites %s through node %s",
-                 other->xid, table, other->owner);
+        txn_note(txn, "waiting for the commit of transaction %s, which %s %s through node %s",
+                 other->xid, other->overwrites ? "overwrites" : "deletes from", table,
+                 other->owner);
     }
     free(table);
     request_ended(search, result->code);
@@ -133,7 +135,7 @@ static void listed(void *arg, const struct store_result *result)
         search->commit->turn = result->version;
     for (size_t i = 0; i < result->n_records; i++) {
         const struct chxa_record *other = &result->records[i];
-        if (!other->overwrites || strcmp(other->owner, coord->config->node) == 0)
+        if (!chxa_record_removes(other) || strcmp(other->owner, coord->config->node) == 0)
             continue; /* commit_hold.c orders this node's own */
         search->n_running++;
         store_get(coord->store, other->xid, record_read, search);

@@ -42,6 +42,8 @@ json_t *footprint_here(const struct chxa_record *record)
         char *table = mem_printf("%s.%s", entry->target.database, entry->target.table);
         for (size_t j = 0; j < entry->n_parts; j++)
             add(footprint, table, FILLS, entry->parts[j].partition_id);
+        if (entry->condition) /* it may match rows in any partition */
+            add(footprint, table, REPLACES, NULL);
         if (entry->overwrite && entry == overwrite_find(record, &entry->target)) {
             json_t *ids = overwrite_partitions(record, entry);
             char *text = ids ? overwrite_ids_text(ids) : NULL;

@@ -1,0 +1,174 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The commit steps that wait for the mutations, after every table has its parts. The step table is in
+ * commit.c. Other commits into these tables go on meanwhile.
+ *
+ * ClickHouse finishes a mutation without us, so the wait has no time limit. Only `is_done` proves that
+ * the old rows are gone. A mutation that has vanished before we saw that, as by KILL MUTATION, cannot be
+ * sent again, because it would take the new rows. The outcome is then `hazard`.
+ *
+ * After a crash, recovery waits again, unless the journal says that the rows are gone.
+ */
+#include "op/commit/delete/commit_delete.h"
+
+#include "base/log.h"
+#include "base/mem.h"
+#include "ch/ch_ask.h"
+#include "staging/staging_delete.h"
+#include "tables/table_delete.h"
+
+#include <stdlib.h>
+
+/* Each pause is this much longer than the last, so the commit ends soon after the mutation. */
+#define PAUSE_STEP_MS 5U
+#define PAUSE_MAX_MS  1000U
+/* A replica lists a new mutation a little later. These looks take about ten seconds. */
+#define UNLISTED_TRIES 64U
+
+enum { COLUMN_IS_DONE, COLUMN_ID, COLUMN_PARTS, COLUMN_FIRST_PART, COLUMN_FAILURE };
+
+bool commit_find_awaited(struct commit *commit)
+{
+    for (size_t i = 0; i < commit->n_tables; i++) {
+        const struct commit_delete *deletion = commit->tables[i].deletion;
+        if (deletion && !deletion->note.gone && !deletion->is_abandoned &&
+            !commit->tables[i].given_up) {
+            commit->at = i;
+            return true;
+        }
+    }
+    return false;
+}
+
+static void look_again(struct op *op)
+{
+    uint64_t pause_ms = (uint64_t)op->tries * PAUSE_STEP_MS;
+    op_retry(op, NULL, pause_ms < PAUSE_MAX_MS ? pause_ms : PAUSE_MAX_MS);
+}
+
+/* Stops waiting, and makes the outcome say so. */
+static void abandon(struct commit *commit)
+{
+    const struct commit_table *table = commit_table(commit);
+    char *before = commit->remark;
+    commit->remark = mem_printf("hazard: the mutation of its DELETE is gone, so %s.%s may have old "
+                                "rows beside the new ones%s%s",
+                                table->target->database, table->target->table, before ? "; " : "",
+                                before ? before : "");
+    free(before);
+    log_error("hazard: the mutation of a DELETE is gone: run the job again",
+              "xid=%s table=\"%s.%s\"", commit->op.xid, table->target->database,
+              table->target->table);
+    commit->outcome_causes |= CAUSE_MUTATION_GONE;
+    commit->hazard = table->deletion->is_abandoned = true;
+    commit_take_turn(commit);
+}
+
+/* Blocks the commit, so that an operator can end the wait. Takes the error. */
+static void block(struct commit *commit, struct error *error)
+{
+    if (commit->op.txn->record.discarding) {
+        abandon(commit);
+        return;
+    }
+    error_move(&commit->trouble, error);
+    commit_take_turn(commit);
+}
+
+/* system.mutations also lacks the mutations of a table that is detached, renamed or still loading. */
+static void searched(struct op *op)
+{
+    struct commit *commit = (struct commit *)op;
+    const struct commit_table *table = commit_table(commit);
+    if (op->work_code == 0 && !table->deletion->is_found) {
+        abandon(commit);
+    } else if (op->tries < UNLISTED_TRIES && !op->txn->record.blocked) {
+        look_again(op);
+    } else {
+        error_set(&op->error, CHXA_E_BLOCKED,
+                  "system.mutations does not list the DELETE for %s.%s: the table may be detached, "
+                  "renamed or dropped%s%s",
+                  table->target->database, table->target->table, op->work_code ? "; " : "",
+                  op->work_code ? error_message(&op->work_error) : "");
+        block(commit, &op->error);
+    }
+}
+
+/* Says what the mutation waits for. The text of a failure may quote a row, so it stays out. */
+static void tell_wait(const struct commit *commit, const json_t *rows)
+{
+    const struct chxa_target *target = commit_table(commit)->target;
+    const char *part = ch_text(rows, 0, COLUMN_FIRST_PART);
+    const char *failure = ch_text(rows, 0, COLUMN_FAILURE);
+    txn_note_caused(commit->op.txn, CAUSE_MUTATION_AWAITED,
+                    "waiting for the mutation %s, which deletes the old rows of %s.%s: %llu parts "
+                    "are left%s%s%s%s",
+                    ch_text(rows, 0, COLUMN_ID), target->database, target->table,
+                    (unsigned long long)ch_number(rows, 0, COLUMN_PARTS), *part ? ", such as " : "",
+                    part, *failure ? ". It fails with " : "", failure);
+}
+
+static void progress_known(void *arg, const struct ch_answer *answer)
+{
+    struct commit *commit = arg;
+    struct op *op = &commit->op;
+    if (answer->code == CHXA_E_CLICKHOUSE_REJECTED) {
+        block(commit, answer->error);
+    } else if (answer->code) {
+        commit_wait_for_clickhouse(commit, answer->error);
+    } else if (ch_row_count(answer->rows) == 0) {
+        commit_search_mutation(commit, searched);
+    } else if (ch_number(answer->rows, 0, COLUMN_IS_DONE)) {
+        txn_note(op->txn, NULL);
+        op_next(op);
+    } else {
+        tell_wait(commit, answer->rows);
+        look_again(op);
+    }
+}
+
+void commit_await(struct op *op)
+{
+    const struct commit *commit = (struct commit *)op;
+    const struct chxa_target *target = commit_table(commit)->target;
+    char *tag = commit_delete_tag(commit);
+    ch_select_tables(
+        op->coord->client, CH_ROWS("ntitt"), progress_known, op,
+        "SELECT is_done, mutation_id, parts_to_do, parts_to_do_names[1],"
+        " if(latest_fail_reason = '', '', errorCodeToName(toInt32OrZero("
+        "extract(latest_fail_reason, 'Code: ([0-9]+)'))))"
+        " FROM system.mutations WHERE database = %q AND table = %q"
+        " AND position(command, %q) > 0 AND NOT is_killed ORDER BY is_done DESC LIMIT 1",
+        target->database, target->table, tag);
+    free(tag);
+}
+
+/* ---- persist ---- */
+
+static void persist_work(struct op *op)
+{
+    const struct commit_table *table = commit_table((struct commit *)op);
+    bool durable = op->coord->config->fsync;
+    if (durable)
+        op->work_code = table_delete_sync(&table->now, &op->work_error);
+    if (op->work_code == 0)
+        op->work_code =
+            staged_delete_note(op->xid, table->deletion->entry, "gone", durable, &op->work_error);
+}
+
+static void persisted(struct op *op)
+{
+    struct commit *commit = (struct commit *)op;
+    if (op->work_code) {
+        block(commit, &op->work_error);
+        return;
+    }
+    commit_table(commit)->deletion->note.gone = true;
+    commit_take_turn(commit);
+}
+
+void commit_persist(struct op *op)
+{
+    op_blocking(op, persist_work, persisted);
+    op_sent(op);
+}

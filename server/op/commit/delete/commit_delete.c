@@ -1,0 +1,385 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The commit steps that queue a table's DELETE as a mutation. They come between "look" and "clone". A
+ * mutation leaves alone the parts that come after it, so the ATTACH does not wait for its end. The model
+ * is tests/model/delete.pml.
+ *
+ * A DELETE that arrived after the ATTACH would take the new rows. So each statement names a *fence*, an
+ * empty scratch table, and fails if that is gone.
+ *
+ *   look ──> bar ──> hush ──> find ──the table has the mutation──> enter ──> clone …
+ *             ^                 └──> arm ──> fence ──> queue ──┐
+ *             └────────────────────────────────────────────────┘
+ *
+ * Invariants
+ *   - A DELETE is sent only after the decision, while all parts of its table are staged and none was
+ *     sent. So a second one does no harm.
+ *   - The disk has a fence's name before the fence exists. It gets the next name only after "hush".
+ *   - The journal says done only when the mutation is durable, its fence is dropped, and no statement
+ *     that has passed the fence is running. After that, no DELETE is ever sent.
+ *   - No part is sent before that. Until then, an operator can give up only the whole table.
+ *
+ * After a crash in  recovery finds
+ *   try             the old state.
+ *   bar … queue     Committing, and perhaps a fence, a running statement or the mutation. It starts at "bar".
+ *   enter           the same, or the line in the journal. With that, it attaches the parts.
+ */
+#include "op/commit/delete/commit_delete.h"
+
+#include "base/mem.h"
+#include "ch/ch_ask.h"
+#include "op/commit/delete/dry_run.h"
+#include "op/txn/txn_writes.h"
+#include "record/record_delete.h"
+#include "staging/staging_delete.h"
+#include "tables/table_delete.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define HUSH_FIRST_MS 2U
+#define HUSH_MAX_MS   250U
+
+struct commit_delete *commit_delete_new(const struct chxa_record *record,
+                                        const struct chxa_target *target)
+{
+    const struct chxa_write *entry = delete_find(record, target);
+    if (entry == NULL)
+        return NULL;
+    struct commit_delete *deletion = mem_alloc(sizeof *deletion);
+    deletion->entry = entry;
+    return deletion;
+}
+
+void commit_delete_free(struct commit_delete *deletion)
+{
+    if (deletion == NULL)
+        return;
+    buf_clear(&deletion->condition);
+    free(deletion->fence);
+    free(deletion->tried);
+    free(deletion);
+}
+
+static struct commit_delete *deletion_of(const struct op *op)
+{
+    return commit_table((const struct commit *)op)->deletion;
+}
+
+int commit_delete_look(struct commit *commit, struct error *error)
+{
+    struct commit_delete *deletion = deletion_of(&commit->op);
+    deletion->is_confirmed = false;
+    return staged_delete_read(commit->op.xid, deletion->entry, &deletion->note, &deletion->fence,
+                              error);
+}
+
+bool commit_owes_delete(const struct commit_table *table)
+{
+    return table->deletion && !table->deletion->note.done;
+}
+
+/* Ends the step with an error that passes by itself, or with one that blocks the table. */
+static void fail(struct commit *commit, struct error *error)
+{
+    if (error->code == CHXA_E_CLICKHOUSE_UNAVAILABLE)
+        commit_wait_for_clickhouse(commit, error);
+    else if (error->code == CHXA_E_IO_FAILED) /* that is no reason to give up rows */
+        commit_trouble(commit, error);
+    else
+        commit_cannot_overwrite(commit, error);
+}
+
+/* Ends the step and returns true if the statement has failed. */
+static bool has_failed(struct commit *commit, const struct ch_answer *answer)
+{
+    if (answer->code == 0)
+        return false;
+    delete_explain(commit->op.txn, commit_table(commit)->target, answer, &commit->op.error);
+    fail(commit, &commit->op.error);
+    return true;
+}
+
+static void refuse_unknown(struct commit *commit)
+{
+    const struct chxa_target *target = commit_table(commit)->target;
+    error_set_caused(&commit->op.error,
+                     commit_is_decided(commit) ? CHXA_E_BLOCKED : CHXA_E_PARTS_LOST,
+                     CAUSE_ATTACH_UNKNOWN,
+                     "hazard: the transaction's journal under %s/chxa is gone or has gone back, so "
+                     "%s.%s may have the new rows already, and the DELETE would take them",
+                     target->roots[0], target->database, target->table);
+    fail(commit, &commit->op.error);
+}
+
+/* ---- try ---- */
+
+static void tried(void *arg, int code, struct error *error)
+{
+    struct commit *commit = arg;
+    const struct commit_table *table = commit_table(commit);
+    mem_replace(&table->deletion->tried, code ? NULL : table->now.shape);
+    if (code)
+        fail(commit, error);
+    else
+        commit_next_table(commit);
+}
+
+/* A wait for another commit does not repeat the dry run: the next one could slip in meanwhile. */
+void commit_try(struct op *op)
+{
+    struct commit *commit = (struct commit *)op;
+    const struct commit_table *table = commit_table(commit);
+    const struct commit_delete *deletion = table->deletion;
+    if (!deletion->note.linked)
+        refuse_unknown(commit);
+    else if (deletion->tried && strcmp(deletion->tried, table->now.shape) == 0 && !commit->blocks)
+        commit_next_table(commit);
+    else
+        dry_run_start(op, table->target, &table->now, tried, commit);
+}
+
+/* ---- bar, hush ---- */
+
+/* True if the journal proves that the table has none of the parts, and names the last fence. */
+static bool is_untouched(const struct commit_table *table)
+{
+    const struct commit_delete *deletion = table->deletion;
+    for (size_t i = 0; i < table->n_parts; i++)
+        if (table->parts[i].todo != PART_MOVE || table->parts[i].place.note.sent)
+            return false;
+    return deletion->note.linked &&
+           (!deletion->note.sent || (deletion->fence && scratch_owns(deletion->fence)));
+}
+
+static void barred(void *arg, const struct ch_answer *answer)
+{
+    struct commit *commit = arg;
+    if (has_failed(commit, answer))
+        return;
+    json_object_del(commit->carriers, deletion_of(&commit->op)->fence);
+    op_next(&commit->op);
+}
+
+void commit_bar(struct op *op)
+{
+    struct commit *commit = (struct commit *)op;
+    const struct commit_table *table = commit_table(commit);
+    if (!is_untouched(table)) {
+        refuse_unknown(commit);
+    } else if (txn_check_schema(op->txn, table->target, &table->now, &op->error)) {
+        fail(commit, &op->error);
+    } else if (table->deletion->fence == NULL) {
+        op_goto(op, commit_find);
+    } else {
+        carrier_drop(op->coord, table->deletion->fence, barred, op);
+        op_sent(op);
+    }
+}
+
+static void hush_answered(void *arg, const struct ch_answer *answer)
+{
+    struct op *op = arg;
+    if (has_failed(arg, answer))
+        return;
+    if (ch_number(answer->rows, 0, 0)) {
+        txn_note(op->txn, "waiting for a DELETE that is still running");
+        op_retry(op, NULL, op_backoff_ms(op->tries, HUSH_FIRST_MS, HUSH_MAX_MS));
+    } else {
+        txn_note(op->txn, NULL);
+        op_next(op);
+    }
+}
+
+void commit_hush(struct op *op)
+{
+    char *prefix = coord_query_prefix(op->xid, "delete");
+    ch_select(op->coord->client, CH_ROW("n"), hush_answered, op,
+              "SELECT count() FROM system.processes WHERE position(query_id, %q) = 1", prefix);
+    free(prefix);
+}
+
+/* ---- find ---- */
+
+char *commit_delete_tag(const struct commit *commit)
+{
+    const struct commit_delete *deletion = deletion_of(&commit->op);
+    const char *fence = deletion->fence;
+    return mem_printf("chxa %s %" PRId64 "-%" PRIu64 " %s%s", commit->op.xid,
+                      deletion->entry->time_ms, deletion->entry->condition_number,
+                      fence ? fence : "", fence ? "." : "");
+}
+
+static void search_work(struct op *op)
+{
+    const struct commit *commit = (struct commit *)op;
+    char *tag = commit_delete_tag(commit);
+    op->work_code = table_delete_find(&commit_table(commit)->now, tag, op->coord->config->fsync,
+                                      &deletion_of(op)->is_found, &op->work_error);
+    free(tag);
+}
+
+static void counted(void *arg, const struct ch_answer *answer)
+{
+    struct op *op = arg;
+    op->work_code =
+        answer->code ? delete_explain(op->txn, commit_table(arg)->target, answer, &op->work_error)
+                     : 0;
+    deletion_of(op)->is_found = answer->code == 0 && ch_number(answer->rows, 0, 0) > 0;
+    deletion_of(op)->searched(op);
+}
+
+void commit_search_mutation(struct commit *commit, op_step_run *searched)
+{
+    const struct commit_table *table = commit_table(commit);
+    if (!table->now.replicated) {
+        op_blocking(&commit->op, search_work, searched);
+        return;
+    }
+    char *tag = commit_delete_tag(commit);
+    table->deletion->searched = searched;
+    table_delete_count(commit->op.coord->client, table->replica, tag, counted, commit);
+    free(tag);
+}
+
+static void found(struct op *op)
+{
+    struct commit *commit = (struct commit *)op;
+    const struct commit_delete *deletion = deletion_of(op);
+    const struct chxa_target *target = commit_table(commit)->target;
+    if (op->work_code) {
+        fail(commit, &op->work_error);
+    } else if (deletion->is_found && deletion->fence == NULL) { /* the disk was restored */
+        refuse_unknown(commit);
+    } else if (deletion->is_found) {
+        op_goto(op, commit_enter);
+    } else if (deletion->is_confirmed) {
+        error_set(&op->error, CHXA_E_BLOCKED,
+                  "ClickHouse accepted the DELETE, but %s.%s lacks its mutation", target->database,
+                  target->table);
+        fail(commit, &op->error);
+    } else {
+        op_next(op);
+    }
+}
+
+void commit_find(struct op *op)
+{
+    commit_search_mutation((struct commit *)op, found);
+}
+
+/* ---- arm, fence, queue ---- */
+
+static void arm_work(struct op *op)
+{
+    struct commit_table *table = commit_table((struct commit *)op);
+    struct commit_delete *deletion = table->deletion;
+    buf_clear(&deletion->condition);
+    op->work_code = staged_delete_condition(&op->txn->record, table->target, &deletion->condition,
+                                            &op->work_error);
+    if (op->work_code == 0)
+        op->work_code = staged_delete_fence(op->xid, deletion->entry, deletion->fence,
+                                            op->coord->config->fsync, &op->work_error);
+    commit_look_at_definition(table);
+}
+
+static void armed(struct op *op)
+{
+    struct commit *commit = (struct commit *)op;
+    if (op->work_code)
+        fail(commit, &op->work_error);
+    else
+        op_goto(op, commit_table(commit)->altered ? commit_check : commit_fence);
+}
+
+void commit_arm(struct op *op)
+{
+    struct commit *commit = (struct commit *)op;
+    struct commit_table *table = commit_table(commit);
+    if (!commit_may_act(commit))
+        return;
+    if (op->coord->pool == NULL) { /* the node has stopped */
+        commit_wait(commit, commit_quiet);
+        return;
+    }
+    table->looked = false;
+    free(table->deletion->fence);
+    table->deletion->fence = scratch_pool_name(op->coord->pool);
+    op_blocking(op, arm_work, armed);
+    op_sent(op);
+}
+
+static void fenced(void *arg, const struct ch_answer *answer)
+{
+    if (!has_failed(arg, answer))
+        op_next(arg);
+}
+
+/* If an operator gives up the table, the end of the commit drops the fence like a carrier. */
+void commit_fence(struct op *op)
+{
+    struct commit *commit = (struct commit *)op;
+    const char *fence = deletion_of(op)->fence;
+    if (commit->carriers == NULL)
+        commit->carriers = mem_made(json_object());
+    json_object_set_new(commit->carriers, fence, json_true());
+    ch_run(op->coord->client, NULL, fenced, op, "CREATE TABLE %t (n UInt8) ENGINE = Null",
+           op->coord->config->database, fence);
+    op_sent(op);
+}
+
+/* Even after a success, a proxy may deliver the request a second time. */
+static void queued(void *arg, const struct ch_answer *answer)
+{
+    if (has_failed(arg, answer))
+        return;
+    deletion_of(arg)->is_confirmed = true;
+    op_goto(arg, commit_bar);
+}
+
+void commit_queue(struct op *op)
+{
+    struct commit *commit = (struct commit *)op;
+    const struct commit_table *table = commit_table(commit);
+    if (!commit_may_act(commit))
+        return;
+    char *tag = commit_delete_tag(commit);
+    char *query_id = coord_query_id(op->coord, op->xid, "delete");
+    const struct table_delete what = {
+        .database = table->target->database,
+        .table = table->target->table,
+        .condition = buf_str(&table->deletion->condition),
+        .fence_database = op->coord->config->database,
+        .fence = table->deletion->fence,
+        .tag = tag,
+        .query_id = query_id,
+    };
+    table_delete_send(op->coord->client, &op->coord->caps, &what, queued, op);
+    op_sent(op);
+    buf_clear(&table->deletion->condition);
+    free(query_id);
+    free(tag);
+}
+
+/* ---- enter ---- */
+
+static void enter_work(struct op *op)
+{
+    op->work_code = staged_delete_note(op->xid, deletion_of(op)->entry, "done",
+                                       op->coord->config->fsync, &op->work_error);
+}
+
+static void entered(struct op *op)
+{
+    if (commit_work_failed(op))
+        return;
+    deletion_of(op)->note.done = true;
+    commit_plan((struct commit *)op);
+}
+
+void commit_enter(struct op *op)
+{
+    op_blocking(op, enter_work, entered);
+    op_sent(op);
+}

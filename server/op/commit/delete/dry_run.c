@@ -1,0 +1,234 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See dry_run.h.
+ */
+#include "op/commit/delete/dry_run.h"
+
+#include "base/log.h"
+#include "base/mem.h"
+#include "ch/ch_ask.h"
+#include "op/commit/commit_private.h"
+#include "staging/staging_delete.h"
+#include "tables/table_delete.h"
+#include "tables/table_replace.h"
+
+#include <stdlib.h>
+
+struct dry_run {
+    struct op op; /* its error waits for the end of "drop" */
+    const struct txn *txn;
+    const struct chxa_target *target;
+    struct ch_table table;
+    struct buf condition;
+    char *carrier;
+    carrier_cb *done;
+    void *arg;
+};
+
+static op_step_run dry_run_read, dry_run_account, dry_run_scan, dry_run_create, dry_run_send,
+    dry_run_look, dry_run_drop;
+
+static const struct op_step dry_run_steps[] = {
+    /* read the conditions, and compare their hashes */
+    {"read", dry_run_read, STEP_READS, FOR_DELETE},
+    /* check the node's grants */
+    {"account", dry_run_account, STEP_READS, FOR_DELETE},
+    /* evaluate the condition for each row that the mutation would */
+    {"scan", dry_run_scan, STEP_READS, FOR_DELETE},
+    /* create an empty carrier with the table's definition */
+    {"create", dry_run_create, STEP_SENDS, FOR_DELETE},
+    /* send it the commit's statement */
+    {"send", dry_run_send, STEP_SENDS, FOR_DELETE},
+    /* check that mutation, and the table's earlier ones */
+    {"look", dry_run_look, STEP_READS, FOR_DELETE},
+    /* drop the carrier, also after an error */
+    {"drop", dry_run_drop, STEP_SENDS, FOR_DELETE},
+};
+OP_KIND(dry_run);
+
+void dry_run_start(const struct op *user, const struct chxa_target *target,
+                   const struct ch_table *now, carrier_cb *done, void *arg)
+{
+    struct dry_run *run = mem_alloc(sizeof *run);
+    run->txn = user->txn;
+    run->target = target;
+    ch_table_copy(now, &run->table);
+    run->done = done;
+    run->arg = arg;
+    run->op.xid = mem_strdup(user->xid);
+    op_start(&run->op, &dry_run_kind, user->coord, NULL, NULL);
+}
+
+int delete_explain(const struct txn *txn, const struct chxa_target *target,
+                   const struct ch_answer *answer, struct error *error)
+{
+    const char *text = error_message(answer->error);
+    bool passes =
+        answer->code != CHXA_E_CLICKHOUSE_REJECTED || commit_refusal_passes(answer->ch_code, text);
+    int code = passes ? CHXA_E_CLICKHOUSE_UNAVAILABLE : answer->code;
+    if (answer->ch_code == 0 ||
+        (!passes && txn->record.state == CHXA_INITIALIZED && !txn->promised))
+        return error_set(error, code, "cannot delete from %s.%s: %s", target->database,
+                         target->table, text);
+    log_warn("ClickHouse refuses a DELETE", "xid=%s error=\"%.2000s\"", txn_xid(txn), text);
+    return error_set(error, code,
+                     "cannot delete from %s.%s: ClickHouse answers with code %d. The log of node "
+                     "%s has its message",
+                     target->database, target->table, answer->ch_code, txn->coord->config->node);
+}
+
+static void go_on(struct dry_run *run)
+{
+    if (run->op.error.code == 0)
+        op_next(&run->op);
+    else if (run->carrier)
+        op_goto(&run->op, dry_run_drop);
+    else
+        op_end(&run->op, run->op.error.code);
+}
+
+static void answered(void *arg, const struct ch_answer *answer)
+{
+    struct dry_run *run = arg;
+    if (answer->code)
+        delete_explain(run->txn, run->target, answer, &run->op.error);
+    go_on(run);
+}
+
+static void read_work(struct op *op)
+{
+    struct dry_run *run = (struct dry_run *)op;
+    op->work_code =
+        staged_delete_condition(&run->txn->record, run->target, &run->condition, &op->work_error);
+}
+
+static void dry_run_read(struct op *op)
+{
+    const struct ch_table *table = &((struct dry_run *)op)->table;
+    const char *why = table_replace_obstacle(&op->coord->caps, table);
+    if (why)
+        op_fail(op, CHXA_E_TARGET_UNSUPPORTED, "cannot delete from %s.%s: %s", table->database,
+                table->table, why);
+    else
+        op_blocking(op, read_work, op_worked);
+}
+
+static void account_known(void *arg, const struct ch_answer *answer)
+{
+    struct dry_run *run = arg;
+    table_delete_read_grant(run->op.coord->client, run->target, answer, &run->op.error);
+    go_on(run);
+}
+
+static void dry_run_account(struct op *op)
+{
+    table_delete_ask_grant(op->coord->client, ((struct dry_run *)op)->target, account_known, op);
+}
+
+/* A mutation finds its parts by the indexes, but then evaluates the condition for all their rows. */
+static void dry_run_scan(struct op *op)
+{
+    const struct dry_run *run = (struct dry_run *)op;
+    const struct chxa_target *target = run->target;
+    const char *condition = buf_str(&run->condition);
+    ch_run(op->coord->client, &op->coord->caps.delete_params, answered, op,
+           "SELECT countIf(ifNull(1 AND (%s), 0)) FROM %t"
+           " WHERE _partition_id IN (SELECT _partition_id FROM %t WHERE 1 AND (%s))",
+           condition, target->database, target->table, target->database, target->table, condition);
+}
+
+static void dry_run_create(struct op *op)
+{
+    struct dry_run *run = (struct dry_run *)op;
+    const struct coord *coord = op->coord;
+    struct buf create = {0};
+    if (coord->pool == NULL) {
+        op_fail(op, CHXA_E_CLICKHOUSE_UNAVAILABLE, "the node is stopping");
+        return;
+    }
+    run->carrier = scratch_pool_name(coord->pool);
+    ch_table_scratch_ddl(&run->table, coord->config->database, run->carrier, &create);
+    ch_run(coord->client, &coord->caps.create_params, answered, op, "%b", &create);
+    op_sent(op);
+}
+
+static void dry_run_send(struct op *op)
+{
+    const struct dry_run *run = (struct dry_run *)op;
+    const struct table_delete what = {
+        .database = op->coord->config->database,
+        .table = run->carrier,
+        .condition = buf_str(&run->condition),
+        .fence_database = op->coord->config->database,
+        .fence = run->carrier,
+        .tag = "chxa",
+    };
+    table_delete_send(op->coord->client, &op->coord->caps, &what, answered, op);
+    op_sent(op);
+}
+
+static void looked(void *arg, const struct ch_answer *answer)
+{
+    struct dry_run *run = arg;
+    const struct chxa_target *target = run->target;
+    if (answer->code == 0 && ch_number(answer->rows, 0, 0) == 0)
+        error_set(&run->op.error, CHXA_E_TARGET_UNSUPPORTED,
+                  "cannot delete from %s.%s: this ClickHouse does not make the expected mutation "
+                  "of the statement. Roll back, and use an overwrite",
+                  target->database, target->table);
+    else if (answer->code == 0 && *ch_text(answer->rows, 0, 1))
+        error_set(
+            &run->op.error, CHXA_E_CLICKHOUSE_REJECTED,
+            "cannot delete from %s.%s: the DELETE would wait for the mutation %s, which fails. "
+            "Mend what system.mutations says of that one, or end it with KILL MUTATION",
+            target->database, target->table, ch_text(answer->rows, 0, 1));
+    answered(run, answer);
+}
+
+/* A mutation that still named its fence would fail as soon as that is dropped. */
+static void dry_run_look(struct op *op)
+{
+    const struct dry_run *run = (struct dry_run *)op;
+    ch_select_tables(op->coord->client, CH_ROW("nt"), looked, op,
+                     "SELECT countIf(table = %q AND position(command, table) = 0),"
+                     " minIf(mutation_id, table = %q AND NOT is_done AND latest_fail_reason != '')"
+                     " FROM system.mutations WHERE (database, table) IN ((%q, %q), (%q, %q))",
+                     run->carrier, run->target->table, op->coord->config->database, run->carrier,
+                     run->target->database, run->target->table);
+}
+
+#define DROP_TRIES    3U
+#define DROP_RETRY_MS 100U
+
+/* A few tries are enough: the next start drops what is left. */
+static void dropped(void *arg, const struct ch_answer *answer)
+{
+    struct op *op = arg;
+    if (answer->code && op->tries < DROP_TRIES)
+        op_retry(op, NULL, DROP_RETRY_MS);
+    else if (op->error.code)
+        op_end(op, op->error.code);
+    else
+        op_next(op);
+}
+
+static void dry_run_drop(struct op *op)
+{
+    carrier_drop(op->coord, ((struct dry_run *)op)->carrier, dropped, op);
+    op_sent(op);
+}
+
+static void dry_run_finished(struct op *op, int code)
+{
+    struct dry_run *run = (struct dry_run *)op;
+    run->done(run->arg, code, &op->error);
+}
+
+static void dry_run_release(struct op *op)
+{
+    struct dry_run *run = (struct dry_run *)op;
+    ch_table_clear(&run->table);
+    buf_clear(&run->condition);
+    free(run->carrier);
+    free(run);
+}

@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Tries a table's DELETE without changing the table, before the prepare and before the decision. A
+ * mutation that fails would stay, and hold up all later ones of its table.
+ *
+ * After a crash, recovery finds a scratch table, and drops it.
+ *
+ * Threads: the loop's. The callback comes exactly once, on a later turn.
+ */
+#ifndef CHXA_OP_COMMIT_DELETE_DRY_RUN_H
+#define CHXA_OP_COMMIT_DELETE_DRY_RUN_H
+
+#include "op/commit/carrier.h"
+
+/* user: the transaction's operation, which waits. The target must live until the callback. Errors:
+ * CLICKHOUSE_UNAVAILABLE if it may pass; else CLICKHOUSE_REJECTED, ACCESS_DENIED, TARGET_UNSUPPORTED, or
+ * those of staging/staging_delete.h. */
+void dry_run_start(const struct op *user, const struct chxa_target *target,
+                   const struct ch_table *now, carrier_cb *done, void *arg);
+
+/* Sets the error for a failed statement with the table's condition. ClickHouse's text may quote the
+ * condition or a row. So once it can become a reason, which every user sees, only the log gets it. */
+int delete_explain(const struct txn *txn, const struct chxa_target *target,
+                   const struct ch_answer *answer, struct error *error);
+
+#endif

@@ -1,0 +1,487 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Freezes the condition of a DELETE (sql/condition.h), and refuses it if that cannot be proven.
+ *
+ * Invariants
+ *   - The caller's own text runs only with the caller's login. That includes all reads of tables.
+ *   - The node's account gets only what ClickHouse has printed, and only after condition_prove and
+ *     "calls". The caller may mutate its inbox at any time, so nothing else is taken on trust.
+ *
+ * After a crash, recovery finds an inbox, and drops it.
+ */
+#include "op/write/delete/write_delete.h"
+
+#include "base/mem.h"
+#include "ch/ch_ask.h"
+#include "ch/ch_codes.h"
+#include "record/record_delete.h"
+#include "sql/condition.h"
+#include "sql/sql.h"
+#include "tables/table_delete.h"
+#include "tables/table_replace.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define USUAL_QUERY_BYTES 262144U /* ClickHouse's default for max_query_size */
+
+struct freeze {
+    struct op op;
+    struct coord_write *write;
+    const struct chxa_target *table;
+    const char *rest; /* of the caller's condition, behind what `kept` has */
+    struct buf kept;  /* the condition, with results in the place of subqueries */
+    char *printed;    /* the same, from ClickHouse */
+    char *database;   /* of the inbox */
+    struct scratch *inbox;
+    /* the statement that runs with the caller's login */
+    struct buf sql;
+    struct ch_params params;
+    struct session_turn turn;
+    ch_answer_cb *answered;
+    freeze_cb *done;
+};
+
+static op_step_run freeze_allow, freeze_database, freeze_account, freeze_zone, freeze_keep,
+    freeze_inbox, freeze_rehearse, freeze_read, freeze_calls, freeze_probe, freeze_prove;
+
+static const struct op_step freeze_steps[] = {
+    /* check that the caller may delete from the table */
+    {"allow", freeze_allow, STEP_LEADS, FOR_DELETE},
+    /* check the table's database */
+    {"database", freeze_database, STEP_READS, FOR_DELETE},
+    /* check the node's own grants */
+    {"account", freeze_account, STEP_READS, FOR_DELETE},
+    /* as the caller: check that its time zone is that of a mutation */
+    {"zone", freeze_zone, STEP_READS, FOR_DELETE},
+    /* as the caller, for each subquery: put its result in its place */
+    {"keep", freeze_keep, STEP_READS, FOR_DELETE},
+    /* borrow an inbox with the table's definition */
+    {"inbox", freeze_inbox, STEP_CHANGES, FOR_DELETE},
+    /* as the caller: mutate the inbox, so that ClickHouse fills in all constants */
+    {"rehearse", freeze_rehearse, STEP_SENDS, FOR_DELETE},
+    /* read that mutation's condition */
+    {"read", freeze_read, STEP_READS, FOR_DELETE},
+    /* check its tokens, and look up the functions that it calls */
+    {"calls", freeze_calls, STEP_READS, FOR_DELETE},
+    /* once, if the query cache must judge them: check that it refuses rand() */
+    {"probe", freeze_probe, STEP_READS | STEP_CACHED, FOR_DELETE},
+    /* check that it needs only the columns of a row */
+    {"prove", freeze_prove, STEP_READS, FOR_DELETE},
+};
+OP_KIND(freeze);
+
+static const char *user_of(const struct coord_write *write)
+{
+    return write->caller->user ? write->caller->user : write->op.coord->config->clickhouse_user;
+}
+
+void freeze_start(struct coord_write *write, freeze_cb *done)
+{
+    struct freeze *freeze = mem_alloc(sizeof *freeze);
+    freeze->write = write;
+    freeze->table = &write->write.target;
+    freeze->rest = write->condition;
+    freeze->database = inbox_database(write->op.coord->config->database, user_of(write));
+    freeze->done = done;
+    freeze->op.xid = mem_strdup(write->op.xid);
+    op_start(&freeze->op, &freeze_kind, write->op.coord, NULL, NULL);
+}
+
+/* Ends the operation and returns true if the statement has failed, or the write was aborted. */
+static bool has_failed(struct freeze *freeze, const struct ch_answer *answer)
+{
+    struct op *op = &freeze->op;
+    if (freeze->write->abort.code)
+        op_end(op, error_copy(&op->error, &freeze->write->abort));
+    else if (answer->code == 0)
+        return false;
+    else if (answer->code != CHXA_E_CLICKHOUSE_REJECTED) /* for the client, nothing has happened */
+        op_fail(op, CHXA_E_CLICKHOUSE_UNAVAILABLE, "%s", error_message(answer->error));
+    else if (answer->ch_code == CH_SESSION_IS_LOCKED ||
+             ch_may_repeat(answer->ch_code, error_message(answer->error), true))
+        op_fail(op, CHXA_E_BUSY, "ClickHouse is busy: try again. %s", error_message(answer->error));
+    else
+        op_next_or_end(op, answer->code, answer->error);
+    return true;
+}
+
+/* ---- statements with the caller's login ---- */
+
+static bool has_session(const struct coord_write *write)
+{
+    return ch_params_find(write->own.params.items, write->own.params.n, "session_id") != NULL;
+}
+
+static void caller_answered(void *arg, const struct ch_answer *answer)
+{
+    struct freeze *freeze = arg;
+    freeze->write->freezing = NULL;
+    session_turn_leave(&freeze->turn);
+    freeze->answered(freeze, answer);
+}
+
+static void send_as_caller(void *arg)
+{
+    struct freeze *freeze = arg;
+    struct ch_param account[ACCESS_ACCOUNT_HEADERS];
+    if (session_turn_expects(&freeze->turn))
+        ch_params_add(&freeze->params, "session_check", "1");
+    const struct ch_statement statement = {
+        .sql = buf_str(&freeze->sql),
+        .params = freeze->params.items,
+        .n_params = freeze->params.n,
+        .account = account,
+        .n_account = access_account(freeze->write->caller, account),
+    };
+    freeze->write->freezing =
+        ch_query(freeze->op.coord->client, &statement, caller_answered, freeze);
+    buf_clear(&freeze->sql);
+    ch_params_clear(&freeze->params);
+}
+
+/* Runs freeze->sql with the caller's roles, session and settings. As in a mutation, a bare name is one
+ * of the table's database. */
+static void ask_as_caller(struct freeze *freeze, ch_answer_cb *answered)
+{
+    static const struct ch_param whole[] = {{"limit", "0"},
+                                            {"offset", "0"},
+                                            {"extremes", "0"},
+                                            {"use_query_cache", "0"},
+                                            {"additional_result_filter", ""}};
+    const struct coord_write *write = freeze->write;
+    const struct ch_params *deleting = &freeze->op.coord->caps.delete_params;
+    freeze->params = write_caller_params(write, freeze->table->database);
+    ch_params_add_all(&freeze->params, whole, sizeof whole / sizeof *whole);
+    if (freeze->sql.len >= USUAL_QUERY_BYTES)
+        ch_params_add(&freeze->params, "max_query_size",
+                      ch_params_find(deleting->items, deleting->n, "max_query_size"));
+    freeze->answered = answered;
+    freeze->turn = (struct session_turn){.go = send_as_caller, .arg = freeze};
+    if (!has_session(write) || session_turn_take(write->caller, &freeze->turn))
+        send_as_caller(freeze);
+}
+
+/* ---- allow, database, account, zone ---- */
+
+static void allowed(void *arg, int code, struct error *error)
+{
+    op_next_or_end(arg, code, error);
+}
+
+static void freeze_allow(struct op *op)
+{
+    const struct freeze *freeze = (struct freeze *)op;
+    if (access_delete(freeze->write->caller, freeze->table->database, freeze->table->table, allowed,
+                      op))
+        op_next(op);
+}
+
+static void database_known(void *arg, const struct ch_answer *answer)
+{
+    struct freeze *freeze = arg;
+    if (ch_row_count(answer->rows))
+        op_fail(&freeze->op, CHXA_E_TARGET_UNSUPPORTED,
+                "a transaction cannot delete from %s.%s: %s", freeze->table->database,
+                freeze->table->table, ch_text(answer->rows, 0, 0));
+    else if (!has_failed(freeze, answer))
+        op_next(&freeze->op);
+}
+
+static void freeze_database(struct op *op)
+{
+    table_replace_ask(op->coord->client, &op->coord->caps,
+                      &((struct freeze *)op)->write->graph->tables[0], database_known, op);
+}
+
+static void account_known(void *arg, const struct ch_answer *answer)
+{
+    struct op *op = arg;
+    if (table_delete_read_grant(op->coord->client, ((struct freeze *)op)->table, answer,
+                                &op->error))
+        op_end(op, op->error.code);
+    else
+        op_next(op);
+}
+
+static void freeze_account(struct op *op)
+{
+    table_delete_ask_grant(op->coord->client, ((struct freeze *)op)->table, account_known, op);
+}
+
+static void zone_known(void *arg, const struct ch_answer *answer)
+{
+    struct freeze *freeze = arg;
+    if (has_failed(freeze, answer))
+        return;
+    if (*answer->body == '1')
+        op_next(&freeze->op);
+    else
+        op_fail(&freeze->op, CHXA_E_SETTING_REFUSED,
+                "a DELETE in a transaction takes no session_timezone, because a mutation ignores "
+                "it: set it to '', and name the time zone in the condition");
+}
+
+/* An INSERT's own SETTINGS clause does not reach the condition, so its time zone would mislead too. */
+static void freeze_zone(struct op *op)
+{
+    struct freeze *freeze = (struct freeze *)op;
+    const char *zone = insert_head_setting(&freeze->write->head, "session_timezone");
+    sql_put(&freeze->sql,
+            "SELECT toUInt8(uniqExact(replaceOne(zone, 'Etc/', '')) = 1) FROM (SELECT "
+            "arrayJoin([timezone(), serverTimezone(), %q]) AS zone) WHERE zone != '' FORMAT TSV",
+            zone ? zone : "");
+    ask_as_caller(freeze, zone_known);
+}
+
+/* ---- keep ---- */
+
+static void kept(void *arg, const struct ch_answer *answer)
+{
+    struct freeze *freeze = arg;
+    struct op *op = &freeze->op;
+    bool is_too_large = answer->code ? answer->ch_code == CH_FUNCTION_THROW_IF_VALUE_IS_NON_ZERO &&
+                                           strstr(freeze->write->condition, "throwIf") == NULL
+                                     : freeze->kept.len + 2 * answer->body_bytes > DELETE_BYTES_MAX;
+    if (is_too_large) {
+        op_end(op, delete_refuse_size(freeze->table, &op->error));
+    } else if (!has_failed(freeze, answer)) {
+        condition_put_kept(&freeze->kept, answer->body, answer->body_bytes);
+        op_goto(op, freeze_keep);
+    }
+}
+
+static void keep_subquery(struct freeze *freeze, const char *subquery)
+{
+    struct coord_write *write = freeze->write;
+    if (write->caller->has_temporary_tables && !has_session(write)) {
+        op_fail(&freeze->op, CHXA_E_INVALID_QUERY,
+                "the session has temporary tables, which a subquery of this DELETE could not see: "
+                "use ordinary tables, and drop the temporary ones");
+    } else if (write_check_subquery(write, subquery)) {
+        op_next_or_end(&freeze->op, write->op.error.code, &write->op.error);
+    } else {
+        condition_put_keep(&freeze->sql, subquery, DELETE_BYTES_MAX);
+        ask_as_caller(freeze, kept);
+    }
+}
+
+static void freeze_keep(struct op *op)
+{
+    struct freeze *freeze = (struct freeze *)op;
+    size_t begin = 0;
+    size_t end = 0;
+    if (condition_find_subquery(freeze->rest, &begin, &end)) {
+        char *subquery = mem_strndup(freeze->rest + begin, end - begin);
+        buf_append(&freeze->kept, freeze->rest, begin);
+        freeze->rest += end;
+        keep_subquery(freeze, subquery);
+        free(subquery);
+    } else if (freeze->kept.len + strlen(freeze->rest) > DELETE_BYTES_MAX) {
+        op_end(op, delete_refuse_size(freeze->table, &op->error));
+    } else {
+        op_next(op);
+    }
+}
+
+/* ---- inbox, rehearse, read ---- */
+
+static void inbox_lent(void *arg, int code, struct error *error, struct scratch *table)
+{
+    struct freeze *freeze = arg;
+    freeze->inbox = table;
+    op_next_or_end(&freeze->op, code, error);
+}
+
+static void freeze_inbox(struct op *op)
+{
+    static const struct inbox_columns all = {0};
+    struct freeze *freeze = (struct freeze *)op;
+    struct ch_table table;
+    ch_table_copy(&freeze->write->graph->tables[0], &table);
+    struct view_graph *alone = view_graph_alone(&table);
+    scratch_acquire_inbox(op->coord->pool, alone, freeze->database, &all, inbox_lent, op);
+    view_graph_release(alone);
+}
+
+/* Ends the operation with ClickHouse's denial, and with the grants that a DELETE needs. */
+static void refuse_access(struct freeze *freeze, const struct ch_answer *answer)
+{
+    const char *user = user_of(freeze->write);
+    struct buf grants = {0};
+    sql_put(&grants, "GRANT ALTER DELETE ON %i.* TO %i", freeze->database, user);
+    if (freeze->kept.len)
+        sql_put(&grants, "; GRANT CREATE TEMPORARY TABLE ON *.* TO %i, %i", user,
+                freeze->op.coord->config->clickhouse_user);
+    op_fail(&freeze->op, CHXA_E_ACCESS_DENIED,
+            "chxad tries a DELETE on a table of its own, with your login and with its account. "
+            "That needs: %s. %s",
+            buf_str(&grants), error_message(answer->error));
+    buf_clear(&grants);
+}
+
+static void rehearsed(void *arg, const struct ch_answer *answer)
+{
+    struct freeze *freeze = arg;
+    if (answer->ch_code == CH_ACCESS_DENIED)
+        refuse_access(freeze, answer);
+    else if (!has_failed(freeze, answer))
+        op_next(&freeze->op);
+}
+
+static void freeze_rehearse(struct op *op)
+{
+    struct freeze *freeze = (struct freeze *)op;
+    sql_put(&freeze->sql,
+            "ALTER TABLE %t DELETE WHERE (%s%s\n) SETTINGS mutations_sync = 0,"
+            " mutations_execute_nondeterministic_on_initiator = 1,"
+            " mutations_execute_subqueries_on_initiator = 0",
+            freeze->inbox->database, freeze->inbox->name, buf_str(&freeze->kept), freeze->rest);
+    ask_as_caller(freeze, rehearsed);
+    op_sent(op);
+}
+
+static void command_read(void *arg, const struct ch_answer *answer)
+{
+    struct freeze *freeze = arg;
+    struct op *op = &freeze->op;
+    if (has_failed(freeze, answer))
+        return;
+    bool is_alone = ch_number(answer->rows, 0, 0) == 1;
+    freeze->printed = condition_of_command(ch_text(answer->rows, 0, 2));
+    if (is_alone && ch_number(answer->rows, 0, 1) > DELETE_BYTES_MAX)
+        op_end(op, delete_refuse_size(freeze->table, &op->error));
+    else if (!is_alone || freeze->printed == NULL)
+        op_end(op, scratch_tampered(freeze->inbox, "changed", &op->error));
+    else
+        op_next(op);
+}
+
+static void freeze_read(struct op *op)
+{
+    const struct scratch *inbox = ((struct freeze *)op)->inbox;
+    struct buf limit = {0};
+    buf_printf(&limit, "%zu", DELETE_BYTES_MAX);
+    ch_select_tables(op->coord->client, CH_ROW("nnt"), command_read, op,
+                     "SELECT count(), length(any(command)), hex(substring(any(command), 1, %b))"
+                     " FROM system.mutations WHERE database = %q AND table = %q",
+                     &limit, inbox->database, inbox->name);
+}
+
+/* ---- calls, probe, prove ---- */
+
+static void calls_known(void *arg, const struct ch_answer *answer)
+{
+    struct op *op = arg;
+    if (ch_row_count(answer->rows))
+        op_end(op, condition_refuse(ch_text(answer->rows, 0, 0), &op->error));
+    else if (!has_failed(arg, answer))
+        op_next(op);
+}
+
+static void freeze_calls(struct op *op)
+{
+    struct condition_calls calls = {0};
+    struct buf more = {0};
+    if (condition_prove(((struct freeze *)op)->printed, &calls, &op->error)) {
+        op_end(op, op->error.code);
+    } else if (calls.all.len == 0) {
+        op_next(op);
+    } else {
+        if (op->coord->caps.has_deterministic)
+            sql_put(&more,
+                    " UNION ALL SELECT concat('the function ', name) FROM system.functions"
+                    " WHERE lower(name) IN (%b'') AND NOT ifNull(deterministic, 0)",
+                    &calls.all);
+        ch_select_tables(op->coord->client, CH_ROWS("t"), calls_known, op,
+                         "SELECT concat('the table function ', name) FROM system.table_functions"
+                         " WHERE lower(name) IN (%b'')%b",
+                         &calls.behind_in, &more);
+    }
+    buf_clear(&calls.all);
+    buf_clear(&calls.behind_in);
+}
+
+/* Applies a condition to no rows, with the table's columns but without those of its parts. If
+ * system.functions does not say what is deterministic, the query cache does, and stores nothing. */
+static void select_with(struct freeze *freeze, const char *condition, ch_answer_cb *done)
+{
+    static const struct ch_param cache[] = {
+        {"use_query_cache", "1"},
+        {"enable_reads_from_query_cache", "0"},
+        {"enable_writes_to_query_cache", "1"},
+        {"query_cache_nondeterministic_function_handling", "throw"},
+        {"query_cache_min_query_duration", "86400000"},
+    };
+    const struct coord *coord = freeze->op.coord;
+    struct ch_params params = {0};
+    ch_params_append(&params, &coord->caps.delete_params);
+    ch_params_add(&params, "asterisk_include_materialized_columns", "1");
+    ch_params_add(&params, "asterisk_include_alias_columns", "1");
+    if (!coord->caps.has_deterministic)
+        ch_params_add_all(&params, cache, sizeof cache / sizeof *cache);
+    ch_run(coord->client, &params, done, freeze,
+           "SELECT count() FROM (SELECT *, _partition_id FROM %t WHERE 0) WHERE 1 AND (%s)",
+           freeze->inbox->database, freeze->inbox->name, condition);
+    ch_params_clear(&params);
+}
+
+static void probed(void *arg, const struct ch_answer *answer)
+{
+    struct op *op = arg;
+    op->coord->caps.cache_refuses_rand =
+        answer->ch_code == CH_QUERY_CACHE_USED_WITH_NONDETERMINISTIC_FUNCTIONS;
+    if (op->coord->caps.cache_refuses_rand)
+        op_next(op);
+    else if (!has_failed(arg, answer))
+        op_fail(op, CHXA_E_TARGET_UNSUPPORTED,
+                "this ClickHouse does not tell which functions are deterministic, so a transaction "
+                "cannot delete: turn its query cache on, or use an overwrite");
+}
+
+static void freeze_probe(struct op *op)
+{
+    if (op->coord->caps.has_deterministic || op->coord->caps.cache_refuses_rand)
+        op_next(op);
+    else
+        select_with((struct freeze *)op, "rand() = 0", probed);
+}
+
+static void proven(void *arg, const struct ch_answer *answer)
+{
+    struct op *op = arg;
+    if (answer->ch_code == CH_QUERY_CACHE_USED_WITH_NONDETERMINISTIC_FUNCTIONS)
+        op_end(op, condition_refuse("a function that is not deterministic, such as rand or dictGet",
+                                    &op->error));
+    else if (answer->ch_code == CH_UNKNOWN_IDENTIFIER)
+        op_end(op, condition_refuse("a name that is not one of them, such as _part", &op->error));
+    else
+        rehearsed(arg, answer);
+}
+
+static void freeze_prove(struct op *op)
+{
+    struct freeze *freeze = (struct freeze *)op;
+    select_with(freeze, freeze->printed, proven);
+}
+
+/* ---- the end ---- */
+
+static void freeze_finished(struct op *op, int code)
+{
+    struct freeze *freeze = (struct freeze *)op;
+    if (freeze->inbox)
+        scratch_retire(op->coord->pool, freeze->inbox, NULL);
+    if (code == 0)
+        mem_replace(&freeze->write->condition, freeze->printed);
+    freeze->done(freeze->write, code, &op->error);
+}
+
+static void freeze_release(struct op *op)
+{
+    struct freeze *freeze = (struct freeze *)op;
+    buf_clear(&freeze->kept);
+    free(freeze->printed);
+    free(freeze->database);
+    free(freeze);
+}

@@ -1,0 +1,208 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The rules for a write that removes rows, and for the writes after it. See write_delete.h.
+ */
+#include "op/write/delete/write_delete.h"
+
+#include "base/mem.h"
+#include "record/record_branch.h"
+#include "record/record_delete.h"
+#include "record/record_overwrite.h"
+#include "scratch/outbox.h"
+#include "sql/condition.h"
+#include "sql/sql.h"
+#include "tables/table_replace.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+/* ---- the statement ---- */
+
+/* Gives the settings of a DELETE to the statements that run with the caller's login. */
+static int take_settings(struct coord_write *write)
+{
+    for (size_t i = 0; i < write->head.n_settings; i++) {
+        const struct insert_setting *setting = &write->head.settings[i];
+        if (write_is_parameter(setting->name))
+            return error_set(
+                &write->op.error, CHXA_E_SETTING_REFUSED,
+                "a DELETE in a transaction cannot have the setting %.100s: leave it out",
+                setting->name);
+        ch_params_add(&write->own.params, setting->name, setting->value);
+    }
+    return 0;
+}
+
+/* Puts an INSERT without rows in the statement's place. That of a TRUNCATE keeps the settings. */
+static int become_insert(struct coord_write *write)
+{
+    const struct insert_head *head = &write->head;
+    struct buf sql = {0};
+    sql_put(&sql, "INSERT INTO %t ", write->write.target.database, write->write.target.table);
+    if (write->verb == HEAD_TRUNCATE && head->n_settings)
+        buf_append(&sql, write->query + head->settings[0].lead,
+                   head->settings[head->n_settings - 1].end - head->settings[0].lead);
+    buf_puts(&sql, " FORMAT Native");
+    free(write->query);
+    write->query = buf_take(&sql);
+    write->own.filler = NULL;
+    insert_head_clear(&write->head);
+    return insert_head_parse(write->query, strlen(write->query), &write->head, &write->op.error);
+}
+
+int write_take_removal(struct coord_write *write)
+{
+    const struct insert_head *head = &write->head;
+    const char *value = write->overwrite.value;
+    struct error *error = &write->op.error;
+    write->verb = head->verb;
+    bool is_truncated = head->verb == HEAD_TRUNCATE && value && strcmp(value, OVERWRITE_ALL) == 0;
+    if ((head->verb != HEAD_INSERT) + (write->condition != NULL) + (value && !is_truncated) > 1)
+        return error_set(error, CHXA_E_INVALID_REQUEST,
+                         "a write removes rows in one way only: use one of DELETE, TRUNCATE, "
+                         "chxa_delete and chxa_overwrite");
+    /* A native client's query parameters are not among those of its own statement yet. */
+    if (write->own.filler && (write->condition || head->verb == HEAD_DELETE))
+        ch_params_append(&write->own.params, &write->settings);
+    if (head->verb == HEAD_DELETE) {
+        write->condition = mem_strndup(write->query + head->source_begin,
+                                       head->condition_end - head->source_begin);
+        write->skip_views = true;
+        if (take_settings(write))
+            return error->code;
+    } else if (head->verb == HEAD_TRUNCATE) {
+        write->overwrite.value = value ? value : mem_strdup(OVERWRITE_ALL);
+        write->write.truncates = true;
+    }
+    if (write->condition && condition_check(write->condition, error))
+        return error->code;
+    if (write->condition)
+        write->write.condition_number = coord_number(write->op.coord);
+    return head->verb == HEAD_INSERT ? 0 : become_insert(write);
+}
+
+/* ---- reads of rows that have changed ---- */
+
+/* True if the text names the table, or has a query parameter that does. */
+static bool names(const struct coord_write *write, const char *text, size_t len,
+                  const char *current, const struct chxa_target *table)
+{
+    bool is_named = text_names_table(text, len, table->database, table->table,
+                                     strcmp(current, table->database) == 0);
+    for (size_t i = 0; !is_named && i < write->settings.n; i++) {
+        const struct ch_param *param = &write->settings.items[i];
+        if (!chxa_has_prefix(param->name, "param_") || strcmp(param->value, table->table) != 0)
+            continue;
+        char *use = mem_printf("{%s:", param->name + strlen("param_"));
+        is_named = memmem(text, len, use, strlen(use)) &&
+                   memmem(text, len, "Identifier", strlen("Identifier"));
+        free(use);
+    }
+    return is_named;
+}
+
+/* Refuses an INSERT whose query would see rows that an earlier statement has removed. */
+static int check_query(struct coord_write *write)
+{
+    const struct chxa_record *record = &write->op.txn->record;
+    const struct insert_head *head = &write->head;
+    const char *current = write_current_database(write);
+    for (size_t i = 0; head->reads && i < record->n_writes; i++) {
+        const struct chxa_write *entry = &record->writes[i];
+        if ((entry->condition || entry->truncates) &&
+            (names(write, write->query, head->target_begin, current, &entry->target) ||
+             names(write, write->query + head->source_begin, head->data_begin - head->source_begin,
+                   current, &entry->target)))
+            return error_set(&write->op.error, CHXA_E_INVALID_QUERY,
+                             "the query names %s.%s, where it would still see the rows that this "
+                             "transaction removes. If it is meant to see them, "
+                             "send it first, or give the INSERT the setting %s. If that is a "
+                             "column's name, put its table before it",
+                             entry->target.database, entry->target.table,
+                             entry->condition ? "chxa_delete in place of the DELETE"
+                                              : "chxa_overwrite = 'all' in place of the TRUNCATE");
+    }
+    return 0;
+}
+
+int write_check_subquery(struct coord_write *write, const char *subquery)
+{
+    const struct chxa_record *record = &write->op.txn->record;
+    for (size_t i = 0; i < record->n_writes; i++) {
+        const struct chxa_target *table = &record->writes[i].target;
+        if (changes_table(&record->writes[i]) &&
+            names(write, subquery, strlen(subquery), write->write.target.database, table))
+            return error_set(&write->op.error, CHXA_E_INVALID_QUERY,
+                             "a subquery of the DELETE names %s.%s, and would miss what this "
+                             "transaction has changed there: "
+                             "commit that first, or send this DELETE before it",
+                             table->database, table->table);
+    }
+    return 0;
+}
+
+/* ---- the table and the transaction ---- */
+
+static int check_deleting(const struct coord_write *write, struct error *error)
+{
+    const struct coord *coord = write->op.coord;
+    const struct chxa_record *record = &write->op.txn->record;
+    const struct ch_table *table = &write->graph->tables[0];
+    const char *why = table->n_disks ? table_replace_obstacle(&coord->caps, table)
+                                     : "it keeps no rows itself. Name the table that does";
+    if (outbox_in(write->graph) || write->share.hop || record->parent ||
+        chxa_record_is_root(record))
+        return delete_refuse_shards(error);
+    if (record->copies)
+        return error_set(error, CHXA_E_TARGET_UNSUPPORTED,
+                         "a transaction with a DELETE cannot have copies: begin it with copies = "
+                         "1, and with quorum = 2 if its commit is to wait for a second replica");
+    if (why)
+        return error_set(error, CHXA_E_TARGET_UNSUPPORTED,
+                         "a transaction cannot delete from %s.%s: %s", table->database,
+                         table->table, why);
+    if (!store_writes_record_format(coord->store, CHXA_RECORD_FORMAT_DELETE))
+        return error_set(error, CHXA_E_NOT_READY,
+                         "a DELETE must wait until the store is upgraded: stop or upgrade the "
+                         "nodes of older releases, see upgrade.md");
+    return 0;
+}
+
+int write_check_deletes(struct coord_write *write)
+{
+    const struct chxa_record *record = &write->op.txn->record;
+    struct error *error = &write->op.error;
+    int code = 0;
+    if (write->condition)
+        code = check_deleting(write, error);
+    else if (write->verb == HEAD_TRUNCATE && write->graph->tables[0].route)
+        code = error_set(error, CHXA_E_TARGET_UNSUPPORTED,
+                         "a TRUNCATE of a Distributed table does not reach its shards: to empty "
+                         "them, give an INSERT the setting chxa_overwrite = 'all'");
+    else if (outbox_in(write->graph) && delete_in(record))
+        code = delete_refuse_shards(error);
+    for (size_t i = 0; code == 0 && i < n_filled(write); i++)
+        code = delete_check_entry(record, i ? &write->views[i - 1] : &write->write, error);
+    return code ? code : check_query(write);
+}
+
+/* ---- freeze ---- */
+
+static void frozen(struct coord_write *write, int code, struct error *error)
+{
+    if (write_gave_up(write))
+        return;
+    if (code == 0) {
+        char hash[HASH_HEX_BYTES + 1];
+        write->write.condition_bytes = strlen(write->condition);
+        hash_of(write->condition, strlen(write->condition), hash);
+        write->write.condition = mem_strdup(hash);
+        code = delete_check_entry(&write->op.txn->record, &write->write, error);
+    }
+    op_next_or_end(&write->op, code, error);
+}
+
+void write_freeze(struct op *op)
+{
+    freeze_start((struct coord_write *)op, frozen);
+}

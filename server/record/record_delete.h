@@ -1,0 +1,47 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What a record says about the rows that its commit deletes.
+ *
+ * The first entry of a write may have `condition`: the hash of a frozen condition (sql/condition.h),
+ * which is in a file beside the journal (staging/staging_delete.h). The record lacks the text, because
+ * every user can read it. The conditions of one table are joined by OR.
+ *
+ * A release that knows no DELETE would append the rows. So such an entry and its record have formats
+ * that no such release reads (record.c).
+ *
+ * Pure; any thread.
+ */
+#ifndef CHXA_RECORD_DELETE_H
+#define CHXA_RECORD_DELETE_H
+
+#include "base/error.h"
+#include "record/record.h"
+
+/* The limit for all conditions of a table. ZooKeeper ends the session of a server that sends it a
+ * mutation of over 1 MiB. */
+#define DELETE_BYTES_MAX ((size_t)512 * 1024)
+
+/* True if any write has a condition. An Initialized record must have its writes. */
+bool delete_in(const struct chxa_record *record);
+/* True if the commit removes rows, by a DELETE or by an overwrite. */
+bool removal_in(const struct chxa_record *record);
+/* True if the entry has a condition for this table. */
+bool delete_is_for(const struct chxa_write *entry, const struct chxa_target *table);
+/* Returns the table's first such entry, or NULL. */
+const struct chxa_write *delete_find(const struct chxa_record *record,
+                                     const struct chxa_target *table);
+
+/* Checks an entry that the record is about to get. Its condition may be still unknown, if it has its
+ * number. Errors: INVALID_REQUEST for a wrong order or mix, INVALID_QUERY above DELETE_BYTES_MAX. */
+int delete_check_entry(const struct chxa_record *record, const struct chxa_write *entry,
+                       struct error *error);
+/* Checks all entries, because writes may have run side by side. Also refuses shards. */
+int delete_check(const struct chxa_record *record, struct error *error);
+/* Refuses a list of writes, as the keys of an object, that leaves out a DELETE: INVALID_REQUEST. */
+int delete_check_kept(const struct chxa_record *record, const json_t *names, struct error *error);
+
+/* Each of these sets the error, and returns its code. */
+int delete_refuse_size(const struct chxa_target *table, struct error *error);
+int delete_refuse_shards(struct error *error);
+
+#endif

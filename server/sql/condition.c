@@ -1,0 +1,249 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See condition.h.
+ */
+#include "sql/condition.h"
+
+#include "base/mem.h"
+#include "proto/text.h"
+#include "sql/select_text.h"
+#include "sql/sql.h"
+
+#include <ctype.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+#define KEPT_FORMAT "RowBinaryWithNamesAndTypes"
+#define KEPT_HEAD   "SELECT untuple(chxa_keys) FROM format(" KEPT_FORMAT ", unhex('"
+#define KEPT_TAIL   "')) ARRAY JOIN chxa_keys"
+/* A value in ClickHouse's memory is at most so many times larger than in hex. */
+#define MEMORY_FACTOR 4U
+
+/* These functions take the name of a table, and yet may count as deterministic. */
+#define READERS                                                                                    \
+    "joinget joingetornull in notin globalin globalnotin nullin notnullin globalnullin "           \
+    "globalnotnullin hascolumnintable"
+
+static bool is_last(const struct token *token)
+{
+    return token->kind == TOKEN_END || token->kind == TOKEN_ERROR;
+}
+
+/* Returns 1 for an opening parenthesis, -1 for a closing one, and else 0. */
+static int nesting_of(const struct insert_lexer *lexer, const struct token *token)
+{
+    return token_is_char(lexer, token, '(') - token_is_char(lexer, token, ')');
+}
+
+/* ---- the client's text ---- */
+
+int condition_check(const char *text, struct error *error)
+{
+    struct insert_lexer lexer = select_lexer(text);
+    struct token token = insert_lexer_next(&lexer);
+    const char *problem = token.kind == TOKEN_END ? "no expression" : NULL;
+    long depth = 0;
+    for (; depth >= 0 && !is_last(&token); token = insert_lexer_next(&lexer)) {
+        depth += nesting_of(&lexer, &token);
+        if (token_is_char(&lexer, &token, ';'))
+            problem = "a semicolon";
+    }
+    if (lexer.problem || depth)
+        problem = lexer.problem ? lexer.problem : "parentheses that do not match";
+    if (problem == NULL)
+        return 0;
+    return error_set(error, CHXA_E_INVALID_QUERY,
+                     "the condition of the DELETE has %s: write one expression, as behind WHERE",
+                     problem);
+}
+
+bool condition_find_subquery(const char *text, size_t *ret_begin, size_t *ret_end)
+{
+    struct insert_lexer lexer = select_lexer(text);
+    struct token before = {0};
+    struct token token = insert_lexer_next(&lexer);
+    while (!token_is_char(&lexer, &before, '(') ||
+           !(token_is_word(&lexer, &token, "SELECT") || token_is_word(&lexer, &token, "WITH"))) {
+        if (is_last(&token))
+            return false;
+        before = token;
+        token = insert_lexer_next(&lexer);
+    }
+    for (long depth = 1; depth && !is_last(&token); depth += nesting_of(&lexer, &token))
+        token = insert_lexer_next(&lexer);
+    *ret_begin = before.end;
+    *ret_end = token.begin;
+    return true;
+}
+
+/* A set that is cut off has bytes_max rows, so its answer is too long to be used. */
+void condition_put_keep(struct buf *sql, const char *subquery, size_t bytes_max)
+{
+    buf_printf(sql,
+               "SELECT groupUniqArray(%zu)(tuple(*)) AS chxa_keys FROM (%s\n)"
+               " HAVING NOT throwIf(byteSize(chxa_keys) > %zu) FORMAT " KEPT_FORMAT,
+               bytes_max, subquery, bytes_max * MEMORY_FACTOR);
+}
+
+void condition_put_kept(struct buf *sql, const char *answer, size_t len)
+{
+    static const char digits[] = "0123456789abcdef";
+    buf_puts(sql, KEPT_HEAD);
+    for (size_t i = 0; i < len; i++) {
+        unsigned char byte = (unsigned char)answer[i];
+        const char pair[] = {digits[byte / 16], digits[byte % 16]};
+        buf_append(sql, pair, sizeof pair);
+    }
+    buf_puts(sql, KEPT_TAIL);
+}
+
+/* ---- ClickHouse's text ---- */
+
+char *condition_of_command(const char *hex)
+{
+    static const char verb[] = "DELETE WHERE ";
+    size_t len = strlen(hex) / 2;
+    char *command = mem_alloc(len + 1);
+    for (size_t i = 0; i < len; i++)
+        command[i] = (char)(chxa_hex_value(hex[2 * i]) * 16 + chxa_hex_value(hex[2 * i + 1]));
+    size_t margin = *command == '(' && command[len - 1] == ')'; /* newer servers add these */
+    char *condition = NULL;
+    if (strlen(command) == len && chxa_has_prefix(command + margin, verb))
+        condition = mem_strndup(command + margin + strlen(verb), len - strlen(verb) - 2 * margin);
+    free(command);
+    return condition;
+}
+
+int condition_refuse(const char *what, struct error *error)
+{
+    return error_set(error, CHXA_E_INVALID_QUERY,
+                     "the condition of the DELETE runs at the commit, so it may depend only on the "
+                     "row's columns, but it has %.1000s. Put that into a subquery, which runs at "
+                     "once: key IN (SELECT key FROM … WHERE …)",
+                     what);
+}
+
+/* True for a keyword. ClickHouse prints those in capitals. */
+static bool is_keyword(const struct insert_lexer *lexer, const struct token *token,
+                       const char *word)
+{
+    return token_is_word(lexer, token, word) && chxa_has_prefix(lexer->text + token->begin, word);
+}
+
+/* Skips a subquery of condition_put_kept that begins with this token. False: it is another one. */
+static bool skip_kept(struct insert_lexer *lexer, const struct token *token)
+{
+    const char *at = lexer->text + token->begin;
+    if (!chxa_has_prefix(at, KEPT_HEAD))
+        return false;
+    at += strlen(KEPT_HEAD);
+    at += strspn(at, "0123456789abcdef");
+    if (!chxa_has_prefix(at, KEPT_TAIL ")"))
+        return false;
+    lexer->pos = (size_t)(at - lexer->text) + strlen(KEPT_TAIL);
+    return true;
+}
+
+/* Lists the first argument of a call, if that is a bare name. Newer servers take a function's name in
+ * the place of a lambda. */
+static void list_first_argument(struct insert_lexer lexer, struct condition_calls *calls)
+{
+    insert_lexer_next(&lexer);
+    struct token token = insert_lexer_next(&lexer);
+    char *name = lexer.text[token.end] == ',' ? token_name(&lexer, &token) : NULL;
+    if (name)
+        sql_put(&calls->all, "lower(%q), ", name);
+    free(name);
+}
+
+/* Lists a name if it is called. Returns why the condition cannot have it, or NULL. */
+static const char *judge_name(struct insert_lexer *lexer, const struct token *token,
+                              bool is_behind_in, struct condition_calls *calls)
+{
+    bool is_called = lexer->text[token->end] == '('; /* an operator has a space there */
+    char *name = token_name(lexer, token);
+    const char *problem = NULL;
+    if (name == NULL)
+        return lexer->problem;
+    for (char *at = name; *at; at++)
+        *at = (char)tolower((unsigned char)*at);
+    bool is_literal =
+        token->kind == TOKEN_WORD && chxa_has_word("null true false nan inf", name, strncmp);
+    if (is_called && (chxa_has_word(READERS, name, strncmp) || strstr(name, "inignoreset")))
+        problem = "a function that can read a table, such as joinGet";
+    else if (is_behind_in && !is_called && !is_literal)
+        problem = "a name behind IN, which may be a table";
+    if (is_called)
+        sql_put(&calls->all, "%q, ", name);
+    if (is_called && (chxa_has_prefix(name, "array") || chxa_has_prefix(name, "map")))
+        list_first_argument(*lexer, calls);
+    if (is_called && is_behind_in)
+        sql_put(&calls->behind_in, "%q, ", name);
+    free(name);
+    return problem;
+}
+
+int condition_prove(const char *printed, struct condition_calls *calls, struct error *error)
+{
+    struct insert_lexer lexer = select_lexer(printed);
+    /* That is how ClickHouse prints a secret, such as the key of decrypt. */
+    const char *problem = strstr(printed, "'[HIDDEN]'") ? "a secret that ClickHouse hides" : NULL;
+    bool is_behind_in = false;
+    if (condition_check(printed, error))
+        return error->code;
+    for (struct token token = insert_lexer_next(&lexer); problem == NULL && !is_last(&token);
+         token = insert_lexer_next(&lexer)) {
+        if (is_keyword(&lexer, &token, "SELECT"))
+            problem =
+                skip_kept(&lexer, &token) ? NULL : "a query that is not written as (SELECT …)";
+        else if (is_keyword(&lexer, &token, "AS") || is_keyword(&lexer, &token, "APPLY"))
+            problem = "AS or APPLY"; /* an alias would also apply to the table's other conditions */
+        else if (token.kind == TOKEN_WORD || token.kind == TOKEN_QUOTED)
+            problem = judge_name(&lexer, &token, is_behind_in, calls);
+        else if (token.kind == TOKEN_STRING && printed[token.begin] != '\'')
+            problem = "a name with a $";
+        is_behind_in = is_keyword(&lexer, &token, "IN") ||
+                       (is_behind_in && token_is_char(&lexer, &token, '('));
+    }
+    return problem ? condition_refuse(problem, error) : 0;
+}
+
+/* ---- names of tables ---- */
+
+static bool is_name(struct insert_lexer lexer, const struct token *token, const char *wanted)
+{
+    char *name = token_name(&lexer, token);
+    bool is_wanted = name && strcmp(name, wanted) == 0;
+    free(name);
+    return is_wanted;
+}
+
+/* True if a table's name may follow this token. That spares most columns of the same name. */
+static bool may_lead_table(const struct insert_lexer *lexer, const struct token *token)
+{
+    return token->kind == TOKEN_END || token_is_word(lexer, token, "FROM") ||
+           token_is_word(lexer, token, "JOIN") || token_is_word(lexer, token, "IN") ||
+           token_is_char(lexer, token, ',') || token_is_char(lexer, token, '(');
+}
+
+bool text_names_table(const char *text, size_t len, const char *database, const char *table,
+                      bool is_current)
+{
+    struct insert_lexer lexer = {.text = text, .len = len};
+    struct token qualifier = {0};
+    struct token before = {0};
+    for (struct token token = insert_lexer_next(&lexer); !is_last(&token);
+         token = insert_lexer_next(&lexer)) {
+        /* A query parameter may stand for the database. */
+        bool is_there =
+            token_is_char(&lexer, &before, '.')
+                ? token_is_char(&lexer, &qualifier, '}') || is_name(lexer, &qualifier, database)
+                : is_current && may_lead_table(&lexer, &before);
+        if (is_there && is_name(lexer, &token, table))
+            return true;
+        qualifier = before;
+        before = token;
+    }
+    return false;
+}

@@ -1,0 +1,45 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The condition of a DELETE, as tokens. ClickHouse parses and evaluates it; nothing here knows what an
+ * expression is.
+ *
+ * A condition is *frozen* if it depends on the row alone: the results of its subqueries stand in their
+ * place, and ClickHouse has filled in its parameters and the clock. Only such a text may run later, on
+ * each replica, and with the node's account.
+ *
+ * Pure; any thread. Errors are INVALID_QUERY.
+ */
+#ifndef CHXA_SQL_CONDITION_H
+#define CHXA_SQL_CONDITION_H
+
+#include "base/buf.h"
+#include "base/error.h"
+
+/* Checks that a client's text cannot leave a pair of parentheses around it. */
+int condition_check(const char *text, struct error *error);
+/* Finds the first subquery in the rest of a checked text, without its parentheses. False: it has none. */
+bool condition_find_subquery(const char *text, size_t *ret_begin, size_t *ret_end);
+/* Appends a query for the distinct rows of a subquery. Far above bytes_max, it fails with throwIf. */
+void condition_put_keep(struct buf *sql, const char *subquery, size_t bytes_max);
+/* Appends a subquery that gives those rows again, from that query's answer. */
+void condition_put_kept(struct buf *sql, const char *answer, size_t len);
+
+/* Returns the condition of an ALTER … DELETE, from hex(command) in system.mutations; malloc'd. NULL: it
+ * is another command. */
+char *condition_of_command(const char *hex);
+
+/* Names in lower case, each as a constant of SQL with a comma behind it. The caller clears them. */
+struct condition_calls {
+    struct buf all;       /* none of these may be a function that is not deterministic */
+    struct buf behind_in; /* none of these may be a table function */
+};
+/* Refuses a condition, as ClickHouse has printed it, that may read a table. Lists what it calls. */
+int condition_prove(const char *printed, struct condition_calls *calls, struct error *error);
+/* Sets the error for a condition that has `what`. */
+int condition_refuse(const char *what, struct error *error);
+
+/* True if the text has the table's name behind its database's, or with `is_current` also by itself. */
+bool text_names_table(const char *text, size_t len, const char *database, const char *table,
+                      bool is_current);
+
+#endif
