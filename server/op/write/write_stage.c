@@ -14,7 +14,7 @@
 #include "op/txn/write_limits.h"
 #include "op/write/delete/write_delete.h"
 #include "op/write/write_state.h"
-#include "staging/staging_delete.h"
+#include "staging/delete/staging_delete.h"
 #include "tables/table_replace.h"
 
 #include <stdlib.h>

@@ -14,8 +14,8 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "ch/ch_ask.h"
-#include "staging/staging_delete.h"
-#include "tables/table_delete.h"
+#include "staging/delete/staging_delete.h"
+#include "tables/delete/table_delete.h"
 
 #include <stdlib.h>
 

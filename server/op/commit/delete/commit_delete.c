@@ -31,8 +31,8 @@
 #include "op/commit/delete/dry_run.h"
 #include "op/txn/txn_writes.h"
 #include "record/record_delete.h"
-#include "staging/staging_delete.h"
-#include "tables/table_delete.h"
+#include "staging/delete/staging_delete.h"
+#include "tables/delete/table_delete.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -264,9 +264,14 @@ static void found(struct op *op)
     }
 }
 
+/* A replica has answered only after ZooKeeper had the mutation, and readers are waiting for the rows. */
 void commit_find(struct op *op)
 {
-    commit_search_mutation((struct commit *)op, found);
+    struct commit *commit = (struct commit *)op;
+    if (commit_table(commit)->now.replicated && deletion_of(op)->is_confirmed)
+        op_goto(op, commit_enter);
+    else
+        commit_search_mutation(commit, found);
 }
 
 /* ---- arm, fence, queue ---- */

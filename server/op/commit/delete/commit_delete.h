@@ -10,7 +10,7 @@
 
 struct commit_delete {
     const struct chxa_write *entry; /* the table's first with a condition */
-    struct staged_note note;        /* what the journal says: see staging/staging_delete.h */
+    struct staged_note note;        /* what the journal says: see staging/delete/staging_delete.h */
     char *fence;                    /* the name of the last one; or NULL */
     struct buf condition;           /* only from "arm" to "queue" */
     char *tried;                    /* the table's shape at its last dry run; or NULL */

@@ -8,8 +8,8 @@
 #include "base/mem.h"
 #include "ch/ch_ask.h"
 #include "op/commit/commit_private.h"
-#include "staging/staging_delete.h"
-#include "tables/table_delete.h"
+#include "staging/delete/staging_delete.h"
+#include "tables/delete/table_delete.h"
 #include "tables/table_replace.h"
 
 #include <stdlib.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Freezes the condition of a DELETE (sql/condition.h), and refuses it if that cannot be proven.
+ * Freezes the condition of a DELETE (sql/delete/condition.h), and refuses it if that cannot be proven.
  *
  * Invariants
  *   - The caller's own text runs only with the caller's login. That includes all reads of tables.
@@ -15,9 +15,9 @@
 #include "ch/ch_ask.h"
 #include "ch/ch_codes.h"
 #include "record/record_delete.h"
-#include "sql/condition.h"
+#include "sql/delete/condition.h"
 #include "sql/sql.h"
-#include "tables/table_delete.h"
+#include "tables/delete/table_delete.h"
 #include "tables/table_replace.h"
 
 #include <stdlib.h>

@@ -9,7 +9,7 @@
 #include "record/record_delete.h"
 #include "record/record_overwrite.h"
 #include "scratch/outbox.h"
-#include "sql/condition.h"
+#include "sql/delete/condition.h"
 #include "sql/sql.h"
 #include "tables/table_replace.h"
 
@@ -150,13 +150,13 @@ static int check_deleting(const struct coord_write *write, struct error *error)
     const struct ch_table *table = &write->graph->tables[0];
     const char *why = table->n_disks ? table_replace_obstacle(&coord->caps, table)
                                      : "it keeps no rows itself. Name the table that does";
-    if (outbox_in(write->graph) || write->share.hop || record->parent ||
-        chxa_record_is_root(record))
-        return delete_refuse_shards(error);
     if (record->copies)
         return error_set(error, CHXA_E_TARGET_UNSUPPORTED,
                          "a transaction with a DELETE cannot have copies: begin it with copies = "
                          "1, and with quorum = 2 if its commit is to wait for a second replica");
+    if (outbox_in(write->graph) || write->share.hop || record->parent ||
+        chxa_record_is_root(record))
+        return delete_refuse_shards(error);
     if (why)
         return error_set(error, CHXA_E_TARGET_UNSUPPORTED,
                          "a transaction cannot delete from %s.%s: %s", table->database,

@@ -2,7 +2,7 @@
  *
  * See table_delete.h.
  */
-#include "tables/table_delete.h"
+#include "tables/delete/table_delete.h"
 
 #include "base/mem.h"
 #include "ch/ch_ask.h"

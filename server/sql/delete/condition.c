@@ -2,7 +2,7 @@
  *
  * See condition.h.
  */
-#include "sql/condition.h"
+#include "sql/delete/condition.h"
 
 #include "base/mem.h"
 #include "proto/text.h"
@@ -166,10 +166,11 @@ static const char *judge_name(struct insert_lexer *lexer, const struct token *to
     const char *problem = NULL;
     if (name == NULL)
         return lexer->problem;
+    bool is_literal = token->kind == TOKEN_WORD && lexer->text[token->end] != '.' &&
+                      chxa_has_word("NULL true false nan inf", name, strncmp);
     for (char *at = name; *at; at++)
         *at = (char)tolower((unsigned char)*at);
-    bool is_literal =
-        token->kind == TOKEN_WORD && chxa_has_word("null true false nan inf", name, strncmp);
+
     if (is_called && (chxa_has_word(READERS, name, strncmp) || strstr(name, "inignoreset")))
         problem = "a function that can read a table, such as joinGet";
     else if (is_behind_in && !is_called && !is_literal)

@@ -2,7 +2,7 @@
  *
  * See staging_delete.h.
  */
-#include "staging/staging_delete.h"
+#include "staging/delete/staging_delete.h"
 
 #include "base/mem.h"
 #include "record/record_delete.h"
