@@ -98,6 +98,9 @@ class _Replay(Transaction):
         self._closing_body()
         self._phase = Phase.PREPARED
 
+    def audit(self) -> dict[str, str]:
+        return {} if self._state == "committed" else super().audit()
+
     def rollback(self) -> None:
         if self._state == "committed":
             raise errors.WrongState(f"cannot roll back {self.xid}: an earlier run has committed it")

@@ -73,6 +73,10 @@ def _quoted(name: str) -> str:
     return "`" + name.replace("\\", "\\\\").replace("`", "\\`") + "`"
 
 
+def full_name(database: str, table: str) -> str:
+    return f"{_quoted(database)}.{_quoted(table)}"
+
+
 def _into(table: str, column_names: Sequence[str] | None) -> str:
     columns = f" ({', '.join(map(_quoted, column_names))})" if column_names else ""
     return f"INSERT INTO {table}{columns}"

@@ -188,6 +188,22 @@ class Transaction(Writer):
         self._phase, self._prepared = Phase.PREPARED, True
         self._stop_keeping_alive()
 
+    def audit(self) -> dict[str, str]:
+        """Shows the prepared rows as tables, and returns {"database.table": the quoted name of its audit table}.
+
+        They last until the transaction ends. In the replay of a committed load there are none.
+        """
+        if self._phase is Phase.OPEN:
+            raise errors.Misuse(f"cannot audit {self.xid}: call prepare() first")
+        self._expect("audit", Phase.PREPARED)
+        answer = self._node.post(f"transactions/{self.xid}/audit", {})
+        for one in answer["left_out"]:
+            log.warning("the audit of %s leaves out %s.%s: %s", self.xid, one["database"], one["table"], one["reason"])
+        return {
+            f"{one['database']}.{one['table']}": _rows.full_name(one["audit_database"], one["audit_table"])
+            for one in answer["tables"]
+        }
+
     def commit(self) -> None:
         """Makes the rows visible. After an error whose outcome is not known, call it again."""
         if self._phase is Phase.COMMITTED:

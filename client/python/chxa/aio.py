@@ -116,6 +116,9 @@ class Transaction(_Writer):
     async def prepare(self) -> None:
         await _in_thread(self._txn.prepare)
 
+    async def audit(self) -> dict[str, str]:
+        return await _in_thread(self._txn.audit)
+
     async def commit(self) -> None:
         await _in_thread(self._txn.commit)
 
