@@ -4,6 +4,7 @@
 import pytest
 
 from recipes import environment, run, start_kitchen  # noqa: F401
+from reloading import example
 
 PROJECT = "{name: shop, profile: shop, flags: {send_anonymous_usage_stats: false}}"
 
@@ -44,3 +45,46 @@ def test_a_model_that_fails_in_mid_load(start_kitchen, tmp_path, driver):
     if driver == "http":
         dbt(appending, 3, 1, has_bad_row=True, port=engine.server.http_port)
         assert 0 < int(sums()["3"]) < 1000, "without chxad, a part of the rows stays"
+
+
+DELETE_INSERT = r"""
+{{ config(materialized='incremental', incremental_strategy='delete+insert', unique_key=['day', 'id'],
+          order_by='id', incremental_predicates=["toString(id) NOT LIKE '\\\\_%'", "id != 1000"]) }}
+select day, id, cents from shop.raw_orders
+"""
+
+
+@pytest.mark.parametrize("driver", ["http", "native"])
+def test_delete_and_insert_with_the_macro(start_kitchen, tmp_path, driver):
+    kitchen = start_kitchen("implicit_transactions")
+    engine, columns = kitchen.engine, "day UInt8, id UInt32, cents Int64"
+    source = engine.make("raw_orders", columns, "ENGINE = Log")
+    replicated = f"ENGINE = ReplicatedMergeTree('/dbt/{engine.database}', 'r1') ORDER BY id"
+    orders = engine.make("orders", f"{columns}, CONSTRAINT paid CHECK cents > 0", replicated)
+    engine.query(f"INSERT INTO {orders} SELECT 1, number, 1 FROM numbers(1001)")
+    profile = kitchen.recipe("dbt", "yaml", getattr(kitchen, driver)).replace("driver: http", f"driver: {driver}")
+    for name, text in {
+        "dbt_project.yml": kitchen.adapt(PROJECT),
+        "profiles.yml": profile,
+        "models/orders.sql": kitchen.adapt(DELETE_INSERT),
+        "macros/chxa.sql": example(engine, "dbt"),
+    }.items():
+        tmp_path.joinpath(name).parent.mkdir(exist_ok=True)
+        tmp_path.joinpath(name).write_text(text)
+
+    def dbt(has_bad_row):
+        """Returns {cents: rows}."""
+        engine.query(f"TRUNCATE TABLE {source}")
+        rows = f"SELECT 1, number, if({has_bad_row} AND number = 1400, -1, 2) FROM numbers(500, 1000)"
+        engine.query(f"INSERT INTO {source} {rows}")
+        said = run([environment() / "bin" / "dbt", "run"], tmp_path, succeeds=not has_bad_row)
+        assert ("`paid`" in said) == has_bad_row, said
+        return dict(engine.rows(f"SELECT cents, count() FROM {orders} GROUP BY cents"))
+
+    assert dbt(has_bad_row=True) == {"1": "1001"}
+    with_settings = DELETE_INSERT.replace("order_by=", "query_settings={'max_threads': 1}, order_by=")
+    tmp_path.joinpath("models", "orders.sql").write_text(kitchen.adapt(with_settings))
+    assert dbt(has_bad_row=False) == {"1": "501", "2": "1000"}
+    if driver == "http":
+        tmp_path.joinpath("macros", "chxa.sql").unlink()
+        assert dbt(has_bad_row=True) == {"1": "501", "2": "1"}, "without the macro, the deleted rows are lost"

@@ -28,7 +28,8 @@ NO_TELEMETRY = {
 }
 GRANTS = (
     "SELECT, INSERT, CREATE, DROP, ALTER, TRUNCATE ON db*.*",
-    "INSERT ON chxa_s_by_ann.*",
+    "INSERT, ALTER DELETE ON chxa_s_by_ann.*",
+    "CREATE TEMPORARY TABLE ON *.*",
     "SELECT ON system.*",
     "SELECT ON INFORMATION_SCHEMA.*",
     "TABLE ENGINE ON *",

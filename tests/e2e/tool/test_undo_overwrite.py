@@ -17,7 +17,7 @@ PAGE = servers.ROOT / "deploy" / "docs" / "undo-overwrite.md"
 @pytest.mark.parametrize("kind", ["MergeTree", "ReplicatedReplacingMergeTree"])
 def test_the_old_rows_come_back(engine, node, tmp_path, monkeypatch, kind, kept):
     text = PAGE.read_text().replace("shop.", f"{engine.database}.").replace("PARTITION ALL", f"PARTITION {kept}")
-    keep, load, restore, free = re.findall(r"```\w+\n(.*?)```", text, re.S)
+    keep, load, restore, free = re.findall(r"```\w+\n(.*?)```", text.split("## Undo a DELETE")[0], re.S)
     is_replicated = kind.startswith("Replicated")
     columns = "id UInt64, day Date, amount Decimal(18, 2), INDEX i amount TYPE minmax"
     tables = []
