@@ -71,8 +71,8 @@ class _Replay(Transaction):
                 f"an earlier run has committed {self.xid}, but its rows in a table have been deleted, dropped or "
                 f"truncated since, and nothing of this run was loaded. To load again, remove what is left of that "
                 f"run in other tables, free the name with `chxa retire {self._sink}`, and run again. To leave the "
-                f"rows deleted, pass accept_deleted=True. A daily job should replace its day with txn.overwrite, "
-                f"under a new name for each run"
+                f"rows deleted, pass accept_deleted=True. A daily job should replace its day with txn.delete or "
+                f"txn.overwrite, under a new name for each run"
             )
         if self._compare and self._writes and not is_same:
             raise errors.WriteIdReused(self._explain(earlier == _sha256(set())))

@@ -30,6 +30,7 @@ class Receipts:
         """Before the rows were read, this announces the write."""
         parameters = {**(settings or {}), "chxa_txn": self.xid, "chxa_write_id": f"{write_id}:{rows.sha256}"}
         parameters.pop("decompress", None)  # an empty body is not compressed
+        parameters.pop("chxa_delete", None)  # its subqueries would run again
         try:
             self._node.write(rows.without_rows(), parameters)
         except errors.TxnNotFound:

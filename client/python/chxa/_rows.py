@@ -91,6 +91,13 @@ def selected(table: str, column_names: Sequence[str] | None, select: str) -> Row
     return Rows(table, column_names, None, lambda: iter((text,)), is_long=True)
 
 
+def deleting(table: str, condition: str) -> Rows:
+    """An INSERT without rows that deletes. A DELETE would run at once, although its request names a transaction."""
+    literal = condition.replace("\\", "\\\\").replace("'", "\\'")
+    text = f"INSERT INTO {table} SETTINGS chxa_delete = '{literal}' FORMAT TabSeparated\n".encode()
+    return Rows(table, None, None, lambda: iter((text,)), is_long=True)
+
+
 def parameter(name: str, value: object) -> str:
     """The value of {name:Type}, as ClickHouse reads it from a URL."""
     if isinstance(value, str):

@@ -42,10 +42,16 @@ def _overwrite_value(partitions: str | Iterable[str | int]) -> str:
     return ",".join(ids)
 
 
-def _overwrites(client: HttpClient, settings: Settings) -> bool:
-    """Such an insert empties partitions, so it must be sent even without rows."""
-    has_header = any(name.lower() == "x-chxa-overwrite" for name in client.headers)
-    return has_header or {**client.params, **(settings or {})}.get("chxa_overwrite") is not None
+def _removes_rows(client: HttpClient, settings: Settings) -> bool:
+    """Whether an insert overwrites or deletes. It must then be sent even without rows."""
+    has_header = any(name.lower() in ("x-chxa-overwrite", "x-chxa-delete") for name in client.headers)
+    given = {**client.params, **(settings or {})}
+    return has_header or any(given.get(name) is not None for name in ("chxa_overwrite", "chxa_delete"))
+
+
+def _with_parameters(settings: Settings, parameters: Mapping[str, object] | None) -> dict[str, object]:
+    values = {f"param_{name}": _rows.parameter(name, value) for name, value in (parameters or {}).items()}
+    return {**(settings or {}), **values}
 
 
 class Writer:
@@ -89,7 +95,7 @@ class Writer:
                 column_oriented=column_oriented,
             )
         )
-        if rows.count or _overwrites(client, settings):
+        if rows.count or _removes_rows(client, settings):
             self._write(rows, settings, write_id)
         return RowCount(rows.count or 0)
 
@@ -174,9 +180,19 @@ class Writer:
         statement, does not run it, and returns None.
         """
         rows = _rows.selected(table, column_names, select)
-        values = {f"param_{name}": _rows.parameter(name, value) for name, value in (parameters or {}).items()}
-        self._write(rows, {**(settings or {}), **values}, write_id)
+        self._write(rows, _with_parameters(settings, parameters), write_id)
         return None if rows.count is None else RowCount(rows.count)
+
+    def delete(
+        self, table: str, where: str, parameters: Mapping[str, object] | None = None, settings: Settings = None
+    ) -> None:
+        """Makes the commit delete the table's old rows that match `where`. `parameters` fill its {name:Type}.
+
+        Call it before any insert into the table. A replay compares the condition, and deletes nothing.
+        """
+        if not isinstance(where, str) or not where.strip():
+            raise errors.Misuse(f"delete takes a condition in SQL, as after WHERE, and not {where!r}")
+        self._write(_rows.deleting(table, where), _with_parameters(settings, parameters) | {"chxa_views": "skip"}, None)
 
     def overwrite(self, table: str, partitions: str | Iterable[str | int], *, views: str | None = None) -> None:
         """Makes the commit replace partitions of the table by all the transaction's rows for it.

@@ -95,6 +95,7 @@ class _Writer:
     insert_df_arrow = _awaitable(Writer.insert_df_arrow)
     raw_insert = _awaitable(Writer.raw_insert)
     insert_select = _awaitable(Writer.insert_select)
+    delete = _awaitable(Writer.delete)
     overwrite = _awaitable(Writer.overwrite)
 
 

@@ -26,11 +26,13 @@ __all__ = ["enable"]
 
 _FIRST_WORDS = re.compile(r"(?:[\s(]|(?:--|#)[^\n]*|/\*.*?\*/)*(\w*)\s*(\w*)", re.DOTALL)
 _READS = {"SELECT", "FROM", "WITH", "SHOW", "DESCRIBE", "DESC", "EXISTS", "EXPLAIN", "SET", "USE"}
+_LAST_SETTINGS = re.compile(r"\bSETTINGS\s+\w+\s*=[^()]*$", re.IGNORECASE)
 
 
 class _Kind(enum.Enum):
     READ = enum.auto()
     INSERT = enum.auto()
+    REMOVAL = enum.auto()  # like an INSERT, but with AUTOCOMMIT it needs no transaction
     CREATE = enum.auto()
     BEGIN = enum.auto()
     COMMIT = enum.auto()
@@ -47,6 +49,8 @@ def _kind_of(statement: str) -> _Kind:
         return _Kind.READ
     return {
         "INSERT": _Kind.INSERT,
+        "DELETE": _Kind.REMOVAL,
+        "TRUNCATE": _Kind.REMOVAL,
         "CREATE": _Kind.IRREVERSIBLE if second == "OR" else _Kind.CREATE,
         "BEGIN": _Kind.BEGIN,
         "START": _Kind.BEGIN,
@@ -56,6 +60,15 @@ def _kind_of(statement: str) -> _Kind:
     }.get(first, _Kind.IRREVERSIBLE)
 
 
+def _only_in_transaction(removal: str) -> str:
+    """Adds a setting that means nothing to chxad, and that ClickHouse refuses.
+
+    Otherwise the statement would run at once if it missed its session, as after a driver has reconnected.
+    """
+    text = removal.rstrip("; \t\r\n")
+    return f"{text}\n{',' if _LAST_SETTINGS.search(text) else 'SETTINGS'} chxa_batch = 0"
+
+
 def _is_pandas_failing() -> bool:
     """to_sql commits a transaction of its own even while an exception is leaving it."""
     traceback = sys.exc_info()[2]
@@ -63,7 +76,7 @@ def _is_pandas_failing() -> bool:
 
 
 class _Session:
-    """The transaction of one DB-API connection. It begins at the first INSERT, so reads cost no record.
+    """The transaction of one DB-API connection. It begins at the first write, so reads cost no record.
 
     Over HTTP, each statement after the BEGIN names the transaction. So it reaches the right node behind a load
     balancer, and can never join an earlier transaction whose ROLLBACK went to another node.
@@ -102,12 +115,12 @@ class _Session:
             raise exc.PendingRollbackError("a statement of this transaction has failed, so it can only be rolled back")
 
     @contextlib.contextmanager
-    def running(self, statement: str) -> Iterator[None]:
-        """A statement may pass the dialect, and then several methods of a cursor. Only the outermost counts."""
+    def running(self, statement: str) -> Iterator[str]:
+        """Yields the text to send. Of the dialect's and the cursor's methods that it passes, the outermost counts."""
         was_running, self._is_running = self._is_running, True
         try:
-            with contextlib.nullcontext() if was_running else self._in_transaction(statement):
-                yield
+            with contextlib.nullcontext(statement) if was_running else self._in_transaction(statement) as text:
+                yield text
         except BaseException:
             if not was_running:
                 self.note_failure(statement)
@@ -119,12 +132,14 @@ class _Session:
         self.has_failed |= self.is_open and _kind_of(statement) is not _Kind.READ
 
     @contextlib.contextmanager
-    def _in_transaction(self, statement: str) -> Iterator[None]:
+    def _in_transaction(self, statement: str) -> Iterator[str]:
         kind = _kind_of(statement)
+        if kind is _Kind.REMOVAL and (self.is_open or not self.autocommits):
+            kind, statement = _Kind.INSERT, _only_in_transaction(statement)
         if kind is _Kind.IRREVERSIBLE and not self.autocommits:
             raise exc.InvalidRequestError(
                 f"ClickHouse could not roll back {statement.strip()[:60]!r}. To run it at once, use "
-                'engine.execution_options(isolation_level="AUTOCOMMIT"). To replace rows, insert with chxa_overwrite'
+                'engine.execution_options(isolation_level="AUTOCOMMIT"). A transaction can use DELETE FROM … WHERE'
             )
         if kind in (_Kind.INSERT, _Kind.COMMIT):
             self._check_whole()
@@ -133,7 +148,7 @@ class _Session:
         try:
             if begins:
                 self._begin()
-            yield
+            yield statement
             if begins and self.autocommits:
                 self.commit()
             elif kind in (_Kind.COMMIT, _Kind.ROLLBACK):
@@ -191,8 +206,8 @@ def _guarded_cursor(base: type) -> type:
 
     def guarded(name: str) -> Callable[..., object]:
         def run(cursor: Any, operation: str, *more: Any, **named: Any) -> object:
-            with cursor.chxa_session.running(operation):
-                return getattr(base, name)(cursor, operation, *more, **named)
+            with cursor.chxa_session.running(operation) as text:
+                return getattr(base, name)(cursor, text, *more, **named)
 
         return run
 
@@ -235,8 +250,8 @@ class _Hooks:
     def _guarded(self, execute: Callable[..., None]) -> Callable[..., None]:
         def guarded(cursor: Any, statement: str, *more: Any, **named: Any) -> None:
             context = named.get("context") or more[-1]
-            with self._session(context.root_connection.connection).running(statement):
-                execute(cursor, statement, *more, **named)
+            with self._session(context.root_connection.connection).running(statement) as text:
+                execute(cursor, text, *more, **named)
 
         return guarded
 
@@ -272,8 +287,8 @@ class _Hooks:
 def enable(engine: Engine) -> Engine:
     """Makes the engine's begin, commit and rollback real, and its pool safe. Returns the engine.
 
-    Call it before the engine is used. A statement that could not be rolled back, such as DELETE, DROP or ALTER, then
-    needs isolation_level="AUTOCOMMIT". A CREATE may stand before the first INSERT, and is not undone.
+    Call it before the engine is used. A statement that could not be rolled back, such as UPDATE, DROP or ALTER, then
+    needs isolation_level="AUTOCOMMIT". A CREATE may stand before the first write, and is not undone.
     """
     dialect: Any = engine.dialect
     name = f"{dialect.name}+{dialect.driver}"

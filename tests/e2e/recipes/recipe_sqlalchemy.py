@@ -126,7 +126,7 @@ def test_the_raw_connection(shop):
         connection.connection.commit()
     raw = engine.raw_connection()
     with pytest.raises(sqlalchemy.exc.InvalidRequestError, match="AUTOCOMMIT"):
-        raw.cursor().execute("TRUNCATE TABLE orders")
+        raw.cursor().execute("DROP TABLE orders")
     raw.cursor().execute("BEGIN")
     raw.cursor().execute("INSERT INTO orders SELECT 3")
     raw.commit()
@@ -232,8 +232,51 @@ def test_autocommit(shop):
     with engine.begin() as connection:
         connection.exec_driver_sql("CREATE TABLE more AS orders")
         with pytest.raises(sqlalchemy.exc.InvalidRequestError, match="AUTOCOMMIT"):
-            connection.exec_driver_sql("TRUNCATE TABLE orders")
+            connection.exec_driver_sql("ALTER TABLE orders DELETE WHERE 1")
     assert (shop.column("orders"), shop.column("more")) == ([2], [])
+
+
+REMOVALS = {
+    "DELETE FROM orders WHERE id < :n -- old": [1, 5],
+    "delete from orders where id < :n settings max_threads = 1;": [1, 5],
+    "TRUNCATE TABLE orders;": [1],
+}
+
+
+def test_a_removal_is_part_of_the_transaction(shop):
+    engine = connect(shop)
+    for removal, expected in REMOVALS.items():
+        shop.engine.query(f"TRUNCATE TABLE {shop.engine.table('orders')}")
+        shop.engine.query(f"INSERT INTO {shop.engine.table('orders')} VALUES (1), (2), (5)")
+        with pytest.raises(Exception, match="lucky"), engine.begin() as connection:
+            connection.execute(sqlalchemy.text(removal), {"n": 3})
+            add(connection, 1)
+            add(connection, BAD)
+        assert shop.column("orders") == [1, 2, 5]
+        with engine.begin() as connection:
+            connection.execute(sqlalchemy.text(removal), {"n": 3})
+            add(connection, 1)
+        assert shop.column("orders") == expected
+    with connect(shop, isolation_level="AUTOCOMMIT").connect() as connection:
+        connection.exec_driver_sql("DELETE FROM orders WHERE id = 1")
+        assert shop.column("orders") == []
+    assert_all_ended(shop)
+
+
+def test_a_removal_that_misses_its_session_does_not_run(shop):
+    shop.engine.query(f"INSERT INTO {shop.engine.table('orders')} VALUES (1)")
+    for removal in REMOVALS:
+        with connect(shop).connect() as connection:
+            connection.exec_driver_sql("INSERT INTO lines SELECT 1")
+            raw = connection.connection.dbapi_connection
+            if "native" in shop.dialect:
+                raw.transport.disconnect()
+            else:
+                parameters = raw.client.params if shop.dialect == "clickhousedb" else raw.transport.ch_settings
+                parameters["session_id"] += "-another"
+            with pytest.raises(Exception, match="chxa_batch|transaction"):
+                connection.execute(sqlalchemy.text(removal), {"n": 3})
+        assert shop.column("orders") == [1]
 
 
 def test_a_session_of_the_orm(shop):
