@@ -127,8 +127,10 @@ public final class Local {
             String named = sql.replace("-- why\n ", "");
             Setup.run(administrator, "INSERT INTO a VALUES (1, 'old')");
             try (Connection strict = manual("")) {
-                Setup.fails(SQLException.class, "strict=false", () -> Setup.run(strict, sql));
-                Setup.fails(SQLException.class, named, () -> strict.prepareStatement(sql).executeUpdate());
+                String refused = sql.replace("a WHERE n", "a IN PARTITION 0 WHERE n"); // a plain DELETE is staged
+                Setup.fails(SQLException.class, "strict=false", () -> Setup.run(strict, refused));
+                Setup.fails(SQLException.class, refused.replace("-- why\n ", ""),
+                    () -> strict.prepareStatement(refused).executeUpdate());
                 strict.rollback();
             }
             Setup.expect("old", Setup.value(administrator, "SELECT s FROM a"));

@@ -25,7 +25,7 @@ public class Shop {
                 System.out.println("= " + e.getMessage());
             }
             try {
-                transaction.executeWithoutResult(status -> jdbc.update("DELETE FROM items WHERE id < 100"));
+                transaction.executeWithoutResult(status -> jdbc.update("TRUNCATE TABLE items"));
             } catch (DataAccessException e) {
                 System.out.println("= " + e.getMostSpecificCause().getMessage());
             }

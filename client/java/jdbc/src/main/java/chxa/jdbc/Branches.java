@@ -203,7 +203,8 @@ final class Branches implements XAResource {
             requireNoObjection(work);
             // Not its rows: a table that keeps none gives them to its views.
             Json prepared = work.transaction().prepare();
-            if (prepared.number("parts") > 0 || prepared.flag("overwrites") || work.notUndone() != null) {
+            if (prepared.number("parts") > 0 || prepared.flag("overwrites") || prepared.flag("deletes")
+                || work.notUndone() != null) {
                 work.prepared();
                 return XA_OK;
             }

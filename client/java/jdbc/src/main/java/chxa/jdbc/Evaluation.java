@@ -297,7 +297,7 @@ final class Evaluation {
         return with;
     }
 
-    private static SQLException failure(Exception cause) {
+    static SQLException failure(Exception cause) {
         if (cause instanceof InterruptedException) {
             Thread.currentThread().interrupt();
         }

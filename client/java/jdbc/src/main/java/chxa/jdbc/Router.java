@@ -52,6 +52,11 @@ final class Router {
             T result = atAnyNode(work, () -> insert(work, sql, settings, official, ofRows));
             return work.batches() && result instanceof Long && (Long) result <= 0 ? ofRows.apply(rowsIn(sql)) : result;
         }
+        // Without strict, programs rely on a DELETE that runs at once, and needs no further grant.
+        if (connection.strict && Deletes.asInsert(sql) != null) {
+            connection.withoutSending(() -> official.send(settings));
+            return ofRows.apply(atAnyNode(work, () -> delete(work, sql, settings)));
+        }
         settings.setOption(Links.TRANSACTION_REQUIRED, "1"); // in case the node sees an INSERT where we see none
         if (effect == Effect.NONE) {
             return connection.atHome(Repeat.ALWAYS, () -> official.send(settings));
@@ -76,8 +81,8 @@ final class Router {
 
     private <T> T irreversible(Work work, String sql, Warnings warnings, ChxaConnection.Call<T> call)
         throws SQLException {
-        String message = "a rollback cannot undo this statement, because only INSERT is part of a transaction: "
-            + Work.shortened(sql);
+        String message = "a rollback cannot undo this statement, because only INSERT is part of a transaction, and "
+            + "with strict=true DELETE FROM table WHERE condition: " + Work.shortened(sql);
         if (connection.strict) {
             throw new SQLNonTransientException(message + ". Run it outside of the transaction, or set strict=false to "
                 + "let it take effect at once", "25001");
@@ -138,6 +143,13 @@ final class Router {
                 throw second;
             }
         }
+    }
+
+    private long delete(Work work, String sql, QuerySettings own) throws SQLException {
+        Client client = connection.clientOf(work);
+        String insert = Deletes.asInsert(connection.nativeSQL(sql));
+        QuerySettings settings = QuerySettings.merge(connection.getDefaultQuerySettings(), own);
+        return write(work, settings, () -> Deletes.send(client, insert, settings));
     }
 
     private long evaluated(Work work, Client client, String sql, QuerySettings own) throws SQLException {

@@ -1,0 +1,20 @@
+# SPDX-License-Identifier: Apache-2.0
+"""With strict, a DELETE through chxa-jdbc is part of its transaction."""
+
+import pytest
+
+from conftest import JVM, run
+from granted import ida  # noqa: F401
+from inbox_users import engine, node  # noqa: F401
+from jdbc_program import jdbc  # noqa: F401
+from reloading import cents  # noqa: F401
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("engine_name", ["25.8"])
+@pytest.mark.parametrize("batch", ["false", "true"])
+def test_delete(engine, ida, node, cents, jdbc, batch):
+    url = f"jdbc:chxa:{node.url}/{engine.database}?user={ida.name}&batch={batch}"
+    printed = run([*JVM, "-cp", jdbc, "Reloads", url]).splitlines()
+    assert printed == ["bad row [1,2,3,4]", "committed [1,2,10]", "open [1,2,10]", "plain [2,10]", "xa [10]"]
+    assert cents() == [10]
