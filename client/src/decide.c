@@ -52,7 +52,8 @@ int cx_prepare(struct chxa_client *client, const char *xid, const char *owner_ur
     /* Count parts, not rows: a table that stores no rows may still feed its views. */
     const json_t *parts = json_object_get(call.json, "parts");
     *ret_is_empty = json_is_integer(parts) && json_integer_value(parts) == 0 &&
-                    !json_is_true(json_object_get(call.json, "overwrites"));
+                    !json_is_true(json_object_get(call.json, "overwrites")) &&
+                    !json_is_true(json_object_get(call.json, "deletes"));
     cx_call_clear(&call);
     return code;
 }

@@ -185,6 +185,20 @@ def test_read_only(tm, table, engine, client):
     assert tm("commit", "g", "b", "0") == "XAER_NOTA"
 
 
+@pytest.mark.slow
+@pytest.mark.own_account
+def test_a_branch_that_only_deletes_is_not_read_only(tm, table, engine, only_26):
+    work(tm, table, "rows")
+    tm.ok("commit", "rows", "b", "TMONEPHASE")
+    tm.ok("start", "g", "b", "0")
+    tm.ok("delete", table, "1")
+    tm.ok("end", "g", "b", "TMSUCCESS")
+    tm.ok("prepare", "g", "b", "0")
+    assert engine.count(table) == 3
+    tm.ok("commit", "g", "b", "0")
+    assert engine.count(table) == 0
+
+
 def test_a_write_that_fails(tm, table, engine):
     tm.ok("start", "g", "b", "0")
     assert tm("write", engine.table("missing"), 0, 1) == "TARGET_NOT_FOUND"

@@ -11,6 +11,7 @@
  *   0 complete FLAGS
  *   0 write TABLE FIRST N       rows FIRST … FIRST+N-1 in the current association
  *   0 overwrite TABLE VALUE     chxa_overwrite in the current association
+ *   0 delete TABLE CONDITION    a DELETE there
  *   0 leave                     ends the thread
  *   0 error                     the last error's name and message
  *
@@ -146,6 +147,21 @@ static void overwrite(const char *table, const char *partitions, FILE *out)
     fprintf(out, "%s", code ? chxa_error_name(code) : "OK");
 }
 
+static void delete_rows(const char *table, const char *condition, FILE *out)
+{
+    struct chxa_txn *txn;
+    struct chxa_error error;
+    char query[512];
+    int code = chxa_xa_txn(1, &txn);
+    if (code) {
+        fprintf(out, "%s", code_name(code));
+        return;
+    }
+    snprintf(query, sizeof query, "DELETE FROM %s WHERE %s", table, condition);
+    code = chxa_write(txn, query, NULL, 0, NULL, false, NULL, &error);
+    fprintf(out, "%s", code ? chxa_error_name(code) : "OK");
+}
+
 static int branch_call(char **words, int n)
 {
     if (n != 4)
@@ -195,6 +211,8 @@ static void run(char *line, FILE *out)
         write_rows(words[1], strtol(words[2], NULL, 10), strtol(words[3], NULL, 10), out);
     } else if (strcmp(words[0], "overwrite") == 0 && n == 3) {
         overwrite(words[1], words[2], out);
+    } else if (strcmp(words[0], "delete") == 0 && n == 3) {
+        delete_rows(words[1], words[2], out);
     } else if (strcmp(words[0], "error") == 0) {
         const struct chxa_error *error = chxa_xa_last_error();
         fprintf(out, "%s %.200s", chxa_error_name(error->code), error->message);
