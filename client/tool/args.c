@@ -245,8 +245,8 @@ static bool take_operand(struct parser *parser, const char *word)
 /* Scripts rely on the last value of a repeated option. But these decide which rows are deleted. */
 static bool check_repeats(struct parser *parser)
 {
-    const char *single =
-        parser->args->options.overwrite ? "min-rows overwrite table query" : "min-rows";
+    bool removes = parser->args->options.overwrite || parser->args->options.delete_where;
+    const char *single = removes ? "min-rows overwrite delete table query" : "min-rows";
     for (size_t i = 0; i < OPTIONS_COUNT; i++)
         if (parser->differs[i] && chxa_has_word(single, options[i].name, strncmp))
             return problem(parser, "--", options[i].name,

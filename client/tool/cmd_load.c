@@ -129,6 +129,8 @@ static int send_writes(struct load *load)
     if (rc == TOOL_OK)
         rc = load_overwrite_write(load);
     if (rc == TOOL_OK)
+        rc = load_condition_write(load);
+    if (rc == TOOL_OK)
         rc = load->plan.is_select ? load_select(load) : load_write_files(load);
     return rc == TOOL_OK ? load_count_check(load) : rc;
 }
@@ -328,6 +330,8 @@ static int load_once(struct tool *tool, bool *ret_is_left)
         problem = load_reading_init(&load.reading, options);
     if (problem == NULL)
         problem = load_overwrite_check(options, &load.plan);
+    if (problem == NULL)
+        problem = load_condition_check(options, &load.plan);
     if (problem == NULL && options->quorum.value > QUORUM_MAX)
         problem = "load: --quorum is a number of replicas";
     if (problem == NULL && !(is_copies(options->copies) && is_copies(options->copies_min)))

@@ -10,6 +10,7 @@
  *   load_write.c    sends the files, each through load_input.h
  *   load_select.c   sends an INSERT … SELECT, which needs none
  *   load_overwrite.c  --overwrite
+ *   load_condition.c  --delete
  *   load_count.c    --min-rows
  *   load_report.c   errors and notes
  *   load_preview.c  --dry-run
@@ -87,7 +88,7 @@ int load_select(struct load *load);
 
 int load_preview(struct load *load);
 
-/* Once all rows are read: refuses fewer than --min-rows, and warns of an overwrite without rows. */
+/* Once all rows are read: refuses fewer than --min-rows, and warns of a load that only removes rows. */
 int load_count_check(struct load *load);
 
 /* No file has this write id. */
@@ -98,6 +99,13 @@ const char *load_overwrite_check(const struct tool_options *options, const struc
  * partitions with their old and new rows, once all files are staged. */
 int load_overwrite_write(struct load *load);
 int load_overwrite_show(struct load *load);
+
+/* The same for --delete. */
+#define LOAD_DELETE_ID "delete:table:where"
+const char *load_condition_check(const struct tool_options *options, const struct load_plan *plan);
+int load_condition_write(struct load *load);
+/* Returns NULL, or says that only one of this run and the record's has --delete. */
+const char *load_condition_differs(const struct load *load, const json_t *record);
 
 /* "standard input", or the path. */
 const char *load_name_of(const struct load_file *file);

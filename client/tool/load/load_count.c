@@ -1,27 +1,33 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * A load with too few rows, as from a pipe whose first command has failed: --min-rows refuses it, and
- * an overwrite without any row gets a warning.
+ * with --overwrite or --delete, a load without any row gets a warning.
  */
 #include "client/tool/ask.h"
 #include "client/tool/text.h"
 #include "load.h"
 #include "proto/text.h"
 
+/* Says what the commit of a load without rows would remove; NULL: nothing. */
+static const char *loss_of(const struct tool_options *options)
+{
+    const char *partitions = options->overwrite;
+    if (options->delete_where)
+        return "only deletes";
+    if (partitions == NULL || strcmp(partitions, "written") == 0)
+        return NULL;
+    if (strcmp(partitions, "all") == 0)
+        return "empties the whole table";
+    return tool_printf("empties partition%s %s", strchr(partitions, ',') ? "s" : "", partitions);
+}
+
 static void warn_if_emptying(const struct load *load)
 {
-    const struct tool_options *options = load->tool->options;
-    const char *partitions = options->overwrite;
-    if (load->rows_read > 0 || options->min_rows.given || partitions == NULL ||
-        strcmp(partitions, "written") == 0)
-        return;
-    const char *emptied =
-        strcmp(partitions, "all") == 0
-            ? "the whole table"
-            : tool_printf("partition%s %s", strchr(partitions, ',') ? "s" : "", partitions);
-    tool_complain("warning: the load has no rows, so its commit empties %s. --min-rows 1 refuses "
-                  "such a load; --min-rows 0 allows it without this warning",
-                  emptied);
+    const char *loss = loss_of(load->tool->options);
+    if (loss && load->rows_read == 0 && !load->tool->options->min_rows.given)
+        tool_complain("warning: the load has no rows, so its commit %s. --min-rows 1 refuses "
+                      "such a load; --min-rows 0 allows it without this warning",
+                      loss);
 }
 
 int load_count_check(struct load *load)

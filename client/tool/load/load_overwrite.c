@@ -37,7 +37,7 @@ const char *load_overwrite_check(const struct tool_options *options, const struc
     if (options->overwrite && load_query_target(plan->files[0].query) == NULL)
         return "load: --overwrite needs --table, or a query that begins with INSERT INTO and a "
                "table's name";
-    if (options->overwrite && names_two_databases(&options->setting))
+    if ((options->overwrite || options->delete_where) && names_two_databases(&options->setting))
         return "load: --setting database is given twice, with different values";
     return NULL;
 }

@@ -111,7 +111,8 @@ static const json_t *find_writes(struct load *load, const json_t *record)
     size_t i;
     json_array_foreach (json_object_get(record, "writes"), i, write)
         if (*member_text(write, "view") == '\0' && /* not written by a materialized view */
-            strcmp(member_text(write, "write_id"), LOAD_OVERWRITE_ID) != 0)
+            strcmp(member_text(write, "write_id"), LOAD_OVERWRITE_ID) != 0 &&
+            strcmp(member_text(write, "write_id"), LOAD_DELETE_ID) != 0)
             json_object_set(writes, member_text(write, "write_id"), write);
     if (load->tool->options->write_id == NULL)
         choose_ids(&load->plan, writes);
@@ -160,6 +161,9 @@ static const char *judge(struct load *load, const json_t *record)
     bool is_new = *load->past == '\0' && json_array_size(json_object_get(record, "writes")) == 0;
     if (overwrites != (load->tool->options->overwrite != NULL) && !is_new)
         return overwrites ? "was begun with --overwrite" : "was begun without --overwrite";
+    const char *difference = is_new ? NULL : load_condition_differs(load, record);
+    if (difference)
+        return difference;
     const json_t *other = find_writes(load, record);
     if (other && strncmp(member_text(other, "write_id"), "files:", 6) == 0)
         return "was begun with other files, or with these in another order";
@@ -201,7 +205,7 @@ int load_resume_look(struct load *load)
     load->past = past_of(record);
     load->owner_url = member_text(record, "owner_url");
     bool is_empty = member_number(record, "rows") == 0 && member_number(record, "bytes") == 0 &&
-                    !member_true(record, "overwrites");
+                    !member_true(record, "overwrites") && !member_true(record, "deletes");
     load->is_spent = *member_text(record, "heuristic") == '\0' &&
                      (advice_is(record, "Aborted") || (advice_is(record, "Committed") && is_empty));
     const char *why = judge(load, record);
