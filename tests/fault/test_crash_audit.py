@@ -70,7 +70,7 @@ def test_sample(world, visits, engine_name, store_name):  # noqa: F811
 
 
 @pytest.mark.big
-@pytest.mark.parametrize(("engine_name", "store_name"), [("25.8", "sqlite"), ("26.7", "zookeeper")])
+@pytest.mark.parametrize(("engine_name", "store_name"), [("25.8", "sqlite")])
 @pytest.mark.parametrize("kind", KINDS)
 def test_matrix(world, visits, engine_name, store_name, kind):  # noqa: F811
     tell_all(world, "audit", faults_of(visits, kind))

@@ -106,6 +106,21 @@ def test_a_table_that_hides_something_is_left_out(engine, ida, client):
     assert [engine.count(table) for table in tables.values()] == [6] * 5
 
 
+@pytest.mark.slow
+@pytest.mark.versions(since="25.8")
+@pytest.mark.both_pairs
+def test_on_each_version_with_a_policy_of_users_xml(engine, node, only_26):
+    engine.query("CREATE TABLE IF NOT EXISTS dbshared.mixed (k UInt64) ENGINE = MergeTree ORDER BY k")
+    ann, admin = Client(node.url, headers={"X-ClickHouse-User": "ann"}), days.deleter(node.url)
+    xid = days.appended(ann, days.make(engine, "t"), days.rows(1, 1))
+    ann.write(xid, "INSERT INTO dbshared.mixed (k) VALUES (1)").ok()
+    ann.prepare(xid).ok()
+    assert "GRANT SELECT ON `chxa_s_by_ann`.*" in ann.audit(xid).fails("ACCESS_DENIED").error["message"]
+    assert {name: days.held(engine, its) for name, its in audit(admin, xid).items()} == {"t": {(1, 1): 3}}
+    ann.rollback(xid).ok()
+    engine.query("DROP TABLE dbshared.mixed SYNC")
+
+
 def test_who_may_audit(engine, ida, node, client):
     table, other = days.make(engine, "t"), User(engine)
     prepare(client, "x", table)
