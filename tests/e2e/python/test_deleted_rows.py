@@ -168,15 +168,11 @@ def test_one_day_of_a_month(engine, node):
     table = engine.make("orders", COLUMNS, PLAIN)
     engine.query(f"INSERT INTO {table} VALUES ('2026-11-25', 0), ('2026-12-24', 1), ('2026-12-25', 2)")
     session, title = Session(node, user="admin", database=engine.database), "Replace a part of a partition"
-    for statement, phrase in (
-        ("DELETE FROM orders WHERE day = '2026-12-25'", "overwrite the rows"),
-        ("TRUNCATE TABLE orders", "overwrite the rows"),
-        ("INSERT INTO orders SETTINGS chxa_overwrite = '20261225' VALUES ('2026-12-25', 3)", "here a whole month"),
-    ):
-        said = session.begin().send(statement).body.decode()
-        assert phrase in said
-        assert title in said
-        session.run("ROLLBACK")
+    one_day = "INSERT INTO orders SETTINGS chxa_overwrite = '20261225' VALUES ('2026-12-25', 3)"
+    said = session.begin().send(one_day).body.decode()
+    assert "here a whole month" in said
+    assert title in said
+    session.run("ROLLBACK")
     section = (ROOT / "deploy/docs/overwrite.md").read_text().split(f"## {title}")[1]
     session.run(*re.search(r"```sql\n(.*?);\n```", section, re.S)[1].split(";\n"))
     assert engine.query(f"SELECT id FROM {table} ORDER BY id").split() == ["0", "1", "3"]

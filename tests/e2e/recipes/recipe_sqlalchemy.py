@@ -263,6 +263,20 @@ def test_a_removal_is_part_of_the_transaction(shop):
     assert_all_ended(shop)
 
 
+def test_a_removal_that_the_dialect_compiles(shop):
+    shop.engine.query(f"INSERT INTO {shop.engine.table('orders')} VALUES (1), (2), (3)")
+    removal = ORDERS.delete().where(ORDERS.c.id == sqlalchemy.bindparam("n"))
+    with connect(shop).begin() as connection:
+        if shop.dialect != "clickhousedb":
+            with pytest.raises(sqlalchemy.exc.InvalidRequestError, match="can use DELETE FROM"):
+                connection.execute(removal, {"n": 1})
+            connection.exec_driver_sql("DELETE FROM orders WHERE id < 3")  # their executemany only inserts
+        else:
+            connection.execute(removal, [{"n": 1}, {"n": 2}])
+        assert shop.column("orders") == [1, 2, 3]
+    assert shop.column("orders") == [3]
+
+
 def test_a_removal_that_misses_its_session_does_not_run(shop):
     shop.engine.query(f"INSERT INTO {shop.engine.table('orders')} VALUES (1)")
     for removal in REMOVALS:
