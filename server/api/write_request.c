@@ -251,7 +251,7 @@ int write_request_name(struct write_request *in, const char *xid, const char *qu
     if (in->is_implicit)
         options_make_implicit(&in->options);
     coord_write_take_options(&in->params, &in->options);
-    in->taken.condition_has_braces = in->options.delete &&strchr(in->options.delete, '{');
+    in->taken.condition_has_braces = in->params.condition && strchr(in->params.condition, '{');
     if (code == 0)
         code = write_params_read(&in->taken, in->call, rest ? rest : query, own, in->is_implicit,
                                  error);

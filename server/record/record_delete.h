@@ -2,8 +2,8 @@
  *
  * What a record says about the rows that its commit deletes.
  *
- * The first entry of a write may have `condition`: the hash of a frozen condition (sql/condition.h),
- * which is in a file beside the journal (staging/staging_delete.h). The record lacks the text, because
+ * The first entry of a write may have `condition`: the hash of a frozen condition (sql/delete/condition.h),
+ * which is in a file beside the journal (staging/delete/). The record lacks the text, because
  * every user can read it. The conditions of one table are joined by OR.
  *
  * A release that knows no DELETE would append the rows. So such an entry and its record have formats

@@ -613,6 +613,13 @@ static int parse_delete(struct parse *parse)
     return skip_condition(parse);
 }
 
+/* Skips a FORMAT clause, which some drivers add to every statement. */
+static void skip_format(struct parse *parse)
+{
+    if (take_word(parse, "FORMAT") && parse->token.kind == TOKEN_WORD)
+        advance(parse);
+}
+
 /* Parses what follows the word TRUNCATE. */
 static int parse_truncate(struct parse *parse)
 {
@@ -629,6 +636,7 @@ static int parse_truncate(struct parse *parse)
         return syntax_error(parse,
                             "the end (a transaction takes TRUNCATE TABLE without ON CLUSTER)");
     take_word(parse, "SYNC");
+    skip_format(parse);
     return 0;
 }
 
@@ -643,6 +651,8 @@ static int parse_removal(struct parse *parse)
     if ((deletes ? parse_delete(parse) : parse_truncate(parse)) ||
         (at_word(parse, "SETTINGS") && parse_settings(parse)))
         return parse->error->code;
+    if (!deletes)
+        skip_format(parse);
     while (at_char(parse, ';'))
         advance(parse);
     parse->head->source = INSERT_SELECT;

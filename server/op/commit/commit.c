@@ -30,7 +30,7 @@
  *   overwrite                look           survey … seal           the next table
  *   DELETE, undecided        look           try                     the next table
  *   DELETE, decided          look           bar … enter             clone
- *   … and at the end         pass two       await, persist          quorum
+ *   … and at the end         pass two       await … persist         quorum
  *
  * Invariants
  *   - Every table is checked before the decision. No row is visible before the decision.
@@ -182,6 +182,8 @@ static const struct op_step commit_steps[] = {
     {"enter", commit_enter, STEP_SENDS, FOR_DELETE},
     /* after all tables: wait until a mutation has finished */
     {"await", commit_await, STEP_READS, FOR_DELETE},
+    /* replicated: check that no part from before it is active */
+    {"review", commit_review, STEP_READS, FOR_DELETE},
     /* sync its parts, and journal that the old rows are gone */
     {"persist", commit_persist, STEP_SENDS, FOR_DELETE},
     /* with a copy: let that attach the parts */

@@ -3,9 +3,9 @@
  * The commit steps that wait for the mutations, after every table has its parts. The step table is in
  * commit.c. Other commits into these tables go on meanwhile.
  *
- * ClickHouse finishes a mutation without us, so the wait has no time limit. Only `is_done` proves that
- * the old rows are gone. A mutation that has vanished before we saw that, as by KILL MUTATION, cannot be
- * sent again, because it would take the new rows. The outcome is then `hazard`.
+ * ClickHouse finishes a mutation without us, so the wait has no time limit. The old rows are gone when
+ * it `is_done`, and no active part is older. A mutation that has vanished before we saw that, as by KILL
+ * MUTATION, cannot be sent again, because it would take the new rows. The outcome is then `hazard`.
  *
  * After a crash, recovery waits again, unless the journal says that the rows are gone.
  */
@@ -24,6 +24,8 @@
 #define PAUSE_MAX_MS  1000U
 /* A replica lists a new mutation a little later. These looks take about ten seconds. */
 #define UNLISTED_TRIES 64U
+/* Each new reason is a line in the log, so the first second gets none. */
+#define QUIET_TRIES 20U
 
 enum { COLUMN_IS_DONE, COLUMN_ID, COLUMN_PARTS, COLUMN_FIRST_PART, COLUMN_FAILURE };
 
@@ -108,21 +110,30 @@ static void tell_wait(const struct commit *commit, const json_t *rows)
                     part, *failure ? ". It fails with " : "", failure);
 }
 
+/* Ends the step and returns true if the query has failed. */
+static bool has_failed(struct commit *commit, const struct ch_answer *answer)
+{
+    if (answer->code == CHXA_E_CLICKHOUSE_REJECTED)
+        block(commit, answer->error);
+    else if (answer->code)
+        commit_wait_for_clickhouse(commit, answer->error);
+    return answer->code != 0;
+}
+
 static void progress_known(void *arg, const struct ch_answer *answer)
 {
     struct commit *commit = arg;
     struct op *op = &commit->op;
-    if (answer->code == CHXA_E_CLICKHOUSE_REJECTED) {
-        block(commit, answer->error);
-    } else if (answer->code) {
-        commit_wait_for_clickhouse(commit, answer->error);
-    } else if (ch_row_count(answer->rows) == 0) {
+    if (has_failed(commit, answer))
+        return;
+    if (ch_row_count(answer->rows) == 0) {
         commit_search_mutation(commit, searched);
     } else if (ch_number(answer->rows, 0, COLUMN_IS_DONE)) {
         txn_note(op->txn, NULL);
         op_next(op);
     } else {
-        tell_wait(commit, answer->rows);
+        if (op->tries > QUIET_TRIES)
+            tell_wait(commit, answer->rows);
         look_again(op);
     }
 }
@@ -140,6 +151,50 @@ void commit_await(struct op *op)
         " FROM system.mutations WHERE database = %q AND table = %q"
         " AND position(command, %q) > 0 AND NOT is_killed ORDER BY is_done DESC LIMIT 1",
         target->database, target->table, tag);
+    free(tag);
+}
+
+/* ---- review ---- */
+
+static void reviewed(void *arg, const struct ch_answer *answer)
+{
+    struct commit *commit = arg;
+    struct op *op = &commit->op;
+    const struct chxa_target *target = commit_table(commit)->target;
+    if (has_failed(commit, answer))
+        return;
+    if (ch_number(answer->rows, 0, 0) == 0) { /* the table is not loaded any more */
+        op_retry(op, commit_await, PAUSE_MAX_MS);
+    } else if (*ch_text(answer->rows, 0, 1) == '\0') {
+        op_next(op);
+    } else {
+        error_set(&op->error, CHXA_E_BLOCKED,
+                  "the DELETE for %s.%s has finished, but this replica has lost its result, as "
+                  "after a power cut, and serves the old part %s. It must fetch the new one from "
+                  "another replica: see system.replication_queue",
+                  target->database, target->table, ch_text(answer->rows, 0, 1));
+        block(commit, &op->error);
+    }
+}
+
+/* A replica's `is_done` comes from ZooKeeper, which outlasts the parts that ClickHouse has not synced. */
+void commit_review(struct op *op)
+{
+    const struct commit *commit = (struct commit *)op;
+    const struct chxa_target *target = commit_table(commit)->target;
+    if (!commit_table(commit)->now.replicated) {
+        op_next(op);
+        return;
+    }
+    char *tag = commit_delete_tag(commit);
+    ch_select_tables(
+        op->coord->client, CH_ROW("nt"), reviewed, op,
+        "WITH (SELECT (count(), minMap(mapFromArrays(block_numbers.partition_id,"
+        " block_numbers.number))) FROM system.mutations"
+        " WHERE database = %q AND table = %q AND position(command, %q) > 0) AS mutation"
+        " SELECT mutation.1, minIf(name, data_version < (mutation.2)[partition_id])"
+        " FROM system.parts WHERE database = %q AND table = %q AND active AND rows > 0",
+        target->database, target->table, tag, target->database, target->table);
     free(tag);
 }
 

@@ -27,7 +27,7 @@ struct commit_delete *commit_delete_new(const struct chxa_record *record,
 void commit_delete_free(struct commit_delete *deletion);
 
 op_step_run commit_try, commit_bar, commit_hush, commit_find, commit_arm, commit_fence,
-    commit_queue, commit_enter, commit_await, commit_persist;
+    commit_queue, commit_enter, commit_await, commit_review, commit_persist;
 
 /* Reads the journal for the current table, as a part of "look". Worker thread. */
 int commit_delete_look(struct commit *commit, struct error *error);

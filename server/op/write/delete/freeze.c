@@ -379,24 +379,23 @@ static void calls_known(void *arg, const struct ch_answer *answer)
         op_next(op);
 }
 
+/* The rehearsal has expanded the functions made in SQL. One that is left could be redefined. */
 static void freeze_calls(struct op *op)
 {
     struct condition_calls calls = {0};
-    struct buf more = {0};
     if (condition_prove(((struct freeze *)op)->printed, &calls, &op->error)) {
         op_end(op, op->error.code);
     } else if (calls.all.len == 0) {
         op_next(op);
     } else {
-        if (op->coord->caps.has_deterministic)
-            sql_put(&more,
-                    " UNION ALL SELECT concat('the function ', name) FROM system.functions"
-                    " WHERE lower(name) IN (%b'') AND NOT ifNull(deterministic, 0)",
-                    &calls.all);
         ch_select_tables(op->coord->client, CH_ROWS("t"), calls_known, op,
                          "SELECT concat('the table function ', name) FROM system.table_functions"
-                         " WHERE lower(name) IN (%b'')%b",
-                         &calls.behind_in, &more);
+                         " WHERE lower(name) IN (%b'')"
+                         " UNION ALL SELECT concat('the function ', name) FROM system.functions"
+                         " WHERE lower(name) IN (%b'') AND (origin = 'SQLUserDefined'%s)",
+                         &calls.behind_in, &calls.all,
+                         op->coord->caps.has_deterministic ? " OR NOT ifNull(deterministic, 0)"
+                                                           : "");
     }
     buf_clear(&calls.all);
     buf_clear(&calls.behind_in);
