@@ -29,7 +29,7 @@ ENTRANCES = [
     ("native", "clause"),
 ]
 BEFORE_THE_STATEMENT = ("txn", "txn_required", "write_id")
-OF_WRITES = ("write_id", "views", "committed_reads", "overwrite", "epoch")  # the parameters of /writes
+OF_WRITES = ("write_id", "views", "committed_reads", "overwrite", "delete", "epoch")  # the parameters of /writes
 
 pytestmark = pytest.mark.parametrize("engine_name", ["25.8"])
 _numbers = itertools.count(1)
@@ -131,6 +131,14 @@ def overwrite(at):
     assert keys(at.engine, table) == [1]
 
 
+def delete(at):
+    xid, table = at.begun(), at.engine.table("t")
+    at.engine.query(f"INSERT INTO {table} VALUES (7), (8)")
+    assert at.insert("t", {"delete": "k < 8"}, txn=xid) == ""
+    at.client.commit(xid).ok()
+    assert keys(at.engine, table) == [1, 8]
+
+
 def epoch(at):
     xid = at.begun(sink="job", epoch=2)
     assert "newer epoch" in at.insert("void", {"epoch": 1}, txn=xid)
@@ -138,7 +146,8 @@ def epoch(at):
 
 
 EFFECTS = {
-    effect.__name__: effect for effect in (txn, txn_required, write_id, views, committed_reads, overwrite, epoch)
+    effect.__name__: effect
+    for effect in (txn, txn_required, write_id, views, committed_reads, overwrite, delete, epoch)
 }
 
 

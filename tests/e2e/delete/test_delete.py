@@ -7,7 +7,6 @@ import days
 from clickhouse_http import ask
 from days import held, old
 from deleting import PLAIN, REPLICATED, client, eraser, month, mutations, reload, reloaded  # noqa: F401
-from granted import ida  # noqa: F401
 from inbox_users import engine, node  # noqa: F401
 from native_clients import driver, port_of, refusal, run_script, start_native  # noqa: F401
 from rest import Client, until
@@ -102,11 +101,10 @@ def test_an_implicit_insert_is_never_taken_for_a_repeat(engine, eraser, node):
 
 
 @pytest.mark.slow
-def test_views_get_the_insert_but_not_the_delete(engine, eraser, client):
+def test_views_get_the_insert_but_not_the_delete(engine, client):
     table, kept, cleared = (month(engine, name) for name in ("t", "kept", "cleared"))
     for number, behind in enumerate((kept, cleared)):
         engine.query(f"CREATE MATERIALIZED VIEW {engine.table(f'v{number}')} TO {behind} AS SELECT * FROM {table}")
-    eraser.revoke(f"INSERT ON {cleared}")
     xid = days.begin(client, batch=True, compact=True)
     client.write(xid, f"DELETE FROM {cleared} WHERE day = 1").ok()
     client.write(xid, days.insert(table), days.rows(1, 1, n=1), delete="day = 1").ok()

@@ -70,7 +70,7 @@ def test_the_rest_of_a_failed_script_stores_nothing(engine, node, table):
         ((INSERT, rows(*range(50_000))), 469),
         (("INSERT INTO t SELECT throwIf(number = 3) FROM numbers(9)",), 395),
         (("INSERT INTO missing VALUES (1)",), None),
-        (("TRUNCATE TABLE t",), 649),
+        (("ALTER TABLE t DELETE WHERE 1",), 649),
         (("INSERT INTO FUNCTION null('k UInt8') VALUES (1)",), None),
     ]
     for arguments, code in failing:

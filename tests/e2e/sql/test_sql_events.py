@@ -118,9 +118,9 @@ def test_a_failed_statement_rolls_back_at_once(engine, node, client, table):
         lambda s: s.send("COMMIT PREPARED 'other'"),
         lambda s: s.send(f"COMMIT PREPARED '{s.xid}'"),
     ]
+    failures += [lambda s: s.send(f"TRUNCATE TABLE {table}"), lambda s: s.send(f"DELETE FROM {table} WHERE 1")]
     irreversible = [
-        f"TRUNCATE TABLE {table}",
-        f"DELETE FROM {table} WHERE 1",
+        f"UPDATE {table} SET k = 1 WHERE 1",
         f"ALTER TABLE {table} DELETE WHERE 1",
         f"DROP TABLE {table}",
         "CREATE TEMPORARY TABLE x (k UInt8)",

@@ -35,7 +35,7 @@ def script(engine, table, send):
     assert keys(engine, table) == [2]
     send(f"COMMIT PREPARED '{xid}:2'").ok()
     send("BEGIN").ok()
-    for statement in (f"TRUNCATE TABLE {table}", insert(table, 4), "COMMIT"):
+    for statement in (f"DROP TABLE {table}", f"TRUNCATE TABLE {table}", insert(table, 4), "COMMIT"):
         assert send(statement).exception == 649
     assert keys(engine, table) == [2, 3]
     engine.query(f"TRUNCATE TABLE {table}")
