@@ -24,6 +24,8 @@ spec:
         - GRANT SELECT, INSERT, dictGet ON *.*
         - GRANT OPTIMIZE, SYSTEM MERGES ON *.*
         - GRANT ALTER DELETE ON *.*
+        - GRANT ALTER UPDATE ON *.*
+        - GRANT CREATE TEMPORARY TABLE ON *.*
         - GRANT ALL ON chxa.*
         - GRANT ALL ON chxa_s_*.*
         - GRANT SELECT ON system.*
@@ -33,7 +35,8 @@ spec:
       loader/networks/ip: "::/0"
       loader/grants/query:
         - GRANT ALL ON default.*
-        - GRANT INSERT ON chxa_s_by_loader.*
+        - GRANT SELECT, INSERT, ALTER DELETE ON chxa_s_by_loader.*
+        - GRANT CREATE TEMPORARY TABLE ON *.*
   defaults:
     templates:
       podTemplate: clickhouse-and-chxad

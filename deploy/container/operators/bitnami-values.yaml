@@ -15,6 +15,8 @@ usersdFiles:
             <query>GRANT SELECT, INSERT, dictGet ON *.*</query>
             <query>GRANT OPTIMIZE, SYSTEM MERGES ON *.*</query>
             <query>GRANT ALTER DELETE ON *.*</query>
+            <query>GRANT ALTER UPDATE ON *.*</query>
+            <query>GRANT CREATE TEMPORARY TABLE ON *.*</query>
             <query>GRANT ALL ON chxa.*</query>
             <query>GRANT ALL ON chxa_s_*.*</query>
             <query>GRANT SELECT ON system.*</query>
@@ -27,7 +29,8 @@ usersdFiles:
           <profile>default</profile>
           <grants>
             <query>GRANT ALL ON default.*</query>
-            <query>GRANT INSERT ON chxa_s_by_loader.*</query>
+            <query>GRANT SELECT, INSERT, ALTER DELETE ON chxa_s_by_loader.*</query>
+            <query>GRANT CREATE TEMPORARY TABLE ON *.*</query>
           </grants>
         </loader>
       </users>

@@ -30,6 +30,8 @@ spec:
               - GRANT SELECT, INSERT, dictGet ON *.*
               - GRANT OPTIMIZE, SYSTEM MERGES ON *.*
               - GRANT ALTER DELETE ON *.*
+              - GRANT ALTER UPDATE ON *.*
+              - GRANT CREATE TEMPORARY TABLE ON *.*
               - GRANT ALL ON chxa.*
               - GRANT ALL ON chxa_s_*.*
               - GRANT SELECT ON system.*
@@ -41,7 +43,8 @@ spec:
           grants:
             query:
               - GRANT ALL ON default.*
-              - GRANT INSERT ON chxa_s_by_loader.*
+              - GRANT SELECT, INSERT, ALTER DELETE ON chxa_s_by_loader.*
+              - GRANT CREATE TEMPORARY TABLE ON *.*
   containerTemplate:
     env:
       - name: ADMIN_PASSWORD
