@@ -74,8 +74,6 @@ void write_source(struct op *op)
     write->is_long = is_guest || write->own.filler;
     if (write->unwritable.code)
         op_next_or_end(op, write->unwritable.code, &write->unwritable);
-    else if (write->verb == HEAD_DELETE)
-        use_none(write);
     else if (write->own.filler || (is_guest && (write->head.reads || write->own.reads)))
         use_inbox(write, NULL, false);
     else if (!is_guest || !insert_head_has_values(&write->head) || caller->has_temporary_tables)

@@ -125,7 +125,8 @@ static void dry_run_account(struct op *op)
     table_delete_ask_grant(op->coord->client, ((struct dry_run *)op)->target, account_known, op);
 }
 
-/* A mutation finds its parts by the indexes, but then evaluates the condition for all their rows. */
+/* A mutation finds its parts by the indexes, but then evaluates the condition for all their rows.
+ * With indexHint, ClickHouse picks the partitions without comparing an id for each row. */
 static void dry_run_scan(struct op *op)
 {
     const struct dry_run *run = (struct dry_run *)op;
@@ -133,7 +134,8 @@ static void dry_run_scan(struct op *op)
     const char *condition = buf_str(&run->condition);
     ch_run(op->coord->client, &op->coord->caps.delete_params, answered, op,
            "SELECT countIf(ifNull(1 AND (%s), 0)) FROM %t"
-           " WHERE _partition_id IN (SELECT _partition_id FROM %t WHERE 1 AND (%s))",
+           " WHERE indexHint(_partition_id IN"
+           " (SELECT DISTINCT _partition_id FROM %t WHERE 1 AND (%s)))",
            condition, target->database, target->table, target->database, target->table, condition);
 }
 
