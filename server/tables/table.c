@@ -20,6 +20,8 @@
 #include "proto/text.h"
 #include "sql/sql.h"
 #include "sql/table_engine.h"
+#include "sql/view_reads.h"
+#include "sql/view_text.h"
 #include "staging/staging_lock.h"
 #include "tables/schema/table_schema.h"
 #include "tables/table_disks.h"
@@ -333,7 +335,6 @@ static const struct {
     const char *engine, *advice;
 } engine_advices[] = {
     {"View", "insert into the table that the view reads from"},
-    {"MaterializedView", "insert into the view's source, or into its target table"},
     {"LiveView", "insert into the table that the view reads from"},
     {"WindowView", "insert into the table that the view reads from"},
     {"Buffer", "insert into the MergeTree table behind the buffer"},
@@ -355,6 +356,27 @@ static int refuse_engine(const struct loading *loading, const char *engine, stru
     return error_set(error, CHXA_E_TARGET_UNSUPPORTED,
                      "rows for %s.%s cannot be staged, because its engine is %s: %s",
                      loading->table.database, loading->table.table, engine, advice);
+}
+
+/* Refuses a materialized view, and names the table that has its rows. */
+static int refuse_view(struct loading *loading, const json_t *texts)
+{
+    const struct ch_table *view = &loading->table;
+    char *database = NULL, *name = NULL;
+    struct buf target = {0};
+    if (view_text_read(member_at(texts, TABLE_CREATE_QUERY), &database, &name, &(size_t){0})) {
+        name = name ? name : view_reads_inner(view->table, member_at(texts, TABLE_UUID));
+        sql_put(&target, " %t", database ? database : view->database, name);
+    }
+    error_set(
+        &loading->error, CHXA_E_TARGET_UNSUPPORTED,
+        "rows for %s.%s cannot be staged, because its engine is MaterializedView: insert into "
+        "the view's source, or name its target table%s, also for a DELETE or TRUNCATE",
+        view->database, view->table, buf_str(&target));
+    buf_clear(&target);
+    free(database);
+    free(name);
+    return loading->error.code;
 }
 
 static bool is_family(const char *engine)
@@ -408,6 +430,8 @@ static int read_engine(struct loading *loading, const json_t *texts)
         table->metadata_version = TABLE_VERSION_NONE;
         return 0;
     }
+    if (strcmp(engine, "MaterializedView") == 0)
+        return refuse_view(loading, texts);
     if (!is_family(engine))
         return refuse_engine(loading, engine, &loading->error);
     if (*member_at(texts, TABLE_UNIQUE_KEY))

@@ -47,7 +47,8 @@ static int check_source(const struct coord_write *write, struct error *error)
         return error_set(error, CHXA_E_TARGET_HAS_VIEWS,
                          "%s.%s has materialized views, so an overwrite must say what happens to "
                          "their tables. With views=overwrite they lose the same partitions, with "
-                         "apply they only get the new rows, and with skip they stay as they are",
+                         "apply they only get the new rows, and with skip they stay as they are. "
+                         "In SQL, give the statement SETTINGS chxa_views = 'overwrite'",
                          table->database, table->table);
     if (table->route && write->share.hop)
         why =

@@ -228,21 +228,60 @@ static bool may_lead_table(const struct insert_lexer *lexer, const struct token 
            token_is_char(lexer, token, ',') || token_is_char(lexer, token, '(');
 }
 
+/* True if the lexer stands before "AS (SELECT", so that its last token names a subquery. */
+static bool defines_subquery(struct insert_lexer lexer)
+{
+    struct token as = insert_lexer_next(&lexer);
+    struct token open = insert_lexer_next(&lexer);
+    struct token verb = insert_lexer_next(&lexer);
+    return token_is_word(&lexer, &as, "AS") && token_is_char(&lexer, &open, '(') &&
+           (token_is_word(&lexer, &verb, "SELECT") || token_is_word(&lexer, &verb, "WITH"));
+}
+
+/* A subquery of a WITH that has the table's name. It hides the table behind its own text, up to the end
+ * of the query that defines it. */
+struct namesake {
+    enum { NAMESAKE_NONE, NAMESAKE_BEGUN, NAMESAKE_HIDES } state;
+    long depth; /* of parentheses, from its name on */
+};
+
+/* Moves the namesake's state past a token. */
+static void follow_namesake(struct namesake *namesake, const struct insert_lexer *lexer,
+                            const struct token *token)
+{
+    bool joins_queries = token_is_word(lexer, token, "UNION") ||
+                         token_is_word(lexer, token, "EXCEPT") ||
+                         token_is_word(lexer, token, "INTERSECT");
+    namesake->depth += nesting_of(lexer, token);
+    if (namesake->depth < 0 || (namesake->depth == 0 && joins_queries))
+        namesake->state = NAMESAKE_NONE;
+    else if (namesake->state == NAMESAKE_BEGUN && namesake->depth == 0 &&
+             token_is_char(lexer, token, ')'))
+        namesake->state = NAMESAKE_HIDES;
+}
+
 bool text_names_table(const char *text, size_t len, const char *database, const char *table,
                       bool is_current)
 {
     struct insert_lexer lexer = {.text = text, .len = len};
+    struct namesake namesake = {0};
     struct token qualifier = {0};
     struct token before = {0};
     for (struct token token = insert_lexer_next(&lexer); !is_last(&token);
          token = insert_lexer_next(&lexer)) {
+        follow_namesake(&namesake, &lexer, &token);
         /* A query parameter may stand for the database. */
         bool is_there =
             token_is_char(&lexer, &before, '.')
                 ? token_is_char(&lexer, &qualifier, '}') || is_name(lexer, &qualifier, database)
-                : is_current && may_lead_table(&lexer, &before);
-        if (is_there && is_name(lexer, &token, table))
-            return true;
+                : is_current && namesake.state != NAMESAKE_HIDES && may_lead_table(&lexer, &before);
+        if (is_name(lexer, &token, table)) {
+            struct token next = insert_lexer_peek(&lexer);
+            if (defines_subquery(lexer))
+                namesake = (struct namesake){.state = NAMESAKE_BEGUN};
+            else if (is_there && !token_is_char(&lexer, &next, '.')) /* else a column follows */
+                return true;
+        }
         qualifier = before;
         before = token;
     }

@@ -1,11 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """What a transaction does not delete, and that a DELETE borrows no right of chxad's account."""
 
+import re
+
 import pytest
 
 import days
 from days import held, old
-from deleting import PLAIN, client, eraser, month, mutations, reload  # noqa: F401
+from deleting import LAYOUT, PLAIN, client, eraser, month, mutations, reload  # noqa: F401
 from granted import ida  # noqa: F401
 from inbox_users import engine, node  # noqa: F401
 from sql_session import Session
@@ -138,3 +140,24 @@ def test_a_mutation_that_would_fail_is_never_queued(engine, client):
     assert record["state"] == "Prepared" and "code 395" in record["reason"] and b"private" not in record.body
     client.rollback(xid).ok()
     assert mutations(engine) == 0
+
+
+@pytest.mark.slow
+def test_the_advice_for_views_and_roll_ups_works(engine, node, eraser):
+    table, sums, view = month(engine), month(engine, "sums", PLAIN), engine.table("v")
+    engine.query(f"CREATE MATERIALIZED VIEW {view} ENGINE = {PLAIN} {LAYOUT} POPULATE AS SELECT * FROM {table}")
+    client = eraser.client(node)
+    xid = days.begin(client)
+    message = client.write(xid, f"DELETE FROM {view} WHERE day = 1").fails("TARGET_UNSUPPORTED").error["message"]
+    for name in table, re.search("`.*`", message)[0]:
+        client.write(xid, f"DELETE FROM {name} WHERE day = 1").ok()
+    refused(client, xid, f"INSERT INTO {sums} SELECT * FROM {table}", "INVALID_QUERY", "commit first")
+    client.commit(xid).ok()
+    assert held(engine, table) == held(engine, view) == old(2, 3)
+
+    xid = days.begin(client)
+    message = client.write(xid, f"TRUNCATE TABLE {table}").fails("TARGET_HAS_VIEWS").error["message"]
+    session = Session(node, user=eraser.name).begin()
+    session.run(f"TRUNCATE TABLE {table} {re.search('SETTINGS .*', message)[0]}")
+    session.run("COMMIT")
+    assert held(engine, table) == held(engine, view) == {}

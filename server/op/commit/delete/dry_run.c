@@ -66,8 +66,11 @@ int delete_explain(const struct txn *txn, const struct chxa_target *target,
     bool passes =
         answer->code != CHXA_E_CLICKHOUSE_REJECTED || commit_refusal_passes(answer->ch_code, text);
     int code = passes ? CHXA_E_CLICKHOUSE_UNAVAILABLE : answer->code;
-    if (answer->ch_code == 0 ||
-        (!passes && txn->record.state == CHXA_INITIALIZED && !txn->promised))
+    /* SQL clients get ClickHouse's own code only if its text comes first. */
+    if (!passes && txn->record.state == CHXA_INITIALIZED && !txn->promised)
+        return error_set(error, code, "%s; so chxad cannot delete from %s.%s", text,
+                         target->database, target->table);
+    if (answer->ch_code == 0)
         return error_set(error, code, "cannot delete from %s.%s: %s", target->database,
                          target->table, text);
     log_warn("ClickHouse refuses a DELETE", "xid=%s error=\"%.2000s\"", txn_xid(txn), text);

@@ -5,6 +5,7 @@
 #include "op/write/delete/write_delete.h"
 
 #include "base/mem.h"
+#include "op/txn/txn_writes.h"
 #include "record/record_branch.h"
 #include "record/record_delete.h"
 #include "record/record_overwrite.h"
@@ -101,6 +102,18 @@ static bool names(const struct coord_write *write, const char *text, size_t len,
     return is_named;
 }
 
+/* Returns the way out for an INSERT that reads the table from which `entry` removes rows. */
+static const char *advice_for(const struct coord_write *write, const struct chxa_write *entry)
+{
+    if (!target_equal(&entry->target, &write->write.target))
+        return "To read the new rows, commit first, or select from their source. To read the old "
+               "ones, send this INSERT first";
+    return entry->condition ? "If it is meant to see them, give the INSERT the setting chxa_delete "
+                              "in place of the DELETE"
+                            : "If it is meant to see them, give the INSERT the setting "
+                              "chxa_overwrite = 'all' in place of the TRUNCATE";
+}
+
 /* Refuses an INSERT whose query would see rows that an earlier statement has removed. */
 static int check_query(struct coord_write *write)
 {
@@ -113,14 +126,11 @@ static int check_query(struct coord_write *write)
             (names(write, write->query, head->target_begin, current, &entry->target) ||
              names(write, write->query + head->source_begin, head->data_begin - head->source_begin,
                    current, &entry->target)))
-            return error_set(&write->op.error, CHXA_E_INVALID_QUERY,
-                             "the query names %s.%s, where it would still see the rows that this "
-                             "transaction removes. If it is meant to see them, "
-                             "send it first, or give the INSERT the setting %s. If that is a "
-                             "column's name, put its table before it",
-                             entry->target.database, entry->target.table,
-                             entry->condition ? "chxa_delete in place of the DELETE"
-                                              : "chxa_overwrite = 'all' in place of the TRUNCATE");
+            return error_set(
+                &write->op.error, CHXA_E_INVALID_QUERY,
+                "the query names %s.%s, where it would still see the rows that this "
+                "transaction removes. %s. If that is a column's name, put its table before it",
+                entry->target.database, entry->target.table, advice_for(write, entry));
     }
     return 0;
 }
