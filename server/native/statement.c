@@ -141,8 +141,9 @@ static bool may_pass(struct native_statement *statement, struct error *error)
     const struct connection *connection = statement->connection;
     /* A driver may have reconnected between its BEGIN and this DELETE or TRUNCATE. */
     if (kind == INSERT_KIND_OTHER && insert_head_removes(sql.data, sql.len))
-        return sql_orphans_check(connection->port->node.coord, statement->caller->login,
-                                 statement->caller->address, connection->n_disowned, error) == 0;
+        return sql_orphans_check_removal(connection->port->node.coord, statement->caller->login,
+                                         statement->caller->address, connection->n_disowned,
+                                         error) == 0;
     if (kind == INSERT_KIND_OTHER)
         return true;
     if (kind == INSERT_KIND_UNREADABLE) {

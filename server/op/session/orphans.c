@@ -20,6 +20,15 @@ void orphan_set(struct coord_sessions *sessions, struct binding *binding, bool i
     binding->is_orphan = is_orphan;
 }
 
+/* True if the transaction, which may be NULL, has a DELETE or a TRUNCATE. */
+static bool removes_rows(const struct txn *txn)
+{
+    for (size_t i = 0; txn && i < txn->record.n_writes; i++)
+        if (txn->record.writes[i].condition || txn->record.writes[i].truncates)
+            return true;
+    return false;
+}
+
 void sql_session_lose(struct coord *coord, const struct access_caller *caller,
                       const char *session_id)
 {
@@ -27,8 +36,10 @@ void sql_session_lose(struct coord *coord, const struct access_caller *caller,
     sql_turn_open(&turn, coord, caller, session_id);
     /* After its COMMIT, the client believes in no transaction. */
     if (turn.binding && sql_state_is_bound(turn.binding->state) &&
-        turn.binding->state != SQL_ENDING)
+        turn.binding->state != SQL_ENDING) {
+        turn.binding->was_removing = removes_rows(binding_txn(coord, turn.binding));
         orphan_set(coord->sessions, turn.binding, true);
+    }
     sql_turn_leave(&turn);
 }
 
@@ -60,12 +71,14 @@ static char *orphan_id(const struct binding *binding)
     return binding->xid ? mem_strdup(binding->xid) : mem_printf("refused:%.16s", binding->key);
 }
 
-int sql_orphans_check(const struct coord *coord, const char *login, const char *address,
-                      uint64_t n_disowned, struct error *error)
+/* Refuses a statement that may belong to an orphan's transaction. */
+static int check(const struct coord *coord, const char *login, const char *address,
+                 uint64_t n_disowned, bool is_removal, struct error *error)
 {
     const struct binding *binding;
     LIST_FOREACH (binding, &coord->sessions->orphans, orphan_link)
-        if (binding->orphan_number > n_disowned && is_of(binding, login, address))
+        if (binding->orphan_number > n_disowned && is_of(binding, login, address) &&
+            (!is_removal || binding->was_removing))
             break;
     if (binding == NULL)
         return 0;
@@ -78,6 +91,18 @@ int sql_orphans_check(const struct coord *coord, const char *login, const char *
               login, address, id, coord->config->node);
     free(id);
     return error->code;
+}
+
+int sql_orphans_check(const struct coord *coord, const char *login, const char *address,
+                      uint64_t n_disowned, struct error *error)
+{
+    return check(coord, login, address, n_disowned, false, error);
+}
+
+int sql_orphans_check_removal(const struct coord *coord, const char *login, const char *address,
+                              uint64_t n_disowned, struct error *error)
+{
+    return check(coord, login, address, n_disowned, true, error);
 }
 
 uint64_t sql_orphans_count(const struct coord *coord)

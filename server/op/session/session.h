@@ -110,6 +110,10 @@ void sql_session_close(struct coord *coord, const struct access_caller *caller,
                        const char *session_id);
 /* Returns how many orphans there have been since the start. */
 uint64_t sql_orphans_count(const struct coord *coord);
+/* Checks that a DELETE or TRUNCATE may run without a transaction, like sql_orphans_check. Only an orphan
+ * that had one counts, so that a job which deletes before its BEGIN can run again after a crash. */
+int sql_orphans_check_removal(const struct coord *coord, const char *login, const char *address,
+                              uint64_t n_disowned, struct error *error);
 /* Checks that an implicit INSERT may run. WRONG_STATE: the caller may be the client of an orphan
  * after the first n_disowned. */
 int sql_orphans_check(const struct coord *coord, const char *login, const char *address,

@@ -30,9 +30,10 @@ struct binding {
     bool is_untold; /* a running node may not know of that BEGIN */
     /* As its last BEGIN has told, or its marker; each may be NULL */
     char *user, *session_id;
-    char *address;  /* only of a native connection */
-    bool has_place; /* within the limits. Without one it is SQL_REFUSED, and has no marker */
-    bool is_orphan; /* its connection is lost, and its client may go on without knowing */
+    char *address;     /* only of a native connection */
+    bool has_place;    /* within the limits. Without one it is SQL_REFUSED, and has no marker */
+    bool is_orphan;    /* its connection is lost, and its client may go on without knowing */
+    bool was_removing; /* at that loss, its transaction had a DELETE or a TRUNCATE */
     uint64_t orphan_number; /* from 1, in the order of their loss */
     LIST_ENTRY(binding) orphan_link;
     size_t n_turns;

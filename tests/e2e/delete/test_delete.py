@@ -87,6 +87,18 @@ def test_a_driver_that_has_reconnected_deletes_nothing(engine, start_native):
 
 
 @pytest.mark.slow
+def test_a_job_that_deletes_before_its_begin_can_run_again(engine, start_native):
+    table, node = month(engine), start_native(implicit_transactions="true")
+    native = driver(port_of(node), engine, user="admin")
+    native.execute("BEGIN TRANSACTION 'lost'", settings={"chxa_txn_required": 1})
+    native.execute("INSERT INTO t VALUES", [(1, 1, 1)])
+    native.disconnect()
+    until(lambda: Client(node.url).get("lost")["state"] == "Aborted")
+    native.execute("TRUNCATE TABLE t")
+    assert held(engine, table) == {}
+
+
+@pytest.mark.slow
 def test_an_implicit_insert_is_never_taken_for_a_repeat(engine, eraser, node):
     table = month(engine)
     options = {"user": eraser.name, "query": days.insert(table), "chxa_delete": "day = {d:UInt8}", "param_d": 1}
