@@ -12,7 +12,7 @@ import io
 import secrets
 import tempfile
 import uuid
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import IO, TYPE_CHECKING, Any
 
 from . import errors
@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from clickhouse_connect.driver.httpclient import HttpClient
 
 Block = str | bytes | bytearray | memoryview | IO[bytes] | Iterable[bytes]
+Parameters = Mapping[str, object] | Sequence[object] | None
 _CHUNK_BYTES = 1 << 20
 
 
@@ -91,11 +92,28 @@ def selected(table: str, column_names: Sequence[str] | None, select: str) -> Row
     return Rows(table, column_names, None, lambda: iter((text,)), is_long=True)
 
 
-def deleting(table: str, condition: str) -> Rows:
+def deleting(table: str, condition: str | bytes) -> Rows:
     """An INSERT without rows that deletes. A DELETE would run at once, although its request names a transaction."""
-    literal = condition.replace("\\", "\\\\").replace("'", "\\'")
-    text = f"INSERT INTO {table} SETTINGS chxa_delete = '{literal}' FORMAT TabSeparated\n".encode()
+    encoded = condition.encode() if isinstance(condition, str) else condition
+    literal = encoded.replace(b"\\", b"\\\\").replace(b"'", b"\\'")
+    text = b"INSERT INTO %b SETTINGS chxa_delete = '%b' FORMAT TabSeparated\n" % (table.encode(), literal)
     return Rows(table, None, None, lambda: iter((text,)), is_long=True)
+
+
+def bind(client: HttpClient | None, sql: str, parameters: Parameters) -> tuple[str | bytes, dict[str, str]]:
+    """Binds parameters as client.command does. Returns the text, and the values for the URL.
+
+    Without a client, the server's time zone is unknown, so only plain values for {name:Type} are taken.
+    """
+    if not parameters:
+        return sql, {}
+    if client is not None:
+        from clickhouse_connect.driver.binding import bind_query
+
+        return bind_query(sql, dict(parameters) if isinstance(parameters, Mapping) else parameters, client.server_tz)
+    if not isinstance(parameters, Mapping):
+        raise errors.Misuse("parameters for %s need a clickhouse-connect client; with a URL, use {name:Type}")
+    return sql, {f"param_{name}": parameter(name, value) for name, value in parameters.items()}
 
 
 def parameter(name: str, value: object) -> str:

@@ -2,12 +2,14 @@
 """client/python: txn.delete, also in replays, workers and sinks."""
 
 import asyncio
+import datetime
+import zoneinfo
 
 import pytest
 
 from granted import ida  # noqa: F401
 from inbox_users import engine  # noqa: F401
-from python_package import chxa, connect, engine_name, store_name  # noqa: F401
+from python_package import chxa, connect, engine_name, library, store_name  # noqa: F401
 from reloading import OLD, cents  # noqa: F401
 
 errors = chxa.errors
@@ -83,3 +85,45 @@ def test_other_ways(engine, ida, node, client, cents):
 
     asyncio.run(delete())
     assert cents() == [10]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("server_zone", ["UTC", "America/New_York"])
+def test_parameters_are_bound_as_in_a_direct_delete(engine, ida, client, cents, server_zone):
+    client.server_tz = zoneinfo.ZoneInfo(server_zone)  # as the client of such a server has it
+    ida.grant("ALTER UPDATE ON db*.*")
+    stamp, noon = library("pandas").Timestamp, datetime.datetime(2026, 12, 25, 12)
+    tokyo = noon.replace(tzinfo=zoneinfo.ZoneInfo("Asia/Tokyo"))
+    cases = [
+        *(("at = {d:DateTime}", {"d": moment}) for moment in (noon, tokyo, stamp(noon), stamp(tokyo))),
+        ("at = {d:DateTime('Europe/Berlin')}", {"d": tokyo}),
+        ("at < {d:DateTime64(6)}", {"d": tokyo.replace(microsecond=5)}),
+        ("toDate(at) IN {d:Array(Date)}", {"d": [noon.date(), datetime.date(2026, 12, 26)]}),
+        ("s IN {s:Array(String)}", {"s": ["it's\\1"]}),
+        ("at = %(d)s AND s LIKE 'it%%'", {"d": tokyo}),
+        ("toDate(at) = %s OR s IN %s", (noon.date(), ("it's\\1", "') OR ('1"))),
+        ("s LIKE '%1'", None),
+    ]
+    rows = [[int(tokyo.timestamp()) + 3600 * (n - 36), f"it's\\{n}"] for n in range(72)]
+    for number, (condition, parameters) in enumerate(cases):
+        direct, staged = (
+            engine.make(f"{name}{number}", "at DateTime, s String", "ENGINE = MergeTree ORDER BY at") for name in "ds"
+        )
+        for table in (direct, staged):
+            client.insert(table, rows)
+        client.command(f"DELETE FROM {direct} WHERE {condition}", parameters)
+        with chxa.transaction(client, f"bound-{number}") as txn:
+            txn.delete(staged, condition, parameters)
+        expected = ida.rows(f"SELECT * FROM {direct} ORDER BY at")
+        assert 0 < len(expected) < len(rows), condition
+        assert ida.rows(f"SELECT * FROM {staged} ORDER BY at") == expected, condition
+
+
+@pytest.mark.slow
+def test_parameters_without_a_client(engine, ida, node, cents):
+    with chxa.transaction(chxa.Node(node.url, user=ida.name), "url") as txn:
+        for wrong in (("cents = %s", (1,)), ("day < {d:DateTime}", {"d": datetime.datetime(2027, 1, 1)})):
+            with pytest.raises(errors.Misuse):
+                txn.delete(engine.table("orders"), *wrong)
+        txn.delete(engine.table("orders"), "cents = {n:UInt8}", {"n": 4})
+    assert cents() == [1, 2, 3]
