@@ -111,8 +111,9 @@ static void roll_back(struct load *load)
                              load_interrupted ? "chxa load was interrupted" : "chxa load failed", 0,
                              &error);
     progress_end(&load->progress);
-    /* The same command may bring the rows later. */
-    if (code == CHXA_OK && load->is_short && chxa_forget(load->tool->client, load->xid, &error))
+    /* A later run may bring the missing rows or options. */
+    if (code == CHXA_OK && load->must_start_over &&
+        chxa_forget(load->tool->client, load->xid, &error))
         tool_complain("%s; before you use this id again, free it: chxa forget %s%s", error.message,
                       chxa_dashes(load->xid), load->xid);
     if (code == CHXA_OK)
@@ -140,6 +141,8 @@ static int stage(struct load *load)
     int rc = send_writes(load);
     if (rc == TOOL_OK)
         rc = load_overwrite_show(load);
+    if (rc == TOOL_OK)
+        rc = load_condition_check_views(load);
     if (rc == TOOL_OK && load_interrupted)
         rc = TOOL_INTERRUPTED;
     if (rc != TOOL_OK)
@@ -256,7 +259,7 @@ static void end_failed(struct load *load, int rc)
     if (load->is_over_limit)
         tool_complain("these files make more parts than one transaction may have. Load them in "
                       "several transactions, or as fewer files, or raise that limit of chxad");
-    if (rc == TOOL_INTERRUPTED || load->is_short || load->tool->options->txn == NULL)
+    if (rc == TOOL_INTERRUPTED || load->must_start_over || load->tool->options->txn == NULL)
         roll_back(load);
     else if ((rc == TOOL_REFUSED || ask_urls(load->tool).n > 1) && is_rolled_back(load))
         tool_complain("%s was rolled back: load the files again, under another id", load->xid);

@@ -10,7 +10,7 @@
  *   load_write.c    sends the files, each through load_input.h
  *   load_select.c   sends an INSERT … SELECT, which needs none
  *   load_overwrite.c  --overwrite
- *   load_condition.c  --delete
+ *   load_condition.c  --delete, --delete-from
  *   load_count.c    --min-rows
  *   load_report.c   errors and notes
  *   load_preview.c  --dry-run
@@ -40,7 +40,7 @@ struct load {
     json_t *notes;          /* lines to print when all files are staged; NULL: none */
     json_t *headers;        /* for load_siblings.h */
     bool is_over_limit;     /* of parts: the same files would fail again */
-    bool is_short;          /* of --min-rows */
+    bool must_start_over;   /* the tool has refused it: roll it back, and free its id */
     bool is_left;           /* its node has rolled it back, and another one may take the files */
     /* totals */
     uint64_t rows, bytes, parts, body_bytes;
@@ -100,11 +100,13 @@ const char *load_overwrite_check(const struct tool_options *options, const struc
 int load_overwrite_write(struct load *load);
 int load_overwrite_show(struct load *load);
 
-/* The same for --delete. */
+/* The same for --delete. The ids for --delete-from add ":1", ":2" and so on. */
 #define LOAD_DELETE_ID "delete:table:where"
 const char *load_condition_check(const struct tool_options *options, const struct load_plan *plan);
 int load_condition_write(struct load *load);
-/* Returns NULL, or says that only one of this run and the record's has --delete. */
+/* Refuses a staged load if a view fills a table that no option covers. */
+int load_condition_check_views(struct load *load);
+/* Returns NULL, or says which DELETEs only one of this run and the record's has. */
 const char *load_condition_differs(const struct load *load, const json_t *record);
 
 /* "standard input", or the path. */

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * chxa load --delete: the write with the DELETE.
+ * chxa load --delete and --delete-from: the writes with the DELETEs, and the check of views' tables.
  *
- * It comes first, and has a fixed write id. So a resumed load is compared with it, and the replay of a
- * committed load deletes nothing. A node before 0.5.0 refuses it, because it is no INSERT.
+ * These writes come first, and have fixed ids. So a resumed load is compared with them, and the replay
+ * of a committed load deletes nothing. A node before 0.5.0 refuses them, because they are no INSERTs.
  */
 #include "client/tool/ask.h"
 #include "load.h"
@@ -13,15 +13,19 @@ const char *load_condition_check(const struct tool_options *options, const struc
 {
     const char *condition = options->delete_where;
     if (condition == NULL)
-        return NULL;
+        return options->delete_from.n ? "load: --delete-from needs --delete" : NULL;
     if (condition[strspn(condition, " \t\r\n")] == '\0')
         return "load: --delete is empty: give a condition, as after WHERE";
     if (options->overwrite)
         return "load: give either --delete or --overwrite";
     if (load_query_target(plan->files[0].query) == NULL)
         return "load: --delete needs --table, or a query that begins with INSERT INTO and a "
-               "table's "
-               "name";
+               "table's name";
+    for (size_t i = 0; i < options->delete_from.n; i++) {
+        const char *table, *own;
+        if (!load_query_split_where(options->delete_from.items[i], &table, &own))
+            return "load: --delete-from takes DB.TABLE, or 'DB.TABLE WHERE condition'";
+    }
     return NULL;
 }
 
@@ -39,31 +43,113 @@ static int choose_settings(struct load *load, struct chxa_error *error)
     return chxa_txn_set_settings(load->txn, chosen.items, chosen.n, error);
 }
 
-int load_condition_write(struct load *load)
+/* Sends one DELETE. `option` names it in an error. */
+static int send_delete(struct load *load, const char *table, const char *condition,
+                       const char *write_id, const char *option)
 {
-    const char *condition = load->tool->options->delete_where;
     struct chxa_error error;
-    if (condition == NULL)
-        return TOOL_OK;
-    const char *statement = tool_printf("DELETE FROM %s WHERE %s",
-                                        load_query_target(load->plan.files[0].query), condition);
+    const char *statement = tool_printf("DELETE FROM %s WHERE %s", table, condition);
     int code = choose_settings(load, &error);
     if (code == CHXA_OK)
-        code = chxa_write(load->txn, statement, NULL, 0, LOAD_DELETE_ID, false, NULL, &error);
+        code = chxa_write(load->txn, statement, NULL, 0, write_id, false, NULL, &error);
     if (code == CHXA_ERR_WRITE_ID_REUSED)
         return load_resume_refuse(
-            load, tool_printf("%s was begun with another table or --delete", load->xid));
-    return code == CHXA_OK ? TOOL_OK : ask_failed(load->tool, "--delete", &error);
+            load,
+            tool_printf("%s was begun with another table, --delete or --delete-from", load->xid));
+    return code == CHXA_OK ? TOOL_OK : ask_failed(load->tool, option, &error);
+}
+
+int load_condition_write(struct load *load)
+{
+    const struct tool_options *options = load->tool->options;
+    if (options->delete_where == NULL)
+        return TOOL_OK;
+    /* The load's own table comes last, because no subquery may read a table after its DELETE. */
+    for (size_t i = 0; i < options->delete_from.n; i++) {
+        const char *table = "", *own = NULL;
+        load_query_split_where(options->delete_from.items[i], &table, &own);
+        int rc = send_delete(load, load_table_in_sql(table), own ? own : options->delete_where,
+                             tool_printf(LOAD_DELETE_ID ":%zu", i + 1),
+                             tool_printf("--delete-from %s", table));
+        if (rc != TOOL_OK)
+            return rc;
+    }
+    return send_delete(load, load_query_target(load->plan.files[0].query), options->delete_where,
+                       LOAD_DELETE_ID, "--delete");
 }
 
 const char *load_condition_differs(const struct load *load, const json_t *record)
 {
+    const struct tool_options *options = load->tool->options;
+    const json_t *write = NULL;
+    size_t i = 0, n_others = 0;
+    bool has_last = false;
+    json_array_foreach (json_object_get(record, "writes"), i, write) {
+        const char *id = member_text(write, "write_id");
+        has_last = has_last || strcmp(id, LOAD_DELETE_ID) == 0;
+        n_others += chxa_has_prefix(id, LOAD_DELETE_ID ":");
+    }
+    bool deletes = has_last || n_others > 0;
+    if (deletes != (options->delete_where != NULL))
+        return deletes ? "was begun with --delete" : "was begun without --delete";
+    if (n_others > options->delete_from.n || (has_last && n_others < options->delete_from.n))
+        return "was begun with other --delete-from options";
+    return NULL;
+}
+
+/* Returns a write's table in the form that --delete-from takes. */
+static const char *table_of(const json_t *write)
+{
+    const char *database = member_text(write, "database"), *table = member_text(write, "table");
+    const char *name = tool_printf("%s.%s", database, table);
+    if (strchr(database, '.') == NULL && strpbrk(name, " \t\r\n`\"") == NULL)
+        return name;
+    return tool_printf("%s.%s", load_quote(database, strlen(database), '`'),
+                       load_quote(table, strlen(table), '`'));
+}
+
+/* Returns {table: view} for the tables that views fill, and that have no DELETE. */
+static json_t *find_appended(const json_t *writes)
+{
+    json_t *tables = tool_keep_json(json_object());
     const json_t *write = NULL;
     size_t i = 0;
-    bool deletes = false;
-    json_array_foreach (json_object_get(record, "writes"), i, write)
-        deletes = deletes || strcmp(member_text(write, "write_id"), LOAD_DELETE_ID) == 0;
-    if (deletes == (load->tool->options->delete_where != NULL))
-        return NULL;
-    return deletes ? "was begun with --delete" : "was begun without --delete";
+    json_array_foreach (writes, i, write)
+        if (*member_text(write, "view"))
+            json_object_set(tables, table_of(write), json_object_get(write, "view"));
+    json_array_foreach (writes, i, write)
+        if (member_true(write, "deletes"))
+            json_object_del(tables, table_of(write));
+    return tables;
+}
+
+int load_condition_check_views(struct load *load)
+{
+    struct tool *tool = load->tool;
+    struct chxa_error error;
+    json_t *record = NULL, *view = NULL;
+    if (tool->options->delete_where == NULL || tool->options->views_apply)
+        return TOOL_OK;
+    if (ask(tool, load->owner_url, "GET", ask_txn_path(load->xid, ""), NULL, &record, &error) !=
+        TOOL_OK)
+        return ask_failed(tool, load->xid, &error);
+    json_t *tables = find_appended(json_object_get(record, "writes"));
+    if (json_object_size(tables) == 0)
+        return TOOL_OK;
+    const char *table = NULL, *names = "";
+    json_object_foreach (tables, table, view)
+        names = tool_printf("%s%s%s (view %s)", names, *names ? ", " : "", table,
+                            json_string_value(view));
+    const char *why = tool_printf(
+        "--delete would leave the old rows in the tables of materialized views: %s", names);
+    error = (struct chxa_error){.code = CHXA_ERR_TARGET_HAS_VIEWS};
+    snprintf(error.message, sizeof error.message, "%s", why);
+    if (tool->document)
+        json_object_set_new(tool->document, "error", ask_error_json(&error));
+    tool_complain("%s", why);
+    tool_complain(
+        "for each table, give --delete-from DB.TABLE, or --delete-from 'DB.TABLE WHERE condition'. "
+        "Or give --views-apply to only add rows there, or --views-skip to bypass all views");
+    load->must_start_over = true;
+    return TOOL_FAILED;
 }

@@ -13,7 +13,7 @@ static const char *loss_of(const struct tool_options *options)
 {
     const char *partitions = options->overwrite;
     if (options->delete_where)
-        return "only deletes";
+        return "only deletes (in the tables of views, only with --delete-from)";
     if (partitions == NULL || strcmp(partitions, "written") == 0)
         return NULL;
     if (strcmp(partitions, "all") == 0)
@@ -36,9 +36,9 @@ int load_count_check(struct load *load)
     if (chxa_has_prefix(load->state, "Commit")) /* an earlier run has decided */
         return TOOL_OK;
     warn_if_emptying(load);
-    load->is_short = load->rows_read < least;
-    if (!load->is_short)
+    if (load->rows_read >= least)
         return TOOL_OK;
+    load->must_start_over = true;
     struct chxa_error error = {.code = CHXA_ERR_CLICKHOUSE_REJECTED}; /* as for all bad input */
     snprintf(error.message, sizeof error.message, "the load has %s row%s, but --min-rows is %s",
              text_count(load->rows_read), load->rows_read == 1 ? "" : "s", text_count(least));

@@ -86,17 +86,16 @@ static bool is_word(const char *text)
     return true;
 }
 
-/* A name with quotes, such as `a.b`.c, is used unchanged: the user has already quoted it. */
-static char *statement(const char *table, const char *format)
+const char *load_table_in_sql(const char *table)
 {
     size_t database = strcspn(table, ".");
     if (strpbrk(table, "`\""))
-        return tool_printf("INSERT INTO %s FORMAT %s", table, format);
+        return table;
     if (table[database] == '\0')
-        return tool_printf("INSERT INTO %s FORMAT %s", load_quote(table, database, '`'), format);
+        return load_quote(table, database, '`');
     const char *name = table + database + 1;
-    return tool_printf("INSERT INTO %s.%s FORMAT %s", load_quote(table, database, '`'),
-                       load_quote(name, strlen(name), '`'), format);
+    return tool_printf("%s.%s", load_quote(table, database, '`'),
+                       load_quote(name, strlen(name), '`'));
 }
 
 /* ---- the plan ---- */
@@ -127,7 +126,8 @@ static const char *plan_file(const struct tool_options *options, struct load_pla
     else if (!is_word(format))
         return tool_printf("load: '%.150s' is not the name of a format", format);
     else
-        file->query = statement(options->table, format);
+        file->query =
+            tool_printf("INSERT INTO %s FORMAT %s", load_table_in_sql(options->table), format);
     if (!options->as_is && load_query_parse(file->query, &plan->query))
         file->format = load_format_named(plan->query.format, options->format || options->query);
     if (options->no_header)

@@ -37,6 +37,9 @@ char *load_write_id(const char *path);
 /* The id that revision 8f42924 gave a file: "<its number, from 1>.<its name>". */
 char *load_numbered_id(const char *path, size_t number);
 
+/* Quotes the [DB.]TABLE of an option. A name with quotes, such as `a.b`.c, stays unchanged. */
+const char *load_table_in_sql(const char *table);
+
 /* True if the file's rows can follow those of other files in one write. */
 static inline bool load_file_may_share(const struct load_file *file)
 {

@@ -137,6 +137,26 @@ const char *load_query_target(const char *text)
     return *text == '(' || strspn(text, WORD) ? query.target : NULL;
 }
 
+bool load_query_split_where(const char *text, const char **ret_table, const char **ret_condition)
+{
+    skip_space(&text);
+    const char *begin = text;
+    while (*text && strchr(" \t\r\n", *text) == NULL) {
+        if (strchr("`\"", *text) == NULL)
+            text++;
+        else if (take_token(&text, "", "`\"") == NULL)
+            return false;
+    }
+    const char *table = tool_printf("%.*s", (int)(text - begin), begin);
+    bool has_where = take_keyword(&text, "WHERE");
+    skip_space(&text);
+    if (*table == '\0' || has_where != (*text != '\0'))
+        return false;
+    *ret_table = table;
+    *ret_condition = has_where ? text : NULL;
+    return true;
+}
+
 static void add_quoted(struct load_bytes *out, const char *text, size_t len, char quote)
 {
     load_bytes_put(out, quote);

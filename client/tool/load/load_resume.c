@@ -112,7 +112,7 @@ static const json_t *find_writes(struct load *load, const json_t *record)
     json_array_foreach (json_object_get(record, "writes"), i, write)
         if (*member_text(write, "view") == '\0' && /* not written by a materialized view */
             strcmp(member_text(write, "write_id"), LOAD_OVERWRITE_ID) != 0 &&
-            strcmp(member_text(write, "write_id"), LOAD_DELETE_ID) != 0)
+            !chxa_has_prefix(member_text(write, "write_id"), LOAD_DELETE_ID))
             json_object_set(writes, member_text(write, "write_id"), write);
     if (load->tool->options->write_id == NULL)
         choose_ids(&load->plan, writes);

@@ -1,11 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
-"""chxa load --delete: resumed loads, replays and refusals."""
+"""chxa load --delete: resumed loads, replays, views and refusals."""
+
+import re
+import subprocess
 
 import pytest
 
+import servers
 from granted import ida  # noqa: F401
 from inbox_users import engine  # noqa: F401
-from reloading import BAD, OLD, cents  # noqa: F401
+from reloading import BAD, COLUMNS, OLD, cents, examples  # noqa: F401
 from tool import Tool
 
 DAY = ("--delete", "tenant = 7 AND day = '2026-12-25'")
@@ -62,3 +66,69 @@ def test_with_a_select(engine, ida, node, cents):
     for _ in range(2):
         Tool(node.url)("load", "--query", query, *DAY, "--txn", "select", CHXA_USER=ida.name)
         assert cents() == [1, 2, 10]
+
+
+def add_view(engine, name, day="day", source="orders"):
+    """Makes a table of daily sums, and its view. Returns a function that reads the total."""
+    kind = f"ENGINE = SummingMergeTree ORDER BY (tenant, {day})"
+    table = engine.make(name, f"tenant UInt8, {day} Date, cents Int64", kind)
+    select = f"SELECT tenant, day AS {day}, cents FROM {engine.table(source)}"
+    engine.query(f"CREATE MATERIALIZED VIEW {engine.table(name + '_mv')} TO {table} AS {select}")
+    return lambda: int(engine.rows(f"SELECT sum(cents) FROM {table}")[0][0])
+
+
+@pytest.mark.slow
+def test_each_table_of_a_view_needs_an_option(engine, ida, node, load, cents, tmp_path):
+    daily, sales = add_view(engine, "daily"), add_view(engine, "sales", "sold_on", source="daily")
+    db = engine.database
+    one = ("--delete-from", f"{db}.daily")
+    refusal = load([10], *DAY, "--txn", "day", exit=1).err
+    for words in (f"{db}.daily (", f"{db}.sales (", "--delete-from", "--views-apply", "--views-skip"):
+        assert words in refusal
+    refusal = load([10], *DAY, *one, "--txn", "day", "--prepare-only", exit=1).err
+    assert f"{db}.sales (" in refusal and f"{db}.daily (" not in refusal
+    assert "TARGET_HAS_VIEWS" in load([10], *DAY, "--json", exit=1).out
+    assert f"--delete-from {db}.sales" in load([10], *DAY, "--delete-from", f"{db}.sales", exit=1).err
+    assert (cents(), daily(), sales()) == (OLD, 0, 0)
+
+    (tmp_path / "day.csv").write_text("7,2026-12-25,10\n")
+    environment = {**Tool(node.url).environment, "CHXA_USER": ida.name, "PATH": f"{servers.BUILD}:/usr/bin:/bin"}
+    for _ in range(2):
+        subprocess.run(["sh", "-c", examples(engine, "A script")[1]], cwd=tmp_path, env=environment, check=True)
+        assert (cents(), daily(), sales()) == ([1, 2, 10], 10, 10)
+    load([20], *DAY, *one, "--views-apply", "--txn", "day")
+    assert (cents(), daily(), sales()) == ([1, 2, 20], 20, 30)
+    load([40], *DAY, "--views-skip")
+    assert (cents(), daily(), sales()) == ([1, 2, 40], 20, 30)
+    assert "only with --delete-from" in load([], *DAY, *one).err  # no view fills a table
+    assert (cents(), daily(), sales()) == ([1, 2], 0, 30)
+
+
+@pytest.mark.slow
+def test_delete_from_in_a_resumed_load(engine, load, cents):
+    daily, table = add_view(engine, "daily"), f"`{engine.database}`.`daily`"
+    one = ("--delete-from", table)
+    load([10], *one, exit=2)
+    for wrong in ("", f"{table} WHERE ", f"{table} day = 1", "`open"):
+        load([10], *DAY, "--delete-from", wrong, exit=2)
+    for amounts, status in (([10, BAD], 1), ([10], 0)):
+        load(amounts, *DAY, *one, "--txn", "first", exit=status)
+        for other in ((), one * 2, ("--delete-from", f"{table} where 1")):
+            assert "was begun with" in load([10], *DAY, *other, "--txn", "first", exit=5).err
+    load([20], "--delete", f"tenant = 7 AND day = (SELECT max(day) FROM {engine.table('orders')})", *one)
+    assert "nothing was loaded again" in load([10], *DAY, *one, "--txn", "first").out
+    assert (cents(), daily()) == ([1, 2, 20], 20)
+
+
+@pytest.mark.slow
+def test_an_inner_table_behind_a_null_table(engine, load, cents):
+    relay, view = engine.make("relay", COLUMNS, "ENGINE = Null"), engine.table("kept")
+    orders = engine.table("orders")
+    engine.query(f"CREATE MATERIALIZED VIEW {engine.table('relay_mv')} TO {relay} AS SELECT * FROM {orders}")
+    engine.query(f"CREATE MATERIALIZED VIEW {view} ENGINE = MergeTree ORDER BY day AS SELECT * FROM {relay}")
+    (inner,) = re.findall(r"(\S+) \(view ", load([10], *DAY, exit=1).err)
+    assert ".inner" in inner
+    load([10], *DAY, "--delete-from", view, exit=1)
+    for _ in range(2):
+        load([10], *DAY, "--delete-from", inner)
+        assert (cents(), engine.count(view)) == ([1, 2, 10], 1)
