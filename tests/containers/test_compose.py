@@ -46,9 +46,16 @@ def restart_and_kill(host, ledger, compose, services):
 def test_the_first_example(host, compose):
     if compose != "podman-compose":
         host.environment["COMPOSE"] = compose
-    said = shell(host, quickstart(host) + manual.readme_transaction() + manual.commands("One server")[1])
+    export = quickstart(host)
+    said = shell(host, export + manual.readme_transaction() + manual.commands("One server")[1])
     assert said.startswith("0\n100000\n") and said.endswith("\n100001\n")
     assert re.search(r"late-order +Prepared", said)
+    load = manual.commands("One server")[2]
+    shell(host, f"printf '100001,1\\n100002,2\\n' > orders.csv; {load}")
+    assert host.attempt("bash", "-c", f"echo 1,x > orders.csv; {load}", cwd=host.checkout).returncode != 0
+    reload = "sql BEGIN; sql 'DELETE FROM orders WHERE id IN (SELECT number FROM numbers(9))'; sql COMMIT\n"
+    define = export + manual.readme_transaction().splitlines(keepends=True)[0]
+    assert shell(host, f"{define}{reload}sql 'SELECT count() FROM orders'") == "99994\n"
     host.run("podman", "healthcheck", "run", container(host, "chxad"))
     host.run("podman", "exec", container(host, "chxad"), "chxa", "doctor", "--self-test")
     shell(host, f"{QUICKSTART} down -v")
