@@ -331,7 +331,9 @@ static void caps_read(const json_t *rows, struct ch_caps *caps)
     caps->has_drop_sync =
         has_row(rows, "setting", "database_atomic_wait_for_drop_and_detach_synchronously");
     caps->has_parallel_quorum = has_row(rows, "setting", "insert_quorum_parallel");
-    caps->has_lazy_tables = has_row(rows, "column databases", "engine_full");
+    caps->has_lazy_tables =
+        has_row(rows, "column databases", "engine_full") && caps->version &&
+        ch_version_compare(caps->version, "25.9") >= 0; /* 25.8 has no such setting */
     caps->converts_native = has_row(rows, "setting", "input_format_native_allow_types_conversion");
     caps->reads_names = has_row(rows, "setting", "input_format_with_names_use_header");
     caps->has_disk_setting = has_row(rows, "merge_tree", "disk");

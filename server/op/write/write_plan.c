@@ -147,7 +147,8 @@ static void target_loaded(void *arg, int code, struct error *error, struct ch_ta
 }
 
 /* Loads the table, with the signs that the write depends on. A rename that this replica has yet to
- * apply changes no row here, and only a write that may go to another node heeds a read-only replica. */
+ * apply changes no row here, and only a write that may go to another node heeds a read-only replica.
+ * But that sign also shows a table that is unlisted because its database loads lazily. */
 static void load_target(struct coord_write *write)
 {
     struct coord *coord = write->op.coord;
@@ -155,7 +156,7 @@ static void load_target(struct coord_write *write)
     const struct ch_table_wanted wanted = {named->database, named->table, NULL, write};
     struct table_request request = {.ask = TABLE_VIEWS, .fresh = table_cache_now(coord->tables)};
     request.fresh.since[SIGN_RENAMES] = 0;
-    if (!write->op.txn->fails_over && write->share.hop == 0)
+    if (!write->op.txn->fails_over && write->share.hop == 0 && !coord->caps.has_lazy_tables)
         request.fresh.since[SIGN_REPLICA] = 0;
     table_cache_request(coord->tables, &coord->caps, &request, &wanted, 1, target_loaded);
 }
