@@ -78,6 +78,7 @@ def test_every_command(cluster):
     tool("rollback", "open")
     tool("forget", "open", "--yes")
     assert tool.json("sinks")["sinks"][0]["in_doubt"] == 1
+    assert "t_local" in tool("audit", "job:1", "--user", "admin").out
     tool("recover", "job", "--commit", "job:1", "--force")
     tool("retire", "job", "--force")
 
