@@ -297,7 +297,7 @@ def test_the_old_syntax_is_refused(engine, client):
 @pytest.mark.slow
 @pytest.mark.usefixtures("only_26")
 def test_the_recipe_of_the_manual_for_all_tables_at_once(engine, node):
-    script = (ROOT / "deploy" / "docs" / "visibility.md").read_text().split("```sql")[1].split("```")[0]
+    script = (ROOT / "deploy" / "docs" / "visibility.md").read_text().split("```sql")[2].split("```")[0]
     *statements, publishing, listing, reading, _ = (statement.strip() for statement in script.split(";"))
     for statement in statements[:3]:
         engine.query(statement.replace("TABLE ", f"TABLE {engine.database}."))
