@@ -61,7 +61,7 @@ def test_the_prepared_rows_outlive_a_kill(engine, prepared):
 @pytest.mark.own_account
 def test_the_recipe_for_a_lost_store(engine, prepared, home):
     node, _ = prepared
-    confirm, look, restore, list_open, commit = blocks("lost-store.md", "sh")
+    confirm, look, restore, list_open, commit, _ = blocks("lost-store.md", "sh")
     node.stop()
     node.store = f"sqlite:{home}/empty.db"
     node.spawn()
@@ -91,8 +91,9 @@ def test_the_recipe_with_a_backup_from_before_the_commit(engine, prepared, home)
     (home / "backup").replace(store)
     node.start()
     until(lambda: "hazard" in output(node, "chxa show pay-1"))
-    assert shell(node, "chxa commit pay-1 --yes").returncode != 0
-    output(node, "chxa resolve pay-1 --discard --reason counted --force")
+    blocked, discard = blocks("lost-store.md", "sh")[-1].splitlines()
+    assert shell(node, f"{blocked} --yes").returncode != 0
+    output(node, f"{discard} --force")
     assert Client(node.url).get("pay-1")["state"] == "Committed"
     assert engine.count("payments") == 2
 
