@@ -7,9 +7,9 @@ info:
   title: chxa
   version: "1"
   description: >-
-    Transactions with two-phase commit for stock ClickHouse. Every change is idempotent: the same request again gives
-    the same outcome, and says so with `"replay": true`. If an answer is lost, nothing is known about the outcome: send
-    the request again, or ask with GET.
+    Transactions with two-phase commit for stock ClickHouse. Except for a write without `write_id`, you may repeat
+    every change: it gives the same outcome, and says so with `"replay": true`. If a response is lost, nothing is known
+    about the outcome: send the request again, or ask with GET.
   license:
     name: Apache-2.0
     url: https://www.apache.org/licenses/LICENSE-2.0
@@ -93,6 +93,11 @@ paths:
       tags: [transactions]
       operationId: beginTransaction
       summary: Begin; the node that serves this becomes the owner
+      description: >-
+        A repeated begin resets the idle time, and returns the existing record whatever its body says. But it gets
+        WRONG_STATE if it asks for a larger `quorum`, and FENCED or WRONG_STATE if another epoch or sink has begun this
+        id. When a node restarts, the idle time starts from zero, and the transaction's age is taken from the wall
+        clock.
       parameters:
         - name: X-Chxa-Retention
           in: header
@@ -130,6 +135,10 @@ paths:
       tags: [transactions]
       operationId: forgetTransaction
       summary: Forget a finished transaction before its retention ends
+      description: >-
+        If a repeat gets TXN_NOT_FOUND, the first request has succeeded. Files in lost/ stay. After a rollback, this
+        waits up to 2 seconds for the other nodes, and gets WRONG_STATE if one has not finished. Without this request,
+        the record goes after `retention_ms`, not counting time in which no node runs.
       parameters:
         - {$ref: "#/components/parameters/OfSink"}
       responses:
@@ -150,6 +159,10 @@ paths:
         and ClickHouse has accepted all of it. In a transaction with `batch`, the node joins small bodies into one
         INSERT, and answers each with `batched` as soon as it has arrived. A repeated write with the same `write_id`
         gets its first answer again, also after prepare and commit.
+        A batched write is recognized only until the prepare. After a failed write, its id is free again. A write waits
+        up to `clickhouse_timeout_ms` for a connection and for its share of `body_memory_bytes_max`, and then gets
+        CLICKHOUSE_UNAVAILABLE. If the INSERT exceeds its own `max_memory_usage` or `max_execution_time`, the error is
+        CLICKHOUSE_REJECTED.
       parameters:
         - name: query
           in: query
@@ -158,6 +171,9 @@ paths:
             `INSERT INTO [database.]table [(columns)] FORMAT name`, `… VALUES …` or `… SELECT …`. Text after the head of the
             statement is data, and comes before the body, as in ClickHouse. Its SETTINGS, and the headers X-Chxa-…, may give
             options such as chxa_overwrite: see "Options" in PROTOCOL.md.
+            The URL wins over a header, but conflicting values for the transaction or for an overwrite are refused. The
+            statement may also be `DELETE FROM table WHERE …`, or `TRUNCATE TABLE table`, which is `overwrite=all`
+            without rows.
           schema: {type: string, minLength: 1}
         - name: write_id
           in: query
@@ -262,6 +278,9 @@ paths:
           description: >-
             Compression of the body. The node decompresses it, and refuses a body that ends too early. For ClickHouse's own
             block format use the parameter `decompress=1` instead.
+            The node cannot notice that a body was cut exactly between two frames or gzip members. `body_bytes_max`
+            counts the compressed bytes, and `body_bytes` the decompressed ones. zstd needs up to 128 MiB of
+            `body_memory_bytes_max`.
           schema: {type: string, enum: [identity, none, auto, gzip, x-gzip, gz, deflate, zstd, zst, lz4, br, brotli]}
       requestBody:
         required: false
@@ -400,10 +419,16 @@ paths:
       tags: [transactions]
       operationId: move
       summary: Become the owner of a transaction that its owner has left without a write
+      description: >-
+        This works if no write has begun to stage rows, and the owner has lost its lock or has rolled back because of
+        X-Chxa-Fail-Over. It is the only way out of Aborted. The transaction keeps its options and its `sink_number`, is
+        fenced like a begin, and its time-outs start again.
       parameters:
         - name: give_up
           in: query
-          description: If the owner holds no lock, roll back a transaction with unprepared writes, also without copies.
+          description: >-
+            If the owner holds no lock, roll back a transaction with unprepared writes, also without copies. Send it
+            after a write, prepare or one-phase commit got NOT_READY because of ClickHouse.
           schema: {type: integer, enum: [0, 1]}
       responses:
         "200":
@@ -421,6 +446,10 @@ paths:
       tags: [transactions]
       operationId: checkRows
       summary: Whether the rows of a committed load have been deleted since; it changes nothing
+      description: >-
+        The result is always `kept` for an overwrite, a DELETE, a stream's sink, a commit before 0.5.0, and a table
+        whose TTL may have removed some rows. While a DELETE runs, the response is BUSY. With `same_bytes`, a `DEFAULT
+        now()` does not prevent the comparison.
       requestBody:
         required: false
         content:
@@ -460,6 +489,8 @@ paths:
         missing. `convert`: the table was altered; rewrite the staged rows to its present structure. Parts that were
         given up stay on the owner's disk, in lost/. With `dry_run`, `convert` publishes nothing: 200 means that the
         rows can be converted, and the transaction is as before.
+        A conversion that is not possible gets BLOCKED with the reason, and changes nothing. `waive_quorum`: stop
+        waiting for replicas. An action continues after a crash of the node.
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: "#/components/schemas/Resolve"}}}
@@ -541,6 +572,7 @@ paths:
         The parts become one write. No view runs. TARGET_UNSUPPORTED: the table here is not another replica of the
         sender's. MEMBER_UNAVAILABLE: it lacks an ALTER so far. SCHEMA_CHANGED: the parts do not fit it. PARTS_LOST: a
         part differs from its checksums. A request that fails leaves nothing.
+        A part goes to the disk with the same place in the storage policy as at the sender, or else to the first.
       parameters:
         - name: write_id
           in: query
@@ -866,6 +898,7 @@ paths:
       description: >-
         You may repeat this request at any time, also with the same epoch. The node ends only its own transactions.
         Those of other nodes are listed with the error NOT_OWNER and their `owner_url`: send the same request there.
+        With `forward`, one request reaches all running nodes.
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: "#/components/schemas/SinkRecover"}}}
@@ -1008,6 +1041,9 @@ paths:
         If the store does not know the transaction, it gets its old id; otherwise `{xid}:restored`. Then commit it or
         roll it back. The answer is 409 if the rows are in their tables already, if they were never prepared, or if the
         sink has a newer epoch (FENCED). You may repeat this request.
+        If its commit had begun, it comes back as Committing, and only the missing parts are attached. A branch comes
+        back as a branch, and a transaction that had a copy comes back without it. A node handles one folder at a time,
+        and answers BUSY meanwhile.
       parameters:
         - name: force
           in: query
@@ -1183,7 +1219,10 @@ components:
     RelayTo:
       name: relay_to
       in: query
-      description: The node that must answer. Another node relays the request, which needs `forward` and a login.
+      description: >-
+        The node that must answer. Another node relays the request, which needs `forward` and a login. Use it only if
+        GET /v1/nodes has `relays`. If that node cannot be reached, the error is MEMBER_UNAVAILABLE, or
+        OWNER_UNAVAILABLE if it may have made a change.
       schema: {type: string}
     Xid:
       name: xid
@@ -1225,6 +1264,8 @@ components:
       description: >-
         How long to wait for the end, at most the node's `wait_ms_max`. After that the answer is 202, and the operation
         continues. The default is the node's `wait_ms_default`.
+        With 0, the response comes immediately. A node that relays the request waits five seconds longer. After a 202, a
+        commit continues even if the node restarts, and a rollback wins over every request that is not decided.
       schema: {type: integer, format: int64, minimum: 0}
     Reason:
       name: reason
@@ -1301,6 +1342,7 @@ components:
           description: >-
             Any JSON value without NUL characters, nested at most 90 levels deep. The record keeps it, and its numbers
             keep their text.
+            It may have `meta_bytes_max` bytes.
         gather: {type: boolean, deprecated: true, description: An old name of batch.}
         batch:
           type: boolean
@@ -1309,6 +1351,8 @@ components:
             Join small writes into few INSERTs. The node answers each write when it has the body, before ClickHouse has
             read it. If an INSERT fails or the node restarts before the prepare, the transaction can only be rolled back
             (ROLLBACK_ONLY).
+            A row number in that error counts through all bodies of the INSERT. The record lists these INSERTs, under
+            ids of the node's own, instead of the client's writes.
         compact:
           type: boolean
           default: false
@@ -1347,6 +1391,8 @@ components:
           description: >-
             The writes that were answered. A number is the same as the header X-Chxa-Writes. With a list of write ids, the
             transaction keeps exactly these, and drops all others. If one is missing, the answer is PARTS_LOST.
+            Running writes are cancelled. Repeat a prepare only with the same list, and count only the listed writes in
+            X-Chxa-Writes. The body may have 16 MiB. A transaction with `batch` takes only a number.
           oneOf:
             - {type: integer, minimum: 0}
             - {type: array, items: {type: string}}
@@ -1990,6 +2036,23 @@ components:
       properties:
         kind:
           type: string
+          description: |
+            * `missing_part`: a staged part that its record names is not on the disk
+            * `blocked`: a commit that cannot continue
+            * `missing_node`: a prepared root or branch that waits for a node that is not running
+            * `detached_part`: a part that chxad staged is in a table's `detached/`, also as `attaching_…` or `ignored_…`
+            * `unnamed_part`: a staged part that a failed write has left; harmless
+            * `unexplained_part`: any other staged part that its record does not name; it blocks the commit
+            * `newer_folder`: a staging folder or journal of a newer format
+            * `orphan_folder`: a staging folder without a record
+            * `finished_folder`: a staging folder of a transaction that has ended
+            * `foreign_folder`: a staging folder of another node's transaction
+            * `unknown_folder`: a staging folder that does not show whose it is
+            * `strange_entry`: a file or folder that chxad did not create
+            * `set_aside`: rows in `lost/`, with their size and age
+            * `scratch_table`: a table in chxad's database that nobody uses
+            * `unreadable_record`: a transaction with staged parts whose record cannot be decoded
+            * `not_looked_at`: ClickHouse does not answer
           enum:
             - missing_part
             - blocked
