@@ -11,10 +11,10 @@ import subprocess
 import pytest
 
 import servers
+from manual_pages import blocks, output
 from real_balancers import HAProxy, start_balancer
 from rest import Client, until
 from shards import cluster_xml
-from test_manual import blocks, output
 from whole_cluster import BOSS, cluster, rows
 
 __all__ = ["cluster", "start_balancer"]

@@ -3,13 +3,12 @@
 quorum.md. That with a row policy is in tables/test_view_readers.py."""
 
 import re
-import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-import servers
 from fixtures import sqlite as store_name  # noqa: F401
+from manual_pages import blocks, shell
 from replicas import TwoReplicas
 from rest import until
 from sql_session import Session
@@ -22,11 +21,6 @@ pytestmark = pytest.mark.slow
 @pytest.fixture
 def engine_name():
     return "25.8"
-
-
-def blocks(page, kind="sql", database="shop"):
-    text = (servers.ROOT / "deploy" / "docs" / page).read_text().replace("shop", database)
-    return [block for found, block in re.findall(r"```(\w*)\n(.*?)```", text, re.S) if found == kind]
 
 
 @pytest.fixture
@@ -51,11 +45,6 @@ def run(engine, node, script):
             assert session.run(statement).body.decode().strip() == printed, statement
 
 
-def shell(node, script):
-    environment = {**Tool(node.url).environment, "CHXA": node.url, "PATH": f"{servers.BUILD}:/usr/bin:/bin"}
-    return subprocess.run(["sh", "-ec", script], env=environment, input="", capture_output=True, text=True)
-
-
 def test_views(engine, examples, node):
     totals, skip, join, _ = examples("views.md")
     run(engine, node, totals + skip + join)
@@ -70,7 +59,7 @@ def test_views(engine, examples, node):
 @pytest.mark.parametrize("configured", [{}, *options("distributed.md")], ids=["default", "shard_access"])
 def test_distributed(start_shards, configured):
     shards = start_shards(**configured)
-    create, write = blocks("distributed.md", database=shards.database)
+    create, write = blocks("distributed.md", "sql", database=shards.database)
     for statement in create.split(";")[:-1]:
         shards.query_all(statement)
     run(shards.engines[0], shards.nodes[0], write)
@@ -81,7 +70,7 @@ def test_tiered_storage(lab, home, start_node):
     try:
         server.query("CREATE DATABASE shop")
         node = start_node(server, "sqlite")
-        run(server, node, *blocks("tables.md"))
+        run(server, node, *blocks("tables.md", "sql"))
         server.query("SYSTEM START MOVES shop.history")  # ends the pause of an idle table's mover
         disk = "SELECT disk_name FROM system.parts WHERE database = 'shop' AND active"
         until(lambda: server.value(disk) == "cold", pause=0.2)
@@ -96,7 +85,7 @@ def test_the_doctor(engine, node):
     command, *shown = block.removeprefix("$ ").split("…\n")
     engine.query("CREATE DATABASE shop")
     try:
-        run(engine, node, blocks("views.md")[0] + "CREATE TABLE shop.cache (k UInt8) ENGINE = Memory;")
+        run(engine, node, blocks("views.md", "sql")[0] + "CREATE TABLE shop.cache (k UInt8) ENGINE = Memory;")
         printed = shell(node, command).stdout
     finally:
         engine.query("DROP DATABASE shop SYNC")

@@ -3,34 +3,17 @@
 
 import pathlib
 import re
-import subprocess
 
 import pytest
 
 import servers
 from clickhouse_http import ask
+from manual_pages import blocks, output, shell
 from rest import Client, until
 from tables import Engine
-from tool import Tool
 from whole_cluster import BOSS
 
 pytestmark = pytest.mark.slow
-
-
-def blocks(page, kind):
-    return re.findall(rf"```{kind}\n(.*?)```", (servers.ROOT / "deploy" / "docs" / page).read_text(), re.S)
-
-
-def shell(node, script):
-    environment = {**Tool(node.url).environment, "CHXA": node.url}
-    environment["PATH"] = f"{servers.BUILD}:{environment['PATH']}"
-    return subprocess.run(["sh", "-ec", script], env=environment, input="", capture_output=True, text=True)
-
-
-def output(node, script):
-    done = shell(node, script)
-    assert done.returncode == 0, done
-    return done.stdout
 
 
 @pytest.fixture

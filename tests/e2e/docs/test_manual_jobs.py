@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Runs the examples of the pages on SQL, overwrites, files and clients that no other test runs."""
+"""Runs the examples of the pages on SQL, overwrites, files, clients and pitfalls that no other test runs."""
 
 import concurrent.futures
 import gzip
@@ -212,3 +212,36 @@ def test_the_test_of_a_job(engine, ida, reader):
     Shop(engine, reader.node)
     ida.grant(f"ALTER CONSTRAINT ON {engine.database}.*")
     module["test_job"](connect(reader.node.url, engine, username=ida.name))
+
+
+def test_pitfalls(engine, ida, reader, cents, tmp_path):
+    blocks = reader.blocks("pitfalls.md", "Pitfalls")
+    commit, rollback, require, delete, reload, named, longer, shorter, batch, grant, prepared, monitor = blocks
+    orders = engine.table("orders")
+    client = connect(reader.node.url, engine, username=ida.name)
+    for ending in (rollback, commit):
+        client.command(batch)
+        client.command(f"INSERT INTO {orders} VALUES (9, '2026-12-25', 9)")
+        exec(ending, {"client": client})
+    exec(require, {"client": client})
+    with pytest.raises(Exception, match="chxa_txn_required"):
+        client.command(f"INSERT INTO {orders} VALUES (9, '2026-12-25', 10)")
+    assert cents() == [*OLD, 9]
+
+    ida.manage(grant)
+    engine.query(f"CREATE VIEW {engine.table('new_orders')} AS SELECT 7, toDate('2026-12-25'), 5")
+    reader.sql(delete)
+    (tmp_path / "day.csv").write_text("")
+    assert "--min-rows" in reader.shell(f"! {reload}")
+    assert cents() == [1, 2, 5, 9]
+    (tmp_path / "day.csv").write_text("7,2026-12-25,6\n")
+    reader.shell(reload + named + named)
+    assert cents() == [1, 2, 6, 6, 9]
+
+    counted = monitor.replace(";", f" AND database = '{engine.database}'")
+    reader.sql(f"BEGIN TRANSACTION 'waits'; INSERT INTO {orders} VALUES (1, 0, 1); PREPARE TRANSACTION 'waits';")
+    assert "waits" in reader.shell(prepared)
+    assert int(engine.query(counted)) >= len(cents())  # with the rows that a DELETE has only masked
+    for line in (longer, shorter):
+        (tmp_path / "chxad.conf").write_text(line)
+        assert line in reader.shell("chxad --config chxad.conf --node a --check-config")

@@ -9,6 +9,7 @@ import pytest
 
 import servers
 from clickhouse_http import ask
+from manual_pages import blocks, shell
 from replicas import INSERT, ROW, TwoReplicas, waits
 from rest import until
 from tool import Tool
@@ -16,10 +17,6 @@ from tool import Tool
 pytestmark = [pytest.mark.slow, pytest.mark.own_account]
 
 COLUMNS = "id UInt64, cents UInt64"
-
-
-def blocks(page, kind=r"\w+"):
-    return re.findall(rf"```{kind}\n(.*?)```", (servers.ROOT / "deploy" / "docs" / page).read_text(), re.S)
 
 
 def block(page, words):
@@ -31,9 +28,7 @@ def run(node, script, *, check=True, cwd=None):
     """Returns what a terminal would show. --force replaces the confirmation that a person would type."""
     script = re.sub(r"chxa (abandon|retire)|--discard", r"\g<0> --force", script)
     script = "exec 2>&1\n" + script.replace("http://127.0.0.1:8124", node.url)
-    environment = {**Tool(node.url).environment, "CHXA": node.url}
-    environment["PATH"] = f"{servers.BUILD}:{environment['PATH']}"
-    done = subprocess.run(["sh", "-ec", script], env=environment, cwd=cwd, input="", capture_output=True, text=True)
+    done = shell(node, script, cwd)
     assert not check or done.returncode == 0, done
     return done.stdout
 
