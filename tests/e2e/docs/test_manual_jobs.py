@@ -224,7 +224,7 @@ def test_pitfalls(engine, ida, reader, cents, tmp_path):
         client.command(f"INSERT INTO {orders} VALUES (9, '2026-12-25', 9)")
         exec(ending, {"client": client})
     exec(require, {"client": client})
-    with pytest.raises(Exception, match="chxa_txn_required"):
+    with pytest.raises(Exception, match="requires a transaction"):
         client.command(f"INSERT INTO {orders} VALUES (9, '2026-12-25', 10)")
     assert cents() == [*OLD, 9]
 
