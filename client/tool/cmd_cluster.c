@@ -400,10 +400,13 @@ static int retire_one(struct tool *tool, const char *name)
     struct chxa_error error;
     json_t *answer;
     bool dry = tool->options->dry_run;
-    int rc = ask(tool, NULL, dry ? "GET" : "DELETE", ask_sink_path(name), NULL, &answer, &error);
+    /* Look first: once it is forgotten, a sink of epoch 0 looks like one that was never used. */
+    int rc = ask(tool, NULL, "GET", ask_sink_path(name), NULL, &answer, &error);
+    bool has_committed = json_is_object(json_object_get(answer, "checkpoint"));
+    if (!dry)
+        rc = ask(tool, NULL, "DELETE", ask_sink_path(name), NULL, &answer, &error);
     size_t n_open = dry ? json_array_size(json_object_get(answer, "open")) : 0;
-    if (rc == TOOL_OK && member_number(answer, "epoch") == 0 && n_open == 0 &&
-        !json_is_object(json_object_get(answer, "checkpoint")))
+    if (rc == TOOL_OK && member_number(answer, "epoch") == 0 && n_open == 0 && !has_committed)
         return ask_report(tool, name, "retire", TOOL_NOT_FOUND, "there is no such sink", NULL,
                           NULL);
     if (n_open)

@@ -124,7 +124,7 @@ def test_a_quorum_is_waived(engine, node, client):
 
 def test_a_sink_is_retired(engine, node):
     table = engine.make("t", COLUMNS, "ENGINE = MergeTree ORDER BY id")
-    Tool(node.url)("load", "--sink", "clicks-job.0", "--epoch", 1, "-t", table, "--format", "CSV", input=b"1,2\n")
+    Tool(node.url)("load", "--sink", "clicks-job.0", "-t", table, "--format", "CSV", input=b"1,2\n")
     assert "clicks-job.0" in run(node, block("operations.md", "chxa sinks"))
     assert "clicks-job.0" not in run(node, "chxa sinks --all")
 
