@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See part_fate.h. The answer has a line for each part of the partitions, active or not.
+ * See part_fate.h. One query lists all parts of the partitions, active or not. The rest of this
+ * file draws conclusions from that list.
  */
 #include "op/dedup/part_fate.h"
 
@@ -13,15 +14,16 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* The numbers that the query returns for a part. */
 enum {
-    FIRST,
+    FIRST, /* its range of block numbers */
     LAST,
     VERSION,
     LEVEL,
     ROWS,
     IS_ACTIVE,
-    IS_DOOMED,
-    IS_RECENT,
+    IS_DOOMED,   /* it is to be removed without the usual delay, as after a drop */
+    IS_RECENT,   /* it was written at since_s or later */
     IS_MASKED,   /* by a lightweight DELETE */
     LAST_DELETE, /* the version that the table's newest DELETE gives a part */
     N_NUMBERS
@@ -40,12 +42,14 @@ struct search {
     void *arg;
 };
 
+/* True if the outer part's range of blocks includes the inner one's. */
 static bool covers(const struct listed *outer, const struct listed *inner)
 {
     return outer->n[FIRST] <= inner->n[FIRST] && inner->n[LAST] <= outer->n[LAST] &&
            strcmp(outer->partition, inner->partition) == 0;
 }
 
+/* True if a mutation has made a version of the part with fewer rows. */
 static bool has_shrunk(const struct search *search, const struct listed *part)
 {
     for (const struct listed *it = search->parts; it < search->parts + search->n_parts; it++)
@@ -55,8 +59,8 @@ static bool has_shrunk(const struct search *search, const struct listed *part)
     return false;
 }
 
-/* True if a merge has made this empty part, or the one that it replaces. A drop's empty part has the
- * blocks of the dropped one, and is one level above it. */
+/* True if a merge has made this empty part, or the one that it replaces. A drop's empty part has
+ * the blocks of the dropped one, and is one level above it. */
 static bool is_merged_away(const struct search *search, const struct listed *empty)
 {
     uint64_t level = UINT64_MAX, highest = 0;
@@ -73,6 +77,7 @@ static bool is_merged_away(const struct search *search, const struct listed *emp
     return level == highest;
 }
 
+/* Returns the fate of a part that system.parts still lists, judging by the parts that cover it. */
 static enum part_fate fate_of_listed(const struct search *search, const struct listed *part)
 {
     bool is_held = false, is_emptied = false, is_thinned = false, is_doomed = false;
@@ -95,7 +100,8 @@ static enum part_fate fate_of_listed(const struct search *search, const struct l
     return is_doomed ? FATE_UNKNOWN : FATE_KEPT;
 }
 
-/* Its rows can only be in a part that was merged or mutated since. */
+/* Returns the fate of a part that is no longer listed, and whose block number is unknown. Its rows
+ * can only be in a part that was merged or mutated since. */
 static enum part_fate fate_of_unlisted(const struct search *search, const char *partition)
 {
     const json_t *noted = json_object_get(search->question.blocks, partition);
@@ -114,8 +120,8 @@ static enum part_fate fate_of_unlisted(const struct search *search, const char *
     return fate;
 }
 
-/* The same for a part whose own block is known. A new table, or a plain one after a restart, may
- * have given that number to another part. */
+/* Returns the fate of a part that is no longer listed, but whose block number is known. A new
+ * table, or a plain one after a restart, may have given that number to another part. */
 static enum part_fate fate_of_block(const struct search *search, const struct listed *part)
 {
     for (const struct listed *it = search->parts; it < search->parts + search->n_parts; it++) {
@@ -132,6 +138,7 @@ static enum part_fate fate_of_block(const struct search *search, const struct li
     return FATE_DROPPED;
 }
 
+/* Returns the fate of one part of the question. */
 static enum part_fate fate_of(const struct search *search, const json_t *part)
 {
     const char *partition = json_string_value(json_array_get(part, 0));
@@ -154,7 +161,8 @@ static enum part_fate fate_of(const struct search *search, const json_t *part)
     return has_block ? fate_of_block(search, &own) : fate_of_unlisted(search, partition);
 }
 
-/* Rows that are known to be kept must not be stored again. */
+/* Combines the fates of all parts. They count as dropped only if each one is, because rows that are
+ * kept must not be stored again. */
 static enum part_fate fate_of_all(const struct search *search)
 {
     size_t counts[FATE_UNKNOWN + 1] = {0}, n = json_array_size(search->question.parts);
@@ -185,8 +193,8 @@ static void answered(void *arg, const struct ch_answer *answer)
     free(search);
 }
 
-/* A mask is a column of the part, or of a patch for its partition. The mutations of a plain table
- * have one number for all partitions. */
+/* Appends the columns IS_MASKED and LAST_DELETE. A mask is a column of the part, or of a patch for
+ * its partition. The mutations of a plain table have one number for all partitions. */
 static void put_deletes(struct buf *sql, const char *of_table, unsigned long long since_s)
 {
     buf_printf(sql,

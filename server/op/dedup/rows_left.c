@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See rows_left.h.
+ * See rows_left.h. If a crash or an error leaves the carrier behind, the next start drops it.
  */
 #include "op/dedup/rows_left.h"
 
@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "ch/ch_ask.h"
 #include "op/commit/carrier.h"
+#include "op/dedup/dedup_step.h"
 #include "op/txn/txn_writes.h"
 #include "proto/member.h"
 #include "sql/select_text.h"
@@ -17,41 +18,53 @@
 #include <string.h>
 
 struct search {
-    struct coord *coord;
-    char *xid, *carrier;
+    struct op op;
+    char *carrier;
     /* Copies, because the transaction may be rolled back meanwhile */
-    struct chxa_target target;
+    struct chxa_target target; /* only its names and roots */
     struct chxa_part *parts;
     size_t n_parts;
     struct rows_leeway leeway;
-    struct buf sql;
+    struct buf create, sql; /* the carrier's CREATE TABLE, and the comparison */
     enum rows_left left;
-    struct error error;
     rows_left_cb *done;
     void *arg;
 };
 
-static void search_end(void *arg, const struct ch_answer *dropped)
+static op_step_run load_table, make_carrier, compare, drop_carrier;
+
+static const struct op_step rows_left_steps[] = {
+    /* load the table's definition, and write the statements */
+    {"table", load_table, STEP_READS | STEP_CACHED, FOR_DEDUP},
+    /* put the staged parts into a carrier, so that a query can read them */
+    {"carrier", make_carrier, STEP_LEADS, FOR_DEDUP},
+    /* look for the carrier's rows in the table */
+    {"compare", compare, STEP_READS, FOR_DEDUP},
+    /* drop the carrier, even after an error */
+    {"drop", drop_carrier, STEP_SENDS, FOR_DEDUP},
+};
+
+OP_KIND(rows_left);
+
+void rows_left_find(struct coord *coord, const char *xid, const char *database, const char *table,
+                    rows_left_cb *done, void *arg)
 {
-    struct search *search = arg;
-    int code = search->error.code;
-    (void)dropped; /* the next start drops a carrier that is left */
-    if (code)
-        log_warn("cannot compare a repeated batch with its table", "xid=%s error=\"%s\"",
-                 search->xid, error_message(&search->error));
-    search->done(search->arg, code && chxa_error_retryable(code) ? code : 0, &search->error,
-                 search->left);
-    for (size_t i = 0; i < search->n_parts; i++) {
-        free(search->parts[i].name);
-        free(search->parts[i].partition_id);
-    }
-    free(search->parts);
-    mem_free_texts(search->target.roots, search->target.n_roots);
-    buf_clear(&search->sql);
-    error_clear(&search->error);
-    free(search->carrier);
-    free(search->xid);
-    free(search);
+    rows_left_find_like(coord, xid, database, table, &(struct rows_leeway){0}, done, arg);
+}
+
+void rows_left_find_like(struct coord *coord, const char *xid, const char *database,
+                         const char *table, const struct rows_leeway *leeway, rows_left_cb *done,
+                         void *arg)
+{
+    struct search *search = mem_alloc(sizeof *search);
+    *search = (struct search){.op.xid = mem_strdup(xid),
+                              .target.database = mem_strdup(database),
+                              .target.table = mem_strdup(table),
+                              .leeway = *leeway,
+                              .left = LEFT_SOME,
+                              .done = done,
+                              .arg = arg};
+    op_start(&search->op, &rows_left_kind, coord, NULL, NULL);
 }
 
 /* ---- the query ---- */
@@ -61,7 +74,8 @@ static bool has_default(const json_t *column)
     return *member_at(column, 2) != '\0';
 }
 
-/* True if this key of the table has the same value in the batch and in the earlier rows. */
+/* True if this key of the table has the same value in the batch and in the earlier rows: it uses no
+ * column whose default may differ. */
 static bool is_steady(const struct search *search, const json_t *schema, const char *key)
 {
     const json_t *columns = json_object_get(schema, "columns");
@@ -80,7 +94,8 @@ static bool is_steady(const struct search *search, const json_t *schema, const c
     return is;
 }
 
-/* Returns an expression that no UPDATE or merge changes in a row. Graphite rounds times in its key. */
+/* Returns an expression for the keys of a row, which no UPDATE or merge changes. It leaves out a
+ * Graphite table's sorting key, because merges round the times in it. */
 static char *key_of(const struct search *search, const struct ch_table *table, const json_t *schema)
 {
     bool has_key = !strstr(table->engine, "Graphite") && is_steady(search, schema, "sorting_key");
@@ -106,13 +121,16 @@ static char *row_of(const struct search *search, const json_t *schema)
     return buf_take(&sql);
 }
 
+/* True if a merge may change the values of a row, because of the engine or a TTL. */
 static bool merges_change_rows(const struct ch_table *table)
 {
     return strcmp(table->engine, "MergeTree") != 0 || strstr(table->engine_plain, " GROUP BY ") ||
            table->column_list == NULL || strstr(table->column_list, " TTL ");
 }
 
-/* A row policy may hide rows from us, and a mutation that still runs may yet delete some. */
+/* Appends a WITH clause that counts the reasons to distrust the comparison: row policies, which may
+ * hide rows from us; running mutations, which may yet delete some; and whatever may change
+ * values. */
 static void put_doubts(struct buf *sql, const struct ch_table *table, bool is_remade)
 {
     struct buf where = {0};
@@ -129,7 +147,8 @@ static void put_doubts(struct buf *sql, const struct ch_table *table, bool is_re
     buf_clear(&where);
 }
 
-/* A default may have sent the earlier rows to other partitions, which another table may not have. */
+/* Appends the condition for the partitions to scan. A default may have sent the earlier rows to
+ * other partitions than the batch's. If the table was also created again, they may be in any. */
 static void put_partitions(struct search *search, const json_t *schema, const char *batch)
 {
     const struct rows_leeway *leeway = &search->leeway;
@@ -145,7 +164,8 @@ static void put_partitions(struct search *search, const json_t *schema, const ch
     }
 }
 
-/* Without the values of its keys, an equal row may be that of another day: it proves nothing. */
+/* Writes the query, which returns 'none', 'some' or 'all'. It never returns 'all' if the keys
+ * cannot be compared, because an otherwise equal row may then be that of another day. */
 static void make_query(struct search *search, const struct ch_table *table)
 {
     struct buf *sql = &search->sql, name = {0};
@@ -155,7 +175,7 @@ static void make_query(struct search *search, const struct ch_table *table)
     unsigned long long rows = 0;
     for (size_t i = 0; i < search->n_parts; i++)
         rows += search->parts[i].rows;
-    sql_table(&name, search->coord->config->database, search->carrier);
+    sql_table(&name, search->op.coord->config->database, search->carrier);
     char *batch = buf_take(&name), *key = key_of(search, table, schema);
     char *row = row_of(search, schema);
     put_doubts(sql, table, search->leeway.is_remade);
@@ -177,33 +197,12 @@ static void make_query(struct search *search, const struct ch_table *table)
     free(batch);
 }
 
-/* ---- the search ---- */
+/* ---- the steps ---- */
 
-static void compared(void *arg, const struct ch_answer *answer)
-{
-    struct search *search = arg;
-    if (answer->code)
-        error_move(&search->error, answer->error);
-    else if (strcmp(ch_text(answer->rows, 0, 0), "none") == 0)
-        search->left = LEFT_NONE;
-    else if (strcmp(ch_text(answer->rows, 0, 0), "all") == 0)
-        search->left = LEFT_ALL;
-    carrier_drop(search->coord, search->carrier, search_end, search);
-}
-
-static void carried(void *arg, int code, struct error *error)
-{
-    struct search *search = arg;
-    if (code)
-        compared(search, &(struct ch_answer){.code = code, .error = error});
-    else
-        ch_select_tables(search->coord->client, CH_ROW("t"), compared, search, "%s",
-                         buf_str(&search->sql));
-}
-
+/* Copies the list of the parts that the transaction has staged for the table, and their disks. */
 static void copy_parts(struct search *search, const struct ch_table *table)
 {
-    const struct txn *txn = txn_find(search->coord, search->xid);
+    const struct txn *txn = txn_find(search->op.coord, search->op.xid);
     const struct chxa_target named = {.database = table->database, .table = table->table},
                              *target = NULL;
     for (size_t i = 0; txn && i < txn->record.n_writes; i++)
@@ -224,45 +223,100 @@ static void copy_parts(struct search *search, const struct ch_table *table)
 static void table_loaded(void *arg, int code, struct error *error, struct ch_table *table)
 {
     struct search *search = arg;
-    struct coord *coord = search->coord;
-    struct buf create = {0};
-    if (code)
-        error_move(&search->error, error);
-    else
-        copy_parts(search, table);
+    struct coord *coord = search->op.coord;
+    if (dedup_step_failed(&search->op, code, error))
+        return;
+    copy_parts(search, table);
     if (search->n_parts == 0) {
-        search_end(search, NULL);
+        op_end(&search->op, 0);
         return;
     }
     search->carrier = scratch_pool_name(coord->pool);
     make_query(search, table);
-    ch_table_scratch_ddl(table, coord->config->database, search->carrier, &create);
+    ch_table_scratch_ddl(table, coord->config->database, search->carrier, &search->create);
+    op_next(&search->op);
+}
+
+static void load_table(struct op *op)
+{
+    struct search *search = (struct search *)op;
+    table_cache_load(op->coord->tables, &op->coord->caps, TABLE_KNOWN, search->target.database,
+                     search->target.table, NULL, table_loaded, search);
+}
+
+static void carrier_made(void *arg, int code, struct error *error)
+{
+    struct op *op = arg;
+    if (code)
+        error_move(&op->error, error);
+    op_goto(op, code ? drop_carrier : compare);
+}
+
+static void make_carrier(struct op *op)
+{
+    struct search *search = (struct search *)op;
     const struct carrier_plan plan = {.name = search->carrier,
-                                      .create = buf_str(&create),
+                                      .create = buf_str(&search->create),
                                       .target = &search->target,
                                       .parts = search->parts,
                                       .n_parts = search->n_parts};
-    carrier_make(&(struct op){.coord = coord, .xid = search->xid}, &plan, carried, search);
-    buf_clear(&create);
+    carrier_make(op, &plan, carrier_made, op);
 }
 
-void rows_left_find(struct coord *coord, const char *xid, const char *database, const char *table,
-                    rows_left_cb *done, void *arg)
+static void compared(void *arg, const struct ch_answer *answer)
 {
-    rows_left_find_like(coord, xid, database, table, &(struct rows_leeway){0}, done, arg);
+    struct search *search = arg;
+    if (answer->code)
+        error_move(&search->op.error, answer->error);
+    else if (strcmp(ch_text(answer->rows, 0, 0), "none") == 0)
+        search->left = LEFT_NONE;
+    else if (strcmp(ch_text(answer->rows, 0, 0), "all") == 0)
+        search->left = LEFT_ALL;
+    op_next(&search->op);
 }
 
-void rows_left_find_like(struct coord *coord, const char *xid, const char *database,
-                         const char *table, const struct rows_leeway *leeway, rows_left_cb *done,
-                         void *arg)
+static void compare(struct op *op)
 {
-    struct search *search = mem_alloc(sizeof *search);
-    *search = (struct search){.coord = coord,
-                              .xid = mem_strdup(xid),
-                              .leeway = *leeway,
-                              .left = LEFT_SOME,
-                              .done = done,
-                              .arg = arg};
-    table_cache_load(coord->tables, &coord->caps, TABLE_KNOWN, database, table, NULL, table_loaded,
-                     search);
+    struct search *search = (struct search *)op;
+    ch_select_tables(op->coord->client, CH_ROW("t"), compared, search, "%s", buf_str(&search->sql));
+}
+
+/* Ends with the error of an earlier step, if any. A failed DROP does not change the result. */
+static void carrier_dropped(void *arg, const struct ch_answer *answer)
+{
+    struct op *op = arg;
+    (void)answer;
+    op_next_or_end(op, op->error.code, &op->error);
+}
+
+static void drop_carrier(struct op *op)
+{
+    carrier_drop(op->coord, ((struct search *)op)->carrier, carrier_dropped, op);
+    op_sent(op);
+}
+
+/* Reports the result. An error that a retry would not cure is only logged, and gives LEFT_SOME. */
+static void rows_left_finished(struct op *op, int code)
+{
+    struct search *search = (struct search *)op;
+    if (code)
+        log_warn("cannot compare a repeated batch with its table", "xid=%s error=\"%s\"", op->xid,
+                 error_message(&op->error));
+    search->done(search->arg, code && chxa_error_retryable(code) ? code : 0, &op->error,
+                 search->left);
+}
+
+static void rows_left_release(struct op *op)
+{
+    struct search *search = (struct search *)op;
+    for (size_t i = 0; i < search->n_parts; i++) {
+        free(search->parts[i].name);
+        free(search->parts[i].partition_id);
+    }
+    free(search->parts);
+    chxa_target_clear(&search->target);
+    buf_clear(&search->create);
+    buf_clear(&search->sql);
+    free(search->carrier);
+    free(search);
 }

@@ -3,33 +3,34 @@
  * Looks for the rows of a staged batch in their table. After a DELETE, the parts cannot tell which
  * rows of an equal batch are left.
  *
- * It reads the batch through a carrier (op/commit/carrier.h), and scans the batch's partitions. Where
- * an UPDATE or a merge may have changed a row, any row with its sorting key counts as that row.
+ * It reads the batch through a carrier (op/commit/carrier.h), and scans the batch's partitions.
+ * Where an UPDATE or a merge may have changed a row, any row with its sorting key counts as that
+ * row.
  *
- * Threads: the loop's. The callback may be called at once.
+ * Threads: the loop's.
  */
 #ifndef CHXA_OP_DEDUP_ROWS_LEFT_H
 #define CHXA_OP_DEDUP_ROWS_LEFT_H
 
 #include "op/coord.h"
 
-enum rows_left { LEFT_NONE, LEFT_ALL, LEFT_SOME /* or nothing tells */ };
+enum rows_left { LEFT_NONE, LEFT_ALL, LEFT_SOME /* or unknown */ };
 
-/* An error is worth a retry. */
+/* After an error, a later try may succeed. */
 typedef void rows_left_cb(void *arg, int code, struct error *error, enum rows_left left);
-/* xid: the open transaction that has staged the batch. */
+/* Tells whether the table has the rows that the open transaction `xid` has staged for it. */
 void rows_left_find(struct coord *coord, const char *xid, const char *database, const char *table,
                     rows_left_cb *done, void *arg);
 
 /* How the earlier rows may differ from the batch's. */
 struct rows_leeway {
-    bool is_remade;    /* as after an UPDATE: the table is another one, or has other columns */
+    bool is_remade;    /* in all but their keys: the table was created again, or altered */
     bool has_defaults; /* in each column with a default, such as now() */
     /* With has_defaults: the partitions that the earlier rows went to */
     char *const *partitions;
     size_t n_partitions;
 };
-/* The same with some leeway. The partitions must live until done. */
+/* Does the same, but lets the rows differ. The leeway's partitions must live until the callback. */
 void rows_left_find_like(struct coord *coord, const char *xid, const char *database,
                          const char *table, const struct rows_leeway *leeway, rows_left_cb *done,
                          void *arg);
