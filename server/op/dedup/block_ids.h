@@ -8,9 +8,9 @@
  *   none             before 26.7: the checksums of the part's columns
  *   none             26.7: the block in the order in which it was sent. A part no longer tells that
  *
- * The parts that we attach leave no such id. Without an id, nothing is known.
+ * The parts that chxad attaches leave no such id, so IDS_NONE does not prove that a batch is new.
  *
- * Threads: the loop's. The callback may be called at once.
+ * Threads: the loop's.
  */
 #ifndef CHXA_OP_DEDUP_BLOCK_IDS_H
 #define CHXA_OP_DEDUP_BLOCK_IDS_H
@@ -18,12 +18,12 @@
 #include "op/coord.h"
 
 enum block_ids {
-    IDS_NONE, /* the table knows no part. Without a token also: their rows are gone */
-    IDS_ALL,  /* it knows each part, and has all rows */
-    IDS_SOME,
+    IDS_NONE, /* the table has none of the ids; or, without a token, their rows are gone */
+    IDS_ALL,  /* it has an id for each part, and all of the rows */
+    IDS_SOME, /* anything between */
 };
 
-/* What it points to lives until done. */
+/* What it points to must live until the callback. */
 struct block_ids_question {
     const char *xid; /* the open transaction that this process has staged the parts in */
     const char *database, *table;
@@ -33,8 +33,9 @@ struct block_ids_question {
     uint64_t window;                  /* table_window.blocks */
 };
 
-/* An error is worth a retry. */
+/* After an error, a later try may succeed. */
 typedef void block_ids_cb(void *arg, int code, struct error *error, enum block_ids found);
+/* Looks for the batch's ids in one table, and then for the rows that came with them. */
 void block_ids_find(struct coord *coord, const struct block_ids_question *question,
                     block_ids_cb *done, void *arg);
 

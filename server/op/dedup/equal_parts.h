@@ -1,14 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Looks in a table for the *twins* of staged parts: parts with the same values that an earlier INSERT
- * has left, through us or not. ClickHouse deduplicates each part, so it may drop those that have one.
- * 26.7 compares whole blocks instead, so there each part of a block must have one.
+ * Looks in a table for parts that have the same values as staged ones, whether they came through
+ * chxad or not. ClickHouse deduplicates each part by itself, so it may drop just those staged
+ * parts. 26.7 compares whole blocks instead, so there all parts of a block must be equal.
  *
- * system.parts lists a twin for old_parts_lifetime after its merge. After that, only its claim tells
- * (part_claims.h). So if there is no twin, the staged parts are claimed. While the replica has yet to
- * fetch a twin, or its commit is undecided, the answer is BUSY.
+ * system.parts lists a part for old_parts_lifetime after its merge. After that, only its claim
+ * remembers it (part_claims.h). So if no equal part is found, the staged parts are claimed.
  *
- * Threads: the loop's. The callback may be called at once.
+ * Threads: the loop's.
  */
 #ifndef CHXA_OP_DEDUP_EQUAL_PARTS_H
 #define CHXA_OP_DEDUP_EQUAL_PARTS_H
@@ -17,24 +16,26 @@
 
 enum equal_parts {
     EQUAL_NONE,
-    EQUAL_STORED, /* one may be in the deduplication window, and some of its rows may be left */
-    EQUAL_STAGED, /* before 26.7: the staged parts have one among themselves */
+    EQUAL_STORED, /* an equal part may be in the window, and some of its rows may be left */
+    EQUAL_STAGED, /* before 26.7: two of the staged parts are equal */
 };
 
-/* What it points to lives until done. */
+/* What it points to must live until the callback. */
 struct equal_parts_question {
     const char *xid; /* the open transaction that this process has staged the parts in */
     const struct chxa_target *target;
     const char *window_name; /* part_claims_window_name */
-    /* Or NULL. With one, the twin is an INSERT that has brought it here under another table's name,
-     * as before a RENAME, or through a Distributed table, or another node's Null table. */
+    /* The INSERT's token, or NULL. It is compared instead of the values. That finds an INSERT which
+     * named another table: the name before a RENAME, a Distributed table, or a Null table. */
     const char *token;
-    /* Or NULL: what made the parts of a view. Equal ones from another batch or view are no twins. */
+    /* For the parts of a view: the batch and view that made them, which must match too. Or NULL. */
     const char *origin;
 };
 
-/* An error is worth a retry. */
+/* After an error, a later try may succeed. */
 typedef void equal_parts_cb(void *arg, int code, const struct error *error, enum equal_parts found);
+/* Looks for equal parts in one table. Fails with BUSY while this replica has yet to fetch one, or
+ * while its commit is undecided. */
 void equal_parts_find(struct coord *coord, const struct equal_parts_question *question,
                       equal_parts_cb *done, void *arg);
 

@@ -1,11 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See part_claims.h. Both the reading and the taking go through the parts one by one.
+ * See part_claims.h. Reading and taking are two operations. Each goes through the claims one by
+ * one.
+ *
+ * A crash may leave a claim open. It counts like a committed one, and whoever replaces it closes
+ * it.
  */
 #include "op/dedup/part_claims.h"
 
 #include "base/mem.h"
 #include "op/commit/commit_note.h"
+#include "op/dedup/dedup_step.h"
 #include "op/txn/coordinator.h"
 #include "proto/member.h"
 #include "sql/sql.h"
@@ -16,21 +21,54 @@
 struct claim {
     const char *key;
     char *xid;
-    enum { CLAIM_NONE, CLAIM_FOUND, CLAIM_FORGED /* by a user */ } state;
+    enum { CLAIM_NONE, CLAIM_FOUND, CLAIM_FORGED /* a user has begun this xid */ } state;
 };
 
 struct part_claims {
     struct coord *coord;
     struct claim *all;
-    size_t n, at;
-    char *xid;  /* of the transaction */
-    char *root; /* or NULL: see of_token */
-    char *meta;
+    size_t n;
+    char *xid;  /* of the transaction that has staged the parts */
+    char *root; /* with of_token, the xid of its root; else NULL */
+    char *meta; /* for each claim that it takes */
+};
+
+/* One run of either operation. */
+struct cursor {
+    struct op op;
+    struct part_claims *claims;
+    size_t at;
     json_t *found; /* the meta of the claim that was read last */
     part_claimed_cb *each;
     part_claims_cb *done;
     void *arg;
 };
+
+static op_step_run read_claim, read_claimant, choose_claim, close_old, forget_old, begin_claim,
+    commit_claim;
+
+static const struct op_step part_claims_read_steps[] = {
+    /* for each part: read its claim */
+    {"claim", read_claim, STEP_LEADS, FOR_DEDUP},
+    /* if that names another transaction: read it, and report it unless it was rolled back */
+    {"claimant", read_claimant, STEP_LEADS, FOR_DEDUP},
+};
+
+static const struct op_step part_claims_take_steps[] = {
+    /* go to the next part whose claim is not forged, or end */
+    {"next", choose_claim, STEP_LEADS, FOR_DEDUP},
+    /* if it has an old claim: commit that, because a crash may have left it open */
+    {"close", close_old, STEP_LEADS, FOR_DEDUP},
+    /* … and remove it */
+    {"forget", forget_old, STEP_LEADS, FOR_DEDUP},
+    /* begin the new claim; fail with BUSY if another INSERT was faster */
+    {"begin", begin_claim, STEP_LEADS, FOR_DEDUP},
+    /* commit it */
+    {"commit", commit_claim, STEP_LEADS, FOR_DEDUP},
+};
+
+OP_KIND(part_claims_read);
+OP_KIND(part_claims_take);
 
 void part_claims_window_name(const struct coord *coord, const struct table_window *window,
                              const char *database, const char *table,
@@ -48,6 +86,7 @@ void part_claims_window_name(const struct coord *coord, const struct table_windo
     hash_final(hash, ret_name);
 }
 
+/* Returns the meta of a claim, malloc'd. It has created_ms because an xid can be used again. */
 static char *make_meta(const struct chxa_record *own, const char *root, const char *database,
                        const char *table)
 {
@@ -92,7 +131,6 @@ void part_claims_free(struct part_claims *claims)
 {
     for (size_t i = 0; i < claims->n; i++)
         free(claims->all[i].xid);
-    json_decref(claims->found);
     free(claims->all);
     free(claims->xid);
     free(claims->root);
@@ -100,29 +138,71 @@ void part_claims_free(struct part_claims *claims)
     free(claims);
 }
 
+static struct claim *current(const struct cursor *cursor)
+{
+    return &cursor->claims->all[cursor->at];
+}
+
 /* ---- reading ---- */
 
-static coord_cb claim_read;
-
-static void read_at(struct part_claims *claims, size_t at)
+void part_claims_read(struct part_claims *claims, part_claimed_cb *each, part_claims_cb *done,
+                      void *arg)
 {
-    claims->at = at;
-    if (at < claims->n)
-        coord_get(claims->coord, claims->all[at].xid, claim_read, claims);
+    struct cursor *cursor = mem_alloc(sizeof *cursor);
+    *cursor = (struct cursor){.op.xid = mem_strdup(claims->xid),
+                              .claims = claims,
+                              .each = each,
+                              .done = done,
+                              .arg = arg};
+    op_start(&cursor->op, &part_claims_read_kind, claims->coord, NULL, NULL);
+}
+
+static void read_next(struct cursor *cursor)
+{
+    cursor->at++;
+    op_goto(&cursor->op, read_claim);
+}
+
+/* True if the reply has no record. It has then gone on to the next part, or ended with the
+ * error. */
+static bool lacks_record(struct cursor *cursor, const struct coord_reply *reply)
+{
+    if (reply->code != CHXA_E_TXN_NOT_FOUND)
+        return dedup_step_failed(&cursor->op, reply->code, reply->error);
+    read_next(cursor);
+    return true;
+}
+
+static void claim_read(void *arg, const struct coord_reply *reply)
+{
+    struct cursor *cursor = arg;
+    const struct part_claims *claims = cursor->claims;
+    const struct chxa_record *record = reply->record;
+    if (lacks_record(cursor, reply))
+        return;
+    current(cursor)->state = record->user ? CLAIM_FORGED : CLAIM_FOUND;
+    json_decref(cursor->found);
+    cursor->found = record->meta && !record->user ? json_loads(record->meta, 0, NULL) : NULL;
+    const char *xid = member_text(cursor->found, "xid");
+    bool has_our_root =
+        claims->root && strcmp(member_text(cursor->found, "root"), claims->root) == 0;
+    if (chxa_xid_valid(xid) && strcmp(xid, claims->xid) != 0 && !has_our_root)
+        op_next(&cursor->op);
     else
-        claims->done(claims->arg, 0, NULL);
+        read_next(cursor);
 }
 
-/* True if there is no record to look at. */
-static bool has_gone_on(struct part_claims *claims, const struct coord_reply *reply)
+static void read_claim(struct op *op)
 {
-    if (reply->code == CHXA_E_TXN_NOT_FOUND)
-        read_at(claims, claims->at + 1);
-    else if (reply->code)
-        claims->done(claims->arg, reply->code, reply->error);
-    return reply->code != 0;
+    struct cursor *cursor = (struct cursor *)op;
+    if (cursor->at < cursor->claims->n)
+        coord_get(op->coord, current(cursor)->xid, claim_read, cursor);
+    else
+        op_end(op, 0);
 }
 
+/* Returns the highest block number of the parts in this partition, or INT64_MAX if it is
+ * unknown. */
 static uint64_t last_block(const json_t *parts, const char *partition)
 {
     json_int_t last = -1;
@@ -135,129 +215,137 @@ static uint64_t last_block(const json_t *parts, const char *partition)
     return last < 0 ? INT64_MAX : (uint64_t)last;
 }
 
-static void tell_committed(const struct part_claims *claims, const struct chxa_record *record)
+/* Reports the current part to the caller, with the block number that its commit has noted. */
+static void report_committed(const struct cursor *cursor, const struct chxa_record *record)
 {
-    const char *key = claims->all[claims->at].key;
+    const char *key = current(cursor)->key;
     json_t *meta = record->meta ? json_loads(record->meta, 0, NULL) : NULL;
     const json_t *noted = json_object_get(json_object_get(meta, COMMIT_NOTE_KEY),
-                                          member_text(claims->found, "table"));
+                                          member_text(cursor->found, "table"));
     const struct part_claimed claimed = {
-        .is_ours = strcmp(record->owner, claims->coord->config->node) == 0,
+        .is_ours = strcmp(record->owner, cursor->op.coord->config->node) == 0,
         .block = last_block(json_object_get(noted, "parts"), strchr(key, ' ') + 1),
         .written_s = (uint64_t)record->changed_ms / 1000};
-    claims->each(claims->arg, key, &claimed);
+    cursor->each(cursor->arg, key, &claimed);
     json_decref(meta);
 }
 
 static void claimant_read(void *arg, const struct coord_reply *reply)
 {
-    struct part_claims *claims = arg;
+    struct cursor *cursor = arg;
     const struct chxa_record *record = reply->record;
-    if (has_gone_on(claims, reply))
+    if (lacks_record(cursor, reply))
         return;
-    bool counts = record->created_ms == member_number(claims->found, "created_ms") &&
+    bool counts = record->created_ms == member_number(cursor->found, "created_ms") &&
                   record->state != CHXA_ABORTING && record->state != CHXA_ABORTED &&
                   record->heuristic != CHXA_HEURISTIC_ROLLED_BACK;
     if (counts && record->state == CHXA_COMMITTED)
-        tell_committed(claims, record);
+        report_committed(cursor, record);
     else if (counts)
-        claims->each(claims->arg, claims->all[claims->at].key,
+        cursor->each(cursor->arg, current(cursor)->key,
                      &(struct part_claimed){.is_undecided = true});
-    read_at(claims, claims->at + 1);
+    read_next(cursor);
 }
 
-static void claim_read(void *arg, const struct coord_reply *reply)
+static void read_claimant(struct op *op)
 {
-    struct part_claims *claims = arg;
-    const struct chxa_record *record = reply->record;
-    if (has_gone_on(claims, reply))
-        return;
-    claims->all[claims->at].state = record->user ? CLAIM_FORGED : CLAIM_FOUND;
-    json_decref(claims->found);
-    claims->found = record->meta && !record->user ? json_loads(record->meta, 0, NULL) : NULL;
-    const char *xid = member_text(claims->found, "xid");
-    bool is_known = claims->root && strcmp(member_text(claims->found, "root"), claims->root) == 0;
-    if (chxa_xid_valid(xid) && strcmp(xid, claims->xid) != 0 && !is_known)
-        coord_get(claims->coord, xid, claimant_read, claims);
-    else
-        read_at(claims, claims->at + 1);
+    struct cursor *cursor = (struct cursor *)op;
+    coord_get(op->coord, member_text(cursor->found, "xid"), claimant_read, cursor);
 }
 
-void part_claims_read(struct part_claims *claims, part_claimed_cb *each, part_claims_cb *done,
-                      void *arg)
+static void part_claims_read_finished(struct op *op, int code)
 {
-    claims->each = each;
-    claims->done = done;
-    claims->arg = arg;
-    read_at(claims, 0);
+    struct cursor *cursor = (struct cursor *)op;
+    cursor->done(cursor->arg, code, &op->error);
+}
+
+static void part_claims_read_release(struct op *op)
+{
+    struct cursor *cursor = (struct cursor *)op;
+    json_decref(cursor->found);
+    free(cursor);
 }
 
 /* ---- taking ---- */
 
-static void take_at(struct part_claims *claims, size_t at);
-
-static void commit_claim(struct part_claims *claims, coord_cb *done)
-{
-    coord_finish(claims->coord, NULL, claims->all[claims->at].xid, TXN_COMMIT, NULL, NULL,
-                 claims->coord->config->wait_ms_default, done, claims);
-}
-
-static void taken(void *arg, const struct coord_reply *reply)
-{
-    struct part_claims *claims = arg;
-    if (reply->code)
-        claims->done(claims->arg, reply->code, reply->error);
-    else
-        take_at(claims, claims->at + 1);
-}
-
-static void begun(void *arg, const struct coord_reply *reply)
-{
-    struct part_claims *claims = arg;
-    struct error error = {0};
-    if (reply->code)
-        claims->done(claims->arg, reply->code, reply->error);
-    else if (reply->record->meta && strcmp(reply->record->meta, claims->meta) == 0)
-        commit_claim(claims, taken);
-    else
-        claims->done(claims->arg,
-                     error_set(&error, CHXA_E_BUSY, "Another INSERT is storing an equal part"),
-                     &error);
-    error_clear(&error);
-}
-
-/* If the old claim has stayed, the begin tells. */
-static void begin_claim(void *arg, const struct coord_reply *forgotten)
-{
-    struct part_claims *claims = arg;
-    const struct coord_begin params = {.meta = claims->meta, .options.copies = 1};
-    (void)forgotten;
-    coord_begin(claims->coord, claims->all[claims->at].xid, &params, begun, claims);
-}
-
-static void forget_claim(void *arg, const struct coord_reply *committed)
-{
-    struct part_claims *claims = arg;
-    (void)committed;
-    coord_forget(claims->coord, NULL, claims->all[claims->at].xid, begin_claim, claims);
-}
-
-static void take_at(struct part_claims *claims, size_t at)
-{
-    while (at < claims->n && claims->all[at].state == CLAIM_FORGED)
-        at++;
-    claims->at = at;
-    if (at == claims->n)
-        claims->done(claims->arg, 0, NULL);
-    else if (claims->all[at].state == CLAIM_FOUND)
-        commit_claim(claims, forget_claim); /* a crash may have left it open */
-    else
-        begin_claim(claims, NULL);
-}
-
 void part_claims_take(struct part_claims *claims, part_claims_cb *done, void *arg)
 {
-    claims->done = done;
-    claims->arg = arg;
-    take_at(claims, 0);
+    struct cursor *cursor = mem_alloc(sizeof *cursor);
+    *cursor = (struct cursor){
+        .op.xid = mem_strdup(claims->xid), .claims = claims, .done = done, .arg = arg};
+    op_start(&cursor->op, &part_claims_take_kind, claims->coord, NULL, NULL);
+}
+
+static void choose_claim(struct op *op)
+{
+    struct cursor *cursor = (struct cursor *)op;
+    while (cursor->at < cursor->claims->n && current(cursor)->state == CLAIM_FORGED)
+        cursor->at++;
+    if (cursor->at == cursor->claims->n)
+        op_end(op, 0);
+    else
+        op_goto(op, current(cursor)->state == CLAIM_FOUND ? close_old : begin_claim);
+}
+
+/* Goes on even after an error. If the old claim has stayed, the begin will find it. */
+static void old_handled(void *arg, const struct coord_reply *reply)
+{
+    (void)reply;
+    op_next(arg);
+}
+
+static void close_old(struct op *op)
+{
+    coord_finish(op->coord, NULL, current((struct cursor *)op)->xid, TXN_COMMIT, NULL, NULL,
+                 op->coord->config->wait_ms_default, old_handled, op);
+}
+
+static void forget_old(struct op *op)
+{
+    coord_forget(op->coord, NULL, current((struct cursor *)op)->xid, old_handled, op);
+}
+
+/* Checks that the claim is ours, because a begin also succeeds if its xid exists. */
+static void claim_begun(void *arg, const struct coord_reply *reply)
+{
+    struct cursor *cursor = arg;
+    if (dedup_step_failed(&cursor->op, reply->code, reply->error))
+        return;
+    if (reply->record->meta && strcmp(reply->record->meta, cursor->claims->meta) == 0)
+        op_next(&cursor->op);
+    else
+        op_fail(&cursor->op, CHXA_E_BUSY, "Another INSERT is storing an equal part");
+}
+
+static void begin_claim(struct op *op)
+{
+    struct cursor *cursor = (struct cursor *)op;
+    const struct coord_begin params = {.meta = cursor->claims->meta, .options.copies = 1};
+    coord_begin(op->coord, current(cursor)->xid, &params, claim_begun, cursor);
+}
+
+static void claim_committed(void *arg, const struct coord_reply *reply)
+{
+    struct cursor *cursor = arg;
+    if (dedup_step_failed(&cursor->op, reply->code, reply->error))
+        return;
+    cursor->at++;
+    op_goto(&cursor->op, choose_claim);
+}
+
+static void commit_claim(struct op *op)
+{
+    coord_finish(op->coord, NULL, current((struct cursor *)op)->xid, TXN_COMMIT, NULL, NULL,
+                 op->coord->config->wait_ms_default, claim_committed, op);
+}
+
+static void part_claims_take_finished(struct op *op, int code)
+{
+    struct cursor *cursor = (struct cursor *)op;
+    cursor->done(cursor->arg, code, &op->error);
+}
+
+static void part_claims_take_release(struct op *op)
+{
+    free(op);
 }

@@ -3,16 +3,15 @@
  * Tells whether ClickHouse would drop some of the parts that an implicit transaction has staged,
  * although no equal batch came through us before (retried_batch.h).
  *
- *   the INSERT has   we look at
- *   no token         the block ids of its table (block_ids.h), and then for twins (equal_parts.h)
- *   a token          the same
+ * In each table, it looks for the block ids of a direct INSERT (block_ids.h), and then for equal
+ * parts (equal_parts.h).
  *
- * If its table does not deduplicate, its views may. Without a token, ClickHouse knows their parts by
- * the block as it was sent, so there we can only look for twins that came through us.
+ * If the table does not deduplicate, its views may. Without a token, ClickHouse knows their parts
+ * by the block as it was sent, so there we can only look for equal parts that came through us.
  *
  * Each node that has a branch looks at its own shard (partial_repeat_nodes.c).
  *
- * Threads: the loop's. The callback may be called at once.
+ * Threads: the loop's.
  */
 #ifndef CHXA_OP_DEDUP_PARTIAL_REPEAT_H
 #define CHXA_OP_DEDUP_PARTIAL_REPEAT_H
@@ -28,7 +27,7 @@ enum partial_repeat {
     REPEAT_N_KINDS
 };
 
-/* The texts live until done. */
+/* What it points to must live until the callback. */
 struct partial_repeat_question {
     const char *xid;   /* the open root or branch that this process has staged the parts in */
     const char *token; /* or NULL */
@@ -37,18 +36,19 @@ struct partial_repeat_question {
     const char *sent;  /* a hash of its statement and data; NULL: not known */
 };
 
-/* An error is worth a retry. */
+/* After an error, a later try may succeed. */
 typedef void partial_repeat_cb(void *arg, int code, const struct error *error,
                                enum partial_repeat found);
-/* xid is a root's. The question is copied. */
+/* Checks a root and all its branches, until it finds a repeat. */
 void partial_repeat_find(struct coord *coord, const struct partial_repeat_question *question,
                          partial_repeat_cb *done, void *arg);
-/* The same without asking other nodes. */
+/* Checks one root or branch, without asking other nodes. */
 void partial_repeat_find_here(struct coord *coord, const struct partial_repeat_question *question,
                               partial_repeat_cb *done, void *arg);
-/* Answers the request of a root's node. The body lives until done. */
+/* Checks a branch for the node of its root. `body` is that of the node's request. */
 void partial_repeat_answer(struct coord *coord, const char *xid, const json_t *body,
                            partial_repeat_cb *done, void *arg);
+/* Returns the word for a result in the response to that request. */
 const char *partial_repeat_name(enum partial_repeat found);
 
 #endif

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See partial_repeat.h. The root's node looks first, and then asks the nodes of its branches one by one.
- * A token may have any bytes, so it travels in hex.
+ * See partial_repeat.h. This file has both ends of the request with which a root's node asks the
+ * nodes of its branches. A token may have any bytes, so it travels in hex.
  */
 #include "op/dedup/partial_repeat.h"
 
 #include "base/mem.h"
+#include "op/dedup/dedup_step.h"
+#include "op/dedup/partial_repeat.h"
 #include "op/shards/peers.h"
 #include "op/txn/txn.h"
 #include "proto/member.h"
@@ -14,7 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* As nodes send them. */
+/* The results as nodes send them. These words and the route are released, so they stay. */
 static const char *const names[REPEAT_N_KINDS] = {
     [REPEAT_NONE] = "none",       [REPEAT_ALL] = "all",       [REPEAT_SOME] = "some",
     [REPEAT_EQUAL_PART] = "twin", [REPEAT_ITSELF] = "itself",
@@ -28,45 +30,25 @@ const char *partial_repeat_name(enum partial_repeat found)
 /* ---- the root's node ---- */
 
 struct round {
-    struct coord *coord;
+    struct op op;
+    struct partial_repeat_question question;
     json_t *branches, *body;
     size_t n_asked;
+    enum partial_repeat found;
     partial_repeat_cb *done;
     void *arg;
 };
 
-static peer_answer_cb answered;
+static op_step_run check_here, ask_branch;
 
-static void looked(void *arg, int code, const struct error *error, enum partial_repeat found)
-{
-    struct round *round = arg;
-    const json_t *branch = json_array_get(round->branches, round->n_asked++);
-    if (code || found != REPEAT_NONE || branch == NULL) {
-        round->done(round->arg, code, error, found);
-        json_decref(round->branches);
-        json_decref(round->body);
-        free(round);
-        return;
-    }
-    char *path = mem_printf("/v1/branches/%s/overlap", member_text(branch, "xid"));
-    const struct peer_request request = {.node = member_text(branch, "node"),
-                                         .method = "POST",
-                                         .path = path,
-                                         .body = round->body,
-                                         .timeout_ms = round->coord->config->clickhouse_timeout_ms};
-    peers_ask(round->coord->peers, &request, answered, round);
-    free(path);
-}
+static const struct op_step partial_repeat_nodes_steps[] = {
+    /* check the root's own tables */
+    {"here", check_here, STEP_LEADS, FOR_DEDUP},
+    /* for each branch, until a repeat is found: ask its node */
+    {"branch", ask_branch, STEP_LEADS, FOR_DEDUP},
+};
 
-/* A node of 0.3.0 has no such route, and stores what it gets. A later one may know more kinds. */
-static void answered(void *arg, const struct peer_answer *answer)
-{
-    enum partial_repeat found = answer->code ? REPEAT_NONE : REPEAT_SOME;
-    for (int i = 0; answer->code == 0 && i < REPEAT_N_KINDS; i++)
-        if (strcmp(member_text(answer->body, "found"), names[i]) == 0)
-            found = (enum partial_repeat)i;
-    looked(arg, answer->code == CHXA_E_ROUTE_NOT_FOUND ? 0 : answer->code, answer->error, found);
-}
+OP_KIND(partial_repeat_nodes);
 
 void partial_repeat_find(struct coord *coord, const struct partial_repeat_question *question,
                          partial_repeat_cb *done, void *arg)
@@ -77,7 +59,8 @@ void partial_repeat_find(struct coord *coord, const struct partial_repeat_questi
         buf_printf(&token, "%02x", (unsigned char)*at);
     struct round *round = mem_alloc(sizeof *round);
     *round = (struct round){
-        .coord = coord,
+        .op.xid = mem_strdup(question->xid),
+        .question = *question,
         .branches = txn ? chxa_branches_elsewhere(&txn->record) : NULL,
         .body = mem_made(json_pack("{s:s, s:b, s:b}", "token", buf_str(&token), "async",
                                    question->is_async, "views", question->with_views)),
@@ -85,11 +68,70 @@ void partial_repeat_find(struct coord *coord, const struct partial_repeat_questi
         .arg = arg,
     };
     buf_clear(&token);
-    partial_repeat_find_here(coord, question, looked, round);
+    op_start(&round->op, &partial_repeat_nodes_kind, coord, NULL, NULL);
+}
+
+/* Takes the result of one node, and ends or goes on to the next branch. */
+static void checked(void *arg, int code, const struct error *error, enum partial_repeat found)
+{
+    struct round *round = arg;
+    if (dedup_step_failed(&round->op, code, error))
+        return;
+    round->found = found;
+    if (found != REPEAT_NONE || round->n_asked == json_array_size(round->branches))
+        op_end(&round->op, 0);
+    else
+        op_goto(&round->op, ask_branch);
+}
+
+static void check_here(struct op *op)
+{
+    struct round *round = (struct round *)op;
+    partial_repeat_find_here(op->coord, &round->question, checked, round);
+}
+
+/* Reads a node's response. A node of 0.3.0 has no such route and stores what it gets, so that is
+ * REPEAT_NONE. A result that only a later release knows is REPEAT_SOME. */
+static void answered(void *arg, const struct peer_answer *answer)
+{
+    enum partial_repeat found = answer->code ? REPEAT_NONE : REPEAT_SOME;
+    for (int i = 0; answer->code == 0 && i < REPEAT_N_KINDS; i++)
+        if (strcmp(member_text(answer->body, "found"), names[i]) == 0)
+            found = (enum partial_repeat)i;
+    checked(arg, answer->code == CHXA_E_ROUTE_NOT_FOUND ? 0 : answer->code, answer->error, found);
+}
+
+static void ask_branch(struct op *op)
+{
+    struct round *round = (struct round *)op;
+    const json_t *branch = json_array_get(round->branches, round->n_asked++);
+    char *path = mem_printf("/v1/branches/%s/overlap", member_text(branch, "xid"));
+    const struct peer_request request = {.node = member_text(branch, "node"),
+                                         .method = "POST",
+                                         .path = path,
+                                         .body = round->body,
+                                         .timeout_ms = op->coord->config->clickhouse_timeout_ms};
+    peers_ask(op->coord->peers, &request, answered, round);
+    free(path);
+}
+
+static void partial_repeat_nodes_finished(struct op *op, int code)
+{
+    struct round *round = (struct round *)op;
+    round->done(round->arg, code, &op->error, round->found);
+}
+
+static void partial_repeat_nodes_release(struct op *op)
+{
+    struct round *round = (struct round *)op;
+    json_decref(round->branches);
+    json_decref(round->body);
+    free(round);
 }
 
 /* ---- a branch's node ---- */
 
+/* Keeps the decoded token until the check has ended. */
 struct asked {
     char *token;
     partial_repeat_cb *done;
