@@ -137,7 +137,8 @@ static void judged_read(void *arg, const struct coord_reply *reply)
         api_answer_error(call, CHXA_E_WRONG_STATE,
                          "%s is not a committed transaction with this created_ms", call->xid);
     else
-        reused_id_judge_here(call->api->coord, &question, rows_judged, call);
+        reused_id_check_run(call->api->coord, reused_id_check_new(call->api->coord, &question),
+                            rows_judged, call);
 }
 
 void api_branch_judge(struct api_call *call)
@@ -145,7 +146,8 @@ void api_branch_judge(struct api_call *call)
     coord_get(call->api->coord, call->xid, judged_read, call);
 }
 
-static void overlap_found(void *arg, int code, const struct error *error, enum partial_repeat found)
+static void partial_repeat_found(void *arg, int code, const struct error *error,
+                                 enum partial_repeat found)
 {
     if (code)
         api_answer_error(arg, code, "%s", error_message(error));
@@ -153,7 +155,7 @@ static void overlap_found(void *arg, int code, const struct error *error, enum p
         api_answer_json(arg, 200, json_pack("{s:s}", "found", partial_repeat_name(found)));
 }
 
-static void overlap_read(void *arg, const struct coord_reply *reply)
+static void open_branch_read(void *arg, const struct coord_reply *reply)
 {
     struct api_call *call = arg;
     if (reply->code)
@@ -161,12 +163,12 @@ static void overlap_read(void *arg, const struct coord_reply *reply)
     else if (reply->record->state != CHXA_INITIALIZED)
         api_answer_error(call, CHXA_E_WRONG_STATE, "%s is not an open branch", call->xid);
     else
-        partial_repeat_answer(call->api->coord, call->xid, call->body, overlap_found, call);
+        partial_repeat_answer(call->api->coord, call->xid, call->body, partial_repeat_found, call);
 }
 
 void api_branch_overlap(struct api_call *call)
 {
-    coord_get(call->api->coord, call->xid, overlap_read, call);
+    coord_get(call->api->coord, call->xid, open_branch_read, call);
 }
 
 static void replicas_known(void *arg, const struct coord_reply *reply)

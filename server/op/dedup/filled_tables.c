@@ -19,6 +19,7 @@ char *filled_tables_key(const struct chxa_write *write)
     return buf_take(&key);
 }
 
+/* Adds a partition id to the table's list, unless it is there. */
 static void add_partition(struct filled *filled, const char *id)
 {
     for (size_t i = 0; i < filled->n_partitions; i++)
@@ -80,14 +81,14 @@ void filled_tables_narrow(struct filled_tables *tables)
     tables->n_filled = n;
 }
 
-bool filled_tables_load(struct filled_tables *tables, table_window_cb *done)
+bool filled_tables_load(const struct coord *coord, const struct filled_tables *tables,
+                        table_window_cb *done, void *arg)
 {
-    const struct coord *coord = tables->coord;
     if (tables->at == tables->n_filled)
         return false;
     const struct filled *filled = &tables->filled[tables->at];
     table_window_load(coord->client, &coord->caps, filled->database, filled->table,
-                      (const char *const *)filled->partitions, filled->n_partitions, done, tables);
+                      (const char *const *)filled->partitions, filled->n_partitions, done, arg);
     return true;
 }
 

@@ -12,31 +12,32 @@
 
 struct filled {
     char *database, *table;
-    char *key;           /* in the note */
-    bool has_other_name; /* than the key says */
-    bool by_view;
-    char **partitions; /* none: the record does not list them */
+    char *key;           /* the table's name in the note */
+    bool has_other_name; /* it is judged under another name than that */
+    bool by_view;        /* it got its rows from a view */
+    char **partitions;   /* their ids; none if the record does not list them */
     size_t n_partitions;
 };
 
-/* The first member of its user's struct. */
 struct filled_tables {
-    struct coord *coord;
     struct chxa_record record; /* without its writes */
     struct filled *filled;
-    size_t n_filled, at;
+    size_t n_filled;
+    size_t at; /* the index of the current table */
     json_t *note;
 };
 
 /* Returns the key of the write's table in a note, malloc'd. */
 char *filled_tables_key(const struct chxa_write *write);
-/* The record must have its writes. */
+/* Adds an entry for each write that has parts. The record must have its writes. */
 void filled_tables_list(struct filled_tables *tables, const struct chxa_record *record);
-/* Keeps one entry for each table. It drops those that views have filled, unless there are no others. */
+/* Merges the entries of each table, and removes those of views unless there are no others. */
 void filled_tables_narrow(struct filled_tables *tables);
-/* Loads the window of the table tables->at; done gets the tables. False if there is none. */
-bool filled_tables_load(struct filled_tables *tables, table_window_cb *done);
-/* What the note says of the table tables->at, or NULL. */
+/* Starts to load the current table's window. Returns false, without a callback, after the last
+ * table. */
+bool filled_tables_load(const struct coord *coord, const struct filled_tables *tables,
+                        table_window_cb *done, void *arg);
+/* Returns what the note says of the current table, or NULL. */
 const json_t *filled_tables_noted(const struct filled_tables *tables);
 void filled_tables_clear(struct filled_tables *tables);
 

@@ -1,14 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See reused_id.h. The root and each of its branches are judged by the first node that sees their tables:
- *
- *   this node ──> their owner ──> each other live node
- *
- * The functions stand in the reverse order of their calls.
+ * See reused_id.h. This file goes through the root and its branches, and has each judged by the
+ * first node whose server has its tables. Any step that gets a verdict goes on at "branch".
  */
 #include "op/dedup/reused_id.h"
 
 #include "base/mem.h"
+#include "op/dedup/dedup_step.h"
+#include "op/dedup/reused_id.h"
 #include "op/shards/peers.h"
 #include "op/txn/txn.h"
 #include "proto/member.h"
@@ -17,7 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* As nodes send them. */
+/* The verdicts as nodes send them. */
 static const char *const verdict_names[REUSED_N_VERDICTS] = {
     [REUSED_RETRY] = "retry",       [REUSED_NEW] = "new",       [REUSED_SPLIT] = "split",
     [REUSED_UNSTAGED] = "unstaged", [REUSED_UNSEEN] = "unseen",
@@ -29,19 +28,50 @@ const char *reused_id_verdict_name(enum reused_id_verdict verdict)
 }
 
 struct round {
-    struct coord *coord;
+    struct op op;
     const char *repeat;
-    json_t *branches; /* those that are left */
+    json_t *branches; /* those that are not judged yet */
     bool seen[REUSED_N_VERDICTS];
     bool has_parts, overwrites, is_load, has_same_bytes;
-    /* Of the current root or branch */
+    /* About the current root or branch */
     struct chxa_record record; /* without its writes */
     json_t *note;
-    json_t *others;     /* the nodes that are left to ask; NULL: the owner is being asked */
-    struct error error; /* the first */
+    struct reused_id_check *check; /* until "here" runs it; NULL: there is nothing to judge */
+    json_t *others;                /* the nodes that are left to ask */
+    struct error owner_error;
     reused_id_cb *done;
     void *arg;
 };
+
+static op_step_run judge_here, ask_owner, list_nodes, ask_other, next_branch;
+
+static const struct op_step reused_id_nodes_steps[] = {
+    /* judge the root or branch on this node's server */
+    {"here", judge_here, STEP_LEADS, FOR_DEDUP},
+    /* if that lacks its tables: ask its owner */
+    {"owner", ask_owner, STEP_LEADS, FOR_DEDUP},
+    /* if the owner cannot tell: list the other live nodes */
+    {"nodes", list_nodes, STEP_READS, FOR_DEDUP},
+    /* … and ask them one by one */
+    {"other", ask_other, STEP_LEADS, FOR_DEDUP},
+    /* read the record of the next branch and go back to "here", or end */
+    {"branch", next_branch, STEP_LEADS, FOR_DEDUP},
+};
+
+OP_KIND(reused_id_nodes);
+
+/* Makes this root or branch the current one, and copies what the steps need of its record. */
+static void set_current(struct coord *coord, struct round *round, const struct chxa_record *record,
+                        json_t *note)
+{
+    const struct reused_id_question question = {record, note, round->repeat, round->has_same_bytes};
+    round->overwrites |= chxa_record_removes(record);
+    round->has_parts |= record->total_parts != 0;
+    chxa_record_copy(record, &round->record);
+    round->note = json_incref(note);
+    if (record->total_parts || record->heuristic || record->converted_to)
+        round->check = reused_id_check_new(coord, &question);
+}
 
 static void clear_current(struct round *round)
 {
@@ -49,53 +79,70 @@ static void clear_current(struct round *round)
     json_decref(round->note);
     json_decref(round->others);
     round->note = round->others = NULL;
-    error_clear(&round->error);
+    error_clear(&round->owner_error);
 }
 
-static void round_end(struct round *round, int code, struct error *error)
+void reused_id_judge(struct coord *coord, const struct reused_id_question *question,
+                     reused_id_cb *done, void *arg)
 {
-    round->seen[REUSED_RETRY] |= round->is_load ? round->overwrites || !round->has_parts
-                                                : round->overwrites && !round->has_parts;
-    round->done(round->arg, code, error, reused_id_sum(round->seen));
-    clear_current(round);
-    json_decref(round->branches);
-    free(round);
-}
-
-static void round_wait(struct round *round, const char *cause)
-{
-    struct error error = {0};
-    round_end(round, reused_id_wait(cause, &error), &error);
-    error_clear(&error);
-}
-
-static coord_cb branch_read;
-
-static void judge_next(struct round *round)
-{
-    clear_current(round);
-    json_t *branch = json_incref(json_array_get(round->branches, 0));
-    json_array_remove(round->branches, 0);
-    if (branch)
-        coord_get(round->coord, member_text(branch, "xid"), branch_read, round);
-    else
-        round_end(round, 0, NULL);
-    json_decref(branch);
+    const struct chxa_record *root = question->record;
+    struct round *round = mem_alloc(sizeof *round);
+    *round = (struct round){
+        .op.xid = mem_strdup(root->xid),
+        .repeat = question->repeat,
+        .has_same_bytes = question->has_same_bytes,
+        .is_load = root->attached != NULL,
+        .branches = root->heuristic ? json_array() : chxa_branches_elsewhere(root),
+        .done = done,
+        .arg = arg,
+    };
+    set_current(coord, round, root, question->note);
+    op_start(&round->op, &reused_id_nodes_kind, coord, NULL, NULL);
 }
 
 static void judged(struct round *round, enum reused_id_verdict verdict)
 {
     round->seen[verdict] = true;
-    judge_next(round);
+    op_goto(&round->op, next_branch);
+}
+
+/* Ends with BUSY, which tells the client to try again. */
+static void end_busy(struct round *round, const char *cause)
+{
+    op_end(&round->op, reused_id_wait(cause, &round->op.error));
+}
+
+/* ---- this node ---- */
+
+static void judged_here(void *arg, int code, struct error *error, enum reused_id_verdict verdict)
+{
+    struct round *round = arg;
+    bool is_owner = strcmp(round->record.owner, round->op.coord->config->node) == 0;
+    if (dedup_step_failed(&round->op, code, error))
+        return;
+    if (verdict != REUSED_UNSEEN)
+        judged(round, verdict);
+    else
+        op_goto(&round->op, is_owner ? list_nodes : ask_owner);
+}
+
+static void judge_here(struct op *op)
+{
+    struct round *round = (struct round *)op;
+    struct reused_id_check *check = round->check;
+    round->check = NULL;
+    if (check)
+        reused_id_check_run(op->coord, check, judged_here, round);
+    else
+        op_goto(op, next_branch);
 }
 
 /* ---- other nodes ---- */
 
-static peer_answer_cb answered;
-
-static void ask(struct round *round, const char *node)
+/* Asks a node for its verdict. It is told the xid that the repeat's branch has there. */
+static void ask(struct round *round, const char *node, peer_answer_cb *answered)
 {
-    const struct txn *repeat = round->repeat ? txn_find(round->coord, round->repeat) : NULL;
+    const struct txn *repeat = round->repeat ? txn_find(round->op.coord, round->repeat) : NULL;
     char *branch = repeat && repeat->record.token ? chxa_branch_xid(repeat->record.token, node)
                                                   : mem_strdup(round->repeat);
     char *path = mem_printf("/v1/branches/%s/judge", round->record.xid);
@@ -106,26 +153,44 @@ static void ask(struct round *round, const char *node)
                                          .method = "POST",
                                          .path = path,
                                          .body = body,
-                                         .timeout_ms = round->coord->config->clickhouse_timeout_ms};
-    peers_ask(round->coord->peers, &request, answered, round);
+                                         .timeout_ms =
+                                             round->op.coord->config->clickhouse_timeout_ms};
+    peers_ask(round->op.coord->peers, &request, answered, round);
     json_decref(body);
     free(path);
     free(branch);
 }
 
-static void ask_another(struct round *round)
+/* Returns the verdict in a node's response, or REUSED_UNSEEN if there is none. */
+static enum reused_id_verdict verdict_in(const struct peer_answer *answer)
 {
-    if (json_array_size(round->others)) {
-        ask(round, member_at(round->others, 0));
-        json_array_remove(round->others, 0);
-    } else if (round->error.code == CHXA_E_BUSY) { /* the owner has said why */
-        round_end(round, round->error.code, &round->error);
-    } else if (round->is_load) {
+    for (int i = 0; answer->code == 0 && i < REUSED_N_VERDICTS; i++)
+        if (strcmp(member_text(answer->body, "verdict"), verdict_names[i]) == 0)
+            return (enum reused_id_verdict)i;
+    return REUSED_UNSEEN;
+}
+
+/* Takes the owner's verdict, or keeps its error. A node of 0.3.0 has no such route: its rows count
+ * as kept, as they do in that release. */
+static void owner_answered(void *arg, const struct peer_answer *answer)
+{
+    struct round *round = arg;
+    enum reused_id_verdict verdict = verdict_in(answer);
+    if (verdict != REUSED_UNSEEN) {
+        judged(round, verdict);
+    } else if (answer->code == CHXA_E_ROUTE_NOT_FOUND) {
         judged(round, REUSED_RETRY);
     } else {
-        round_wait(round, round->error.code ? error_message(&round->error)
-                                            : "No running node has a replica of their tables");
+        if (answer->code)
+            error_move(&round->owner_error, answer->error);
+        op_next(&round->op);
     }
+}
+
+static void ask_owner(struct op *op)
+{
+    struct round *round = (struct round *)op;
+    ask(round, round->record.owner, owner_answered);
 }
 
 static void nodes_listed(void *arg, const struct store_result *result)
@@ -135,91 +200,87 @@ static void nodes_listed(void *arg, const struct store_result *result)
     for (size_t i = 0; result->code == 0 && i < result->n_nodes; i++) {
         const struct store_node *node = &result->nodes[i];
         if (node->live && strcmp(node->name, round->record.owner) != 0 &&
-            strcmp(node->name, round->coord->config->node) != 0)
+            strcmp(node->name, round->op.coord->config->node) != 0)
             json_array_append_new(round->others, json_string(node->name));
     }
-    ask_another(round);
+    op_next(&round->op);
 }
 
-static enum reused_id_verdict verdict_in(const struct peer_answer *answer)
+static void list_nodes(struct op *op)
 {
-    for (int i = 0; answer->code == 0 && i < REUSED_N_VERDICTS; i++)
-        if (strcmp(member_text(answer->body, "verdict"), verdict_names[i]) == 0)
-            return (enum reused_id_verdict)i;
-    return REUSED_UNSEEN;
+    store_nodes(op->coord->store, nodes_listed, op);
 }
 
-/* A node of 0.3.0 has no such route. Its rows count as kept, as they do for that release. */
-static void answered(void *arg, const struct peer_answer *answer)
+static void other_answered(void *arg, const struct peer_answer *answer)
 {
     struct round *round = arg;
     enum reused_id_verdict verdict = verdict_in(answer);
-    if (verdict != REUSED_UNSEEN) {
+    json_array_remove(round->others, 0);
+    if (verdict != REUSED_UNSEEN)
         judged(round, verdict);
-    } else if (round->others) {
-        ask_another(round);
-    } else if (answer->code == CHXA_E_ROUTE_NOT_FOUND) {
+    else
+        op_goto(&round->op, ask_other);
+}
+
+/* Asks the next node. If none is left, a load's rows count as kept, and an INSERT must wait. */
+static void ask_other(struct op *op)
+{
+    struct round *round = (struct round *)op;
+    const struct error *error = &round->owner_error;
+    if (json_array_size(round->others))
+        ask(round, member_at(round->others, 0), other_answered);
+    else if (error->code == CHXA_E_BUSY) /* the owner has said what to wait for */
+        op_end(op, error_copy(&op->error, error));
+    else if (round->is_load)
         judged(round, REUSED_RETRY);
-    } else {
-        if (answer->code)
-            error_move(&round->error, answer->error);
-        store_nodes(round->coord->store, nodes_listed, round);
-    }
-}
-
-/* ---- this node ---- */
-
-static void judged_here(void *arg, int code, struct error *error, enum reused_id_verdict verdict)
-{
-    struct round *round = arg;
-    if (code)
-        round_end(round, code, error);
-    else if (verdict != REUSED_UNSEEN)
-        judged(round, verdict);
-    else if (strcmp(round->record.owner, round->coord->config->node) != 0)
-        ask(round, round->record.owner);
     else
-        store_nodes(round->coord->store, nodes_listed, round);
+        end_busy(round, error->code ? error_message(error)
+                                    : "No running node has a replica of their tables");
 }
 
-static void judge(struct round *round, const struct chxa_record *record, json_t *note)
-{
-    const struct reused_id_question question = {record, note, round->repeat, round->has_same_bytes};
-    round->overwrites |= chxa_record_removes(record);
-    round->has_parts |= record->total_parts != 0;
-    chxa_record_copy(record, &round->record);
-    round->note = json_incref(note);
-    if (record->total_parts || record->heuristic || record->converted_to)
-        reused_id_judge_here(round->coord, &question, judged_here, round);
-    else
-        judge_next(round);
-}
+/* ---- the next branch, and the end ---- */
 
-/* Its node may have a shorter retention. */
+/* Goes on to judge the branch. If its record is gone, its rows count as kept: its node may just
+ * have a shorter retention. */
 static void branch_read(void *arg, const struct coord_reply *reply)
 {
     struct round *round = arg;
-    if (reply->code && reply->code != CHXA_E_TXN_NOT_FOUND)
-        round_wait(round, error_message(reply->error));
-    else if (reply->code || reply->record->state != CHXA_COMMITTED)
+    json_array_remove(round->branches, 0);
+    if (reply->code && reply->code != CHXA_E_TXN_NOT_FOUND) {
+        end_busy(round, error_message(reply->error));
+    } else if (reply->code || reply->record->state != CHXA_COMMITTED) {
         judged(round, REUSED_RETRY);
-    else
-        judge(round, reply->record, NULL);
+    } else {
+        set_current(round->op.coord, round, reply->record, NULL);
+        op_goto(&round->op, judge_here);
+    }
 }
 
-void reused_id_judge(struct coord *coord, const struct reused_id_question *question,
-                     reused_id_cb *done, void *arg)
+static void next_branch(struct op *op)
 {
-    const struct chxa_record *root = question->record;
-    struct round *round = mem_alloc(sizeof *round);
-    *round = (struct round){
-        .coord = coord,
-        .repeat = question->repeat,
-        .has_same_bytes = question->has_same_bytes,
-        .is_load = root->attached != NULL,
-        .branches = root->heuristic ? json_array() : chxa_branches_elsewhere(root),
-        .done = done,
-        .arg = arg,
-    };
-    judge(round, root, question->note);
+    struct round *round = (struct round *)op;
+    const json_t *branch = json_array_get(round->branches, 0);
+    clear_current(round);
+    if (branch)
+        coord_get(op->coord, member_text(branch, "xid"), branch_read, round);
+    else
+        op_end(op, 0);
+}
+
+/* Reports the verdict on all rows. An INSERT that only removed rows is never a new run, and neither
+ * is a load that removed any or stored none. */
+static void reused_id_nodes_finished(struct op *op, int code)
+{
+    struct round *round = (struct round *)op;
+    round->seen[REUSED_RETRY] |= round->is_load ? round->overwrites || !round->has_parts
+                                                : round->overwrites && !round->has_parts;
+    round->done(round->arg, code, &op->error, reused_id_sum(round->seen));
+}
+
+static void reused_id_nodes_release(struct op *op)
+{
+    struct round *round = (struct round *)op;
+    clear_current(round);
+    json_decref(round->branches);
+    free(round);
 }

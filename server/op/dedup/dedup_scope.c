@@ -1,0 +1,107 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Works out from an INSERT's settings whether ClickHouse would deduplicate it. See dedup.h.
+ */
+#include "op/dedup/dedup.h"
+
+#include "base/mem.h"
+#include "op/txn/coordinator.h"
+#include "op/write/write_settings.h"
+#include "sql/insert_lexer.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+struct scoping {
+    struct dedup_insert insert;
+    dedup_scope_cb *done;
+    void *arg;
+};
+
+/* True if the setting has one of the space-separated values. The INSERT overrides the profile. */
+static bool has_value(const struct dedup_insert *insert, const struct caller_profile *profile,
+                      const char *name, const char *values)
+{
+    const char *value = insert->setting(insert->arg, name);
+    if (value == NULL)
+        value = ch_params_find(profile->deduplication.items, profile->deduplication.n, name);
+    return value && chxa_has_word(values, value, strncasecmp);
+}
+
+/* True if the statement is a single SELECT with ORDER BY ALL. */
+static bool is_sorted(const char *text)
+{
+    struct insert_lexer lexer = {.text = text, .len = strlen(text)};
+    bool sorts = false;
+    int depth = 0;
+    for (struct token token = insert_lexer_next(&lexer);
+         token.kind != TOKEN_END && token.kind != TOKEN_ERROR; token = insert_lexer_next(&lexer)) {
+        depth += token_is_char(&lexer, &token, '(') - token_is_char(&lexer, &token, ')');
+        if (depth == 0 && token_is_word(&lexer, &token, "UNION"))
+            return false;
+        if (depth == 0 && token_is_word(&lexer, &token, "ORDER")) {
+            insert_lexer_next(&lexer);
+            const struct token key = insert_lexer_peek(&lexer);
+            sorts = token_is_word(&lexer, &key, "ALL");
+        }
+    }
+    return sorts;
+}
+
+/* True if the settings let the INSERT's own table deduplicate it. */
+static bool deduplicates(const struct dedup_insert *insert, const struct caller_profile *profile)
+{
+    bool selects = insert->head->source == INSERT_SELECT;
+    if (selects && has_value(insert, profile, "deduplicate_insert_select", "disable"))
+        return false;
+    if (selects && insert->text && !is_sorted(insert->text) &&
+        has_value(insert, profile, "deduplicate_insert_select", "enable_when_possible"))
+        return false;
+    if (has_value(insert, profile, "deduplicate_insert", "enable disable"))
+        return has_value(insert, profile, "deduplicate_insert", "enable");
+    /* On servers without deduplicate_insert, insert_deduplicate rules asynchronous INSERTs too. But
+     * it compares whole flushes, and a client that does not wait gets its equal INSERTs into
+     * one. */
+    const char *token = insert->setting(insert->arg, INSERT_TOKEN);
+    bool is_queued = !selects && has_value(insert, profile, "async_insert", "1 true");
+    if (is_queued && (token == NULL || *token == '\0') &&
+        has_value(insert, profile, "wait_for_async_insert", "0 false") &&
+        !has_value(insert, profile, "async_insert_deduplicate", "1 true"))
+        return false;
+    bool is_async =
+        is_queued && has_value(insert, profile, "deduplicate_insert", "backward_compatible_choice");
+    return has_value(insert, profile, is_async ? "async_insert_deduplicate" : "insert_deduplicate",
+                     "1 true");
+}
+
+static void profile_loaded(void *arg, int code, struct error *error,
+                           const struct caller_profile *profile)
+{
+    static const char views[] = "deduplicate_blocks_in_dependent_materialized_views";
+    struct scoping *scoping = arg;
+    enum dedup_scope scope = DEDUP_NOWHERE;
+    if (code == 0 && deduplicates(&scoping->insert, profile))
+        scope =
+            has_value(&scoping->insert, profile, views, "1 true") ? DEDUP_VIEWS_TOO : DEDUP_TABLE;
+    bool is_async = code == 0 && scoping->insert.head->source != INSERT_SELECT &&
+                    has_value(&scoping->insert, profile, "async_insert", "1 true") &&
+                    has_value(&scoping->insert, profile, "async_insert_deduplicate", "1 true");
+    scoping->done(scoping->arg, code, error, scope, is_async);
+    free(scoping);
+}
+
+void dedup_find_scope(struct coord *coord, const struct dedup_insert *insert, dedup_scope_cb *done,
+                      void *arg)
+{
+    const struct write_insert write = {
+        .head = insert->head, .settings = insert->settings, .n_settings = insert->n_settings};
+    struct caller_profile_key key;
+    struct scoping *scoping = mem_alloc(sizeof *scoping);
+    *scoping = (struct scoping){*insert, done, arg};
+    write_settings_key(&write, insert->caller, &key);
+    const struct caller_profile *profile =
+        caller_profile_get(coord->profiles, &key, profile_loaded, scoping);
+    if (profile)
+        profile_loaded(scoping, 0, NULL, profile);
+}
