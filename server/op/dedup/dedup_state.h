@@ -9,7 +9,7 @@
 #include "op/txn/txn.h"
 
 struct coord_dedup {
-    TAILQ_HEAD(, once) batches; /* those that are being checked, oldest first */
+    TAILQ_HEAD(, batch_check) batches; /* those with a claim (retried_batch.c), oldest first */
 };
 
 #endif

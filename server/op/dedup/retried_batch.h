@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Commits an implicit transaction, unless it repeats a batch that its table would drop
- * (implicit_deduplication). Shippers send no id, so the checksums of the staged parts name the batch.
+ * (implicit_deduplication). Shippers send no id, so the checksums of the staged parts name the
+ * batch.
  *
- * Its *claim* is an empty transaction, "rows:<hash>", whose meta names the one that has the rows. It is
- * begun before their commit, and committed after it, with their note (dedup.h).
+ * Its *claim* is an empty transaction, "rows:<hash>", whose meta names the one that has the rows.
+ * It is begun before their commit, and committed after it, with their note (dedup.h).
  *
  * After a crash             the repeat finds
  *   before the claim        nothing, and is stored.
@@ -14,8 +15,8 @@
  * A batch is dropped only if its table still has the earlier rows. In doubt, it is refused.
  *
  * Any other batch is refused if ClickHouse may drop one of its parts, or dropped if it is proven to
- * repeat a direct INSERT (partial_repeat.h). An INSERT with a token gets only this check, also without
- * implicit_deduplication.
+ * repeat a direct INSERT (partial_repeat.h). An INSERT with a token gets only this check, also
+ * without implicit_deduplication.
  *
  * Threads: the loop's.
  */
@@ -25,16 +26,19 @@
 #include "base/hash.h"
 #include "op/dedup/dedup.h"
 
-/* Returns a hash for the INSERT's bytes, or NULL if none is needed. The caller frees it. */
+/* Returns a new hash for the INSERT's bytes, or NULL if none is needed. The caller frees it. The
+ * write's own fingerprint cannot serve, because it has a random key. */
 struct hash *retried_batch_hash_new(const struct config *config);
 
-/* Returns the meta for the begin of an implicit transaction that has no other, or NULL. */
+/* Returns the meta for the begin of an implicit transaction that has no other, or NULL. It makes
+ * the commit note the parts' block numbers, which their claims need. */
 const char *retried_batch_meta(const struct config *config);
 
-/* sent: that hash, which is taken.
- * record: as the reply to its only write has it. What the insert borrows must live until done.
- * The reply is that of a commit. For a repeat it has `replay` and the earlier record.
- * A record may lack its writes. */
+/* Commits, drops or refuses the batch. What `insert` points to must live until the callback.
+ * sent: from retried_batch_hash_new; this function frees it.
+ * record: from the reply to the transaction's only write.
+ * The reply is that of a commit, but its record may lack the writes. For a repeat, it has `replay`
+ * and the earlier record. */
 void retried_batch_commit(struct coord *coord, const struct dedup_insert *insert, struct hash *sent,
                           const struct chxa_record *record, coord_cb *done, void *arg);
 
