@@ -7,7 +7,6 @@
 
 #include "base/mem.h"
 #include "op/dedup/dedup_step.h"
-#include "op/dedup/reused_id.h"
 #include "op/shards/peers.h"
 #include "op/txn/txn.h"
 #include "proto/member.h"
