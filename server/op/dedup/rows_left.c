@@ -231,6 +231,10 @@ static void table_loaded(void *arg, int code, struct error *error, struct ch_tab
         op_end(&search->op, 0);
         return;
     }
+    if (coord->pool == NULL) {
+        op_fail(&search->op, CHXA_E_CLICKHOUSE_UNAVAILABLE, "the node is stopping");
+        return;
+    }
     search->carrier = scratch_pool_name(coord->pool);
     make_query(search, table);
     ch_table_scratch_ddl(table, coord->config->database, search->carrier, &search->create);
