@@ -221,7 +221,7 @@ def test_a_token_whose_first_try_went_directly(engine, start_native, definition)
 @pytest.mark.slow
 @pytest.mark.both_pairs
 @pytest.mark.parametrize("definition", [f"{WINDOW}0", WIDE], ids=["window", "wide"])
-def test_an_overlap_long_after_the_merge(engine, node, definition):
+def test_a_partial_repeat_long_after_the_merge(engine, node, definition):
     table = engine.make("t", "k UInt32", definition + EAGER)
     for send, keys in zip(senders(engine, node), ([1, 2], [13, 14]), strict=True):
         send(table, keys)
@@ -239,7 +239,7 @@ def test_an_overlap_long_after_the_merge(engine, node, definition):
 
 
 @pytest.mark.slow
-def test_an_overlap_that_has_left_the_window(engine, node):
+def test_a_partial_repeat_that_has_left_the_window(engine, node):
     table, send = engine.make("t", "k UInt32", WINDOW + EAGER), over_http(node.url)
     for keys in [1, 2], [4], [6], [8], [10], [12]:
         send(table, keys)
@@ -307,7 +307,7 @@ def test_a_direct_first_try_that_this_replica_lacks(engine, node):
 
 @pytest.mark.slow
 @pytest.mark.both_pairs
-def test_an_overlap_with_a_part_that_this_replica_lacks(engine, node):
+def test_a_partial_repeat_with_a_part_that_this_replica_lacks(engine, node):
     replicas = TwoReplicas(engine)
     insert = INSERT.format(replicas.there)
     ask(node.url, body=ROW + b"2024-02-01,2\n", query=INSERT.format(replicas.here)).ok()
@@ -420,7 +420,7 @@ def test_a_distributed_table_takes_a_batch_again_when_its_rows_are_gone(start_sh
     assert is_refused(shards.nodes[0], insert)
 
 
-def test_views_defaults_and_twins(engine, node):
+def test_views_defaults_and_equal_batches(engine, node):
     send, seen = over_http(node.url), engine.make("seen", "k UInt32", REPLICATED)
     table, funnel = engine.make("t", "k UInt32", REPLICATED), engine.make("funnel", "k UInt32", "ENGINE = Null")
     for source in (table, funnel):

@@ -1,0 +1,203 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The steps of server/op/dedup: each is in a story, and the matrix repeats the stories with a fault in each step.
+
+test_retried_crash.py has the crashes in the begins and commits that these steps start.
+"""
+
+import collections
+import concurrent.futures
+import http.client
+
+import pytest
+
+from callers import new_name
+from clickhouse_http import ask
+from crash_matrix import KINDS, assert_visited, faults_of
+from fixtures import renew_time_limit
+from life import Chxad, Life
+from replicas import INSERT, ROW, TwoReplicas
+from rest import until
+from sql_session import keys
+from steps import steps_in_code
+
+pytestmark = pytest.mark.parametrize("engine_name", ["25.8"])
+
+STEPS = steps_in_code("FOR_DEDUP")
+SHARD_STEPS = {
+    "earlier_batch.key",
+    "earlier_batch.rows",
+    "partial_repeat_nodes.branch",
+    "reused_id_nodes.owner",
+    "reused_id_nodes.nodes",
+    "reused_id_nodes.other",
+}
+OPTIONS = {"implicit_transactions": "true", "implicit_deduplication": "true"}
+PLAIN = "ENGINE = MergeTree ORDER BY k"
+WINDOW = f"{PLAIN} SETTINGS non_replicated_deduplication_window = 100"
+REPLICATED = "ENGINE = ReplicatedMergeTree('/dedup/{database}/{table}', 'r') ORDER BY k"
+DELETE = "ALTER TABLE {} DELETE WHERE k = {} SETTINGS mutations_sync = 2"
+
+
+@pytest.fixture
+def life(engine, home):
+    started = Life(home, f"sqlite:{home}/chxa.db", engine, **OPTIONS)
+    yield started
+    started.stop()
+
+
+def ship(life, table, values, **settings):
+    """Sends an INSERT until it succeeds, and restarts a node that has died."""
+
+    def is_answered():
+        try:
+            reply = ask(life.server.url, body=f"INSERT INTO {table} VALUES {values}", **settings)
+        except (OSError, http.client.HTTPException):
+            life.buried()
+            return False
+        return reply.status != 503 and reply.ok()
+
+    until(is_answered, life.server.log_tail)
+
+
+def story_batch(life, engine):
+    """A repeat is dropped while the rows are there, and stored after their DELETE."""
+    table = engine.make(new_name(), "k UInt32", WINDOW)
+    for _ in range(2):
+        ship(life, table, "(1)")
+        assert keys(engine, table) == [1]
+    engine.query(f"INSERT INTO {table} VALUES (2)")
+    engine.query(f"OPTIMIZE TABLE {table} FINAL")
+    engine.query(DELETE.format(table, 1))
+    ship(life, table, "(1)")
+    assert keys(engine, table) == [1, 2]
+
+
+def story_direct(life, engine, token=""):
+    """The first try went directly to ClickHouse."""
+    table = engine.make(new_name(), "k UInt32", REPLICATED)
+    engine.query(f"INSERT INTO {table} VALUES (1)", settings={"insert_deduplication_token": token})
+    ship(life, table, "(1)", insert_deduplication_token=token)
+    assert keys(engine, table) == [1]
+
+
+def story_token(life, engine):
+    story_direct(life, engine, token="a")
+
+
+def story_views(life, engine):
+    """A view deduplicates by itself, behind a table that does so too, and behind one that does not."""
+    for definition, tries in (WINDOW, 2), (PLAIN, 1):
+        source, target = (engine.make(new_name(), "k UInt32", own) for own in (definition, WINDOW))
+        engine.query(f"CREATE MATERIALIZED VIEW {engine.table(new_name())} TO {target} AS SELECT k FROM {source}")
+        for _ in range(tries):
+            ship(life, source, "(1)", deduplicate_blocks_in_dependent_materialized_views=1)
+        assert keys(engine, target) == [1]
+
+
+def story_truncated(life, engine):
+    """A table whose merges can cancel rows takes a batch again after a TRUNCATE."""
+    table = engine.make(new_name(), "k UInt32", WINDOW.replace("Merge", "SummingMerge"))
+    ship(life, table, "(1)")
+    engine.query(f"TRUNCATE TABLE {table}")
+    ship(life, table, "(1)")
+    assert keys(engine, table) == [1]
+
+
+def story_query_id(life, engine):
+    """An INSERT with a known query id is a retry while its rows are there, and a new run after their DELETE."""
+    replica, table = (engine.make(new_name(), "k UInt32", own) for own in (REPLICATED, PLAIN))
+    for target in replica, replica, table:
+        ship(life, target, "(1)", query_id=target, insert_deduplicate=0)
+        assert keys(engine, target) == [1]
+    engine.query(f"INSERT INTO {table} VALUES (2)")
+    engine.query(f"OPTIMIZE TABLE {table} FINAL")
+    engine.query(DELETE.format(table, 1))
+    ship(life, table, "(1)", query_id=table, insert_deduplicate=0)
+    assert keys(engine, table) == [1, 2]
+
+
+def story_load(life, engine):
+    """The replay of a named load asks whether its rows are still there."""
+    xid = new_name()
+    table = engine.make(xid, "k UInt32", PLAIN)
+    life.client.begin(xid).ok(201)
+    life.client.write(xid, f"INSERT INTO {table} FORMAT TSV", b"1\n").ok()
+    life.client.commit(xid).ok()
+    life.call(lambda c: c.request("POST", c.path(xid, "check-rows"))).ok()
+
+
+STORIES = (story_batch, story_direct, story_token, story_views, story_truncated, story_query_id, story_load)
+# The retry resumes the open transaction, but the hashes of its parts died with the process that staged them.
+FAILS_AFTER_A_CRASH = {
+    story_token: "the repeat is committed unchecked, so its rows are doubled",
+    story_query_id: "the rows are not compared, so the new run is refused",
+}
+
+
+def assert_reached(visits, steps):
+    """A step that loads a table starts no effect here, because the write has just put that table into the cache."""
+    cached = steps.intersection(steps_in_code("STEP_CACHED"))
+    assert not [step for step in steps if not visits[f"{step}:before"]]
+    assert_visited(visits, steps - cached)
+
+
+def test_every_step_of_one_node_is_visited(life, engine):
+    life.arm("retried_batch.commit:before:crash")  # it leaves a claim and its transaction open
+    for story in STORIES:
+        story(life, engine)
+    assert life.deaths == 1
+
+    replicas = TwoReplicas(engine)
+    ask(engine.server.url, body=ROW, query=INSERT.format(replicas.here)).ok()
+    ship(life, replicas.there, "('2024-01-01', 3)")
+    assert_reached(life.visits(), set(STEPS) - SHARD_STEPS)
+
+
+def test_every_step_of_shards_is_visited(start_shards, home, monkeypatch):
+    trace = home / "trace"
+    monkeypatch.setattr(Chxad, "extra", {"CHXA_FAULT_TRACE": str(trace)})
+    shards = start_shards(kind=Chxad, **OPTIONS)
+    table = shards.make("t", "k UInt32", order=WINDOW.removeprefix("ENGINE = MergeTree"))
+
+    def send(query_id):
+        return ask(shards.nodes[0].url, body=f"INSERT INTO {table} VALUES (1), (2)", query_id=query_id).status
+
+    assert [send("first"), send("second"), send("first")] == [200, 422, 200]
+    shards.nodes[1].stop()
+    assert send("first") == 503
+    assert shards.counts("t_local") == [1, 1]
+    assert_reached(collections.Counter(trace.read_text().split()), SHARD_STEPS)
+
+
+@pytest.mark.parametrize("patience_ms", [30_000, 50])
+def test_told_to_stop_before_rows_are_compared(engine, home, patience_ms):
+    """The scratch tables are closed while the request still runs. With little patience, it is cut off too."""
+    life = Life(home, f"sqlite:{home}/chxa.db", engine, stop_timeout_ms=patience_ms, **OPTIONS)
+    table = engine.make("t", "k UInt32", WINDOW)
+    insert = f"INSERT INTO {table} SETTINGS insert_deduplication_token = 'a' VALUES (1)"
+    try:
+        engine.query(insert)
+        life.arm("rows_left.table:before:delay=1500")
+        with concurrent.futures.ThreadPoolExecutor(1) as pool:
+            sent = pool.submit(ask, life.server.url, body=insert)
+            until(life.fired, pause=0.01)
+            life.stop()
+        assert sent.exception() or sent.result().status == 503
+        assert keys(engine, table) == [1]
+    finally:
+        life.server.kill()
+
+
+@pytest.mark.big
+@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize("story", STORIES)
+def test_matrix(life, engine, story, kind, request):
+    if kind == "crash" and story in FAILS_AFTER_A_CRASH:
+        request.applymarker(pytest.mark.xfail(reason=FAILS_AFTER_A_CRASH[story], raises=AssertionError))
+    story(life, engine)
+    for fault in faults_of(life.visits(), kind):
+        if fault.split(":")[0] in STEPS and fault.endswith(":1"):
+            print(fault)
+            renew_time_limit()
+            life.arm(fault)
+            story(life, engine)
