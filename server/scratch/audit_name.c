@@ -18,8 +18,8 @@ char *audit_name(const char *xid, const char *database, const char *table)
     return mem_printf("%s" JOINT "%s" JOINT "%s", xid, database, table);
 }
 
-/* Returns what follows the first joint that has a name before it; "" if there is none. */
-static const char *behind_joint(const char *text)
+/* Returns the text after the first "__" that has a name before it; "" if there is none. */
+static const char *after_separator(const char *text)
 {
     const char *joint = *text ? strstr(text + 1, JOINT) : NULL;
     return joint ? joint + strlen(JOINT) : "";
@@ -27,7 +27,7 @@ static const char *behind_joint(const char *text)
 
 bool audit_name_matches(const char *name)
 {
-    return *behind_joint(behind_joint(name)) != '\0';
+    return *after_separator(after_separator(name)) != '\0';
 }
 
 size_t audit_name_excess(const char *database, const char *name)

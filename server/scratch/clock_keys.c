@@ -21,19 +21,22 @@ static const char clocks[] =
     "now now64 nowInBlock nowInBlock64 current_timestamp localtimestamp UTCTimestamp UTC_timestamp "
     "initialQueryStartTime initial_query_start_time";
 
-/* A quick test, so that an ordinary table costs no parsing. */
+/* True if the text may call a function such as now(). This quick test saves parsing an ordinary
+ * table. */
 static bool may_have_clock(const char *text)
 {
     return strcasestr(text, "now") || strcasestr(text, "timestamp(") ||
            strcasestr(text, "StartTime(") || strcasestr(text, "start_time(");
 }
 
+/* True for the MergeTree engines whose merges combine rows, such as ReplacingMergeTree. */
 static bool combines_rows(const struct ch_table *table)
 {
     return strstr(table->engine, "MergeTree") && strcmp(table->engine, "MergeTree") != 0;
 }
 
-/* False for plain columns, and for aggregates that only keep one of the times that they get. */
+/* True if a column of this type is an aggregate that could compare or compute with a time. min,
+ * max, any and anyLast of a time do not count, because they only keep one of their values. */
 static bool computes_with_time(const char *type)
 {
     static const char call[] = "AggregateFunction(";
@@ -57,12 +60,14 @@ static bool is_last(const struct token *token)
     return token->kind == TOKEN_END || token->kind == TOKEN_ERROR;
 }
 
+/* Returns the token's unquoted name (malloc'd), or NULL if it is no word or quoted name. */
 static char *name_of(struct insert_lexer *lexer, const struct token *token)
 {
     bool is_name = token->kind == TOKEN_WORD || token->kind == TOKEN_QUOTED;
     return is_name ? token_name(lexer, token) : NULL;
 }
 
+/* Adds every word and quoted name in an SQL text to the set. */
 static void add_names(json_t *names, const char *text, size_t len)
 {
     struct insert_lexer lexer = {.text = text, .len = len};
@@ -75,7 +80,7 @@ static void add_names(json_t *names, const char *text, size_t len)
     }
 }
 
-/* Takes the names. */
+/* True if the set has the name of a function such as now(). Frees the set. */
 static bool has_clock(json_t *names)
 {
     bool has = false;
@@ -94,7 +99,7 @@ static bool calls_clock(const char *rule)
     return has_clock(names);
 }
 
-/* Adds what the table's merges compare. */
+/* Adds the names of the columns and functions that the table's merges compare. */
 static void add_keys(json_t *names, const struct ch_table *table, const json_t *schema)
 {
     const char *key = member_text(schema, "sorting_key"), *name;
@@ -121,7 +126,9 @@ static bool views_fill(const struct view_graph *graph, size_t table, const char 
     return true;
 }
 
-/* A default of the first table that calls a clock is not followed. Its column is added to `sent`. */
+/* For each of the table's columns in `names`, adds the names in its default, if that can run. If a
+ * default of the first table calls a clock, its column is added to `sent` instead: the write must
+ * send it. */
 static void follow_defaults(json_t *names, const struct view_graph *graph, size_t table,
                             const json_t *schema, json_t *sent)
 {
@@ -138,7 +145,8 @@ static void follow_defaults(json_t *names, const struct view_graph *graph, size_
     }
 }
 
-/* Follows each `expression AS name`, also in a WITH or a subquery. */
+/* For each `expression AS name` whose name is in the set, adds the names in the expression. That
+ * includes WITH clauses and subqueries. */
 static void follow_aliases(json_t *names, const char *select)
 {
     struct insert_lexer lexer = select_lexer(select);
@@ -168,6 +176,7 @@ static void follow_aliases(json_t *names, const char *select)
 
 /* ---- the graph ---- */
 
+/* True if the merges of any table may compare values, here or on the shards (`behind`). */
 static bool may_have_key(const struct view_graph *graph, const json_t *behind)
 {
     bool found = json_object_size(behind) > 0;
@@ -177,7 +186,8 @@ static bool may_have_key(const struct view_graph *graph, const json_t *behind)
     return found;
 }
 
-/* sent: as above. */
+/* Returns a new set with all names that the tables' keys depend on. It follows defaults and aliases
+ * until no name is added. `sent` gets the columns that a write must send, as in follow_defaults. */
 static json_t *find_sources(const struct view_graph *graph, json_t *behind, json_t *sent)
 {
     json_t *names = mem_made(json_object());

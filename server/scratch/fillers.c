@@ -53,7 +53,9 @@ void fillers_list(struct ch_client *client, const char *own, ch_answer_cb *done,
 
 /* ---- the flows ---- */
 
-/* REFRESH may stand before the TO. Without a TO before its columns, a view has a table of its own. */
+/* Returns the "database.table" that a materialized view fills (malloc'd). That is the name after
+ * TO, which may follow a REFRESH clause. Without a TO before the columns, it is the view's inner
+ * table. */
 static char *view_target(const json_t *row)
 {
     struct insert_lexer lexer = select_lexer(member_at(row, TEXT));
@@ -71,6 +73,8 @@ static char *view_target(const json_t *row)
                : mem_printf("%s..inner.%s", member_at(row, DATABASE), member_at(row, NAME));
 }
 
+/* Removes the quotes and escapes of an engine's argument, in place. Returns where the name
+ * starts. */
 static const char *unquote(char *argument)
 {
     size_t len = strlen(argument);
@@ -81,7 +85,8 @@ static const char *unquote(char *argument)
     return argument + 1;
 }
 
-/* Returns NULL if the table has none. A Distributed table counts, whatever its cluster is. */
+/* Returns the "database.table" to which an Alias, Buffer or Distributed table passes its rows
+ * (malloc'd), or NULL. A Distributed table counts, whatever its cluster is. */
 static char *passing_target(const json_t *row)
 {
     const char *own = member_at(row, DATABASE);
@@ -105,6 +110,7 @@ static char *passing_target(const json_t *row)
     return target;
 }
 
+/* Adds an edge from `name` to `neighbour`. */
 static void add_flow(json_t *flows, const char *name, const char *neighbour, bool by_view)
 {
     if (json_object_get(flows, name) == NULL)
@@ -112,6 +118,7 @@ static void add_flow(json_t *flows, const char *name, const char *neighbour, boo
     json_object_set_new(json_object_get(flows, name), neighbour, json_boolean(by_view));
 }
 
+/* Builds the graph of which table or view passes rows to which, in both directions. */
 static struct flows flows_read(const json_t *rows)
 {
     const struct flows flows = {mem_made(json_object()), mem_made(json_object())};
@@ -135,9 +142,9 @@ static struct flows flows_read(const json_t *rows)
     return flows;
 }
 
-/* Adds all that the flows lead to from the set, but never through one of `ends`, which may be NULL.
- * A new key comes last, so the loop reaches it. */
-static void follow(json_t *set, const json_t *flows, const json_t *ends)
+/* Adds to the set all names that the flows lead to from it, but stops before those in `ends`, which
+ * may be NULL. A new key comes last, so the loop reaches it. */
+static void add_reachable(json_t *set, const json_t *flows, const json_t *ends)
 {
     for (void *at = json_object_iter(set); at; at = json_object_iter_next(set, at)) {
         const char *next = NULL;
@@ -150,8 +157,9 @@ static void follow(json_t *set, const json_t *flows, const json_t *ends)
 
 /* ---- the record ---- */
 
-/* Returns {table: set of the INSERTs' own tables that overwrite it}. */
-static json_t *list_losers(const struct chxa_record *record)
+/* Returns a new object that maps each overwritten table to a set: the tables named by the INSERTs
+ * that overwrite it. A table that is overwritten directly is in its own set. */
+static json_t *list_overwritten(const struct chxa_record *record)
 {
     json_t *losers = mem_made(json_object());
     const struct chxa_write *first = record->writes; /* of the entry's INSERT */
@@ -174,7 +182,7 @@ bool fillers_matter(const struct chxa_record *record)
 {
     if (!overwrite_in(record))
         return false;
-    json_t *losers = list_losers(record);
+    json_t *losers = list_overwritten(record);
     const char *table = NULL;
     const json_t *sources = NULL;
     bool matter = false;
@@ -184,8 +192,10 @@ bool fillers_matter(const struct chxa_record *record)
     return matter;
 }
 
-static int refuse(const struct flows *flows, const char *table, const char *filler,
-                  struct error *error)
+/* Sets the error for a table that also gets rows from `feeder`, which the overwrite does not
+ * cover. */
+static int refuse_other_source(const struct flows *flows, const char *table, const char *filler,
+                               struct error *error)
 {
     const char *source = json_object_iter_key(json_object_iter(json_object_get(flows->up, filler)));
     return error_set(error, CHXA_E_OUTSIDE_OVERWRITE,
@@ -195,21 +205,22 @@ static int refuse(const struct flows *flows, const char *table, const char *fill
                      table, source ? source : "", source ? " through " : "", filler, table);
 }
 
-/* The way up ends at each table that loses rows, because that has its own check. */
+/* Refuses if a view brings the table rows from a source that is not overwritten with it. The search
+ * upstream ends at each table that loses rows, because that has its own check. */
 static int check_table(const struct flows *flows, const json_t *losers, const char *table,
                        struct error *error)
 {
     json_t *renewed = mem_made(json_copy(json_object_get(losers, table)));
     json_t *above = mem_made(json_pack("{s:b}", table, true));
     int code = 0;
-    follow(renewed, flows->down, NULL);
-    follow(above, flows->up, losers);
+    add_reachable(renewed, flows->down, NULL);
+    add_reachable(above, flows->up, losers);
     for (void *at = json_object_iter(above); at; at = json_object_iter_next(above, at)) {
         const char *filler = NULL;
         const json_t *by_view = NULL;
         json_object_foreach (json_object_get(flows->up, json_object_iter_key(at)), filler, by_view)
             if (code == 0 && json_is_true(by_view) && !member_true(renewed, filler))
-                code = refuse(flows, table, filler, error);
+                code = refuse_other_source(flows, table, filler, error);
     }
     json_decref(renewed);
     json_decref(above);
@@ -219,7 +230,7 @@ static int check_table(const struct flows *flows, const json_t *losers, const ch
 int fillers_check(const struct chxa_record *record, const json_t *rows, struct error *error)
 {
     const struct flows flows = flows_read(rows);
-    json_t *losers = list_losers(record);
+    json_t *losers = list_overwritten(record);
     const char *table = NULL;
     const json_t *sources = NULL;
     int code = 0;
@@ -237,7 +248,7 @@ int fillers_check(const struct chxa_record *record, const json_t *rows, struct e
 json_t *fillers_tables(const struct chxa_record *record, const json_t *rows)
 {
     const struct flows flows = flows_read(rows);
-    json_t *losers = list_losers(record);
+    json_t *losers = list_overwritten(record);
     json_t *tables = mem_made(json_object());
     for (const struct chxa_write *entry = record->writes; entry < record->writes + record->n_writes;
          entry++) {
@@ -268,7 +279,8 @@ json_t *fillers_lone_source(const struct chxa_target *source)
     return tables;
 }
 
-/* Returns the name (malloc'd) that one of the tables has on this server. */
+/* Returns the name that one of the asking node's tables has on this server (malloc'd): that of its
+ * replica, that of the same view's inner table, or else the same name. */
 static char *name_here(const json_t *tables, const char *name, const json_t *rows)
 {
     const json_t *table = json_object_get(tables, name);
@@ -284,7 +296,8 @@ static char *name_here(const json_t *tables, const char *name, const json_t *row
     return found ? found : mem_strdup(name);
 }
 
-/* Returns them by their names on this server, and fills `losers` as list_losers does. */
+/* Returns a new object with the tables under their names on this server. Fills `losers` as
+ * list_overwritten does. */
 static json_t *tables_here(json_t *tables, const json_t *rows, json_t *losers)
 {
     json_t *renamed = mem_made(json_object());
@@ -304,9 +317,10 @@ static json_t *tables_here(json_t *tables, const json_t *rows, json_t *losers)
     return renamed;
 }
 
-/* Adds the tables that only this server's views fill from a replica. Their keys were not compared with
- * the source's, so all their partitions count. */
-static void add_unknown(const struct flows *flows, json_t *own, json_t *losers, json_t *apart)
+/* Adds to `apart` the tables that only this server's views fill from a replica. Their keys were not
+ * compared with the source's, so all their partitions count. */
+static void add_tables_only_here(const struct flows *flows, json_t *own, json_t *losers,
+                                 json_t *apart)
 {
     json_t *viewed = mem_made(json_object()); /* the tables of the writes with views=overwrite */
     json_t *below = mem_made(json_object());
@@ -321,7 +335,7 @@ static void add_unknown(const struct flows *flows, json_t *own, json_t *losers, 
         if (json_object_get(json_object_get(own, name), "twin"))
             json_object_set_new(below, name, json_true());
     json_decref(viewed);
-    follow(below, flows->down, NULL);
+    add_reachable(below, flows->down, NULL);
     json_object_foreach (below, name, sources)
         if (json_object_get(own, name) == NULL)
             json_object_set_new(apart, name, json_pack("{s:b}", "is_stale", true));
@@ -347,8 +361,8 @@ int fillers_check_far(json_t *tables, const json_t *rows, json_t *apart, struct 
             code = check_table(&flows, losers, name, error);
         }
     }
-    follow(below, flows.down, NULL);
-    follow(above, flows.up, NULL);
+    add_reachable(below, flows.down, NULL);
+    add_reachable(above, flows.up, NULL);
     json_object_foreach (own, name, table) {
         bool is_written = member_true(json_object_get(losers, name), name);
         bool is_stale = member_true(below, name) && !is_written;
@@ -357,7 +371,7 @@ int fillers_check_far(json_t *tables, const json_t *rows, json_t *apart, struct 
                                 json_pack("{s:b, s:O*}", "is_stale", is_stale, "partitions",
                                           json_object_get(table, "partitions")));
     }
-    add_unknown(&flows, own, losers, apart);
+    add_tables_only_here(&flows, own, losers, apart);
     json_decref(above);
     json_decref(below);
     json_decref(own);

@@ -27,19 +27,22 @@ bool fillers_matter(const struct chxa_record *record);
 
 /* Appends a condition on `database`: those that can have a user's views. own: the node's database. */
 void fillers_put_databases(const char *own, struct buf *sql);
-/* Asks for the rows that fillers_check reads, as ch_select_tables does. */
+/* Queries this server's views and forwarding tables, for the checks below. `own` is the node's
+ * database. The callback is as for ch_select_tables. */
 void fillers_list(struct ch_client *client, const char *own, ch_answer_cb *done, void *arg);
-/* OUTSIDE_OVERWRITE if rows of another source would go. */
+/* Returns OUTSIDE_OVERWRITE if the overwrite would delete rows that came from another source. */
 int fillers_check(const struct chxa_record *record, const json_t *rows, struct error *error);
 
 /* Describes the tables that lose rows, by their names, for other servers. */
 json_t *fillers_tables(const struct chxa_record *record, const json_t *rows);
-/* The same for a source whose views are to be overwritten, though they fill nothing here. */
+/* Returns such a description for a source whose views are to be overwritten, but fill nothing
+ * here. */
 json_t *fillers_lone_source(const struct chxa_target *source);
-/* fillers_check on such a server. Each of the tables with a replica there has its name as `twin`.
- * Adds those that stay apart to the object `apart`, by their names there. */
+/* Checks for other sources on a server that got the description `tables`. Each table with a replica
+ * there must have that replica's name as `local_replica`. Adds the tables that the overwrite cannot
+ * reach to the object `apart`, by their names there. */
 int fillers_check_far(json_t *tables, const json_t *rows, json_t *apart, struct error *error);
-/* OUTSIDE_OVERWRITE if such a table must have no rows in that partition. */
+/* Returns OUTSIDE_OVERWRITE if the table is in `apart`, and must have no rows in that partition. */
 int fillers_check_apart(const json_t *apart, const char *table, const char *partition_id,
                         struct error *error);
 

@@ -32,34 +32,38 @@ static const json_t *columns_of(const struct place *place)
     return json_object_get(json_array_get(place->schemas, place->table), "columns");
 }
 
-static bool reads(const struct view *view, const char *database, const char *name)
+static bool has_source(const struct view *view, const char *database, const char *name)
 {
     return strcmp(view->from_database, database) == 0 && strcmp(view->from_table, name) == 0;
 }
 
-/* Returns n_tables if there is none. */
+/* Returns the index of the table whose new rows the view gets, or n_tables if there is none. For a
+ * view on another view, that is the other's target. */
 static size_t source_of(const struct view_graph *graph, const struct view *view)
 {
     size_t table = 0;
     for (size_t i = 0; i < graph->n_views; i++)
-        if (reads(view, graph->views[i].database, graph->views[i].name))
+        if (has_source(view, graph->views[i].database, graph->views[i].name))
             return graph->views[i].target;
     while (table < graph->n_tables &&
-           !reads(view, graph->tables[table].database, graph->tables[table].table))
+           !has_source(view, graph->tables[table].database, graph->tables[table].table))
         table++;
     return table;
 }
 
-/* rule: "DEFAULT …" or the like, or "". */
+/* Parses a column's expression, such as "DEFAULT x + 1", into a term. For "" the term is
+ * unknown. */
 static struct term rule_term(const struct place *place, const char *rule)
 {
     return *rule ? term_read(place->terms, rule + strcspn(rule, " "), column_term, place)
                  : (struct term){0};
 }
 
-/* What the view puts into the column. A MATERIALIZED column may take the view's value, or its own. */
-static struct term given_term(const struct place *place, const struct view *view, const char *name,
-                              const json_t *column)
+/* Returns the term that a column of the view's target gets: what the view selects for it, or else
+ * its default. A MATERIALIZED column may take either, so its term is unknown unless both are
+ * equal. */
+static struct term term_from_view(const struct place *place, const struct view *view,
+                                  const char *name, const json_t *column)
 {
     struct terms *terms = place->terms;
     struct place from = *place;
@@ -82,6 +86,8 @@ static struct term given_term(const struct place *place, const struct view *view
     return takes_it || term_equal(given, own) ? given : (struct term){0};
 }
 
+/* Returns a column's value as a term over the columns of the INSERT's table. If it cannot be traced
+ * back, or several views fill it differently, the term is a symbol for the column itself. */
 static struct term column_term(const void *arg, const char *name)
 {
     const struct place *place = arg;
@@ -98,7 +104,7 @@ static struct term column_term(const void *arg, const char *name)
     for (size_t i = 0, n = 0; i < graph->n_views; i++) {
         if (graph->views[i].target != place->table)
             continue;
-        struct term given = given_term(place, &graph->views[i], name, column);
+        struct term given = term_from_view(place, &graph->views[i], name, column);
         term = n++ == 0 || term_equal(term, given) ? given : (struct term){0};
     }
     if (term.text)
@@ -107,6 +113,7 @@ static struct term column_term(const void *arg, const char *name)
     return term_symbol(place->terms, itself, member_at(column, 0));
 }
 
+/* Returns the term for the i-th expression of a table's partition key. */
 static struct term key_term(struct place place, const struct partition_key *keys, size_t table,
                             size_t i)
 {
@@ -114,7 +121,8 @@ static struct term key_term(struct place place, const struct partition_key *keys
     return term_read(place.terms, keys[table].expressions[i], column_term, &place);
 }
 
-static bool cut_alike(struct place place, const struct partition_key *keys, size_t a, size_t b)
+/* True if the keys of tables a and b provably give each row the same partition id. */
+static bool give_same_ids(struct place place, const struct partition_key *keys, size_t a, size_t b)
 {
     struct terms terms = {.zone = keys[a].zone};
     bool alike = keys[a].n == keys[b].n;
@@ -129,6 +137,8 @@ static bool cut_alike(struct place place, const struct partition_key *keys, size
     return alike;
 }
 
+/* Returns a new array with each table's parsed schema. The types in keys[i].times replace the
+ * declared ones. */
 static json_t *schemas_of(const struct view_graph *graph, const struct partition_key *keys)
 {
     json_t *schemas = mem_made(json_array());
@@ -162,8 +172,8 @@ int view_keys_check(const struct view_graph *graph, const struct partition_key *
     const struct place as_sent = {.graph = graph, .schemas = schemas};
     const struct place as_computed = {.graph = graph, .schemas = schemas, .left_out = left_out};
     for (size_t i = first + 1; code == 0 && i < graph->n_tables; i++)
-        if (keys[i].text && !cut_alike(as_sent, keys, first, i) &&
-            !cut_alike(as_computed, keys, first, i))
+        if (keys[i].text && !give_same_ids(as_sent, keys, first, i) &&
+            !give_same_ids(as_computed, keys, first, i))
             code = error_set(
                 error, CHXA_E_OUTSIDE_OVERWRITE,
                 "%s.%s would get rows by PARTITION BY %.200s, and %s.%s by %.200s. The views do "

@@ -34,6 +34,7 @@ static struct view_swap *add_swap(struct view_graph *graph)
     return &graph->swaps[graph->n_swaps++];
 }
 
+/* True if the graph has a swap with the same database and name. */
 static bool has_swap(const struct view_graph *graph, const struct view_swap *wanted)
 {
     for (size_t i = 0; i < graph->n_swaps; i++)
@@ -48,8 +49,8 @@ static struct view_swap swap_of(const struct view_read *read)
     return (struct view_swap){.database = read->database, .name = read->table, .view = read};
 }
 
-/* True if the i-th read is a view that reads another one which is still open. */
-static bool waits(const struct view_reads *reads, const bool *is_open, size_t i)
+/* True if the i-th read is a view that reads another view which is not handled yet (is_open). */
+static bool reads_pending_view(const struct view_reads *reads, const bool *is_open, size_t i)
 {
     for (size_t j = 0; j < reads->n; j++) {
         const struct view_swap other = swap_of(&reads->items[j]);
@@ -59,6 +60,7 @@ static bool waits(const struct view_reads *reads, const bool *is_open, size_t i)
     return false;
 }
 
+/* Makes the view behind `read` a swap too, if it reads one and is none yet. */
 static void add_if_reading_swap(struct view_graph *graph, const struct view_read *read)
 {
     const struct view_swap swap = swap_of(read);
@@ -78,7 +80,7 @@ static void add_views_between(struct view_graph *graph, const struct view_reads 
     for (bool has_closed = true; has_closed;) {
         has_closed = false;
         for (size_t i = 0; i < reads->n; i++)
-            if (is_open[i] && !waits(reads, is_open, i)) {
+            if (is_open[i] && !reads_pending_view(reads, is_open, i)) {
                 add_if_reading_swap(graph, &reads->items[i]);
                 is_open[i] = false;
                 has_closed = true;
@@ -87,6 +89,8 @@ static void add_views_between(struct view_graph *graph, const struct view_reads 
     free(is_open);
 }
 
+/* Returns a hash of the base graph's shape and all swaps (malloc'd), so that graphs with different
+ * swaps do not share a mirror. */
 static char *shape_of(const struct view_graph *graph)
 {
     struct hash *hash = hash_new();
@@ -103,6 +107,7 @@ static char *shape_of(const struct view_graph *graph)
     return hex;
 }
 
+/* Returns a shallow copy of `base` without swaps. It holds a reference to `base`. */
 static struct view_graph *begin_graph(struct view_graph *base)
 {
     struct view_graph *graph = mem_alloc(sizeof *graph);
@@ -122,6 +127,8 @@ static void add_preview(struct view_graph *graph, const struct ch_table *table)
     swap->name = swap->table.table;
 }
 
+/* Completes a graph that has its previews: adds the views that lead to them, and computes its
+ * shape. */
 static struct view_graph *end_graph(struct view_graph *graph)
 {
     for (size_t i = 0; i < graph->n_views; i++)

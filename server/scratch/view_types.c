@@ -23,7 +23,7 @@ struct types_load {
 
 static void described(void *arg, const struct ch_answer *answer);
 
-/* False: no view is left. */
+/* Sends a DESCRIBE for the next view whose types are needed. Returns false if no view is left. */
 static bool ask_next(struct types_load *load)
 {
     for (; load->at < load->graph->n_views; load->at++) {
@@ -44,6 +44,8 @@ static void load_free(struct types_load *load)
     free(load);
 }
 
+/* Stores one view's column types, and asks about the next. After the last, recomputes
+ * clock_defaults, which depends on the types, and calls the callback. */
 static void described(void *arg, const struct ch_answer *answer)
 {
     struct types_load *load = arg;

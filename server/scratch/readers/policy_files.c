@@ -15,7 +15,7 @@
 #include <string.h>
 #include <strings.h>
 
-/* Returns the text (malloc'd), or NULL. */
+/* Returns the contents of a file under ClickHouse's data path (malloc'd), or NULL. */
 static char *read_text(const char *server_path, const char *folder, const char *name)
 {
     char *path = mem_printf("%s/%s/%s", server_path, folder, name), *text = NULL;
@@ -28,7 +28,8 @@ static char *read_text(const char *server_path, const char *folder, const char *
     return text;
 }
 
-/* The same, without comments. */
+/* Returns one of ClickHouse's merged XML files with its comments blanked out (malloc'd), or
+ * NULL. */
 static char *read_xml(const char *server_path, const char *name)
 {
     char *text = read_text(server_path, "preprocessed_configs", name), *end;
@@ -37,6 +38,7 @@ static char *read_xml(const char *server_path, const char *name)
     return text;
 }
 
+/* True if the configuration has this element, and sets it to false. `tag` includes the "<". */
 static bool is_off(const char *config, const char *tag)
 {
     const char *at = strstr(config, tag);
@@ -50,9 +52,11 @@ static bool is_off(const char *config, const char *tag)
     return is_false;
 }
 
-/* Users, roles and clusters are the elements two levels below the root. For each `tag` in one of
- * them, this appends a line: the element's name, behind the tag's text and TO if that is wanted. */
-static void add_holders(const char *xml, const char *tag, bool wants_text, struct buf *out)
+/* Appends one line for each <tag> inside a user, role or cluster, which are the elements two levels
+ * below the root. The line is that element's name or, with wants_text, "TEXT TO `name`". So a
+ * <query> with a GRANT becomes a complete statement. */
+static void list_elements_with_tag(const char *xml, const char *tag, bool wants_text,
+                                   struct buf *out)
 {
     const char *name = "";
     int depth = 0;
@@ -72,6 +76,8 @@ static void add_holders(const char *xml, const char *tag, bool wants_text, struc
     }
 }
 
+/* Appends the row policies of users.xml to `text`, and its GRANTs to `grants`. Returns false if the
+ * file cannot be read. */
 static bool add_from_xml(const char *server_path, struct buf *text, struct buf *grants)
 {
     char *users = read_xml(server_path, "users.xml");
@@ -80,11 +86,13 @@ static bool add_from_xml(const char *server_path, struct buf *text, struct buf *
     for (const char *at = users, *end;
          (at = strstr(at, "<databases")) && (end = strstr(at, "</databases>")); at = end)
         buf_append(text, at, (size_t)(end - at));
-    add_holders(users, "query", true, grants);
+    list_elements_with_tag(users, "query", true, grants);
     free(users);
     return true;
 }
 
+/* Appends the row policies that were created in SQL to `text`, and the GRANTs to `grants`. Returns
+ * false if any file in access/ cannot be read. */
 static bool add_from_sql(const char *server_path, struct buf *text, struct buf *grants)
 {
     char *path = mem_printf("%s/access", server_path);
@@ -124,7 +132,7 @@ struct policy_files policy_files_read(const char *server_path, bool wants_text)
         files.text = mem_strdup(buf_str(&text));
         files.grants = mem_strdup(buf_str(&grants));
     }
-    add_holders(config, "secret", false, &secretive);
+    list_elements_with_tag(config, "secret", false, &secretive);
     files.secretive = secretive.len ? buf_take(&secretive) : NULL;
     buf_clear(&grants);
     buf_clear(&text);

@@ -20,11 +20,13 @@ struct policy_files {
     char *secretive;
 };
 
-/* server_path may be NULL. Blocks: call it on a worker thread. */
+/* Reads the configuration files under ClickHouse's data path. The result is empty if server_path is
+ * NULL. `text` and `grants` are only filled in with wants_text. Blocks: call it on a worker
+ * thread. */
 struct policy_files policy_files_read(const char *server_path, bool wants_text);
 void policy_files_clear(struct policy_files *files);
 
-/* False also if the files do not tell. */
+/* True if the files show that the cluster has a <secret>. False if they could not be read. */
 bool policy_files_has_secret(const struct policy_files *files, const char *cluster);
 
 #endif

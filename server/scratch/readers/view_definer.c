@@ -36,6 +36,7 @@ static const struct effect {
 #undef SETTINGS
 };
 
+/* Returns the setting's entry in view_settings.def, or NULL if it is not known to change rows. */
 static const struct effect *effect_of(const char *name)
 {
     for (size_t i = 0; i < sizeof effects / sizeof *effects; i++)
@@ -45,7 +46,9 @@ static const struct effect *effect_of(const char *name)
     return NULL;
 }
 
-static bool has_any(const char *text, const char *words)
+/* True if the text contains one of the words, in any letter case, or if there are no words. They
+ * are separated by "|". */
+static bool contains_any_word(const char *text, const char *words)
 {
     bool has = *words == '\0';
     while (!has && *words) {
@@ -66,9 +69,11 @@ struct gathering {
     json_t *entered; /* the profiles so far; they may inherit in a circle */
 };
 
-/* A later row wins. So we go backwards, and only fill gaps.
+/* Adds the settings of one user, role or profile, including the profiles that it inherits. `column`
+ * says which of the three `holder` names. In ClickHouse a later row wins, so this goes backwards
+ * and only fills gaps.
  * NOLINTNEXTLINE(misc-no-recursion): each profile is entered once */
-static void gather(struct gathering *gathering, size_t column, const char *holder)
+static void collect_settings(struct gathering *gathering, size_t column, const char *holder)
 {
     if (column == SETTING_OF_PROFILE) {
         if (*holder == '\0' || json_object_get(gathering->entered, holder))
@@ -86,19 +91,22 @@ static void gather(struct gathering *gathering, size_t column, const char *holde
         for (size_t j = SETTING_VALUE; j <= SETTING_WRITABILITY; j++)
             if (json_is_null(json_array_get(merged, j)))
                 json_array_set(merged, j, json_array_get(row, j));
-        gather(gathering, SETTING_OF_PROFILE, member_at(row, SETTING_INHERITS));
+        collect_settings(gathering, SETTING_OF_PROFILE, member_at(row, SETTING_INHERITS));
     }
 }
 
-/* ClickHouse has no fixed order among a user's roles, nor among the profiles that name the user. */
-static void gather_each(struct gathering *gathering, size_t column, const json_t *holders,
-                        bool backwards)
+/* Adds the settings of several roles or profiles, in the list's order or in reverse. Both are
+ * tried, because ClickHouse applies them in no fixed order. */
+static void collect_settings_of_each(struct gathering *gathering, size_t column,
+                                     const json_t *holders, bool backwards)
 {
     size_t n = json_array_size(holders);
     for (size_t i = 0; i < n; i++)
-        gather(gathering, column, member_at(holders, backwards ? n - 1 - i : i));
+        collect_settings(gathering, column, member_at(holders, backwards ? n - 1 - i : i));
 }
 
+/* Returns a new object with the user's settings by name. The user's own come first, then those of
+ * the roles, of the profiles that apply to the user, and of the profile "default". */
 static json_t *settings_of(const json_t *rules, const struct view_user *user, bool backwards)
 {
     struct gathering gathering = {json_array_get(rules, RULES_SETTINGS), mem_made(json_object()),
@@ -106,16 +114,16 @@ static json_t *settings_of(const json_t *rules, const struct view_user *user, bo
     json_t *roles = view_rules_roles(rules, user), *names = mem_made(json_array()), *item;
     const char *role;
     size_t i;
-    gather(&gathering, SETTING_OF_USER, user->name);
+    collect_settings(&gathering, SETTING_OF_USER, user->name);
     json_object_foreach (roles, role, item)
         json_array_append_new(names, json_string(role));
-    gather_each(&gathering, SETTING_OF_ROLE, names, backwards);
+    collect_settings_of_each(&gathering, SETTING_OF_ROLE, names, backwards);
     json_array_clear(names);
     json_array_foreach (json_array_get(rules, RULES_PROFILES), i, item)
         if (view_rule_applies(item, user->name, roles))
             json_array_append(names, json_array_get(item, RULE_NAME));
-    gather_each(&gathering, SETTING_OF_PROFILE, names, backwards);
-    gather(&gathering, SETTING_OF_PROFILE, "default");
+    collect_settings_of_each(&gathering, SETTING_OF_PROFILE, names, backwards);
+    collect_settings(&gathering, SETTING_OF_PROFILE, "default");
     json_decref(gathering.entered);
     json_decref(names);
     json_decref(roles);
@@ -129,7 +137,9 @@ static const char *value_in(const json_t *row)
     return json_string_value(json_array_get(row, SETTING_VALUE));
 }
 
-/* Returns the value that the view has in a direct INSERT. */
+/* Returns the value that a setting has for a view in a direct INSERT. That is the definer's value,
+ * unless the INSERT has changed the setting and the definer may change it. Then it is the INSERT's
+ * value (`written`), clamped to the definer's MIN and MAX. */
 static const char *direct_value(const json_t *of_definer, const char *written, bool is_changed)
 {
     const char *min = member_at(of_definer, SETTING_MIN), *max = member_at(of_definer, SETTING_MAX);
@@ -140,6 +150,7 @@ static const char *direct_value(const json_t *of_definer, const char *written, b
     return *max && strtod(written, NULL) > strtod(max, NULL) ? max : written;
 }
 
+/* The value that one view or table has for a setting in a direct INSERT. */
 struct vote {
     const char *value;
     bool is_changed;         /* it overrides the profile of a later definer */
@@ -152,6 +163,7 @@ struct tally {
     bool is_split;
 };
 
+/* Collects the votes on one setting: those of all voters, and those whose rows it can change. */
 struct poll {
     const struct view_writer *writer;
     json_t *users; /* their settings by name, for both orders of settings_of */
@@ -163,7 +175,9 @@ struct poll {
     struct tally of_all, of_affected;
 };
 
-static void count(struct tally *tally, struct vote vote)
+/* Adds a vote to the tally, and notes if it disagrees with the earlier ones. The tally keeps the
+ * first vote that comes from a user other than the writer. */
+static void count_vote(struct tally *tally, struct vote vote)
 {
     if (tally->vote.value && strcmp(tally->vote.value, vote.value) != 0)
         tally->is_split = true;
@@ -171,12 +185,16 @@ static void count(struct tally *tally, struct vote vote)
         tally->vote = vote;
 }
 
+/* Returns the polled setting's row from one user's settings, or NULL if the user does not set
+ * it. */
 static const json_t *row_of(const struct poll *poll, const json_t *settings)
 {
     return json_object_get(json_array_get(settings, poll->order), poll->name);
 }
 
-static const char *effective(const struct poll *poll, const char *value)
+/* Returns the value in a form that can be compared. Only session_timezone changes: "" becomes the
+ * server's time zone, and "Etc/UTC" becomes "UTC". */
+static const char *comparable_value(const struct poll *poll, const char *value)
 {
     if (*poll->server_zone == '\0')
         return value;
@@ -184,7 +202,8 @@ static const char *effective(const struct poll *poll, const char *value)
     return strcmp(zone, "Etc/UTC") == 0 ? "UTC" : zone;
 }
 
-/* Returns the vote of what runs as this user, after something that has the vote `before`. */
+/* Returns the setting's value for a view or table that runs as `user`. `before` is the value of
+ * whatever hands it the rows, and stays in force if `user` is NULL or does not set it. */
 static struct vote vote_as(const struct poll *poll, const char *user, const struct view *view,
                            struct vote before)
 {
@@ -192,7 +211,7 @@ static struct vote vote_as(const struct poll *poll, const char *user, const stru
     if (row == NULL)
         return before;
     const char *value = setting_normal(direct_value(row, before.value, before.is_changed));
-    if (strcmp(effective(poll, value), effective(poll, before.value)) != 0)
+    if (strcmp(comparable_value(poll, value), comparable_value(poll, before.value)) != 0)
         return (struct vote){value, true, user, view};
     before.is_changed |= value_in(row) != NULL;
     return before;
@@ -205,28 +224,32 @@ static bool affects(const struct poll *poll, const char *text, enum scope first)
     const struct effect *effect = poll->effect;
     if (strstr(text, "getSetting") && strstr(text, poll->name))
         return true;
-    return effect && effect->scope >= first && has_any(text, effect->words) &&
+    return effect && effect->scope >= first && contains_any_word(text, effect->words) &&
            (effect->scope != SCOPE_QUERY || strcasestr(text, "SELECT"));
 }
 
-static void put_rules(const struct ch_table *table, struct buf *text)
+/* Appends the table's schema and column list, which hold the expressions that it computes. */
+static void put_table_expressions(const struct ch_table *table, struct buf *text)
 {
     buf_printf(text, "\n%s\n%s", table->schema, table->column_list ? table->column_list : "");
 }
 
-/* We do not know what runs behind a Distributed table. It may ask for a custom setting, too. */
+/* True if the table is Distributed, and the setting could change rows on its shards. We do not know
+ * what runs there, so every setting of view_settings.def counts, and every custom one. */
 static bool may_affect_shards(const struct poll *poll, const struct ch_table *table)
 {
     return table->route && (poll->effect || poll->is_custom);
 }
 
+/* True if the setting can change the rows that the view stores: through its SELECT, what that
+ * reads, the row policies on those tables, or the expressions of its target. */
 static bool affects_view(const struct poll *poll, const struct view *view)
 {
     const struct ch_table *target = &poll->writer->graph->tables[view->target];
     struct buf text = {0};
     enum scope first = SCOPE_QUERY;
     buf_printf(&text, "%s\n%s\n%s", view->definition + view->select, view->reached, target->engine);
-    put_rules(target, &text);
+    put_table_expressions(target, &text);
     for (const struct view_read *read = view->reads.items; read < view->reads.items + view->reads.n;
          read++) {
         enum scope own = read->cluster || read->table == NULL ? SCOPE_REMOTE : SCOPE_STORED;
@@ -239,8 +262,10 @@ static bool affects_view(const struct poll *poll, const struct view *view)
     return is_affected;
 }
 
-/* NOLINTNEXTLINE(misc-no-recursion): a path has each view at most once */
-static void ask_views(struct poll *poll, size_t table, struct vote before, size_t depth)
+/* Counts the votes of the views on a table, and of all views downstream of them. `before` is the
+ * value with which the table gets its rows.
+ * NOLINTNEXTLINE(misc-no-recursion): a path has each view at most once */
+static void count_view_votes(struct poll *poll, size_t table, struct vote before, size_t depth)
 {
     const struct view_graph *graph = poll->writer->graph;
     for (const struct view *view = graph->views;
@@ -249,25 +274,28 @@ static void ask_views(struct poll *poll, size_t table, struct vote before, size_
             strcmp(view->from_database, graph->tables[table].database) != 0)
             continue;
         const struct vote vote = vote_as(poll, view->definer, view, before);
-        count(&poll->of_all, vote);
+        count_vote(&poll->of_all, vote);
         if (affects_view(poll, view))
-            count(&poll->of_affected, vote);
-        ask_views(poll, view->target, vote, depth + 1);
+            count_vote(&poll->of_affected, vote);
+        count_view_votes(poll, view->target, vote, depth + 1);
     }
 }
 
-/* We do not see the rows yet, but know which functions they may call. */
+/* True if the setting may change an expression in the INSERT's VALUES. The rows have not arrived
+ * yet, so this goes by the functions that sql/values_guard.h lets them call. */
 static bool may_affect_values(const struct poll *poll)
 {
     struct buf words = {0};
     values_guard_put_words(&words);
-    bool is_affected = !poll->writer->is_guarded || has_any(buf_str(&words), poll->effect->words);
+    bool is_affected =
+        !poll->writer->is_guarded || contains_any_word(buf_str(&words), poll->effect->words);
     buf_clear(&words);
     return is_affected;
 }
 
-/* The statement and its body vote with the INSERT's own table. */
-static void ask_table(struct poll *poll, struct vote vote)
+/* Counts the vote of the INSERT's own table, if the setting can matter to the statement, to parsing
+ * its body, or to the table's expressions. */
+static void count_table_vote(struct poll *poll, struct vote vote)
 {
     const struct view_writer *writer = poll->writer;
     const struct insert_head *head = writer->head;
@@ -278,20 +306,21 @@ static void ask_table(struct poll *poll, struct vote vote)
     struct buf text = {0};
     buf_puts(&text, table->engine);
     if (writer->computes)
-        put_rules(table, &text);
+        put_table_expressions(table, &text);
     bool is_affected =
         may_affect_shards(poll, table) || affects(poll, buf_str(&text), SCOPE_QUERY) ||
         (poll->effect && head->reads) || (scope == SCOPE_INPUT && !writer->is_parsed);
     if (is_affected || (scope >= SCOPE_VALUE && has_expressions && may_affect_values(poll)))
-        count(&poll->of_affected, vote);
+        count_vote(&poll->of_affected, vote);
     if (is_affected || (scope >= SCOPE_VALUE && (has_expressions || writer->computes)))
-        count(&poll->of_all, vote);
+        count_vote(&poll->of_all, vote);
     buf_clear(&text);
 }
 
 /* ---- choosing ---- */
 
-static int refuse(const struct poll *poll, struct error *error)
+/* Sets the error for a setting whose value under a definer, or the cluster's user, cannot apply. */
+static int refuse_setting(const struct poll *poll, struct error *error)
 {
     const struct vote *vote = &poll->of_affected.vote;
     const struct view_graph *graph = poll->writer->graph;
@@ -313,17 +342,19 @@ static int refuse(const struct poll *poll, struct error *error)
                      graph->tables[0].database, graph->tables[0].table, vote->user, poll->name);
 }
 
-/* The statement's own value would win over one in the URL. */
-static bool can_change(const struct poll *poll)
+/* True if chxad may give the INSERT another value of this setting. It cannot if the statement has
+ * one in its SETTINGS clause, for example, because that wins over the URL. */
+static bool can_override(const struct poll *poll)
 {
     return poll->effect && !insert_setting_refused(poll->name) &&
            !insert_setting_reads(poll->name) &&
            insert_head_setting(poll->writer->head, poll->name) == NULL;
 }
 
-/* usual: the setting's default. own: the writer's settings. */
-static int choose(struct poll poll, const char *usual, const json_t *own, struct ch_params *changes,
-                  struct error *error)
+/* Decides one setting: keeps the write's value, adds another to `changes`, or refuses the write.
+ * `usual` is the setting's default, and `own` has the writer's settings. */
+static int choose_value(struct poll poll, const char *usual, const json_t *own,
+                        struct ch_params *changes, struct error *error)
 {
     const struct view_writer *writer = poll.writer;
     const char *sent = writer->setting(writer->arg, poll.name), *written = NULL;
@@ -333,20 +364,21 @@ static int choose(struct poll poll, const char *usual, const json_t *own, struct
         /* ClickHouse drops a value that the user has anyway. */
         struct vote vote = {written, profiled || strcmp(written, usual) != 0, NULL, NULL};
         vote = vote_as(&poll, writer->cluster_user, NULL, vote);
-        ask_table(&poll, vote);
-        ask_views(&poll, 0, vote, 0);
+        count_table_vote(&poll, vote);
+        count_view_votes(&poll, 0, vote, 0);
     }
-    bool is_free = can_change(&poll);
+    bool is_free = can_override(&poll);
     const struct tally *tally = is_free && !poll.of_all.is_split ? &poll.of_all : &poll.of_affected;
     if (tally->vote.user == NULL || (!tally->is_split && strcmp(tally->vote.value, written) == 0))
         return 0;
     if (tally->is_split || !is_free)
-        return refuse(&poll, error);
+        return refuse_setting(&poll, error);
     ch_params_add(changes, poll.name, tally->vote.value);
     return 0;
 }
 
-static json_t *both_orders(const json_t *rules, const struct view_user *user)
+/* Returns a new array with the user's settings twice: once for each order of roles and profiles. */
+static json_t *settings_in_both_orders(const json_t *rules, const struct view_user *user)
 {
     return mem_made(
         json_pack("[o, o]", settings_of(rules, user, false), settings_of(rules, user, true)));
@@ -357,7 +389,7 @@ static void add_user(const json_t *rules, const char *name, json_t *users, json_
 {
     if (name == NULL || *name == '\0' || json_object_get(users, name))
         return;
-    json_t *settings = both_orders(rules, &(struct view_user){.name = name});
+    json_t *settings = settings_in_both_orders(rules, &(struct view_user){.name = name});
     json_object_update(rows, json_array_get(settings, 0));
     json_object_set_new_nocheck(users, name, settings);
 }
@@ -382,7 +414,8 @@ int view_definer_choose(const struct view_writer *writer, struct ch_params *chan
     add_user(writer->rules, writer->cluster_user, users, rows);
     for (size_t i = 0; i < writer->graph->n_views; i++)
         add_user(writer->rules, writer->graph->views[i].definer, users, rows);
-    json_t *own = json_object_size(rows) ? both_orders(writer->rules, &writer->user) : NULL;
+    json_t *own =
+        json_object_size(rows) ? settings_in_both_orders(writer->rules, &writer->user) : NULL;
     json_object_foreach (rows, name, row) {
         bool has_zone = strcmp(name, "session_timezone") == 0 && !leaves_server(writer->graph);
         const struct poll poll = {.writer = writer,
@@ -393,7 +426,7 @@ int view_definer_choose(const struct view_writer *writer, struct ch_params *chan
                                   .effect = effect_of(name),
                                   .is_custom = json_is_null(json_array_get(row, SETTING_DEFAULT))};
         if (error->code == 0)
-            choose(poll, member_at(row, SETTING_DEFAULT), own, changes, error);
+            choose_value(poll, member_at(row, SETTING_DEFAULT), own, changes, error);
     }
     json_decref(own);
     json_decref(rows);

@@ -12,8 +12,9 @@
 
 #include "scratch/readers/view_readers.h"
 
-/* Adds the values that the INSERT must have in place of the write's. Errors as of view_readers_plan,
- * if no value suits all of its parts. */
+/* Adds to `changes` the settings that the INSERT into the mirror must override, so that its views
+ * compute what they would under their definers. Fails as view_readers_plan does if no one value
+ * suits the table and all the views. */
 int view_definer_choose(const struct view_writer *writer, struct ch_params *changes,
                         struct error *error);
 

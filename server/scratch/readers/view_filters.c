@@ -19,19 +19,20 @@
 
 /* ---- collecting ---- */
 
-static bool is_about(const json_t *entry, const char *database, const char *table)
+static bool is_entry_for(const json_t *entry, const char *database, const char *table)
 {
     return strcmp(member_text(entry, "table"), table) == 0 &&
            strcmp(member_text(entry, "database"), database) == 0;
 }
 
-static json_t *entry_like(const struct view_filters *filters, const char *database,
+/* Returns the entry for the table's new rows (is_source) or for its stored rows, or NULL. */
+static json_t *find_entry(const struct view_filters *filters, const char *database,
                           const char *table, bool is_source)
 {
     json_t *entry;
     size_t i;
     json_array_foreach (filters->tables, i, entry)
-        if (is_about(entry, database, table) && member_true(entry, "is_source") == is_source)
+        if (is_entry_for(entry, database, table) && member_true(entry, "is_source") == is_source)
             return entry;
     return NULL;
 }
@@ -51,7 +52,7 @@ static void set_view(json_t *object, const char *key, const struct view *view)
 void view_filters_add(struct view_filters *filters, const struct view *view,
                       const struct view_read *read, const char *filter, const char *policy)
 {
-    json_t *entry = entry_like(filters, read->database, read->table, read->is_source);
+    json_t *entry = find_entry(filters, read->database, read->table, read->is_source);
     if (filters->tables == NULL)
         filters->tables = mem_made(json_array());
     if (entry == NULL) {
@@ -91,17 +92,20 @@ void view_filters_clear(struct view_filters *filters)
 
 /* ---- checking ---- */
 
+/* True if at least one reader of the entry's table needs a filter. */
 static bool is_filtered(const json_t *entry)
 {
     return json_object_get(entry, "policy") != NULL;
 }
 
-static bool is_split(const json_t *entry)
+/* True if the readers of the entry's table do not all have the same filter. */
+static bool readers_disagree(const json_t *entry)
 {
     return json_object_size(json_object_get(entry, "filters")) > 1;
 }
 
-static bool meets_bare_read(const struct view_filters *filters, const json_t *entry)
+/* True if the entry filters stored rows that something else in the write must read unfiltered. */
+static bool limits_unfiltered_read(const struct view_filters *filters, const json_t *entry)
 {
     return is_filtered(entry) && !member_true(entry, "is_source") &&
            (json_object_get(filters->bare, "") ||
@@ -114,7 +118,7 @@ int view_filters_check(const struct view_filters *filters, const struct view_gra
     const json_t *entry;
     size_t i;
     json_array_foreach (filters->tables, i, entry)
-        if (meets_bare_read(filters, entry))
+        if (limits_unfiltered_read(filters, entry))
             return error_set(
                 error, CHXA_E_TARGET_HAS_VIEWS,
                 "the materialized view %s needs the filter of the row policy %s, which would also "
@@ -140,7 +144,7 @@ const char *view_filters_doubt(const struct view_filters *filters)
     const json_t *entry;
     size_t i;
     json_array_foreach (filters->tables, i, entry)
-        if (is_split(entry) || meets_bare_read(filters, entry))
+        if (readers_disagree(entry) || limits_unfiltered_read(filters, entry))
             return member_text(entry, "policy");
     return NULL;
 }
@@ -152,7 +156,7 @@ static const char *missing_in(const struct view_filters *one, const struct view_
     size_t i;
     json_array_foreach (one->tables, i, entry) {
         const json_t *like =
-            entry_like(other, member_text(entry, "database"), member_text(entry, "table"),
+            find_entry(other, member_text(entry, "database"), member_text(entry, "table"),
                        member_true(entry, "is_source"));
         if (is_filtered(entry) &&
             !json_equal(json_object_get(entry, "filters"), json_object_get(like, "filters")))
@@ -169,14 +173,15 @@ const char *view_filters_differ(const struct view_filters *one, const struct vie
 
 /* ---- the INSERT ---- */
 
-/* The filters are summed, and not joined by AND. ClickHouse would move one of them before the others,
- * and so hide a row from the comparison. */
+/* Appends the filter for one table. If its readers have several, the expression throws on a row
+ * that passes only some of them. It sums the filters instead of joining them with AND, because
+ * ClickHouse would apply one of them first, and so hide a row from the comparison. */
 static void put_filter(const json_t *entry, size_t index, struct buf *out)
 {
     json_t *filters = json_object_get(entry, "filters"), *unused;
     const char *filter;
     struct buf sum = {0};
-    if (!is_split(entry)) {
+    if (!readers_disagree(entry)) {
         buf_puts(out, json_object_iter_key(json_object_iter(filters)));
         return;
     }
@@ -187,7 +192,9 @@ static void put_filter(const json_t *entry, size_t index, struct buf *out)
     buf_clear(&sum);
 }
 
-static void put_pair(struct buf *map, const char *database, const char *table, const char *filter)
+/* Appends 'database.table':'filter' to a map literal. The caller adds the closing brace. */
+static void put_map_entry(struct buf *map, const char *database, const char *table,
+                          const char *filter)
 {
     char *name = mem_printf("%s.%s", database, table);
     sql_put(map, "%s%q:%q", map->len ? "," : "{", name, filter);
@@ -207,14 +214,14 @@ char *view_filters_setting(const struct view_filters *filters, const struct view
             continue;
         put_filter(entry, at, &filter);
         for (size_t i = 0; is_source && i < graph->n_tables; i++)
-            if (is_about(entry, graph->tables[i].database, graph->tables[i].table))
-                put_pair(&map, copies[i].database, copies[i].name, buf_str(&filter));
+            if (is_entry_for(entry, graph->tables[i].database, graph->tables[i].table))
+                put_map_entry(&map, copies[i].database, copies[i].name, buf_str(&filter));
         for (size_t i = 0; !is_source && i < view_swaps_previews(graph); i++)
-            if (is_about(entry, graph->swaps[i].database, graph->swaps[i].name))
-                put_pair(&map, previews[i].database, previews[i].name, buf_str(&filter));
+            if (is_entry_for(entry, graph->swaps[i].database, graph->swaps[i].name))
+                put_map_entry(&map, previews[i].database, previews[i].name, buf_str(&filter));
         if (!is_source)
-            put_pair(&map, member_text(entry, "database"), member_text(entry, "table"),
-                     buf_str(&filter));
+            put_map_entry(&map, member_text(entry, "database"), member_text(entry, "table"),
+                          buf_str(&filter));
         buf_clear(&filter);
     }
     if (map.len)

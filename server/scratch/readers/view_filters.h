@@ -35,16 +35,20 @@ void view_filters_keep_bare(struct view_filters *filters, const char *table);
 void view_filters_add_read(struct view_filters *filters, const struct view *view,
                            const char *table);
 
-/* After all are noted. 0, or TARGET_HAS_VIEWS if the filters cannot apply. */
+/* Returns TARGET_HAS_VIEWS if a filter would also limit a read that must stay unfiltered, or if it
+ * reads a table that this write fills. Otherwise 0. Call it after all filters and reads are
+ * noted. */
 int view_filters_check(const struct view_filters *filters, const struct view_graph *graph,
                        struct error *error);
-/* Returns a policy for which that check fails, or the INSERT on some rows; or NULL. */
+/* Returns the name of a policy that may make a write fail, or NULL. Either the readers of its table
+ * have different filters, or the table must also be read unfiltered. */
 const char *view_filters_doubt(const struct view_filters *filters);
-/* Returns a policy for which the two differ, or NULL. */
+/* Returns the name of a policy whose table has different filters in the two sets, or NULL. */
 const char *view_filters_differ(const struct view_filters *one, const struct view_filters *other);
 
-/* Returns the value of the setting (malloc'd), or NULL if no table needs a filter. graph, copies: the
- * mirror's, with its previews. */
+/* Returns the value for additional_table_filters (malloc'd), or NULL if no table needs a filter.
+ * `copies` are the mirror's scratch tables: one for each table of the graph, and then the
+ * previews. */
 char *view_filters_setting(const struct view_filters *filters, const struct view_graph *graph,
                            const struct scratch *copies);
 /* Rewrites ClickHouse's error, if it is about a row that only some filters pass. */

@@ -39,6 +39,7 @@ void view_grants_put_query(const struct view_needs *needs, struct buf *sql)
 
 /* ---- prefixes ---- */
 
+/* Returns the name of the user or role that a row of system.grants belongs to. */
 static const char *holder_of(const json_t *row)
 {
     return member_at(row, *member_at(row, OF_USER) ? OF_USER : OF_ROLE);
@@ -49,7 +50,8 @@ static bool revokes(const json_t *row)
     return json_integer_value(json_array_get(row, REVOKES)) != 0;
 }
 
-static bool has_star_behind(const char *line, const char *name)
+/* True if the statement has the name directly followed by "*", as in GRANT SELECT ON shop*.*. */
+static bool has_wildcard_after(const char *line, const char *name)
 {
     struct insert_lexer lexer = {.text = line, .len = strlen(line)};
     bool has = false;
@@ -66,8 +68,9 @@ static bool has_star_behind(const char *line, const char *name)
     return has;
 }
 
-/* True if the row stands for all names that begin with its last one. */
-static bool is_prefix(const struct judging *judging, const json_t *row, const char *name)
+/* True if the row was granted or revoked with a wildcard after `name`. system.grants omits the "*",
+ * so this searches the holder's statements. If those are unknown, it returns assumes_prefixes. */
+static bool is_wildcard_grant(const struct judging *judging, const json_t *row, const char *name)
 {
     const char *at = judging->grants->statements;
     bool is_told = judging->grants->has_all_statements, is = false;
@@ -78,7 +81,7 @@ static bool is_prefix(const struct judging *judging, const json_t *row, const ch
             is_told = true;
             is = (strcasestr(line, "REVOKE ") != NULL) == revokes(row) &&
                  (strcasestr(line, member_at(row, RIGHT)) || strcasestr(line, " ALL ")) &&
-                 has_star_behind(line, name);
+                 has_wildcard_after(line, name);
         }
         at += strlen(line);
         at += *at == '\n';
@@ -87,6 +90,8 @@ static bool is_prefix(const struct judging *judging, const json_t *row, const ch
     return is_told ? is : judging->assumes_prefixes;
 }
 
+/* True if the row's DATABASE or TABLE (`cell`) includes the name: it is empty, equal, or a wildcard
+ * that matches. */
 static bool covers_name(const struct judging *judging, const json_t *row, size_t cell,
                         const char *name)
 {
@@ -94,17 +99,19 @@ static bool covers_name(const struct judging *judging, const json_t *row, size_t
     if (*own == '\0' || (name && strcmp(own, name) == 0))
         return true;
     return name && chxa_has_prefix(name, own) && *member_at(row, cell + 1) == '\0' &&
-           is_prefix(judging, row, own);
+           is_wildcard_grant(judging, row, own);
 }
 
 /* ---- rights ---- */
 
-static bool is_held(const struct judging *judging, const json_t *row)
+/* True if the row belongs to the user, or to one of the user's roles. */
+static bool belongs_to_user(const struct judging *judging, const json_t *row)
 {
     return strcmp(member_at(row, OF_USER), judging->user) == 0 ||
            json_object_get(judging->roles, member_at(row, OF_ROLE));
 }
 
+/* True if the row grants or revokes the needed right on this column. "" means the whole table. */
 static bool covers(const struct judging *judging, const json_t *row, const struct view_need *need,
                    const char *column)
 {
@@ -117,13 +124,15 @@ static bool covers(const struct judging *judging, const json_t *row, const struc
            covers_name(judging, row, TABLE, need->table);
 }
 
-static bool has_column(const struct judging *judging, const struct view_need *need,
-                       const char *column)
+/* True if the user or one of the roles has the needed right on this column, after partial revokes.
+ * "" means the whole table. */
+static bool has_right_on_column(const struct judging *judging, const struct view_need *need,
+                                const char *column)
 {
     json_t *holders = mem_made(json_object()), *row;
     size_t i;
     json_array_foreach (judging->grants->rows, i, row)
-        if (is_held(judging, row) && covers(judging, row, need, column)) {
+        if (belongs_to_user(judging, row) && covers(judging, row, need, column)) {
             if (revokes(row))
                 json_object_del(holders, holder_of(row));
             else
@@ -134,43 +143,50 @@ static bool has_column(const struct judging *judging, const struct view_need *ne
     return has;
 }
 
-/* A read that names no column takes any. */
+/* True if the user has the grant on each column that the view uses. If it uses none, as count()
+ * does, a grant on any column is enough. */
 static bool has_right(const struct judging *judging, const struct view_needs *needs,
                       const struct view_need *need)
 {
     json_t *all, *needed = view_need_columns(needs, need, &all);
-    bool has = json_array_size(needed) || has_column(judging, need, "");
+    bool has = json_array_size(needed) || has_right_on_column(judging, need, "");
     for (size_t i = 0; !has && i < json_array_size(all); i++)
-        has = has_column(judging, need, member_at(all, i));
+        has = has_right_on_column(judging, need, member_at(all, i));
     for (size_t i = 0; has && i < json_array_size(needed); i++)
-        has = has_column(judging, need, member_at(needed, i));
+        has = has_right_on_column(judging, need, member_at(needed, i));
     json_decref(needed);
     json_decref(all);
     return has;
 }
 
-static bool reads_any(const struct judging *judging, const char *database, const char *name,
-                      const struct ch_table *table)
+/* True if the user may SELECT at least one column of database.name. `table` supplies the
+ * columns. */
+static bool may_select_any_column(const struct judging *judging, const char *database,
+                                  const char *name, const struct ch_table *table)
 {
     const struct view_need need = {.right = VIEW_SELECT, .database = database, .table = name};
-    bool reads = has_column(judging, &need, "");
+    bool reads = has_right_on_column(judging, &need, "");
     for (size_t i = 0; !reads && i < table->n_columns; i++)
-        reads = has_column(judging, &need, table->columns[i]);
+        reads = has_right_on_column(judging, &need, table->columns[i]);
     return reads;
 }
 
-static bool could_learn(const struct judging *judging, const struct view_graph *graph)
+/* True if the user may read any view of the graph or its target, and so could see what it
+ * joined. */
+static bool may_read_view_output(const struct judging *judging, const struct view_graph *graph)
 {
     for (const struct view *view = graph->views; view < graph->views + graph->n_views; view++) {
         const struct ch_table *target = &graph->tables[view->target];
-        if (reads_any(judging, view->database, view->name, target) ||
-            reads_any(judging, target->database, target->table, target))
+        if (may_select_any_column(judging, view->database, view->name, target) ||
+            may_select_any_column(judging, target->database, target->table, target))
             return true;
     }
     return false;
 }
 
-/* A definer has the default roles. The writer may choose any, to read what the view has made. */
+/* Returns a new object whose keys are the roles that count for the need. A definer has the default
+ * roles. For the writer all granted roles count, because any can be enabled to read the view's
+ * output. */
 static json_t *roles_of(const struct view_grants *grants, const struct view_need *need)
 {
     struct ch_params chosen = {0};
@@ -185,6 +201,8 @@ static json_t *roles_of(const struct view_grants *grants, const struct view_need
     return roles;
 }
 
+/* True if the user has the needed grant, or is a writer who cannot read the views' output
+ * anyway. */
 static bool is_met(const struct view_grants *grants, const struct view_needs *needs,
                    const struct view_need *need, bool assumes_prefixes)
 {
@@ -193,7 +211,7 @@ static bool is_met(const struct view_grants *grants, const struct view_needs *ne
     other.right = VIEW_DICT_GET; /* which also allows to join a dictionary */
     bool has = has_right(&judging, needs, need) ||
                (need->read && need->read->is_dictionary && has_right(&judging, needs, &other)) ||
-               (need->is_writer && !could_learn(&judging, needs->graph));
+               (need->is_writer && !may_read_view_output(&judging, needs->graph));
     json_decref(judging.roles);
     return has;
 }

@@ -20,9 +20,11 @@ struct view_grants {
     bool has_all_statements;
 };
 
+/* Appends the query for the rows of system.grants that can satisfy the needs. */
 void view_grants_put_query(const struct view_needs *needs, struct buf *sql);
 
-/* Returns a need that may not be met, or NULL. *ret_is_sure: more statements would not change that. */
+/* Returns a grant that is needed and may be missing, or NULL. *ret_is_sure is false if that depends
+ * on whether a granted name is a wildcard, which only the GRANT statements can show. */
 const struct view_need *view_grants_lack(const struct view_grants *grants,
                                          const struct view_needs *needs, bool *ret_is_sure);
 

@@ -26,25 +26,29 @@ struct listing {
     const struct view_writer *writer;
 };
 
-static void add(struct listing *listing, struct view_need need)
+static void add_need(struct listing *listing, struct view_need need)
 {
     struct view_needs *needs = &listing->needs;
     needs->items = mem_grow(needs->items, needs->n, sizeof *needs->items);
     needs->items[needs->n++] = need;
 }
 
-static bool is_open(const struct view_read *read)
+/* True if every user may read this table. */
+static bool needs_no_grant(const struct view_read *read)
 {
     return strcasecmp(read->database, "information_schema") == 0 ||
            (strcmp(read->database, "system") == 0 &&
             chxa_has_word(OPEN_TABLES, read->table, strncmp));
 }
 
+/* True if the view reads the stored rows of a table, and not the new rows or a dictionary. */
 static bool is_joined_table(const struct view_read *read)
 {
     return read->right == VIEW_SELECT && !read->is_source && !read->is_dictionary;
 }
 
+/* Adds a need for each of the reads that requires a grant. `need` supplies the user and the
+ * view. */
 static void add_reads(struct listing *listing, struct view_need need,
                       const struct view_reads *reads)
 {
@@ -54,13 +58,14 @@ static void add_reads(struct listing *listing, struct view_need need,
         need.database = read->database;
         need.table = read->table;
         if (read->right && read->table && view_read_applies(read, listing->writer->current) &&
-            (read->database ? !is_open(read) : read->right == VIEW_SOURCE) &&
+            (read->database ? !needs_no_grant(read) : read->right == VIEW_SOURCE) &&
             (!read->is_looked_up || listing->writer->checks_join_get) &&
             (!need.is_writer || is_joined_table(read)))
-            add(listing, need);
+            add_need(listing, need);
     }
 }
 
+/* Adds the needs for what a table's own expressions read, such as a DEFAULT with dictGet. */
 static void add_lookups(struct listing *listing, struct view_need need, size_t table)
 {
     const struct view_graph *graph = listing->needs.graph;
@@ -71,7 +76,9 @@ static void add_lookups(struct listing *listing, struct view_need need, size_t t
     }
 }
 
-/* first: as in view_readers_chain. */
+/* Adds what one user needs for all views that run as that user. `first` is the view that names the
+ * user as its definer, or NULL for the writer. A definer also needs INSERT on that view's
+ * target. */
 static void add_chain(struct listing *listing, const struct view *first, const char *user)
 {
     const struct view_graph *graph = listing->needs.graph;
@@ -81,8 +88,8 @@ static void add_chain(struct listing *listing, const struct view *first, const c
     struct view_need need = {.user = user, .is_writer = first == NULL};
     const struct ch_table *target = first ? &graph->tables[first->target] : NULL;
     if (first && !chxa_has_prefix(target->table, ".inner"))
-        add(listing, (struct view_need){user, false, VIEW_INSERT, target->database, target->table,
-                                        NULL, first, NULL});
+        add_need(listing, (struct view_need){user, false, VIEW_INSERT, target->database,
+                                             target->table, NULL, first, NULL});
     for (size_t i = 0; i < chain.n; i++) {
         need.view = chain.views[i];
         add_reads(listing, need, &need.view->reads);
@@ -122,7 +129,8 @@ void view_need_put(const struct view_need *need, struct buf *out)
         sql_put(out, "%s ON %t", view_need_right(need), need->database, need->table);
 }
 
-static bool may_read(const char *select, const char *column)
+/* True if the SELECT names the column, or has a wildcard that may include it. */
+static bool may_read_column(const char *select, const char *column)
 {
     return strstr(select, "SELECT *") || strstr(select, "DISTINCT *") || strstr(select, ", *") ||
            strstr(select, ".*") || strstr(select, "COLUMNS(") || view_text_has_name(select, column);
@@ -146,8 +154,8 @@ json_t *view_need_columns(const struct view_needs *needs, const struct view_need
         char *name = first.kind == TOKEN_QUOTED ? token_name(&lexer, &first) : NULL;
         if (name)
             json_array_append_new(all, json_string_nocheck(name));
-        if (name &&
-            (may_read(view->definition + view->select, name) || may_read(view->reached, name)))
+        if (name && (may_read_column(view->definition + view->select, name) ||
+                     may_read_column(view->reached, name)))
             json_array_append_new(needed, json_string_nocheck(name));
         free(name);
     }

@@ -29,15 +29,16 @@ struct view_needs {
     size_t n;
 };
 
-/* Leaves out the node's account. */
+/* Lists the grants that the writer needs, and then those of the definers. The node's account is
+ * left out, because ClickHouse checks that itself. */
 struct view_needs view_needs_list(const struct view_writer *writer);
 
-/* The right, as in a GRANT. */
+/* Returns the name of the needed right, as it is written in a GRANT. */
 const char *view_need_right(const struct view_need *need);
-/* Appends "SELECT ON a.b", or its like. */
+/* Appends the right and its object, such as "SELECT ON a.b". */
 void view_need_put(const struct view_need *need, struct buf *out);
-/* Returns the names of the table's columns that it may need, as an array for the caller to own.
- * *ret_all gets all of them. */
+/* Returns the names of the columns on which the grant may be needed. *ret_all gets all columns of
+ * the table. The caller owns both arrays. */
 json_t *view_need_columns(const struct view_needs *needs, const struct view_need *need,
                           json_t **ret_all);
 

@@ -26,6 +26,8 @@ struct comparison {
     bool is_applied; /* the account lacks the filter that is being looked at */
 };
 
+/* Queues a table in the policy's database for comparison, unless it is queued already. If `table`
+ * is NULL, it is the policy's own. */
 static void add_table(struct comparison *comparison, const json_t *policy, const char *table)
 {
     json_t *pair = json_pack("[s, o]", member_at(policy, POLICY_DATABASE),
@@ -64,8 +66,9 @@ static json_t *filters_of(const struct comparison *comparison, const json_t *tab
     return mem_made(json_pack("[o, o]", any, all));
 }
 
-/* Returns the filter with the functions and plain views that it names, at any depth (malloc'd). */
-static char *expand(const json_t *rules, const char *filter)
+/* Returns the filter, followed by the definitions of the SQL functions and plain views that it
+ * names, at any depth (malloc'd). The result is for searching, and is not valid SQL. */
+static char *with_definitions(const json_t *rules, const char *filter)
 {
     struct buf text = {0};
     const json_t *named;
@@ -82,7 +85,8 @@ static char *expand(const json_t *rules, const char *filter)
     return buf_take(&text);
 }
 
-static void add_named(struct comparison *comparison, const char *text)
+/* Queues for comparison each table with a policy that the text of a filter may read. */
+static void add_tables_named_in(struct comparison *comparison, const char *text)
 {
     const json_t *policy;
     size_t i;
@@ -96,6 +100,7 @@ static void add_named(struct comparison *comparison, const char *text)
     }
 }
 
+/* True if the text may read a table: it has a SELECT, or an IN that is followed by a name. */
 static bool has_subquery(const char *text)
 {
     const char *in = strstr(text, " IN ");
@@ -104,7 +109,8 @@ static bool has_subquery(const char *text)
     return in || strcasestr(text, "SELECT");
 }
 
-/* remote() is not among them: it reads as a user of its own. */
+/* True if the text has an engine or table function that reads other tables, such as Merge. remote()
+ * does not count, because it reads as a user of its own. */
 static bool reads_unseen_tables(const char *text)
 {
     static const char *const calls[] = {"Distributed(", "cluster(", "clusterAllReplicas(",
@@ -116,13 +122,14 @@ static bool reads_unseen_tables(const char *text)
     return false;
 }
 
-/* For a filter that both have. Adds the tables that it may read. */
+/* True if one and the same filter may give the two users different rows, for example because it
+ * calls currentUser(). Also queues the tables that it may read, since their policies may differ. */
 static bool filter_differs(struct comparison *comparison, const char *filter)
 {
     const struct view_sight *sight = comparison->sight;
-    char *text = expand(sight->rules, filter);
+    char *text = with_definitions(sight->rules, filter);
     if (strcasestr(text, "SELECT") || strcasestr(text, " IN "))
-        add_named(comparison, text);
+        add_tables_named_in(comparison, text);
     bool differs =
         strstr(text, HEADER_FUNCTION) ||
         (!sight->is_one_user && (sight->read->knows_user || user_functions_are_in(text) ||
@@ -131,12 +138,15 @@ static bool filter_differs(struct comparison *comparison, const char *filter)
     return differs;
 }
 
+/* True if the policy's filter is in a result of filters_of. */
 static bool has_filter(const json_t *filters, const json_t *policy)
 {
     size_t kind = json_integer_value(json_array_get(policy, POLICY_RESTRICTS)) != 0;
     return json_object_get(json_array_get(filters, kind), member_at(policy, POLICY_FILTER));
 }
 
+/* Returns the name of a policy that may show the two users different rows of this table, or
+ * NULL. */
 static const char *compare_table(struct comparison *comparison, const json_t *table)
 {
     const struct view_sight *sight = comparison->sight;
@@ -170,7 +180,8 @@ static struct comparison comparison_begin(const struct view_sight *sight)
     };
 }
 
-/* Compares the tables that were added, unless a policy is `found` already. */
+/* Compares the queued tables, and frees the comparison. Returns the first policy that differs, or
+ * NULL. If the caller has `found` one already, it compares nothing and returns that. */
 static const char *comparison_end(struct comparison *comparison, const char *found)
 {
     for (size_t i = 0; found == NULL && i < json_array_size(comparison->tables); i++)
@@ -181,7 +192,8 @@ static const char *comparison_end(struct comparison *comparison, const char *fou
     return found;
 }
 
-static bool is_on(const json_t *policy, const struct view_read *read)
+/* True if the policy is on a table that the read may reach, including through a Merge pattern. */
+static bool policy_covers_read(const json_t *policy, const struct view_read *read)
 {
     const char *table = member_at(policy, POLICY_TABLE);
     return view_policy_covers(policy, read->database, read->table) &&
@@ -194,7 +206,7 @@ static const char *any_policy(const json_t *rules, const struct view_read *read)
     const json_t *policy;
     size_t i;
     json_array_foreach (json_array_get(rules, RULES_POLICIES), i, policy)
-        if (is_on(policy, read))
+        if (policy_covers_read(policy, read))
             return member_at(policy, RULE_NAME);
     return NULL;
 }
@@ -207,7 +219,7 @@ const char *view_policies_differ(const struct view_sight *sight)
     const json_t *policy;
     size_t i;
     json_array_foreach (comparison.policies, i, policy)
-        if (is_on(policy, sight->read))
+        if (policy_covers_read(policy, sight->read))
             add_table(&comparison, policy, sight->read->table);
     return comparison_end(&comparison, NULL);
 }
@@ -217,7 +229,9 @@ void view_policies_put_all(const json_t *rules, const struct view_read *read, st
     const json_t *policy;
     size_t i;
     json_array_foreach (json_array_get(rules, RULES_POLICIES), i, policy) {
-        char *text = is_on(policy, read) ? expand(rules, member_at(policy, POLICY_FILTER)) : NULL;
+        char *text = policy_covers_read(policy, read)
+                         ? with_definitions(rules, member_at(policy, POLICY_FILTER))
+                         : NULL;
         if (text)
             buf_printf(out, "\n%s", text);
         free(text);
@@ -226,6 +240,7 @@ void view_policies_put_all(const json_t *rules, const struct view_read *read, st
 
 /* ---- a reader's filter for the account ---- */
 
+/* The state of rewriting a reader's policies as one filter that the node's account can apply. */
 struct translation {
     const struct view *view;
     const struct view_read *read;
@@ -240,6 +255,7 @@ struct translation {
     bool limits_account;
 };
 
+/* Appends an SQL expression for the sorted array of the roles' names. */
 static void put_roles(json_t *roles, struct buf *out)
 {
     const char *role, *comma = "";
@@ -252,7 +268,8 @@ static void put_roles(json_t *roles, struct buf *out)
     buf_puts(out, "], 'Array(String)'))");
 }
 
-/* Appends the value that the reader gets from a function without arguments. False: it is not known. */
+/* Appends as a constant what currentUser(), currentRoles() or enabledRoles() returns for the
+ * reader. Returns false for any other function. */
 static bool put_value(const struct translation *translation, const char *function, struct buf *out)
 {
     const struct comparison *user = &translation->users[0];
@@ -270,8 +287,9 @@ static bool put_value(const struct translation *translation, const char *functio
     return true;
 }
 
-/* Returns the filter with these values (malloc'd), or NULL if it cannot be read. */
-static char *with_values(const struct translation *translation, const char *filter)
+/* Returns the filter with the reader's name and roles in place of the calls that ask for them
+ * (malloc'd). Returns NULL if the filter cannot be split into tokens. */
+static char *with_reader_constants(const struct translation *translation, const char *filter)
 {
     struct insert_lexer lexer = {.text = filter, .len = strlen(filter)};
     struct buf text = {0}, value = {0};
@@ -298,10 +316,12 @@ static char *with_values(const struct translation *translation, const char *filt
     return NULL;
 }
 
-/* Notes each name that stands where a table may. In a subquery, that is also behind a comma. */
+/* Notes the tables that the filter may read, so that the views' filters do not limit those reads.
+ * Any name after FROM, JOIN or IN counts, and after a comma once a FROM was seen. is_applied: we
+ * add this filter to the INSERT, so it must not read a table that the write fills. */
 static void note_reads(const struct translation *translation, const char *filter, bool is_applied)
 {
-    char *text = expand(translation->users[0].sight->rules, filter);
+    char *text = with_definitions(translation->users[0].sight->rules, filter);
     struct insert_lexer lexer = {.text = text, .len = strlen(text)};
     bool is_in_from = false;
     for (struct token token = insert_lexer_next(&lexer);
@@ -340,20 +360,22 @@ static bool suits_account(struct translation *translation, const char *filter, b
     return suits;
 }
 
+/* Remembers the name of the policy that has this filter, for an error message. */
 static void note_policy(struct translation *translation, const char *filter)
 {
     const json_t *policy;
     size_t i;
     json_array_foreach (translation->users[0].policies, i, policy)
-        if (is_on(policy, translation->read) &&
+        if (policy_covers_read(policy, translation->read) &&
             strcmp(member_at(policy, POLICY_FILTER), filter) == 0)
             translation->policy = member_at(policy, RULE_NAME);
 }
 
-/* Newer servers know current_user without parentheses. Most system tables differ from user to user. */
-static bool asks_otherwise(const json_t *rules, const char *filter)
+/* True if the filter may depend on the user even after with_reader_constants. Newer servers accept
+ * current_user without parentheses, and most system tables differ from user to user. */
+static bool still_depends_on_user(const json_t *rules, const char *filter)
 {
-    char *text = expand(rules, filter);
+    char *text = with_definitions(rules, filter);
     const char *table = strstr(text, "system.");
     while (table && chxa_has_prefix(table, "system.role_grants"))
         table = strstr(table + 1, "system.");
@@ -362,22 +384,24 @@ static bool asks_otherwise(const json_t *rules, const char *filter)
     return asks;
 }
 
-/* Appends one filter of a policy, after `joint` unless it is the first. */
-static bool put_part(struct translation *translation, const char *filter, const char *joint,
-                     struct buf *out)
+/* Rewrites one policy's filter for the account and appends it, after the operator `joint` unless it
+ * is the first. Returns false if the account could get other rows from it than the reader. */
+static bool put_policy_filter(struct translation *translation, const char *filter,
+                              const char *joint, struct buf *out)
 {
-    char *text = with_values(translation, filter);
+    char *text = with_reader_constants(translation, filter);
     note_policy(translation, filter);
     bool suits = text && suits_account(translation, text, true) &&
-                 !asks_otherwise(translation->users[0].sight->rules, text);
+                 !still_depends_on_user(translation->users[0].sight->rules, text);
     if (suits)
         buf_printf(out, "%s(%s)", out->len ? joint : "", text);
     free(text);
     return suits;
 }
 
-/* Adds those of a user's filters that the account lacks. */
-static bool add_user(struct translation *translation, const json_t *wanted)
+/* Adds those of a user's filters that the account lacks: the permissive ones joined by OR, and the
+ * restrictive ones by AND. Returns false if one of them cannot be rewritten. */
+static bool add_missing_filters(struct translation *translation, const json_t *wanted)
 {
     json_t *any = json_array_get(wanted, 0), *all = json_array_get(wanted, 1), *unused;
     struct buf either = {0}, *out = &translation->filter;
@@ -385,17 +409,18 @@ static bool add_user(struct translation *translation, const json_t *wanted)
     bool suits = true;
     if (!json_equal(any, json_array_get(translation->own, 0)))
         json_object_foreach (any, filter, unused)
-            suits = suits && put_part(translation, filter, " OR ", &either);
+            suits = suits && put_policy_filter(translation, filter, " OR ", &either);
     if (either.len)
         sql_put(out, "%s(%b)", out->len ? " AND " : "", &either);
     json_object_foreach (all, filter, unused)
         if (!json_object_get(json_array_get(translation->own, 1), filter))
-            suits = suits && put_part(translation, filter, " AND ", out);
+            suits = suits && put_policy_filter(translation, filter, " AND ", out);
     return suits;
 }
 
-/* A filter can only take rows away. So the account's own policies must hide none that the user sees. */
-static bool sees_enough(struct translation *translation, const json_t *wanted)
+/* True if the account's own policies hide no row that the user sees. That is required because an
+ * added filter can only take rows away. */
+static bool account_sees_enough(struct translation *translation, const json_t *wanted)
 {
     const char *filter;
     json_t *unused;
@@ -412,15 +437,17 @@ static bool sees_enough(struct translation *translation, const json_t *wanted)
     return true;
 }
 
-static bool translate(struct translation *translation)
+/* Builds translation->filter from the policies of the reader and the initiator. Returns false if no
+ * filter gives the account exactly their rows. */
+static bool build_filter(struct translation *translation)
 {
     bool suits = true;
     for (size_t i = 0; suits && i < translation->n_users; i++) {
         const struct comparison *user = &translation->users[i];
         json_t *wanted =
             filters_of(user, translation->table, user->sight->direct->name, user->direct_roles);
-        translation->limits_account = i == 0 && !sees_enough(translation, wanted);
-        suits = !translation->limits_account && add_user(translation, wanted);
+        translation->limits_account = i == 0 && !account_sees_enough(translation, wanted);
+        suits = !translation->limits_account && add_missing_filters(translation, wanted);
         json_decref(wanted);
     }
     return suits;
@@ -448,7 +475,7 @@ const char *view_policies_apply(const json_t *rules, const struct view *view,
     translation.own =
         filters_of(translation.users, translation.table, read->is_source ? VIEW_NOBODY : account,
                    translation.users[0].staged_roles);
-    const char *found = translate(&translation) ? NULL : translation.policy;
+    const char *found = build_filter(&translation) ? NULL : translation.policy;
     *ret_limits_account = translation.limits_account;
     for (size_t i = 0; i < translation.n_users; i++)
         found = comparison_end(&translation.users[i], found);

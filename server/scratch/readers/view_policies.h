@@ -9,6 +9,7 @@
 #include "scratch/readers/view_filters.h"
 #include "scratch/readers/view_rules.h"
 
+/* One read of a table, and the two users whose view of it is compared. */
 struct view_sight {
     const json_t *rules;
     const struct view_read *read;
@@ -16,7 +17,7 @@ struct view_sight {
     bool is_one_user;                        /* currentUser() and its like are equal in both */
 };
 
-/* Returns the name of a policy that may show them different rows, or NULL. */
+/* Returns the name of a policy that may show the two users different rows, or NULL. */
 const char *view_policies_differ(const struct view_sight *sight);
 
 /* Who reads in a direct INSERT. All of it is borrowed. */

@@ -18,6 +18,7 @@
 
 /* ---- who reads ---- */
 
+/* Appends the views on a table that the chain lacks. Those with a definer need passes_definers. */
 static void chain_add(struct view_chain *chain, const struct view_graph *graph, size_t table,
                       bool passes_definers)
 {
@@ -47,7 +48,10 @@ struct view_chain view_readers_chain(const struct view_graph *graph, const struc
     return chain;
 }
 
-static bool reaches(const struct view_graph *graph, const struct view *first, size_t table)
+/* True if rows get from the view `first` to the table without passing another definer. NULL stands
+ * for the INSERT. */
+static bool chain_fills_table(const struct view_graph *graph, const struct view *first,
+                              size_t table)
 {
     struct view_chain chain = view_readers_chain(graph, first, false);
     size_t i = 0;
@@ -60,14 +64,15 @@ static bool reaches(const struct view_graph *graph, const struct view *first, si
 char *view_readers_definers(const struct view_graph *graph, size_t table, const char *earlier)
 {
     struct buf names = {0};
-    if (earlier && (table == 0 || reaches(graph, NULL, table)))
+    if (earlier && (table == 0 || chain_fills_table(graph, NULL, table)))
         buf_puts(&names, earlier);
     for (const struct view *view = graph->views; view < graph->views + graph->n_views; view++)
-        if (view->definer && reaches(graph, view, table))
+        if (view->definer && chain_fills_table(graph, view, table))
             buf_printf(&names, "%s\n", view->definer);
     return names.len ? buf_take(&names) : NULL;
 }
 
+/* True if the user has this name, and has the default roles. */
 static bool is_user(const struct view_user *user, const char *name)
 {
     return user->n_roles == 0 && strcmp(user->name, name) == 0;
@@ -75,14 +80,16 @@ static bool is_user(const struct view_user *user, const char *name)
 
 /* ---- row policies ---- */
 
-static bool is_about(const struct view_writer *writer, const struct view *view,
-                     const struct view_read *read, const json_t *server)
+/* True if this entry of RULES_FAR describes a server that the view's read goes to. */
+static bool is_server_of_read(const struct view_writer *writer, const struct view *view,
+                              const struct view_read *read, const json_t *server)
 {
     return member_number(server, "view") == view - writer->graph->views && read->cluster &&
            strcmp(member_text(server, "cluster"), read->cluster) == 0 &&
            member_true(server, "has_addresses") == read->has_addresses;
 }
 
+/* True if any user, role or profile turns prefer_localhost_replica off. */
 static bool somebody_avoids_local(const json_t *rules)
 {
     const json_t *row;
@@ -94,8 +101,10 @@ static bool somebody_avoids_local(const json_t *rules)
     return false;
 }
 
-/* The view's own definer has the INSERT's value, or view_definer_choose refuses. Plain views have the
- * settings of theirs, of whom a read knows only the last. */
+/* True if prefer_localhost_replica may be off for this read, so that ClickHouse connects even to
+ * its own shard. The view's own definer has the INSERT's value, or view_definer_choose refuses.
+ * Plain views have the settings of their definers. A read knows only the last of those, so
+ * anybody's setting counts. */
 static bool avoids_local(const struct view_writer *writer, const struct view *view,
                          const struct view_read *read)
 {
@@ -108,26 +117,28 @@ static bool avoids_local(const struct view_writer *writer, const struct view *vi
 static bool meets_policies(const struct view_writer *writer, const struct view *view,
                            const struct view_read *read, const json_t *server)
 {
-    return is_about(writer, view, read, server) &&
+    return is_server_of_read(writer, view, read, server) &&
            (json_object_get(server, "policies") ||
             (json_object_get(server, "is_own") &&
              (!member_true(server, "is_local") || avoids_local(writer, view, read))));
 }
 
 /* Returns the entry of RULES_FAR for this read that has the key, or NULL. */
-static const json_t *far_with(const struct view_writer *writer, const struct view *view,
-                              const struct view_read *read, const char *key)
+static const json_t *find_server_with(const struct view_writer *writer, const struct view *view,
+                                      const struct view_read *read, const char *key)
 {
     const json_t *server;
     size_t i;
     json_array_foreach (json_array_get(writer->rules, RULES_FAR), i, server)
-        if (is_about(writer, view, read, server) && json_object_get(server, key))
+        if (is_server_of_read(writer, view, read, server) && json_object_get(server, key))
             return server;
     return NULL;
 }
 
-/* Another server reads as the cluster's user or, if the cluster has a secret, as ours does. In both
- * cases, currentUser() is the user here. */
+/* Returns a policy in `rules` that may give this read other rows in a mirror than in a direct
+ * INSERT, or NULL. The rules may be those of another server. That one reads as the cluster's user
+ * or, if the cluster has a secret, as the same user as ours. In both cases, currentUser() is the
+ * user here. */
 static const char *policy_of_read(const struct view_writer *writer, const json_t *rules,
                                   const struct view_read *read, const struct view_user *reader)
 {
@@ -156,6 +167,8 @@ static char *text_or_null(const json_t *object, const char *name)
     return mem_strdup(json_string_value(json_object_get(object, name)));
 }
 
+/* Returns the tables that are read on another server, as its node reported them. The caller clears
+ * the result. */
 static struct view_reads reads_at(const json_t *server)
 {
     const json_t *told = json_object_get(server, "reads"), *one;
@@ -170,6 +183,8 @@ static struct view_reads reads_at(const json_t *server)
     return reads;
 }
 
+/* Returns a new array with the rules of a server in RULES_FAR: ours, with the parts that its node
+ * reported in their place. Its cluster user is the one with which ClickHouse logs in there. */
 static json_t *rules_at(const struct view_writer *writer, const json_t *server)
 {
     json_t *rules = mem_made(json_array());
@@ -188,7 +203,9 @@ static json_t *rules_at(const struct view_writer *writer, const json_t *server)
     return rules;
 }
 
-/* That server tells its tables, as far as `read` has their names. */
+/* Returns a policy on one other server that may change the rows of this read, or NULL. It checks
+ * the tables that the server's node reported. If there are none, or the read lacks a full table
+ * name, it checks the read itself as well. */
 static const char *policy_at(const struct view_writer *writer, const json_t *server,
                              const struct view_read *read, const struct view_user *reader)
 {
@@ -203,6 +220,8 @@ static const char *policy_at(const struct view_writer *writer, const json_t *ser
     return policy;
 }
 
+/* Returns a policy that may change the rows of this read on any server that it connects to, or
+ * NULL. */
 static const char *policy_elsewhere(const struct view_writer *writer, const struct view *view,
                                     const struct view_read *read, const struct view_user *reader)
 {
@@ -215,7 +234,8 @@ static const char *policy_elsewhere(const struct view_writer *writer, const stru
     return policy;
 }
 
-/* False if the view may also reach a table in a way that passes over filters, as through Merge. */
+/* True if the view reads only MergeTree tables and plain views. Other engines, such as Merge, may
+ * reach a table in a way that bypasses our filters. */
 static bool reads_plainly(const struct view *view)
 {
     for (const struct view_read *read = view->reads.items; read < view->reads.items + view->reads.n;
@@ -240,7 +260,7 @@ static bool takes_filter(const struct view_writer *writer, const struct view *vi
                                (read->is_direct || reads_plainly(view)));
 }
 
-/* Why a policy stands against a view. */
+/* Why a policy makes chxad refuse a view. */
 enum cause {
     CAUSE_ACCOUNT, /* it hides more from the account than from the reader */
     CAUSE_FILTER,  /* the account cannot evaluate the reader's filter */
@@ -256,6 +276,7 @@ struct obstacle {
     const char *definer; /* for CAUSE_DEFINER */
 };
 
+/* True if a policy may hide rows of this read from the user. */
 static bool is_limited(const json_t *rules, const struct view_read *read,
                        const struct view_user *user)
 {
@@ -263,7 +284,8 @@ static bool is_limited(const json_t *rules, const struct view_read *read,
     return view_policies_differ(&(struct view_sight){rules, read, user, &nobody, false}) != NULL;
 }
 
-/* For a read that takes no filter, and may get other rows on this server. */
+/* Returns whose policies are to blame, for a read that takes no filter and may get other rows on
+ * this server. That selects the advice in the error. */
 static enum cause cause_here(const struct view_writer *writer, const struct view_read *read,
                              const struct view_user *reader)
 {
@@ -275,6 +297,9 @@ static enum cause cause_here(const struct view_writer *writer, const struct view
     return is_limited(writer->rules, read, reader) ? CAUSE_BOTH : CAUSE_ACCOUNT;
 }
 
+/* Adds the reader's filter for one read of a view. If the read takes no filter, checks instead that
+ * the account sees the same rows anyway, here and on other servers. Returns the policy that is in
+ * the way, if any. */
 static struct obstacle plan_read(const struct view_writer *writer, const struct view *view,
                                  const struct view_read *read, const struct view_reader *reader,
                                  struct view_filters *filters)
@@ -288,7 +313,7 @@ static struct obstacle plan_read(const struct view_writer *writer, const struct 
     }
     if (read->cluster || read->table) /* the setting goes along to other servers */
         view_filters_keep_bare(filters, read->cluster ? NULL : read->table);
-    if (far_with(writer, view, read, "is_elsewhere"))
+    if (find_server_with(writer, view, read, "is_elsewhere"))
         return (struct obstacle){0};
     policy = policy_of_read(writer, writer->rules, read, &reader->user);
     if (policy)
@@ -297,6 +322,7 @@ static struct obstacle plan_read(const struct view_writer *writer, const struct 
     return (struct obstacle){policy, CAUSE_SERVER, NULL};
 }
 
+/* Runs plan_read for each table from which the view gets rows, and returns the first obstacle. */
 static struct obstacle plan_view(const struct view_writer *writer, const struct view *view,
                                  const struct view_reader *reader, struct view_filters *filters)
 {
@@ -307,14 +333,16 @@ static struct obstacle plan_view(const struct view_writer *writer, const struct 
     return obstacle;
 }
 
-/* In a cluster with a secret, the other servers read as the caller, or in some versions as ours does. */
-static void check_untold(const struct view_writer *writer, const struct view *view,
-                         const struct view_user *reader, struct error *error)
+/* Sets MEMBER_UNAVAILABLE if the view reads from a shard whose policies no node has reported, in a
+ * cluster with a secret. Such a shard reads as the caller, or in some versions as the view's
+ * reader. So it is only safe if both are the node's account. */
+static void check_unknown_policies(const struct view_writer *writer, const struct view *view,
+                                   const struct view_user *reader, struct error *error)
 {
     bool is_account = is_user(reader, writer->account) && is_user(&writer->user, writer->account);
     for (size_t i = 0; i < view->reads.n && !is_account; i++) {
         const struct view_read *read = &view->reads.items[i];
-        const json_t *server = far_with(writer, view, read, "untold");
+        const json_t *server = find_server_with(writer, view, read, "untold");
         if (server && view_read_gets_rows(read, writer->current))
             error_set(
                 error, CHXA_E_MEMBER_UNAVAILABLE,
@@ -342,6 +370,7 @@ static const char *const advice[] = {
                      "the same policies, which must not ask who the user is. Or exempt them there",
 };
 
+/* Sets TARGET_HAS_VIEWS, with the view, the policy, and the advice for the obstacle's cause. */
 static void refuse_policy(const struct view_writer *writer, const struct view *view,
                           const struct view_user *reader, struct obstacle obstacle,
                           struct error *error)
@@ -365,7 +394,7 @@ static void refuse_policy(const struct view_writer *writer, const struct view *v
     buf_clear(&why);
 }
 
-/* Finds the filters of a write. Without `error`, it only finds the policy that stands against it. */
+/* The state of finding a write's filters. If `error` is NULL, an obstacle only sets `policy`. */
 struct planning {
     const struct view_writer *writer;
     struct view_filters *filters;
@@ -373,7 +402,8 @@ struct planning {
     const char *policy;
 };
 
-/* Plans the views that have the reader of `first`, as in view_readers_chain. */
+/* Adds one reader's filters for `first` and the views that inherit its reader (view_readers_chain).
+ * Stops at the first policy that is in the way. */
 static void plan_chain(struct planning *planning, const struct view *first,
                        const struct view_reader *reader)
 {
@@ -381,7 +411,7 @@ static void plan_chain(struct planning *planning, const struct view *first,
     struct view_chain chain = view_readers_chain(writer->graph, first, false);
     for (size_t i = 0; planning->policy == NULL && i < chain.n; i++) {
         if (planning->error)
-            check_untold(writer, chain.views[i], &reader->user, planning->error);
+            check_unknown_policies(writer, chain.views[i], &reader->user, planning->error);
         struct obstacle obstacle = plan_view(writer, chain.views[i], reader, planning->filters);
         planning->policy = obstacle.policy;
         if (planning->policy && planning->error)
@@ -390,6 +420,7 @@ static void plan_chain(struct planning *planning, const struct view *first,
     free(chain.views);
 }
 
+/* True if one of the rows has the name in its first column. */
 static bool is_listed(const json_t *rows, const char *name)
 {
     for (size_t i = 0; i < json_array_size(rows); i++)
@@ -398,7 +429,8 @@ static bool is_listed(const json_t *rows, const char *name)
     return false;
 }
 
-/* Behind a connection without a secret, the writer's policies hold too, if the server knows the name. */
+/* Plans a chain of views that read as `user`. If the rows come through a cluster without a secret,
+ * the writer's policies apply too, provided that this server has a user of that name. */
 static void plan_reader(struct planning *planning, const struct view *first, struct view_user user)
 {
     const struct view_writer *writer = planning->writer;
@@ -407,7 +439,8 @@ static void plan_reader(struct planning *planning, const struct view *first, str
     plan_chain(planning, first, &(struct view_reader){user, holds ? name : NULL, name});
 }
 
-/* On servers after 25.8, a definer may take the place of the user who began the INSERT. */
+/* Plans a chain of views that read as a definer. After ClickHouse 25.8, the definer may also
+ * replace the user who began the INSERT, so that case is planned as well. */
 static void plan_definer(struct planning *planning, const struct view *first, const char *name)
 {
     const struct view_user user = {.name = name};
@@ -416,8 +449,10 @@ static void plan_definer(struct planning *planning, const struct view *first, co
         plan_chain(planning, first, &(struct view_reader){user, NULL, name});
 }
 
-/* An older node does not tell the roles. 0.3.0 tells neither of a secret, nor of the cluster's user. */
-static void plan_guesses(struct planning *planning)
+/* Plans the views for everybody as whom rows from an older node may be read: the writer, the writer
+ * with each granted role, and each cluster's user. An older node does not send the roles, and 0.3.0
+ * sends neither the cluster's user nor whether it has a secret. */
+static void plan_all_possible_readers(struct planning *planning)
 {
     const struct view_writer *writer = planning->writer;
     const char *name = writer->user.name;
@@ -434,7 +469,8 @@ static void plan_guesses(struct planning *planning)
             plan_reader(planning, NULL, (struct view_user){.name = member_at(row, 0)});
 }
 
-/* Plans each view for everybody as whom it may read. */
+/* Collects the filters of each view, for every user as whom it may read. Returns the name of a
+ * policy that is in the way, or NULL. `error` may be NULL. */
 static const char *plan_filters(const struct view_writer *writer, struct view_filters *filters,
                                 struct error *error)
 {
@@ -452,7 +488,7 @@ static const char *plan_filters(const struct view_writer *writer, struct view_fi
     if (!writer->is_foreign && writer->roles == VIEW_ROLES_MAY_BE_LOST)
         plan_reader(&planning, NULL, (struct view_user){.name = writer->user.name});
     if (writer->roles == VIEW_ROLES_UNKNOWN)
-        plan_guesses(&planning);
+        plan_all_possible_readers(&planning);
     for (const char *at = writer->definers, *end; at && (end = strchr(at, '\n')); at = end + 1) {
         char *definer = mem_strndup(at, (size_t)(end - at));
         plan_definer(&planning, NULL, definer);
@@ -468,6 +504,8 @@ static const char *plan_filters(const struct view_writer *writer, struct view_fi
 
 /* ---- the caller's policies, in spite of a definer ---- */
 
+/* Returns a policy that may show the caller other rows of this read than the user `staged`, or
+ * NULL. */
 static const char *policy_of_caller(const struct view_writer *writer, const json_t *rules,
                                     const struct view_read *read, const char *staged)
 {
@@ -476,8 +514,9 @@ static const char *policy_of_caller(const struct view_writer *writer, const json
                                                      is_user(&writer->user, staged)});
 }
 
-/* A query tells another server who began it, and that user's policies hold there. Only with a secret
- * does a definer on that server lift them. */
+/* Returns a policy on another server that may show the caller other rows than the account, or NULL.
+ * A query tells that server who began it, and that user's policies apply there. A definer on that
+ * server lifts them only if the cluster has a secret. */
 static const char *callers_policy_at(const struct view_writer *writer, const json_t *server,
                                      const struct view_read *read)
 {
@@ -495,7 +534,9 @@ static const char *callers_policy_at(const struct view_writer *writer, const jso
     return policy;
 }
 
-/* Likewise on a shard, if the rows come through a cluster without a secret. */
+/* Returns a policy on this server that limits the caller in a way that the mirror would not, or
+ * NULL. The caller's policies apply on a shard if the rows come through a cluster without a
+ * secret. */
 static const char *callers_policy_here(const struct view_writer *writer,
                                        const struct view_read *read)
 {
@@ -506,8 +547,10 @@ static const char *callers_policy_here(const struct view_writer *writer,
                             read->definer ? read->definer : writer->account);
 }
 
-static void check_caller(const struct view_writer *writer, const struct view *view,
-                         struct error *error)
+/* Refuses the view if the caller's own policies may change its rows. On any server but the one that
+ * got the INSERT, they apply even if the view has a definer. */
+static void check_caller_policies(const struct view_writer *writer, const struct view *view,
+                                  struct error *error)
 {
     const char *policy = NULL;
     const json_t *server;
@@ -515,7 +558,7 @@ static void check_caller(const struct view_writer *writer, const struct view *vi
     for (size_t i = 0; policy == NULL && i < view->reads.n; i++) {
         const struct view_read *read = &view->reads.items[i];
         if (!view_read_gets_rows(read, writer->current) ||
-            far_with(writer, view, read, "is_elsewhere"))
+            find_server_with(writer, view, read, "is_elsewhere"))
             continue;
         if (writer->is_foreign && !takes_filter(writer, view, read))
             policy = callers_policy_here(writer, read);
@@ -537,7 +580,9 @@ static void check_caller(const struct view_writer *writer, const struct view *vi
 
 /* ---- rules that the account may not see ---- */
 
-/* files: as in struct policy_files. A name with other characters may be escaped there. */
+/* True if the table may have a policy, judging by whether its names occur in `files`, the text of
+ * struct policy_files. If that is NULL, any table may. So may a name with special characters, which
+ * could be escaped there. */
 static bool may_have_policy(const char *files, const struct view_read *read)
 {
     if (files == NULL || *files == '\0')
@@ -549,8 +594,11 @@ static bool may_have_policy(const char *files, const struct view_read *read)
     return true;
 }
 
-static void check_hidden(const struct view_writer *writer, const struct view *view,
-                         struct error *error)
+/* Refuses the view if it has a definer other than the writer, or reads a table that may have a
+ * policy. This is for an account that may not read the access rules, so the error names the missing
+ * grant. */
+static void check_without_rules(const struct view_writer *writer, const struct view *view,
+                                struct error *error)
 {
     const char *files = json_string_value(json_array_get(writer->rules, RULES_FILES));
     bool may_differ = view->definer && *view->definer && !is_user(&writer->user, view->definer);
@@ -569,9 +617,11 @@ static void check_hidden(const struct view_writer *writer, const struct view *vi
     buf_clear(&grant);
 }
 
-/* ---- who asks ---- */
+/* ---- views that ask who the user is ---- */
 
-static void check_definer_askers(const struct view_writer *writer, const struct view *view,
+/* Refuses a view with a definer if it, or anything downstream, calls a function such as
+ * currentRoles() or currentProfiles(). In a mirror, that would describe the node's account. */
+static void check_role_functions(const struct view_writer *writer, const struct view *view,
                                  struct error *error)
 {
     struct view_chain chain = view_readers_chain(writer->graph, view, true);
@@ -591,18 +641,21 @@ static void check_definer_askers(const struct view_writer *writer, const struct 
     buf_clear(&text);
 }
 
-/* op/write/write_settings.c checks this server's definitions. */
-static void check_far_askers(const struct view_writer *writer, const struct view *view,
-                             struct error *error)
+/* Refuses the view if something that it reads on another server asks for the user or the roles, and
+ * would wrongly see the node's account. op/write/write_settings.c checks this server's
+ * definitions. */
+static void check_remote_user_functions(const struct view_writer *writer, const struct view *view,
+                                        struct error *error)
 {
     bool is_account = is_user(&writer->user, writer->account), has_definer = false;
     for (size_t i = 0; i < writer->graph->n_views; i++)
         has_definer = has_definer || writer->graph->views[i].definer;
     for (size_t i = 0; error->code == 0 && i < view->reads.n; i++) {
         const struct view_read *read = &view->reads.items[i];
-        const char *key =
-            !is_account && far_with(writer, view, read, "asks_user") ? "asks_user" : "asks_roles";
-        const json_t *server = far_with(writer, view, read, key);
+        const char *key = !is_account && find_server_with(writer, view, read, "asks_user")
+                              ? "asks_user"
+                              : "asks_roles";
+        const json_t *server = find_server_with(writer, view, read, key);
         if (server && (!is_account || has_definer) && view_read_gets_rows(read, writer->current))
             error_set(error, CHXA_E_TARGET_HAS_VIEWS,
                       "the materialized view %s.%s reads a view or an ALIAS column on %s that asks "
@@ -619,6 +672,7 @@ struct planned_settings {
     const struct ch_params *changes;
 };
 
+/* Returns a setting's value from the plan or, if the plan does not change it, from the write. */
 static const char *planned_setting(const void *arg, const char *name)
 {
     const struct planned_settings *planned = arg;
@@ -641,12 +695,12 @@ int view_readers_plan(const struct view_writer *writer, struct view_plan *plan, 
     for (size_t i = 0; error->code == 0 && i < graph->n_views; i++) {
         const struct view *view = &graph->views[i];
         if (is_hidden)
-            check_hidden(&planned, view, error);
+            check_without_rules(&planned, view, error);
         else if (view->definer && !is_user(&planned.user, view->definer))
-            check_definer_askers(&planned, view, error);
+            check_role_functions(&planned, view, error);
         if (!is_hidden && error->code == 0)
-            check_caller(&planned, view, error);
-        check_far_askers(&planned, view, error);
+            check_caller_policies(&planned, view, error);
+        check_remote_user_functions(&planned, view, error);
     }
     return error->code;
 }
@@ -657,8 +711,8 @@ void view_plan_clear(struct view_plan *plan)
     ch_params_clear(&plan->settings);
 }
 
-/* The name is a user's or a role's. */
-static const char *limit_of(struct view_writer writer, const char *name)
+/* Returns a policy for which a write by this user or role may be refused, or NULL. */
+static const char *policy_against_user(struct view_writer writer, const char *name)
 {
     struct view_filters filters = {0};
     writer.user = (struct view_user){.name = name};
@@ -676,7 +730,7 @@ static const char *limit_of(struct view_writer writer, const char *name)
 const char *view_readers_limit(const struct view_writer *writer)
 {
     const json_t *rules = writer->rules;
-    const char *found = limit_of(*writer, "a user whom no policy names");
+    const char *found = policy_against_user(*writer, "a user whom no policy names");
     const json_t *policy;
     size_t i;
     if (json_is_null(json_array_get(rules, RULES_ROLES))) /* no policy concerns the graph */
@@ -685,7 +739,7 @@ const char *view_readers_limit(const struct view_writer *writer)
         for (size_t list = RULE_TO; list <= RULE_EXCEPT; list++) {
             const json_t *names = json_array_get(policy, list);
             for (size_t j = 0; found == NULL && j < json_array_size(names); j++)
-                found = limit_of(*writer, member_at(names, j));
+                found = policy_against_user(*writer, member_at(names, j));
         }
     return found;
 }

@@ -27,7 +27,7 @@ enum view_roles {
     VIEW_ROLES_UNKNOWN, /* a share of a release before 0.5.0, which may not name the cluster's user */
 };
 
-/* All of it is borrowed. */
+/* Describes a write, and who sends it. All of it is borrowed. */
 struct view_writer {
     const struct view_graph *graph;
     const json_t *rules;
@@ -55,8 +55,9 @@ struct view_chain {
     size_t n;
 };
 
-/* Returns `first` and the views behind it; with NULL, those behind the INSERT. Unless it passes
- * definers, they all have one reader. Free its array. */
+/* Returns `first` and the views downstream of it; with NULL, those downstream of the INSERT's
+ * table. Without passes_definers it stops before each view that has a definer, so that all views in
+ * the result read as the same user. The caller frees the array. */
 struct view_chain view_readers_chain(const struct view_graph *graph, const struct view *first,
                                      bool passes_definers);
 
@@ -71,9 +72,10 @@ struct view_plan {
     struct ch_params settings; /* in place of the write's values */
 };
 
-/* Fills in the plan, which the caller clears in any case. TARGET_HAS_VIEWS has the view, the cause and
- * the way out. MEMBER_UNAVAILABLE: a view reads from a server whose policies matter, and no node tells
- * them. SETTING_REFUSED: there is no view, and the cluster's user has a setting that cannot apply. */
+/* Works out the filters and settings for the INSERT into the mirror. The caller clears the plan in
+ * any case. TARGET_HAS_VIEWS: a view could get other rows, and the message says why and what to do.
+ * MEMBER_UNAVAILABLE: a view reads from a server whose policies matter, and no node reports them.
+ * SETTING_REFUSED: there is no view, and the cluster's user has a setting that cannot apply. */
 int view_readers_plan(const struct view_writer *writer, struct view_plan *plan,
                       struct error *error);
 void view_plan_clear(struct view_plan *plan);

@@ -99,7 +99,7 @@ json_t *view_rules_roles(const json_t *rules, const struct view_user *user)
     return roles;
 }
 
-static bool lists(const json_t *names, const char *user, const json_t *roles)
+static bool lists_user_or_role(const json_t *names, const char *user, const json_t *roles)
 {
     for (size_t i = 0; i < json_array_size(names); i++)
         if (strcmp(member_at(names, i), user) == 0 || json_object_get(roles, member_at(names, i)))
@@ -109,9 +109,9 @@ static bool lists(const json_t *names, const char *user, const json_t *roles)
 
 bool view_rule_applies(const json_t *rule, const char *user, const json_t *roles)
 {
-    return *user && !lists(json_array_get(rule, RULE_EXCEPT), user, roles) &&
+    return *user && !lists_user_or_role(json_array_get(rule, RULE_EXCEPT), user, roles) &&
            (json_integer_value(json_array_get(rule, RULE_TO_ALL)) ||
-            lists(json_array_get(rule, RULE_TO), user, roles));
+            lists_user_or_role(json_array_get(rule, RULE_TO), user, roles));
 }
 
 /* ---- what is needed ---- */
@@ -138,6 +138,7 @@ static bool has_filter(const struct rules_load *load, const char *text)
     return false;
 }
 
+/* True if a policy covers a table that the views read here, or a server that they read has any. */
 static bool has_any_filter(const struct rules_load *load)
 {
     const json_t *far = json_array_get(load->rules, RULES_FAR);
@@ -147,6 +148,7 @@ static bool has_any_filter(const struct rules_load *load)
     return has_filter(load, "");
 }
 
+/* True if the view reads from a cluster through a plain view that has a definer. */
 static bool reads_cluster_as_definer(const struct view *view)
 {
     for (size_t i = 0; i < view->reads.n; i++)
@@ -155,6 +157,8 @@ static bool reads_cluster_as_definer(const struct view *view)
     return false;
 }
 
+/* True if this part of the rules can matter to the graph, given the parts that are loaded so
+ * far. */
 static bool is_needed(const struct rules_load *load, size_t part)
 {
     bool needs_settings = load->wants.settings_of != NULL;
@@ -180,6 +184,7 @@ static bool is_needed(const struct rules_load *load, size_t part)
 
 /* ---- loading ---- */
 
+/* Passes the rules or the error to the callback, and frees the load. */
 static void load_end(struct rules_load *load, struct error *error)
 {
     load->done(load->arg, error->code, error, error->code ? NULL : json_incref(load->rules));
@@ -189,12 +194,14 @@ static void load_end(struct rules_load *load, struct error *error)
     free(load);
 }
 
+/* Reads ClickHouse's configuration files, on a worker thread. */
 static void read_files(uv_work_t *work)
 {
     struct rules_load *load = work->data;
     load->files = policy_files_read(load->graph->tables[0].server_path, load->is_hidden);
 }
 
+/* Adds what the files say to the rules, and ends the load. */
 static void files_read(uv_work_t *work, int status)
 {
     struct rules_load *load = work->data;
@@ -209,15 +216,17 @@ static void files_read(uv_work_t *work, int status)
     error_clear(&error);
 }
 
-/* The columns differ, and many may be NULL. */
+/* Sends the query for one part. It declares no column types, because they differ from part to part,
+ * and many may be NULL. */
 void view_rules_ask(struct ch_client *client, enum view_rules_part part, ch_answer_cb *done,
                     void *arg)
 {
     ch_select_shared(client, CH_JSON_ROWS(""), done, arg, "%s", queries[part]);
 }
 
-static ch_answer_cb answered;
+static ch_answer_cb part_answered;
 
+/* True for the parts that the node caches between writes. Policies are never cached. */
 static bool may_keep(size_t part)
 {
     return part == RULES_ROLES || part == RULES_PROFILES || part == RULES_SETTINGS;
@@ -226,7 +235,7 @@ static bool may_keep(size_t part)
 #define KNOWN_MAX 100000u
 
 /* Notes a user, or the definer of a view. Returns true if it is new. */
-static bool meet(struct view_rules_kept *kept, const struct view *view, const char *user)
+static bool note_user(struct view_rules_kept *kept, const struct view *view, const char *user)
 {
     if (user == NULL)
         return false;
@@ -249,11 +258,11 @@ static void drop_outdated(const struct rules_load *load)
         kept->known = mem_made(json_object());
     if (json_object_size(kept->known) > KNOWN_MAX)
         json_object_clear(kept->known);
-    bool has_new = meet(kept, NULL, load->wants.settings_of);
+    bool has_new = note_user(kept, NULL, load->wants.settings_of);
     for (const struct view *view = graph->views; view < graph->views + graph->n_views; view++) {
-        has_new |= meet(kept, view, view->definer);
+        has_new |= note_user(kept, view, view->definer);
         for (size_t i = 0; i < view->reads.n; i++)
-            has_new |= meet(kept, view, view->reads.items[i].definer);
+            has_new |= note_user(kept, view, view->reads.items[i].definer);
     }
     if (!has_new)
         return;
@@ -272,7 +281,7 @@ static bool is_kept(const struct rules_load *load, size_t part)
 }
 
 /* True if the current part needs no query: the rules have it, or get it from the kept rows. */
-static bool takes_kept(struct rules_load *load)
+static bool take_from_cache(struct rules_load *load)
 {
     const struct view_rules_kept *kept = load->kept;
     if (json_is_array(json_array_get(load->rules, load->part)))
@@ -284,10 +293,12 @@ static bool takes_kept(struct rules_load *load)
     return true;
 }
 
+/* Sends the query for the next part that is needed and not cached. After the last one, reads
+ * ClickHouse's files if policies may matter, and ends the load. */
 static void load_next(struct rules_load *load)
 {
     while (load->part < N_QUERIES &&
-           (load->is_hidden || !is_needed(load, load->part) || takes_kept(load)))
+           (load->is_hidden || !is_needed(load, load->part) || take_from_cache(load)))
         load->part++;
     if (load->part < N_QUERIES) {
         load->asked_ms = clock_monotonic_ms();
@@ -295,10 +306,10 @@ static void load_next(struct rules_load *load)
         load->with_profiles = load->part == RULES_ROLES && is_needed(load, RULES_PROFILES) &&
                               !is_kept(load, RULES_PROFILES);
         if (load->with_profiles)
-            ch_select_shared(load->client, CH_JSON_ROWS("t"), answered, load, ROLES_AND_PROFILES,
-                             queries[RULES_ROLES], queries[RULES_PROFILES]);
+            ch_select_shared(load->client, CH_JSON_ROWS("t"), part_answered, load,
+                             ROLES_AND_PROFILES, queries[RULES_ROLES], queries[RULES_PROFILES]);
         else
-            view_rules_ask(load->client, (enum view_rules_part)load->part, answered, load);
+            view_rules_ask(load->client, (enum view_rules_part)load->part, part_answered, load);
     } else if (load->is_hidden || has_any_filter(load)) {
         load->work.data = load;
         uv_queue_work(ch_client_loop(load->client), &load->work, read_files, files_read);
@@ -338,7 +349,9 @@ static void take_roles_and_profiles(struct rules_load *load, const json_t *rows)
     json_decref(profiles);
 }
 
-static void answered(void *arg, const struct ch_answer *answer)
+/* Stores the rows of one part, and goes on to the next. If the account may not read them, the rules
+ * count as hidden, which is no error. */
+static void part_answered(void *arg, const struct ch_answer *answer)
 {
     struct rules_load *load = arg;
     if (answer->code && answer->ch_code != CH_ACCESS_DENIED) {

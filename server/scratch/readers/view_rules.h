@@ -63,7 +63,8 @@ enum {
     SETTING_SERVER_ZONE, /* what an empty session_timezone stands for; "" if that is not known */
 };
 
-/* False if views need nothing loaded: there are none, or the server has no such rules. */
+/* True if access rules must be loaded: the graph has views, and the server is new enough to have
+ * such rules. */
 bool view_rules_exist(const struct ch_caps *caps, const struct view_graph *graph);
 
 /* What the node knows of its users' roles, profiles and settings. Start with it zeroed. */
@@ -81,9 +82,11 @@ struct view_rules_wants {
     uint64_t age_ms; /* kept rows will do if they are younger. Roles will not for a policy */
 };
 
-/* far: for RULES_FAR, or NULL. kept: gets what is read, and must live until the callback. That owns the
- * rules. Errors as in ch_ask.h. */
+/* The callback owns the rules. Errors as in ch_ask.h. */
 typedef void view_rules_cb(void *arg, int code, struct error *error, json_t *rules);
+/* Loads the parts of the rules that can matter to the graph. `far` becomes RULES_FAR, and may be
+ * NULL. `kept` is the node's cache, which this reads and updates. It must live until the
+ * callback. */
 void view_rules_load(struct ch_client *client, struct view_graph *graph, json_t *far,
                      struct view_rules_wants wants, struct view_rules_kept *kept,
                      view_rules_cb *done, void *arg);
@@ -103,7 +106,7 @@ struct view_user {
 
 /* Returns an object, for the caller to own, whose keys are the user's roles at any depth. */
 json_t *view_rules_roles(const json_t *rules, const struct view_user *user);
-/* The same without the roles that these have. */
+/* Like view_rules_roles, but without the roles that are only granted to other roles. */
 json_t *view_rules_current_roles(const json_t *rules, const struct view_user *user);
 /* True if a policy or a profile is for this user, or for one of these roles. */
 bool view_rule_applies(const json_t *rule, const char *user, const json_t *roles);

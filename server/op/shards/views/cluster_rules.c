@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See cluster_rules.h. All visits run at once, and each answer may bring further ones.
+ * See cluster_rules.h. We ask about all remote reads in parallel, and each answer may name further
+ * ones.
  */
 #include "op/shards/views/cluster_rules.h"
 
@@ -25,11 +26,12 @@ struct inquiry {
     struct coord *coord;
     struct view_graph *graph;
     struct view_rules_wants wants;
-    /* Each by its text, so that none runs twice. A further one has the view and the cluster of the
-     * first on its way, the number of `hops` since, and `lacks_roles` after one without a secret. */
+    /* The remote reads by their JSON text, so that none is asked about twice. One that another
+     * server has named has the view and the cluster of the first on its path, the number of `hops`
+     * since, and `lacks_roles` after a cluster without a secret. */
     json_t *visits;
     size_t n_running;
-    json_t *told; /* the shards of which a replica has, as keys */
+    json_t *told; /* as keys: the shards for which we know a replica's policies */
     json_t *found;
     view_rules_cb *done;
     void *arg;
@@ -40,6 +42,7 @@ struct question {
     const json_t *visit;
 };
 
+/* Passes the rules or the error to the callback, and frees the inquiry. */
 static void inquiry_end(void *arg, int code, struct error *error, json_t *result)
 {
     struct inquiry *inquiry = arg;
@@ -53,11 +56,14 @@ static void inquiry_end(void *arg, int code, struct error *error, json_t *result
 
 /* ---- what is found ---- */
 
+/* True if that server reads as the same user as ours, which takes a secret on every hop. */
 static bool has_our_reader(const json_t *visit)
 {
     return member_true(visit, "has_secret") && !member_true(visit, "lacks_roles");
 }
 
+/* Copies the members that say which view and cluster a remote read started from. `to` keeps its own
+ * definer, if it has one. */
 static void copy_origin(json_t *to, const json_t *visit)
 {
     static const char *const keys[] = {"view", "cluster", "has_addresses"};
@@ -67,13 +73,15 @@ static void copy_origin(json_t *to, const json_t *visit)
         json_object_set(to, "definer", json_object_get(visit, "definer"));
 }
 
+/* Copies the members that say as whom the other server reads. */
 static void copy_login(json_t *to, const json_t *visit)
 {
     json_object_set(to, "has_secret", json_object_get(visit, "has_secret"));
     json_object_set(to, "user", json_object_get(visit, "user"));
 }
 
-static json_t *note(struct inquiry *inquiry, const json_t *visit, const char *key)
+/* Adds an entry for RULES_FAR that has the server's address under `key`. Returns it, borrowed. */
+static json_t *add_finding(struct inquiry *inquiry, const json_t *visit, const char *key)
 {
     json_t *entry = mem_made(json_pack("{s:s}", key, member_text(visit, "address")));
     copy_origin(entry, visit);
@@ -81,8 +89,10 @@ static json_t *note(struct inquiry *inquiry, const json_t *visit, const char *ke
     return entry;
 }
 
-/* A refusal would stop the views whenever one replica is down. */
-static void warn_untold(const struct inquiry *inquiry, const json_t *visit, const char *why)
+/* Logs that a server's row policies could not be read, at most once in WARNING_PAUSE_MS. The write
+ * goes on, or one dead replica would stop it. */
+static void warn_policies_unknown(const struct inquiry *inquiry, const json_t *visit,
+                                  const char *why)
 {
     static uint64_t quiet_until_ms;
     const struct ch_table *table = &inquiry->graph->tables[0];
@@ -94,22 +104,26 @@ static void warn_untold(const struct inquiry *inquiry, const json_t *visit, cons
              member_text(visit, "address"), why);
 }
 
-static void note_told(struct inquiry *inquiry, const json_t *visit)
+/* Notes that we know the policies of one replica of this shard. */
+static void mark_shard_known(struct inquiry *inquiry, const json_t *visit)
 {
     json_object_set_new(inquiry->told, member_text(visit, "shard"), json_true());
 }
 
-static void note_own(struct inquiry *inquiry, const json_t *visit)
+/* Notes that the read goes to our own server, so that the local rules apply to it. */
+static void note_own_server(struct inquiry *inquiry, const json_t *visit)
 {
-    note_told(inquiry, visit);
+    mark_shard_known(inquiry, visit);
     if (member_true(visit, "is_call"))
         return;
-    json_t *entry = note(inquiry, visit, "is_own");
+    json_t *entry = add_finding(inquiry, visit, "is_own");
     copy_login(entry, visit);
     json_object_set(entry, "is_local", json_object_get(visit, "is_local"));
 }
 
-static void one_ended(struct inquiry *inquiry)
+/* Counts one question as answered. After the last, notes the shards that read as our user and whose
+ * policies are still unknown, and loads this server's rules. */
+static void question_ended(struct inquiry *inquiry)
 {
     const char *text;
     const json_t *visit;
@@ -117,34 +131,37 @@ static void one_ended(struct inquiry *inquiry)
         return;
     json_object_foreach (inquiry->visits, text, visit)
         if (has_our_reader(visit) && !member_true(inquiry->told, member_text(visit, "shard")))
-            note(inquiry, visit, "untold");
+            add_finding(inquiry, visit, "untold");
     view_rules_load(inquiry->coord->client, inquiry->graph, inquiry->found, inquiry->wants,
                     &inquiry->coord->shards->rules, inquiry_end, inquiry);
 }
 
 /* ---- the answers ---- */
 
-static void begin_visit(struct inquiry *inquiry, json_t *visit);
+static void ask_once(struct inquiry *inquiry, json_t *visit);
 
-/* currentUser() is our user on all of a cluster's servers, but the roles are only with a secret. An
- * ALIAS is computed by the server that names its table. */
-static void take_askers(struct inquiry *inquiry, const json_t *visit, const json_t *asks)
+/* Notes if something on the other server asks for the user or the roles, and would get ours.
+ * currentUser() is our user on all of a cluster's servers, but the roles are ours only with a
+ * secret. An ALIAS column is computed by the server that names its table. */
+static void note_user_functions(struct inquiry *inquiry, const json_t *visit, const json_t *asks)
 {
     bool runs_before = member_true(asks, "alias");
     if (member_true(asks, "user") && (runs_before || !member_true(visit, "is_call")))
-        note(inquiry, visit, "asks_user");
+        add_finding(inquiry, visit, "asks_user");
     if (member_true(asks, "roles") && !member_true(visit, "lacks_roles") &&
         (runs_before || member_true(visit, "has_secret")))
-        note(inquiry, visit, "asks_roles");
+        add_finding(inquiry, visit, "asks_roles");
 }
 
+/* Adds a node's answer to the findings if its server has policies. Warns if it could not read
+ * them. */
 static void take_policies(struct inquiry *inquiry, const json_t *visit, json_t *answer)
 {
     const json_t *policies = json_object_get(answer, "policies");
     if (policies == NULL)
-        warn_untold(inquiry, visit, "the account may not look at them");
+        warn_policies_unknown(inquiry, visit, "the account may not look at them");
     else
-        note_told(inquiry, visit);
+        mark_shard_known(inquiry, visit);
     if (json_array_size(policies)) {
         copy_origin(answer, visit);
         copy_login(answer, visit);
@@ -152,7 +169,9 @@ static void take_policies(struct inquiry *inquiry, const json_t *visit, json_t *
     }
 }
 
-static void go_further(struct inquiry *inquiry, const json_t *visit, const json_t *further)
+/* Asks about the servers from which the other server reads in its turn, up to HOPS_MAX deep. */
+static void follow_further_reads(struct inquiry *inquiry, const json_t *visit,
+                                 const json_t *further)
 {
     int64_t hops = member_number(visit, "hops") + 1;
     for (size_t i = 0; hops < HOPS_MAX && i < json_array_size(further); i++) {
@@ -161,25 +180,26 @@ static void go_further(struct inquiry *inquiry, const json_t *visit, const json_
         json_object_del(next, "is_elsewhere");
         json_object_set_new(next, "hops", json_integer(hops));
         json_object_set_new(next, "lacks_roles", json_boolean(!has_our_reader(visit)));
-        begin_visit(inquiry, next);
+        ask_once(inquiry, next);
     }
 }
 
+/* Handles one node's answer, and frees it. A node that fails causes only a warning here. */
 static void told(void *arg, int code, struct error *error, json_t *answer)
 {
     struct question *question = arg;
     struct inquiry *inquiry = question->inquiry;
     const json_t *visit = question->visit;
     if (code)
-        warn_untold(inquiry, visit, error_message(error));
-    take_askers(inquiry, visit, json_object_get(answer, "asks"));
+        warn_policies_unknown(inquiry, visit, error_message(error));
+    note_user_functions(inquiry, visit, json_object_get(answer, "asks"));
     if (code == 0 && !member_true(visit, "is_call")) {
         take_policies(inquiry, visit, answer);
-        go_further(inquiry, visit, json_object_get(answer, "further"));
+        follow_further_reads(inquiry, visit, json_object_get(answer, "further"));
     }
     json_decref(answer);
     free(question);
-    one_ended(inquiry);
+    question_ended(inquiry);
 }
 
 static void node_answered(void *arg, const struct peer_answer *answer)
@@ -189,6 +209,7 @@ static void node_answered(void *arg, const struct peer_answer *answer)
 
 /* ---- the questions ---- */
 
+/* Asks a node what the read involves on its server. If that is this node, it sends no request. */
 static void ask_node(struct inquiry *inquiry, const json_t *visit, const char *node)
 {
     struct coord *coord = inquiry->coord;
@@ -209,52 +230,58 @@ static void ask_node(struct inquiry *inquiry, const json_t *visit, const char *n
     json_decref(body);
 }
 
-/* The graph has what a first visit would find on our own server. */
-static bool is_known(const struct inquiry *inquiry, const json_t *visit, const char *node)
+/* True if the read goes straight to our own server. The graph already has what is read there. */
+static bool is_known_locally(const struct inquiry *inquiry, const json_t *visit, const char *node)
 {
     return member_number(visit, "hops") == 0 && strcmp(node, inquiry->coord->config->node) == 0;
 }
 
-/* remote() may spell a server's address in any way, so any node may stand beside it. */
+/* Asks every live node about the read. remote() may spell a server's address in any way, so any
+ * node may stand beside it. */
 static void ask_all_nodes(struct inquiry *inquiry, const json_t *visit)
 {
     size_t n;
     const struct store_node *nodes = store_directory(inquiry->coord->store, &n);
     for (size_t i = 0; i < n; i++)
-        if (nodes[i].live && !is_known(inquiry, visit, nodes[i].name))
+        if (nodes[i].live && !is_known_locally(inquiry, visit, nodes[i].name))
             ask_node(inquiry, visit, nodes[i].name);
 }
 
-static void find_node(struct inquiry *inquiry, const json_t *visit)
+/* Finds the node beside the server that is read, and asks it. If there is none, asks all nodes for
+ * a remote(), and warns for a cluster. */
+static void ask_node_of_server(struct inquiry *inquiry, const json_t *visit)
 {
     const char *address = member_text(visit, "address");
     struct error error = {0};
     char *node = NULL;
     int code = peers_choose(inquiry->coord->peers, &address, 1, &node, &error);
-    if (code == 0 && is_known(inquiry, visit, node))
-        note_own(inquiry, visit);
+    if (code == 0 && is_known_locally(inquiry, visit, node))
+        note_own_server(inquiry, visit);
     else if (code == 0)
         ask_node(inquiry, visit, node);
     else if (member_true(visit, "is_call"))
         ask_all_nodes(inquiry, visit);
     else
-        warn_untold(inquiry, visit, error_message(&error));
+        warn_policies_unknown(inquiry, visit, error_message(&error));
     error_clear(&error);
     free(node);
 }
 
-static void begin_visit(struct inquiry *inquiry, json_t *visit)
+/* Starts asking about a remote read, unless an equal one was started before. */
+static void ask_once(struct inquiry *inquiry, json_t *visit)
 {
     char *text = json_dumps(visit, JSON_SORT_KEYS);
     if (text && json_object_get(inquiry->visits, text) == NULL) {
         json_object_set(inquiry->visits, text, visit);
         if (member_true(visit, "is_elsewhere"))
-            note(inquiry, visit, "is_elsewhere");
-        find_node(inquiry, visit);
+            add_finding(inquiry, visit, "is_elsewhere");
+        ask_node_of_server(inquiry, visit);
     }
     free(text);
 }
 
+/* Asks about each of the graph's remote reads. n_running starts at 1, so that the inquiry cannot
+ * end inside the loop. */
 static void visits_listed(void *arg, int code, struct error *error, json_t *visits)
 {
     struct inquiry *inquiry = arg;
@@ -264,8 +291,8 @@ static void visits_listed(void *arg, int code, struct error *error, json_t *visi
     }
     inquiry->n_running = 1;
     for (size_t i = 0; i < json_array_size(visits); i++)
-        begin_visit(inquiry, json_array_get(visits, i));
-    one_ended(inquiry);
+        ask_once(inquiry, json_array_get(visits, i));
+    question_ended(inquiry);
 }
 
 void cluster_rules_load(struct coord *coord, struct view_graph *graph,

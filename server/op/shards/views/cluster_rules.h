@@ -2,11 +2,12 @@
  *
  * Loads the access rules for a graph's views (scratch/readers/view_rules.h). If a view joins a Distributed
  * table, the policies of that cluster's servers count too. Our account may not read those, so we ask
- * the node beside each server. Where none tells, the log has a warning. If no replica of a shard tells,
- * and the cluster has a secret, the rules say so: that shard reads as two different users.
+ * the node beside each server. If no node reports a server's policies, we log a warning. If that
+ * holds for all replicas of a shard, and the cluster has a secret, the rules say so: that shard
+ * reads as two different users.
  *
  * Each node also tells whether a plain view or an ALIAS column that is read there asks who the user is,
- * and at which further servers its own reads. cluster_tell.h is that side.
+ * and from which further servers its server reads. cluster_tell.h is the answering side.
  *
  * remote() logs in to another server with a user of its own, who reads the same rows for everybody.
  * Only its ALIAS columns are computed here.
@@ -19,6 +20,7 @@
 #include "op/coord.h"
 #include "scratch/readers/view_rules.h"
 
+/* Like view_rules_load, but first asks the other nodes, and puts their answers into RULES_FAR. */
 void cluster_rules_load(struct coord *coord, struct view_graph *graph,
                         struct view_rules_wants wants, view_rules_cb *done, void *arg);
 

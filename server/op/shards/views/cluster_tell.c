@@ -30,6 +30,7 @@ struct telling {
     void *arg;
 };
 
+/* Passes the answer or the error to the callback, and frees the state. */
 static void telling_end(struct telling *telling, struct error *error)
 {
     telling->done(telling->arg, error->code, error,
@@ -39,7 +40,8 @@ static void telling_end(struct telling *telling, struct error *error)
     free(telling);
 }
 
-/* Without policies, the other parts do not matter. */
+/* Adds one part of the access rules to the answer, and asks for the next. Ends early if there are
+ * no policies, because the other parts then do not matter, or if the account may not read them. */
 static void part_read(void *arg, const struct ch_answer *answer)
 {
     struct telling *telling = arg;
@@ -55,6 +57,7 @@ static void part_read(void *arg, const struct ch_answer *answer)
     }
 }
 
+/* True if the read is a remote() of which no address is this server's. */
 static bool is_elsewhere(const json_t *visits, const struct view_read *read)
 {
     const json_t *visit;
@@ -66,6 +69,7 @@ static bool is_elsewhere(const json_t *visits, const struct view_read *read)
     return false;
 }
 
+/* Returns the answer's `reads`: the tables that give rows on this server. */
 static json_t *reads_of(const struct view *view, const json_t *visits)
 {
     json_t *reads = mem_made(json_array());
@@ -81,6 +85,8 @@ static json_t *reads_of(const struct view *view, const json_t *visits)
     return reads;
 }
 
+/* Returns the answer's `asks`: whether the definitions that are read ask for the user or the
+ * roles. */
 static json_t *asks_of(const struct view *view)
 {
     bool has_alias = false;
@@ -93,6 +99,7 @@ static json_t *asks_of(const struct view *view)
                      has_alias);
 }
 
+/* Fills in the answer's `reads`, `further` and `asks`, and then queries the policies. */
 static void visits_listed(void *arg, int code, struct error *error, json_t *visits)
 {
     struct telling *telling = arg;
@@ -108,6 +115,7 @@ static void visits_listed(void *arg, int code, struct error *error, json_t *visi
     view_rules_ask(telling->client, RULES_POLICIES, part_read, telling);
 }
 
+/* Takes the graph of what the tables read here, and lists the further servers that it reaches. */
 static void reads_traced(void *arg, int code, struct error *error, struct view_graph *graph)
 {
     struct telling *telling = arg;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Answers a visit (cluster_visits.h) for the node's own server. The answer is an object:
+ * Answers another node's question about a remote read (cluster_visits.h) for the node's own server.
+ * The answer is an object:
  *
  *   reads     the tables that give rows here: see RULES_FAR in scratch/readers/view_rules.h
  *   further   the visits that these lead to, as through a second Distributed table
@@ -15,6 +16,8 @@
 #include "op/coord.h"
 #include "scratch/readers/view_rules.h"
 
+/* Reports what reading these tables involves on this server. `reads` is that member of a remote
+ * read. */
 void cluster_tell(struct coord *coord, const char *reads, view_rules_cb *done, void *arg);
 
 #endif

@@ -47,7 +47,8 @@ struct listing {
 
 /* ---- what is read ---- */
 
-/* The literals stay here: they may be secrets. */
+/* Appends the words and quoted names of an SQL text. Literals are left out, because the result goes
+ * to other nodes and they may be secrets. */
 static void put_names(struct buf *out, const char *text)
 {
     struct insert_lexer lexer = {.text = text, .len = strlen(text)};
@@ -57,6 +58,7 @@ static void put_names(struct buf *out, const char *text)
             buf_printf(out, " %.*s", (int)(token.end - token.begin), text + token.begin);
 }
 
+/* Appends a FROM clause for the read's table, or nothing if its name is unknown. */
 static void put_table(struct buf *out, const struct view_read *read)
 {
     if (read->pattern)
@@ -67,8 +69,8 @@ static void put_table(struct buf *out, const struct view_read *read)
         sql_put(out, " FROM %i(x = 0)", read->table);
 }
 
-/* True if both get rows from the same servers, as the same user. */
-static bool go_together(const struct view_read *one, const struct view_read *other)
+/* True if both reads get rows from the same cluster, as the same user. */
+static bool share_servers_and_user(const struct view_read *one, const struct view_read *other)
 {
     return one->cluster && !one->is_unread && other->cluster && !other->is_unread &&
            strcmp(one->cluster, other->cluster) == 0 &&
@@ -77,14 +79,16 @@ static bool go_together(const struct view_read *one, const struct view_read *oth
                                            : one->definer == other->definer);
 }
 
-/* A read without a name, as in cluster(c, view(…)), may be of any table that the view names. */
+/* Appends the text for the member `reads`: the tables that the view reads from the servers of
+ * `first`, and then all names that may be their columns. A read without a name, as in cluster(c,
+ * view(…)), may be of any table that the view names. */
 static void put_reads(struct buf *out, const struct view *view, const struct view_read *first)
 {
     const struct view_read *read, *end = view->reads.items + view->reads.n;
     const char *select = view->definition + view->select;
     bool reads_any = false;
     for (read = first; read < end; read++)
-        if (go_together(read, first)) {
+        if (share_servers_and_user(read, first)) {
             reads_any = reads_any || !(read->table || read->pattern);
             put_table(out, read);
         }
@@ -101,6 +105,7 @@ static void put_reads(struct buf *out, const struct view *view, const struct vie
 
 /* ---- the visits ---- */
 
+/* Adds one remote read for each server of the read's cluster, or one for its remote(). */
 static void add_visits(json_t *visits, const struct listing *listing, size_t view,
                        const struct view_read *read)
 {
@@ -127,15 +132,18 @@ static void add_visits(json_t *visits, const struct listing *listing, size_t vie
     buf_clear(&reads);
 }
 
+/* True if the read goes to other servers, and no earlier read of the view has the same servers and
+ * user. */
 static bool is_first_of_its_kind(const struct view *view, const struct view_read *read)
 {
     const struct view_read *first = view->reads.items;
-    while (first < read && !go_together(first, read))
+    while (first < read && !share_servers_and_user(first, read))
         first++;
-    return first == read && go_together(read, read);
+    return first == read && share_servers_and_user(read, read);
 }
 
-static void tell_visits(const struct listing *listing, struct error *error)
+/* Builds the list of remote reads for all views, and passes it to the callback. */
+static void deliver_list(const struct listing *listing, struct error *error)
 {
     json_t *visits = mem_made(json_array());
     for (size_t i = 0; i < listing->graph->n_views; i++) {
@@ -150,12 +158,13 @@ static void tell_visits(const struct listing *listing, struct error *error)
 
 static void listing_end(struct listing *listing, struct error *error)
 {
-    tell_visits(listing, error);
+    deliver_list(listing, error);
     json_decref(listing->servers);
     policy_files_clear(&listing->files);
     free(listing);
 }
 
+/* Reads from ClickHouse's configuration which clusters have a secret, on a worker thread. */
 static void read_files(uv_work_t *work)
 {
     struct listing *listing = work->data;
@@ -172,6 +181,8 @@ static void files_read(uv_work_t *work, int status)
     error_clear(&error);
 }
 
+/* Keeps the clusters' servers, and starts reading the configuration. Ends the listing if there are
+ * none. */
 static void servers_listed(void *arg, const struct ch_answer *answer)
 {
     struct listing *listing = arg;

@@ -22,7 +22,7 @@
 #include "scratch/view_graph.h"
 
 typedef void cluster_visits_cb(void *arg, int code, struct error *error, json_t *visits);
-/* The graph must live until the callback. */
+/* Lists the graph's remote reads, one for each server. The graph must live until the callback. */
 void cluster_visits_list(struct ch_client *client, const struct view_graph *graph,
                          cluster_visits_cb *done, void *arg);
 

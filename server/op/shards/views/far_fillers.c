@@ -42,6 +42,8 @@ struct check {
     void *arg;
 };
 
+/* Calls the callback, unless that has happened already. Frees the check once no request is
+ * running. */
 static void conclude(struct check *check, struct error *error)
 {
     far_fillers_cb *done = check->done;
@@ -57,7 +59,7 @@ static void conclude(struct check *check, struct error *error)
 }
 
 /* Returns a table with a replica for which no node has answered, or NULL. */
-static const char *find_unheard(const struct check *check, const char **ret_replica)
+static const char *find_unanswered_replica(const struct check *check, const char **ret_replica)
 {
     const char *name;
     const json_t *table;
@@ -80,10 +82,12 @@ static const char *find_kept(const struct check *check)
     return NULL;
 }
 
+/* Ends the check, unless an outstanding answer could still change the result. Refuses if a source
+ * would keep its rows. Only warns about a replica for which no node has answered. */
 static void conclude_if_complete(struct check *check)
 {
     const char *replica = NULL;
-    const char *table = find_unheard(check, &replica);
+    const char *table = find_unanswered_replica(check, &replica);
     const char *refusal = find_kept(check);
     struct error error = {0};
     if ((table || refusal) && check->n_running)
@@ -98,6 +102,8 @@ static void conclude_if_complete(struct check *check)
     error_clear(&error);
 }
 
+/* Merges one node's answer into the check, and ticks off its replicas. A refusal ends the check;
+ * any other failure counts as no answer. */
 static void node_answered(void *arg, const struct peer_answer *answer)
 {
     struct check *check = arg;
@@ -115,6 +121,7 @@ static void node_answered(void *arg, const struct peer_answer *answer)
         conclude_if_complete(check);
 }
 
+/* Sends the overwritten tables to every other live node. */
 static void ask_nodes(struct check *check)
 {
     struct coord *coord = check->coord;
@@ -135,6 +142,7 @@ static void ask_nodes(struct check *check)
     json_decref(body);
 }
 
+/* True if all tables that store rows have the same number of replicas. */
 static bool are_replicated_alike(json_t *tables)
 {
     const char *name;
@@ -150,6 +158,8 @@ static bool are_replicated_alike(json_t *tables)
     return true;
 }
 
+/* Adds each table's ZooKeeper path and other replicas to the question. Asks the nodes if there are
+ * any such replicas. */
 static void own_replicas_known(void *arg, const struct ch_answer *answer)
 {
     struct check *check = arg;
@@ -166,11 +176,13 @@ static void own_replicas_known(void *arg, const struct ch_answer *answer)
                                 json_true());
     }
     check->are_alike = are_replicated_alike(check->tables);
-    if (find_unheard(check, &(const char *){NULL}))
+    if (find_unanswered_replica(check, &(const char *){NULL}))
         ask_nodes(check);
     conclude_if_complete(check);
 }
 
+/* Adds the transaction's token and root to the question, and asks our server for the tables'
+ * replicas. */
 static void ask_own_replicas(struct check *check)
 {
     const struct chxa_record *record = check->record;
@@ -193,7 +205,8 @@ static void ask_own_replicas(struct check *check)
     buf_clear(&names);
 }
 
-static void own_fillers_listed(void *arg, const struct ch_answer *answer)
+/* Checks this server for other sources. If that passes, goes on to the tables' replicas. */
+static void own_flows_listed(void *arg, const struct ch_answer *answer)
 {
     struct check *check = arg;
     if (answer->code || fillers_check(check->record, answer->rows, answer->error)) {
@@ -220,7 +233,7 @@ static struct check *check_new(struct coord *coord, const struct chxa_record *re
 void far_fillers_check(struct coord *coord, const struct chxa_record *record, far_fillers_cb *done,
                        void *arg)
 {
-    fillers_list(coord->client, coord->config->database, own_fillers_listed,
+    fillers_list(coord->client, coord->config->database, own_flows_listed,
                  check_new(coord, record, done, arg));
 }
 
@@ -246,6 +259,7 @@ struct reply {
     void *arg;
 };
 
+/* Passes the answer or the error to the callback, and frees the reply. */
 static void reply_end(struct reply *reply, struct error *error)
 {
     reply->done(reply->arg, error->code, error,
@@ -262,12 +276,16 @@ static void reply_end(struct reply *reply, struct error *error)
     free(reply);
 }
 
+/* Returns the question's `token` or `root`, or "". All its tables have the same, so this reads the
+ * first. */
 static const char *asked_text(const struct reply *reply, const char *key)
 {
     return member_text(json_object_iter_value(json_object_iter(reply->tables)), key);
 }
 
-static void list_own_losers(struct reply *reply)
+/* Collects the tables that the asking transaction overwrites at this node, in its branch or its
+ * root. */
+static void list_overwritten_here(struct reply *reply)
 {
     const char *token = asked_text(reply, "token");
     char *branch = chxa_branch_xid(token, reply->coord->config->node);
@@ -283,6 +301,9 @@ static void list_own_losers(struct reply *reply)
     }
 }
 
+/* Sets the error if a table here has rows in a partition that must be empty, and the transaction
+ * does not overwrite it here. If another node of the transaction may overwrite a replica of it, the
+ * refusal goes into `kept` instead, and the asking node decides. */
 static void check_partition(struct reply *reply, const char *table, const char *partition_id,
                             struct error *error)
 {
@@ -297,6 +318,7 @@ static void check_partition(struct reply *reply, const char *table, const char *
     error_clear(error);
 }
 
+/* Checks each partition that has rows, and sends the reply. */
 static void partitions_known(void *arg, const struct ch_answer *answer)
 {
     struct reply *reply = arg;
@@ -306,7 +328,9 @@ static void partitions_known(void *arg, const struct ch_answer *answer)
     reply_end(reply, answer->error);
 }
 
-static void fillers_listed(void *arg, const struct ch_answer *answer)
+/* Checks this server for other sources. Then asks which partitions have rows in the tables that the
+ * overwrite cannot reach. */
+static void flows_listed(void *arg, const struct ch_answer *answer)
 {
     struct reply *reply = arg;
     struct buf names = {0};
@@ -326,6 +350,8 @@ static void fillers_listed(void *arg, const struct ch_answer *answer)
     buf_clear(&names);
 }
 
+/* Finds this server's replicas of the overwritten tables, by their ZooKeeper paths. If there are
+ * any, goes on to list its views. */
 static void replicas_known(void *arg, const struct ch_answer *answer)
 {
     struct reply *reply = arg;
@@ -345,7 +371,7 @@ static void replicas_known(void *arg, const struct ch_answer *answer)
             }
     }
     if (json_object_size(reply->replicas))
-        fillers_list(reply->coord->client, reply->coord->config->database, fillers_listed, reply);
+        fillers_list(reply->coord->client, reply->coord->config->database, flows_listed, reply);
     else
         reply_end(reply, answer->error);
 }
@@ -364,7 +390,7 @@ void far_fillers_answer(struct coord *coord, const json_t *question, far_fillers
                             .replaced = mem_made(json_object()),
                             .done = done,
                             .arg = arg};
-    list_own_losers(reply);
+    list_overwritten_here(reply);
     ch_select_tables(coord->client, CH_JSON_ROWS("ttt"), replicas_known, reply,
                      "SELECT " NAME_SQL ", zookeeper_path, replica_name FROM system.replicas");
 }
