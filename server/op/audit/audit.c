@@ -91,6 +91,7 @@ static const struct txn *prepared_or_end(struct audit *audit)
     return NULL;
 }
 
+/* Goes on or fails according to the code, unless the transaction has ended meanwhile. */
 static void next_or_end(void *arg, int code, struct error *error)
 {
     if (prepared_or_end(arg))
@@ -104,6 +105,7 @@ static void answered(void *arg, const struct ch_answer *answer)
 
 /* ---- look, turn ---- */
 
+/* True if the transaction is a branch, or has branches on other nodes. */
 static bool spans_nodes(const struct chxa_record *record)
 {
     json_t *branches = chxa_branches_elsewhere(record);
@@ -112,6 +114,7 @@ static bool spans_nodes(const struct chxa_record *record)
     return spans;
 }
 
+/* Checks that the transaction is the caller's, is Prepared, and has all its rows at this node. */
 static void record_read(void *arg, const struct coord_reply *reply)
 {
     struct audit *audit = arg;
@@ -145,6 +148,7 @@ static void audit_look(struct op *op)
     coord_get(op->coord, op->xid, record_read, op);
 }
 
+/* Waits until nothing else works on this user's audit tables, and then lists the targets. */
 static void audit_turn(struct op *op)
 {
     struct audit *audit = (struct audit *)op;
@@ -175,6 +179,7 @@ static bool seek_target(struct audit *audit, size_t at)
     return at < audit->n_targets;
 }
 
+/* Refuses an audit table's name if it is too long, or is taken by another transaction or target. */
 static int check_name(const struct audit *audit, const struct audit_target *one,
                       struct error *error)
 {
@@ -198,6 +203,8 @@ static int check_name(const struct audit *audit, const struct audit_target *one,
     return 0;
 }
 
+/* Checks the tables' names, and creates the caller's database. Fails if the caller may see none of
+ * the targets. */
 static void audit_database(struct op *op)
 {
     struct audit *audit = (struct audit *)op;
@@ -236,6 +243,7 @@ static void plan_carrier(struct audit *audit, const struct ch_table *table)
     free(name);
 }
 
+/* Checks that the staged parts still fit the table, and plans its carrier. */
 static void target_loaded(void *arg, int code, struct error *error, struct ch_table *table)
 {
     struct audit *audit = arg;
@@ -257,6 +265,7 @@ static void audit_load(struct op *op)
                      target->table, target->schema, target_loaded, audit);
 }
 
+/* Creates the current target's carrier, and attaches the staged parts to it. */
 static void audit_carry(struct op *op)
 {
     struct audit *audit = (struct audit *)op;
@@ -271,6 +280,7 @@ static void audit_carry(struct op *op)
     carrier_make(op, &plan, next_or_end, audit);
 }
 
+/* Fails the audit if the carrier lacks any of the staged rows. */
 static void counted(void *arg, const struct ch_answer *answer)
 {
     struct audit *audit = arg;
@@ -293,6 +303,7 @@ static void audit_count(struct op *op)
 
 /* ---- clear, name ---- */
 
+/* Drops a table with the same name that an earlier audit may have left. */
 static void audit_clear(struct op *op)
 {
     struct audit *audit = (struct audit *)op;
@@ -301,6 +312,8 @@ static void audit_clear(struct op *op)
     op_sent(op);
 }
 
+/* Goes on to the next target, or ends the audit. After a failure the carrier stays listed, so that
+ * it is dropped. */
 static void renamed(void *arg, const struct ch_answer *answer)
 {
     struct audit *audit = arg;
@@ -313,6 +326,8 @@ static void renamed(void *arg, const struct ch_answer *answer)
         answered(audit, answer);
 }
 
+/* Moves the carrier into the caller's database. The new name is listed first, so that the table is
+ * dropped even if the answer is lost. */
 static void audit_rename(struct op *op)
 {
     struct audit *audit = (struct audit *)op;
@@ -348,6 +363,7 @@ static json_t *show_tables(const struct audit *audit)
     return mem_made(json_pack("{s:o,s:o}", "tables", tables, "left_out", left_out));
 }
 
+/* Replies with the audit's tables or its error, and lets the user's next audit start. */
 static void audit_finished(struct op *op, int code)
 {
     struct audit *audit = (struct audit *)op;

@@ -46,6 +46,7 @@ static void deny(struct audit *audit, const char *why, struct buf *grant)
 
 /* ---- allow ---- */
 
+/* Fails the audit unless CHECK GRANT says that the caller may read their audit database. */
 static void database_checked(void *arg, const struct ch_answer *answer)
 {
     struct audit *audit = arg;
@@ -61,6 +62,8 @@ static void database_checked(void *arg, const struct ch_answer *answer)
     }
 }
 
+/* Asks whether the caller may read their audit database. The node's own account skips to
+ * "policies". */
 void audit_allow(struct op *op)
 {
     struct audit *audit = (struct audit *)op;
@@ -75,6 +78,7 @@ void audit_allow(struct op *op)
 
 /* ---- grants ---- */
 
+/* Leaves the current target out if the caller may not read all of it, and goes on to the next. */
 static void target_checked(void *arg, const struct ch_answer *answer)
 {
     struct audit *audit = arg;
@@ -92,6 +96,7 @@ static void target_checked(void *arg, const struct ch_answer *answer)
     op_goto(&audit->op, audit_grants);
 }
 
+/* Asks whether the caller has SELECT on the current target. The step repeats for each target. */
 void audit_grants(struct op *op)
 {
     struct audit *audit = (struct audit *)op;
@@ -107,7 +112,8 @@ void audit_grants(struct op *op)
 
 /* ---- filters ---- */
 
-/* True if a key of the map may name the table. A name with escapes is not looked for. */
+/* True if a key of additional_table_filters may name the table. For a name that needs escaping, any
+ * backslash counts. */
 static bool may_filter(const char *filters, const char *table)
 {
     if (strpbrk(table, "'`\\\b\f\n\r\t"))
@@ -118,6 +124,7 @@ static bool may_filter(const char *filters, const char *table)
     return false;
 }
 
+/* Leaves out each target that the caller's additional_table_filters may name. */
 static void filters_read(void *arg, const struct ch_answer *answer)
 {
     struct audit *audit = arg;

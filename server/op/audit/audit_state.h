@@ -32,7 +32,7 @@ struct coord_audits {
 
 /* Returns the auditor with that database, and makes it busy. NULL if it is busy already. */
 struct auditor *auditor_take(struct coord *coord, const char *database);
-/* Ends that. Frees an auditor without tables. */
+/* Marks the auditor as no longer busy, and frees it if it has no tables. */
 void auditor_leave(struct coord *coord, struct auditor *auditor);
 
 /* Returns the table of that name, or NULL. */

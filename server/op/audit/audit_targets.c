@@ -29,6 +29,8 @@ static struct audit_target *ensure_target(struct audit *audit, const struct chxa
     return &audit->targets[audit->n_targets++];
 }
 
+/* Copies a table's schema, disks and staged parts out of the record, which may be freed during the
+ * audit. */
 static void copy_staged(struct audit_target *to, const struct chxa_record *record,
                         const struct chxa_target *target)
 {
@@ -79,6 +81,7 @@ static void views_loaded(void *arg, int code, struct error *error, struct view_g
     op_goto(&audit->op, audit_views);
 }
 
+/* Loads the views of a table that was written to, if it still has any. */
 static void source_loaded(void *arg, int code, struct error *error, struct ch_table *table)
 {
     struct coord *coord = ((struct audit *)arg)->op.coord;
@@ -88,6 +91,7 @@ static void source_loaded(void *arg, int code, struct error *error, struct ch_ta
         views_loaded(arg, code, error, NULL);
 }
 
+/* Loads the next table whose views must be followed. The step repeats until none is left. */
 void audit_views(struct op *op)
 {
     const json_t *source = json_array_get(((struct audit *)op)->sources, 0);

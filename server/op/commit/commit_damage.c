@@ -10,7 +10,9 @@
 #include "op/copies/copies.h"
 #include "staging/part_verify.h"
 
-static int read_parts(const char *xid, struct commit_table *table, struct error *error)
+/* Verifies the contents of each staged part that is not attached yet, and sets its `damaged`.
+ * Damage is no error here; any other failure is. */
+static int verify_parts(const char *xid, struct commit_table *table, struct error *error)
 {
     for (size_t i = 0; i < table->n_parts; i++) {
         struct commit_part *part = &table->parts[i];
@@ -34,7 +36,7 @@ int commit_find_damage(struct commit *commit, struct error *error)
     bool reads = table->verify_ms || copies_verify(&commit->op.txn->record);
     if (commit->obey || !reads || now_ms < table->verify_ms)
         return 0;
-    int code = read_parts(commit->op.xid, table, error);
+    int code = verify_parts(commit->op.xid, table, error);
     if (code == 0)
         table->verify_ms = staged_verify_due_ms(now_ms);
     return code;

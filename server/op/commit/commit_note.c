@@ -47,6 +47,8 @@ json_int_t commit_note_columns(const json_t *schema)
     return strtoll(digest, NULL, 16);
 }
 
+/* Returns a part's entry for the note: [partition id, identity], and its block number if that is
+ * known. */
 static json_t *note_part(const struct commit_table *table, const struct commit_part *part)
 {
     const char *folder = part->place.active ? part->place.active : part->place.note.seen;
@@ -63,6 +65,8 @@ static json_t *note_part(const struct commit_table *table, const struct commit_p
     return noted;
 }
 
+/* Adds the table's TTL to its note, and the earliest time at which that may remove one of the
+ * rows. */
 static void note_ttl(const struct commit_table *table, const char *ttl, json_t *noted)
 {
     uint64_t expires_s = INT64_MAX;
@@ -73,6 +77,7 @@ static void note_ttl(const struct commit_table *table, const char *ttl, json_t *
     json_object_set_new(noted, "expires_s", json_integer((json_int_t)expires_s));
 }
 
+/* Returns one table's entry for the note, in the form that commit_note.h shows. */
 static json_t *note_table(const struct commit *commit, const struct commit_table *table,
                           bool with_parts)
 {
@@ -106,6 +111,8 @@ static bool is_named_load(const struct chxa_record *record)
            !chxa_has_prefix(xid, "insert:") && !chxa_has_prefix(xid, "token:");
 }
 
+/* Returns the entries of all tables, by name. Once the parts exceed PARTS_MAX, tables do not list
+ * theirs. */
 static json_t *note_tables(const struct commit *commit)
 {
     json_t *tables = json_object();

@@ -25,16 +25,19 @@
 /* A row for each mutation and partition. A plain table has the one partition "". */
 enum { ALTER, PARTITION, BLOCK, CREATED_S, IS_RENAME };
 
-/* For a part whose name is not known, only the time can tell. */
-static bool may_be_later(const struct commit *commit, const struct commit_part *part,
-                         uint64_t time_s)
+/* True if the part may have been attached at or after that time, given how long an ATTACH can take.
+ * For a part whose name is not known, only the time can tell. */
+static bool may_be_attached_after(const struct commit *commit, const struct commit_part *part,
+                                  uint64_t time_s)
 {
     return time_s * 1000 <=
            part->place.note.birth_ns / NS_PER_MS + commit->op.coord->config->clickhouse_timeout_ms;
 }
 
-static bool has_got(const struct commit *commit, const struct commit_part *part, const char *alter,
-                    const json_t *rows)
+/* True if the ALTER's mutation applies to the part, because the part came first or the replica
+ * catches up. */
+static bool alter_reaches_part(const struct commit *commit, const struct commit_part *part,
+                               const char *alter, const json_t *rows)
 {
     const struct commit_table *table = commit->renamed;
     const char *folder = part->place.active ? part->place.active : part->place.note.seen;
@@ -50,11 +53,13 @@ static bool has_got(const struct commit *commit, const struct commit_part *part,
             return true;
         if (folder && part_name_parse(folder, table->now.old_syntax, &name))
             return name.min_block < ch_number(rows, i, BLOCK);
-        return !may_be_later(commit, part, ch_number(rows, i, CREATED_S));
+        return !may_be_attached_after(commit, part, ch_number(rows, i, CREATED_S));
     }
     return false;
 }
 
+/* Gives up each attached part that an ALTER since the write has missed, and puts that into the
+ * outcome. */
 static void renames_listed(void *arg, const struct ch_answer *answer)
 {
     struct commit *commit = arg;
@@ -75,7 +80,7 @@ static void renames_listed(void *arg, const struct ch_answer *answer)
             continue;
         for (size_t j = 0; j < table->n_parts; j++)
             if (table->parts[j].fate == FATE_SURE &&
-                !has_got(commit, &table->parts[j], alter, rows)) {
+                !alter_reaches_part(commit, &table->parts[j], alter, rows)) {
                 commit_lose(commit, &table->parts[j]);
                 by_rename |= ch_number(rows, i, IS_RENAME) != 0;
             }

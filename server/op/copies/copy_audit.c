@@ -63,6 +63,7 @@ OP_KIND(copy_audit);
 
 /* ---- what a stored record says ---- */
 
+/* True if the record says that its staged files are lost. */
 static bool says_gone(const struct chxa_record *record)
 {
     return chxa_record_has_cause(record, CAUSE_FILES_GONE | CAUSE_DISK_LOST | CAUSE_FOLDER_GONE);
@@ -88,6 +89,8 @@ bool coord_copy_is_stuck(const struct chxa_record *stored)
 
 /* ---- when ---- */
 
+/* True if the transaction is Prepared and up to date, nothing is working on it, and the node is
+ * running. */
 static bool is_idle(const struct txn *txn)
 {
     return txn->loaded && !txn->loading && !txn->stale && !txn->newer && txn->op == NULL &&
@@ -95,7 +98,8 @@ static bool is_idle(const struct txn *txn)
            !txn->record.blocked && !txn->coord->stopping && txn->coord->recovered;
 }
 
-static bool is_asked_for(const struct txn *txn)
+/* True if a request that may change the transaction is waiting in its queue. */
+static bool has_waiting_change(const struct txn *txn)
 {
     const struct waiter *waiter;
     TAILQ_FOREACH (waiter, &txn->waiters, link)
@@ -104,11 +108,12 @@ static bool is_asked_for(const struct txn *txn)
     return false;
 }
 
-/* Most transactions end before their first audit. */
+/* Starts an audit of the transaction if one is due, or tells a running one to give way to a
+ * request. A new transaction waits PAUSE_MS first, so most end before their first audit. */
 void copy_audit_sweep(struct txn *txn, uint64_t now_ms)
 {
     struct txn_copies *state = txn->copies;
-    if (txn->op && txn->op->kind == &copy_audit_kind && is_asked_for(txn))
+    if (txn->op && txn->op->kind == &copy_audit_kind && has_waiting_change(txn))
         txn->give_way = true;
     if (!(txn->record.copies || txn->record.copy_of) || !txn_is_ours(txn) || !is_idle(txn))
         return;
@@ -132,7 +137,8 @@ void copy_audit_sweep(struct txn *txn, uint64_t now_ms)
 
 /* ---- files, copy ---- */
 
-/* A reason of store_restored.h stays until the files are back. */
+/* Returns the reason that the record should have after this audit: files gone, a stuck copy, a
+ * lagging replica, or none. A reason of store_restored.h stays until the files are back. */
 static struct chxa_reason reason_to_store(const struct copy_audit *audit, const struct txn *txn)
 {
     const struct txn_copies *state = txn->copies;
@@ -155,18 +161,22 @@ static struct chxa_reason reason_to_store(const struct copy_audit *audit, const 
     return (struct chxa_reason){.text = lags ? LAGS : NULL};
 }
 
-static bool has_news(const struct copy_audit *audit, const struct txn *txn)
+/* True if the record lacks the new copy, the node's current epoch, or the current reason. */
+static bool record_needs_update(const struct copy_audit *audit, const struct txn *txn)
 {
     const char *reason = reason_to_store(audit, txn).text, *stored = txn->record.reason;
     return txn->new_copy || txn->record.node_epoch != store_epoch(txn->coord->store) ||
            strcmp(reason ? reason : "", stored ? stored : "") != 0;
 }
 
-static void judge(struct copy_audit *audit, bool has_two)
+/* Makes the audit the transaction's operation, if a copy must be renewed or the record updated.
+ * Otherwise ends it, as it does if the transaction has changed or is busy. has_two: both copies
+ * have their files. */
+static void act_on_findings(struct copy_audit *audit, bool has_two)
 {
     struct op *op = &audit->op;
     struct txn *txn = txn_find(op->coord, op->xid);
-    if (txn == NULL || !is_idle(txn) || is_asked_for(txn) ||
+    if (txn == NULL || !is_idle(txn) || has_waiting_change(txn) ||
         txn->record.created_ms != audit->record.created_ms ||
         txn->record.version != audit->record.version) {
         op_end(op, 0);
@@ -175,7 +185,7 @@ static void judge(struct copy_audit *audit, bool has_two)
     txn->copies->has_two = has_two;
     bool renews = audit->lacks_copy && audit->has_files && !txn->doubt &&
                   clock_monotonic_ms() >= txn->copies->renew_ms;
-    if (!renews && !has_news(audit, txn)) {
+    if (!renews && !record_needs_update(audit, txn)) {
         op_end(op, 0);
         return;
     }
@@ -184,6 +194,7 @@ static void judge(struct copy_audit *audit, bool has_two)
     op_goto(op, renews ? copy_audit_renew : copy_audit_record);
 }
 
+/* Verifies the staged files on a worker thread, and measures how long that takes. */
 static void files_work(struct op *op)
 {
     struct copy_audit *audit = (struct copy_audit *)op;
@@ -192,6 +203,8 @@ static void files_work(struct op *op)
     audit->worked_us = clock_monotonic_us() - started_us;
 }
 
+/* Keeps the result of reading the files' contents, and schedules the next such read. Damage that it
+ * found also counts in the audits between, which only compare sizes. */
 static void remember_damage(struct copy_audit *audit, struct txn_copies *state)
 {
     if (audit->depth == VERIFY_CONTENT) {
@@ -201,6 +214,7 @@ static void remember_damage(struct copy_audit *audit, struct txn_copies *state)
     audit->has_files = audit->has_files && !state->damaged;
 }
 
+/* Goes on to read the copy's record if there is a copy, and else acts on what was found. */
 static void files_known(struct op *op)
 {
     struct copy_audit *audit = (struct copy_audit *)op;
@@ -212,7 +226,7 @@ static void files_known(struct op *op)
         return;
     }
     audit->lacks_copy = audit->record.copies && chxa_record_totals(&audit->record).parts;
-    judge(audit, false);
+    act_on_findings(audit, false);
 }
 
 static void copy_audit_files(struct op *op)
@@ -220,6 +234,7 @@ static void copy_audit_files(struct op *op)
     op_blocking(op, files_work, files_known);
 }
 
+/* Decides from the copy's record whether the copy is lost, and acts on that. */
 static void copy_read(void *arg, const struct store_result *result)
 {
     struct copy_audit *audit = arg;
@@ -232,7 +247,7 @@ static void copy_read(void *arg, const struct store_result *result)
     enum coord_files files = copy ? coord_files(op->coord, copy) : COORD_FILES_MISSING;
     audit->lacks_copy = copy == NULL || files == COORD_FILES_MISSING ||
                         peers_is_gone(op->coord->peers, copy->owner);
-    judge(audit, audit->has_files && files == COORD_FILES_PRESENT);
+    act_on_findings(audit, audit->has_files && files == COORD_FILES_PRESENT);
 }
 
 static void copy_audit_copy(struct op *op)
@@ -244,11 +259,13 @@ static void copy_audit_copy(struct op *op)
 
 /* ---- renew ---- */
 
+/* Returns a pause in milliseconds that is PAUSE_FACTOR times as long as the audit has taken. */
 static uint64_t pause_after(const struct op *op)
 {
     return PAUSE_FACTOR * (clock_monotonic_us() - op->started_us) / 1000;
 }
 
+/* Ends an attempt to make a new copy. After a failure it backs off, and warns the first time. */
 static void renewed(void *arg, int code, struct error *error)
 {
     struct op *op = arg;
@@ -260,7 +277,7 @@ static void renewed(void *arg, int code, struct error *error)
     if (state->renewals == 1 && code != CHXA_E_CANCELLED)
         log_warn("prepared rows have one copy, and no second one can be made yet",
                  "xid=%s reason=\"%s\"", op->xid, error_message(error));
-    if (has_news(arg, op->txn))
+    if (record_needs_update(arg, op->txn))
         op_next(op);
     else
         op_end(op, 0);
@@ -282,6 +299,7 @@ static const struct chxa_target *next_target(struct copy_audit *audit)
     return next;
 }
 
+/* Checks that the staged parts still fit the table, and adds it to the list for the new copy. */
 static void table_known(void *arg, int code, struct error *error, struct ch_table *found)
 {
     struct copy_audit *audit = arg;
@@ -296,6 +314,7 @@ static void table_known(void *arg, int code, struct error *error, struct ch_tabl
     op_goto(&audit->op, copy_audit_renew);
 }
 
+/* Loads the next table that has parts. When all are loaded, makes the new copy. */
 static void copy_audit_renew(struct op *op)
 {
     struct copy_audit *audit = (struct copy_audit *)op;
@@ -312,12 +331,15 @@ static void copy_audit_renew(struct op *op)
 
 /* ---- record ---- */
 
+/* Puts the new copy, if there is one, into the record that is about to be stored. */
 static void amend_copy(struct op *op, struct chxa_record *record)
 {
     if (op->txn->new_copy)
         mem_replace(&record->copy, op->txn->new_copy);
 }
 
+/* Logs what the stored record now says: that there is a second copy again, or that the files are
+ * gone. */
 static void recorded(struct op *op, int code)
 {
     if (code == 0 && op->txn->new_copy) {
@@ -335,6 +357,8 @@ static void copy_audit_record(struct op *op)
                       amend_copy, recorded);
 }
 
+/* Schedules the next audit. If this one had become the transaction's operation, releases the
+ * transaction, and keeps a copy's status note. */
 static void copy_audit_finished(struct op *op, int code)
 {
     struct txn *txn = txn_find(op->coord, op->xid);

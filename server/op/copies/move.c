@@ -45,7 +45,8 @@ static bool is_own(const struct move *move, const struct chxa_record *record)
     return strcmp(record->owner, move->coord->config->node) == 0;
 }
 
-/* Succeeds only if the transaction takes writes at this node. */
+/* Ends the move: with success if the transaction now takes writes at this node, and else with the
+ * reason. */
 static void answer(struct move *move, const struct chxa_record *record, bool replay)
 {
     struct error error = {0};
@@ -67,6 +68,8 @@ static void begun(void *arg, const struct coord_reply *reply)
         answer(arg, reply->record, reply->replay);
 }
 
+/* Begins the transaction again here, with the same options, if it was rolled back without writes at
+ * another node. Otherwise answers according to its state. */
 static void begin_if_unwritten(struct move *move, const struct chxa_record *record)
 {
     bool is_unwritten = record->state == CHXA_ABORTED && !record->heuristic &&
@@ -92,6 +95,8 @@ static void begin_if_unwritten(struct move *move, const struct chxa_record *reco
     coord_begin(move->coord, record->xid, &begin, begun, move);
 }
 
+/* Goes on after the attempt to roll back in the owner's place. If another request came first, the
+ * record decides. */
 static void stood_in(void *arg, const struct coord_reply *reply)
 {
     if (reply->code == 0 || reply->code == CHXA_E_WRONG_STATE || reply->code == CHXA_E_NOT_OWNER)
@@ -100,7 +105,9 @@ static void stood_in(void *arg, const struct coord_reply *reply)
         move_end(arg, reply);
 }
 
-static void was_read(void *arg, const struct coord_reply *reply)
+/* Checks that the caller owns the transaction. Rolls it back in its owner's place if that is due,
+ * and then tries to begin it here. */
+static void record_read(void *arg, const struct coord_reply *reply)
 {
     struct move *move = arg;
     const struct chxa_record *record = reply->record;
@@ -126,5 +133,5 @@ void coord_move(struct coord *coord, struct access_caller *caller, const char *x
 {
     struct move *move = mem_alloc(sizeof *move);
     *move = (struct move){coord, access_hold(caller), gives_up, done, arg};
-    coord_get(coord, xid, was_read, move);
+    coord_get(coord, xid, record_read, move);
 }

@@ -55,8 +55,9 @@ bool replica_proof_is_loss(enum replica_proof proof, bool losses)
     return losses && (proof == PROOF_REMOVED || proof == PROOF_REPLACED);
 }
 
-/* In the old syntax, a name begins with two days of the month that is its partition. */
-static bool parse(struct entry *entry)
+/* Parses the entry's name, and returns false if it is no part's. In the old syntax, a name begins
+ * with two dates, whose month is its partition. */
+static bool parse_name(struct entry *entry)
 {
     if (part_name_parse(entry->name, false, &entry->parsed))
         return true;
@@ -65,16 +66,17 @@ static bool parse(struct entry *entry)
     return is_old;
 }
 
-static bool is_in(const struct entry *entry, const char *partition_id, size_t len)
+static bool is_in_partition(const struct entry *entry, const char *partition_id, size_t len)
 {
     return entry->parsed.partition_len == len && strncmp(entry->name, partition_id, len) == 0;
 }
 
+/* True if both are in one partition, and the block range of `outer` includes that of `inner`. */
 static bool covers(const struct entry *outer, const struct entry *inner)
 {
     return outer->parsed.min_block <= inner->parsed.min_block &&
            outer->parsed.max_block >= inner->parsed.max_block &&
-           is_in(outer, inner->name, inner->parsed.partition_len);
+           is_in_partition(outer, inner->name, inner->parsed.partition_len);
 }
 
 static const struct entry *find_hash(const struct entries *list, const char *hash)
@@ -93,6 +95,7 @@ static bool is_covered(const struct entries *list, const struct entry *part)
     return false;
 }
 
+/* True if the list has a part with this name, but with another hash. */
 static bool has_other_files(const struct entries *list, const char *name, const char *hash)
 {
     for (size_t i = 0; i < list->n; i++) {
@@ -103,6 +106,8 @@ static bool has_other_files(const struct entries *list, const char *name, const 
     return false;
 }
 
+/* Returns what the logged drops say of the part: that its whole partition was dropped, the part
+ * itself, a part that covers it, or nothing. */
 static enum replica_proof judge_drops(const struct entries *drops, const struct entry *part)
 {
     enum replica_proof proof = PROOF_NONE;
@@ -126,7 +131,7 @@ enum replica_proof replica_proof_of(const struct replica_parts_seen *seen, const
     const struct entry *itself = find_hash(active, hash);
     const struct entry *listed = itself ? itself : find_hash(registered, hash);
     struct entry part = {.name = listed ? listed->name : name};
-    if (!parse(&part))
+    if (!parse_name(&part))
         return PROOF_NONE;
     enum replica_proof drop = judge_drops(&seen->lists[LIST_DROPS], &part);
     bool is_replaced =
@@ -147,7 +152,7 @@ bool replica_proof_awaits_part(const struct replica_parts_seen *seen, const char
     const struct entries *registered = &seen->lists[LIST_REGISTERED];
     for (size_t i = 0; i < registered->n; i++) {
         const struct entry *part = &registered->items[i];
-        if (!part->parsed.merged && is_in(part, partition_id, strlen(partition_id)) &&
+        if (!part->parsed.merged && is_in_partition(part, partition_id, strlen(partition_id)) &&
             strstr(part->hashes, hash) && !is_covered(&seen->lists[LIST_ACTIVE], part) &&
             judge_drops(&seen->lists[LIST_DROPS], part) == PROOF_NONE)
             return true;
@@ -183,7 +188,7 @@ bool replica_proof_matches(const struct replica_parts_seen *seen, const char *so
     for (size_t i = 0; i < registered->n; i++) {
         const struct entry *part = &registered->items[i];
         if (strcmp(part->replica, source) != 0 ||
-            !is_in(part, partition_id, strlen(partition_id)) ||
+            !is_in_partition(part, partition_id, strlen(partition_id)) ||
             !(part->parsed.merged || part->parsed.mutated))
             continue;
         if (!is_covered(&seen->lists[LIST_ACTIVE], part))
@@ -206,6 +211,7 @@ struct question {
     struct replica_parts_seen seen;
 };
 
+/* Appends the FROM and WHERE that list the znodes under parent/child. */
 static void put_from(const struct replica *replica, const char *parent, const char *child,
                      struct buf *sql)
 {
@@ -214,6 +220,7 @@ static void put_from(const struct replica *replica, const char *parent, const ch
     free(path);
 }
 
+/* Appends a condition that keeps only parts of these partitions, unless they are too many. */
 static void put_filter(json_t *partitions, struct buf *sql)
 {
     if (json_object_size(partitions) > FILTER_PARTITIONS_MAX)
@@ -224,7 +231,8 @@ static void put_filter(json_t *partitions, struct buf *sql)
     buf_puts(sql, "])");
 }
 
-/* The rows without a part name the replicas, for the next query. */
+/* Appends the query for this replica's parts that are both active and registered in ZooKeeper. With
+ * `thorough`, extra rows name the table's replicas, for the next query. */
 static void put_active(const struct question *question, struct buf *sql)
 {
     const struct replica *replica = question->replica;
@@ -242,7 +250,8 @@ static void put_active(const struct question *question, struct buf *sql)
     put_from(replica, replica->path, "replicas", sql);
 }
 
-/* A part's znode has its hash as bytes, the lowest first. */
+/* Appends the query for the parts that each replica has registered. A part's znode has its hash as
+ * bytes, the lowest first, so the query reverses them. */
 static void put_registered(const struct question *question, struct buf *sql)
 {
     const json_t *rows = question->seen.lists[LIST_ACTIVE].rows;
@@ -259,7 +268,9 @@ static void put_registered(const struct question *question, struct buf *sql)
     }
 }
 
-/* A DETACH does not count: its rows are still wanted, and this replica may not have them. */
+/* Appends the query for the drops in the table's log and this replica's queue, and for the rows
+ * AWAITS_MOVES and PATCHED. A DETACH does not count: its rows are still wanted, and this replica
+ * may not have them. */
 static void put_drops(const struct question *question, struct buf *sql)
 {
     static const char select[] =
@@ -277,6 +288,7 @@ static void put_drops(const struct question *question, struct buf *sql)
     buf_puts(sql, " AND name LIKE 'patch-%'");
 }
 
+/* Fills the list with the rows that name a part. */
 static void read_entries(json_t *rows, struct entries *list)
 {
     list->rows = json_incref(rows);
@@ -286,13 +298,15 @@ static void read_entries(json_t *rows, struct entries *list)
         struct entry entry = {.name = member_at(row, COLUMN_NAME),
                               .hashes = member_at(row, COLUMN_HASHES),
                               .replica = member_at(row, COLUMN_REPLICA)};
-        if (parse(&entry))
+        if (parse_name(&entry))
             list->items[list->n++] = entry;
     }
 }
 
-static void ask(struct question *question);
+static void ask_next_list(struct question *question);
 
+/* Stores one list, and asks for the next. After the last one or an error, calls back and frees
+ * everything. */
 static void answered(void *arg, const struct ch_answer *answer)
 {
     struct question *question = arg;
@@ -300,7 +314,7 @@ static void answered(void *arg, const struct ch_answer *answer)
     if (code == 0)
         read_entries(answer->rows, &question->seen.lists[question->at]);
     if (code == 0 && question->thorough && ++question->at < LIST_COUNT) {
-        ask(question);
+        ask_next_list(question);
         return;
     }
     question->done(question->arg, code, answer->error, &question->seen);
@@ -312,7 +326,7 @@ static void answered(void *arg, const struct ch_answer *answer)
     free(question);
 }
 
-static void ask(struct question *question)
+static void ask_next_list(struct question *question)
 {
     struct buf sql = {0};
     const char *columns = question->at == LIST_DROPS ? "t" : "ttt";
@@ -335,5 +349,5 @@ void replica_proof_load(struct ch_client *client, const struct replica *replica,
                                   .thorough = thorough,
                                   .done = done,
                                   .arg = arg};
-    ask(question);
+    ask_next_list(question);
 }

@@ -39,13 +39,15 @@ struct replica_parts_seen;
 
 typedef void replica_proof_cb(void *arg, int code, struct error *error,
                               const struct replica_parts_seen *seen);
-/* partitions: their ids, as the keys of an object. Without `thorough`, only this replica's active parts
- * are read, which can show PROOF_ITSELF and PROOF_MERGED. That is not enough after a loss. The replica
- * must live until done. */
+/* Loads what the replicas know of the parts in some partitions. partitions: their ids, as the keys
+ * of an object. Without `thorough`, only this replica's active parts are read, which can show
+ * PROOF_ITSELF and PROOF_MERGED. That is not enough after a loss. The replica must live until
+ * done. */
 void replica_proof_load(struct ch_client *client, const struct replica *replica, json_t *partitions,
                         bool thorough, replica_proof_cb *done, void *arg);
 
-/* Pure. name: the part's name in the table (replica_trace), or "". */
+/* Returns what has become of the part with this hash. `name` is its name in the table
+ * (replica_trace), or "". Pure. */
 enum replica_proof replica_proof_of(const struct replica_parts_seen *seen, const char *hash,
                                     const char *name);
 /* Pure. True if another replica has a new part with this among its hashes, which this replica has yet
@@ -58,8 +60,9 @@ bool replica_proof_awaits_moves(const struct replica_parts_seen *seen);
 /* Pure. The zxid of the last UPDATE or DELETE that has made a patch part, and so no mutation; or 0.
  * Known only with `thorough`. */
 uint64_t replica_proof_patched(const struct replica_parts_seen *seen);
-/* Pure. For a part that the replica `source` has published, and whose name ZooKeeper has forgotten.
- * Its rows are then in one of that replica's merged parts. True if this replica has them all. */
+/* True if this replica covers all merged or mutated parts that the replica `source` has in the
+ * partition, and there is one. This is for a part that `source` has published, and whose name
+ * ZooKeeper has forgotten: its rows are then in one of those. Pure. */
 bool replica_proof_matches(const struct replica_parts_seen *seen, const char *source,
                            const char *partition_id);
 

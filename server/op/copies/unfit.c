@@ -35,6 +35,8 @@ struct suspect {
 
 /* ---- a look ---- */
 
+/* Counts one answer. After the last, marks this node unfit if another can write to the table, and
+ * warns if that is new. */
 static void one_answered(struct suspect *suspect)
 {
     if (--suspect->n_asked)
@@ -53,7 +55,8 @@ static void one_answered(struct suspect *suspect)
     log_warn("sending clients to other nodes", "reason=\"%s\"", suspect->why);
 }
 
-/* A node of an older release does not say read_only, and could not take a transaction either. */
+/* Notes if the other node can write to the table. An older release does not send read_only, and
+ * could not take over a transaction either. */
 static void peer_answered(void *arg, const struct peer_answer *answer)
 {
     struct suspect *suspect = arg;
@@ -62,6 +65,7 @@ static void peer_answered(void *arg, const struct peer_answer *answer)
     one_answered(suspect);
 }
 
+/* Asks every other live node whether it would accept an INSERT into the table. */
 static void ask_peers(struct suspect *suspect)
 {
     struct coord *coord = suspect->coord;
@@ -85,6 +89,7 @@ static void ask_peers(struct suspect *suspect)
     buf_clear(&insert);
 }
 
+/* Asks the other nodes if the table is missing or read-only here. */
 static void clickhouse_answered(void *arg, const struct ch_answer *answer)
 {
     struct suspect *suspect = arg;
@@ -99,6 +104,7 @@ static void clickhouse_answered(void *arg, const struct ch_answer *answer)
     one_answered(suspect);
 }
 
+/* Starts a check of the table, by asking our ClickHouse whether it exists and is writable. */
 static void look(struct suspect *suspect)
 {
     struct buf sql = {0};
@@ -124,13 +130,16 @@ static void look_since(struct suspect *suspect, uint64_t time_ms)
 
 /* ---- the suspects ---- */
 
+/* True if a client has needed the table recently, so that its entry must not be reused. */
 static bool is_in_use(const struct suspect *suspect, uint64_t now_ms)
 {
     return now_ms < suspect->needed_ms + (suspect->why ? REMEMBER_MS : FRESH_MS);
 }
 
-/* NULL if there is no place for another one. */
-static struct suspect *ensure(struct coord *coord, const char *database, const char *table)
+/* Returns the table's entry, taking an unused one if it has none. Returns NULL if all are in
+ * use. */
+static struct suspect *find_or_add_suspect(struct coord *coord, const char *database,
+                                           const char *table)
 {
     struct suspect *spare = NULL;
     if (coord->copies->suspects == NULL)
@@ -158,7 +167,7 @@ bool unfit_ends_step(struct op *op, const char *database, const char *table)
     struct txn *txn = op->txn;
     bool may_leave = txn->fails_over && txn->record.state == CHXA_INITIALIZED && !txn->noted &&
                      !txn->doubt && !op->coord->stopping;
-    struct suspect *suspect = may_leave ? ensure(op->coord, database, table) : NULL;
+    struct suspect *suspect = may_leave ? find_or_add_suspect(op->coord, database, table) : NULL;
     if (suspect == NULL)
         return false;
     uint64_t now_ms = suspect->needed_ms = clock_monotonic_ms();

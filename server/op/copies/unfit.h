@@ -16,9 +16,10 @@
 
 #include "op/txn/txn.h"
 
-/* For a write or a prepare that suspects the table. Returns true if it has ended the step: that runs
- * again while the nodes are asked, and fails if this one is unfit. txn->unfit then asks for the
- * rollback. The error is retryable, because that rollback is not decided yet. */
+/* Checks whether this node is unfit for a table that has failed a write or a prepare. Returns true
+ * if it has ended the step, which then runs again while the nodes are asked, and fails if this one
+ * is unfit. txn->unfit then asks for the rollback. The error is retryable, because that rollback is
+ * not decided yet. */
 bool unfit_ends_step(struct op *op, const char *database, const char *table);
 
 #endif

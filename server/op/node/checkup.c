@@ -34,6 +34,7 @@ struct question {
     json_t *node;
 };
 
+/* Counts one check as ended. After the last, calls back and frees the checkup. */
 static void one_ended(struct checkup *checkup)
 {
     if (--checkup->n_running)
@@ -46,6 +47,7 @@ static void one_ended(struct checkup *checkup)
 
 /* ---- this node ---- */
 
+/* Lists chxa's folders on all of the node's disks, on a worker thread. */
 static void survey_work(uv_work_t *work)
 {
     struct checkup *checkup = work->data;
@@ -54,6 +56,7 @@ static void survey_work(uv_work_t *work)
         staging_survey_read(&checkup->survey, checkup->coord->roots[i], &checkup->error);
 }
 
+/* Puts the number of folders in lost/ into this node's entry, unless the listing has failed. */
 static void surveyed(uv_work_t *work, int status)
 {
     struct checkup *checkup = work->data;
@@ -65,7 +68,7 @@ static void surveyed(uv_work_t *work, int status)
     one_ended(checkup);
 }
 
-static void counted(void *arg, const struct ch_answer *answer)
+static void read_only_counted(void *arg, const struct ch_answer *answer)
 {
     struct checkup *checkup = arg;
     if (answer->code == 0)
@@ -74,6 +77,7 @@ static void counted(void *arg, const struct ch_answer *answer)
     one_ended(checkup);
 }
 
+/* Starts counting this node's read-only tables, and its folders in lost/. */
 static void check_here(struct checkup *checkup)
 {
     const struct ch_statement statement = {
@@ -83,13 +87,14 @@ static void check_here(struct checkup *checkup)
     };
     checkup->n_running += 2;
     checkup->work.data = checkup;
-    ch_query(checkup->coord->client, &statement, counted, checkup);
+    ch_query(checkup->coord->client, &statement, read_only_counted, checkup);
     if (uv_queue_work(checkup->coord->loop, &checkup->work, survey_work, surveyed) != 0)
         abort();
 }
 
 /* ---- the others ---- */
 
+/* Copies what another node says about itself into its entry. */
 static void answered(void *arg, const struct peer_answer *answer)
 {
     struct question *question = arg;

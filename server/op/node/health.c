@@ -54,8 +54,9 @@ static bool another_node_runs(const struct coord *coord)
 
 /* ---- the check ---- */
 
-/* The capabilities probed at startup are valid for that ClickHouse version only. An empty answer is
- * ignored: the account may have limits that truncate results. */
+/* Tells the process to exit if ClickHouse has another version now, because the capabilities probed
+ * at startup are valid for one version only. An empty answer is ignored: the account may have
+ * limits that truncate results. */
 static void check_version(struct coord *coord, const char *now)
 {
     const char *before = coord->caps.version;
@@ -75,6 +76,7 @@ static void note_up(struct coord *coord)
     mem_replace(&coord->node->clickhouse_down, NULL);
 }
 
+/* Marks ClickHouse as down once it has not answered for clickhouse_down_ms, and logs that once. */
 static void note_down(struct coord *coord)
 {
     struct coord_node *node = coord->node;
@@ -89,6 +91,7 @@ static void note_down(struct coord *coord)
                                        (unsigned long long)(away_ms / 1000), node->missed);
 }
 
+/* Records and logs when ClickHouse starts or stops loading its tables. */
 static void note_loading(struct coord *coord, bool is_loading)
 {
     if (is_loading == (coord->loading != NULL))
@@ -102,7 +105,8 @@ static void note_loading(struct coord *coord, bool is_loading)
         coord_set_not_ready(coord, is_loading ? LOADING : "recovering");
 }
 
-/* An exception counts as an answer. */
+/* Updates the node's state from one check, and wakes the waiting operations if ClickHouse is back.
+ * An exception counts as an answer. */
 static void answered(void *arg, const struct ch_answer *answer)
 {
     struct coord *coord = arg;
@@ -125,7 +129,8 @@ static void answered(void *arg, const struct ch_answer *answer)
         coord_wake_all(coord);
 }
 
-/* One check runs at a time: after a pause if the last one was answered, else at once. */
+/* True if the next check should start. One runs at a time: after a pause if the last was answered,
+ * and else immediately. The pause is shorter if another node could take over. */
 static bool is_due(const struct coord *coord, uint64_t now_ms)
 {
     const struct coord_node *node = coord->node;
@@ -139,7 +144,9 @@ static bool is_due(const struct coord *coord, uint64_t now_ms)
     return !node->asking && (node->missed || now_ms >= last_ms + pause_ms);
 }
 
-static void ask(struct coord *coord)
+/* Asks for ClickHouse's version. If statements have had to wait, also asks whether it is loading
+ * tables. */
+static void send_check(struct coord *coord)
 {
     uint64_t down_ms = coord->config->clickhouse_down_ms;
     uint64_t half_ms = coord->config->session_timeout_ms / 2;
@@ -157,7 +164,8 @@ static void ask(struct coord *coord)
 
 /* ---- silence ---- */
 
-/* Takes ownership of the reason. NULL: ClickHouse answers again. */
+/* Makes the node refuse requests and give up its statements, for the reason `why`, which it takes
+ * over. NULL ends that, because ClickHouse answers again. */
 static void set_silence(struct coord *coord, char *why)
 {
     free(coord->silence);
@@ -168,6 +176,7 @@ static void set_silence(struct coord *coord, char *why)
     coord_wake_all(coord);
 }
 
+/* Adds to the time for which ClickHouse has left our checks unanswered. Any answer resets it. */
 static void count_silence(struct coord *coord, uint64_t passed_ms)
 {
     struct coord_node *node = coord->node;
@@ -193,5 +202,5 @@ void health_sweep(struct coord *coord, uint64_t now_ms, uint64_t passed_ms)
                                       coord->config->node,
                                       node->missed ? node->missed : "ClickHouse seems frozen"));
     if (is_due(coord, now_ms))
-        ask(coord);
+        send_check(coord);
 }

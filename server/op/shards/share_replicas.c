@@ -25,7 +25,8 @@ void replicas_add(json_t *replicas, const struct ch_table *table, bool fills, bo
         json_object_set_new(use, "born", json_integer((json_int_t)born));
 }
 
-/* tables: {path_hash: {node: what all its shares do with the table}} */
+/* Merges one node's "replicas" into `tables`, which has the form {path_hash: {node: what all its
+ * shares do with the table}}. */
 static void add_node(json_t *tables, const char *node, json_t *replicas)
 {
     const char *path;
@@ -34,6 +35,8 @@ static void add_node(json_t *tables, const char *node, json_t *replicas)
         json_object_update(member_object(member_object(tables, path), node), use);
 }
 
+/* True if one node overwrites a replicated table that another node fills. Tables with different
+ * values of "born" only share a path, in different ZooKeepers. */
 static bool deletes_rows_of(const json_t *use, const json_t *other)
 {
     int64_t born = member_number(use, "born"), other_born = member_number(other, "born");
@@ -41,6 +44,7 @@ static bool deletes_rows_of(const json_t *use, const json_t *other)
            (born == other_born || born == 0 || other_born == 0);
 }
 
+/* Refuses if any node's overwrite of this table would delete another node's rows. */
 static int check_table(json_t *nodes, struct error *error)
 {
     const char *node, *other_node;

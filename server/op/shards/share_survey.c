@@ -42,6 +42,8 @@ void survey_clear(struct survey *survey)
     *survey = (struct survey){0};
 }
 
+/* Passes a proxied query's rows on as if our own ClickHouse had sent them. Any failure becomes
+ * NOT_READY. */
 static void node_answered(void *arg, const struct peer_answer *answer)
 {
     struct survey *survey = arg;
@@ -55,6 +57,8 @@ static void node_answered(void *arg, const struct peer_answer *answer)
     error_clear(&error);
 }
 
+/* Runs one query of view_graph_survey on the current member's server, through its proxy unless it
+ * is this node. */
 static void ask_node(void *arg, const char *sql, struct ch_shape shape, ch_answer_cb *done,
                      void *done_arg)
 {
@@ -78,7 +82,8 @@ static void ask_node(void *arg, const char *sql, struct ch_shape shape, ch_answe
     free(query);
 }
 
-/* Which partitions the views have filled stays unknown. */
+/* Writes the tables that the views fill into the share. Which partitions they filled stays
+ * unknown. */
 static void note_views(json_t *share, const struct view_graph *graph)
 {
     json_t *views = mem_made(json_object());
@@ -96,6 +101,7 @@ static void note_views(json_t *share, const struct view_graph *graph)
 
 static view_graph_cb graph_walked;
 
+/* Starts loading the views of the current share's table. */
 static void walk_next(struct survey *survey)
 {
     const struct surveyed *item = &survey->items[survey->at];
@@ -103,6 +109,8 @@ static void walk_next(struct survey *survey)
                       survey->origin->skip_views, graph_walked, survey);
 }
 
+/* Keeps one member's graph, and goes on to the next. A node that does not answer only causes a
+ * warning. */
 static void graph_walked(void *arg, int code, struct error *error, struct view_graph *graph)
 {
     struct survey *survey = arg;

@@ -30,10 +30,11 @@ struct survey {
     void *answered_arg;
 };
 
-/* route: where the share went; NULL for one of a later hop. */
+/* Adds a share to the survey, unless it lists its views already. `route` says where it went, and is
+ * NULL for a share of a later hop. */
 void survey_add(struct survey *survey, json_t *share, const struct cluster_route *route);
-/* Returns false, and does not call back, if there is nothing to ask. Errors as for
- * view_graph_load. A node without a proxy gets a warning. */
+/* Loads the views of each share's table. Returns false, and does not call back, if there is nothing
+ * to ask. Errors as for view_graph_load. A node without a proxy gets a warning. */
 bool survey_start(struct survey *survey, const struct share_origin *origin, old_members_cb *done,
                   void *arg);
 void survey_clear(struct survey *survey);

@@ -38,19 +38,22 @@ struct comparison {
     struct error error;
 };
 
+/* Returns the name of the node that is being asked. */
 static const char *node_of(const struct comparison *comparison)
 {
     return member_at(comparison->nodes, 0);
 }
 
-static bool has_value(const struct comparison *comparison, const char *value)
+static bool overwrite_is(const struct comparison *comparison, const char *value)
 {
     return strcmp(comparison->origin->overwrite.value, value) == 0;
 }
 
+/* True if the shards' definitions must be equal. Only overwrite=all without views does not need
+ * that. */
 static bool definitions_matter(const struct comparison *comparison)
 {
-    return comparison->has_views || !has_value(comparison, OVERWRITE_ALL);
+    return comparison->has_views || !overwrite_is(comparison, OVERWRITE_ALL);
 }
 
 /* ---- the queries ---- */
@@ -71,7 +74,8 @@ static void put_tables(const struct comparison *comparison, struct buf *sql)
     buf_puts(sql, ")");
 }
 
-/* Any view may be another source (scratch/fillers.h), so all of them count. */
+/* Appends a subquery for the definitions of all views and forwarding tables. All count, because any
+ * may be another source (scratch/fillers.h). */
 static void put_views(const struct comparison *comparison, struct buf *sql)
 {
     buf_puts(sql, ", (SELECT arraySort(groupArray(if(engine = 'MaterializedView',"
@@ -82,6 +86,7 @@ static void put_views(const struct comparison *comparison, struct buf *sql)
     buf_puts(sql, ")");
 }
 
+/* Appends the first query for a node. Its one row has the columns of enum described. */
 static void put_description(const struct comparison *comparison, struct buf *sql)
 {
     struct buf tables = {0};
@@ -104,7 +109,8 @@ static void put_description(const struct comparison *comparison, struct buf *sql
     buf_clear(&tables);
 }
 
-/* No system table shows them: see partition_key.times. */
+/* Appends the second query: the time zones of the server, and of the DateTime columns that name
+ * none. No system table shows those (see partition_key.times). */
 static void put_zones(const json_t *times, struct buf *sql)
 {
     buf_puts(sql, "SELECT [serverTimezone()");
@@ -126,7 +132,9 @@ static void refuse(struct comparison *comparison, int code, const char *why)
               node_of(comparison), comparison->route->database, comparison->route->table, why);
 }
 
-static void judge(struct comparison *comparison, const json_t *description)
+/* Sets the error unless the old node's tables equal the newer node's, and neither cancelling rows
+ * nor the limit on dropping can matter there. */
+static void check_old_member(struct comparison *comparison, const json_t *description)
 {
     uint64_t largest = strtoull(member_at(comparison->row, LARGEST_BYTES), NULL, 10);
     if (definitions_matter(comparison) && comparison->newer == NULL)
@@ -134,7 +142,7 @@ static void judge(struct comparison *comparison, const json_t *description)
     else if (definitions_matter(comparison) && !json_equal(description, comparison->wanted))
         refuse(comparison, CHXA_E_OUTSIDE_OVERWRITE,
                "its partition keys, columns, time zones or views differ from another shard's");
-    else if (has_value(comparison, OVERWRITE_WRITTEN) &&
+    else if (overwrite_is(comparison, OVERWRITE_WRITTEN) &&
              uncombined_engine_cancels(member_at(comparison->row, ENGINE)))
         refuse(comparison, CHXA_E_NOT_READY,
                "with \"written\" it would keep a partition whose new rows cancel");
@@ -144,6 +152,8 @@ static void judge(struct comparison *comparison, const json_t *description)
 
 static void ask_next(struct comparison *comparison);
 
+/* Takes one of a node's two answers. After the second, keeps the newer node's description or checks
+ * an old node's against it, and moves on to the next node. */
 static void take_answer(struct comparison *comparison, const json_t *rows)
 {
     json_t *row = json_array_get(rows, 0);
@@ -161,7 +171,7 @@ static void take_answer(struct comparison *comparison, const json_t *rows)
         if (comparison->newer && comparison->wanted == NULL)
             comparison->wanted = json_incref(description);
         else
-            judge(comparison, description);
+            check_old_member(comparison, description);
         json_decref(description);
         json_decref(comparison->row);
         comparison->row = NULL;
@@ -169,7 +179,7 @@ static void take_answer(struct comparison *comparison, const json_t *rows)
     }
 }
 
-static void told_here(void *arg, const struct ch_answer *answer)
+static void own_server_answered(void *arg, const struct ch_answer *answer)
 {
     struct comparison *comparison = arg;
     if (answer->code)
@@ -179,7 +189,7 @@ static void told_here(void *arg, const struct ch_answer *answer)
     ask_next(comparison);
 }
 
-static void told_there(void *arg, const struct peer_answer *answer)
+static void peer_answered(void *arg, const struct peer_answer *answer)
 {
     take_answer(arg, answer->code ? NULL : json_object_get(answer->body, "data"));
     ask_next(arg);
@@ -194,6 +204,8 @@ static void comparison_free(struct comparison *comparison)
     free(comparison);
 }
 
+/* Sends the current node's next query. After an error or the last node, calls back and frees the
+ * comparison. */
 static void ask_next(struct comparison *comparison)
 {
     struct coord *coord = comparison->origin->txn->coord;
@@ -218,15 +230,17 @@ static void ask_next(struct comparison *comparison)
         .timeout_ms = coord->config->clickhouse_timeout_ms,
     };
     if (strcmp(request.node, coord->config->node) == 0)
-        ch_select_tables(coord->client, shape, told_here, comparison, "%s", buf_str(&sql));
+        ch_select_tables(coord->client, shape, own_server_answered, comparison, "%s",
+                         buf_str(&sql));
     else
-        peers_ask(coord->peers, &request, told_there, comparison);
+        peers_ask(coord->peers, &request, peer_answered, comparison);
     free(query);
     buf_clear(&sql);
 }
 
 /* ---- the start ---- */
 
+/* True if the member's answer says that it overwrites any table other than the share's own. */
 static bool loses_other_tables(const struct cluster_route *route, const json_t *answer)
 {
     const json_t *tables = json_object_get(answer, "overwritten");

@@ -18,8 +18,9 @@
 /* error: its code is 0, OUTSIDE_OVERWRITE, NOT_READY, or as in ch_ask.h. It may be moved out. */
 typedef void old_members_cb(void *arg, struct error *error);
 
-/* answers: {node: its answer to a share of the overwrite}. Returns false, and does not call back, if
- * there is nothing to ask. The arguments must live until the callback. */
+/* Checks the overwrite on behalf of the members that run 0.3.0. answers: {node: its answer to a
+ * share of the overwrite}. Returns false, and does not call back, if there is nothing to ask. The
+ * arguments must live until the callback. */
 bool old_members_check(const struct share_origin *origin, const struct cluster_route *route,
                        json_t *answers, old_members_cb *done, void *arg);
 

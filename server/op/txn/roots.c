@@ -41,6 +41,8 @@ void roots_add(struct coord *coord, const char *root)
     coord->n_roots++;
 }
 
+/* Locks the disk, checks whether it has anything staged, and writes its owner file. Runs on a
+ * worker thread. */
 static void claim_work(struct op *op)
 {
     struct root_claim *claim = op->coord->claim;
@@ -59,7 +61,9 @@ static bool is_recovered(const struct coord *coord)
     return coord->recovered && coord->recovery == NULL;
 }
 
-/* A disk has content if it was out of reach at the start. Recovery must then judge its folders. */
+/* Adds the locked disk to the node's list, unless a recovery has come between, and runs the step
+ * again. A disk has content if it was out of reach at the start. Recovery must then judge its
+ * folders. */
 static void claimed(struct op *op)
 {
     struct coord *coord = op->coord;
@@ -84,6 +88,7 @@ static void claimed(struct op *op)
         op_retry(op, NULL, 0);
 }
 
+/* Starts locking a disk on a worker thread. */
 static void claim_start(struct op *op, const char *root)
 {
     struct coord *coord = op->coord;

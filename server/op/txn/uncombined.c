@@ -22,6 +22,7 @@ static bool engine_combines(const char *engine)
     return strcmp(engine, "MergeTree") != 0;
 }
 
+/* Applies `test` to the table's engine, as the record has it. */
 static bool has_engine(const struct chxa_record *record, const struct chxa_target *table,
                        bool (*test)(const char *engine))
 {
@@ -34,6 +35,8 @@ static bool has_engine(const struct chxa_record *record, const struct chxa_targe
     return has;
 }
 
+/* Returns the first entry that gives the table overwrite=written directly, and not through a view;
+ * or NULL. */
 static const struct chxa_write *find_written(const struct chxa_record *record,
                                              const struct chxa_target *table)
 {

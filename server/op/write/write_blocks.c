@@ -60,6 +60,8 @@ bool write_blocks_may_join(const struct coord_write *write, const struct caller_
     return may_join;
 }
 
+/* Hashes the table's shape, the statement and its settings. The key lets the native port recognize
+ * an INSERT that it has seen before. */
 static void make_key(const struct coord_write *write, char ret_key[HASH_HEX_BYTES + 1])
 {
     struct hash *hash = hash_new();

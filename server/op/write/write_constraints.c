@@ -26,7 +26,8 @@ static bool has_written(const struct txn *txn, const char *database, const char 
     return filled && strcmp(filled->database, database) == 0;
 }
 
-/* Returns the first such "database.table" that the text names behind the word, malloc'd; or NULL. */
+/* Returns the first "database.table" after `word` in the text that the transaction has written to
+ * (malloc'd), or NULL. */
 static char *find_written(const struct txn *txn, const char *text, const char *word)
 {
     struct insert_lexer lexer = {.text = text, .len = strlen(text)};
@@ -49,7 +50,8 @@ static char *find_written(const struct txn *txn, const char *text, const char *w
     return found;
 }
 
-/* ClickHouse quotes the expression of the constraint that has failed. */
+/* Adds advice to a constraint's error if the constraint reads a table that the transaction has
+ * written to. It finds the table in ClickHouse's message, which quotes the expression. */
 void write_constraints_explain(const struct txn *txn, struct error *error)
 {
     const char *rest = strstr(error_message(error), " is violated at row ");

@@ -40,7 +40,8 @@ struct audit {
 
 /* ---- the end ---- */
 
-static void remember(const struct audit *audit)
+/* Remembers for access_cache_ms that these needs are met. A full cache is emptied first. */
+static void cache_success(const struct audit *audit)
 {
     struct coord *coord = audit->write->op.coord;
     if (coord->writes->granted == NULL)
@@ -51,12 +52,12 @@ static void remember(const struct audit *audit)
     json_object_set_new(coord->writes->granted, audit->key, json_integer((json_int_t)until_ms));
 }
 
-/* error: NULL for a yes. */
+/* Frees the check, and lets the write go on or fail. `error` is NULL if all grants are there. */
 static void audit_end(struct audit *audit, struct error *error)
 {
     struct coord_write *write = audit->write;
     if (error == NULL)
-        remember(audit);
+        cache_success(audit);
     json_decref(audit->grants.rows);
     json_decref(audit->grants.rules);
     policy_files_clear(&audit->files);
@@ -70,6 +71,8 @@ static void audit_end(struct audit *audit, struct error *error)
         write_find_reads(write);
 }
 
+/* Fails the write for a grant that is missing (is_sure), or that the node's account may not look
+ * up. */
 static void refuse(struct audit *audit, const struct view_need *need, bool is_sure)
 {
     struct error error = {0};
@@ -106,6 +109,7 @@ static void ask_as_caller(struct audit *audit, const char *sql, ch_answer_cb *do
     ch_query(audit->write->op.coord->client, &statement, done, audit);
 }
 
+/* Lets a writer pass who has no SELECT grant at all, and so cannot read what the views store. */
 static void own_grants_shown(void *arg, const struct ch_answer *answer)
 {
     struct audit *audit = arg;
@@ -117,6 +121,8 @@ static void own_grants_shown(void *arg, const struct ch_answer *answer)
         audit_end(audit, NULL);
 }
 
+/* Handles the answer to CHECK GRANT. If that has failed and only the writer has needs, asks whether
+ * the writer may read anything at all. */
 static void own_grants_checked(void *arg, const struct ch_answer *answer)
 {
     struct audit *audit = arg;
@@ -128,7 +134,9 @@ static void own_grants_checked(void *arg, const struct ch_answer *answer)
         refuse(audit, &audit->needs.items[audit->needs.n - 1], false);
 }
 
-static void ask_caller(struct audit *audit)
+/* Checks all needs with one CHECK GRANT, as the caller. Refuses if any need is another user's,
+ * because that statement only knows the user who sends it. */
+static void check_with_callers_login(struct audit *audit)
 {
     const struct access_caller *caller = audit->write->caller;
     const struct view_needs *needs = &audit->needs;
@@ -149,6 +157,8 @@ static void ask_caller(struct audit *audit)
 
 /* ---- with the node's account ---- */
 
+/* Judges the needs again with the output of SHOW GRANTS, which shows wildcards. If that leaves a
+ * doubt, asks with the caller's login. */
 static void statements_shown(void *arg, const struct ch_answer *answer)
 {
     struct audit *audit = arg;
@@ -158,15 +168,16 @@ static void statements_shown(void *arg, const struct ch_answer *answer)
     if (answer->code && answer->ch_code != CH_ACCESS_DENIED)
         audit_end(audit, answer->error);
     else if (need && !is_sure)
-        ask_caller(audit);
+        check_with_callers_login(audit);
     else if (need)
         refuse(audit, need, true);
     else
         audit_end(audit, NULL);
 }
 
-/* Without a secret, a direct INSERT reaches another server as the cluster's user. */
-static void drop_writer(struct view_needs *needs)
+/* Removes the writer's needs, and keeps those of the definers. Without a secret, a direct INSERT
+ * reaches another server as the cluster's user. */
+static void drop_writer_needs(struct view_needs *needs)
 {
     size_t n = 0;
     for (size_t i = 0; i < needs->n; i++)
@@ -175,12 +186,15 @@ static void drop_writer(struct view_needs *needs)
     needs->n = n;
 }
 
+/* Reads ClickHouse's access files and configuration, on a worker thread. */
 static void read_files(uv_work_t *work)
 {
     struct audit *audit = work->data;
     audit->files = policy_files_read(audit->needs.graph->tables[0].server_path, !audit->is_hidden);
 }
 
+/* Judges the needs again with what the files say. If that does not decide it, asks with the
+ * caller's login, or sends SHOW GRANTS. */
 static void files_read(uv_work_t *work, int status)
 {
     struct audit *audit = work->data;
@@ -188,7 +202,7 @@ static void files_read(uv_work_t *work, int status)
     struct error error = {0};
     bool is_sure = false;
     if (write->share.hop && write->caller && audit->files.secretive == NULL)
-        drop_writer(&audit->needs);
+        drop_writer_needs(&audit->needs);
     audit->grants.statements = audit->files.grants;
     audit->grants.has_all_statements = audit->files.grants != NULL;
     const struct view_need *need = audit->is_hidden
@@ -199,7 +213,7 @@ static void files_read(uv_work_t *work, int status)
     else if (need == NULL)
         audit_end(audit, NULL);
     else if (audit->is_hidden)
-        ask_caller(audit);
+        check_with_callers_login(audit);
     else if (is_sure)
         refuse(audit, need, true);
     else
@@ -207,7 +221,9 @@ static void files_read(uv_work_t *work, int status)
     error_clear(&error);
 }
 
-static void roles_told(void *arg, const struct ch_answer *answer)
+/* Judges the needs by system.grants and the roles. If one may be unmet, or the account may not read
+ * those tables, goes on to ClickHouse's files. */
+static void roles_loaded(void *arg, const struct ch_answer *answer)
 {
     struct audit *audit = arg;
     audit->is_hidden = answer->ch_code == CH_ACCESS_DENIED;
@@ -233,21 +249,23 @@ static json_t *roles_just_read(const struct coord_write *write)
     return json_is_array(roles) && !are_old ? roles : NULL;
 }
 
-static void grants_told(void *arg, const struct ch_answer *answer)
+/* Keeps the rows of system.grants, and loads the roles unless this write has just read them. */
+static void grants_loaded(void *arg, const struct ch_answer *answer)
 {
     struct audit *audit = arg;
     json_t *roles = roles_just_read(audit->write);
     audit->grants.rows = json_incref(answer->rows);
     if (answer->code)
-        roles_told(audit, answer);
+        roles_loaded(audit, answer);
     else if (roles)
-        roles_told(audit, &(struct ch_answer){.rows = roles});
+        roles_loaded(audit, &(struct ch_answer){.rows = roles});
     else
-        view_rules_ask(audit->write->op.coord->client, RULES_ROLES, roles_told, audit);
+        view_rules_ask(audit->write->op.coord->client, RULES_ROLES, roles_loaded, audit);
 }
 
 /* ---- the start ---- */
 
+/* Computes the key under which a successful check of these needs is cached. */
 static void make_key(const struct coord_write *write, const struct view_needs *needs,
                      char ret_key[HASH_HEX_BYTES + 1])
 {
@@ -287,6 +305,6 @@ void write_check_grants(struct coord_write *write, const char *user)
     }
     struct buf sql = {0};
     view_grants_put_query(&audit.needs, &sql);
-    ch_select_tables(coord->client, CH_JSON_ROWS(""), grants_told,
+    ch_select_tables(coord->client, CH_JSON_ROWS(""), grants_loaded,
                      memcpy(mem_alloc(sizeof audit), &audit, sizeof audit), "%b", &sql);
 }

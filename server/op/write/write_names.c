@@ -11,6 +11,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* Returns the query that the client has given an id, or NULL. Shares and batched writes have
+ * none. */
 static struct named_query *query_of(const struct coord_write *write)
 {
     return write->caller && write->share.hop == 0 && !write->batches ? write->caller->query : NULL;
@@ -59,8 +61,9 @@ void write_name_ended(const struct coord_write *write)
         query_of(write)->has_own_login = false;
 }
 
-static void name_table(const struct scratch *copy, const struct ch_table *table,
-                       struct error *error)
+/* Replaces a scratch table's name by the real table's, throughout the error's message. */
+static void replace_table_name(const struct scratch *copy, const struct ch_table *table,
+                               struct error *error)
 {
     char *name = mem_printf("%s.%s", copy->database, copy->name);
     struct buf text = {0};
@@ -76,8 +79,8 @@ static void name_table(const struct scratch *copy, const struct ch_table *table,
 void write_name_tables(const struct coord_write *write, struct error *error)
 {
     if (write->inbox && write->inbox->table)
-        name_table(write->inbox->table, &write->graph->tables[0], error);
+        replace_table_name(write->inbox->table, &write->graph->tables[0], error);
     /* Backwards, because a name with a number may begin with an earlier one. */
     for (size_t i = n_filled(write); write->scratch && i-- > 0;)
-        name_table(&write->scratch[i], &write->graph->tables[i], error);
+        replace_table_name(&write->scratch[i], &write->graph->tables[i], error);
 }

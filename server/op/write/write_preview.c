@@ -106,8 +106,9 @@ bool write_has_previews(const struct coord_write *write)
 
 /* ---- what stands in the way ---- */
 
-/* Goes back to "scratch" without previews, if the write may go on so. `trouble` must be set. */
-static void do_without(struct coord_write *write)
+/* Discards the mirror, and checks the write's reads again without previews. Goes back to the step
+ * "scratch" if they pass, and else fails the write. `trouble` must be set. */
+static void give_up_previews(struct coord_write *write)
 {
     if (write->scratch)
         scratch_retire(write->op.coord->pool, write->scratch, NULL);
@@ -138,7 +139,8 @@ static const struct chxa_write *overwrite_of(const struct coord_write *write,
     return own && own->overwrite ? own : overwrite_find(&write->op.txn->record, &target);
 }
 
-/* The swap would also rename the table among the arguments of remote() and its like. */
+/* True if a view also reads the swapped table through a cluster or remote(). The swap would wrongly
+ * rename it there too. */
 static bool is_also_read_elsewhere(const struct view_graph *graph, const struct view_swap *swap)
 {
     for (size_t i = 0; i < graph->n_views; i++)
@@ -150,6 +152,7 @@ static bool is_also_read_elsewhere(const struct view_graph *graph, const struct 
     return false;
 }
 
+/* Returns a row policy that may hide rows of the swapped table from this user, or NULL. */
 static const char *policy_for(const struct coord_write *write, const struct view_swap *swap,
                               const struct view_user *user)
 {
@@ -175,7 +178,8 @@ static const char *policy_on(const struct coord_write *write, const struct view_
     return policy;
 }
 
-/* Such a filter goes by the name of the original. */
+/* True if the write or one of its views sets additional_table_filters. Such a filter names the
+ * original table, so it would miss the preview. */
 static bool has_table_filters(const struct coord_write *write)
 {
     static const char name[] = "additional_table_filters";
@@ -188,6 +192,7 @@ static bool has_table_filters(const struct coord_write *write)
     return has;
 }
 
+/* Sets `trouble` if reading this swap could give other rows than the real table would have. */
 static int check_swap(const struct coord_write *write, const struct view_swap *swap,
                       struct error *trouble)
 {
@@ -212,6 +217,8 @@ static int check_swap(const struct coord_write *write, const struct view_swap *s
     return 0;
 }
 
+/* Checks that all previews can replace their tables. If not, sets previews->trouble and returns its
+ * code. */
 static int check_swaps(const struct coord_write *write)
 {
     struct write_previews *previews = write->previews;
@@ -239,11 +246,12 @@ bool write_previews_fail(struct coord_write *write, int code, struct error *erro
     if (!lasts || !write_has_previews(write))
         return false;
     error_move(&write->previews->trouble, error);
-    do_without(write);
+    give_up_previews(write);
     return true;
 }
 
-/* Ends the step if the statement has failed. It may still run, so the mirror is not lent again. */
+/* Ends the step and returns true if the statement has failed, or the write was aborted. A failed
+ * statement may still be running, so the mirror is not reused. */
 static bool has_failed(struct coord_write *write, const struct ch_answer *answer)
 {
     int code = answer->code;
@@ -260,6 +268,8 @@ static bool has_failed(struct coord_write *write, const struct ch_answer *answer
 
 /* ---- scratch ---- */
 
+/* Builds the graph with previews once all their tables are loaded, and runs the step again. If that
+ * is not possible, tries without previews or fails the write. */
 static void tables_loaded(struct coord_write *write)
 {
     struct write_previews *previews = write->previews;
@@ -268,7 +278,7 @@ static void tables_loaded(struct coord_write *write)
     if (error.code == 0) {
         previews->graph = view_swaps_make(write->graph, previews->tables, previews->n_tables);
         if (check_swaps(write))
-            do_without(write);
+            give_up_previews(write);
         else
             op_retry(&write->op, NULL, 0);
     } else if (!write_previews_fail(write, error.code, &error)) {
@@ -277,6 +287,7 @@ static void tables_loaded(struct coord_write *write)
     error_clear(&error);
 }
 
+/* Keeps one table's definition, or the first error. Goes on after the last table. */
 static void table_loaded(void *arg, int code, struct error *error, struct ch_table *table)
 {
     struct coord_write *write = arg;
@@ -316,6 +327,8 @@ struct view_graph *write_graph_to_mirror(struct coord_write *write)
 /* The kinds of rows are "kept" for a partition, "held" for the preview, and the obstacles. */
 enum found_cell { FOUND_TABLE, FOUND_KIND, FOUND_PARTITION, FOUND_HASH, FOUND_ROWS };
 
+/* Returns the scratch table of the i-th preview. Previews follow the tables that the write
+ * fills. */
 static struct scratch *preview_at(const struct coord_write *write, size_t i)
 {
     return &write->scratch[n_filled(write) + i];
@@ -337,7 +350,8 @@ struct pieces {
     struct buf lines; /* as in scratch.holds */
 };
 
-/* Takes the command. identity: changes with what the command attaches. */
+/* Appends a piece, and its line in `lines`. Takes over `command`. `identity` is a number that
+ * changes whenever the attached data does. */
 static struct piece *add_piece(struct pieces *pieces, struct buf *command, uint64_t identity,
                                uint64_t rows)
 {
@@ -348,6 +362,8 @@ static struct piece *add_piece(struct pieces *pieces, struct buf *command, uint6
     return &pieces->items[pieces->n++];
 }
 
+/* Adds a piece for each committed partition of the i-th table that the transaction does not
+ * overwrite. Sets `trouble` if hard links to a partition would not give its rows. */
 static int add_committed(const struct coord_write *write, size_t i, const json_t *rows,
                          struct pieces *pieces)
 {
@@ -390,6 +406,8 @@ static const char *folder_on(const struct ch_table *table, const struct scratch 
     return NULL;
 }
 
+/* Adds a piece for each part that the transaction has staged for the i-th table, in the order of
+ * the writes. Sets `trouble` if the preview has no folder on a part's disk. */
 static int add_staged(const struct coord_write *write, size_t i, struct pieces *pieces)
 {
     const struct chxa_record *record = &write->op.txn->record;
@@ -434,6 +452,7 @@ static void add_statement(struct write_previews *previews, struct buf *sql)
     previews->statements[previews->n_statements++] = buf_take(sql);
 }
 
+/* Notes a staged part that must be linked into the preview's folder before its ATTACH. */
 static void add_lent_part(struct write_previews *previews, const struct piece *piece)
 {
     const struct chxa_part *part = piece->part;
@@ -444,7 +463,8 @@ static void add_lent_part(struct write_previews *previews, const struct piece *p
         piece->folder};
 }
 
-/* Plans what gives the preview the pieces that it lacks. rows: those that it has now. */
+/* Queues the ALTERs that attach the pieces which the preview lacks, after a TRUNCATE if it holds
+ * anything else. `rows` is how many it has now. */
 static void plan_pieces(const struct coord_write *write, struct scratch *preview, uint64_t rows,
                         struct pieces *pieces)
 {
@@ -469,6 +489,7 @@ static void plan_pieces(const struct coord_write *write, struct scratch *preview
     mem_replace(&preview->holds, buf_str(&pieces->lines));
 }
 
+/* Works out what the i-th preview must hold, and queues the statements that bring it up to date. */
 static void plan_preview(const struct coord_write *write, size_t i, const json_t *rows)
 {
     struct pieces pieces = {0};
@@ -485,6 +506,7 @@ static void plan_preview(const struct coord_write *write, size_t i, const json_t
     buf_clear(&pieces.lines);
 }
 
+/* Plans all previews from the answer. Goes straight to the INSERT if they are up to date. */
 static void partitions_found(void *arg, const struct ch_answer *answer)
 {
     struct coord_write *write = arg;
@@ -495,13 +517,15 @@ static void partitions_found(void *arg, const struct ch_answer *answer)
         plan_preview(write, i, answer->rows);
     write->retire = previews->n_statements > 0; /* until they have run */
     if (previews->trouble.code)
-        do_without(write);
+        give_up_previews(write);
     else
         op_goto(&write->op, write->retire ? write_preview_lend : write_insert);
 }
 
-/* A table applies some unfinished ALTERs to its parts as it reads them, which a preview would not do. */
-static void put_question(const struct coord_write *write, size_t i, struct buf *sql)
+/* Appends the query for the i-th table's partitions, the rows in its preview, and any unfinished
+ * RENAME or DROP COLUMN. A table applies those as it reads its parts, which a preview would not
+ * do. */
+static void put_partitions_query(const struct coord_write *write, size_t i, struct buf *sql)
 {
     const struct ch_table *table = &write->previews->tables[i];
     const struct scratch *preview = preview_at(write, i);
@@ -527,12 +551,13 @@ static void put_question(const struct coord_write *write, size_t i, struct buf *
                 number, table->database, table->table);
 }
 
+/* Asks in one query what the tables and their previews hold. */
 void write_preview_partitions(struct op *op)
 {
     struct buf sql = {0};
     for (size_t i = 0; i < previews_of(op)->n_tables; i++) {
         buf_puts(&sql, i ? " UNION ALL " : "");
-        put_question((struct coord_write *)op, i, &sql);
+        put_partitions_query((struct coord_write *)op, i, &sql);
     }
     ch_select_tables(op->coord->client, CH_ROWS("nttnn"), partitions_found, op,
                      "SELECT place, kind, id, hash, total FROM (%b) ORDER BY id", &sql);
@@ -540,6 +565,7 @@ void write_preview_partitions(struct op *op)
 
 /* ---- lend, preview ---- */
 
+/* Hard-links the staged parts into the previews' folders, on a worker thread. */
 static void lend_work(struct op *op)
 {
     const struct write_previews *previews = previews_of(op);
@@ -563,6 +589,7 @@ static void attached(void *arg, const struct ch_answer *answer)
         op_goto(&write->op, write_preview_fill);
 }
 
+/* Sends the next queued TRUNCATE or ALTER. The step repeats until all have run. */
 void write_preview_fill(struct op *op)
 {
     struct write_previews *previews = previews_of(op);

@@ -40,7 +40,8 @@ struct place {
     bool has_previews;   /* its views can get some */
 };
 
-/* Returns those of stored rows. Takes `who`. */
+/* Returns a new array that describes the reads of stored rows, in the form shown above. `kind` is
+ * "view" or "rule", and `who` is its name, which this frees. */
 static json_t *list_reads(const struct place *place, const struct view_reads *reads,
                           const char *kind, char *who)
 {
@@ -62,29 +63,33 @@ static json_t *list_reads(const struct place *place, const struct view_reads *re
     return list;
 }
 
+/* Returns the words that come before the reader's name in a message. */
 static const char *kind_of(const json_t *read)
 {
     return json_object_get(read, "rule") ? "rule of" : "materialized view";
 }
 
+/* Returns the name of the view, or of the table's expression, that reads. */
 static const char *reader_of(const json_t *read)
 {
     return member_text(read, json_object_get(read, "rule") ? "rule" : "view");
 }
 
-static bool allows(const json_t *read, const char *key, const char *value)
+/* True if the read has this value under `key`, or lacks the key, which means any value. */
+static bool member_matches(const json_t *read, const char *key, const char *value)
 {
     return json_object_get(read, key) == NULL || strcmp(member_text(read, key), value) == 0;
 }
 
-static bool names(const json_t *read, const char *database, const char *table)
+static bool may_read_table(const json_t *read, const char *database, const char *table)
 {
     const char *pattern = json_string_value(json_object_get(read, "pattern"));
-    return allows(read, "database", database) && allows(read, "table", table) &&
+    return member_matches(read, "database", database) && member_matches(read, "table", table) &&
            (pattern == NULL || view_read_matches(pattern, table));
 }
 
-/* Returns NULL if the read gets a preview of the table. Else a reason to append, which may be "". */
+/* Requests a preview of the table, if one can serve this read. Returns NULL on success, and else a
+ * reason for the error message, which may be "". */
 static const char *lacks_preview(struct coord_write *write, const json_t *read,
                                  const char *database, const char *table)
 {
@@ -118,7 +123,9 @@ static bool is_before(const struct view_graph *graph, size_t table, const struct
     return feeds;
 }
 
-/* The read happens as the rows pass this view. */
+/* Refuses the write if the read would miss what this same write changes: rows that a direct INSERT
+ * stores before they reach `view`, or partitions that it overwrites. For the latter, a preview may
+ * help. */
 static int check_own_rows(struct coord_write *write, const struct view_graph *graph,
                           const struct view *view, const json_t *read)
 {
@@ -126,7 +133,7 @@ static int check_own_rows(struct coord_write *write, const struct view_graph *gr
     for (size_t i = 0; i < graph->n_tables; i++) {
         const struct ch_table *table = &graph->tables[i];
         bool may_store = table->n_disks || table->engine == NULL;
-        if (!may_store || !names(read, table->database, table->table))
+        if (!may_store || !may_read_table(read, table->database, table->table))
             continue;
         const char *why = is_before(graph, i, view) ? ""
                           : replaces ? lacks_preview(write, read, table->database, table->table)
@@ -176,10 +183,11 @@ static int add_reads(struct coord_write *write, const struct place *place)
 
 /* ---- earlier writes ---- */
 
-/* The read misses staged rows of the table. For a stream, direct INSERTs could give the same rows,
- * and a refusal would stop it for good. */
-static int miss(struct coord_write *write, const json_t *read, const char *database,
-                const char *table, const char *why)
+/* Refuses a write whose read would miss staged rows, unless committed_reads allows that. A stream
+ * only gets one warning: direct INSERTs could give the same rows, and a refusal would stop it
+ * permanently. */
+static int report_missed_rows(struct coord_write *write, const json_t *read, const char *database,
+                              const char *table, const char *why)
 {
     struct txn *txn = write->op.txn;
     const char *view = reader_of(read);
@@ -198,25 +206,29 @@ static int miss(struct coord_write *write, const json_t *read, const char *datab
     return 0;
 }
 
-/* Checks a share's "database.table", where both names may have dots. */
+/* Reports missed rows if the read may be of a share's "database.table". Both names may contain
+ * dots, so each split is tried. */
 static int check_path(struct coord_write *write, const json_t *read, const char *path)
 {
     int code = 0;
     for (const char *dot = strchr(path, '.'); code == 0 && dot; dot = strchr(dot + 1, '.')) {
         char *database = mem_strndup(path, (size_t)(dot - path));
-        if (names(read, database, dot + 1))
-            code = miss(write, read, database, dot + 1, "");
+        if (may_read_table(read, database, dot + 1))
+            code = report_missed_rows(write, read, database, dot + 1, "");
         free(database);
     }
     return code;
 }
 
-/* Spares most writes the parsing of all earlier shares. */
+/* True if the JSON text of the shares may name the read's table. This quick test spares most writes
+ * the parsing of all earlier shares. */
 static bool may_name(const char *shares, const json_t *read)
 {
     return shares && (strstr(shares, member_text(read, "table")) || strchr(shares, '\\'));
 }
 
+/* Reports missed rows if the read may be of a table that a write has filled on a shard, directly or
+ * through views. `text` has that write's shares as JSON. */
 static int check_shares(struct coord_write *write, const json_t *read, const char *text)
 {
     json_t *shares = may_name(text, read) ? json_loads(text, 0, NULL) : NULL, *partitions;
@@ -225,7 +237,7 @@ static int check_shares(struct coord_write *write, const json_t *read, const cha
         const json_t *share = json_array_get(shares, i);
         json_t *views = json_object_get(share, "views");
         const char *path;
-        if (!allows(read, "node", member_text(share, "node")))
+        if (!member_matches(read, "node", member_text(share, "node")))
             continue;
         code = check_path(write, read, member_text(share, "table"));
         json_object_foreach (views, path, partitions)
@@ -235,21 +247,24 @@ static int check_shares(struct coord_write *write, const json_t *read, const cha
     return code;
 }
 
+/* Checks one read against one entry of the record, and its shares. If the entry has changed the
+ * table that is read, requests a preview or reports the missed rows. */
 static int check_entry(struct coord_write *write, const json_t *read,
                        const struct chxa_write *entry)
 {
     const struct chxa_target *target = &entry->target;
     const char *why = NULL;
     if ((entry->rows || changes_table(entry)) &&
-        allows(read, "node", write->op.coord->config->node) &&
-        names(read, target->database, target->table))
+        member_matches(read, "node", write->op.coord->config->node) &&
+        may_read_table(read, target->database, target->table))
         why = target->n_roots ? lacks_preview(write, read, target->database, target->table) : "";
-    if (why && miss(write, read, target->database, target->table, why))
+    if (why && report_missed_rows(write, read, target->database, target->table, why))
         return write->op.error.code;
     return check_shares(write, read, entry->shares);
 }
 
-/* A share counts only through the write that names it. */
+/* Checks each of the write's reads against all earlier writes. Only the root does that, and a share
+ * counts only through the write that names it. */
 static int check_earlier_writes(struct coord_write *write)
 {
     const struct chxa_record *record = &write->op.txn->record;
@@ -261,7 +276,8 @@ static int check_earlier_writes(struct coord_write *write)
     return 0;
 }
 
-/* The writes of a batch would miss each other's rows, too. */
+/* Adds the reads of the shards' views, and checks them against the earlier writes. A batch is also
+ * checked against itself, because its writes would miss each other's rows. */
 int write_check_unseen_on_shards(struct coord_write *write)
 {
     const struct surveyed *old;
@@ -286,7 +302,7 @@ static int add_filter_reads(struct coord_write *write)
         json_t *read = json_pack("{s:O, s:s}", "view", view, "table", table);
         const struct ch_table *filled = batch_filled(write->op.txn, table);
         if (code == 0 && filled && follows_batches(write))
-            code = miss(write, read, filled->database, table, "");
+            code = report_missed_rows(write, read, filled->database, table, "");
         json_array_append_new(write->reads, read);
     }
     return code;

@@ -27,6 +27,8 @@ static char *name_of(const struct ch_table *table)
     return mem_printf("%s.%s", table->database, table->table);
 }
 
+/* Returns whether the table's earlier writes had overwrite=written, or may have had their rows
+ * combined. Writes from before a restart count as combined, unless they had that option. */
 static enum past past_of(const struct txn *txn, const struct ch_table *table)
 {
     const struct chxa_target target = {.database = table->database, .table = table->table};
@@ -39,7 +41,8 @@ static enum past past_of(const struct txn *txn, const struct ch_table *table)
     return past == PAST_UNSEEN ? PAST_NEITHER : past;
 }
 
-static bool has_written(const struct coord_write *write, size_t i)
+/* True if overwrite=written applies to the i-th table, by this write or an earlier one. */
+static bool has_overwrite_written(const struct coord_write *write, size_t i)
 {
     const char *value = write->overwrite.value;
     return (i == 0 && value && strcmp(value, OVERWRITE_WRITTEN) == 0) ||
@@ -49,7 +52,8 @@ static bool has_written(const struct coord_write *write, size_t i)
 bool write_must_not_combine(const struct coord_write *write)
 {
     for (size_t i = 0; i < n_filled(write); i++)
-        if (uncombined_engine_cancels(write->graph->tables[i].engine) && has_written(write, i))
+        if (uncombined_engine_cancels(write->graph->tables[i].engine) &&
+            has_overwrite_written(write, i))
             return true;
     return false;
 }
@@ -70,6 +74,8 @@ static bool may_have_cancelled(struct coord_write *write, size_t i)
     return rows != write->rows_written && !has_the_only_one;
 }
 
+/* Refuses overwrite=written for the i-th table if its engine may have cancelled rows of this write
+ * or of an earlier one. */
 static int check_table(struct coord_write *write, size_t i, struct error *error)
 {
     const struct ch_table *table = &write->graph->tables[i];
@@ -100,9 +106,9 @@ int write_check_written(struct coord_write *write, struct error *error)
         const struct ch_table *table = &write->graph->tables[i];
         if (!uncombined_engine_cancels(table->engine))
             continue;
-        enum past past = has_written(write, i)          ? PAST_WRITTEN
-                         : may_have_cancelled(write, i) ? PAST_COMBINED
-                                                        : past_of(txn, table);
+        enum past past = has_overwrite_written(write, i) ? PAST_WRITTEN
+                         : may_have_cancelled(write, i)  ? PAST_COMBINED
+                                                         : past_of(txn, table);
         if (past == PAST_WRITTEN && check_table(write, i, error))
             return error->code;
         char *name = name_of(table);

@@ -42,13 +42,14 @@ bool commit_find_awaited(struct commit *commit)
     return false;
 }
 
+/* Repeats the step after a pause that grows with each try. */
 static void look_again(struct op *op)
 {
     uint64_t pause_ms = (uint64_t)op->tries * PAUSE_STEP_MS;
     op_retry(op, NULL, pause_ms < PAUSE_MAX_MS ? pause_ms : PAUSE_MAX_MS);
 }
 
-/* Stops waiting, and makes the outcome say so. */
+/* Stops waiting for the current table's mutation, and makes the outcome a hazard. */
 static void abandon(struct commit *commit)
 {
     const struct commit_table *table = commit_table(commit);
@@ -77,7 +78,9 @@ static void block(struct commit *commit, struct error *error)
     commit_take_turn(commit);
 }
 
-/* system.mutations also lacks the mutations of a table that is detached, renamed or still loading. */
+/* Handles a mutation that system.mutations does not list. If it is not stored anywhere either,
+ * abandons the wait. Otherwise retries, and finally blocks: the table may be detached, renamed or
+ * still loading. */
 static void searched(struct op *op)
 {
     struct commit *commit = (struct commit *)op;
@@ -120,6 +123,8 @@ static bool has_failed(struct commit *commit, const struct ch_answer *answer)
     return answer->code != 0;
 }
 
+/* Goes on if the mutation is done, polls again if it is not, and searches for it if it is not
+ * listed. */
 static void progress_known(void *arg, const struct ch_answer *answer)
 {
     struct commit *commit = arg;
@@ -138,6 +143,7 @@ static void progress_known(void *arg, const struct ch_answer *answer)
     }
 }
 
+/* Asks system.mutations how far the current table's DELETE has got. */
 void commit_await(struct op *op)
 {
     const struct commit *commit = (struct commit *)op;
@@ -156,6 +162,7 @@ void commit_await(struct op *op)
 
 /* ---- review ---- */
 
+/* Blocks the commit if the replica still serves a part from before the DELETE. */
 static void reviewed(void *arg, const struct ch_answer *answer)
 {
     struct commit *commit = arg;
@@ -177,7 +184,8 @@ static void reviewed(void *arg, const struct ch_answer *answer)
     }
 }
 
-/* A replica's `is_done` comes from ZooKeeper, which outlasts the parts that ClickHouse has not synced. */
+/* Asks whether a replicated table has an active part that is older than the mutation. A replica's
+ * `is_done` comes from ZooKeeper, which outlasts the parts that ClickHouse has not synced. */
 void commit_review(struct op *op)
 {
     const struct commit *commit = (struct commit *)op;
@@ -200,6 +208,8 @@ void commit_review(struct op *op)
 
 /* ---- persist ---- */
 
+/* Syncs the mutated table, and notes in the journal that the old rows are gone. Runs on a worker
+ * thread. */
 static void persist_work(struct op *op)
 {
     const struct commit_table *table = commit_table((struct commit *)op);
@@ -211,6 +221,7 @@ static void persist_work(struct op *op)
             staged_delete_note(op->xid, table->deletion->entry, "gone", durable, &op->work_error);
 }
 
+/* Marks the DELETE as finished, or blocks the commit if that could not be made durable. */
 static void persisted(struct op *op)
 {
     struct commit *commit = (struct commit *)op;

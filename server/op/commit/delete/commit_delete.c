@@ -80,7 +80,8 @@ bool commit_owes_delete(const struct commit_table *table)
     return table->deletion && !table->deletion->note.done;
 }
 
-/* Ends the step with an error that passes by itself, or with one that blocks the table. */
+/* Ends the step with the error. It waits if ClickHouse is unavailable, and else fails or blocks the
+ * table. */
 static void fail(struct commit *commit, struct error *error)
 {
     if (error->code == CHXA_E_CLICKHOUSE_UNAVAILABLE)
@@ -101,7 +102,9 @@ static bool has_failed(struct commit *commit, const struct ch_answer *answer)
     return true;
 }
 
-static void refuse_unknown(struct commit *commit)
+/* Fails the step because the journal cannot prove that the new rows are not attached yet. If they
+ * were, the DELETE would remove them. */
+static void refuse_without_journal(struct commit *commit)
 {
     const struct chxa_target *target = commit_table(commit)->target;
     error_set_caused(&commit->op.error,
@@ -115,6 +118,7 @@ static void refuse_unknown(struct commit *commit)
 
 /* ---- try ---- */
 
+/* Remembers the table's shape if the dry run has passed, and goes on to the next table. */
 static void tried(void *arg, int code, struct error *error)
 {
     struct commit *commit = arg;
@@ -126,14 +130,15 @@ static void tried(void *arg, int code, struct error *error)
         commit_next_table(commit);
 }
 
-/* A wait for another commit does not repeat the dry run: the next one could slip in meanwhile. */
+/* Runs a dry run of the DELETE, unless one has passed with the same definition. Repeating it after
+ * a wait for another commit would let the next one slip in. */
 void commit_try(struct op *op)
 {
     struct commit *commit = (struct commit *)op;
     const struct commit_table *table = commit_table(commit);
     const struct commit_delete *deletion = table->deletion;
     if (!deletion->note.linked)
-        refuse_unknown(commit);
+        refuse_without_journal(commit);
     else if (deletion->tried && strcmp(deletion->tried, table->now.shape) == 0 && !commit->blocks)
         commit_next_table(commit);
     else
@@ -153,7 +158,7 @@ static bool is_untouched(const struct commit_table *table)
            (!deletion->note.sent || (deletion->fence && scratch_owns(deletion->fence)));
 }
 
-static void barred(void *arg, const struct ch_answer *answer)
+static void fence_dropped(void *arg, const struct ch_answer *answer)
 {
     struct commit *commit = arg;
     if (has_failed(commit, answer))
@@ -162,22 +167,25 @@ static void barred(void *arg, const struct ch_answer *answer)
     op_next(&commit->op);
 }
 
+/* Checks that no part was sent and that the table still fits. Then drops the last fence, so that a
+ * DELETE which is still on its way fails. */
 void commit_bar(struct op *op)
 {
     struct commit *commit = (struct commit *)op;
     const struct commit_table *table = commit_table(commit);
     if (!is_untouched(table)) {
-        refuse_unknown(commit);
+        refuse_without_journal(commit);
     } else if (txn_check_schema(op->txn, table->target, &table->now, &op->error)) {
         fail(commit, &op->error);
     } else if (table->deletion->fence == NULL) {
         op_goto(op, commit_find);
     } else {
-        carrier_drop(op->coord, table->deletion->fence, barred, op);
+        carrier_drop(op->coord, table->deletion->fence, fence_dropped, op);
         op_sent(op);
     }
 }
 
+/* Repeats the step while one of the transaction's DELETE statements is running. */
 static void hush_answered(void *arg, const struct ch_answer *answer)
 {
     struct op *op = arg;
@@ -192,6 +200,8 @@ static void hush_answered(void *arg, const struct ch_answer *answer)
     }
 }
 
+/* Counts the transaction's running DELETE statements, which may have passed the fence before its
+ * drop. */
 void commit_hush(struct op *op)
 {
     char *prefix = coord_query_prefix(op->xid, "delete");
@@ -211,6 +221,7 @@ char *commit_delete_tag(const struct commit *commit)
                       fence ? fence : "", fence ? "." : "");
 }
 
+/* Searches an unreplicated table's mutation files for our tag, on a worker thread. */
 static void search_work(struct op *op)
 {
     const struct commit *commit = (struct commit *)op;
@@ -220,6 +231,8 @@ static void search_work(struct op *op)
     free(tag);
 }
 
+/* Stores the result of the search in ZooKeeper in the same fields as search_work does, and calls
+ * `searched`. */
 static void counted(void *arg, const struct ch_answer *answer)
 {
     struct op *op = arg;
@@ -243,7 +256,9 @@ void commit_search_mutation(struct commit *commit, op_step_run *searched)
     free(tag);
 }
 
-static void found(struct op *op)
+/* Goes to "enter" if the table has our mutation, and else on to sending it. Fails if the result
+ * contradicts the journal, or ClickHouse's confirmation. */
+static void mutation_searched(struct op *op)
 {
     struct commit *commit = (struct commit *)op;
     const struct commit_delete *deletion = deletion_of(op);
@@ -251,7 +266,7 @@ static void found(struct op *op)
     if (op->work_code) {
         fail(commit, &op->work_error);
     } else if (deletion->is_found && deletion->fence == NULL) { /* the disk was restored */
-        refuse_unknown(commit);
+        refuse_without_journal(commit);
     } else if (deletion->is_found) {
         op_goto(op, commit_enter);
     } else if (deletion->is_confirmed) {
@@ -264,18 +279,22 @@ static void found(struct op *op)
     }
 }
 
-/* A replica has answered only after ZooKeeper had the mutation, and readers are waiting for the rows. */
+/* Finds out whether the table has our mutation. The search is skipped if a replica has just
+ * confirmed it: a replica answers only after ZooKeeper has it, and readers are waiting for the
+ * rows. */
 void commit_find(struct op *op)
 {
     struct commit *commit = (struct commit *)op;
     if (commit_table(commit)->now.replicated && deletion_of(op)->is_confirmed)
         op_goto(op, commit_enter);
     else
-        commit_search_mutation(commit, found);
+        commit_search_mutation(commit, mutation_searched);
 }
 
 /* ---- arm, fence, queue ---- */
 
+/* Reads the condition from disk, stores the new fence's name, and checks whether the table was
+ * altered. Runs on a worker thread. */
 static void arm_work(struct op *op)
 {
     struct commit_table *table = commit_table((struct commit *)op);
@@ -289,6 +308,7 @@ static void arm_work(struct op *op)
     commit_look_at_definition(table);
 }
 
+/* Goes on to create the fence, or back to "check" if the table was altered. */
 static void armed(struct op *op)
 {
     struct commit *commit = (struct commit *)op;
@@ -298,6 +318,8 @@ static void armed(struct op *op)
         op_goto(op, commit_table(commit)->altered ? commit_check : commit_fence);
 }
 
+/* Chooses the name of a new fence, and stores it before the fence exists, so that recovery can drop
+ * it. */
 void commit_arm(struct op *op)
 {
     struct commit *commit = (struct commit *)op;
@@ -321,7 +343,8 @@ static void fenced(void *arg, const struct ch_answer *answer)
         op_next(arg);
 }
 
-/* If an operator gives up the table, the end of the commit drops the fence like a carrier. */
+/* Creates the fence. If an operator gives up the table, the end of the commit drops the fence like
+ * a carrier. */
 void commit_fence(struct op *op)
 {
     struct commit *commit = (struct commit *)op;
@@ -334,7 +357,8 @@ void commit_fence(struct op *op)
     op_sent(op);
 }
 
-/* Even after a success, a proxy may deliver the request a second time. */
+/* Notes that ClickHouse has accepted the DELETE, and goes back to drop the fence. Even after a
+ * success, a proxy may deliver the request a second time. */
 static void queued(void *arg, const struct ch_answer *answer)
 {
     if (has_failed(arg, answer))
@@ -343,6 +367,7 @@ static void queued(void *arg, const struct ch_answer *answer)
     op_goto(arg, commit_bar);
 }
 
+/* Sends the DELETE, with its fence and its tag. ClickHouse queues it as a mutation. */
 void commit_queue(struct op *op)
 {
     struct commit *commit = (struct commit *)op;
@@ -369,12 +394,15 @@ void commit_queue(struct op *op)
 
 /* ---- enter ---- */
 
+/* Notes in the journal that the mutation is queued, so that no DELETE is sent again. Worker
+ * thread. */
 static void enter_work(struct op *op)
 {
     op->work_code = staged_delete_note(op->xid, deletion_of(op)->entry, "done",
                                        op->coord->config->fsync, &op->work_error);
 }
 
+/* Goes on to plan the table's ATTACHes, now that the journal has the mutation. */
 static void entered(struct op *op)
 {
     if (commit_work_failed(op))

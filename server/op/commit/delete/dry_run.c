@@ -80,6 +80,8 @@ int delete_explain(const struct txn *txn, const struct chxa_target *target,
                      target->database, target->table, answer->ch_code, txn->coord->config->node);
 }
 
+/* Goes to the next step. After an error it ends the dry run, but drops the carrier first if there
+ * is one. */
 static void go_on(struct dry_run *run)
 {
     if (run->op.error.code == 0)
@@ -105,6 +107,7 @@ static void read_work(struct op *op)
         staged_delete_condition(&run->txn->record, run->target, &run->condition, &op->work_error);
 }
 
+/* Checks that the table allows a DELETE, and reads the staged conditions on a worker thread. */
 static void dry_run_read(struct op *op)
 {
     const struct ch_table *table = &((struct dry_run *)op)->table;
@@ -128,8 +131,9 @@ static void dry_run_account(struct op *op)
     table_delete_ask_grant(op->coord->client, ((struct dry_run *)op)->target, account_known, op);
 }
 
-/* A mutation finds its parts by the indexes, but then evaluates the condition for all their rows.
- * With indexHint, ClickHouse picks the partitions without comparing an id for each row. */
+/* Evaluates the condition on the real table, to find a row for which it would throw. A mutation
+ * finds its parts by the indexes, but then evaluates the condition for all their rows. With
+ * indexHint, ClickHouse picks the partitions without comparing an id for each row. */
 static void dry_run_scan(struct op *op)
 {
     const struct dry_run *run = (struct dry_run *)op;
@@ -142,6 +146,7 @@ static void dry_run_scan(struct op *op)
            condition, target->database, target->table, target->database, target->table, condition);
 }
 
+/* Creates an empty scratch table with the target's definition. */
 static void dry_run_create(struct op *op)
 {
     struct dry_run *run = (struct dry_run *)op;
@@ -157,6 +162,7 @@ static void dry_run_create(struct op *op)
     op_sent(op);
 }
 
+/* Sends the commit's DELETE to the empty carrier, which also serves as its fence. */
 static void dry_run_send(struct op *op)
 {
     const struct dry_run *run = (struct dry_run *)op;
@@ -172,6 +178,8 @@ static void dry_run_send(struct op *op)
     op_sent(op);
 }
 
+/* Fails if ClickHouse has not made the expected mutation, or if the table has one that keeps
+ * failing. */
 static void looked(void *arg, const struct ch_answer *answer)
 {
     struct dry_run *run = arg;
@@ -190,7 +198,8 @@ static void looked(void *arg, const struct ch_answer *answer)
     answered(run, answer);
 }
 
-/* A mutation that still named its fence would fail as soon as that is dropped. */
+/* Asks whether the carrier's mutation is free of its fence's name, and whether the real table has a
+ * failing mutation. One that still named its fence would fail as soon as that is dropped. */
 static void dry_run_look(struct op *op)
 {
     const struct dry_run *run = (struct dry_run *)op;
@@ -205,7 +214,8 @@ static void dry_run_look(struct op *op)
 #define DROP_TRIES    3U
 #define DROP_RETRY_MS 100U
 
-/* A few tries are enough: the next start drops what is left. */
+/* Ends the dry run with the error of an earlier step, if any. A failed DROP is retried only a few
+ * times, because the next start drops what is left. */
 static void dropped(void *arg, const struct ch_answer *answer)
 {
     struct op *op = arg;

@@ -46,7 +46,8 @@ struct obstacle {
     bool is_overwrite;
 };
 
-/* Its writes no longer change. */
+/* Returns the transaction's commit state, and computes its footprints on first use. They can be
+ * kept, because its writes no longer change. */
 static const struct txn_commit *with_footprints(const struct txn *txn)
 {
     if (txn->commit->here == NULL) {
@@ -56,7 +57,8 @@ static const struct txn_commit *with_footprints(const struct txn *txn)
     return txn->commit;
 }
 
-/* footprint: the other's. */
+/* Makes `other` the worst obstacle if it means a longer wait than the one so far. `footprint` is
+ * the other's. */
 static void add_obstacle(struct obstacle *worst, enum hold hold, const struct txn *other,
                          const json_t *footprint, const char *table)
 {
@@ -69,6 +71,7 @@ static void add_obstacle(struct obstacle *worst, enum hold hold, const struct tx
     *worst = (struct obstacle){hold, other, mem_strdup(table), is_overwrite};
 }
 
+/* True if that commit is done with the table. The commit may be NULL. */
 static bool has_finished(const struct commit *commit, const struct chxa_target *target)
 {
     for (size_t i = 0; commit && i < commit->n_tables; i++)
@@ -77,8 +80,9 @@ static bool has_finished(const struct commit *commit, const struct chxa_target *
     return false;
 }
 
-/* An append's rows must stay until they have their quorum. But a root that waits for its branches
- * may be waiting for this very commit. */
+/* True if the other commit appends to the table, and its rows must stay until they have their
+ * quorum. A root that waits for its branches does not count, because it may be waiting for this
+ * very commit. */
 static bool awaits_quorum(const struct commit *theirs, const struct chxa_target *target)
 {
     const struct chxa_record *record = &theirs->op.txn->record;
@@ -86,7 +90,10 @@ static bool awaits_quorum(const struct commit *theirs, const struct chxa_target 
            quorum_of(record, target) > 1;
 }
 
-static void compare(const struct commit *commit, const struct txn *other, struct obstacle *worst)
+/* Updates `worst` for each table in which this commit clashes with unfinished work of the other
+ * transaction, here or on the shards. */
+static void find_clashes(const struct commit *commit, const struct txn *other,
+                         struct obstacle *worst)
 {
     const struct txn_commit *own = with_footprints(commit->op.txn);
     const struct txn_commit *its = with_footprints(other);
@@ -110,6 +117,8 @@ static void compare(const struct commit *commit, const struct txn *other, struct
                 add_obstacle(worst, HOLD_SHARDS, other, its->on_shards, table);
 }
 
+/* True if `other` could clash with `txn`, and would then go first: it is decided, is being decided,
+ * or has claimed its partitions. `overwrites` says that `txn` removes rows. */
 static bool is_ahead(const struct txn *other, const struct txn *txn, bool overwrites)
 {
     const struct txn_commit *its = other->commit;
@@ -131,7 +140,7 @@ static bool must_wait(const struct commit *commit)
     bool overwrites = removal_in(&txn->record);
     TAILQ_FOREACH (other, &txn->coord->txns, link)
         if (is_ahead(other, txn, overwrites))
-            compare(commit, other, &worst);
+            find_clashes(commit, other, &worst);
     if (worst.hold == HOLD_NONE)
         return false;
     if (txn->commit->ticket == 0)

@@ -63,6 +63,8 @@ static char *contested_table(const struct chxa_record *own, const struct chxa_re
     return table;
 }
 
+/* Goes on to the decision if there is no rival, and else repeats the step after a pause. An error
+ * of the store ends the commit, unless that must keep trying. */
 static void conclude(const struct search *search)
 {
     struct commit *commit = search->commit;
@@ -85,6 +87,7 @@ static void conclude(const struct search *search)
     op_retry(op, NULL, op_backoff_ms(op->tries, POLL_FIRST_MS, POLL_MAX_MS));
 }
 
+/* Counts one request to the store as ended. After the last, concludes the search and frees it. */
 static void request_ended(struct search *search, int code)
 {
     if (code && code != CHXA_E_TXN_NOT_FOUND)
@@ -95,6 +98,8 @@ static void request_ended(struct search *search, int code)
     free(search);
 }
 
+/* Notes a rival if the other transaction is still committing, and replaces one of our
+ * partitions. */
 static void record_read(void *arg, const struct store_result *result)
 {
     struct search *search = arg;
@@ -114,7 +119,9 @@ static void record_read(void *arg, const struct store_result *result)
 
 static store_result_cb listed;
 
-static void list(struct search *search, const char *after)
+/* Asks the store for one page of unfinished, decided commits. The first page also brings the next
+ * turn. */
+static void list_decided(struct search *search, const char *after)
 {
     const struct store_filter filter = {.states = 1U << CHXA_COMMITTING,
                                         .unfinished = true,
@@ -127,6 +134,8 @@ static void list(struct search *search, const char *after)
     store_list(search->commit->op.coord->store, &filter, listed, search);
 }
 
+/* Reads the full record of each listed commit of another node that removes rows, and asks for the
+ * next page. */
 static void listed(void *arg, const struct store_result *result)
 {
     struct search *search = arg;
@@ -141,10 +150,12 @@ static void listed(void *arg, const struct store_result *result)
         store_get(coord->store, other->xid, record_read, search);
     }
     if (result->next)
-        list(search, result->next);
+        list_decided(search, result->next);
     request_ended(search, result->code);
 }
 
+/* Starts the search for rivals, unless the commit must first wait or give way to another
+ * request. */
 void commit_rivals(struct op *op)
 {
     if (promise_delays(op))
@@ -155,5 +166,5 @@ void commit_rivals(struct op *op)
     }
     struct search *search = mem_alloc(sizeof *search);
     search->commit = (struct commit *)op;
-    list(search, NULL);
+    list_decided(search, NULL);
 }

@@ -23,8 +23,9 @@ static json_t *set_of(const json_t *footprint, const char *table, const char *ki
     return json_object_get(json_object_get(footprint, table), kind);
 }
 
-/* ids: with commas between them; NULL: all. */
-static void add(json_t *footprint, const char *table, const char *kind, const char *ids)
+/* Adds partitions to the table's set FILLS or REPLACES. `ids` are separated by commas; NULL means
+ * all. */
+static void add_partitions(json_t *footprint, const char *table, const char *kind, const char *ids)
 {
     if (json_object_get(footprint, table) == NULL)
         json_object_set_new(footprint, table, json_pack("{s:{},s:{}}", FILLS, REPLACES));
@@ -41,13 +42,13 @@ json_t *footprint_here(const struct chxa_record *record)
         const struct chxa_write *entry = &record->writes[i];
         char *table = mem_printf("%s.%s", entry->target.database, entry->target.table);
         for (size_t j = 0; j < entry->n_parts; j++)
-            add(footprint, table, FILLS, entry->parts[j].partition_id);
+            add_partitions(footprint, table, FILLS, entry->parts[j].partition_id);
         if (entry->condition) /* it may match rows in any partition */
-            add(footprint, table, REPLACES, NULL);
+            add_partitions(footprint, table, REPLACES, NULL);
         if (entry->overwrite && entry == overwrite_find(record, &entry->target)) {
             json_t *ids = overwrite_partitions(record, entry);
             char *text = ids ? overwrite_ids_text(ids) : NULL;
-            add(footprint, table, REPLACES, text);
+            add_partitions(footprint, table, REPLACES, text);
             free(text);
             json_decref(ids);
         }
@@ -56,7 +57,8 @@ json_t *footprint_here(const struct chxa_record *record)
     return footprint;
 }
 
-/* value: the `overwrite` of the share's write. Its views' tables may lose the same partitions. */
+/* Adds the partitions that a share fills and replaces, in its table and in those of its views.
+ * `value` is the `overwrite` of the share's write. */
 static void add_share(json_t *footprint, const json_t *share, const char *value,
                       const json_t *written)
 {
@@ -71,18 +73,19 @@ static void add_share(json_t *footprint, const json_t *share, const char *value,
     const char *table = NULL;
     const json_t *ids = NULL;
     json_object_foreach (tables, table, ids) {
-        add(footprint, table, FILLS, json_string_value(ids));
+        add_partitions(footprint, table, FILLS, json_string_value(ids));
         if (replaces)
-            add(footprint, table, REPLACES, value);
+            add_partitions(footprint, table, REPLACES, value);
     }
     json_decref(tables);
 }
 
+/* Marks the share's tables in which the order of the parts decides which row wins. */
 static void mark_ordered(json_t *footprint, const json_t *share)
 {
     const json_t *tables = json_object_get(share, "combining");
     for (size_t i = 0; i < json_array_size(tables); i++) {
-        add(footprint, member_at(tables, i), FILLS, "");
+        add_partitions(footprint, member_at(tables, i), FILLS, "");
         json_object_set_new(json_object_get(footprint, member_at(tables, i)), ORDERED, json_true());
     }
 }
@@ -116,7 +119,8 @@ static bool has_any(const json_t *set)
     return json_is_true(set) || json_object_size(set) > 0;
 }
 
-static bool meet(json_t *a, const json_t *b)
+/* True if the two sets have a partition in common. */
+static bool sets_intersect(json_t *a, const json_t *b)
 {
     if (json_is_true(a) || json_is_true(b))
         return has_any(a) && has_any(b);
@@ -129,17 +133,17 @@ static bool meet(json_t *a, const json_t *b)
 bool footprints_clash(const json_t *a, const json_t *b, const char *table)
 {
     bool is_ordered = set_of(a, table, ORDERED) && set_of(b, table, ORDERED);
-    return (is_ordered && meet(set_of(a, table, FILLS), set_of(b, table, FILLS))) ||
-           meet(set_of(a, table, REPLACES), set_of(b, table, REPLACES)) ||
-           meet(set_of(a, table, FILLS), set_of(b, table, REPLACES)) ||
-           meet(set_of(b, table, FILLS), set_of(a, table, REPLACES));
+    return (is_ordered && sets_intersect(set_of(a, table, FILLS), set_of(b, table, FILLS))) ||
+           sets_intersect(set_of(a, table, REPLACES), set_of(b, table, REPLACES)) ||
+           sets_intersect(set_of(a, table, FILLS), set_of(b, table, REPLACES)) ||
+           sets_intersect(set_of(b, table, FILLS), set_of(a, table, REPLACES));
 }
 
 const char *footprints_both_replace(json_t *a, const json_t *b)
 {
     for (void *at = json_object_iter(a); at; at = json_object_iter_next(a, at)) {
         const char *table = json_object_iter_key(at);
-        if (meet(set_of(a, table, REPLACES), set_of(b, table, REPLACES)))
+        if (sets_intersect(set_of(a, table, REPLACES), set_of(b, table, REPLACES)))
             return table;
     }
     return NULL;

@@ -14,9 +14,10 @@
 
 #include "record/record.h"
 
-/* That of the tables on the record's own server. */
+/* Returns the footprint on the record's own server. */
 json_t *footprint_here(const struct chxa_record *record);
-/* That of a root's shares. Tables with the same name count as one. It is empty for other records. */
+/* Returns the footprint of a root's shares. Tables with the same name count as one. It is empty for
+ * other records. */
 json_t *footprint_on_shards(const struct chxa_record *record);
 
 bool footprints_clash(const json_t *a, const json_t *b, const char *table);

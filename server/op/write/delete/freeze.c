@@ -71,6 +71,7 @@ static const struct op_step freeze_steps[] = {
 };
 OP_KIND(freeze);
 
+/* Returns the caller's user name, or that of the node's account if the caller has none. */
 static const char *user_of(const struct coord_write *write)
 {
     return write->caller->user ? write->caller->user : write->op.coord->config->clickhouse_user;
@@ -113,6 +114,7 @@ static bool has_session(const struct coord_write *write)
     return ch_params_find(write->own.params.items, write->own.params.n, "session_id") != NULL;
 }
 
+/* Releases the caller's session, and passes the answer to the step that asked. */
 static void caller_answered(void *arg, const struct ch_answer *answer)
 {
     struct freeze *freeze = arg;
@@ -121,6 +123,7 @@ static void caller_answered(void *arg, const struct ch_answer *answer)
     freeze->answered(freeze, answer);
 }
 
+/* Sends freeze->sql with the caller's login. The caller's session, if any, is free by now. */
 static void send_as_caller(void *arg)
 {
     struct freeze *freeze = arg;
@@ -177,6 +180,7 @@ static void freeze_allow(struct op *op)
         op_next(op);
 }
 
+/* Fails if the query returned a reason why the table's database allows no DELETE. */
 static void database_known(void *arg, const struct ch_answer *answer)
 {
     struct freeze *freeze = arg;
@@ -194,6 +198,7 @@ static void freeze_database(struct op *op)
                       &((struct freeze *)op)->write->graph->tables[0], database_known, op);
 }
 
+/* Fails if the node's account lacks a grant for the DELETE. */
 static void account_known(void *arg, const struct ch_answer *answer)
 {
     struct op *op = arg;
@@ -209,6 +214,7 @@ static void freeze_account(struct op *op)
     table_delete_ask_grant(op->coord->client, ((struct freeze *)op)->table, account_known, op);
 }
 
+/* Fails unless the caller's time zone is the server's. */
 static void zone_known(void *arg, const struct ch_answer *answer)
 {
     struct freeze *freeze = arg;
@@ -222,7 +228,8 @@ static void zone_known(void *arg, const struct ch_answer *answer)
                 "it: set it to '', and name the time zone in the condition");
 }
 
-/* An INSERT's own SETTINGS clause does not reach the condition, so its time zone would mislead too. */
+/* Asks whether the caller's time zone is the server's, which a mutation uses. A session_timezone in
+ * the INSERT's SETTINGS clause must match too, because it does not reach the condition. */
 static void freeze_zone(struct op *op)
 {
     struct freeze *freeze = (struct freeze *)op;
@@ -236,7 +243,9 @@ static void freeze_zone(struct op *op)
 
 /* ---- keep ---- */
 
-static void kept(void *arg, const struct ch_answer *answer)
+/* Puts a subquery's result into the condition, and looks for the next subquery. Fails if the
+ * condition would get too large. */
+static void subquery_answered(void *arg, const struct ch_answer *answer)
 {
     struct freeze *freeze = arg;
     struct op *op = &freeze->op;
@@ -251,6 +260,8 @@ static void kept(void *arg, const struct ch_answer *answer)
     }
 }
 
+/* Runs one subquery with the caller's login. Refuses it if it could miss the session's temporary
+ * tables, or the transaction's changes. */
 static void keep_subquery(struct freeze *freeze, const char *subquery)
 {
     struct coord_write *write = freeze->write;
@@ -262,10 +273,11 @@ static void keep_subquery(struct freeze *freeze, const char *subquery)
         op_next_or_end(&freeze->op, write->op.error.code, &write->op.error);
     } else {
         condition_put_keep(&freeze->sql, subquery, DELETE_BYTES_MAX);
-        ask_as_caller(freeze, kept);
+        ask_as_caller(freeze, subquery_answered);
     }
 }
 
+/* Replaces the condition's next subquery by its result. The step repeats until none is left. */
 static void freeze_keep(struct op *op)
 {
     struct freeze *freeze = (struct freeze *)op;
@@ -293,6 +305,7 @@ static void inbox_lent(void *arg, int code, struct error *error, struct scratch 
     op_next_or_end(&freeze->op, code, error);
 }
 
+/* Borrows an empty inbox with the table's definition, on which the DELETE can be tried. */
 static void freeze_inbox(struct op *op)
 {
     static const struct inbox_columns all = {0};
@@ -320,6 +333,7 @@ static void refuse_access(struct freeze *freeze, const struct ch_answer *answer)
     buf_clear(&grants);
 }
 
+/* Goes on if the trial statement has succeeded. For a denial, the error names the grants. */
 static void rehearsed(void *arg, const struct ch_answer *answer)
 {
     struct freeze *freeze = arg;
@@ -329,6 +343,8 @@ static void rehearsed(void *arg, const struct ch_answer *answer)
         op_next(&freeze->op);
 }
 
+/* Runs the DELETE on the empty inbox, with the caller's login. ClickHouse replaces calls such as
+ * now() by constants when it stores the mutation. */
 static void freeze_rehearse(struct op *op)
 {
     struct freeze *freeze = (struct freeze *)op;
@@ -341,6 +357,8 @@ static void freeze_rehearse(struct op *op)
     op_sent(op);
 }
 
+/* Keeps the condition as ClickHouse has printed it. Fails if it is too large, or if ours is not the
+ * inbox's only mutation. */
 static void command_read(void *arg, const struct ch_answer *answer)
 {
     struct freeze *freeze = arg;
@@ -357,6 +375,7 @@ static void command_read(void *arg, const struct ch_answer *answer)
         op_next(op);
 }
 
+/* Reads the trial mutation's command from system.mutations. */
 static void freeze_read(struct op *op)
 {
     const struct scratch *inbox = ((struct freeze *)op)->inbox;
@@ -370,6 +389,7 @@ static void freeze_read(struct op *op)
 
 /* ---- calls, probe, prove ---- */
 
+/* Refuses the condition if the query has found a function that it must not call. */
 static void calls_known(void *arg, const struct ch_answer *answer)
 {
     struct op *op = arg;
@@ -379,7 +399,9 @@ static void calls_known(void *arg, const struct ch_answer *answer)
         op_next(op);
 }
 
-/* The rehearsal has expanded the functions made in SQL. One that is left could be redefined. */
+/* Checks the condition's tokens, and asks whether it calls a table function, an SQL function, or
+ * one that is not deterministic. The trial has expanded the SQL functions; one that is left could
+ * be redefined. */
 static void freeze_calls(struct op *op)
 {
     struct condition_calls calls = {0};
@@ -425,6 +447,7 @@ static void select_with(struct freeze *freeze, const char *condition, ch_answer_
     ch_params_clear(&params);
 }
 
+/* Remembers whether the query cache has refused rand(), and fails if it has not. */
 static void probed(void *arg, const struct ch_answer *answer)
 {
     struct op *op = arg;
@@ -438,6 +461,8 @@ static void probed(void *arg, const struct ch_answer *answer)
                 "cannot delete: turn its query cache on, or use an overwrite");
 }
 
+/* Tests that the query cache refuses rand(), on servers where we rely on it to find functions that
+ * are not deterministic. */
 static void freeze_probe(struct op *op)
 {
     if (op->coord->caps.has_deterministic || op->coord->caps.cache_refuses_rand)
@@ -446,6 +471,8 @@ static void freeze_probe(struct op *op)
         select_with((struct freeze *)op, "rand() = 0", probed);
 }
 
+/* Refuses the condition if ClickHouse has found it not deterministic, or using more than the
+ * columns. */
 static void proven(void *arg, const struct ch_answer *answer)
 {
     struct op *op = arg;
@@ -458,6 +485,7 @@ static void proven(void *arg, const struct ch_answer *answer)
         rehearsed(arg, answer);
 }
 
+/* Lets ClickHouse analyze the frozen condition with nothing but the table's columns. */
 static void freeze_prove(struct op *op)
 {
     struct freeze *freeze = (struct freeze *)op;
@@ -466,6 +494,7 @@ static void freeze_prove(struct op *op)
 
 /* ---- the end ---- */
 
+/* Discards the inbox, gives the write its frozen condition on success, and calls the callback. */
 static void freeze_finished(struct op *op, int code)
 {
     struct freeze *freeze = (struct freeze *)op;

@@ -85,8 +85,8 @@ int write_take_removal(struct coord_write *write)
 /* ---- reads of rows that have changed ---- */
 
 /* True if the text names the table, or has a query parameter that does. */
-static bool names(const struct coord_write *write, const char *text, size_t len,
-                  const char *current, const struct chxa_target *table)
+static bool names_table(const struct coord_write *write, const char *text, size_t len,
+                        const char *current, const struct chxa_target *table)
 {
     bool is_named = text_names_table(text, len, table->database, table->table,
                                      strcmp(current, table->database) == 0);
@@ -123,9 +123,9 @@ static int check_query(struct coord_write *write)
     for (size_t i = 0; head->reads && i < record->n_writes; i++) {
         const struct chxa_write *entry = &record->writes[i];
         if ((entry->condition || entry->truncates) &&
-            (names(write, write->query, head->target_begin, current, &entry->target) ||
-             names(write, write->query + head->source_begin, head->data_begin - head->source_begin,
-                   current, &entry->target)))
+            (names_table(write, write->query, head->target_begin, current, &entry->target) ||
+             names_table(write, write->query + head->source_begin,
+                         head->data_begin - head->source_begin, current, &entry->target)))
             return error_set(
                 &write->op.error, CHXA_E_INVALID_QUERY,
                 "the query names %s.%s, where it would still see the rows that this "
@@ -141,7 +141,7 @@ int write_check_subquery(struct coord_write *write, const char *subquery)
     for (size_t i = 0; i < record->n_writes; i++) {
         const struct chxa_target *table = &record->writes[i].target;
         if (changes_table(&record->writes[i]) &&
-            names(write, subquery, strlen(subquery), write->write.target.database, table))
+            names_table(write, subquery, strlen(subquery), write->write.target.database, table))
             return error_set(&write->op.error, CHXA_E_INVALID_QUERY,
                              "a subquery of the DELETE names %s.%s, and would miss what this "
                              "transaction has changed there: "
@@ -153,6 +153,8 @@ int write_check_subquery(struct coord_write *write, const char *subquery)
 
 /* ---- the table and the transaction ---- */
 
+/* Refuses a DELETE that chxa does not support: with copies or shards, on an unsuitable table, or
+ * while older nodes share the store. */
 static int check_deleting(const struct coord_write *write, struct error *error)
 {
     const struct coord *coord = write->op.coord;
@@ -198,7 +200,9 @@ int write_check_deletes(struct coord_write *write)
 
 /* ---- freeze ---- */
 
-static void frozen(struct coord_write *write, int code, struct error *error)
+/* Stores the frozen condition's size and hash in the write's entry, and checks that against the
+ * transaction again. */
+static void condition_frozen(struct coord_write *write, int code, struct error *error)
 {
     if (write_gave_up(write))
         return;
@@ -214,5 +218,5 @@ static void frozen(struct coord_write *write, int code, struct error *error)
 
 void write_freeze(struct op *op)
 {
-    freeze_start((struct coord_write *)op, frozen);
+    freeze_start((struct coord_write *)op, condition_frozen);
 }
