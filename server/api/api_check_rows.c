@@ -18,6 +18,7 @@ static const char *const answers[REUSED_N_VERDICTS] = {
     [REUSED_UNSTAGED] = "unstaged", [REUSED_UNSEEN] = "unsure",
 };
 
+/* Returns the id of the earlier load that the request names in `repeats`, or NULL. */
 static const char *repeated_xid(const struct api_call *call)
 {
     return json_string_value(json_object_get(call->body, "repeats"));
@@ -31,7 +32,8 @@ static void judged(void *arg, int code, struct error *error, enum reused_id_verd
         api_answer_json(arg, 200, json_pack("{s:s}", "rows", answers[verdict]));
 }
 
-/* A comparison would let another user test guesses about the rows. */
+/* Checks whether the committed load's rows are still there. A repeat by another user gets "unsure",
+ * because a comparison would let that user test guesses about the rows. */
 static void load_read(void *arg, const struct coord_reply *reply)
 {
     struct api_call *call = arg;
@@ -53,6 +55,7 @@ static void load_read(void *arg, const struct coord_reply *reply)
         reused_id_judge(call->api->coord, &question, judged, call);
 }
 
+/* Checks that the repeating transaction is open at this node, and then reads the earlier load. */
 static void repeat_read(void *arg, const struct coord_reply *reply)
 {
     struct api_call *call = arg;
@@ -67,6 +70,7 @@ static void repeat_read(void *arg, const struct coord_reply *reply)
         coord_get(call->api->coord, repeated_xid(call), load_read, call);
 }
 
+/* Reads the transaction in the path, which is the load itself or, with `repeats`, its repeat. */
 void api_check_rows(struct api_call *call)
 {
     if (json_object_get(call->body, "repeats") == NULL)

@@ -9,6 +9,7 @@
 #define LIMIT_DEFAULT 1000U
 #define LIMIT_MAX     10000U
 
+/* Returns which sessions the request selects, by its parameters `login` and `key`. */
 static struct sql_choice choice_of(const struct api_call *call)
 {
     return (struct sql_choice){http_request_param(call->request, "login"),
@@ -40,6 +41,7 @@ void api_free_sessions(struct api_call *call)
         sql_sessions_free(call->api->coord, &choice, freed, call);
 }
 
+/* Takes another node's report of what a session's client has done there. */
 void api_session_news(struct api_call *call)
 {
     const struct sql_news news = {.event = http_request_param(call->request, "event"),

@@ -20,6 +20,8 @@ static void put_files(json_t *json, enum coord_files files)
     json_object_set_new(json, "files", json_string(names[files]));
 }
 
+/* Adds what the last check of the copies has stored: whether the files are there, and whether a
+ * copy is stuck. */
 static void put_findings(const struct api_call *call, const struct chxa_record *stored,
                          json_t *json)
 {
@@ -54,6 +56,7 @@ struct question {
     json_t *holder;
 };
 
+/* Counts one read as ended. After the last, calls back and frees the round. */
 static void one_ended(struct round *round)
 {
     if (--round->n_running)
@@ -62,7 +65,8 @@ static void one_ended(struct round *round)
     free(round);
 }
 
-/* A finished record never changes, so it cannot say this by itself. */
+/* Adds to a committed transaction's JSON that its copy waits for an operator, or has ended without
+ * proof. A finished record never changes, so it cannot say this by itself. */
 static void put_trouble(json_t *holder, const struct chxa_record *copy)
 {
     bool waits = coord_copy_is_stuck(copy) || copy->blocked;
@@ -79,6 +83,8 @@ static void put_trouble(json_t *holder, const struct chxa_record *copy)
                      why));
 }
 
+/* Adds the copy's state to its holder's JSON: its files while the holder is unfinished, and else
+ * its trouble. */
 static void copy_read(void *arg, const struct store_result *result)
 {
     struct question *question = arg;
@@ -94,7 +100,8 @@ static void copy_read(void *arg, const struct store_result *result)
     free(question);
 }
 
-static void ask(struct round *round, json_t *holder)
+/* Starts reading the record of the transaction's copy, if it has one. */
+static void read_copy(struct round *round, json_t *holder)
 {
     const char *xid = member_text(json_object_get(holder, "copy"), "id");
     if (*xid == '\0')
@@ -115,9 +122,9 @@ void checked_add_copies(const struct api_call *call, const json_t *transactions,
         const json_t *lines = json_object_get(json, "branches");
         if (advice_finished(json) && json_array_size(transactions) > 1)
             continue;
-        ask(round, json);
+        read_copy(round, json);
         for (size_t j = 0; j < json_array_size(lines); j++)
-            ask(round, json_array_get(lines, j));
+            read_copy(round, json_array_get(lines, j));
     }
     one_ended(round);
 }
@@ -139,6 +146,8 @@ static void get_ends(struct get *get, const struct coord_reply *reply)
     free(get);
 }
 
+/* Answers with the store's findings. If another node has ended the transaction, the stored record
+ * replaces the one from memory. */
 static void stored_read(void *arg, const struct store_result *result)
 {
     struct get *get = arg;
@@ -157,7 +166,9 @@ static void stored_read(void *arg, const struct store_result *result)
     error_clear(&error);
 }
 
-/* An owner that was frozen or cut off learns only later that another node has stood in. */
+/* True if the store may know more than our memory: the transaction is ours and unfinished, and
+ * there are other nodes. An owner that was frozen or cut off learns only later that another node
+ * has stood in. */
 static bool must_read(const struct api *api, const struct chxa_record *record)
 {
     size_t n_nodes;
@@ -166,7 +177,8 @@ static bool must_read(const struct api *api, const struct chxa_record *record)
            strcmp(record->owner, api->config->node) == 0;
 }
 
-static void got(void *arg, const struct coord_reply *reply)
+/* Answers with the coordinator's record, or first reads the store if that may be newer. */
+static void record_loaded(void *arg, const struct coord_reply *reply)
 {
     struct get *get = arg;
     const struct api *api = get->call->api;
@@ -189,5 +201,5 @@ void checked_get(const struct api_call *call, const char *xid, checked_cb *done,
 {
     struct get *get = mem_alloc(sizeof *get);
     *get = (struct get){.call = call, .done = done, .arg = arg};
-    coord_get(call->api->coord, xid, got, get);
+    coord_get(call->api->coord, xid, record_loaded, get);
 }

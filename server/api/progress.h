@@ -10,7 +10,8 @@
 
 #include "http/http.h"
 
-/* Does nothing unless the request's URL asks for progress, and its client takes such answers. */
+/* Starts sending 100 Continue at intervals, if the URL asks for progress and the client tolerates
+ * that. */
 void progress_start(struct http_request *request);
 
 #endif

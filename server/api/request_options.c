@@ -18,7 +18,9 @@ struct reader {
     struct error *error; /* the first one */
 };
 
-static void take(const struct reader *reader, const struct option_row *row, const char *value)
+/* Sets one option, and keeps the first error. For /writes, the message names the option without its
+ * prefix. */
+static void set_option(const struct reader *reader, const struct option_row *row, const char *value)
 {
     struct error error = {0};
     /* /writes has always taken any other word for yes. */
@@ -41,10 +43,10 @@ static void read_option(const struct reader *reader, enum option_id id, bool tak
     size_t n = 0;
     for (size_t i = 0; is_in_url && i < head->n_params; i++)
         if (strcmp(head->params[i].name, param) == 0 && (n++ == 0 || takes_all))
-            take(reader, row, head->params[i].value);
+            set_option(reader, row, head->params[i].value);
     for (size_t i = 0; i < head->n_headers; i++)
         if (strcasecmp(head->headers[i].name, row->header) == 0 && (n++ == 0 || takes_all))
-            take(reader, row, head->headers[i].value);
+            set_option(reader, row, head->headers[i].value);
 }
 
 int request_options_read(const struct http_request *request, const char *own,
@@ -56,6 +58,8 @@ int request_options_read(const struct http_request *request, const char *own,
     return error->code;
 }
 
+/* Takes an entry of a SETTINGS clause if it is one of our options. Returns true if so, which
+ * removes it from the statement. */
 static bool take_setting(void *arg, const struct insert_setting *setting)
 {
     const struct reader *reader = arg;

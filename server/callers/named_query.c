@@ -16,7 +16,7 @@
 /* The newest comes first. The limit of connections bounds it. */
 static LIST_HEAD(, named_query) running;
 
-static struct named_query *find(const char *id, size_t len)
+static struct named_query *find_running(const char *id, size_t len)
 {
     struct named_query *query;
     LIST_FOREACH (query, &running, link)
@@ -25,12 +25,14 @@ static struct named_query *find(const char *id, size_t len)
     return query;
 }
 
+/* Returns an error that reads like one of ClickHouse's exceptions. */
 static struct error exception_of(int number, const char *name, const char *message)
 {
     return (struct error){.code = CHXA_E_CLICKHOUSE_REJECTED,
                           .message = ch_exception_new(number, name, message).text};
 }
 
+/* Fails the INSERT with QUERY_WAS_CANCELLED. Returns false if it is too late. */
 static bool stop(const struct named_query *query)
 {
     struct error why = exception_of(CH_QUERY_WAS_CANCELLED, "QUERY_WAS_CANCELLED",
@@ -44,7 +46,7 @@ int named_query_start(struct named_query *query, struct error *error)
 {
     if (query->id == NULL || *query->id == '\0')
         return 0;
-    const struct named_query *other = find(query->id, strlen(query->id));
+    const struct named_query *other = find_running(query->id, strlen(query->id));
     bool replaces = query->replaces && !chxa_has_word("0 false", query->replaces, strncasecmp);
     /* The rules of write ids apply. */
     if (other &&
@@ -76,6 +78,7 @@ void named_query_end(struct named_query *query)
 
 /* ---- KILL QUERY WHERE query_id = '…' [SYNC | ASYNC] [FORMAT x] [;] ---- */
 
+/* Consumes the next token if it is this keyword or character, and returns whether it was. */
 static bool take(struct insert_lexer *lexer, const char *text)
 {
     const struct token token = insert_lexer_peek(lexer);
@@ -86,7 +89,8 @@ static bool take(struct insert_lexer *lexer, const char *text)
     return is_there;
 }
 
-static const struct named_query *victim_of(const char *statement, size_t len)
+/* Returns the running INSERT that a KILL QUERY of the form above names, or NULL. */
+static const struct named_query *find_kill_target(const char *statement, size_t len)
 {
     struct insert_lexer lexer = {.text = statement, .len = len};
     if (!(take(&lexer, "KILL") && take(&lexer, "QUERY") && take(&lexer, "WHERE") &&
@@ -101,12 +105,12 @@ static const struct named_query *victim_of(const char *statement, size_t len)
     if (id.kind != TOKEN_STRING || statement[id.begin] != '\'' ||
         insert_lexer_next(&lexer).kind != TOKEN_END)
         return NULL;
-    return find(statement + id.begin + 1, id.end - id.begin - 2);
+    return find_running(statement + id.begin + 1, id.end - id.begin - 2);
 }
 
 bool named_query_kill(const struct access_caller *caller, const char *statement, size_t len)
 {
-    const struct named_query *query = victim_of(statement, len);
+    const struct named_query *query = find_kill_target(statement, len);
     return query && !(query->lends_id && query->has_own_login) &&
            access_is_same(caller, query->caller) && stop(query);
 }

@@ -30,9 +30,10 @@ struct named_query {
     bool has_own_login; /* the statement that runs now has its caller's login */
 };
 
-/* Sets caller->query. CLICKHOUSE_REJECTED, as by ClickHouse: an INSERT with this id is running. */
+/* Registers the INSERT as running, and sets caller->query. Fails with CLICKHOUSE_REJECTED, as
+ * ClickHouse would, if one with this id is running and cannot be replaced. */
 int named_query_start(struct named_query *query, struct error *error);
-/* Fine for a zeroed one. */
+/* Unregisters the INSERT. Does nothing if it was never registered. */
 void named_query_end(struct named_query *query);
 /* True if the statement is the KILL QUERY of an id, and has stopped an INSERT with the same login. */
 bool named_query_kill(const struct access_caller *caller, const char *statement, size_t len);

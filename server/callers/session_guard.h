@@ -18,7 +18,7 @@ struct session_guard {
     struct buf sql;          /* expressions that give empty texts, with a comma after each */
 };
 
-/* param: param_NAME of the write's URL. The name must be a word. */
+/* Adds the check for one param_NAME of the write's URL. NAME must be a word. */
 void session_guard_add(struct session_guard *guard, const struct ch_param *param);
 void session_guard_clear(struct session_guard *guard);
 

@@ -13,6 +13,7 @@
 /* What a text costs beside its letters: a pointer, and malloc's share. */
 #define TEXT_BYTES 24U
 
+/* Estimates the memory that a copy of the session takes. */
 static size_t bytes_of(const struct session *session)
 {
     size_t bytes = TEXT_BYTES * (2 * session->settings.n + session->n_roles + session->n_tables);

@@ -11,7 +11,8 @@ bool session_memory_expects(const struct session_memory *memory)
     return memory->state == MEMORY_CHANGED || memory->state == MEMORY_FILLED;
 }
 
-/* A client that has not heard of the loss only adds to what it believes to be there. */
+/* Notes that a statement may have changed the session. A SET does not end MEMORY_LOST, because a
+ * client that has not heard of the loss only adds to what it believes to be there. */
 void session_memory_passed(struct session_memory *memory, enum session_effect effect)
 {
     if (effect == SESSION_SETS && memory->state != MEMORY_LOST)

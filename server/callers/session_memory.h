@@ -30,9 +30,9 @@ struct session_memory {
 
 /* True if the session must still be there. */
 bool session_memory_expects(const struct session_memory *memory);
-/* A statement has succeeded. */
+/* Notes that a statement with this effect has succeeded in the session. */
 void session_memory_passed(struct session_memory *memory, enum session_effect effect);
-/* ClickHouse does not know the session. */
+/* Notes that ClickHouse does not know the session. */
 void session_memory_gone(struct session_memory *memory);
 /* Takes the digest of a look. Returns false if the write must be refused. */
 bool session_memory_looked(struct session_memory *memory, const char *digest);

@@ -15,6 +15,7 @@ void session_trust_begin(struct session_trust *trust)
     memset(trust->kinds, 0, sizeof trust->kinds);
 }
 
+/* Returns a hash of the INSERT's database, table and format, as they are spelled. */
 static uint64_t kind_of(const struct insert_head *head)
 {
     char hex[HASH_HEX_BYTES + 1];

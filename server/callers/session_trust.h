@@ -10,7 +10,8 @@
  *   SETTLED ──an INSERT relies on a look──> OWED ──the next look differs──> BROKEN
  *      ^───────────it is the same─────────────┘
  *
- * Only a loop runs that risk: the first INSERTs of each kind get a look of their own.
+ * The first two INSERTs for each table and format always query the session. Only later ones reuse
+ * the result.
  */
 #ifndef CHXA_CALLERS_SESSION_TRUST_H
 #define CHXA_CALLERS_SESSION_TRUST_H
@@ -33,13 +34,15 @@ struct session_trust {
     } kinds[SESSION_KINDS_MAX]; /* the transaction's first ones */
 };
 
-/* A transaction has begun. */
+/* Resets the state for a new transaction. */
 void session_trust_begin(struct session_trust *trust);
-/* Counts an INSERT. True if enough of its kind came before: those that spell table and format alike. */
+/* Counts an INSERT. Returns true if enough with the same table and format came before, so that it
+ * may reuse the last look. */
 bool session_trust_repeats(struct session_trust *trust, const struct insert_head *head);
-/* An INSERT has relied on the last look. */
+/* Notes that an INSERT has relied on the last look, so that the next must find the same. */
 void session_trust_rely(struct session_trust *trust);
-/* Takes the answer of a look. That of a session which ClickHouse has lost proves no change. */
+/* Compares a look's answer with the last, and sets TRUST_BROKEN if an INSERT has relied on a
+ * different one. The answer for a session that ClickHouse has lost proves no change. */
 void session_trust_looked(struct session_trust *trust, const struct buf *answer, bool is_lost);
 
 #endif

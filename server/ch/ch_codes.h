@@ -23,7 +23,7 @@ enum ch_code_kind {
     CH_KIND_DROPPED = 1 << 4,    /* a table, or the file with its definition, is gone */
 };
 
-/* False for a number that is not in the list. */
+/* True if the exception is of this kind. False for a number that is not in the list. */
 bool ch_code_is(int ch_code, enum ch_code_kind kind);
 
 #endif

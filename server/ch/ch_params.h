@@ -33,7 +33,7 @@ void ch_params_append(struct ch_params *params, const struct ch_params *more);
 const char *ch_params_find(const struct ch_param *items, size_t n, const char *name);
 /* True if both have the same names and values, in the same order. */
 bool ch_params_equal(const struct ch_params *params, const struct ch_param *items, size_t n);
-/* The others keep their order. */
+/* Removes the i-th item. The others keep their order. */
 void ch_params_remove(struct ch_params *params, size_t i);
 void ch_params_clear(struct ch_params *params);
 

@@ -19,6 +19,7 @@ const char *ch_shape_format(struct ch_shape shape)
     return shape.is_json ? " FORMAT JSONCompact" : " FORMAT TSV";
 }
 
+/* Splits one line of TSV into a new array of unescaped cells. It changes the line. */
 static json_t *read_line(char *line)
 {
     json_t *row = mem_made(json_array());
@@ -33,7 +34,8 @@ static json_t *read_line(char *line)
     return row;
 }
 
-/* TSV escapes a NUL and a carriage return, and ends each row with a newline. */
+/* Parses TSV into a new array of rows. Returns NULL if the body is not complete TSV, which escapes
+ * NUL and carriage return, and ends each row with a newline. */
 static json_t *read_tsv(const char *body, size_t body_bytes)
 {
     if (memchr(body, '\0', body_bytes) || memchr(body, '\r', body_bytes) ||
@@ -48,7 +50,8 @@ static json_t *read_tsv(const char *body, size_t body_bytes)
     return rows;
 }
 
-/* A query that fails late can end its JSON properly, with some rows and an exception. */
+/* Returns the rows of a JSONCompact body, or NULL if it is malformed or has an exception. A query
+ * that fails late can end its JSON properly, with some rows and an exception. */
 static json_t *read_json(const char *body, size_t body_bytes)
 {
     json_t *root = json_loadb(body, body_bytes, JSON_ALLOW_NUL, NULL);
@@ -58,7 +61,8 @@ static json_t *read_json(const char *body, size_t body_bytes)
     return rows;
 }
 
-/* Whether JSON has quotes around a number depends on its width, and on the server. */
+/* Reads an integer from a cell, with or without quotes, and returns false if it is none. Whether
+ * JSON has the quotes depends on the number's width, and on the server. */
 static bool read_number(const json_t *cell, bool is_signed, uint64_t *ret_number)
 {
     const char *text = json_string_value(cell);
@@ -73,6 +77,7 @@ static bool read_number(const json_t *cell, bool is_signed, uint64_t *ret_number
     return errno == 0 && digits && sign + digits == json_string_length(cell);
 }
 
+/* True if the cell has the type that this letter of ch_shape.columns stands for. */
 static bool has_type(const json_t *cell, char letter)
 {
     uint64_t number = 0;
@@ -84,7 +89,8 @@ static bool has_type(const json_t *cell, char letter)
     return read_number(cell, letter == 'i', &number);
 }
 
-/* Returns what is wrong, for the caller to free; or NULL. It quotes no cell: one may have secrets. */
+/* Returns a text (malloc'd) that says how the rows differ from the shape, or NULL. It quotes no
+ * cell, because one may have secrets. */
 static char *find_fault(struct ch_shape shape, const json_t *rows)
 {
     size_t width = strlen(shape.columns);

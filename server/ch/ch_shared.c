@@ -53,6 +53,8 @@ static void give_copy(const struct caller *caller, const struct ch_answer *answe
     error_clear(&error);
 }
 
+/* Gives the answer to all callers of this run, and runs the query again for those who came
+ * later. */
 static void answered(void *arg, const struct ch_answer *answer)
 {
     struct query *query = arg;

@@ -18,6 +18,8 @@ struct syncing {
     void *arg;
 };
 
+/* Reports success if ClickHouse has refused to forget the partition, which proves that it has asked
+ * ZooKeeper. Any other answer is an error. */
 static void answered(void *arg, const struct ch_answer *answer)
 {
     struct syncing *syncing = arg;

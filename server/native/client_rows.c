@@ -25,6 +25,8 @@ static bool is_column(const struct batch_column *column, struct wire_text name,
            memcmp(type.data, column->type, type.len) == 0;
 }
 
+/* Copies one column to `block` in the format Native. Refuses an unexpected column, or one whose
+ * length it cannot measure. */
 static void read_column(struct wire *wire, const struct rows_form *form, size_t place,
                         uint64_t rows, struct buf *block)
 {
@@ -44,6 +46,8 @@ static void read_column(struct wire *wire, const struct rows_form *form, size_t 
     wire_put_bytes(block, wire_bytes(wire, bytes));
 }
 
+/* Copies one uncompressed block to `block` in the format Native. Returns its rows; 0 for the empty
+ * block at the end. */
 static uint64_t read_block(struct wire *wire, const struct rows_form *form, struct buf *block)
 {
     wire_skip_block_fields(wire);
@@ -61,6 +65,7 @@ static uint64_t read_block(struct wire *wire, const struct rows_form *form, stru
     return rows;
 }
 
+/* Decompresses one frame, and appends it to `plain`. */
 static void read_frame(struct wire *wire, struct buf *plain)
 {
     size_t at = wire->at, bytes = wire_skip_frame(wire), len = 0;
@@ -81,7 +86,8 @@ static void read_frame(struct wire *wire, struct buf *plain)
     body_decoder_free(decoder);
 }
 
-/* A frame does not say whether its block ends with it. */
+/* Reads one compressed block, and returns its rows. A frame does not say whether its block ends
+ * with it, so the block is parsed again after each. */
 static uint64_t read_frames(struct wire *wire, const struct rows_form *form, struct buf *block)
 {
     struct buf plain = {0};

@@ -21,7 +21,8 @@ struct rows_form {
  * appends the block to `native` in the format Native. wire->bytes_max also limits that buffer. */
 uint64_t client_rows_read(struct wire *wire, const struct rows_form *form, struct buf *native);
 
-/* The same for all packets of an INSERT. Returns 0 if it cannot read them. */
+/* Reads all packets of an INSERT in that way, and returns their rows. Returns 0 if it cannot read
+ * them. */
 uint64_t client_rows_read_all(struct wire wire, const struct rows_form *form, struct buf *native);
 
 #endif

@@ -47,6 +47,8 @@ bool collect_start(struct native_statement *statement, const struct coord_collec
 
 /* ---- the client's packets ---- */
 
+/* Returns the size limit for a collected INSERT: the lower of batch_body_bytes_max and
+ * body_bytes_max. */
 static size_t bytes_max_of(const struct config *config)
 {
     bool is_tighter =
@@ -54,6 +56,8 @@ static size_t bytes_max_of(const struct config *config)
     return is_tighter ? config->body_bytes_max : config->batch_body_bytes_max;
 }
 
+/* Sends the client an events packet for its block, if ClickHouse would. The client may be waiting
+ * for it. */
 static void answer_block(struct native_statement *statement)
 {
     struct collect *collect = &statement->exchange.collect;
@@ -65,6 +69,8 @@ static void answer_block(struct native_statement *statement)
     connection_send(&statement->connection->client, &packet);
 }
 
+/* Parses one Data packet of the client, and keeps both its rows and its bytes. Returns WIRE_SHORT
+ * if it is incomplete, and WIRE_BAD if the INSERT cannot be collected. */
 static enum wire_status take_packet(struct native_statement *statement)
 {
     struct exchange *exchange = &statement->exchange;
@@ -107,7 +113,9 @@ bool collect_holds_rows(const struct exchange *exchange)
     return exchange->collect.has_prompted && !exchange->has_header;
 }
 
-static void hand_over(struct native_statement *statement)
+/* Sends ClickHouse the packets that we have collected, if its prompt equals the one that the client
+ * got from us. Otherwise the table has changed, and the INSERT fails. */
+static void send_kept_packets(struct native_statement *statement)
 {
     struct exchange *exchange = &statement->exchange;
     const struct buf *theirs = &exchange->collect.theirs;
@@ -132,7 +140,7 @@ bool collect_passes(struct native_statement *statement, enum server_packet_kind 
         return true;
     wire_put_bytes(&collect->theirs, bytes);
     if (collect->has_prompted && kind == SERVER_DATA)
-        hand_over(statement);
+        send_kept_packets(statement);
     return !collect->has_prompted;
 }
 

@@ -28,6 +28,8 @@ static void hash_settings(const struct client_query *query, char ret_hash[HASH_H
     hash_final(hash, ret_hash);
 }
 
+/* Works out how the session differs from the user's usual one, keeps that for later INSERTs, and
+ * goes on. */
 static void usual_known(void *arg, int code, struct error *error)
 {
     struct native_statement *statement = arg;
@@ -46,6 +48,7 @@ static void usual_known(void *arg, int code, struct error *error)
 
 static void looked(struct native_statement *statement);
 
+/* Sends the query for the session's state over the client's connection to ClickHouse. */
 static void look(struct native_statement *statement)
 {
     char *sql = session_answer_sql("", false, statement->lifts);
@@ -53,6 +56,8 @@ static void look(struct native_statement *statement)
     free(sql);
 }
 
+/* Takes the session's state, and loads the user's usual one to compare it with. If the answer is
+ * incomplete, first asks once more with the session's limits lifted. */
 static void looked(struct native_statement *statement)
 {
     static const struct session_name none = {0};

@@ -20,10 +20,11 @@ struct prompts {
     uint64_t since_ms;
 };
 
-/* The result is valid until the next prompts_add. */
+/* Finds the prompt with this key, unless it has expired. The result is valid until the next
+ * prompts_add. */
 bool prompts_find(const struct prompts *prompts, const char *key, uint64_t now_ms,
                   struct prompt *ret_prompt);
-/* Forgets all others if they are old, or leave no room. */
+/* Remembers a prompt. Forgets all others if they are old, or leave no room. */
 void prompts_add(struct prompts *prompts, const char *key, uint64_t now_ms,
                  const struct prompt *prompt);
 

@@ -49,6 +49,7 @@ const struct option_row *option_find(const char *setting)
 
 /* ---- values ---- */
 
+/* Returns the value, with true and false as 1 and 0 if the option is a flag. */
 static const char *normal(const struct option_row *row, const char *value)
 {
     return row->kind == OPTION_FLAG || row->kind == OPTION_YES ? setting_normal(value) : value;
@@ -62,7 +63,8 @@ static bool are_partitions(const char *value)
     return is_good;
 }
 
-/* Sets *ret_number if the kind is one of numbers. */
+/* True if the value is allowed for this kind of option. For a numeric kind, also sets
+ * *ret_number. */
 static bool is_valid(enum option_kind kind, const char *value, uint64_t *ret_number)
 {
     switch (kind) {
@@ -101,13 +103,15 @@ uint64_t txn_options_get(const struct txn_options *options, const struct option_
     return number;
 }
 
+/* True if the option was already given with another value. */
 static bool differs(const struct txn_options *options, const struct option_row *row,
                     uint64_t number)
 {
     return (options->given & bit_of(row)) && txn_options_get(options, row) != number;
 }
 
-static void give(struct txn_options *options, const struct option_row *row, uint64_t number)
+/* Stores the option's value, and marks it as given. */
+static void set_number(struct txn_options *options, const struct option_row *row, uint64_t number)
 {
     memcpy((char *)options + row->offset, &number, sizeof number);
     options->given |= bit_of(row);
@@ -121,7 +125,7 @@ const char *txn_options_set(struct txn_options *options, const struct option_row
         return row->wrong;
     if (differs(options, row, number))
         return row->twice;
-    give(options, row, number);
+    set_number(options, row, number);
     return NULL;
 }
 
@@ -133,7 +137,7 @@ const char *txn_options_add(struct txn_options *options, struct txn_options more
             continue;
         if (row->kind != OPTION_FLAG && differs(options, row, number))
             return row->twice;
-        give(options, row, number);
+        set_number(options, row, number);
     }
     return NULL;
 }
@@ -190,6 +194,7 @@ bool txn_options_ask(struct txn_options options)
 
 /* ---- of a request ---- */
 
+/* Checks and stores an option of a write. Returns what is wrong (static), or NULL. */
 static const char *set_text(struct options *options, const struct option_row *row,
                             const char *value)
 {

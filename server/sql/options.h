@@ -52,7 +52,8 @@ struct txn_options {
     unsigned given; /* a bit for each option_id that a client has named */
 };
 
-/* These two return what is wrong (static), or NULL. */
+/* Parses and sets one option. Like the next function, it returns what is wrong (static), or
+ * NULL. */
 const char *txn_options_set(struct txn_options *options, const struct option_row *row,
                             const char *value);
 /* Joins the options in a statement with those beside it. Either place can turn a flag on. */
@@ -78,7 +79,8 @@ struct options {
     struct txn_options begin;
 };
 
-/* INVALID_REQUEST or INVALID_XID: the value is bad, or the option has another one already. */
+/* Checks and sets one option. INVALID_REQUEST or INVALID_XID: the value is bad, or the option has
+ * another one already. */
 int options_set(struct options *options, const struct option_row *row, const char *value,
                 struct error *error);
 /* INVALID_REQUEST unless all options of an INSERT fit together. */

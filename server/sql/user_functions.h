@@ -10,9 +10,10 @@
 /* This one tells of the request, so it differs even for the node's own account. */
 #define HEADER_FUNCTION "getClientHTTPHeader("
 
-/* A quick test, so that an ordinary table costs no parsing. */
+/* False if the text certainly calls no such function. This quick test saves parsing an ordinary
+ * table. */
 bool user_functions_may_be_in(const char *text);
-/* Also true for a text that may have one, and cannot be read. */
+/* True if the text calls such a function, or may do so and cannot be parsed. */
 bool user_functions_are_in(const char *text);
 
 /* True if the text may call queryID() or initialQueryID(), in any spelling. */

@@ -114,8 +114,9 @@ static bool is_same(const char *left, const char *right)
     return left && right ? strcmp(left, right) == 0 : left == right;
 }
 
-static void add(struct search *search, const char *database, const char *table, const char *pattern,
-                struct way way)
+/* Adds a read to the list, unless an equal one is there. */
+static void add_read(struct search *search, const char *database, const char *table,
+                     const char *pattern, struct way way)
 {
     struct view_reads *reads = &search->reads;
     for (size_t i = 0; i < reads->n; i++) {
@@ -142,7 +143,9 @@ static void add(struct search *search, const char *database, const char *table, 
                                                   .is_named = way.is_named};
 }
 
-/* Without `database` and `databases`, which is a pattern, the INSERT's current one is meant. */
+/* Adds each table whose name matches the pattern: in `database`, or in the databases that match the
+ * pattern `databases`. With neither, each read applies only while its database is the INSERT's
+ * current one. */
 static void add_matching(struct search *search, const char *database, const char *databases,
                          const char *pattern, struct way way)
 {
@@ -153,11 +156,11 @@ static void add_matching(struct search *search, const char *database, const char
          catalog->next(catalog->arg, is_current ? current : database, pattern, &at, &in, &table);) {
         way.current = is_current ? in : current;
         if (databases == NULL || view_read_matches(databases, in))
-            add(search, in, table, NULL, way);
+            add_read(search, in, table, NULL, way);
     }
 }
 
-/* name: "database.table", or a table of the current database. */
+/* Adds the table named "database.table". A bare name means that table in the current database. */
 static void add_path(struct search *search, const char *name, struct way way)
 {
     const char *dot = strchr(name, '.');
@@ -165,7 +168,7 @@ static void add_path(struct search *search, const char *name, struct way way)
     way.is_direct = way.is_named = false;
     if (dot) {
         buf_append(&text, name, (size_t)(dot - name));
-        add(search, buf_str(&text), dot + 1, NULL, way);
+        add_read(search, buf_str(&text), dot + 1, NULL, way);
     } else {
         buf_puts(&text, "^");
         for (; *name; name++)
@@ -202,9 +205,11 @@ static char *peek_pattern(struct insert_lexer lexer)
                                                                              : NULL;
 }
 
-/* remote() takes a bare name for a cluster's. */
-static void go_elsewhere(const struct proxy *proxy, const char *place, bool is_string,
-                         struct way *way)
+/* Notes in `way` which cluster or addresses a call's first argument names. remote() takes an
+ * unquoted name for a cluster's. With addresses it logs in by itself, so the reader needs no grant
+ * on the table. */
+static void set_remote_way(const struct proxy *proxy, const char *place, bool is_string,
+                           struct way *way)
 {
     way->has_addresses = proxy->where != IN_CLUSTER && (is_string || place == NULL);
     way->cluster = place && !(way->has_addresses && proxy->where == AT_TLS_ADDRESSES) ? place : "";
@@ -212,8 +217,9 @@ static void go_elsewhere(const struct proxy *proxy, const char *place, bool is_s
         way->right = VIEW_NO_RIGHT;
 }
 
-/* The lexer stands at the first argument. One that we cannot read may name anything: then it
- * returns false. */
+/* Adds the tables named by the arguments of an engine or function such as Merge or remote(). The
+ * lexer stands at the first argument. If the table's name cannot be read, adds a read of any table,
+ * and returns false. */
 static bool add_proxied(struct search *search, const struct proxy *proxy,
                         struct insert_lexer *lexer, struct way way)
 {
@@ -230,10 +236,10 @@ static bool add_proxied(struct search *search, const struct proxy *proxy,
         table = dot + 1;
     }
     if (proxy->where != HERE)
-        go_elsewhere(proxy, place, is_string, &way);
+        set_remote_way(proxy, place, is_string, &way);
     way.is_direct = way.is_named = false;
-    add(search, database, proxy->has_pattern ? NULL : table, proxy->has_pattern ? table : NULL,
-        way);
+    add_read(search, database, proxy->has_pattern ? NULL : table, proxy->has_pattern ? table : NULL,
+             way);
     if (table && proxy->has_pattern)
         add_matching(search, database, databases, table, way);
     bool is_read = table != NULL;
@@ -244,7 +250,8 @@ static bool add_proxied(struct search *search, const struct proxy *proxy,
     return is_read;
 }
 
-/* The lexer stands at the first argument of dictGet, joinGet or their like. False: that is no name. */
+/* Adds the dictionary or table that a call such as dictGet or joinGet names. The lexer stands at
+ * the first argument. Returns false if that is no name. */
 static bool add_looked_up(struct search *search, struct insert_lexer *lexer, struct way way,
                           enum view_right right)
 {
@@ -258,6 +265,8 @@ static bool add_looked_up(struct search *search, struct insert_lexer *lexer, str
     return is_name;
 }
 
+/* Adds every database.table in the text, and what its calls of dictGet, joinGet, remote() and
+ * similar name. */
 static void add_named(struct search *search, const char *text, struct way way)
 {
     struct insert_lexer lexer = {.text = text, .len = strlen(text)};
@@ -268,7 +277,7 @@ static void add_named(struct search *search, const char *text, struct way way)
             struct token next = insert_lexer_next(&ahead);
             char *database = token_name(&ahead, &token), *table = token_name(&ahead, &next);
             if (database && table)
-                add(search, database, table, NULL, way);
+                add_read(search, database, table, NULL, way);
             free(database);
             free(table);
         } else if (take_char(&ahead, '(')) {
@@ -291,6 +300,8 @@ struct calling {
     struct way way;
 };
 
+/* Adds what a call in a FROM needs: the view with parameters that it names, or the grant on a
+ * source such as URL. */
 static void add_called(void *arg, const char *name, bool has_parameters)
 {
     const struct calling *calling = arg;
@@ -303,9 +314,10 @@ static void add_called(void *arg, const char *name, bool has_parameters)
     way.is_unread = true;
     for (size_t i = 0; calling->way.right && i < sizeof sources / sizeof *sources; i++)
         if (chxa_has_prefix(name, sources[i].prefix))
-            add(calling->search, NULL, sources[i].source, NULL, way);
+            add_read(calling->search, NULL, sources[i].source, NULL, way);
 }
 
+/* Adds all that a SELECT names or calls. */
 static void add_select(struct search *search, const char *select, struct way way)
 {
     add_named(search, select, way);
@@ -321,7 +333,8 @@ static char *source_value(const char *source, const char *key)
     return is_found ? take_name(&lexer) : NULL;
 }
 
-/* A dictionary of another layout answers from memory, also in a direct INSERT. */
+/* Adds the tables behind a DIRECT or CACHE dictionary with a ClickHouse source. One of another
+ * layout answers from memory, even in a direct INSERT. */
 static void look_into_dictionary(struct search *search, const char *create, struct way way)
 {
     static const char opening[] = " SOURCE(CLICKHOUSE(";
@@ -334,14 +347,15 @@ static void look_into_dictionary(struct search *search, const char *create, stru
     way.definer = VIEW_NOBODY;
     way.right = VIEW_NO_RIGHT;
     if (table)
-        add(search, database, table, NULL, way);
+        add_read(search, database, table, NULL, way);
     add_named(search, query ? query : "", way);
     free(database);
     free(table);
     free(query);
 }
 
-/* Whoever reads a materialized view needs SELECT on its source, and not on its table. */
+/* Adds the source of a materialized view that is read, only for its grant. Whoever reads such a
+ * view needs SELECT on its source, and not on its table. */
 static void add_source(struct search *search, const char *select, struct way way)
 {
     struct search own = {.catalog = search->catalog};
@@ -352,7 +366,7 @@ static void add_source(struct search *search, const char *select, struct way way
         const struct view_read *read = &own.reads.items[i];
         if (read->database && read->table && !read->is_unread &&
             *own.catalog->create(own.catalog->arg, read->database, read->table)) {
-            add(search, read->database, read->table, NULL, way);
+            add_read(search, read->database, read->table, NULL, way);
             break;
         }
     }
@@ -385,7 +399,7 @@ static void look_into(struct search *search, size_t at, const char *create)
         sql_table(&name, database ? database : read.database, table);
         search->reads.items[at].behind = way.is_named ? mem_strdup(buf_str(&name)) : NULL;
         buf_clear(&name);
-        add(search, database ? database : read.database, table, NULL, way);
+        add_read(search, database ? database : read.database, table, NULL, way);
     } else if (select && read.is_plain_view) {
         /* A copy of the view would lack its definer, and the secrets that ClickHouse hides. */
         way.is_named = read.is_named && own == NULL && !strstr(select, "[HIDDEN");
@@ -476,7 +490,8 @@ bool view_read_names(const struct view_read *read, const char *database, const c
                        : read->pattern && view_read_matches(read->pattern, table);
 }
 
-/* The pattern is RE2's. glibc reads it alike, but for \d; what it cannot read may match. */
+/* Matches the name against an RE2 pattern with glibc's regexec, after replacing \d. A pattern that
+ * glibc cannot compile counts as a match. */
 bool view_read_matches(const char *pattern, const char *name)
 {
     struct buf posix = {0};

@@ -57,15 +57,17 @@ struct view_catalog {
     void *arg;
 };
 
-/* Follows plain views, and the engines and table functions that stand for other tables. It does not
- * follow the view's source, which stands for the new rows. For a column's rule, that is NULL. */
+/* Lists the tables that a SELECT reads. It follows plain views, and the engines and table functions
+ * that stand for other tables. It does not follow the view's source (from_table), which stands for
+ * the new rows. For a column's expression, the source is NULL. */
 struct view_reads view_reads_find(const char *select, const char *from_database,
                                   const char *from_table, const struct view_catalog *catalog);
 void view_reads_clear(struct view_reads *reads);
 
 /* True if an INSERT with this current database gets the table's rows. NULL stands for any. */
 bool view_read_gets_rows(const struct view_read *read, const char *current);
-/* True if it at least needs the right. */
+/* True if the read happens with this current database, even if it only needs a grant and gets no
+ * rows. */
 bool view_read_applies(const struct view_read *read, const char *current);
 
 /* True if it gets stored rows, and these may be that table's. */

@@ -38,7 +38,7 @@ static bool is_same(struct city_hash a, struct city_hash b)
     return a.low == b.low && a.high == b.high;
 }
 
-static int read_into(struct part_file_hash *hash, int dir, const char *name)
+static int hash_file(struct part_file_hash *hash, int dir, const char *name)
 {
     char data[READ_BYTES];
     ssize_t got;
@@ -52,13 +52,15 @@ static int read_into(struct part_file_hash *hash, int dir, const char *name)
     return number;
 }
 
+/* Adds the name and contents of a file that checksums.txt does not list to the hash for the
+ * seal. */
 static int add_unlisted(struct walk *walk, int dir, const char *name)
 {
     if (!walk->reads_unlisted || strcmp(name, PART_VERSION_FILE) == 0) /* each clone gets its own */
         return 0;
     struct part_file_hash hash = {0};
     part_file_hash_add(&hash, name, strlen(name) + 1);
-    int number = read_into(&hash, dir, name);
+    int number = hash_file(&hash, dir, name);
     struct city_hash found = part_file_hash_end(&hash);
     walk->unlisted.low += found.low;
     walk->unlisted.high += found.high;
@@ -67,7 +69,9 @@ static int add_unlisted(struct walk *walk, int dir, const char *name)
 
 static int walk_folder(struct walk *walk, int dir, const struct part_checksum *voucher);
 
-static int visit(void *arg, int dir, const struct dirent64 *entry)
+/* Checks one file or projection against checksums.txt. A file that is not listed goes into the
+ * seal's hash. */
+static int verify_entry(void *arg, int dir, const struct dirent64 *entry)
 {
     struct folder *folder = arg;
     const struct part_checksum *voucher = part_checksums_voucher(&folder->checksums, entry->d_name);
@@ -86,11 +90,12 @@ static int visit(void *arg, int dir, const struct dirent64 *entry)
     if (!folder->walk->reads_listed)
         return 0;
     struct part_file_hash hash = {0};
-    int number = read_into(&hash, dir, entry->d_name);
+    int number = hash_file(&hash, dir, entry->d_name);
     return number || is_same(part_file_hash_end(&hash), voucher->hash) ? number : -EBADMSG;
 }
 
-/* Closes dir. voucher: a projection's entry in its part's list; or NULL. */
+/* Checks all files of a part or projection, and that no listed one is missing. Closes `dir`.
+ * `voucher` is a projection's entry in its part's list, or NULL. */
 static int walk_folder(struct walk *walk, int dir, const struct part_checksum *voucher)
 {
     struct folder folder = {.walk = walk};
@@ -99,7 +104,7 @@ static int walk_folder(struct walk *walk, int dir, const struct part_checksum *v
     if (number == 0 && voucher && !part_checksums_are_of(&folder.checksums, voucher))
         number = -EBADMSG;
     if (number == 0)
-        number = dirs_each(dir, visit, &folder);
+        number = dirs_each(dir, verify_entry, &folder);
     else
         dirs_close(&dir);
     for (size_t i = 0; number == 0 && i < folder.checksums.n_files; i++)
@@ -108,6 +113,7 @@ static int walk_folder(struct walk *walk, int dir, const struct part_checksum *v
     return number == 0 && folder.n_found != n_listed ? -EBADMSG : number;
 }
 
+/* Checks the part's checksums.txt against the record, and then its files against that. */
 static int walk_part(struct walk *walk, int staged, const struct chxa_part *part)
 {
     char checksum[HASH_HEX_BYTES + 1];
@@ -119,8 +125,9 @@ static int walk_part(struct walk *walk, int staged, const struct chxa_part *part
     return number ? number : -EBADMSG;
 }
 
-/* A seal is the part's checksum, and the hash. One that a power cut has spoiled, or that an earlier
- * part of this number has left, counts as none. */
+/* Checks the part, and compares its unlisted files with its seal. With `makes`, writes a missing
+ * seal. A seal is the part's checksum and the hash of those files. One that a power cut has
+ * spoiled, or that an earlier part of this number has left, counts as missing. */
 static int use_seal(struct walk *walk, int staged, const struct chxa_part *part, bool makes)
 {
     char *name = mem_printf("%" PRIu64 ".seal", part->number);
@@ -144,6 +151,7 @@ static int use_seal(struct walk *walk, int staged, const struct chxa_part *part,
 
 /* ---- parts; these return codes ---- */
 
+/* Checks one staged part as deeply as `walk` says, and turns the result into an error code. */
 static int examine(const char *root, const char *xid, const struct chxa_part *part,
                    struct walk walk, bool seals, struct error *error)
 {

@@ -21,14 +21,16 @@ enum verify_depth { VERIFY_SIZES, VERIFY_CONTENT };
 int staged_seal(const char *root, const char *xid, const struct chxa_part *part,
                 struct error *error);
 
-/* PARTS_LOST: a file is missing or damaged. Other errors as in part_files.h. */
+/* Checks a staged part's files, by their sizes or their contents. PARTS_LOST: one is missing or
+ * damaged. Other errors as in part_files.h. */
 int staged_verify(const char *root, const char *xid, const struct chxa_part *part,
                   enum verify_depth depth, struct error *error);
 /* True if that succeeds for all parts of the record. */
 bool staged_are_whole(const struct chxa_record *record, enum verify_depth depth);
 
-/* For work that is retried: when to verify again, if that began at started_ms and has just ended. The
- * pause is ten times as long as the reading. Times are monotonic. Any thread. */
+/* Returns when retried work should verify again, if the last verification began at started_ms and
+ * has just ended. The pause is ten times as long as the reading. Times are monotonic. Any
+ * thread. */
 uint64_t staged_verify_due_ms(uint64_t started_ms);
 
 #endif

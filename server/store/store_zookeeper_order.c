@@ -52,6 +52,7 @@ static void put_number(struct buf *to, int32_t number)
     buf_append(to, &bytes, sizeof bytes);
 }
 
+/* Appends an answer that has only a header: the xid, a zxid of 0, and the error. */
 static void put_bare_answer(struct buf *to, int32_t xid, int32_t error)
 {
     const int32_t numbers[] = {ANSWER_BYTES_MIN - LENGTH_BYTES, xid, 0, 0, error};
@@ -88,7 +89,7 @@ static struct zk_turn *turn_add(struct zk_order *order, enum turn_kind kind, int
     return turn;
 }
 
-/* Returns the next one. */
+/* Removes and frees an entry of the queue. Returns the next one. */
 static struct zk_turn *turn_remove(struct zk_order *order, struct zk_turn *turn)
 {
     struct zk_turn *next = TAILQ_NEXT(turn, link);
@@ -120,7 +121,8 @@ static bool lacks_leader(int32_t error)
     return error == ZCONNECTIONLOSS || error == ZOPERATIONTIMEOUT;
 }
 
-/* Hands over the answers whose turn it is. Then repeats the reads that have nothing to overtake. */
+/* Gives the library the answers at the front of the queue. Then resends the reads that are due, as
+ * far as no unanswered request comes before them. */
 static void advance(struct zk_order *order)
 {
     struct zk_turn *turn = TAILQ_FIRST(&order->turns);
@@ -142,6 +144,8 @@ static void advance(struct zk_order *order)
 
 /* ---- requests ---- */
 
+/* Passes one of the library's frames to the server, and queues it unless it is the greeting or a
+ * ping. A read is kept, so that it can be sent again. */
 static void take_request(struct zk_order *order, const char *frame, size_t n)
 {
     int32_t xid = number_at(frame, AT_XID);
@@ -163,7 +167,8 @@ void zk_order_requests(struct zk_order *order, const char *bytes, size_t n)
 
 /* ---- answers ---- */
 
-/* The library would take Keeper's refusal for a session. */
+/* Checks the server's first answer, and passes it on. Keeper's refusal for lack of a leader is held
+ * back, because the library would take it for a session. */
 static void take_greeting(struct zk_order *order, const char *frame, size_t n)
 {
     if (n != GREETING_BYTES && n != GREETING_BYTES + 1) {
@@ -176,6 +181,8 @@ static void take_greeting(struct zk_order *order, const char *frame, size_t n)
     }
 }
 
+/* Stores an answer with its request, and marks all earlier requests as overtaken. A second answer
+ * is dropped. So is the early answer to a read, which is then sent again. */
 static void take_reply(struct zk_order *order, const char *frame, size_t n)
 {
     int32_t error = number_at(frame, AT_ERROR);
@@ -198,6 +205,8 @@ static void take_reply(struct zk_order *order, const char *frame, size_t n)
         buf_append(&turn->answer, frame, n);
 }
 
+/* Handles one frame from the server: the greeting, a ping, a watch event, or the answer to a
+ * request. */
 static void take_answer(struct zk_order *order, const char *frame, size_t n)
 {
     if (order->session_ms == 0) {
@@ -223,7 +232,8 @@ void zk_order_answers(struct zk_order *order, const char *bytes, size_t n)
 
 /* ---- time ---- */
 
-static void probe(struct zk_order *order)
+/* Sends a sync of our own for the path "/". */
+static void send_probe(struct zk_order *order)
 {
     order->probe_xid = order->probe_xid % PROBE_XID_MAX + 1;
     turn_add(order, TURN_PROBE, order->probe_xid);
@@ -255,5 +265,5 @@ void zk_order_tick(struct zk_order *order, uint64_t tick_ms)
     if (order->unheard_ms >= order->session_ms * 4 / 5) /* before the others find our lock gone */
         order->health = ZK_LEADERLESS;
     else if (probes)
-        probe(order);
+        send_probe(order);
 }

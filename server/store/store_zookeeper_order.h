@@ -48,10 +48,11 @@ struct zk_order {
 void zk_order_init(struct zk_order *order);
 void zk_order_clear(struct zk_order *order);
 
-/* Bytes as they arrive, in pieces of any size. */
+/* These two take the bytes from the library and from the server, in pieces of any size. */
 void zk_order_requests(struct zk_order *order, const char *bytes, size_t n);
 void zk_order_answers(struct zk_order *order, const char *bytes, size_t n);
-/* Call it every tick_ms. A skipped request takes up to four ticks. */
+/* Finds skipped requests and a lost leader, and sends probes. Call it every tick_ms. A skipped
+ * request takes up to four ticks. */
 void zk_order_tick(struct zk_order *order, uint64_t tick_ms);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See store_zookeeper_servers.h. The addresses take turns in the order of their texts, because DNS
+ * See store_zookeeper_servers.h. The addresses are tried in the order of their texts, because DNS
  * may shuffle them in every answer.
  */
 #include "store/store_zookeeper_servers.h"
@@ -61,6 +61,7 @@ static void lookup_free(struct lookup *lookup)
     free(lookup);
 }
 
+/* Resolves "host:port" into numeric addresses with that port. Blocks. */
 static void ask_dns(struct lookup *lookup)
 {
     const char *port = strrchr(lookup->host, ':');
@@ -80,6 +81,7 @@ static void ask_dns(struct lookup *lookup)
     freeaddrinfo(found);
 }
 
+/* Resolves one name, and posts the result to the loop, unless the servers were freed meanwhile. */
 static void *lookup_thread(void *arg)
 {
     struct lookup *lookup = arg;
@@ -93,6 +95,8 @@ static void *lookup_thread(void *arg)
     return NULL;
 }
 
+/* Replaces the name's addresses if DNS has answered, and calls `resolved` after the last lookup.
+ * Runs on the loop. */
 static void lookup_ended(struct store_mail *mail)
 {
     struct lookup *lookup = (struct lookup *)mail;
@@ -131,9 +135,11 @@ void zk_servers_resolve(struct zk_servers *servers)
     }
 }
 
-/* ---- turns ---- */
+/* ---- choosing an address ---- */
 
-/* The first choice is random, which spreads the nodes over the servers. */
+/* Makes the next address in sorted order the current one, and returns it. With may_stay, the
+ * current one stays if it is still known. The first choice is random, which spreads the nodes over
+ * the servers. */
 static const char *choose(struct zk_servers *servers, bool may_stay)
 {
     struct addresses all = {0};

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The addresses of the store's servers, and whose turn it is. The library gets one address at a time:
- * it would look names up on the loop, and it skips servers.
+ * The addresses of the store's servers, and which one to try next. The library gets one address at
+ * a time: it would look names up on the loop, and it skips servers.
  *
  * A name keeps its addresses while DNS is slow or down. It loses them if DNS says that it has none,
  * because they may then go to a stranger.
@@ -21,9 +21,11 @@ struct zk_servers *zk_servers_new(struct store *store, const char *hosts,
 void zk_servers_free(struct zk_servers *servers);
 /* Starts a lookup for each name that has none running. */
 void zk_servers_resolve(struct zk_servers *servers);
-/* "address:port", valid until the next call; NULL: no name has an address. */
+/* Returns the "address:port" to connect to, valid until the next call. NULL: no name has an
+ * address. */
 const char *zk_servers_current(struct zk_servers *servers);
-/* The current one has failed. All others come before its next turn. */
+/* Moves on to the next address, because the current one has failed. All others are tried before it
+ * comes again. */
 void zk_servers_advance(struct zk_servers *servers);
 
 #endif

@@ -38,6 +38,7 @@ void zk_sync_start(struct zk_store *zk)
         sync_send(zk, sync->must_raise);
 }
 
+/* Empties a queue of waiting calls, passing each to `send`. */
 static void release(struct zk_calls *calls, void (*send)(struct zk_call *call))
 {
     struct zk_call *call = NULL;
@@ -47,7 +48,9 @@ static void release(struct zk_calls *calls, void (*send)(struct zk_call *call))
     }
 }
 
-static void raised(struct zk_store *zk, const struct zk_call *call)
+/* Stores the barrier's new version, and reports if Keeper has memory again. If a necessary raise
+ * has failed, fails the waiting changes as unsent. */
+static void barrier_raised(struct zk_store *zk, const struct zk_call *call)
 {
     struct zk_sync *sync = &zk->sync;
     if (call->rc != ZOK) {
@@ -62,12 +65,14 @@ static void raised(struct zk_store *zk, const struct zk_call *call)
     uv_timer_stop(&sync->full_timer);
 }
 
+/* Sends or fails the reads that waited for this sync, then the waiting changes, and starts the next
+ * sync if one is needed. */
 static void sync_done(struct zk_call *call)
 {
     struct zk_store *zk = call->zk;
     struct zk_sync *sync = &zk->sync;
     if (sync->running == ZK_SYNC_RAISE)
-        raised(zk, call);
+        barrier_raised(zk, call);
     sync->running = ZK_SYNC_NONE;
     if (call->rc != ZOK)
         release(&sync->served, zk_call_unsent);
@@ -77,6 +82,7 @@ static void sync_done(struct zk_call *call)
     zk_sync_start(zk);
 }
 
+/* Sends a sync, or a raise of the barrier, on behalf of all reads that are waiting now. */
 static void sync_send(struct zk_store *zk, bool raises)
 {
     struct zk_sync *sync = &zk->sync;
@@ -96,6 +102,7 @@ static void sync_send(struct zk_store *zk, bool raises)
 
 /* ---- Keeper's memory ---- */
 
+/* Tries a raise, to find out whether Keeper accepts changes again. */
 static void full_retry(uv_timer_t *timer)
 {
     struct zk_store *zk = timer->data;

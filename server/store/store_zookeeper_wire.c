@@ -45,7 +45,8 @@ static void polled(uv_poll_t *poll, int status, int events);
 
 /* ---- the link ---- */
 
-/* NULL: the process is out of descriptors. */
+/* Takes over the library's socket `fd`, and puts one end of a socket pair in its place. Returns
+ * NULL if the process is out of descriptors. */
 static struct zk_link *link_open(struct zk_wire *wire, int fd)
 {
     int pair[2];
@@ -87,7 +88,8 @@ static void link_close(struct zk_wire *wire)
     zk_order_clear(&link->order);
 }
 
-/* This and the following functions return false if the connection is over. */
+/* Sends as much of the buffer as the socket takes. This and the following functions return false if
+ * the connection is over. */
 static bool send_some(int fd, struct buf *bytes)
 {
     if (bytes->len == 0)
@@ -98,6 +100,7 @@ static bool send_some(int fd, struct buf *bytes)
     return n > 0 || errno == EAGAIN;
 }
 
+/* Reads one chunk from the server into the ordering queue. */
 static bool receive_answers(struct zk_link *link)
 {
     char bytes[CHUNK_BYTES];
@@ -107,6 +110,8 @@ static bool receive_answers(struct zk_link *link)
     return n > 0 || (n < 0 && errno == EAGAIN);
 }
 
+/* Moves the library's requests through the ordering queue to the server, and polls for writing if
+ * some are left. */
 static bool forward_requests(struct zk_link *link)
 {
     char bytes[CHUNK_BYTES];
@@ -124,7 +129,7 @@ static bool forward_requests(struct zk_link *link)
 
 /* ---- the library ---- */
 
-/* It reads one frame at a time. */
+/* Lets the library process all answers in its socket. It reads only one frame for each call. */
 static bool let_read(const struct zk_wire *wire)
 {
     int rc = ZOK;
@@ -133,6 +138,7 @@ static bool let_read(const struct zk_wire *wire)
     return rc == ZNOTHING;
 }
 
+/* Feeds the library all answers that are ready. */
 static bool deliver_answers(struct zk_wire *wire)
 {
     struct zk_link *link = wire->link;
@@ -144,7 +150,8 @@ static bool deliver_answers(struct zk_wire *wire)
     return true;
 }
 
-/* zookeeper_interest also sends the pings, and hangs up on a silent server. */
+/* Lets the library write all its requests, and forwards them. zookeeper_interest also sends the
+ * pings, and hangs up on a silent server. */
 static bool let_write(const struct zk_wire *wire)
 {
     for (;;) {
@@ -163,6 +170,7 @@ static bool let_write(const struct zk_wire *wire)
 
 /* ---- connecting ---- */
 
+/* Closes the connection, and schedules one to the next server unless the session is over. */
 static void hang_up(struct zk_wire *wire)
 {
     link_close(wire);
@@ -181,7 +189,8 @@ static uint64_t tick_ms(const struct zk_wire *wire)
     return ms < TICK_MS_MAX ? ms : TICK_MS_MAX;
 }
 
-/* After a stall of the loop, the answers must count before the time does. */
+/* Advances the time-outs, and moves data both ways. It reads first, so that answers which came
+ * during a stall of the loop do not count as late. */
 static void tick(uv_timer_t *timer)
 {
     struct zk_wire *wire = timer->data;
@@ -193,7 +202,8 @@ static void tick(uv_timer_t *timer)
         hang_up(wire);
 }
 
-/* The library ignores a new list that differs only in its ports, so the length must change. */
+/* Gives the library one server's address. It ignores a new list that differs only in its ports, so
+ * it first gets one of another length. */
 static void set_server(zhandle_t *zh, const char *address)
 {
     char *twice = mem_printf("%s,%s", address, address);
@@ -202,6 +212,7 @@ static void set_server(zhandle_t *zh, const char *address)
     free(twice);
 }
 
+/* Lets the library connect to the current server, and puts our link between them. */
 static void connect_now(uv_timer_t *timer)
 {
     struct zk_wire *wire = timer->data;
@@ -283,6 +294,8 @@ void zk_wire_close(struct zk_wire *wire, void (*closed)(void *arg), void *arg)
 
 /* ---- the server's socket ---- */
 
+/* Moves data both ways when the server's socket is ready. While closing, only waits for the server
+ * to hang up. */
 static void polled(uv_poll_t *poll, int status, int events)
 {
     struct zk_wire *wire = poll->data;

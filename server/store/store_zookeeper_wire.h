@@ -24,7 +24,7 @@ struct zk_wire;
 /* Takes ownership of a new handle, and keeps it connected until its session is over. It uses
  * `servers` until zk_wire_close; NULL: only the handle's own. */
 struct zk_wire *zk_wire_open(uv_loop_t *loop, zhandle_t *zh, struct zk_servers *servers);
-/* Call it after each request to the library. */
+/* Sends what the library has queued. Call it after each request to the library. */
 void zk_wire_send(struct zk_wire *wire);
 /* True if a server has lacked a leader, and none has given us a connection since. */
 bool zk_wire_lacks_leader(const struct zk_wire *wire);

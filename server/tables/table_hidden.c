@@ -19,6 +19,7 @@ struct question {
     void *arg;
 };
 
+/* Replaces the "not found" message by the one about the grant, if EXISTS TABLE was denied. */
 static void answered(void *arg, const struct ch_answer *answer)
 {
     struct question *question = arg;

@@ -49,6 +49,7 @@ struct log_numbers {
     uint64_t first, last;
 };
 
+/* Widens the range of the log's file numbers to include this directory entry. */
 static int note_number(void *arg, int dir, const struct dirent64 *entry)
 {
     struct log_numbers *numbers = arg;
@@ -61,8 +62,10 @@ static int note_number(void *arg, int dir, const struct dirent64 *entry)
     return 0;
 }
 
-/* kept: the ids in the window, the oldest first. A last line without its end is being written. */
-static void replay(const struct ids_question *question, char *text, json_t *kept)
+/* Applies the lines of one log file to `kept`, which has the ids in the window, the oldest first.
+ * Only ids with a wanted ending keep their part's name. A last line without its end is still being
+ * written, and is skipped. */
+static void replay_log(const struct ids_question *question, char *text, json_t *kept)
 {
     for (char *end; (end = strchr(text, '\n')) != NULL; text = end + 1) {
         *end = '\0';
@@ -82,7 +85,8 @@ static void replay(const struct ids_question *question, char *text, json_t *kept
     }
 }
 
-/* ClickHouse may remove the oldest file meanwhile. */
+/* Replays the log files in one of the table's folders, in order. A missing file is no error,
+ * because ClickHouse may remove the oldest meanwhile. Returns 0 or a negative errno. */
 static int read_log(const struct ids_question *question, const char *path, json_t *kept)
 {
     struct log_numbers numbers = {UINT64_MAX, 0};
@@ -97,7 +101,7 @@ static int read_log(const struct ids_question *question, const char *path, json_
         result = dirs_read_file(dir, name, 0, &content);
         result = result == -ENOENT ? 0 : result;
         char *text = buf_take(&content);
-        replay(question, text, kept);
+        replay_log(question, text, kept);
         free(text);
         free(name);
     }
@@ -105,6 +109,7 @@ static int read_log(const struct ids_question *question, const char *path, json_
     return result;
 }
 
+/* Collects the wanted ids from a plain table's deduplication log, on a worker thread. */
 static void read_logs(uv_work_t *work)
 {
     struct lookup *lookup = work->data;
@@ -129,12 +134,14 @@ static void logs_read(uv_work_t *work, int status)
 
 /* ---- a replicated table ---- */
 
+/* Ends the lookup, and reports whether the replica has work left. */
 static void queue_read(void *arg, const struct ch_answer *answer)
 {
     lookup_end(arg, answer->code, answer->error,
                answer->code == 0 && ch_number(answer->rows, 0, 0) != 0);
 }
 
+/* Keeps the ids that ZooKeeper has. If there are any, asks whether this replica lags. */
 static void parts_read(void *arg, const struct ch_answer *answer)
 {
     struct lookup *lookup = arg;
@@ -215,6 +222,8 @@ static void count_candidates(struct lookup *lookup)
     free(folder);
 }
 
+/* Starts reading ZooKeeper: first only the candidates if that is possible, and else the whole
+ * folder. */
 static void replica_loaded(void *arg, int code, struct error *error, struct replica *replica)
 {
     struct lookup *lookup = arg;

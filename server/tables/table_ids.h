@@ -26,7 +26,8 @@ struct ids_question {
  * is_behind: with ids, this replica has work left, so it may lack those parts.
  * Errors: as in ch_ask.h; IO_FAILED. */
 typedef void table_ids_cb(void *arg, int code, struct error *error, json_t *ids, bool is_behind);
-/* The endings and candidates must not change until done. */
+/* Finds the table's block ids that have one of the endings. The endings and candidates must not
+ * change until done. */
 void table_ids_find(struct ch_client *client, const struct ch_caps *caps,
                     const struct ids_question *question, table_ids_cb *done, void *arg);
 

@@ -13,8 +13,9 @@
 
 #define FILE_BYTES_MAX (1u << 20)
 
-/* Ends the listing at a rename, and at a file that cannot be read or understood. */
-static int visit(void *arg, int dir, const struct dirent64 *entry)
+/* Returns 1, which ends the listing, for a mutation file that renames a column, or that cannot be
+ * read or understood. */
+static int file_may_rename(void *arg, int dir, const struct dirent64 *entry)
 {
     (void)arg;
     if (!chxa_has_prefix(entry->d_name, "mutation_"))
@@ -32,7 +33,7 @@ bool table_may_have_renames(const struct ch_table *table)
     bool may = table->replicated || table->tiered;
     for (size_t i = 0; !may && i < table->n_disks; i++) {
         int dir = dirs_open(table->disks[i].table_path);
-        may = dir < 0 || dirs_each(dir, visit, NULL) != 0;
+        may = dir < 0 || dirs_each(dir, file_may_rename, NULL) != 0;
     }
     return may;
 }

@@ -39,6 +39,8 @@ static bool is_element(const char *key, const char *column)
     return found;
 }
 
+/* True if a Summing or Aggregating merge gives this column the same value in any order of the rows:
+ * it is in a key, is summed, or has a commutative aggregate. */
 static bool is_orderless(const json_t *schema, const char *column, const char *type)
 {
     const char *sorting = member_text(schema, "sorting_key");

@@ -7,8 +7,9 @@
 
 #include <stdbool.h>
 
-/* schema: that of a table in the MergeTree family. A doubt means "yes". Rounding does not count,
- * because it depends on the merges anyway. */
+/* True if merging the same parts in another order may give other rows, or if we cannot tell. The
+ * schema is that of a table in the MergeTree family. Rounding does not count, because it depends on
+ * the merges anyway. */
 bool table_order_matters(const char *schema);
 
 #endif

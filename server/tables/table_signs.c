@@ -36,7 +36,7 @@ static void note_seen(struct table_signs *signs, unsigned sign, uint64_t moment)
     signs->seen[sign].answered_ms = clock_monotonic_ms();
 }
 
-/* Each sign expects a list of rows. */
+/* Stores for each sign the list of rows that its query must return, and marks all as seen. */
 void table_signs_set(struct table_signs *signs, const struct table_signs_told *told,
                      uint64_t moment)
 {
@@ -135,6 +135,7 @@ json_t *table_signs_parse(const json_t *rows)
     return parsed;
 }
 
+/* True if the answer's row is for this sign of this table. */
 static bool is_about(const json_t *row, unsigned sign, const struct ch_table *table)
 {
     return json_integer_value(json_array_get(row, SIGN)) == sign &&

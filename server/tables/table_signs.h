@@ -56,7 +56,8 @@ void table_signs_clear(struct table_signs *signs);
 
 /* Returns the signs that were not seen since their moment, each as the bit 1 << sign. */
 unsigned table_signs_unseen(const struct table_signs *signs, const struct table_freshness *fresh);
-/* The same, or all that are needed if one of them was seen too long ago. */
+/* Returns the signs to ask for: the unseen ones, or all that are needed if one was seen too long
+ * ago. */
 unsigned table_signs_due(const struct table_signs *signs, const struct table_freshness *fresh);
 
 /* Asks for these signs of `names`, which is [[database, table], …]. Errors as in ch_ask.h. */

@@ -48,7 +48,8 @@ void proxy_answer_rows(struct proxy *proxy, bool replay, uint64_t rows, uint64_t
     proxy_answer_written(proxy, replay, "X-ClickHouse-Summary", summary);
 }
 
-/* A client that names no transaction knows only ClickHouse's statuses, and drops its rows at a 4xx. */
+/* Returns the HTTP status for an error. An implicit INSERT gets one that invites a retry if that
+ * can help, because its client knows only ClickHouse's statuses, and drops its rows at a 4xx. */
 static int status_of(const struct proxy *proxy, int code, int ch_code)
 {
     if (proxy->in.is_implicit && code == CHXA_E_CLICKHOUSE_REJECTED &&

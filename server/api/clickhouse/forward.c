@@ -24,6 +24,7 @@ static bool is_ours_to_answer(const struct proxy *proxy, long ch_code)
     return ch_code == CH_READONLY;
 }
 
+/* Resumes reading ClickHouse's response, because the client has caught up. */
 static void answer_drained(struct http_request *request, void *arg)
 {
     struct proxy *proxy = arg;
@@ -42,6 +43,8 @@ static bool is_chosen_by_link(const struct http_head *head)
     return false;
 }
 
+/* Passes ClickHouse's status and headers to the client, unless it is an exception that we answer
+ * ourselves. */
 static void answer_head(void *arg, int status, const struct ch_param *from, size_t n_from,
                         int64_t body_bytes)
 {
@@ -71,12 +74,15 @@ static void answer_head(void *arg, int status, const struct ch_param *from, size
     http_reply_start(proxy->request, status, headers, n, body_bytes, answer_drained, proxy);
 }
 
+/* Passes a piece of the response to the client, or discards it if we answer ourselves. False asks
+ * for a pause. */
 static bool answer_data(void *arg, const void *data, size_t len)
 {
     struct proxy *proxy = arg;
     return proxy->is_stopped || http_reply_data(proxy->request, data, len);
 }
 
+/* Resumes reading the client's body, because ClickHouse has caught up. */
 static void body_drained(void *arg)
 {
     struct proxy *proxy = arg;
@@ -84,6 +90,8 @@ static void body_drained(void *arg)
         http_request_resume(proxy->request);
 }
 
+/* Ends the response, and frees the request. If nothing of ClickHouse's was passed on, sends our own
+ * error. */
 static void answer_end(void *arg, const struct ch_answer *end)
 {
     struct proxy *proxy = arg;
@@ -127,7 +135,8 @@ static void client_gone(struct http_request *request, void *arg)
         ch_request_cancel(proxy->forwarded); /* ClickHouse sees it and may stop the query */
 }
 
-/* Returns the target without our own parameters. */
+/* Returns the path and query string for ClickHouse (malloc'd): without the chxa_ parameters, and
+ * with readonly=2 if reads_only is set. */
 static char *make_target(const struct http_head *head, bool reads_only)
 {
     const char *target = head->target;
@@ -173,8 +182,9 @@ static const char *refusal(const struct proxy *proxy)
 
 #define FORWARDED_FOR "X-Forwarded-For"
 
-/* ClickHouse reads only one X-Forwarded-For header, and treats its last address as the client's. */
-static char *make_route(const struct http_request *request)
+/* Joins the request's X-Forwarded-For headers, and appends the client's address (malloc'd).
+ * ClickHouse reads only one X-Forwarded-For header, and treats its last address as the client's. */
+static char *make_forwarded_for(const struct http_request *request)
 {
     const struct http_head *head = http_request_head(request);
     struct buf route = {0};
@@ -185,6 +195,8 @@ static char *make_route(const struct http_request *request)
     return buf_take(&route);
 }
 
+/* Returns whether the statement leaves its session as it is, is a SET, or may change it in another
+ * way. */
 static enum session_effect effect_of(const struct proxy *proxy, const char *text, size_t len)
 {
     if (proxy_has_form(proxy->request))
@@ -194,7 +206,8 @@ static enum session_effect effect_of(const struct proxy *proxy, const char *text
     return txn_statement_sort(text, len, true) == VERB_SET ? SESSION_SETS : SESSION_MAY_CHANGE;
 }
 
-/* Notices a BEGIN in a GET, a PUT or a form. */
+/* Notes if the statement is a BEGIN in a GET, a PUT or a form, which we cannot take. Our advice
+ * then replaces ClickHouse's error. */
 static void note_begin(struct proxy *proxy, const char *text, size_t len)
 {
     static const char field[] = "name=\"query\"\r\n\r\n";
@@ -218,6 +231,8 @@ void proxy_note_statement(struct proxy *proxy, const char *text, size_t len)
     session_turn_affects(&proxy->turn, effect_of(proxy, text, len));
 }
 
+/* Sends the request to ClickHouse, without our own headers and parameters, and starts streaming its
+ * body. Refuses it if the setting `proxy` forbids it. */
 static void forward_now(void *arg)
 {
     struct proxy *proxy = arg;
@@ -237,7 +252,7 @@ static void forward_now(void *arg)
         return;
     }
     session_turn_affects(&proxy->turn, proxy->turn.effect);
-    char *route = make_route(request);
+    char *route = make_forwarded_for(request);
     headers[n++] = (struct ch_param){FORWARDED_FOR, route};
     for (size_t i = 0; i < head->n_headers && n < HEADERS_MAX; i++)
         if (strncasecmp(head->headers[i].name, "X-Chxa-", 7) != 0 &&
@@ -273,7 +288,8 @@ static void forward_now(void *arg)
         proxy_read_body(proxy);
 }
 
-/* After a failure, the statement may run too: the commit's own look will then find its change. */
+/* Forwards the request as soon as its session is free. It does so even if the session's check has
+ * failed, because the commit's own check will then find what the statement has changed. */
 static void session_confirmed(void *arg, int code, struct error *error)
 {
     struct proxy *proxy = arg;

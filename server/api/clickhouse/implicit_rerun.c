@@ -20,7 +20,8 @@ void implicit_rerun_clear(struct implicit_rerun *rerun)
     chxa_record_clear(&rerun->earlier);
 }
 
-/* The begin of a branch cannot ask for it, because a node of 0.3.0 would refuse the field. */
+/* Returns the meta for a branch of an implicit transaction, or NULL. It goes by the root's id,
+ * because a node of 0.3.0 would refuse a new field in the branch's begin. */
 const char *implicit_rerun_branch_meta(const char *root)
 {
     bool is_implicit = chxa_has_prefix(root, IMPLICIT_PREFIX) ||
@@ -34,13 +35,14 @@ static struct coord *coord_of(const struct implicit_rerun *rerun)
     return rerun->in->call->api->coord;
 }
 
-/* Clears the error. */
-static void end(struct implicit_rerun *rerun, struct error *error)
+/* Passes the result to the callback, and clears the error. */
+static void call_back(struct implicit_rerun *rerun, struct error *error)
 {
     rerun->done(rerun->arg, &(struct coord_reply){.code = error->code, .error = error});
     error_clear(error);
 }
 
+/* Fails with BUSY, so that the client tries again. `cause` may be NULL. */
 static void end_busy(struct implicit_rerun *rerun, const struct error *cause)
 {
     struct error error = {0};
@@ -48,19 +50,21 @@ static void end_busy(struct implicit_rerun *rerun, const struct error *cause)
               "chxad cannot tell yet whether this INSERT repeats one with its query id: try "
               "again. %s",
               cause ? error_message(cause) : "Another one is running");
-    end(rerun, &error);
+    call_back(rerun, &error);
 }
 
-static void end_judged(struct implicit_rerun *rerun, int code, const struct error *cause)
+/* Fails with the check's own error or, without one, with the refusal of a reused id. */
+static void end_refused(struct implicit_rerun *rerun, int code, const struct error *cause)
 {
     struct error error = {0};
     if (code)
         error_set(&error, code, "%s", error_message(cause));
     else
         reused_id_refuse(rerun->earlier.xid, &error);
-    end(rerun, &error);
+    call_back(rerun, &error);
 }
 
+/* True if the record is still the earlier run, and not a later transaction with the same id. */
 static bool is_earlier(const struct implicit_rerun *rerun, const struct chxa_record *record)
 {
     return strcmp(record->xid, rerun->earlier.xid) == 0 &&
@@ -69,7 +73,7 @@ static bool is_earlier(const struct implicit_rerun *rerun, const struct chxa_rec
 
 /* ---- the pointer ---- */
 
-/* False if the record is no pointer. */
+/* Copies the id of the run that a pointer names. Returns false if the record is no pointer. */
 static bool read_pointer(const struct chxa_record *record, char ret_xid[CHXA_XID_BYTES_MAX + 1])
 {
     json_t *meta = record->meta && !record->has_writes ? json_loads(record->meta, 0, NULL) : NULL;
@@ -81,6 +85,7 @@ static bool read_pointer(const struct chxa_record *record, char ret_xid[CHXA_XID
     return is_pointer;
 }
 
+/* Reports success if the pointer is committed, and else asks the client to try again. */
 static void pointer_committed(void *arg, const struct coord_reply *reply)
 {
     struct implicit_rerun *rerun = arg;
@@ -89,7 +94,7 @@ static void pointer_committed(void *arg, const struct coord_reply *reply)
         return;
     }
     rerun->is_new = false;
-    end(rerun, &(struct error){0});
+    call_back(rerun, &(struct error){0});
 }
 
 static void commit_pointer(struct implicit_rerun *rerun)
@@ -99,6 +104,8 @@ static void commit_pointer(struct implicit_rerun *rerun)
                  call->api->config->wait_ms_default, pointer_committed, rerun);
 }
 
+/* Commits the pointer if it names our run. Otherwise another INSERT came first, and the client must
+ * retry. */
 static void pointer_begun(void *arg, const struct coord_reply *reply)
 {
     struct implicit_rerun *rerun = arg;
@@ -109,6 +116,7 @@ static void pointer_begun(void *arg, const struct coord_reply *reply)
         end_busy(rerun, reply->code ? reply->error : NULL);
 }
 
+/* Begins the pointer to the new run, under the id that the query id names. */
 static void named_forgotten(void *arg, const struct coord_reply *reply)
 {
     struct implicit_rerun *rerun = arg;
@@ -120,6 +128,8 @@ static void named_forgotten(void *arg, const struct coord_reply *reply)
     free(meta);
 }
 
+/* Forgets the transaction that the query id names, if it is still the earlier run or points to it.
+ * Then begins the new pointer. */
 static void named_read(void *arg, const struct coord_reply *reply)
 {
     struct implicit_rerun *rerun = arg;
@@ -135,6 +145,8 @@ static void named_read(void *arg, const struct coord_reply *reply)
 
 /* ---- after the write ---- */
 
+/* Acts on the verdict for the staged rows: a new run gets its pointer, a retry is answered as a
+ * replay, and anything else is refused. */
 static void judged_again(void *arg, int code, struct error *error, enum reused_id_verdict verdict)
 {
     struct implicit_rerun *rerun = arg;
@@ -143,9 +155,10 @@ static void judged_again(void *arg, int code, struct error *error, enum reused_i
     else if (code == 0 && verdict == REUSED_RETRY)
         rerun->done(rerun->arg, &(struct coord_reply){.record = &rerun->earlier, .replay = true});
     else
-        end_judged(rerun, code, error);
+        end_refused(rerun, code, error);
 }
 
+/* Compares the staged rows with the earlier run's, unless that has been replaced meanwhile. */
 static void earlier_read_again(void *arg, const struct coord_reply *reply)
 {
     struct implicit_rerun *rerun = arg;
@@ -186,13 +199,14 @@ bool implicit_rerun_staged(struct implicit_rerun *rerun, const struct chxa_recor
     }
     error_set(&error, CHXA_E_WRITE_ID_REUSED, IMPLICIT_ID_REUSED, rerun->in->params.write_id,
               rerun->earlier.xid);
-    end(rerun, &error);
+    call_back(rerun, &error);
     return true;
 }
 
 /* ---- before the write ---- */
 
-/* Two nodes that get the same INSERT come to the same name. */
+/* Chooses the new run's id, and starts hashing its body. The id derives from the earlier run, so
+ * two nodes that get the same INSERT choose the same. */
 static void name_new_run(struct implicit_rerun *rerun)
 {
     char digest[HASH_HEX_BYTES + 1];
@@ -206,18 +220,22 @@ static void name_new_run(struct implicit_rerun *rerun)
     rerun->is_new = true;
 }
 
+/* Acts on the verdict before the write: refuses the INSERT, treats it as a retry, or starts a new
+ * run. */
 static void judged(void *arg, int code, struct error *error, enum reused_id_verdict verdict)
 {
     struct implicit_rerun *rerun = arg;
     if (code || verdict == REUSED_SPLIT) {
-        end_judged(rerun, code, error);
+        end_refused(rerun, code, error);
         return;
     }
     if (verdict != REUSED_RETRY)
         name_new_run(rerun);
-    end(rerun, &(struct error){0});
+    call_back(rerun, &(struct error){0});
 }
 
+/* Keeps the earlier run's hashes, and asks whether its rows are still there. If it stored none and
+ * the INSERT reads no table, this is simply a retry. */
 static void earlier_read(void *arg, const struct coord_reply *reply)
 {
     struct implicit_rerun *rerun = arg;
@@ -228,7 +246,7 @@ static void earlier_read(void *arg, const struct coord_reply *reply)
     const struct chxa_write *insert = insert_in(rerun, reply->record);
     bool has_rows = reply->record->total_parts || chxa_record_is_root(reply->record);
     if (insert == NULL || (!has_rows && !rerun->in->taken.head.reads)) {
-        end(rerun, &(struct error){0});
+        call_back(rerun, &(struct error){0});
         return;
     }
     chxa_record_clear(&rerun->earlier);

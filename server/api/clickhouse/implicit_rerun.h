@@ -45,14 +45,15 @@ void implicit_rerun_clear(struct implicit_rerun *rerun);
 /* The meta for the begin of a branch of this root, or NULL. */
 const char *implicit_rerun_branch_meta(const char *root);
 
-/* Takes the record that a begin has found. True if done will be called; without an error,
- * rerun->xid is then the transaction to write in. The reply has no record. */
+/* Decides which run an INSERT belongs to, given the record that its begin has found. Returns true
+ * if `done` will be called. Without an error, rerun->xid is then the transaction to write in. The
+ * reply has no record. */
 bool implicit_rerun_find(struct implicit_rerun *rerun, const struct chxa_record *found,
                          coord_cb *done, void *arg);
 
-/* Takes the record of the staged INSERT. True if it is a new run; done then tells what to do:
- * an error: roll it back. `replay` and the earlier record: the same, for it is a retry after all.
- * Otherwise: commit it. */
+/* Compares a staged new run with the earlier one. Returns false, without a callback, if it is no
+ * new run. After an error, the caller rolls it back. So it does if the reply has `replay` and the
+ * earlier record, because it is a retry after all. Otherwise the caller commits it. */
 bool implicit_rerun_staged(struct implicit_rerun *rerun, const struct chxa_record *staged,
                            coord_cb *done, void *arg);
 

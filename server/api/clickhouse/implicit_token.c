@@ -20,6 +20,7 @@
 /* Beside the tables that have got rows, of which a Null table is none. */
 #define OWN_VIEWS "views"
 
+/* Writes and returns the id of the empty transaction whose meta holds the record's note. */
 static const char *note_xid(const struct chxa_record *record, char xid[CHXA_XID_BYTES_MAX + 1])
 {
     snprintf(xid, CHXA_XID_BYTES_MAX + 1, "%.200s:%lld", record->xid,
@@ -35,6 +36,8 @@ struct noting {
     void *arg;
 };
 
+/* Calls back and frees the state. A failure is only logged, because the rows are committed
+ * already. */
 static void noting_end(struct noting *noting, int code, const struct error *error)
 {
     if (code)
@@ -49,6 +52,7 @@ static void note_committed(void *arg, const struct coord_reply *reply)
     noting_end(arg, reply->code, reply->error);
 }
 
+/* Commits the empty transaction that holds the note. */
 static void note_begun(void *arg, const struct coord_reply *reply)
 {
     struct noting *noting = arg;
@@ -60,6 +64,7 @@ static void note_begun(void *arg, const struct coord_reply *reply)
                      call->api->config->wait_ms_default, note_committed, noting);
 }
 
+/* Begins an empty transaction with the note as its meta, unless there is nothing to note. */
 static void note_made(void *arg, int code, struct error *error, json_t *note)
 {
     struct noting *noting = arg;
@@ -119,6 +124,8 @@ static void search_end(struct search *search, int code, const struct error *caus
 
 static coord_cb earlier_read;
 
+/* Starts the search over with the token's second id, which includes the table's path in ZooKeeper.
+ * The first id may belong to another shard's table of the same name. */
 static void take_second_name(struct search *search)
 {
     memcpy(search->token->xid, search->shard_xid, sizeof search->token->xid);
@@ -129,12 +136,14 @@ static void take_second_name(struct search *search)
     coord_get(search->call->api->coord, search->token->xid, earlier_read, search);
 }
 
+/* Ends the search with the reply's code. A transaction that does not exist is no error. */
 static void forgotten(void *arg, const struct coord_reply *reply)
 {
     search_end(arg, reply->code == CHXA_E_TXN_NOT_FOUND ? 0 : reply->code, reply->error);
 }
 
-/* Another repeat may have taken the old transaction's place meanwhile. */
+/* Forgets the token's old transaction, so that this INSERT can take its id. Does not if another
+ * repeat has taken its place meanwhile. */
 static void read_again(void *arg, const struct coord_reply *reply)
 {
     struct search *search = arg;
@@ -144,7 +153,9 @@ static void read_again(void *arg, const struct coord_reply *reply)
         forgotten(search, reply);
 }
 
-static void obey(struct search *search, enum dedup_verdict verdict)
+/* Frees the token's id if ClickHouse would store the INSERT, and leaves it taken if ClickHouse
+ * would drop it. Fails if that cannot be known. */
+static void act_on_verdict(struct search *search, enum dedup_verdict verdict)
 {
     const struct chxa_record *record = &search->record;
     struct error error = {0};
@@ -176,15 +187,17 @@ static void obey(struct search *search, enum dedup_verdict verdict)
     error_clear(&error);
 }
 
+/* Acts on this node's verdict, unless only some of the earlier rows are left on the shards. */
 static void shards_judged(void *arg, int code, struct error *cause, enum reused_id_verdict verdict)
 {
     struct search *search = arg;
     if (code)
         search_end(search, code, cause);
     else
-        obey(search, verdict == REUSED_SPLIT ? DEDUP_UNKNOWN : search->verdict);
+        act_on_verdict(search, verdict == REUSED_SPLIT ? DEDUP_UNKNOWN : search->verdict);
 }
 
+/* Asks whether the earlier INSERT's rows are still on all its shards. */
 static void root_read(void *arg, const struct coord_reply *reply)
 {
     struct search *search = arg;
@@ -195,7 +208,9 @@ static void root_read(void *arg, const struct coord_reply *reply)
         reused_id_judge(search->call->api->coord, &question, shards_judged, search);
 }
 
-/* Each shard has its own window, so a drop on only some of them makes only those forget the token. */
+/* Takes the verdict for this node's tables, and checks the shards too if the earlier INSERT had
+ * any. Each shard has its own window, so a drop on only some of them makes only those forget the
+ * token. */
 static void judged(void *arg, int code, struct error *cause, enum dedup_verdict verdict,
                    bool is_unpartitioned, bool has_window)
 {
@@ -212,9 +227,11 @@ static void judged(void *arg, int code, struct error *cause, enum dedup_verdict 
              (verdict == DEDUP_DROPS || verdict == DEDUP_STORES))
         coord_get(search->call->api->coord, search->token->xid, root_read, search);
     else
-        obey(search, verdict);
+        act_on_verdict(search, verdict);
 }
 
+/* Handles an INSERT with the same token and query id as the earlier one. Frees the token's id if
+ * the rows were dropped, and refuses if only some were. */
 static void retry_judged(void *arg, int code, struct error *cause, enum reused_id_verdict verdict)
 {
     struct search *search = arg;
@@ -228,6 +245,8 @@ static void retry_judged(void *arg, int code, struct error *cause, enum reused_i
     error_clear(&error);
 }
 
+/* Starts judging the earlier INSERT: by its rows if the query id is the same, and else by the
+ * tables' windows. */
 static void writes_read(void *arg, const struct coord_reply *reply)
 {
     struct search *search = arg;
@@ -242,6 +261,7 @@ static void writes_read(void *arg, const struct coord_reply *reply)
         dedup_judge(search->call->api->coord, &question, judged, search);
 }
 
+/* True if there is a note, and none of its tables has our target's path in ZooKeeper. */
 static bool is_of_another_shard(const struct search *search)
 {
     const char *table;
@@ -252,6 +272,8 @@ static bool is_of_another_shard(const struct search *search)
     return search->note != NULL;
 }
 
+/* Keeps the earlier INSERT's note, if any. Then reads its writes, or tries the second id if it went
+ * to another shard. */
 static void note_read(void *arg, const struct coord_reply *reply)
 {
     struct search *search = arg;
@@ -267,6 +289,8 @@ static void note_read(void *arg, const struct coord_reply *reply)
         coord_get(search->call->api->coord, search->token->xid, writes_read, search);
 }
 
+/* Keeps the token's earlier transaction, and reads its note. Ends the search if none is
+ * committed. */
 static void earlier_read(void *arg, const struct coord_reply *reply)
 {
     struct search *search = arg;
@@ -282,6 +306,8 @@ static void earlier_read(void *arg, const struct coord_reply *reply)
     coord_get(search->call->api->coord, note_xid(record, xid), note_read, search);
 }
 
+/* Returns the target's database: from the statement, else from the request, else the server's
+ * default. */
 static const char *database_of(const struct search *search)
 {
     const struct write_params *params = search->params;
@@ -291,6 +317,8 @@ static const char *database_of(const struct search *search)
                             : coord_caps(search->call->api->coord)->default_database;
 }
 
+/* Derives a transaction id from the token and its table. `place` is the node's name, the table's
+ * path in ZooKeeper, or "" for all nodes. */
 static void name_token(const struct search *search, const char *place,
                        char ret_xid[CHXA_XID_BYTES_MAX + 1])
 {
@@ -304,6 +332,7 @@ static void name_token(const struct search *search, const char *place,
     snprintf(ret_xid, CHXA_XID_BYTES_MAX + 1, IMPLICIT_TOKEN_PREFIX "%s", digest);
 }
 
+/* Goes on with the token's first id only if no transaction has the second. */
 static void second_name_read(void *arg, const struct coord_reply *reply)
 {
     struct search *search = arg;
@@ -313,6 +342,8 @@ static void second_name_read(void *arg, const struct coord_reply *reply)
         take_second_name(search);
 }
 
+/* Derives the token's ids from the target, and looks for an earlier transaction. Ends the search
+ * without an id if the table does not deduplicate, and has no views. */
 static void target_read(void *arg, int code, struct error *error, const struct table_window *window)
 {
     struct search *search = arg;
@@ -345,7 +376,8 @@ static void read_target(struct search *search)
                       search->params->head.table, NULL, 0, target_read, search);
 }
 
-/* A query id that is known decides alone. */
+/* Goes on with the token only if the query id is new. One that names a transaction decides
+ * alone. */
 static void query_id_read(void *arg, const struct coord_reply *reply)
 {
     if (reply->code == CHXA_E_TXN_NOT_FOUND)
@@ -360,6 +392,8 @@ static const char *setting_of(const void *arg, const char *name)
     return write_params_setting(search->params, search->call, name);
 }
 
+/* Ends the search if the INSERT's settings turn deduplication off. Otherwise looks up its query id,
+ * if it has one, and then its target. */
 static void scope_found(void *arg, int code, struct error *error, enum dedup_scope scope,
                         bool is_async)
 {

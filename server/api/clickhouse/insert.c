@@ -54,6 +54,8 @@ static void answer_reply_error(struct proxy *proxy, const struct coord_reply *re
 
 static void begin_implicit(struct proxy *proxy);
 
+/* Goes on after an implicit transaction was removed: answers with the failure that caused it, or
+ * begins again. */
 static void forgotten(void *arg, const struct coord_reply *reply)
 {
     struct proxy *proxy = arg;
@@ -64,6 +66,7 @@ static void forgotten(void *arg, const struct coord_reply *reply)
         begin_implicit(proxy);
 }
 
+/* Forgets the rolled-back transaction, so that its id is free again. */
 static void rolled_back(void *arg, const struct coord_reply *reply)
 {
     struct proxy *proxy = arg;
@@ -73,6 +76,7 @@ static void rolled_back(void *arg, const struct coord_reply *reply)
         coord_forget(proxy->api->coord, proxy->call->caller, proxy->xid, forgotten, proxy);
 }
 
+/* True if another request at this node is using the same implicit transaction. */
 static bool has_other_try(const struct proxy *proxy)
 {
     const struct proxy *other;
@@ -85,7 +89,7 @@ static bool has_other_try(const struct proxy *proxy)
 /* True if a failed implicit transaction must be kept. Either another try of the INSERT may still
  * succeed with it, or somebody else wrote under this query id, and only they may roll back. A later
  * try has no use for it: at another node, it would have to wait for the time-out. */
-static bool leaves_it(const struct proxy *proxy, int code)
+static bool must_keep_transaction(const struct proxy *proxy, int code)
 {
     if (code == CHXA_E_WRITE_ID_REUSED || code == CHXA_E_NOT_OWNER)
         return true;
@@ -99,10 +103,11 @@ static void remove_implicit(struct proxy *proxy)
                  proxy->api->config->wait_ms_default, rolled_back, proxy);
 }
 
-/* Handles a failure before the commit decision. */
+/* Answers an implicit INSERT that has failed before the commit decision. Removes its transaction
+ * first, unless that must be kept. */
 static void implicit_failed(struct proxy *proxy, const struct coord_reply *reply)
 {
-    if (leaves_it(proxy, reply->code)) {
+    if (must_keep_transaction(proxy, reply->code)) {
         answer_reply_error(proxy, reply);
         return;
     }
@@ -116,6 +121,8 @@ static void token_noted(void *arg)
     proxy_answer_rows(proxy, false, proxy->totals.rows, proxy->totals.bytes);
 }
 
+/* Answers a committed INSERT with its rows and bytes, or with an error if the outcome is not clean.
+ * A new deduplication token gets its note first. */
 static void answer_committed(struct proxy *proxy, const struct coord_reply *reply)
 {
     struct error error = {0};
@@ -136,6 +143,7 @@ static void answer_committed(struct proxy *proxy, const struct coord_reply *repl
         proxy_answer_rows(proxy, reply->replay, proxy->totals.rows, proxy->totals.bytes);
 }
 
+/* Answers the INSERT according to its commit: failed, still running, or done. */
 static void committed(void *arg, const struct coord_reply *reply)
 {
     struct proxy *proxy = arg;
@@ -158,6 +166,7 @@ static const char *setting_of(const void *arg, const char *name)
     return write_params_setting(&proxy->in.taken, proxy->call, name);
 }
 
+/* Commits the implicit transaction, unless op/dedup/ finds that it repeats an earlier batch. */
 static void commit_implicit(struct proxy *proxy, const struct chxa_record *record)
 {
     const struct write_params *params = &proxy->in.taken;
@@ -169,6 +178,7 @@ static void commit_implicit(struct proxy *proxy, const struct chxa_record *recor
     retried_batch_commit(proxy->api->coord, &insert, sent, record, committed, proxy);
 }
 
+/* Answers a retry with the earlier run's result, once its own staged rows are discarded. */
 static void retry_forgotten(void *arg, const struct coord_reply *reply)
 {
     struct proxy *proxy = arg;
@@ -191,6 +201,8 @@ static void rerun_read(void *arg, const struct coord_reply *reply)
         commit_implicit(arg, reply->record);
 }
 
+/* Acts on the comparison with an earlier run of this query id: discards the staged rows after an
+ * error or for a retry, and else commits them. */
 static void rerun_judged(void *arg, const struct coord_reply *reply)
 {
     struct proxy *proxy = arg;
@@ -207,6 +219,8 @@ static void rerun_judged(void *arg, const struct coord_reply *reply)
     }
 }
 
+/* Commits the staged INSERT, after comparing it with an earlier run of its query id if there is
+ * one. */
 static void implicit_written(struct proxy *proxy, const struct chxa_record *record)
 {
     if (!implicit_rerun_staged(&proxy->rerun, record, rerun_judged, proxy))
@@ -238,6 +252,8 @@ void proxy_written(void *arg, const struct coord_reply *reply)
         proxy_answer_rows(proxy, reply->replay, reply->write->rows, reply->write->bytes);
 }
 
+/* Starts the write or, if the INSERT belongs to another run of its query id, begins that run's
+ * transaction. */
 static void run_found(void *arg, const struct coord_reply *reply)
 {
     struct proxy *proxy = arg;
@@ -258,8 +274,9 @@ static bool is_named(const struct proxy *proxy)
     return *proxy->write_id && *proxy->token.xid == '\0';
 }
 
-/* The xid derives from the query id. If that transaction already committed, we compare its INSERT
- * with this one and replay the answer. If it rolled back (on timeout, say), we start over. */
+/* Starts the write once its implicit transaction has begun. The xid derives from the query id. If
+ * that transaction already committed, we compare its INSERT with this one and replay the answer. If
+ * it rolled back (on timeout, say), we start over. */
 static void begun(void *arg, const struct coord_reply *reply)
 {
     struct proxy *proxy = arg;
@@ -284,6 +301,7 @@ static void begun(void *arg, const struct coord_reply *reply)
     }
 }
 
+/* Begins the INSERT's own transaction, and lists the request among the node's running tries. */
 static void begin_implicit(struct proxy *proxy)
 {
     if (!proxy->is_trying)
@@ -297,6 +315,7 @@ static void begin_implicit(struct proxy *proxy)
     coord_begin(proxy->api->coord, proxy->xid, &params, begun, proxy);
 }
 
+/* Begins the implicit transaction, under the id of its deduplication token if that has one. */
 static void token_found(void *arg, int code, struct error *error)
 {
     struct proxy *proxy = arg;
@@ -314,6 +333,8 @@ static void token_found(void *arg, int code, struct error *error)
     begin_implicit(proxy);
 }
 
+/* Chooses the implicit transaction's id, from the deduplication token, the query id or a new one,
+ * and begins it. */
 static void name_implicit(struct proxy *proxy)
 {
     char *made = *proxy->write_id ? NULL : coord_op_id(proxy->api->coord);
@@ -337,7 +358,9 @@ static void name_implicit(struct proxy *proxy)
         begin_implicit(proxy);
 }
 
-/* After its body, a write may be past stopping. Its transaction is not, if that is ours to end. */
+/* Fails the INSERT for a KILL QUERY or a query that replaces it. Returns false if it is too late.
+ * After its body, a write may be past stopping, but we can still roll back an implicit or a
+ * session's transaction. */
 static bool stop_insert(void *arg, const struct error *why)
 {
     struct proxy *proxy = arg;
@@ -348,6 +371,8 @@ static bool stop_insert(void *arg, const struct error *why)
     return true;
 }
 
+/* Registers the INSERT under its query id, so that KILL QUERY finds it and a duplicate id is
+ * noticed. */
 static int name_query(struct proxy *proxy, struct error *error)
 {
     proxy->query = (struct named_query){
@@ -390,6 +415,8 @@ static int check_insert(struct proxy *proxy, const char *statement, struct error
     return code;
 }
 
+/* Starts the INSERT once its session's state is known. An implicit one into a temporary table goes
+ * to ClickHouse instead. */
 static void session_known(void *arg, int code, struct error *error)
 {
     struct proxy *proxy = arg;

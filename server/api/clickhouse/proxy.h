@@ -81,9 +81,10 @@ void proxy_begin_waiting(struct proxy *proxy);
 /* Frees the buffers used for sniffing. */
 void proxy_forget_beginning(struct proxy *proxy);
 void proxy_free(struct proxy *proxy);
-/* ClickHouse also reads parameters, including the statement, from multipart/form-data. */
+/* True if the body is a multipart form. ClickHouse also reads parameters, including the statement,
+ * from multipart/form-data. */
 bool proxy_has_form(const struct http_request *request);
-/* True for HEAD too. */
+/* True for a GET or a HEAD. */
 bool proxy_is_get(const struct http_request *request);
 /* True if the request may begin or end a transaction. */
 bool proxy_may_control(const struct http_request *request);
@@ -94,15 +95,17 @@ bool proxy_is_staged(const struct proxy *proxy);
 
 /* ---- answer.c ---- */
 
-/* Frees the proxy. */
+/* Sends a plain-text response, and frees the proxy. */
 void proxy_answer(struct proxy *proxy, int status, const struct http_field *headers,
                   size_t n_headers, const char *text);
 /* An empty 200, with one header that tells what was written. */
 void proxy_answer_written(struct proxy *proxy, bool replay, const char *name, const char *value);
+/* Sends an empty 200 with the counts in X-ClickHouse-Summary. */
 void proxy_answer_rows(struct proxy *proxy, bool replay, uint64_t rows, uint64_t bytes);
-/* "Code: N. DB::Exception: …". In a bound session, its transaction is rolled back first. */
+/* Sends the error as "Code: N. DB::Exception: …". In a bound session, its transaction is rolled
+ * back first. */
 void proxy_answer_error(struct api_call *call, const struct error *error);
-/* The same; it counts the error in the metrics, and clears it. */
+/* Like proxy_answer_error, but also counts the error in the metrics, and clears it. */
 void proxy_answer_failure(struct proxy *proxy, struct error *error);
 
 /* ---- forward.c ---- */
@@ -116,7 +119,8 @@ void proxy_forward(struct proxy *proxy);
 
 /* ---- insert.c ---- */
 
-/* The callback of the INSERT's write. */
+/* Answers the client when the INSERT's write has ended, or goes on to commit its implicit
+ * transaction. */
 void proxy_written(void *arg, const struct coord_reply *reply);
 /* Stages proxy->insert, and answers. */
 void proxy_start_insert(struct proxy *proxy);
@@ -127,7 +131,7 @@ void proxy_start_insert(struct proxy *proxy);
 void proxy_ask_ruling(struct api_call *call);
 /* Frees the proxy of a request that was relayed to another node. */
 void proxy_served_elsewhere(struct api_call *call);
-/* Follows a ruling. */
+/* Does what op/session/ has decided for the statement: forwards it, stages it, or answers it. */
 void proxy_ruled(void *arg, const struct sql_reply *reply);
 /* Takes BEGIN, COMMIT and the like. ClickHouse never sees them, so this checks the login and renews
  * the session. */

@@ -37,7 +37,9 @@ void proxy_served_elsewhere(struct api_call *call)
     proxy_free(call->proxy);
 }
 
-/* Any node and any operator may end or audit a prepared transaction. True if it sees to that. */
+/* Retries a refused statement about a prepared transaction, by relaying it to the owner or by
+ * checking whether the caller is an operator. Returns true if it has taken over the request. Any
+ * node and any operator may end or audit a prepared transaction. */
 static bool ends_another_way(struct proxy *proxy, const struct sql_reply *reply)
 {
     enum txn_verb verb = proxy->statement.verb;
@@ -74,6 +76,7 @@ void proxy_ruled(void *arg, const struct sql_reply *reply)
     }
 }
 
+/* Runs the statement, now that its ClickHouse session is renewed. */
 static void session_touched(void *arg)
 {
     struct proxy *proxy = arg;
@@ -81,6 +84,8 @@ static void session_touched(void *arg)
     proxy_ask_ruling(proxy->call);
 }
 
+/* Keeps the error of the session's check, if any, and renews the session before the statement
+ * runs. */
 static void session_confirmed(void *arg, int code, struct error *error)
 {
     struct proxy *proxy = arg;
@@ -91,7 +96,10 @@ static void session_confirmed(void *arg, int code, struct error *error)
         session_touched(proxy);
 }
 
-static void controller_known(void *arg, int code, struct error *refusal)
+/* Goes on with a BEGIN, COMMIT or similar once its login is checked. A COMMIT or PREPARE first
+ * checks that its session has not changed. A BEGIN whose login cannot be checked now still goes to
+ * op/session/, with that error. */
+static void login_checked(void *arg, int code, struct error *refusal)
 {
     struct proxy *proxy = arg;
     enum txn_verb verb = proxy->statement.verb;
@@ -112,8 +120,8 @@ static void controller_known(void *arg, int code, struct error *refusal)
 void proxy_control(struct proxy *proxy)
 {
     proxy_begin_waiting(proxy);
-    if (proxy->sql.is_bound || access_enter(proxy->call->caller, controller_known, proxy))
-        controller_known(proxy, 0, NULL);
+    if (proxy->sql.is_bound || access_enter(proxy->call->caller, login_checked, proxy))
+        login_checked(proxy, 0, NULL);
 }
 
 void proxy_interrupt(void *arg, const struct error *why)
@@ -141,6 +149,7 @@ void proxy_refuse_begin(struct proxy *proxy)
         proxy_control(proxy);
 }
 
+/* Refuses a statement whose session is bound at another node, once that node has been told. */
 static void stray_told(void *arg, const struct error *refusal)
 {
     struct proxy *proxy = arg;

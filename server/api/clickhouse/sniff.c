@@ -120,6 +120,7 @@ bool proxy_try_unbound(struct proxy *proxy, bool whole)
     return false;
 }
 
+/* Dispatches the statement by its verb. Returns false if it needs more text. */
 static bool try_statement(struct proxy *proxy, bool whole)
 {
     enum txn_verb verb = proxy_read_verb(proxy, buf_str(&proxy->text), proxy->text.len, whole);
@@ -218,7 +219,9 @@ static void sniff(struct proxy *proxy, bool whole)
         proxy_decide(proxy, true);
 }
 
-/* The first piece of a plain body mostly decides, so a proxied request needs no budget for it. */
+/* Dispatches a request by the first piece of its uncompressed body, if it has nothing to do with a
+ * transaction. Returns true if it has. So most proxied requests need no memory budget for
+ * decoding. */
 static bool passes_at_once(struct proxy *proxy, const char *data, size_t len)
 {
     if (proxy_is_staged(proxy) || proxy->cause.code || !proxy->in.clear || proxy->text.len ||
@@ -228,6 +231,7 @@ static bool passes_at_once(struct proxy *proxy, const char *data, size_t len)
     return proxy_try_unbound(proxy, false);
 }
 
+/* Keeps another piece of the body, and tries again to classify the statement. */
 static void sniff_more(struct proxy *proxy, const char *data, size_t len)
 {
     struct error error = {0};
@@ -244,6 +248,7 @@ static void sniff_more(struct proxy *proxy, const char *data, size_t len)
 
 /* ---- the body ---- */
 
+/* Passes a piece of the body to whoever reads it now: the classifier, the write, or ClickHouse. */
 static void body_data(struct http_request *request, void *arg, const char *data, size_t len)
 {
     struct proxy *proxy = arg;
@@ -265,6 +270,7 @@ static void body_data(struct http_request *request, void *arg, const char *data,
     }
 }
 
+/* Reports the end of the body to whoever reads it now. */
 static void body_end(struct http_request *request, void *arg)
 {
     struct proxy *proxy = arg;
@@ -284,6 +290,8 @@ static void body_end(struct http_request *request, void *arg)
     }
 }
 
+/* Reports a failed body to whoever reads it now. While the request waits, the error is kept for
+ * later. */
 static void body_abort(struct http_request *request, void *arg, int code)
 {
     struct proxy *proxy = arg;

@@ -77,7 +77,8 @@ bool condition_find_subquery(const char *text, size_t *ret_begin, size_t *ret_en
     return true;
 }
 
-/* A set that is cut off has bytes_max rows, so its answer is too long to be used. */
+/* Appends a query that returns the subquery's distinct rows as one array. If groupUniqArray cuts
+ * that off, it has bytes_max rows, so the answer is too long to be used. */
 void condition_put_keep(struct buf *sql, const char *subquery, size_t bytes_max)
 {
     buf_printf(sql,

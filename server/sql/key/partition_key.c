@@ -33,7 +33,9 @@ static char *arguments_of(const char *expression, const char *function)
     return arguments;
 }
 
-static void ask_times(struct partition_key *key, json_t *columns, struct buf *sql)
+/* Adds each stored DateTime column without a time zone to the DESCRIBE and to key->times, so that
+ * the answer shows its zone. */
+static void put_time_columns(struct partition_key *key, json_t *columns, struct buf *sql)
 {
     const char *name = NULL;
     const json_t *column = NULL; /* type, stored, rule */
@@ -61,7 +63,7 @@ void partition_key_begin(struct partition_key *key, const char *database, const 
     buf_puts(sql, "DESCRIBE (SELECT ");
     for (size_t i = 0; i < key->n; i++)
         buf_printf(sql, "%s AS chxa_key_%zu, ", key->expressions[i], i);
-    ask_times(key, json_object_get(root, "columns"), sql);
+    put_time_columns(key, json_object_get(root, "columns"), sql);
     sql_put(sql, "toDateTime(0, timezone()) FROM %t)", database, table);
     free(list);
     json_decref(root);
@@ -99,7 +101,7 @@ static bool is_call(const char *expression, const char *function)
     return found;
 }
 
-/* False if the number is no YYYYMMDD. */
+/* Parses a number of the form YYYYMMDD. Returns false if it is no valid date. */
 static bool read_date(long long number, struct tm *ret_date)
 {
     if (number < 19000101 || number > 99991231)
@@ -111,6 +113,8 @@ static bool read_date(long long number, struct tm *ret_date)
     return ret_date->tm_mon == month;
 }
 
+/* True if an expression of type Date may give this YYYYMMDD. toMonday, for example, gives only
+ * Mondays. */
 static bool may_be_date(const char *expression, long long number)
 {
     struct tm date;
@@ -148,6 +152,7 @@ static long long modulus_of(const char *expression)
     return found && *end == '\0' && modulus > 0 ? modulus : 0;
 }
 
+/* False if the expression calls a known calendar function that never returns this number. */
 static bool may_return(const char *expression, long long number)
 {
     static const struct {
@@ -176,6 +181,7 @@ static bool may_return(const char *expression, long long number)
 
 /* ---- what a type can hold ---- */
 
+/* Returns the type inside any LowCardinality and Nullable. Their closing brackets remain. */
 static const char *unwrapped(const char *type)
 {
     while (chxa_has_prefix(type, "LowCardinality(") || chxa_has_prefix(type, "Nullable("))
@@ -183,6 +189,7 @@ static const char *unwrapped(const char *type)
     return type;
 }
 
+/* True if the unwrapped type's name is one of these words. */
 static bool is_one_of(const char *type, const char *names)
 {
     char *name = mem_strndup(unwrapped(type), strcspn(unwrapped(type), "()"));
@@ -205,6 +212,7 @@ static bool is_in_enum(const char *type, long long number)
     return false;
 }
 
+/* False if the number is outside the type's range. */
 static bool may_hold(const char *type, long long number)
 {
     const char *name = unwrapped(type);
@@ -224,8 +232,9 @@ static bool may_hold(const char *type, long long number)
 
 /* ---- ids ---- */
 
-/* In a partition key, % may have another type than in a SELECT, and overflow it. */
-static bool may_have(const char *expression, const char *type, long long number)
+/* True if one expression of the key may put this number into an id. For % the type's range does not
+ * count: in a partition key, % may have another type than in a SELECT, and overflow it. */
+static bool may_give_number(const char *expression, const char *type, long long number)
 {
     long long modulus = modulus_of(expression);
     if (strcmp(type, "Date") == 0)
@@ -235,6 +244,8 @@ static bool may_have(const char *expression, const char *type, long long number)
     return may_hold(type, number) && may_return(expression, number);
 }
 
+/* True if the id is one possible number for each expression of the key, with dashes between
+ * them. */
 static bool may_be_numbers(const struct partition_key *key, const char *id)
 {
     for (size_t i = 0; i < key->n; i++) {
@@ -242,14 +253,15 @@ static bool may_be_numbers(const struct partition_key *key, const char *id)
         const char *end = digits + strspn(digits, DIGITS);
         if (end == digits || end - digits > 20 || (*digits == '0' && end != id + 1) ||
             *end != (i + 1 < key->n ? '-' : '\0') || is_one_of(key->types[i], HASHED) ||
-            !may_have(key->expressions[i], key->types[i], strtoll(id, NULL, 10)))
+            !may_give_number(key->expressions[i], key->types[i], strtoll(id, NULL, 10)))
             return false;
         id = end + 1;
     }
     return key->n > 0;
 }
 
-/* A type that we do not know may give either form. */
+/* True if the id is a hash and the key may be hashed, or is numbers that the key may give. A type
+ * that we do not know may give either form. */
 bool partition_key_may_give(const struct partition_key *key, const char *id)
 {
     bool is_hash = strlen(id) == HASH_BYTES && strspn(id, DIGITS "abcdef") == HASH_BYTES;

@@ -35,12 +35,14 @@ static const struct term unknown;
 
 /* ---- text ---- */
 
+/* Like select_until, but `terms` owns the result. */
 static const char *until(struct terms *terms, struct insert_lexer *lexer, const char *mark,
                          bool *ret_found)
 {
     return terms_keep(terms, select_until(lexer, mark, ret_found));
 }
 
+/* Consumes the next token if it is exactly `mark`, and returns whether it was. */
 static bool skip(struct insert_lexer *lexer, const char *mark)
 {
     struct token token = insert_lexer_peek(lexer);
@@ -68,7 +70,8 @@ static size_t count_name(const char *text, const char *keyword, const char *name
     return n;
 }
 
-static bool is_puzzling(const char *select)
+/* True if the SELECT has one of the words in `puzzling`, or cannot be split into tokens. */
+static bool cannot_be_traced(const char *select)
 {
     struct insert_lexer lexer = select_lexer(select);
     bool found = false;
@@ -111,7 +114,8 @@ static const char *read_path(struct terms *terms, struct insert_lexer *lexer)
     return path ? path : "";
 }
 
-/* False if it does not read the source or a subquery first. */
+/* Splits a SELECT into the fields of `query`. Returns false unless the first thing that it reads is
+ * the source or a subquery. */
 static bool read_query(struct query *query, const char *select)
 {
     struct terms *terms = query->terms;
@@ -171,6 +175,7 @@ static bool find_input(const struct query *query, const char *name, struct term 
     return is_listed;
 }
 
+/* True if an item of a WITH has the form `name AS (…)`. */
 static bool names_subquery(const char *item)
 {
     struct insert_lexer lexer = select_lexer(item);
@@ -178,7 +183,8 @@ static bool names_subquery(const char *item)
     return skip(&lexer, "AS") && skip(&lexer, "(");
 }
 
-/* An alias may be defined anywhere, also for subqueries. */
+/* Counts the definitions of an alias that the query can see. One may stand anywhere in it, or in
+ * the WITH of an outer query. */
 static size_t count_aliases(const struct query *query, const char *name)
 {
     size_t n = count_name(query->list, "AS", name) + count_name(query->rest, "AS", name);
@@ -192,7 +198,9 @@ static size_t count_aliases(const struct query *query, const char *name)
     return n;
 }
 
-/* An alias hides a column, except in its own expression. */
+/* Returns the term that a name means in the query: an alias's expression, or else an input column.
+ * An alias hides a column, except in its own expression. If the name is ambiguous, the term is
+ * unknown. */
 static struct term resolve(const void *arg, const char *path)
 {
     struct query query = *(const struct query *)arg;
@@ -245,7 +253,7 @@ static bool find_in_item(const struct query *query, const char *item, const char
     return true;
 }
 
-/* Of several columns with one name, the first counts. */
+/* Finds the term of the SELECT's first column with that name. False if it certainly has none. */
 /* NOLINTNEXTLINE(misc-no-recursion): NESTED_MAX limits it */
 static bool find_output(struct query *query, const char *select, const char *name,
                         struct term *ret_term)
@@ -274,5 +282,5 @@ bool select_term(struct terms *terms, const char *select, const struct select_so
 {
     struct query query = {.terms = terms, .source = source};
     *ret_term = unknown;
-    return is_puzzling(select) || find_output(&query, select, name, ret_term);
+    return cannot_be_traced(select) || find_output(&query, select, name, ret_term);
 }

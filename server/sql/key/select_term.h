@@ -16,7 +16,8 @@ struct select_source {
     const void *arg;
 };
 
-/* False if the SELECT certainly has no such column. */
+/* Finds the term of the SELECT's column `name`, which may be unknown. Returns false if it certainly
+ * has no such column. */
 bool select_term(struct terms *terms, const char *select, const struct select_source *source,
                  const char *name, struct term *ret_term);
 

@@ -89,7 +89,8 @@ static bool is_date(const char *type)
     return chxa_has_word("Date Date32", type, strncmp);
 }
 
-/* 0: it is no integer, or one whose partition id is a hash. */
+/* Returns the width of an integer type. Returns 0 for other types, and above 64 bits, where the
+ * partition id is a hash. */
 static unsigned long bits_of(const char *type)
 {
     type += *type == 'U';
@@ -97,7 +98,8 @@ static unsigned long bits_of(const char *type)
     return bits <= 64 ? bits : 0;
 }
 
-/* Leaves out what does not change a value, and adds the server's zone. */
+/* Returns the type without LowCardinality, and with the server's zone if it is a time that names
+ * none. */
 static const char *plain_type(struct terms *terms, const char *type)
 {
     static const char wrapper[] = "LowCardinality(";
@@ -110,7 +112,7 @@ static const char *plain_type(struct terms *terms, const char *type)
                                         strchr(type, '(') ? ", " : "(", terms->zone));
 }
 
-/* The type must be a plain one of a time. */
+/* Returns the quoted time zone of a DateTime type, which must come from plain_type. */
 static const char *zone_of(struct terms *terms, const char *type)
 {
     const char *zone = type + strcspn(type, "'");
@@ -128,9 +130,10 @@ struct term term_symbol(struct terms *terms, const char *text, const char *type)
     return (struct term){terms_keep(terms, mem_strdup(text)), type, grain_s, ""};
 }
 
-/* Returns a function of the terms that we know nothing else about. */
-static struct term apply(struct terms *terms, const char *function, const struct term *args,
-                         size_t n, const char *type)
+/* Returns the term for a call that we compare only by its text. It is unknown if any argument
+ * is. */
+static struct term opaque_call(struct terms *terms, const char *function, const struct term *args,
+                               size_t n, const char *type)
 {
     struct buf text = {0};
     size_t i = 0;
@@ -143,7 +146,8 @@ static struct term apply(struct terms *terms, const char *function, const struct
     return term;
 }
 
-/* zone: NULL for the term's own. The result is not known if an earlier rounding matters to it. */
+/* Returns the term for a time or date that is rounded down to a period of grain_s. `zone` is NULL
+ * for the term's own. The result is unknown if an earlier rounding would change it. */
 static struct term round_down(struct terms *terms, struct term term, unsigned grain_s,
                               const char *type, const char *zone)
 {
@@ -161,6 +165,7 @@ static struct term round_down(struct terms *terms, struct term term, unsigned gr
     return (struct term){term.text, type, grain_s, grain_s > MINUTE ? zone : ""};
 }
 
+/* True if a cast between these types leaves the term's value as it is. */
 static bool keeps_value(struct term term, const char *from, const char *to)
 {
     if (bits_of(from) && term.grain_s && bits_of(to) >= 32) /* a number such as 20261225 */
@@ -188,7 +193,7 @@ struct term term_cast(struct terms *terms, struct term term, const char *type)
     else if (chxa_has_prefix(type, "DateTime("))
         cast =
             round_down(terms, term, is_date(from) ? term.grain_s : 1, type, zone_of(terms, type));
-    return cast.text ? cast : apply(terms, "CAST", &term, 1, type);
+    return cast.text ? cast : opaque_call(terms, "CAST", &term, 1, type);
 }
 
 void terms_note_type(struct terms *terms, struct term term, const char *type)
@@ -205,7 +210,8 @@ bool term_equal(struct term a, struct term b)
            strcmp(a.zone, b.zone) == 0;
 }
 
-/* Types with the same result write a value's id alike. */
+/* Returns a name for how this type writes a value into a partition id. Types with the same name
+ * write it alike. */
 static const char *id_form(struct term term, const char *type)
 {
     if (bits_of(type) || (term.grain_s == DAY && strcmp(type, "Date") == 0))
@@ -220,7 +226,8 @@ bool term_same_ids(struct term a, const char *a_type, struct term b, const char 
     return term_equal(a, b) && strcmp(id_form(a, a_type), id_form(b, b_type)) == 0;
 }
 
-/* Servers in UTC often differ in its name. Returns the length of the one that the text begins with. */
+/* Returns the length of the synonym of 'UTC' that the text begins with, or 0. Servers in UTC often
+ * differ in its name. */
 static size_t utc_at(const char *text)
 {
     static const char *const names[] = {"'Etc/UTC'",       "'UCT'",     "'Etc/UCT'",
@@ -271,13 +278,15 @@ static unsigned long count_units(const char *text, const char *unit)
     return strcmp(end, ")") == 0 && count <= HOUR ? count : 0;
 }
 
-/* Several minutes count from 1970, and zones differ by quarters of an hour. Several hours count from
- * midnight. */
+/* True if intervals of `count` units line up with midnight in every zone. Several minutes count
+ * from 1970, and zones differ by quarters of an hour. Several hours count from midnight. */
 static bool fits_into_days(unsigned long count, unsigned unit_s)
 {
     return count == 1 || (count && (unit_s == HOUR ? DAY : 15 * MINUTE) % (count * unit_s) == 0);
 }
 
+/* Returns the term for a call that rounds a time, such as toStartOfMonth or dateTrunc. For any
+ * other call it is unknown. */
 static struct term round_by_call(struct terms *terms, const struct call *call)
 {
     size_t time = chxa_has_word("dateTrunc date_trunc", call->function, strncasecmp);
@@ -312,6 +321,8 @@ static const char *type_of_cast(struct terms *terms, const struct call *call)
                : NULL;
 }
 
+/* Returns the term for a call or a pair of brackets: a rounding, a cast, or else a call that is
+ * compared by its text. */
 static struct term term_of_call(struct terms *terms, const struct call *call)
 {
     const char *function = call->function;
@@ -331,7 +342,7 @@ static struct term term_of_call(struct terms *terms, const struct call *call)
         call->args[0] = rounded;
     const char *type = type_of_cast(terms, call);
     return type ? term_cast(terms, call->args[0], type)
-                : apply(terms, function, call->args, call->n, "");
+                : opaque_call(terms, function, call->args, call->n, "");
 }
 
 /* ---- expressions ---- */
@@ -384,7 +395,7 @@ struct term term_read(struct terms *terms, const char *expression, term_name_cb 
         pieces[n] = read_piece(terms, &lexer, name, arg);
     } while (pieces[n++].text && insert_lexer_peek(&lexer).kind != TOKEN_END);
     terms->depth--;
-    struct term term = n == 1 ? pieces[0] : apply(terms, "operators", pieces, n, "");
+    struct term term = n == 1 ? pieces[0] : opaque_call(terms, "operators", pieces, n, "");
     free(pieces);
     return term;
 }

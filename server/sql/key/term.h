@@ -36,15 +36,16 @@ struct term {
     const char *zone; /* … by the clocks of this zone; "": any */
 };
 
-/* A value of which only the type is known. */
+/* Returns a term for a value of which only the type is known. */
 struct term term_symbol(struct terms *terms, const char *text, const char *type);
 
 /* path: a name with its qualifiers, as select_path returns it. */
 typedef struct term term_name_cb(const void *arg, const char *path);
+/* Parses an expression into a term. The callback `name` gives the terms of the names in it. */
 struct term term_read(struct terms *terms, const char *expression, term_name_cb *name,
                       const void *arg);
 
-/* What a column of that type stores of it. */
+/* Returns the term for what a column of that type would store of the value. */
 struct term term_cast(struct terms *terms, struct term term, const char *type);
 /* Tells later casts the type of a function's result. */
 void terms_note_type(struct terms *terms, struct term term, const char *type);

@@ -35,7 +35,8 @@ void table_delete_send(struct ch_client *client, const struct ch_caps *caps,
     buf_clear(&sql);
 }
 
-/* ClickHouse turns the statement into an UPDATE of a hidden column, and checks that one too. */
+/* Sends CHECK GRANT for ALTER DELETE and ALTER UPDATE. ClickHouse turns a DELETE into an UPDATE of
+ * a hidden column, and checks that one too. */
 void table_delete_ask_grant(struct ch_client *client, const struct chxa_target *table,
                             ch_answer_cb *done, void *arg)
 {
@@ -77,8 +78,9 @@ struct search {
     bool durable;
 };
 
-/* Returns 1 for the file that has the tag, 0 for any other, or a negative errno. */
-static int visit(void *arg, int dir, const struct dirent64 *entry)
+/* Searches one file for the tag, and syncs it if it has the tag and that is wanted. Returns 1 for
+ * that file, 0 for any other, or a negative errno. */
+static int search_mutation_file(void *arg, int dir, const struct dirent64 *entry)
 {
     const struct search *search = arg;
     if (!chxa_has_prefix(entry->d_name, "mutation_"))
@@ -104,7 +106,8 @@ int table_delete_find(const struct ch_table *table, const char *tag, bool durabl
     for (size_t i = 0; result == 0 && i < table->n_disks; i++) {
         const char *path = table->disks[i].table_path;
         int dir = dirs_open(path);
-        result = dir < 0 ? dir : dirs_each(dir, visit, &(struct search){tag, durable});
+        result =
+            dir < 0 ? dir : dirs_each(dir, search_mutation_file, &(struct search){tag, durable});
         if (result < 0)
             return dirs_failed(error, result, "read the mutations in", path, NULL);
     }
@@ -112,7 +115,8 @@ int table_delete_find(const struct ch_table *table, const char *tag, bool durabl
     return 0;
 }
 
-/* A mutation makes a new folder for every part of the table, so one syncfs is the cheaper way. */
+/* Syncs each of the table's file systems. A mutation makes a new folder for every part, so one
+ * syncfs is cheaper than syncing those. */
 int table_delete_sync(const struct ch_table *table, struct error *error)
 {
     int code = 0;
