@@ -818,7 +818,7 @@ paths:
               properties:
                 tables:
                   type: object
-                  description: Those that lose rows, by their names. See server/op/shards/views/far_fillers.c.
+                  description: Those that lose rows, by their names. See server/op/shards/views/cluster_other_sources.c.
                   additionalProperties: {type: object}
       responses:
         "200":

@@ -7,8 +7,8 @@
 #include "api/clickhouse/implicit_rerun.h"
 #include "op/dedup/partial_repeat.h"
 #include "op/dedup/reused_id.h"
+#include "op/shards/views/cluster_other_sources.h"
 #include "op/shards/views/cluster_tell.h"
-#include "op/shards/views/far_fillers.h"
 #include "proto/member.h"
 #include "record/record_branch.h"
 
@@ -201,7 +201,7 @@ void api_policies(struct api_call *call)
     cluster_tell(call->api->coord, member_text(call->body, "reads"), told, call);
 }
 
-void api_fillers(struct api_call *call)
+void api_other_sources(struct api_call *call)
 {
-    far_fillers_answer(call->api->coord, call->body, told, call);
+    cluster_other_sources_answer(call->api->coord, call->body, told, call);
 }

@@ -369,7 +369,7 @@ static void allowed(void *arg, int code, struct error *error)
         call->operates && call->caller->is_node &&
         (strncmp(call->route->pattern, "/v1/branches/", 13) == 0 ||
          call->route->handler == api_replicas || call->route->handler == api_policies ||
-         call->route->handler == api_fillers || call->route->handler == api_session_news);
+         call->route->handler == api_other_sources || call->route->handler == api_session_news);
     if (call->operates && !between_nodes)
         log_info("request of an operator", "user=\"%s\" address=%s method=%s path=\"%s\"",
                  call->caller->user ? call->caller->user : "", call->caller->address,

@@ -27,7 +27,7 @@
 #include "op/copies/unfit.h"
 #include "op/shards/branch_prepare.h"
 #include "op/shards/share_replicas.h"
-#include "op/shards/views/far_fillers.h"
+#include "op/shards/views/cluster_other_sources.h"
 #include "op/txn/answered_writes.h"
 #include "op/txn/expected_writes.h"
 #include "op/txn/saved.h"
@@ -42,7 +42,7 @@
 #include "op/commit/delete/dry_run.h"
 #include "record/record_delete.h"
 #include "record/record_overwrite.h"
-#include "scratch/fillers.h"
+#include "scratch/other_sources.h"
 #include "staging/part_verify.h"
 #include "tables/table_room.h"
 #include "tables/table_size.h"
@@ -60,7 +60,8 @@ struct prepare {
     size_t n_targets, at;
     struct table_freshness fresh; /* the moment at which its writes had ended */
     unsigned failed_merges;
-    bool needs_fillers;      /* "check" has yet to look for other sources: scratch/fillers.h */
+    bool
+        needs_other_sources; /* "check" has yet to look for other sources: scratch/other_sources.h */
     bool merges;             /* it is in the first pass */
     struct ch_table table;   /* the current target */
     struct chxa_part *parts; /* the current target's parts; shallow copies */
@@ -167,7 +168,7 @@ static void start_targets(struct prepare *prepare)
         op_end(op, op->error.code);
         return;
     }
-    prepare->needs_fillers = !prepare->again && fillers_matter(&op->txn->record);
+    prepare->needs_other_sources = !prepare->again && other_sources_matter(&op->txn->record);
     prepare->fresh = table_cache_now(op->coord->tables);
     prepare->targets = txn_targets(op->txn, &prepare->n_targets);
     find_merge(prepare);
@@ -410,13 +411,13 @@ static void prepare_checked(void *arg, int code, struct error *error, struct ch_
         view_graph_load(coord->client, coord->tables, &coord->caps, table, views_loaded, prepare);
 }
 
-static void fillers_checked(void *arg, int code, struct error *error)
+static void other_sources_checked(void *arg, int code, struct error *error)
 {
     struct prepare *prepare = arg;
     struct op *op = &prepare->op;
     if (code)
         error_move(&op->error, error);
-    prepare->needs_fillers = code != 0;
+    prepare->needs_other_sources = code != 0;
     if (code)
         prepare_failed(op, code);
     else
@@ -427,8 +428,8 @@ static void prepare_check(struct op *op)
 {
     struct prepare *prepare = (struct prepare *)op;
     const struct chxa_target *target = prepare->targets[prepare->at];
-    if (prepare->needs_fillers) {
-        far_fillers_check(op->coord, &op->txn->record, fillers_checked, op);
+    if (prepare->needs_other_sources) {
+        cluster_other_sources_check(op->coord, &op->txn->record, other_sources_checked, op);
         return;
     }
     target_done(prepare); /* clean up after a failed attempt */

@@ -10,7 +10,7 @@
 #include "op/txn/uncombined.h"
 #include "proto/member.h"
 #include "record/record_overwrite.h"
-#include "scratch/fillers.h"
+#include "scratch/other_sources.h"
 #include "sql/sql.h"
 #include "tables/table_replace.h"
 
@@ -75,14 +75,14 @@ static void put_tables(const struct comparison *comparison, struct buf *sql)
 }
 
 /* Appends a subquery for the definitions of all views and forwarding tables. All count, because any
- * may be another source (scratch/fillers.h). */
+ * may be another source (scratch/other_sources.h). */
 static void put_views(const struct comparison *comparison, struct buf *sql)
 {
     buf_puts(sql, ", (SELECT arraySort(groupArray(if(engine = 'MaterializedView',"
                   " concat(extract(create_table_query, '^[^(]*'), as_select), create_table_query)))"
                   " FROM system.tables WHERE engine IN ('MaterializedView', 'Null', ");
-    buf_puts(sql, FILLERS_PASSING ") AND ");
-    fillers_put_databases(comparison->origin->txn->coord->config->database, sql);
+    buf_puts(sql, OTHER_SOURCES_PASSING ") AND ");
+    other_sources_put_databases(comparison->origin->txn->coord->config->database, sql);
     buf_puts(sql, ")");
 }
 

@@ -7,7 +7,7 @@
 
 #include "base/mem.h"
 #include "ch/ch_ask.h"
-#include "op/shards/views/far_fillers.h"
+#include "op/shards/views/cluster_other_sources.h"
 #include "record/record_overwrite.h"
 #include "scratch/view_keys.h"
 #include "sql/sql.h"
@@ -224,7 +224,8 @@ void write_replicas(struct op *op)
     for (size_t i = 1; i < n_filled(write); i++)
         is_lone = is_lone && !loses_rows(entry_at(write, i));
     if (is_lone)
-        far_fillers_check_lone(op->coord, &op->txn->record, &write->write.target, checked, write);
+        cluster_other_sources_check_lone(op->coord, &op->txn->record, &write->write.target, checked,
+                                         write);
     else
         op_next(op);
 }

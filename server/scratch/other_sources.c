@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See fillers.h. A flow leads from a table to each view that it fires, and from a view or a passing
+ * See other_sources.h. A flow leads from a table to each view that it fires, and from a view or a passing
  * table to its target. We follow the flows down from the overwritten sources, and then up from the
  * table that loses rows. Every view on the way up must have been met on the way down.
  */
-#include "scratch/fillers.h"
+#include "scratch/other_sources.h"
 
 #include "base/mem.h"
 #include "proto/member.h"
@@ -26,7 +26,7 @@ struct flows {
     json_t *down, *up; /* {name: {name: whether a view is involved}} */
 };
 
-void fillers_put_databases(const char *own, struct buf *sql)
+void other_sources_put_databases(const char *own, struct buf *sql)
 {
     sql_put(sql,
             "database IN (SELECT name FROM system.databases WHERE engine IN ('Atomic', 'Ordinary',"
@@ -35,15 +35,15 @@ void fillers_put_databases(const char *own, struct buf *sql)
             own, own);
 }
 
-void fillers_list(struct ch_client *client, const char *own, ch_answer_cb *done, void *arg)
+void other_sources_list(struct ch_client *client, const char *own, ch_answer_cb *done, void *arg)
 {
     struct buf databases = {0};
-    fillers_put_databases(own, &databases);
+    other_sources_put_databases(own, &databases);
     ch_select_tables(
         client, CH_JSON_ROWS("ttttt"), done, arg,
         "SELECT engine, database, name, toString(uuid), if(engine = 'MaterializedView',"
         " leftUTF8(create_table_query, 2000), engine_full) FROM system.tables"
-        " WHERE engine IN ('MaterializedView', " FILLERS_PASSING ") AND %s"
+        " WHERE engine IN ('MaterializedView', " OTHER_SOURCES_PASSING ") AND %s"
         " UNION ALL SELECT 'fires', database, name, '', arrayJoin(arrayMap((d, t) ->"
         " concat(d, '.', t), dependencies_database, dependencies_table))"
         " FROM system.tables WHERE %s",
@@ -161,7 +161,7 @@ static void add_reachable(json_t *set, const json_t *flows, const json_t *ends)
  * that overwrite it. A table that is overwritten directly is in its own set. */
 static json_t *list_overwritten(const struct chxa_record *record)
 {
-    json_t *losers = mem_made(json_object());
+    json_t *overwritten = mem_made(json_object());
     const struct chxa_write *first = record->writes; /* of the entry's INSERT */
     for (size_t i = 0; i < record->n_writes; i++) {
         const struct chxa_write *entry = &record->writes[i];
@@ -171,73 +171,73 @@ static json_t *list_overwritten(const struct chxa_record *record)
             continue;
         char *table = mem_printf("%s.%s", entry->target.database, entry->target.table);
         char *source = mem_printf("%s.%s", first->target.database, first->target.table);
-        add_flow(losers, table, source, true);
+        add_flow(overwritten, table, source, true);
         free(table);
         free(source);
     }
-    return losers;
+    return overwritten;
 }
 
-bool fillers_matter(const struct chxa_record *record)
+bool other_sources_matter(const struct chxa_record *record)
 {
     if (!overwrite_in(record))
         return false;
-    json_t *losers = list_overwritten(record);
+    json_t *overwritten = list_overwritten(record);
     const char *table = NULL;
     const json_t *sources = NULL;
     bool matter = false;
-    json_object_foreach (losers, table, sources)
+    json_object_foreach (overwritten, table, sources)
         matter = matter || !member_true(sources, table);
-    json_decref(losers);
+    json_decref(overwritten);
     return matter;
 }
 
 /* Sets the error for a table that also gets rows from `feeder`, which the overwrite does not
  * cover. */
-static int refuse_other_source(const struct flows *flows, const char *table, const char *filler,
+static int refuse_other_source(const struct flows *flows, const char *table, const char *feeder,
                                struct error *error)
 {
-    const char *source = json_object_iter_key(json_object_iter(json_object_get(flows->up, filler)));
+    const char *source = json_object_iter_key(json_object_iter(json_object_get(flows->up, feeder)));
     return error_set(error, CHXA_E_OUTSIDE_OVERWRITE,
                      "%s also gets rows from %s%s%s, and views=overwrite would delete those too. "
                      "Overwrite all its sources in one transaction, with views=overwrite and the "
                      "same partitions. Or use views=skip, and overwrite %s with a write of its own",
-                     table, source ? source : "", source ? " through " : "", filler, table);
+                     table, source ? source : "", source ? " through " : "", feeder, table);
 }
 
 /* Refuses if a view brings the table rows from a source that is not overwritten with it. The search
  * upstream ends at each table that loses rows, because that has its own check. */
-static int check_table(const struct flows *flows, const json_t *losers, const char *table,
+static int check_table(const struct flows *flows, const json_t *overwritten, const char *table,
                        struct error *error)
 {
-    json_t *renewed = mem_made(json_copy(json_object_get(losers, table)));
+    json_t *renewed = mem_made(json_copy(json_object_get(overwritten, table)));
     json_t *above = mem_made(json_pack("{s:b}", table, true));
     int code = 0;
     add_reachable(renewed, flows->down, NULL);
-    add_reachable(above, flows->up, losers);
+    add_reachable(above, flows->up, overwritten);
     for (void *at = json_object_iter(above); at; at = json_object_iter_next(above, at)) {
-        const char *filler = NULL;
+        const char *feeder = NULL;
         const json_t *by_view = NULL;
-        json_object_foreach (json_object_get(flows->up, json_object_iter_key(at)), filler, by_view)
-            if (code == 0 && json_is_true(by_view) && !member_true(renewed, filler))
-                code = refuse_other_source(flows, table, filler, error);
+        json_object_foreach (json_object_get(flows->up, json_object_iter_key(at)), feeder, by_view)
+            if (code == 0 && json_is_true(by_view) && !member_true(renewed, feeder))
+                code = refuse_other_source(flows, table, feeder, error);
     }
     json_decref(renewed);
     json_decref(above);
     return code;
 }
 
-int fillers_check(const struct chxa_record *record, const json_t *rows, struct error *error)
+int other_sources_check(const struct chxa_record *record, const json_t *rows, struct error *error)
 {
     const struct flows flows = flows_read(rows);
-    json_t *losers = list_overwritten(record);
+    json_t *overwritten = list_overwritten(record);
     const char *table = NULL;
     const json_t *sources = NULL;
     int code = 0;
-    json_object_foreach (losers, table, sources)
+    json_object_foreach (overwritten, table, sources)
         if (code == 0 && !member_true(sources, table))
-            code = check_table(&flows, losers, table, error);
-    json_decref(losers);
+            code = check_table(&flows, overwritten, table, error);
+    json_decref(overwritten);
     json_decref(flows.down);
     json_decref(flows.up);
     return code;
@@ -245,10 +245,10 @@ int fillers_check(const struct chxa_record *record, const json_t *rows, struct e
 
 /* ---- other servers ---- */
 
-json_t *fillers_tables(const struct chxa_record *record, const json_t *rows)
+json_t *other_sources_tables(const struct chxa_record *record, const json_t *rows)
 {
     const struct flows flows = flows_read(rows);
-    json_t *losers = list_overwritten(record);
+    json_t *overwritten = list_overwritten(record);
     json_t *tables = mem_made(json_object());
     for (const struct chxa_write *entry = record->writes; entry < record->writes + record->n_writes;
          entry++) {
@@ -260,18 +260,18 @@ json_t *fillers_tables(const struct chxa_record *record, const json_t *rows)
         if (json_object_get(tables, name) == NULL)
             json_object_set_new(
                 tables, name,
-                json_pack("{s:O*, s:o*, s:s*, s:b}", "sources", json_object_get(losers, name),
+                json_pack("{s:O*, s:o*, s:s*, s:b}", "sources", json_object_get(overwritten, name),
                           "partitions", overwrite_partitions(record, entry), "view",
                           is_inner ? view : NULL, "keeps_rows", entry->target.n_roots > 0));
         free(name);
     }
-    json_decref(losers);
+    json_decref(overwritten);
     json_decref(flows.down);
     json_decref(flows.up);
     return tables;
 }
 
-json_t *fillers_lone_source(const struct chxa_target *source)
+json_t *other_sources_lone_source(const struct chxa_target *source)
 {
     char *name = mem_printf("%s.%s", source->database, source->table);
     json_t *tables = json_pack("{s:{s:{s:b}, s:b}}", name, "sources", name, true, "is_lone", true);
@@ -284,7 +284,7 @@ json_t *fillers_lone_source(const struct chxa_target *source)
 static char *name_here(const json_t *tables, const char *name, const json_t *rows)
 {
     const json_t *table = json_object_get(tables, name);
-    char *found = mem_strdup(json_string_value(json_object_get(table, "twin")));
+    char *found = mem_strdup(json_string_value(json_object_get(table, "local_replica")));
     for (size_t i = 0; !found && *member_text(table, "view") && i < json_array_size(rows); i++) {
         const json_t *row = json_array_get(rows, i);
         char *view = mem_printf("%s.%s", member_at(row, DATABASE), member_at(row, NAME));
@@ -296,9 +296,9 @@ static char *name_here(const json_t *tables, const char *name, const json_t *row
     return found ? found : mem_strdup(name);
 }
 
-/* Returns a new object with the tables under their names on this server. Fills `losers` as
+/* Returns a new object with the tables under their names on this server. Fills `overwritten` as
  * list_overwritten does. */
-static json_t *tables_here(json_t *tables, const json_t *rows, json_t *losers)
+static json_t *tables_here(json_t *tables, const json_t *rows, json_t *overwritten)
 {
     json_t *renamed = mem_made(json_object());
     const char *name = NULL;
@@ -309,7 +309,7 @@ static json_t *tables_here(json_t *tables, const json_t *rows, json_t *losers)
         json_object_set(renamed, own, table);
         for (void *at = json_object_iter(sources); at; at = json_object_iter_next(sources, at)) {
             char *source = name_here(tables, json_object_iter_key(at), rows);
-            add_flow(losers, own, source, true);
+            add_flow(overwritten, own, source, true);
             free(source);
         }
         free(own);
@@ -319,20 +319,20 @@ static json_t *tables_here(json_t *tables, const json_t *rows, json_t *losers)
 
 /* Adds to `apart` the tables that only this server's views fill from a replica. Their keys were not
  * compared with the source's, so all their partitions count. */
-static void add_tables_only_here(const struct flows *flows, json_t *own, json_t *losers,
+static void add_tables_only_here(const struct flows *flows, json_t *own, json_t *overwritten,
                                  json_t *apart)
 {
     json_t *viewed = mem_made(json_object()); /* the tables of the writes with views=overwrite */
     json_t *below = mem_made(json_object());
     const char *name = NULL;
     json_t *sources = NULL;
-    json_object_foreach (losers, name, sources)
+    json_object_foreach (overwritten, name, sources)
         if (!member_true(sources, name) || member_true(json_object_get(own, name), "is_lone")) {
             json_object_update(viewed, sources);
             json_object_set_new(viewed, name, json_true());
         }
     json_object_foreach (viewed, name, sources)
-        if (json_object_get(json_object_get(own, name), "twin"))
+        if (json_object_get(json_object_get(own, name), "local_replica"))
             json_object_set_new(below, name, json_true());
     json_decref(viewed);
     add_reachable(below, flows->down, NULL);
@@ -342,47 +342,48 @@ static void add_tables_only_here(const struct flows *flows, json_t *own, json_t 
     json_decref(below);
 }
 
-int fillers_check_far(json_t *tables, const json_t *rows, json_t *apart, struct error *error)
+int other_sources_check_far(json_t *tables, const json_t *rows, json_t *apart, struct error *error)
 {
     const struct flows flows = flows_read(rows);
-    json_t *losers = mem_made(json_object());
-    json_t *own = tables_here(tables, rows, losers);
+    json_t *overwritten = mem_made(json_object());
+    json_t *own = tables_here(tables, rows, overwritten);
     json_t *below = mem_made(json_object());
     json_t *above = mem_made(json_object());
     const char *name = NULL;
     json_t *table = NULL;
     int code = 0;
     json_object_foreach (own, name, table) {
-        if (json_object_get(table, "twin") == NULL)
+        if (json_object_get(table, "local_replica") == NULL)
             continue;
         json_object_set_new(below, name, json_true());
-        if (code == 0 && !member_true(json_object_get(losers, name), name)) {
+        if (code == 0 && !member_true(json_object_get(overwritten, name), name)) {
             json_object_set_new(above, name, json_true());
-            code = check_table(&flows, losers, name, error);
+            code = check_table(&flows, overwritten, name, error);
         }
     }
     add_reachable(below, flows.down, NULL);
     add_reachable(above, flows.up, NULL);
     json_object_foreach (own, name, table) {
-        bool is_written = member_true(json_object_get(losers, name), name);
+        bool is_written = member_true(json_object_get(overwritten, name), name);
         bool is_stale = member_true(below, name) && !is_written;
-        if (json_object_get(table, "twin") == NULL && (is_stale || member_true(above, name)))
+        if (json_object_get(table, "local_replica") == NULL &&
+            (is_stale || member_true(above, name)))
             json_object_set_new(apart, name,
                                 json_pack("{s:b, s:O*}", "is_stale", is_stale, "partitions",
                                           json_object_get(table, "partitions")));
     }
-    add_tables_only_here(&flows, own, losers, apart);
+    add_tables_only_here(&flows, own, overwritten, apart);
     json_decref(above);
     json_decref(below);
     json_decref(own);
-    json_decref(losers);
+    json_decref(overwritten);
     json_decref(flows.down);
     json_decref(flows.up);
     return code;
 }
 
-int fillers_check_apart(const json_t *apart, const char *table, const char *partition_id,
-                        struct error *error)
+int other_sources_check_apart(const json_t *apart, const char *table, const char *partition_id,
+                              struct error *error)
 {
     const json_t *found = json_object_get(apart, table);
     const json_t *partitions = json_object_get(found, "partitions");

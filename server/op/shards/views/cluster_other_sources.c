@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See far_fillers.h. The question has the `tables` of fillers_tables. A replicated one also has its
+ * See cluster_other_sources.h. The question has the `tables` of other_sources_tables. A replicated one also has its
  * `path` in ZooKeeper, and the names of its other `replicas` as keys. In a transaction over several
  * nodes, each has the `token` and the id of the `root`.
  *
@@ -8,7 +8,7 @@
  * answer has the paths of the replicated sources whose rows would stay as `kept`, each with its
  * refusal, and those that its node overwrites as `replaced`.
  */
-#include "op/shards/views/far_fillers.h"
+#include "op/shards/views/cluster_other_sources.h"
 
 #include "base/log.h"
 #include "base/mem.h"
@@ -18,7 +18,7 @@
 #include "op/txn/txn.h"
 #include "proto/member.h"
 #include "record/record_branch.h"
-#include "scratch/fillers.h"
+#include "scratch/other_sources.h"
 #include "sql/sql.h"
 
 #include <stdlib.h>
@@ -38,7 +38,7 @@ struct check {
     json_t *kept, *replaced; /* of all answers */
     bool are_alike;
     size_t n_running;
-    far_fillers_cb *done; /* NULL: answered */
+    cluster_other_sources_cb *done; /* NULL: answered */
     void *arg;
 };
 
@@ -46,7 +46,7 @@ struct check {
  * running. */
 static void conclude(struct check *check, struct error *error)
 {
-    far_fillers_cb *done = check->done;
+    cluster_other_sources_cb *done = check->done;
     check->done = NULL;
     if (done)
         done(check->arg, error->code, error);
@@ -209,16 +209,16 @@ static void ask_own_replicas(struct check *check)
 static void own_flows_listed(void *arg, const struct ch_answer *answer)
 {
     struct check *check = arg;
-    if (answer->code || fillers_check(check->record, answer->rows, answer->error)) {
+    if (answer->code || other_sources_check(check->record, answer->rows, answer->error)) {
         conclude(check, answer->error);
         return;
     }
-    check->tables = fillers_tables(check->record, answer->rows);
+    check->tables = other_sources_tables(check->record, answer->rows);
     ask_own_replicas(check);
 }
 
 static struct check *check_new(struct coord *coord, const struct chxa_record *record,
-                               far_fillers_cb *done, void *arg)
+                               cluster_other_sources_cb *done, void *arg)
 {
     struct check *check = mem_alloc(sizeof *check);
     *check = (struct check){.coord = coord,
@@ -230,18 +230,19 @@ static struct check *check_new(struct coord *coord, const struct chxa_record *re
     return check;
 }
 
-void far_fillers_check(struct coord *coord, const struct chxa_record *record, far_fillers_cb *done,
-                       void *arg)
+void cluster_other_sources_check(struct coord *coord, const struct chxa_record *record,
+                                 cluster_other_sources_cb *done, void *arg)
 {
-    fillers_list(coord->client, coord->config->database, own_flows_listed,
-                 check_new(coord, record, done, arg));
+    other_sources_list(coord->client, coord->config->database, own_flows_listed,
+                       check_new(coord, record, done, arg));
 }
 
-void far_fillers_check_lone(struct coord *coord, const struct chxa_record *record,
-                            const struct chxa_target *source, far_fillers_cb *done, void *arg)
+void cluster_other_sources_check_lone(struct coord *coord, const struct chxa_record *record,
+                                      const struct chxa_target *source,
+                                      cluster_other_sources_cb *done, void *arg)
 {
     struct check *check = check_new(coord, record, done, arg);
-    check->tables = fillers_lone_source(source);
+    check->tables = other_sources_lone_source(source);
     ask_own_replicas(check);
 }
 
@@ -249,13 +250,13 @@ void far_fillers_check_lone(struct coord *coord, const struct chxa_record *recor
 
 struct reply {
     struct coord *coord;
-    json_t *tables;   /* those with a replica here get its name as their `twin` */
-    json_t *replicas; /* for the answer */
-    json_t *apart;    /* as from fillers_check_far */
-    json_t *paths;    /* of this server's replicated tables, by their names */
-    json_t *losers;   /* the names of those that the transaction overwrites here, as keys */
+    json_t *tables;      /* those with a replica here get its name as their `local_replica` */
+    json_t *replicas;    /* for the answer */
+    json_t *apart;       /* as from other_sources_check_far */
+    json_t *paths;       /* of this server's replicated tables, by their names */
+    json_t *overwritten; /* the names of those that the transaction overwrites here, as keys */
     json_t *kept, *replaced;
-    far_fillers_answer_cb *done;
+    cluster_other_sources_answer_cb *done;
     void *arg;
 };
 
@@ -270,7 +271,7 @@ static void reply_end(struct reply *reply, struct error *error)
     json_decref(reply->replicas);
     json_decref(reply->apart);
     json_decref(reply->paths);
-    json_decref(reply->losers);
+    json_decref(reply->overwritten);
     json_decref(reply->kept);
     json_decref(reply->replaced);
     free(reply);
@@ -296,7 +297,7 @@ static void list_overwritten_here(struct reply *reply)
         const struct chxa_write *entry = &txn->record.writes[i];
         char *name = mem_printf("%s.%s", entry->target.database, entry->target.table);
         if (entry->overwrite && !entry->dropped)
-            json_object_set_new(reply->losers, name, json_true());
+            json_object_set_new(reply->overwritten, name, json_true());
         free(name);
     }
 }
@@ -308,8 +309,8 @@ static void check_partition(struct reply *reply, const char *table, const char *
                             struct error *error)
 {
     const char *path = member_text(reply->paths, table);
-    if (member_true(reply->losers, table) ||
-        fillers_check_apart(reply->apart, table, partition_id, error) == 0 || *path == '\0' ||
+    if (member_true(reply->overwritten, table) ||
+        other_sources_check_apart(reply->apart, table, partition_id, error) == 0 || *path == '\0' ||
         *asked_text(reply, "token") == '\0')
         return;
     json_object_set_new(
@@ -335,7 +336,7 @@ static void flows_listed(void *arg, const struct ch_answer *answer)
     struct reply *reply = arg;
     struct buf names = {0};
     if (answer->code ||
-        fillers_check_far(reply->tables, answer->rows, reply->apart, answer->error) ||
+        other_sources_check_far(reply->tables, answer->rows, reply->apart, answer->error) ||
         json_object_size(reply->apart) == 0) {
         reply_end(reply, answer->error);
         return;
@@ -361,23 +362,24 @@ static void replicas_known(void *arg, const struct ch_answer *answer)
         const char *replica = ch_text(answer->rows, i, REPLICAS);
         const char *own = ch_text(answer->rows, i, NAME), *path = ch_text(answer->rows, i, PATH);
         json_object_set_new(reply->paths, own, json_string(path));
-        if (member_true(reply->losers, own))
+        if (member_true(reply->overwritten, own))
             json_object_set_new(reply->replaced, path, json_true());
         json_object_foreach (reply->tables, name, table)
             if (strcmp(member_text(table, "path"), path) == 0 &&
                 member_true(json_object_get(table, "replicas"), replica)) {
-                json_object_set_new(table, "twin", json_string(own));
+                json_object_set_new(table, "local_replica", json_string(own));
                 json_object_set_new(reply->replicas, name, json_string(replica));
             }
     }
     if (json_object_size(reply->replicas))
-        fillers_list(reply->coord->client, reply->coord->config->database, flows_listed, reply);
+        other_sources_list(reply->coord->client, reply->coord->config->database, flows_listed,
+                           reply);
     else
         reply_end(reply, answer->error);
 }
 
-void far_fillers_answer(struct coord *coord, const json_t *question, far_fillers_answer_cb *done,
-                        void *arg)
+void cluster_other_sources_answer(struct coord *coord, const json_t *question,
+                                  cluster_other_sources_answer_cb *done, void *arg)
 {
     struct reply *reply = mem_alloc(sizeof *reply);
     *reply = (struct reply){.coord = coord,
@@ -385,7 +387,7 @@ void far_fillers_answer(struct coord *coord, const json_t *question, far_fillers
                             .replicas = mem_made(json_object()),
                             .apart = mem_made(json_object()),
                             .paths = mem_made(json_object()),
-                            .losers = mem_made(json_object()),
+                            .overwritten = mem_made(json_object()),
                             .kept = mem_made(json_object()),
                             .replaced = mem_made(json_object()),
                             .done = done,
