@@ -86,7 +86,7 @@ struct chxa_record {
 #include "record/record.def"
     int64_t version;              /* the store's; not part of the encoded text */
     int64_t replaces;             /* for store_create only; not encoded either */
-    int64_t turn;                 /* for store_cas only; not encoded either */
+    int64_t serial;               /* for store_cas only; not encoded either */
     unsigned format;              /* of the text that it was decoded from */
     bool old_writes;              /* its writes were read by record_upgrade.h */
     bool later_writes;            /* … and a later revision has added others */

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See other_sources.h. A flow leads from a table to each view that it fires, and from a view or a passing
- * table to its target. We follow the flows down from the overwritten sources, and then up from the
- * table that loses rows. Every view on the way up must have been met on the way down.
+ * See other_sources.h. A flow leads from a table to each view that it fires, and from a view or a
+ * passing table to its target. We follow the flows down from the overwritten sources, and then up
+ * from the table that loses rows. Every view on the way up must have been met on the way down.
  */
 #include "scratch/other_sources.h"
 

@@ -413,7 +413,7 @@ void store_cas(struct store *store, const struct chxa_record *record, const char
     int code;
     struct store_op *op = op_new_for(store, STORE_OP_CAS, record->xid, done, arg, &code);
     op->version = record->version;
-    op->turn = record->turn;
+    op->serial = record->serial;
     op->writes = mem_strdup(writes);
     op->writes_bytes = writes ? strlen(writes) : 0;
     if (writes && !store_has_writes(record))

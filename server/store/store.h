@@ -14,7 +14,7 @@
  *   CHXA_E_TXN_NOT_FOUND      no such record
  *   CHXA_E_FENCED             the sink has a newer epoch
  *   CHXA_E_ACCESS_DENIED      the sink belongs to another user
- *   CHXA_E_BUSY               cas: another change has taken the turn
+ *   CHXA_E_BUSY               cas: another change has taken the serial
  *   CHXA_E_OWNER_ALIVE        abandon: the owner's lock is held
  *   CHXA_E_STORE_UNAVAILABLE  not connected, the node lock is not held, or the queue is full
  *   CHXA_E_STORE_UNKNOWN      connection loss or timeout after sending. This is not a failure: read
@@ -126,8 +126,8 @@ void store_create(struct store *store, const struct chxa_record *record, store_r
  *     change that ends Initialized, and keep has_writes set from then on. The change that finishes
  *     the record may replace them by their summary (store_summary);
  *   - checks the record's sink_epoch, if `fenced` is set and the record has a sink;
- *   - takes record->turn, unless that is 0. Only one change can take each turn. So nobody has taken
- *     one since the list that returned it (`with_turn`) began;
+ *   - takes record->serial, unless that is 0. Only one change can take each serial. So nobody has
+ *     taken one since the list that returned it (`with_serial`) began;
  *   - makes a Committed record its sink's last checkpoint, unless the current checkpoint has a
  *     newer epoch, or the same epoch and a higher sink_number. */
 void store_cas(struct store *store, const struct chxa_record *record, const char *writes,
@@ -266,7 +266,8 @@ struct store_filter {
     bool unfinished;      /* only unfinished records (indexed, fast) */
     bool skip_unreadable; /* else they are INVALID_RECORD, unless they cannot be of `sink` */
     bool skip_branches;   /* only records without a parent */
-    bool with_turn; /* return the next turn in result->version; SQLite has one node, and says 0 */
+    /* Return the next serial in result->version; SQLite has one node, and says 0. */
+    bool with_serial;
     /* With finished_before_age_ms: the latest first. One page only; it may lack the records of older
      * releases. */
     bool latest_first;

@@ -59,8 +59,8 @@ struct store_op {
 
     char *xid;
     int64_t version;
-    int64_t turn; /* cas */
-    char *text;   /* the encoded record */
+    int64_t serial; /* cas */
+    char *text;     /* the encoded record */
     size_t text_bytes;
     char *writes; /* cas: the encoded writes, or NULL */
     size_t writes_bytes;

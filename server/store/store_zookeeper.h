@@ -27,7 +27,7 @@
  *   txns/<00..ff>/<xid>      the record; bucket: first two hex digits of SHA-256 of the xid
  *   txns/…/<xid>/writes      all its writes, their summary, or "pieces:<bytes>"
  *   txns/…/<xid>/p-<i>       a piece of the writes; ignored unless "writes" says "pieces:"
- *   open                     empty; its data version is the last turn that store_cas took
+ *   open                     empty; its data version is the last serial that store_cas took
  *   open/<owner>/<xid>       index of unfinished records; the folder's version is the barrier
  *   by-sink/<sink>/<xid>     index of those that have a sink
  *   done/<span>/<age>:<xid>  index of finished records, by the store's age at their end, in hex.
@@ -282,7 +282,7 @@ struct zk_run {
     } entries[ZK_INDEX_COUNT];
     void (*index_then)(struct zk_run *run);
 
-    int turn_op;      /* cas: the operation that takes the turn; 0: none */
+    int serial_op;    /* cas: the operation that takes the serial; 0: none */
     int writes_op;    /* cas: the operation that stores the writes; 0: none */
     bool sets_writes; /* their znode exists */
     struct Stat stat; /* cas: the record's, after the multi */

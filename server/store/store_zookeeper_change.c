@@ -151,7 +151,7 @@ static void cas_sent(struct zk_call *call)
         return;
     if (call->rc == ZOK) {
         cas_done(run);
-    } else if (run->turn_op && call->failed == run->turn_op) {
+    } else if (run->serial_op && call->failed == run->serial_op) {
         zk_run_finish(run, call->rc == ZBADVERSION ? CHXA_E_BUSY : CHXA_E_STORE_UNAVAILABLE);
     } else if (run->writes_op && call->failed == run->writes_op &&
                (call->rc == ZNONODE || (call->rc == ZNODEEXISTS && run->op->old_writes))) {
@@ -188,9 +188,9 @@ static void cas_send(struct zk_run *run)
     } else {
         zk_multi_check(multi, path, version_of(op->version));
     }
-    if (op->turn) {
-        run->turn_op = multi->n_ops;
-        zk_multi_set(multi, zk_path_top(run->zk, "open"), "", 0, version_of(op->turn - 1));
+    if (op->serial) {
+        run->serial_op = multi->n_ops;
+        zk_multi_set(multi, zk_path_top(run->zk, "open"), "", 0, version_of(op->serial - 1));
     }
     if (finishes)
         zk_index_drop(run, multi, true);

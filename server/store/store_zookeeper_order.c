@@ -26,11 +26,11 @@ enum { XID_EVENT = -1, XID_PING = -2 };
 #define PROBE_XID_MAX      1000000 /* the library counts from the Unix time */
 #define PATIENCE_TICKS     2U
 
-enum turn_kind { TURN_READ, TURN_CHANGE, TURN_LOGIN, TURN_PROBE, TURN_EVENT };
+enum entry_kind { ENTRY_READ, ENTRY_CHANGE, ENTRY_LOGIN, ENTRY_PROBE, ENTRY_EVENT };
 
-struct zk_turn {
-    TAILQ_ENTRY(zk_turn) link;
-    enum turn_kind kind;
+struct zk_queued {
+    TAILQ_ENTRY(zk_queued) link;
+    enum entry_kind kind;
     int32_t xid;
     struct buf request; /* of a read */
     struct buf answer;  /* empty: none yet */
@@ -80,36 +80,36 @@ static void split(struct zk_order *order, struct buf *from,
 
 /* ---- the queue ---- */
 
-static struct zk_turn *turn_add(struct zk_order *order, enum turn_kind kind, int32_t xid)
+static struct zk_queued *entry_add(struct zk_order *order, enum entry_kind kind, int32_t xid)
 {
-    struct zk_turn *turn = mem_alloc(sizeof *turn);
-    turn->kind = kind;
-    turn->xid = xid;
-    TAILQ_INSERT_TAIL(&order->turns, turn, link);
-    return turn;
+    struct zk_queued *entry = mem_alloc(sizeof *entry);
+    entry->kind = kind;
+    entry->xid = xid;
+    TAILQ_INSERT_TAIL(&order->queue, entry, link);
+    return entry;
 }
 
 /* Removes and frees an entry of the queue. Returns the next one. */
-static struct zk_turn *turn_remove(struct zk_order *order, struct zk_turn *turn)
+static struct zk_queued *entry_remove(struct zk_order *order, struct zk_queued *entry)
 {
-    struct zk_turn *next = TAILQ_NEXT(turn, link);
-    TAILQ_REMOVE(&order->turns, turn, link);
-    buf_clear(&turn->request);
-    buf_clear(&turn->answer);
-    free(turn);
+    struct zk_queued *next = TAILQ_NEXT(entry, link);
+    TAILQ_REMOVE(&order->queue, entry, link);
+    buf_clear(&entry->request);
+    buf_clear(&entry->answer);
+    free(entry);
     return next;
 }
 
 void zk_order_init(struct zk_order *order)
 {
     *order = (struct zk_order){0};
-    TAILQ_INIT(&order->turns);
+    TAILQ_INIT(&order->queue);
 }
 
 void zk_order_clear(struct zk_order *order)
 {
-    for (struct zk_turn *turn = TAILQ_FIRST(&order->turns); turn;)
-        turn = turn_remove(order, turn);
+    for (struct zk_queued *entry = TAILQ_FIRST(&order->queue); entry;)
+        entry = entry_remove(order, entry);
     buf_clear(&order->to_server);
     buf_clear(&order->to_library);
     buf_clear(&order->from_server);
@@ -125,20 +125,20 @@ static bool lacks_leader(int32_t error)
  * far as no unanswered request comes before them. */
 static void advance(struct zk_order *order)
 {
-    struct zk_turn *turn = TAILQ_FIRST(&order->turns);
-    for (; turn && turn->answer.len; turn = turn_remove(order, turn)) {
-        if (turn->kind == TURN_LOGIN && lacks_leader(number_at(turn->answer.data, AT_ERROR))) {
+    struct zk_queued *entry = TAILQ_FIRST(&order->queue);
+    for (; entry && entry->answer.len; entry = entry_remove(order, entry)) {
+        if (entry->kind == ENTRY_LOGIN && lacks_leader(number_at(entry->answer.data, AT_ERROR))) {
             order->health = ZK_LEADERLESS; /* the library would blame the password */
             return;
         }
-        if (turn->kind != TURN_PROBE)
-            buf_append(&order->to_library, turn->answer.data, turn->answer.len);
+        if (entry->kind != ENTRY_PROBE)
+            buf_append(&order->to_library, entry->answer.data, entry->answer.len);
     }
-    for (; turn && (turn->is_due || turn->answer.len); turn = TAILQ_NEXT(turn, link)) {
-        if (turn->is_due)
-            buf_append(&order->to_server, turn->request.data, turn->request.len);
-        turn->is_due = turn->is_overtaken = false;
-        turn->ticks = 0;
+    for (; entry && (entry->is_due || entry->answer.len); entry = TAILQ_NEXT(entry, link)) {
+        if (entry->is_due)
+            buf_append(&order->to_server, entry->request.data, entry->request.len);
+        entry->is_due = entry->is_overtaken = false;
+        entry->ticks = 0;
     }
 }
 
@@ -154,9 +154,9 @@ static void take_request(struct zk_order *order, const char *frame, size_t n)
     if (!order->has_greeted)
         order->has_greeted = true;
     else if (operation == ZOO_GETDATA_OP || operation == ZOO_GETCHILDREN2_OP)
-        buf_append(&turn_add(order, TURN_READ, xid)->request, frame, n);
+        buf_append(&entry_add(order, ENTRY_READ, xid)->request, frame, n);
     else if (operation != ZOO_PING_OP)
-        turn_add(order, operation == ZOO_SETAUTH_OP ? TURN_LOGIN : TURN_CHANGE, xid);
+        entry_add(order, operation == ZOO_SETAUTH_OP ? ENTRY_LOGIN : ENTRY_CHANGE, xid);
 }
 
 void zk_order_requests(struct zk_order *order, const char *bytes, size_t n)
@@ -186,23 +186,23 @@ static void take_greeting(struct zk_order *order, const char *frame, size_t n)
 static void take_reply(struct zk_order *order, const char *frame, size_t n)
 {
     int32_t error = number_at(frame, AT_ERROR);
-    struct zk_turn *first = TAILQ_FIRST(&order->turns);
-    struct zk_turn *turn = first;
-    while (turn && turn->xid != number_at(frame, AT_XID))
-        turn = TAILQ_NEXT(turn, link);
-    if (turn == NULL || turn->answer.len)
+    struct zk_queued *first = TAILQ_FIRST(&order->queue);
+    struct zk_queued *entry = first;
+    while (entry && entry->xid != number_at(frame, AT_XID))
+        entry = TAILQ_NEXT(entry, link);
+    if (entry == NULL || entry->answer.len)
         return;
-    for (struct zk_turn *before = first; before != turn; before = TAILQ_NEXT(before, link)) {
+    for (struct zk_queued *before = first; before != entry; before = TAILQ_NEXT(before, link)) {
         before->ticks = before->is_overtaken ? before->ticks : 0;
         before->is_overtaken = true;
     }
-    if (turn->kind != TURN_READ && !lacks_leader(error) && error != ZK_OUT_OF_MEMORY)
+    if (entry->kind != ENTRY_READ && !lacks_leader(error) && error != ZK_OUT_OF_MEMORY)
         order->unheard_ms = 0;
-    if (turn != first || turn->kind == TURN_PROBE) /* the library hangs up on a silent server */
+    if (entry != first || entry->kind == ENTRY_PROBE) /* the library hangs up on a silent server */
         put_bare_answer(&order->to_library, XID_PING, ZOK);
-    turn->is_due = turn->kind == TURN_READ && turn != first;
-    if (!turn->is_due)
-        buf_append(&turn->answer, frame, n);
+    entry->is_due = entry->kind == ENTRY_READ && entry != first;
+    if (!entry->is_due)
+        buf_append(&entry->answer, frame, n);
 }
 
 /* Handles one frame from the server: the greeting, a ping, a watch event, or the answer to a
@@ -217,7 +217,7 @@ static void take_answer(struct zk_order *order, const char *frame, size_t n)
         order->unheard_ms = number_at(frame, AT_ERROR) == ZOK ? 0 : order->unheard_ms;
         buf_append(&order->to_library, frame, n);
     } else if (number_at(frame, AT_XID) == XID_EVENT) {
-        buf_append(&turn_add(order, TURN_EVENT, XID_EVENT)->answer, frame, n);
+        buf_append(&entry_add(order, ENTRY_EVENT, XID_EVENT)->answer, frame, n);
     } else {
         take_reply(order, frame, n);
     }
@@ -236,7 +236,7 @@ void zk_order_answers(struct zk_order *order, const char *bytes, size_t n)
 static void send_probe(struct zk_order *order)
 {
     order->probe_xid = order->probe_xid % PROBE_XID_MAX + 1;
-    turn_add(order, TURN_PROBE, order->probe_xid);
+    entry_add(order, ENTRY_PROBE, order->probe_xid);
     put_number(&order->to_server, 3 * sizeof(int32_t) + 1);
     put_number(&order->to_server, order->probe_xid);
     put_number(&order->to_server, ZOO_SYNC_OP);
@@ -250,16 +250,16 @@ void zk_order_tick(struct zk_order *order, uint64_t tick_ms)
         return;
     order->unheard_ms += tick_ms;
     bool probes = order->unheard_ms > order->session_ms * 2 / 5; /* a ping comes after a third */
-    struct zk_turn *turn = NULL;
-    TAILQ_FOREACH (turn, &order->turns, link) {
-        if (turn->answer.len || turn->is_due || ++turn->ticks < PATIENCE_TICKS)
+    struct zk_queued *entry = NULL;
+    TAILQ_FOREACH (entry, &order->queue, link) {
+        if (entry->answer.len || entry->is_due || ++entry->ticks < PATIENCE_TICKS)
             continue;
-        if (!turn->is_overtaken)
+        if (!entry->is_overtaken)
             probes = true;
-        else if (turn->kind == TURN_READ)
-            turn->is_due = true;
+        else if (entry->kind == ENTRY_READ)
+            entry->is_due = true;
         else
-            put_bare_answer(&turn->answer, turn->xid, ZOPERATIONTIMEOUT);
+            put_bare_answer(&entry->answer, entry->xid, ZOPERATIONTIMEOUT);
     }
     advance(order);
     if (order->unheard_ms >= order->session_ms * 4 / 5) /* before the others find our lock gone */

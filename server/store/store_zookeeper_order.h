@@ -5,7 +5,7 @@
  *
  *   the server                          the library gets
  *   answers twice                       the first answer
- *   answers a change or a sync early    that answer, in its turn
+ *   answers a change or a sync early    that answer, in order
  *   answers a read early                a new answer: the read may have missed what it overtook
  *   skips a read                        a new answer
  *   skips a change or a sync            ZOPERATIONTIMEOUT
@@ -38,7 +38,7 @@ struct zk_order {
     enum zk_health health;
     /* Private */
     struct buf from_server, from_library; /* incomplete frames */
-    TAILQ_HEAD(, zk_turn) turns;          /* the first one has no answer yet */
+    TAILQ_HEAD(, zk_queued) queue;        /* the first one has no answer yet */
     bool has_greeted;
     uint64_t session_ms; /* as the server has granted it; 0: not yet */
     uint64_t unheard_ms; /* since the last answer that needed a leader */

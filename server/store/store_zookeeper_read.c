@@ -501,7 +501,7 @@ static enum walk choose_walk(const struct zk_run *run)
     return filter->unfinished ? WALK_OPEN : WALK_ALL;
 }
 
-static void turn_got(struct zk_call *call)
+static void serial_got(struct zk_call *call)
 {
     if (call->rc == ZOK)
         call->run->op->ret.version = (int64_t)call->version + 1;
@@ -519,8 +519,8 @@ void zk_list(struct zk_run *run)
         return;
     }
     zk_run_sync(run);
-    if (filter->with_turn) /* it is answered before the reads below */
-        zk_call_get(zk_call_new(run->zk, run, turn_got), zk_path_top(run->zk, "open"));
+    if (filter->with_serial) /* it is answered before the reads below */
+        zk_call_get(zk_call_new(run->zk, run, serial_got), zk_path_top(run->zk, "open"));
     if (list->walk == WALK_DONE || (list->walk == WALK_OPEN && filter->owner == NULL)) {
         zk_call_children(zk_call_new(run->zk, run, folders_got),
                          zk_path_top(run->zk, walk_roots[list->walk]));

@@ -23,7 +23,7 @@ struct relay_watch {
     struct ch_request *probe;
     uv_timer_t timer;
     uint64_t limit_ms, moved_ms;
-    bool is_clients_turn, is_query;
+    bool waits_for_client, is_query;
 };
 
 static void watch_free(uv_handle_t *timer)
@@ -35,7 +35,7 @@ static void watch_free(uv_handle_t *timer)
 
 static bool is_overdue(const struct relay_watch *watch)
 {
-    return !watch->is_clients_turn && clock_monotonic_ms() - watch->moved_ms > watch->limit_ms;
+    return !watch->waits_for_client && clock_monotonic_ms() - watch->moved_ms > watch->limit_ms;
 }
 
 static void probed(void *arg, const struct peer_answer *answer)
@@ -89,10 +89,10 @@ struct relay_watch *relay_watch_start(const struct api_call *call, const char *o
     return watch;
 }
 
-void relay_watch_moved(struct relay_watch *watch, bool is_clients_turn)
+void relay_watch_moved(struct relay_watch *watch, bool waits_for_client)
 {
     watch->moved_ms = clock_monotonic_ms();
-    watch->is_clients_turn = is_clients_turn;
+    watch->waits_for_client = waits_for_client;
 }
 
 void relay_watch_end(struct relay_watch *watch)

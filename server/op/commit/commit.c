@@ -10,7 +10,7 @@
  *   pass one   for each table: check, look.  Then: explain, decide.
  *   pass two   for each chunk: clone, move, send, attach, verify, sync, settle.
  *   the end    quorum, record, clear.
- * commit_take_turn chooses what follows a table, and commit_plan where a chunk begins.
+ * commit_continue_pass chooses what follows a table, and commit_plan where a chunk begins.
  *
  * Side path                  leaves         runs                    and returns to
  *   crash, lost answer       any step       quiet                   check
@@ -334,7 +334,7 @@ static bool find_replaced(struct commit *commit)
     return false;
 }
 
-void commit_take_turn(struct commit *commit)
+void commit_continue_pass(struct commit *commit)
 {
     struct op *op = &commit->op;
     while (commit->at < commit->n_tables && commit->tables[commit->at].done)
@@ -366,7 +366,7 @@ void commit_take_turn(struct commit *commit)
 void commit_next_table(struct commit *commit)
 {
     commit->at++;
-    commit_take_turn(commit);
+    commit_continue_pass(commit);
 }
 
 /* ---- check ---- */
@@ -530,7 +530,7 @@ void commit_check(struct op *op)
         return;
     if (commit->at >= commit->n_tables ||
         commit_table(commit)->done) { /* no rows, or all converted */
-        commit_take_turn(commit);
+        commit_continue_pass(commit);
         return;
     }
     struct commit_table *table = commit_table(commit);
@@ -770,7 +770,7 @@ static void start_pass_two(struct commit *commit)
     for (size_t i = 0; i < commit->n_tables; i++)
         commit->tables[i].was_checked = false;
     commit->at = 0;
-    commit_take_turn(commit);
+    commit_continue_pass(commit);
 }
 
 static void commit_decided(struct op *op, int code)
@@ -798,7 +798,7 @@ static void commit_decided(struct op *op, int code)
 
 static void amend_decision(struct op *op, struct chxa_record *record)
 {
-    record->turn = ((struct commit *)op)->turn;
+    record->serial = ((struct commit *)op)->serial;
     if (op->txn->commit->decide_anyway)
         commit_amend_discarding(op, record);
 }

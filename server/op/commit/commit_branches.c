@@ -148,7 +148,7 @@ void commit_ask(struct op *op)
     if (code == CHXA_E_SETTING_REFUSED && txn->new_quorum > txn->record.quorum)
         op_next_or_end(op, code, &commit->trouble); /* the request is wrong, not the transaction */
     else
-        commit_take_turn(commit);
+        commit_continue_pass(commit);
 }
 
 /* ---- gather ---- */
@@ -269,7 +269,7 @@ void commit_gather(struct op *op)
         txn_note_caused(op->txn, branch_round_causes(round), "waiting for %s", whom);
     free(whom);
     if (finished || blocked)
-        commit_take_turn(commit);
+        commit_continue_pass(commit);
     else
         op_retry(op, NULL, op_backoff_ms(op->tries, PAUSE_FIRST_MS, PAUSE_MAX_MS));
 }

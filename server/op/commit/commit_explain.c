@@ -54,7 +54,7 @@ static void explained(struct op *op)
                          "%s. A client may count on their rows: see operations.md, \"Staged parts "
                          "that nothing explains\"",
                          commit->unexplained);
-    commit_take_turn(commit);
+    commit_continue_pass(commit);
 }
 
 void commit_explain(struct op *op)
@@ -65,6 +65,6 @@ void commit_explain(struct op *op)
         op_blocking(op, explain_work, explained);
     } else {
         commit->explained = true;
-        commit_take_turn(commit);
+        commit_continue_pass(commit);
     }
 }

@@ -684,7 +684,7 @@ static void sealed(struct op *op)
              json_object_size(table->overwrite->found.bytes));
     merge_wakes_add(op->coord->commits->wakes, &table->now);
     commit->at = commit->n_tables; /* the pass is over */
-    commit_take_turn(commit);
+    commit_continue_pass(commit);
 }
 
 void commit_seal(struct op *op)

@@ -107,7 +107,7 @@ struct commit {
     json_t *carriers;  /* the names of those that may exist, as keys; or NULL */
     bool was_held;     /* it has waited for another commit since its tables were checked */
     bool has_no_rival; /* "rivals" has found none */
-    int64_t turn;      /* the store's, which "rivals" got for the decision; or 0 */
+    int64_t serial;    /* the store's, which "rivals" got for the decision; or 0 */
     /* A holder's copy (commit_copy.c) */
     op_step_run *or_else; /* where to continue if "yield" changes nothing; or NULL */
     uint64_t away_ms;     /* monotonic: since when it waits for ClickHouse; or 0 */
@@ -144,7 +144,7 @@ static inline bool commit_is_in_doubt(const struct commit_part *part)
 op_step_run commit_check, commit_clear, commit_clone, commit_look, commit_move, commit_send;
 
 /* Continues with the first unfinished table from `at` on, or ends the pass. */
-void commit_take_turn(struct commit *commit);
+void commit_continue_pass(struct commit *commit);
 /* The same from the next table on. */
 void commit_next_table(struct commit *commit);
 /* Chooses the next step for the current table. The parts' locations must be up to date. */

@@ -31,8 +31,8 @@ struct copy_look {
     uint64_t wait_ms;
     char *holder_xid;
     struct chxa_record holder; /* without its writes; the state is UNKNOWN if there is none */
-    bool has_turn;             /* no other look runs */
-    struct cover *cover;       /* the copy's, while it has the turn; or NULL */
+    bool is_only_look;         /* no other look runs */
+    struct cover *cover;       /* the copy's, while is_only_look; or NULL */
     enum txn_event event;      /* for "obey" */
     bool sets_aside, is_spent;
     bool stays; /* its holder does not name it, but may still lose its own parts */
@@ -112,7 +112,7 @@ static void copy_loaded(void *arg, const struct coord_reply *reply)
         else
             answer(look, reply);
     } else {
-        look->has_turn = txn->copies->looking = true;
+        look->is_only_look = txn->copies->looking = true;
         look->holder_xid = mem_strdup(txn->record.copy_of);
         op_next(&look->op);
     }
@@ -281,7 +281,7 @@ static void copy_look_finished(struct op *op, int code)
 {
     struct copy_look *look = (struct copy_look *)op;
     struct txn *txn = txn_find(op->coord, op->xid);
-    if (txn && look->has_turn && txn->copies->looking) {
+    if (txn && look->is_only_look && txn->copies->looking) {
         txn->copies->looking = false;
         txn->copies->cover = look->cover ? look->cover : txn->copies->cover;
         look->cover = NULL;

@@ -269,7 +269,7 @@ static bool is_open(const struct cover_table *table)
 }
 
 /* Continues with the first table from `at` on that has work. */
-static void take_turn(struct pass *pass)
+static void continue_pass(struct pass *pass)
 {
     for (; pass->at < pass->cover->n_tables; pass->at++) {
         struct cover_table *table = current(pass);
@@ -293,7 +293,7 @@ static void take_turn(struct pass *pass)
 static void next_table(struct pass *pass)
 {
     pass->at++;
-    take_turn(pass);
+    continue_pass(pass);
 }
 
 static bool has_failed(struct pass *pass, int code, struct error *error)
@@ -369,7 +369,7 @@ static void begin_tables(struct pass *pass)
             cover_set_standing(table, STANDING_OPEN, STANDING_PUBLISHED);
     }
     pass->at = 0;
-    take_turn(pass);
+    continue_pass(pass);
 }
 
 static void read_work(struct op *op)
@@ -392,7 +392,7 @@ static void cover_read(struct op *op)
     struct cover *cover = pass->cover;
     uint64_t now_ms = clock_monotonic_ms();
     if (pass->withdraws) {
-        take_turn(pass);
+        continue_pass(pass);
         return;
     }
     pass->source_runs = source_runs(pass);
@@ -609,8 +609,8 @@ static void source_known(void *arg, int code, struct error *error, const struct 
     if (view_failed(pass, code, error, view))
         return;
     take_view(pass, view);
-    bool is_owners_turn = table->served && holder->state == CHXA_COMMITTING && !holder->picked;
-    bool traces = has_nameless(table) || (cover_count(table, STANDING_OPEN) && !is_owners_turn);
+    bool waits_for_owner = table->served && holder->state == CHXA_COMMITTING && !holder->picked;
+    bool traces = has_nameless(table) || (cover_count(table, STANDING_OPEN) && !waits_for_owner);
     op_goto(&pass->op, traces ? cover_counts : cover_log);
 }
 
@@ -844,7 +844,7 @@ static void losses_known(void *arg, int code, struct error *error, const struct 
     if (view_failed(pass, code, error, view))
         return;
     if (table->viewed && (!is_same_replica(view, &table->view) || view->lost != table->view.lost)) {
-        take_turn(pass); /* the same table, from the start */
+        continue_pass(pass); /* the same table, from the start */
         return;
     }
     cover_take_proofs(table);
@@ -914,7 +914,7 @@ static void was_noted(struct op *op)
     pass->withdraws = cover->verdict >= COVER_READY;
     pass->at = 0;
     if (pass->withdraws)
-        take_turn(pass);
+        continue_pass(pass);
     else
         op_end(op, 0);
 }

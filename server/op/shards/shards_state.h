@@ -9,7 +9,7 @@
 #include "scratch/readers/view_rules.h"
 
 struct coord_shards {
-    struct turn_line *turns;     /* made by the first write that has shares, see turn.h */
+    struct slot_line *slots;     /* made by the first write that has shares, see slot.h */
     struct share_grants *grants; /* likewise, see share_access.h */
     json_t *joining; /* likewise: by table, whether its members allow batches (write_forward.c) */
     TAILQ_HEAD(, branch_round) rounds; /* requests of roots to their branches */

@@ -12,7 +12,7 @@
 #include "op/shards/peers.h"
 #include "op/shards/share_access.h"
 #include "op/shards/share_member.h"
-#include "op/shards/turn.h"
+#include "op/shards/slot.h"
 #include "op/txn/upward.h"
 #include "proto/member.h"
 #include "scratch/outbox.h"
@@ -47,7 +47,7 @@ struct share {
     share_cb *done;
     void *arg;
     struct attempt attempt;
-    struct turn turn;
+    struct slot slot;
     json_t *failed; /* the nodes of earlier attempts, as keys; or NULL */
     bool cancelled, spoiled, needs_all;
     bool passed_read_only, takes_read_only; /* such a replica is the last choice */
@@ -135,7 +135,7 @@ static bool is_members_fault(const struct error *error)
             strstr(error_message(error), "(TABLE_IS_READ_ONLY)"));
 }
 
-static void turn_away(struct share *share)
+static void try_other_member(struct share *share)
 {
     if (share->failed == NULL)
         share->failed = mem_made(json_object());
@@ -155,13 +155,13 @@ static void attempt_failed(struct share *share, struct error *error)
 {
     struct op *op = &share->op;
     int code = error->code;
-    bool turns = is_members_fault(error);
+    bool blames_member = is_members_fault(error);
     error_move(&op->error, error);
-    turn_leave(&share->turn);
-    if (!turns || share->replica || share->spoiled)
+    slot_leave(&share->slot);
+    if (!blames_member || share->replica || share->spoiled)
         op_end(op, code);
     else
-        turn_away(share);
+        try_other_member(share);
 }
 
 /* ---- choose, grant, branch, turn ---- */
@@ -226,7 +226,7 @@ static void share_turn(struct op *op)
 {
     struct share *share = (struct share *)op;
     if (!share_gave_up(share) &&
-        turn_take(&share->turn, op, TURN_SHARE, share->origin->as_share.hop))
+        slot_take(&share->slot, op, SLOT_SHARE, share->origin->as_share.hop))
         op_next(op);
 }
 
@@ -238,7 +238,7 @@ static void share_staged(struct share *share)
     const struct share_rows *rows = share->rows;
     const struct cluster_route *route = rows->table->route;
     bool replicated = member_true(share->attempt.answer, "replicated");
-    turn_leave(&share->turn);
+    slot_leave(&share->slot);
     error_clear(&op->error);
     int code = share->replica ? 0
                               : cluster_shard_needs_all(route, rows->shard, replicated,
@@ -248,7 +248,7 @@ static void share_staged(struct share *share)
     } else if (member_true(share->attempt.answer, "read_only") && !share->takes_read_only &&
                !share->replica && !share->needs_all && rows->shard->n_replicas > 1) {
         share->passed_read_only = true; /* its prepare would fail */
-        turn_away(share);
+        try_other_member(share);
     } else if (share->replica || share->needs_all ||
                member_keep(op->txn, route, rows->shard, share->attempt.node)) {
         op_next(op);
@@ -636,7 +636,7 @@ static void share_finished(struct op *op, int code)
         .answer = share->attempt.answer,
         .needs_all = share->needs_all,
     };
-    turn_leave(&share->turn);
+    slot_leave(&share->slot);
     share->done(share->arg, &result);
 }
 

@@ -33,7 +33,7 @@ static void state_stored(void *arg, const struct store_result *result)
         enum chxa_state state = next.state;
         next.state = now->state; /* txn_set_state changes it */
         next.version = result->version;
-        next.turn = 0;
+        next.serial = 0;
         next.writes = now->writes;
         next.n_writes = now->n_writes;
         now->writes = NULL;

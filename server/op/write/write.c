@@ -215,7 +215,7 @@ void write_cancel(struct coord_write *write, int code, const char *message)
         return;
     if (write->abort.code == 0)
         error_set(&write->abort, code, "%s", message);
-    if (write->turn.line && !write->turn.held)
+    if (write->slot.line && !write->slot.held)
         op_wake(&write->op);
     forward_cancel(write->forward);
 }
@@ -270,7 +270,7 @@ bool write_finds_unfit(struct coord_write *write, const char *database, const ch
 
 static void give_scratch_back(struct coord_write *write, int code)
 {
-    turn_leave(&write->turn);
+    slot_leave(&write->slot);
     write_watch_end(write->watch);
     write_inbox_return(write, code);
     if (write->scratch == NULL)

@@ -7,7 +7,7 @@
 
 #include "base/buf.h"
 #include "base/hash.h"
-#include "op/shards/turn.h"
+#include "op/shards/slot.h"
 #include "op/shards/write_forward.h"
 #include "op/txn/write_count.h"
 #include "op/write/batch.h"
@@ -101,7 +101,7 @@ struct coord_write {
     uint64_t rows_sent;       /* from an inbox; or WRITE_COUNT_UNKNOWN */
     struct write_count rows_read;
     struct forward *forward; /* NULL: the graph has no outbox */
-    struct turn turn;        /* for the outboxes */
+    struct slot slot;        /* for the outboxes */
 };
 
 /* How many tables the INSERT writes to. */

@@ -114,7 +114,7 @@ void write_announce(struct op *op)
 void write_turn(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
-    if (!write_gave_up(write) && turn_take(&write->turn, op, TURN_OUTBOX, write->share.hop))
+    if (!write_gave_up(write) && slot_take(&write->slot, op, SLOT_OUTBOX, write->share.hop))
         op_next(op);
 }
 

@@ -35,7 +35,7 @@ enum view_rules_part {
      * `view`, the `cluster` and `has_addresses` of that view's struct view_read, and one of these:
      *   policies, roles, functions, views  the first four parts, of one server. With them come the
      *                 `reads` there, as objects with members of struct view_read, and the `definer`
-     *                 of those that have none of their own, and the visit's `has_secret` and `user`
+     *                 of those that have none of their own, and `has_secret` and `user`
      *   untold        the address of a server that reads as ours does, and whose rules are unknown
      *   asks_user     the address of a server where what is read has currentUser() or its like
      *   asks_roles    the same for roles and profiles, if they are those of our reader

@@ -64,7 +64,7 @@ static void abandon(struct commit *commit)
               table->target->table);
     commit->outcome_causes |= CAUSE_MUTATION_GONE;
     commit->hazard = table->deletion->is_abandoned = true;
-    commit_take_turn(commit);
+    commit_continue_pass(commit);
 }
 
 /* Blocks the commit, so that an operator can end the wait. Takes the error. */
@@ -75,7 +75,7 @@ static void block(struct commit *commit, struct error *error)
         return;
     }
     error_move(&commit->trouble, error);
-    commit_take_turn(commit);
+    commit_continue_pass(commit);
 }
 
 /* Handles a mutation that system.mutations does not list. If it is not stored anywhere either,
@@ -230,7 +230,7 @@ static void persisted(struct op *op)
         return;
     }
     commit_table(commit)->deletion->note.gone = true;
-    commit_take_turn(commit);
+    commit_continue_pass(commit);
 }
 
 void commit_persist(struct op *op)

@@ -4,10 +4,10 @@
  * partition that another node has decided. Otherwise each shard could keep another one's rows, and a
  * node that returns from a crash would put an older run in the place of a newer one.
  *
- * The step lists the decided commits, together with the store's next turn. The decision takes that
- * turn, so it fails if another overwrite was decided since the list began. The step then runs again.
- * Nothing is held meanwhile, so a crash leaves nothing behind. Only undecided commits wait, and only
- * for decided ones, so there is no deadlock.
+ * The step lists the decided commits, together with the store's next serial. The decision takes
+ * that serial, so it fails if another overwrite was decided since the list began. The step then
+ * runs again. Nothing is held meanwhile, so a crash leaves nothing behind. Only undecided commits
+ * wait, and only for decided ones, so there is no deadlock.
  *
  * A record does not say which tables are replicas of each other, so equal names count as one table.
  * A DELETE counts as an overwrite of all partitions.
@@ -120,14 +120,14 @@ static void record_read(void *arg, const struct store_result *result)
 static store_result_cb listed;
 
 /* Asks the store for one page of unfinished, decided commits. The first page also brings the next
- * turn. */
+ * serial. */
 static void list_decided(struct search *search, const char *after)
 {
     const struct store_filter filter = {.states = 1U << CHXA_COMMITTING,
                                         .unfinished = true,
                                         .skip_unreadable = true,
                                         .skip_branches = true,
-                                        .with_turn = after == NULL,
+                                        .with_serial = after == NULL,
                                         .after = after,
                                         .limit = PAGE};
     search->n_running++;
@@ -141,7 +141,7 @@ static void listed(void *arg, const struct store_result *result)
     struct search *search = arg;
     const struct coord *coord = search->commit->op.coord;
     if (result->version)
-        search->commit->turn = result->version;
+        search->commit->serial = result->version;
     for (size_t i = 0; i < result->n_records; i++) {
         const struct chxa_record *other = &result->records[i];
         if (!chxa_record_removes(other) || strcmp(other->owner, coord->config->node) == 0)

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See cluster_other_sources.h. The question has the `tables` of other_sources_tables. A replicated one also has its
- * `path` in ZooKeeper, and the names of its other `replicas` as keys. In a transaction over several
- * nodes, each has the `token` and the id of the `root`.
+ * See cluster_other_sources.h. The question has the `tables` of other_sources_tables. A replicated
+ * one also has its `path` in ZooKeeper, and the names of its other `replicas` as keys. In a
+ * transaction over several nodes, each has the `token` and the id of the `root`.
  *
  * Such a transaction may overwrite another server's source, too, and through any replica of it. So an
  * answer has the paths of the replicated sources whose rows would stay as `kept`, each with its

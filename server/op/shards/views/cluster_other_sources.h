@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Runs the checks of scratch/other_sources.h, on this server and on those that have other replicas of the
- * overwritten tables. Nothing tells which nodes stand beside those, so all are asked in parallel.
+ * Runs the checks of scratch/other_sources.h, on this server and on those that have other replicas
+ * of the overwritten tables. Nothing tells which nodes stand beside those, so all are asked in
+ * parallel.
  *
  * A replica for which no node answers gets a warning, if the tables are not replicated alike. A
  * refusal would stop each overwrite while one replica is down.

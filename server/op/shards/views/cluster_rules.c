@@ -11,7 +11,7 @@
 #include "op/shards/peers.h"
 #include "op/shards/shards_state.h"
 #include "op/shards/views/cluster_tell.h"
-#include "op/shards/views/cluster_visits.h"
+#include "op/shards/views/remote_reads.h"
 #include "op/txn/coordinator.h"
 #include "proto/member.h"
 
@@ -29,7 +29,7 @@ struct inquiry {
     /* The remote reads by their JSON text, so that none is asked about twice. One that another
      * server has named has the view and the cluster of the first on its path, the number of `hops`
      * since, and `lacks_roles` after a cluster without a secret. */
-    json_t *visits;
+    json_t *remote_reads;
     size_t n_running;
     json_t *told; /* as keys: the shards for which we know a replica's policies */
     json_t *found;
@@ -39,7 +39,7 @@ struct inquiry {
 
 struct question {
     struct inquiry *inquiry;
-    const json_t *visit;
+    const json_t *remote_read;
 };
 
 /* Passes the rules or the error to the callback, and frees the inquiry. */
@@ -48,7 +48,7 @@ static void inquiry_end(void *arg, int code, struct error *error, json_t *result
     struct inquiry *inquiry = arg;
     inquiry->done(inquiry->arg, code, error, result);
     view_graph_release(inquiry->graph);
-    json_decref(inquiry->visits);
+    json_decref(inquiry->remote_reads);
     json_decref(inquiry->told);
     json_decref(inquiry->found);
     free(inquiry);
@@ -57,68 +57,68 @@ static void inquiry_end(void *arg, int code, struct error *error, json_t *result
 /* ---- what is found ---- */
 
 /* True if that server reads as the same user as ours, which takes a secret on every hop. */
-static bool has_our_reader(const json_t *visit)
+static bool has_our_reader(const json_t *remote_read)
 {
-    return member_true(visit, "has_secret") && !member_true(visit, "lacks_roles");
+    return member_true(remote_read, "has_secret") && !member_true(remote_read, "lacks_roles");
 }
 
 /* Copies the members that say which view and cluster a remote read started from. `to` keeps its own
  * definer, if it has one. */
-static void copy_origin(json_t *to, const json_t *visit)
+static void copy_origin(json_t *to, const json_t *remote_read)
 {
     static const char *const keys[] = {"view", "cluster", "has_addresses"};
     for (size_t i = 0; i < sizeof keys / sizeof *keys; i++)
-        json_object_set(to, keys[i], json_object_get(visit, keys[i]));
+        json_object_set(to, keys[i], json_object_get(remote_read, keys[i]));
     if (json_object_get(to, "definer") == NULL)
-        json_object_set(to, "definer", json_object_get(visit, "definer"));
+        json_object_set(to, "definer", json_object_get(remote_read, "definer"));
 }
 
 /* Copies the members that say as whom the other server reads. */
-static void copy_login(json_t *to, const json_t *visit)
+static void copy_login(json_t *to, const json_t *remote_read)
 {
-    json_object_set(to, "has_secret", json_object_get(visit, "has_secret"));
-    json_object_set(to, "user", json_object_get(visit, "user"));
+    json_object_set(to, "has_secret", json_object_get(remote_read, "has_secret"));
+    json_object_set(to, "user", json_object_get(remote_read, "user"));
 }
 
 /* Adds an entry for RULES_FAR that has the server's address under `key`. Returns it, borrowed. */
-static json_t *add_finding(struct inquiry *inquiry, const json_t *visit, const char *key)
+static json_t *add_finding(struct inquiry *inquiry, const json_t *remote_read, const char *key)
 {
-    json_t *entry = mem_made(json_pack("{s:s}", key, member_text(visit, "address")));
-    copy_origin(entry, visit);
+    json_t *entry = mem_made(json_pack("{s:s}", key, member_text(remote_read, "address")));
+    copy_origin(entry, remote_read);
     json_array_append_new(inquiry->found, entry);
     return entry;
 }
 
 /* Logs that a server's row policies could not be read, at most once in WARNING_PAUSE_MS. The write
  * goes on, or one dead replica would stop it. */
-static void warn_policies_unknown(const struct inquiry *inquiry, const json_t *visit,
+static void warn_policies_unknown(const struct inquiry *inquiry, const json_t *remote_read,
                                   const char *why)
 {
     static uint64_t quiet_until_ms;
     const struct ch_table *table = &inquiry->graph->tables[0];
-    if (member_true(visit, "is_call") || clock_monotonic_ms() < quiet_until_ms)
+    if (member_true(remote_read, "is_call") || clock_monotonic_ms() < quiet_until_ms)
         return;
     quiet_until_ms = clock_monotonic_ms() + WARNING_PAUSE_MS;
     log_warn("a view reads from a server whose row policies chxad cannot see",
              "table=\"%s.%s\" server=%s error=\"%s\"", table->database, table->table,
-             member_text(visit, "address"), why);
+             member_text(remote_read, "address"), why);
 }
 
 /* Notes that we know the policies of one replica of this shard. */
-static void mark_shard_known(struct inquiry *inquiry, const json_t *visit)
+static void mark_shard_known(struct inquiry *inquiry, const json_t *remote_read)
 {
-    json_object_set_new(inquiry->told, member_text(visit, "shard"), json_true());
+    json_object_set_new(inquiry->told, member_text(remote_read, "shard"), json_true());
 }
 
 /* Notes that the read goes to our own server, so that the local rules apply to it. */
-static void note_own_server(struct inquiry *inquiry, const json_t *visit)
+static void note_own_server(struct inquiry *inquiry, const json_t *remote_read)
 {
-    mark_shard_known(inquiry, visit);
-    if (member_true(visit, "is_call"))
+    mark_shard_known(inquiry, remote_read);
+    if (member_true(remote_read, "is_call"))
         return;
-    json_t *entry = add_finding(inquiry, visit, "is_own");
-    copy_login(entry, visit);
-    json_object_set(entry, "is_local", json_object_get(visit, "is_local"));
+    json_t *entry = add_finding(inquiry, remote_read, "is_own");
+    copy_login(entry, remote_read);
+    json_object_set(entry, "is_local", json_object_get(remote_read, "is_local"));
 }
 
 /* Counts one question as answered. After the last, notes the shards that read as our user and whose
@@ -126,60 +126,62 @@ static void note_own_server(struct inquiry *inquiry, const json_t *visit)
 static void question_ended(struct inquiry *inquiry)
 {
     const char *text;
-    const json_t *visit;
+    const json_t *remote_read;
     if (--inquiry->n_running)
         return;
-    json_object_foreach (inquiry->visits, text, visit)
-        if (has_our_reader(visit) && !member_true(inquiry->told, member_text(visit, "shard")))
-            add_finding(inquiry, visit, "untold");
+    json_object_foreach (inquiry->remote_reads, text, remote_read)
+        if (has_our_reader(remote_read) &&
+            !member_true(inquiry->told, member_text(remote_read, "shard")))
+            add_finding(inquiry, remote_read, "untold");
     view_rules_load(inquiry->coord->client, inquiry->graph, inquiry->found, inquiry->wants,
                     &inquiry->coord->shards->rules, inquiry_end, inquiry);
 }
 
 /* ---- the answers ---- */
 
-static void ask_once(struct inquiry *inquiry, json_t *visit);
+static void ask_once(struct inquiry *inquiry, json_t *remote_read);
 
 /* Notes if something on the other server asks for the user or the roles, and would get ours.
  * currentUser() is our user on all of a cluster's servers, but the roles are ours only with a
  * secret. An ALIAS column is computed by the server that names its table. */
-static void note_user_functions(struct inquiry *inquiry, const json_t *visit, const json_t *asks)
+static void note_user_functions(struct inquiry *inquiry, const json_t *remote_read,
+                                const json_t *asks)
 {
     bool runs_before = member_true(asks, "alias");
-    if (member_true(asks, "user") && (runs_before || !member_true(visit, "is_call")))
-        add_finding(inquiry, visit, "asks_user");
-    if (member_true(asks, "roles") && !member_true(visit, "lacks_roles") &&
-        (runs_before || member_true(visit, "has_secret")))
-        add_finding(inquiry, visit, "asks_roles");
+    if (member_true(asks, "user") && (runs_before || !member_true(remote_read, "is_call")))
+        add_finding(inquiry, remote_read, "asks_user");
+    if (member_true(asks, "roles") && !member_true(remote_read, "lacks_roles") &&
+        (runs_before || member_true(remote_read, "has_secret")))
+        add_finding(inquiry, remote_read, "asks_roles");
 }
 
 /* Adds a node's answer to the findings if its server has policies. Warns if it could not read
  * them. */
-static void take_policies(struct inquiry *inquiry, const json_t *visit, json_t *answer)
+static void take_policies(struct inquiry *inquiry, const json_t *remote_read, json_t *answer)
 {
     const json_t *policies = json_object_get(answer, "policies");
     if (policies == NULL)
-        warn_policies_unknown(inquiry, visit, "the account may not look at them");
+        warn_policies_unknown(inquiry, remote_read, "the account may not look at them");
     else
-        mark_shard_known(inquiry, visit);
+        mark_shard_known(inquiry, remote_read);
     if (json_array_size(policies)) {
-        copy_origin(answer, visit);
-        copy_login(answer, visit);
+        copy_origin(answer, remote_read);
+        copy_login(answer, remote_read);
         json_array_append(inquiry->found, answer);
     }
 }
 
-/* Asks about the servers from which the other server reads in its turn, up to HOPS_MAX deep. */
-static void follow_further_reads(struct inquiry *inquiry, const json_t *visit,
+/* Asks about the servers from which the other server reads, up to HOPS_MAX deep. */
+static void follow_further_reads(struct inquiry *inquiry, const json_t *remote_read,
                                  const json_t *further)
 {
-    int64_t hops = member_number(visit, "hops") + 1;
+    int64_t hops = member_number(remote_read, "hops") + 1;
     for (size_t i = 0; hops < HOPS_MAX && i < json_array_size(further); i++) {
         json_t *next = json_array_get(further, i);
-        copy_origin(next, visit);
+        copy_origin(next, remote_read);
         json_object_del(next, "is_elsewhere");
         json_object_set_new(next, "hops", json_integer(hops));
-        json_object_set_new(next, "lacks_roles", json_boolean(!has_our_reader(visit)));
+        json_object_set_new(next, "lacks_roles", json_boolean(!has_our_reader(remote_read)));
         ask_once(inquiry, next);
     }
 }
@@ -189,13 +191,13 @@ static void told(void *arg, int code, struct error *error, json_t *answer)
 {
     struct question *question = arg;
     struct inquiry *inquiry = question->inquiry;
-    const json_t *visit = question->visit;
+    const json_t *remote_read = question->remote_read;
     if (code)
-        warn_policies_unknown(inquiry, visit, error_message(error));
-    note_user_functions(inquiry, visit, json_object_get(answer, "asks"));
-    if (code == 0 && !member_true(visit, "is_call")) {
-        take_policies(inquiry, visit, answer);
-        follow_further_reads(inquiry, visit, json_object_get(answer, "further"));
+        warn_policies_unknown(inquiry, remote_read, error_message(error));
+    note_user_functions(inquiry, remote_read, json_object_get(answer, "asks"));
+    if (code == 0 && !member_true(remote_read, "is_call")) {
+        take_policies(inquiry, remote_read, answer);
+        follow_further_reads(inquiry, remote_read, json_object_get(answer, "further"));
     }
     json_decref(answer);
     free(question);
@@ -210,17 +212,17 @@ static void node_answered(void *arg, const struct peer_answer *answer)
 /* ---- the questions ---- */
 
 /* Asks a node what the read involves on its server. If that is this node, it sends no request. */
-static void ask_node(struct inquiry *inquiry, const json_t *visit, const char *node)
+static void ask_node(struct inquiry *inquiry, const json_t *remote_read, const char *node)
 {
     struct coord *coord = inquiry->coord;
     struct question *question = mem_alloc(sizeof *question);
-    *question = (struct question){inquiry, visit};
+    *question = (struct question){inquiry, remote_read};
     inquiry->n_running++;
     if (strcmp(node, coord->config->node) == 0) {
-        cluster_tell(coord, member_text(visit, "reads"), told, question);
+        cluster_tell(coord, member_text(remote_read, "reads"), told, question);
         return;
     }
-    json_t *body = mem_made(json_pack("{s:s}", "reads", member_text(visit, "reads")));
+    json_t *body = mem_made(json_pack("{s:s}", "reads", member_text(remote_read, "reads")));
     const struct peer_request request = {.node = node,
                                          .method = "POST",
                                          .path = "/v1/policies",
@@ -231,58 +233,60 @@ static void ask_node(struct inquiry *inquiry, const json_t *visit, const char *n
 }
 
 /* True if the read goes straight to our own server. The graph already has what is read there. */
-static bool is_known_locally(const struct inquiry *inquiry, const json_t *visit, const char *node)
+static bool is_known_locally(const struct inquiry *inquiry, const json_t *remote_read,
+                             const char *node)
 {
-    return member_number(visit, "hops") == 0 && strcmp(node, inquiry->coord->config->node) == 0;
+    return member_number(remote_read, "hops") == 0 &&
+           strcmp(node, inquiry->coord->config->node) == 0;
 }
 
 /* Asks every live node about the read. remote() may spell a server's address in any way, so any
  * node may stand beside it. */
-static void ask_all_nodes(struct inquiry *inquiry, const json_t *visit)
+static void ask_all_nodes(struct inquiry *inquiry, const json_t *remote_read)
 {
     size_t n;
     const struct store_node *nodes = store_directory(inquiry->coord->store, &n);
     for (size_t i = 0; i < n; i++)
-        if (nodes[i].live && !is_known_locally(inquiry, visit, nodes[i].name))
-            ask_node(inquiry, visit, nodes[i].name);
+        if (nodes[i].live && !is_known_locally(inquiry, remote_read, nodes[i].name))
+            ask_node(inquiry, remote_read, nodes[i].name);
 }
 
 /* Finds the node beside the server that is read, and asks it. If there is none, asks all nodes for
  * a remote(), and warns for a cluster. */
-static void ask_node_of_server(struct inquiry *inquiry, const json_t *visit)
+static void ask_node_of_server(struct inquiry *inquiry, const json_t *remote_read)
 {
-    const char *address = member_text(visit, "address");
+    const char *address = member_text(remote_read, "address");
     struct error error = {0};
     char *node = NULL;
     int code = peers_choose(inquiry->coord->peers, &address, 1, &node, &error);
-    if (code == 0 && is_known_locally(inquiry, visit, node))
-        note_own_server(inquiry, visit);
+    if (code == 0 && is_known_locally(inquiry, remote_read, node))
+        note_own_server(inquiry, remote_read);
     else if (code == 0)
-        ask_node(inquiry, visit, node);
-    else if (member_true(visit, "is_call"))
-        ask_all_nodes(inquiry, visit);
+        ask_node(inquiry, remote_read, node);
+    else if (member_true(remote_read, "is_call"))
+        ask_all_nodes(inquiry, remote_read);
     else
-        warn_policies_unknown(inquiry, visit, error_message(&error));
+        warn_policies_unknown(inquiry, remote_read, error_message(&error));
     error_clear(&error);
     free(node);
 }
 
 /* Starts asking about a remote read, unless an equal one was started before. */
-static void ask_once(struct inquiry *inquiry, json_t *visit)
+static void ask_once(struct inquiry *inquiry, json_t *remote_read)
 {
-    char *text = json_dumps(visit, JSON_SORT_KEYS);
-    if (text && json_object_get(inquiry->visits, text) == NULL) {
-        json_object_set(inquiry->visits, text, visit);
-        if (member_true(visit, "is_elsewhere"))
-            add_finding(inquiry, visit, "is_elsewhere");
-        ask_node_of_server(inquiry, visit);
+    char *text = json_dumps(remote_read, JSON_SORT_KEYS);
+    if (text && json_object_get(inquiry->remote_reads, text) == NULL) {
+        json_object_set(inquiry->remote_reads, text, remote_read);
+        if (member_true(remote_read, "is_elsewhere"))
+            add_finding(inquiry, remote_read, "is_elsewhere");
+        ask_node_of_server(inquiry, remote_read);
     }
     free(text);
 }
 
 /* Asks about each of the graph's remote reads. n_running starts at 1, so that the inquiry cannot
  * end inside the loop. */
-static void visits_listed(void *arg, int code, struct error *error, json_t *visits)
+static void remote_reads_listed(void *arg, int code, struct error *error, json_t *remote_reads)
 {
     struct inquiry *inquiry = arg;
     if (code) {
@@ -290,8 +294,8 @@ static void visits_listed(void *arg, int code, struct error *error, json_t *visi
         return;
     }
     inquiry->n_running = 1;
-    for (size_t i = 0; i < json_array_size(visits); i++)
-        ask_once(inquiry, json_array_get(visits, i));
+    for (size_t i = 0; i < json_array_size(remote_reads); i++)
+        ask_once(inquiry, json_array_get(remote_reads, i));
     question_ended(inquiry);
 }
 
@@ -302,10 +306,10 @@ void cluster_rules_load(struct coord *coord, struct view_graph *graph,
     *inquiry = (struct inquiry){.coord = coord,
                                 .graph = view_graph_hold(graph),
                                 .wants = wants,
-                                .visits = mem_made(json_object()),
+                                .remote_reads = mem_made(json_object()),
                                 .told = mem_made(json_object()),
                                 .found = mem_made(json_array()),
                                 .done = done,
                                 .arg = arg};
-    cluster_visits_list(coord->client, graph, visits_listed, inquiry);
+    remote_reads_list(coord->client, graph, remote_reads_listed, inquiry);
 }

@@ -6,7 +6,7 @@
 
 #include "base/mem.h"
 #include "ch/ch_codes.h"
-#include "op/shards/views/cluster_visits.h"
+#include "op/shards/views/remote_reads.h"
 #include "op/txn/coordinator.h"
 #include "proto/member.h"
 #include "sql/user_functions.h"
@@ -58,24 +58,24 @@ static void part_read(void *arg, const struct ch_answer *answer)
 }
 
 /* True if the read is a remote() of which no address is this server's. */
-static bool is_elsewhere(const json_t *visits, const struct view_read *read)
+static bool is_elsewhere(const json_t *remote_reads, const struct view_read *read)
 {
-    const json_t *visit;
+    const json_t *remote_read;
     size_t i;
-    json_array_foreach (visits, i, visit)
-        if (read->has_addresses && member_true(visit, "is_elsewhere") &&
-            strcmp(member_text(visit, "cluster"), read->cluster) == 0)
+    json_array_foreach (remote_reads, i, remote_read)
+        if (read->has_addresses && member_true(remote_read, "is_elsewhere") &&
+            strcmp(member_text(remote_read, "cluster"), read->cluster) == 0)
             return true;
     return false;
 }
 
 /* Returns the answer's `reads`: the tables that give rows on this server. */
-static json_t *reads_of(const struct view *view, const json_t *visits)
+static json_t *reads_of(const struct view *view, const json_t *remote_reads)
 {
     json_t *reads = mem_made(json_array());
     for (size_t i = 0; i < view->reads.n; i++) {
         const struct view_read *read = &view->reads.items[i];
-        if (!read->is_unread && !is_elsewhere(visits, read))
+        if (!read->is_unread && !is_elsewhere(remote_reads, read))
             json_array_append_new(
                 reads,
                 json_pack("{s:o*, s:o*, s:o*, s:o*, s:b}", "database", json_string(read->database),
@@ -100,7 +100,7 @@ static json_t *asks_of(const struct view *view)
 }
 
 /* Fills in the answer's `reads`, `further` and `asks`, and then queries the policies. */
-static void visits_listed(void *arg, int code, struct error *error, json_t *visits)
+static void remote_reads_listed(void *arg, int code, struct error *error, json_t *remote_reads)
 {
     struct telling *telling = arg;
     const struct view *view = telling->graph->views;
@@ -108,8 +108,8 @@ static void visits_listed(void *arg, int code, struct error *error, json_t *visi
         telling_end(telling, error);
         return;
     }
-    json_object_set_new(telling->answer, "reads", reads_of(view, visits));
-    json_object_set(telling->answer, "further", visits);
+    json_object_set_new(telling->answer, "reads", reads_of(view, remote_reads));
+    json_object_set(telling->answer, "further", remote_reads);
     if (user_functions_are_in(view->reached))
         json_object_set_new(telling->answer, "asks", asks_of(view));
     view_rules_ask(telling->client, RULES_POLICIES, part_read, telling);
@@ -123,7 +123,7 @@ static void reads_traced(void *arg, int code, struct error *error, struct view_g
     if (code)
         telling_end(telling, error);
     else
-        cluster_visits_list(telling->client, graph, visits_listed, telling);
+        remote_reads_list(telling->client, graph, remote_reads_listed, telling);
 }
 
 void cluster_tell(struct coord *coord, const char *reads, view_rules_cb *done, void *arg)

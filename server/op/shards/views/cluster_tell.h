@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Answers another node's question about a remote read (cluster_visits.h) for the node's own server.
+ * Answers another node's question about a remote read (remote_reads.h) for the node's own server.
  * The answer is an object:
  *
  *   reads     the tables that give rows here: see RULES_FAR in scratch/readers/view_rules.h
- *   further   the visits that these lead to, as through a second Distributed table
+ *   further   the remote reads that these lead to, as through a second Distributed table
  *   asks      if anything read asks for the `user` or the `roles`; `alias`: a named table's column does
  *   policies  missing if the account may not see them; with any, also roles, functions and views
  *

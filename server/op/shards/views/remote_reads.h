@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Lists the servers at which a graph's views read, and what they read there. Each such visit is an
- * object, which nodes also send to each other:
+ * Lists the servers at which a graph's views read, and what they read there. Each such *remote
+ * read* is an object, which nodes also send to each other:
  *
  *   view                    its index in the graph
  *   cluster, has_addresses  as in struct view_read, and `definer` if that has one
@@ -14,16 +14,16 @@
  *   is_call                 it reads as the user of remote()
  *   is_elsewhere            none of that call's addresses is this server's
  *
- * Threads: the loop's. The callback borrows the visits. It comes at once if there are none.
+ * Threads: the loop's. The callback borrows the remote reads. It comes at once if there are none.
  */
-#ifndef CHXA_OP_SHARDS_VIEWS_CLUSTER_VISITS_H
-#define CHXA_OP_SHARDS_VIEWS_CLUSTER_VISITS_H
+#ifndef CHXA_OP_SHARDS_VIEWS_REMOTE_READS_H
+#define CHXA_OP_SHARDS_VIEWS_REMOTE_READS_H
 
 #include "scratch/view_graph.h"
 
-typedef void cluster_visits_cb(void *arg, int code, struct error *error, json_t *visits);
+typedef void remote_reads_cb(void *arg, int code, struct error *error, json_t *remote_reads);
 /* Lists the graph's remote reads, one for each server. The graph must live until the callback. */
-void cluster_visits_list(struct ch_client *client, const struct view_graph *graph,
-                         cluster_visits_cb *done, void *arg);
+void remote_reads_list(struct ch_client *client, const struct view_graph *graph,
+                       remote_reads_cb *done, void *arg);
 
 #endif

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See cluster_visits.h.
+ * See remote_reads.h.
  */
-#include "op/shards/views/cluster_visits.h"
+#include "op/shards/views/remote_reads.h"
 
 #include "base/mem.h"
 #include "ch/ch_ask.h"
@@ -41,7 +41,7 @@ struct listing {
     json_t *servers; /* rows */
     uv_work_t work;
     struct policy_files files;
-    cluster_visits_cb *done;
+    remote_reads_cb *done;
     void *arg;
 };
 
@@ -103,11 +103,11 @@ static void put_reads(struct buf *out, const struct view *view, const struct vie
     put_names(out, view->reached);
 }
 
-/* ---- the visits ---- */
+/* ---- the remote reads ---- */
 
 /* Adds one remote read for each server of the read's cluster, or one for its remote(). */
-static void add_visits(json_t *visits, const struct listing *listing, size_t view,
-                       const struct view_read *read)
+static void add_remote_reads(json_t *remote_reads, const struct listing *listing, size_t view,
+                             const struct view_read *read)
 {
     const json_t *servers = listing->servers;
     struct buf reads = {0};
@@ -119,15 +119,16 @@ static void add_visits(json_t *visits, const struct listing *listing, size_t vie
             continue;
         bool has_secret = policy_files_has_secret(&listing->files, ch_text(servers, i, CLUSTER));
         json_array_append_new(
-            visits, json_pack("{s:i, s:s, s:b, s:o*, s:s, s:s, s:o*, s:b, s:b, s:b, s:o*, s:b}",
-                              "view", (int)view, "cluster", read->cluster, "has_addresses", is_call,
-                              "definer", json_string(read->definer), "address",
-                              ch_text(servers, i, is_call ? NAMED : ADDRESS), "shard",
-                              ch_text(servers, i, SHARD), "reads", json_string(buf_str(&reads)),
-                              "has_secret", !is_call && has_secret, "is_call", is_call,
-                              "is_elsewhere", *ch_text(servers, i, IS_ELSEWHERE) != '\0', "user",
-                              json_string(ch_text(servers, i, USER)), "is_local",
-                              *ch_text(servers, i, IS_LOCAL) != '\0'));
+            remote_reads,
+            json_pack("{s:i, s:s, s:b, s:o*, s:s, s:s, s:o*, s:b, s:b, s:b, s:o*, s:b}", "view",
+                      (int)view, "cluster", read->cluster, "has_addresses", is_call, "definer",
+                      json_string(read->definer), "address",
+                      ch_text(servers, i, is_call ? NAMED : ADDRESS), "shard",
+                      ch_text(servers, i, SHARD), "reads", json_string(buf_str(&reads)),
+                      "has_secret", !is_call && has_secret, "is_call", is_call, "is_elsewhere",
+                      *ch_text(servers, i, IS_ELSEWHERE) != '\0', "user",
+                      json_string(ch_text(servers, i, USER)), "is_local",
+                      *ch_text(servers, i, IS_LOCAL) != '\0'));
     }
     buf_clear(&reads);
 }
@@ -145,15 +146,15 @@ static bool is_first_of_its_kind(const struct view *view, const struct view_read
 /* Builds the list of remote reads for all views, and passes it to the callback. */
 static void deliver_list(const struct listing *listing, struct error *error)
 {
-    json_t *visits = mem_made(json_array());
+    json_t *remote_reads = mem_made(json_array());
     for (size_t i = 0; i < listing->graph->n_views; i++) {
         const struct view *view = &listing->graph->views[i];
         for (size_t j = 0; j < view->reads.n; j++)
             if (is_first_of_its_kind(view, &view->reads.items[j]))
-                add_visits(visits, listing, i, &view->reads.items[j]);
+                add_remote_reads(remote_reads, listing, i, &view->reads.items[j]);
     }
-    listing->done(listing->arg, error->code, error, visits);
-    json_decref(visits);
+    listing->done(listing->arg, error->code, error, remote_reads);
+    json_decref(remote_reads);
 }
 
 static void listing_end(struct listing *listing, struct error *error)
@@ -194,8 +195,8 @@ static void servers_listed(void *arg, const struct ch_answer *answer)
         uv_queue_work(ch_client_loop(listing->client), &listing->work, read_files, files_read);
 }
 
-void cluster_visits_list(struct ch_client *client, const struct view_graph *graph,
-                         cluster_visits_cb *done, void *arg)
+void remote_reads_list(struct ch_client *client, const struct view_graph *graph,
+                       remote_reads_cb *done, void *arg)
 {
     struct listing *listing = mem_alloc(sizeof *listing);
     struct buf clusters = {0}, addresses = {0}, sql = {0};
