@@ -31,7 +31,7 @@
 
 struct http_server;
 /* The handler owns a request until it has replied, even if the client disconnects. The server frees
- * the request after the answer is written or lost (see http_request_on_close). */
+ * the request after the answer is written or lost. */
 struct http_request;
 
 typedef void http_handler(struct http_request *request, void *arg);
@@ -104,7 +104,7 @@ void http_request_collect(struct http_request *request, size_t bytes_max,
 
 /* Copies and sends the answer. Adds Content-Length, Date, Connection and Keep-Alive, and drops some
  * headers (see reply.h). HEAD gets no body. Call it exactly once per request, even if the client is
- * gone. Afterwards, use the request only in the http_request_on_close callback. */
+ * gone. Do not use the request afterwards. */
 void http_request_reply(struct http_request *request, int status, const struct http_field *headers,
                         size_t n_headers, const char *content_type, const void *body, size_t len);
 /*
@@ -120,8 +120,7 @@ void http_reply_start(struct http_request *request, int status, const struct htt
 /* Copies the data. False: the buffer is full, so wait for drain. */
 bool http_reply_data(struct http_request *request, const void *data, size_t len);
 /* If `whole` is false, or less than body_bytes was written, the connection is closed early, so that
- * the client sees a truncated answer. Afterwards, use the request only in the http_request_on_close
- * callback. */
+ * the client sees a truncated answer. Do not use the request afterwards. */
 void http_reply_end(struct http_request *request, bool whole);
 /* Calls `gone` once if the connection is lost (reset, or stop deadline) before the reply is
  * complete. The handler must still reply. A half-close does not count. NULL unregisters. */
@@ -133,10 +132,5 @@ void http_request_probe(struct http_request *request);
 /* Sends 100 Continue in each interval while the client waits for its answer, so that its read
  * time-out does not expire. HTTP/1.0 gets nothing. */
 void http_request_keep_waiting(struct http_request *request, uint64_t interval_ms);
-/* Calls `closed` once, as the last callback, when the answer is written or lost. That is on a later
- * turn than the reply; the request is freed right after. Use it for late cleanup. NULL
- * unregisters. */
-void http_request_on_close(struct http_request *request,
-                           void (*closed)(struct http_request *request, void *arg), void *arg);
 
 #endif

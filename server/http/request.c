@@ -31,8 +31,6 @@ void request_free(struct http_request *request)
     assert(request->replied && !request->deferred);
     if (request->conn == NULL)
         n_orphans--;
-    if (request->closed)
-        request->closed(request, request->closed_arg);
     http_head_clear(&request->head);
     buf_clear(&request->collected);
     budget_give(request->budget, request->held);
@@ -404,11 +402,4 @@ void http_request_on_gone(struct http_request *request,
     request->gone_arg = arg;
     if (request->conn == NULL)
         request_defer(request);
-}
-
-void http_request_on_close(struct http_request *request,
-                           void (*closed)(struct http_request *request, void *arg), void *arg)
-{
-    request->closed = closed;
-    request->closed_arg = arg;
 }

@@ -10,6 +10,7 @@
 #include "base/buf.h"
 #include "base/clock.h"
 #include "base/mem.h"
+#include "http/http_private.h"
 #include "http/reply.h"
 #include "tls_client.h"
 
@@ -48,13 +49,15 @@ struct test_server {
     atomic_int aborts;
     atomic_int abort_code; /* set before `aborts` grows */
     atomic_int gone;
-    atomic_int closed;
+    atomic_int answered;
     atomic_llong received;
     atomic_llong largest;
     atomic_int stopped;
+    atomic_int idle;        /* `count` has found no connection */
     atomic_size_t reserved; /* of the budget, at the last command */
     /* commands for the loop's thread */
     atomic_int release; /* answer what is held */
+    atomic_int count;
     atomic_int stop;
     atomic_int quit;
     uv_async_t command;
@@ -63,6 +66,7 @@ struct test_server {
     uv_sem_t started;
     struct http_server *server;
     struct test_request *held;
+    struct test_request *newest; /* all are kept until the stop, to notice a late callback */
 };
 
 /* What the handler keeps for a request. */
@@ -70,6 +74,7 @@ struct test_request {
     struct test_server *server;
     struct http_request *request;
     struct test_request *next; /* in held */
+    struct test_request *older;
     uv_timer_t timer;
     uint64_t sum;
     uint64_t bytes;
@@ -87,12 +92,13 @@ static inline void sleep_ms(int ms)
 
 /* ---- the handler: callbacks on the loop's thread ---- */
 
-static inline void test_closed(struct http_request *request, void *arg)
+static inline void test_answer(struct test_request *test, int status,
+                               const struct http_field *headers, size_t n_headers, const char *type,
+                               const void *body, size_t len)
 {
-    struct test_request *test = arg;
-    (void)request;
-    atomic_fetch_add(&test->server->closed, 1);
-    free(test);
+    http_request_reply(test->request, status, headers, n_headers, type, body, len);
+    test->request = NULL;
+    atomic_fetch_add(&test->server->answered, 1);
 }
 
 static inline void test_gone(struct http_request *request, void *arg)
@@ -104,7 +110,7 @@ static inline void test_gone(struct http_request *request, void *arg)
 
 static inline void test_reply(struct test_request *test, int status, const char *text)
 {
-    http_request_reply(test->request, status, NULL, 0, "text/plain", text, strlen(text));
+    test_answer(test, status, NULL, 0, "text/plain", text, strlen(text));
 }
 
 static inline void test_reply_code(struct test_request *test, int code)
@@ -112,8 +118,7 @@ static inline void test_reply_code(struct test_request *test, int code)
     struct error error = {.code = code};
     struct buf json = {0};
     http_reply_error_json(&json, &error);
-    http_request_reply(test->request, chxa_error_http(code), NULL, 0, "application/json", json.data,
-                       json.len);
+    test_answer(test, chxa_error_http(code), NULL, 0, "application/json", json.data, json.len);
     buf_clear(&json);
 }
 
@@ -121,6 +126,7 @@ static inline void test_collected(struct http_request *request, void *arg, int c
                                   const char *body, size_t len)
 {
     struct test_request *test = arg;
+    (void)request;
     if (code) {
         atomic_store(&test->server->abort_code, code);
         atomic_fetch_add(&test->server->aborts, 1);
@@ -129,7 +135,7 @@ static inline void test_collected(struct http_request *request, void *arg, int c
     }
     atomic_fetch_add(&test->server->ends, 1);
     ck_assert_uint_eq(strnlen(body, len + 1), len); /* the tests send no NUL */
-    http_request_reply(request, 200, NULL, 0, "text/plain", body, len);
+    test_answer(test, 200, NULL, 0, "text/plain", body, len);
 }
 
 static inline void test_resume(uv_timer_t *timer)
@@ -262,7 +268,7 @@ static inline void test_describe(struct test_request *test)
     for (size_t i = 0; i < head->n_headers; i++)
         if (strncasecmp(head->headers[i].name, "X-", 2) == 0)
             buf_printf(&text, " {%s}={%s}", head->headers[i].name, head->headers[i].value);
-    http_request_reply(test->request, 200, NULL, 0, NULL, text.data, text.len);
+    test_answer(test, 200, NULL, 0, NULL, text.data, text.len);
     buf_clear(&text);
 }
 
@@ -270,7 +276,7 @@ static inline void test_big(struct test_request *test, size_t bytes)
 {
     char *body = mem_alloc(bytes + 1);
     memset(body, 'b', bytes);
-    http_request_reply(test->request, 200, NULL, 0, "text/plain", body, bytes);
+    test_answer(test, 200, NULL, 0, "text/plain", body, bytes);
     free(body);
 }
 
@@ -294,7 +300,8 @@ static inline void test_handle(struct http_request *request, void *arg)
     test->pause_ms = test_param(request, "pause");
     test->timer.data = test;
     atomic_fetch_add(&server->requests, 1);
-    http_request_on_close(request, test_closed, test);
+    test->older = server->newest;
+    server->newest = test;
     http_request_on_gone(request, test_gone, test);
     if (strcmp(name, "ok") == 0) {
         test_reply(test, 200, "ok");
@@ -326,7 +333,7 @@ static inline void test_handle(struct http_request *request, void *arg)
         test_reply_code(test, CHXA_E_LENGTH_REQUIRED);
     } else if (strcmp(name, "badheader") == 0) {
         struct http_field bad = {"X-Bad", "a\r\nX-Injected: b"};
-        http_request_reply(request, 200, &bad, 1, NULL, "x", 1);
+        test_answer(test, 200, &bad, 1, NULL, "x", 1);
     } else {
         test_describe(test);
     }
@@ -352,6 +359,8 @@ static inline void test_command(uv_async_t *async)
             test_reply(held, 200, "released");
         }
     }
+    if (atomic_exchange(&server->count, 0))
+        atomic_store(&server->idle, http_server_connections(server->server) == 0);
     if (atomic_exchange(&server->stop, 0))
         http_server_stop(server->server, server->stop_deadline_ms, test_stopped, server);
     if (atomic_exchange(&server->quit, 0))
@@ -423,13 +432,25 @@ static inline void wait_for(atomic_int *value, int at_least)
     }
 }
 
+/* Waits until the server has closed all its connections. */
+static inline void wait_until_idle(struct test_server *server)
+{
+    uint64_t until = clock_monotonic_ms() + CLIENT_PATIENCE_MS;
+    while (!atomic_load(&server->idle)) {
+        ck_assert_msg(clock_monotonic_ms() < until, "a connection is still open");
+        atomic_store(&server->count, 1);
+        uv_async_send(&server->command);
+        sleep_ms(2);
+    }
+}
+
 static inline void test_server_release(struct test_server *server)
 {
     atomic_store(&server->release, 1);
     uv_async_send(&server->command);
 }
 
-/* Stops, answers what is held, ends the loop; every request must have been closed by then. */
+/* Stops, answers what is held, ends the loop; every request must have been freed by then. */
 static inline void test_server_stop(struct test_server *server, uint64_t deadline_ms)
 {
     server->stop_deadline_ms = deadline_ms;
@@ -441,7 +462,13 @@ static inline void test_server_stop(struct test_server *server, uint64_t deadlin
     uv_async_send(&server->command);
     uv_thread_join(&server->thread);
     uv_sem_destroy(&server->started);
-    ck_assert_int_eq(atomic_load(&server->closed), atomic_load(&server->requests));
+    ck_assert_int_eq(atomic_load(&server->answered), atomic_load(&server->requests));
+    ck_assert_uint_eq(request_orphans(), 0);
+    while (server->newest) {
+        struct test_request *test = server->newest;
+        server->newest = test->older;
+        free(test);
+    }
 }
 
 static struct test_server server;

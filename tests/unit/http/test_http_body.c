@@ -180,7 +180,7 @@ START_TEST(reset_bodies)
     client_reset(fd);
     wait_for(&server.aborts, 1);
     ck_assert_int_eq(atomic_load(&server.abort_code), CHXA_E_BODY_TRUNCATED);
-    wait_for(&server.closed, 1);
+    wait_for(&server.answered, 1);
     ck_assert_int_eq(atomic_load(&server.ends), 0);
 }
 

@@ -94,7 +94,7 @@ START_TEST(an_answer_that_is_not_taken)
 {
     int fd = client_ask("GET /big?n=50000000 HTTP/1.1\r\nHost: a\r\n\r\n");
     wait_for(&server.requests, 1);
-    wait_for(&server.closed, 1); /* given up */
+    wait_until_idle(&server); /* given up */
     ck_assert(client_sees_close(fd, 5000));
     close(fd);
 }
@@ -171,9 +171,9 @@ START_TEST(a_reset_is_told_and_the_late_answer_is_harmless)
     wait_for(&server.requests, 1);
     client_reset(fd);
     wait_for(&server.gone, 1);
-    ck_assert_int_eq(atomic_load(&server.closed), 0);
+    ck_assert_int_eq(atomic_load(&server.answered), 0);
     test_server_release(&server);
-    wait_for(&server.closed, 1);
+    wait_for(&server.answered, 1);
     ck_assert_int_eq(atomic_load(&server.gone), 1);
 }
 

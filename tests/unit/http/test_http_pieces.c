@@ -24,11 +24,10 @@ static void pieces_free(uv_handle_t *handle)
     free(handle->data);
 }
 
-static void pieces_closed(struct http_request *request, void *arg)
+static void pieces_end(struct pieces *pieces, bool whole)
 {
-    struct pieces *pieces = arg;
-    (void)request;
-    atomic_fetch_add(&server.closed, 1);
+    http_reply_end(pieces->request, whole);
+    atomic_fetch_add(&server.answered, 1);
     uv_close((uv_handle_t *)&pieces->timer, pieces_free);
 }
 
@@ -45,7 +44,7 @@ static void pieces_next(uv_timer_t *timer)
     struct pieces *pieces = timer->data;
     if (pieces->at == pieces->n || pieces->gone) {
         uv_timer_stop(timer);
-        http_reply_end(pieces->request, !pieces->cut);
+        pieces_end(pieces, !pieces->cut);
         return;
     }
     char *piece = mem_alloc(pieces->bytes + 1);
@@ -59,7 +58,7 @@ static void pieces_next(uv_timer_t *timer)
         pieces->waiting = true;
         uv_timer_stop(timer);
         if (pieces->cut)
-            http_reply_end(pieces->request, false);
+            pieces_end(pieces, false);
     }
 }
 
@@ -84,7 +83,6 @@ static void pieces_handle(struct http_request *request, void *arg)
     pieces->timer.data = pieces;
     atomic_fetch_add(&server.requests, 1);
     uv_timer_init(&server.loop, &pieces->timer);
-    http_request_on_close(request, pieces_closed, pieces);
     http_request_on_gone(request, pieces_gone, pieces);
     http_reply_start(request, 200, &header, 1, length ? (int64_t)strtoll(length, NULL, 10) : -1,
                      pieces_drained, pieces);
@@ -92,6 +90,13 @@ static void pieces_handle(struct http_request *request, void *arg)
 }
 
 /* ---- an answer that begins while the body still comes ---- */
+
+static void echo_finish(struct http_request *request, bool *begun, bool whole)
+{
+    http_reply_end(request, whole);
+    free(begun);
+    atomic_fetch_add(&server.answered, 1);
+}
 
 static void echo_data(struct http_request *request, void *arg, const char *data, size_t len)
 {
@@ -103,26 +108,18 @@ static void echo_data(struct http_request *request, void *arg, const char *data,
     }
     http_reply_data(request, data, len);
     if (len == 1 && *data == '.') /* enough of it */
-        http_reply_end(request, true);
+        echo_finish(request, arg, true);
 }
 
 static void echo_end(struct http_request *request, void *arg)
 {
-    (void)arg;
-    http_reply_end(request, true);
+    echo_finish(request, arg, true);
 }
 
 static void echo_abort(struct http_request *request, void *arg, int code)
 {
-    (void)arg, (void)code;
-    http_reply_end(request, false);
-}
-
-static void echo_closed(struct http_request *request, void *arg)
-{
-    (void)request;
-    free(arg);
-    atomic_fetch_add(&server.closed, 1);
+    (void)code;
+    echo_finish(request, arg, false);
 }
 
 static void echo_handle(struct http_request *request)
@@ -130,7 +127,6 @@ static void echo_handle(struct http_request *request)
     static const struct http_body_handler handler = {echo_data, echo_end, echo_abort};
     bool *begun = mem_alloc(sizeof *begun);
     atomic_fetch_add(&server.requests, 1);
-    http_request_on_close(request, echo_closed, begun);
     http_request_read(request, &handler, 0, begun);
 }
 
@@ -272,7 +268,7 @@ START_TEST(a_body_that_breaks_off_behind_the_answers_beginning)
     char *rest = client_read_all(fd);
     ck_assert_str_eq(rest, ""); /* not its last chunk */
     free(rest);
-    wait_for(&server.closed, 1);
+    wait_for(&server.answered, 1);
     close(fd);
 }
 
@@ -320,14 +316,14 @@ START_TEST(a_client_that_vanishes_is_told)
     setsockopt(fd, SOL_SOCKET, SO_LINGER, &reset, sizeof reset);
     close(fd);
     wait_for(&server.gone, 1);
-    wait_for(&server.closed, 1);
+    wait_for(&server.answered, 1);
 }
 
 START_TEST(a_client_that_takes_nothing_is_cut_off)
 {
     int fd = client_ask("GET /?n=2000&bytes=65536 HTTP/1.1\r\nHost: a\r\n\r\n");
     wait_for(&server.gone, 1);
-    wait_for(&server.closed, 1);
+    wait_for(&server.answered, 1);
     close(fd);
 }
 

@@ -428,7 +428,7 @@ START_TEST(requests_count_until_they_are_answered)
     free(all);
     close(fd);
     test_server_release(&server);
-    wait_for(&server.closed, 3);
+    wait_for(&server.answered, 3);
     sleep_ms(50); /* the refused connection counts, too, until it is closed */
     fd = client_connect(&server);
     client_puts(fd, "GET /ok HTTP/1.1\r\nHost: a\r\n\r\n");
