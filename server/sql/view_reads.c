@@ -11,6 +11,7 @@
 #include "sql/table_engine.h"
 #include "sql/user_functions.h"
 
+#include <ctype.h>
 #include <regex.h>
 #include <stdlib.h>
 #include <string.h>
@@ -490,16 +491,48 @@ bool view_read_names(const struct view_read *read, const char *database, const c
                        : read->pattern && view_read_matches(read->pattern, table);
 }
 
-/* Matches the name against an RE2 pattern with glibc's regexec, after replacing \d. A pattern that
- * glibc cannot compile counts as a match. */
+/* Appends the POSIX form of RE2's backslash and `c`. Returns false if it has none. */
+static bool put_escape(struct buf *posix, char c, bool in_brackets)
+{
+    if (c == 'd')
+        buf_puts(posix, in_brackets ? "[:digit:]" : "[0-9]");
+    else if (c == 'w')
+        buf_puts(posix, in_brackets ? "_[:alnum:]" : "\\w");
+    else if (ispunct((unsigned char)c))
+        buf_printf(posix, in_brackets ? "[.%c.]" : "[[.%c.]]", c);
+    else if (c && !in_brackets && strchr("WsSbB", c))
+        buf_printf(posix, "\\%c", c);
+    else
+        return false;
+    return true;
+}
+
+/* Translates an RE2 pattern for regcomp. Returns false if it has an escape that glibc lacks. */
+static bool put_posix(struct buf *posix, const char *pattern)
+{
+    unsigned depth = 0; /* of brackets; 2 in a class such as [:alpha:] */
+    for (const char *at = pattern; *at; at++) {
+        if (*at == '\\') {
+            if (!put_escape(posix, *++at, depth > 0))
+                return false;
+            continue;
+        }
+        if (*at == '[' && (depth == 0 || at[1] == ':'))
+            depth++;
+        else if (*at == ']' && depth)
+            depth--;
+        buf_append(posix, at, 1);
+    }
+    return true;
+}
+
+/* A pattern that cannot be translated or compiled counts as a match, so no check is skipped. */
 bool view_read_matches(const char *pattern, const char *name)
 {
     struct buf posix = {0};
     regex_t compiled;
-    for (const char *at; (at = strstr(pattern, "\\d")) != NULL; pattern = at + 2)
-        buf_printf(&posix, "%.*s[0-9]", (int)(at - pattern), pattern);
-    buf_puts(&posix, pattern);
-    bool is_read = regcomp(&compiled, buf_str(&posix), REG_EXTENDED | REG_NOSUB) == 0;
+    bool is_read = put_posix(&posix, pattern) &&
+                   regcomp(&compiled, buf_str(&posix), REG_EXTENDED | REG_NOSUB) == 0;
     bool may_match = !is_read || regexec(&compiled, name, 0, NULL, 0) == 0;
     if (is_read)
         regfree(&compiled);

@@ -129,11 +129,22 @@ void view_need_put(const struct view_need *need, struct buf *out)
         sql_put(out, "%s ON %t", view_need_right(need), need->database, need->table);
 }
 
+/* True if a call such as tuple(*) gets all columns. count(*) reads none. */
+static bool passes_all_columns(const char *select)
+{
+    const size_t len = strlen("count");
+    for (const char *at = select; (at = strstr(at, "(*")) != NULL; at++)
+        if ((size_t)(at - select) < len || strncasecmp(at - len, "count", len) != 0)
+            return true;
+    return false;
+}
+
 /* True if the SELECT names the column, or has a wildcard that may include it. */
 static bool may_read_column(const char *select, const char *column)
 {
     return strstr(select, "SELECT *") || strstr(select, "DISTINCT *") || strstr(select, ", *") ||
-           strstr(select, ".*") || strstr(select, "COLUMNS(") || view_text_has_name(select, column);
+           strstr(select, ".*") || strstr(select, "COLUMNS(") || passes_all_columns(select) ||
+           view_text_has_name(select, column);
 }
 
 json_t *view_need_columns(const struct view_needs *needs, const struct view_need *need,

@@ -28,6 +28,12 @@ LACKING = {
     "an earlier definer": (*BEHIND_DORA, without("dora", "cust")),
     "behind a plain view": (PLAIN_VIEW, view("DEFINER = dora", "w"), without("dora", "cust")),
     "behind Merge": (view("DEFINER = dora", "merge({db}, '^cu')"), without("dora", "cust")),
+    "a pattern with escapes": (view("DEFINER = dora", r"merge({db}, '^cu[\\w\\d]+$')"), without("dora", "cust")),
+    "a column behind a star": (
+        "ALTER TABLE cust ADD COLUMN secret String",
+        view("DEFINER = dora", "(SELECT k, tenant FROM cust WHERE cityHash64(*) != 0)"),
+        without("dora", "cust", "SELECT(secret)"),
+    ),
     "a joined view's source": (
         f"CREATE MATERIALIZED VIEW m {PLAIN} POPULATE AS SELECT * FROM cust",
         view("DEFINER = dora", "m"),
@@ -50,6 +56,11 @@ ENOUGH = {
         DORAS,
         *DORA_HAS_LITTLE,
         "GRANT SELECT(k, tenant) ON cust TO dora",
+    ),
+    "no column for count(*)": (
+        "ALTER TABLE cust ADD COLUMN secret String",
+        view("DEFINER = dora", "(SELECT k, tenant FROM cust GROUP BY k, tenant HAVING count(*) > 0)"),
+        without("dora", "cust", "SELECT(secret)"),
     ),
     "a prefix": (DORAS, *DORA_HAS_LITTLE, "GRANT SELECT ON {db}.cu* TO dora"),
     "a role": (DORAS, without("dora", "cust"), "GRANT SELECT ON cust TO staff", "GRANT staff TO dora"),
