@@ -30,7 +30,7 @@ paths:
     get:
       tags: [transactions]
       operationId: listTransactions
-      summary: List transactions, without their writes; answered by any node
+      summary: List transactions, without their writes; served by any node
       parameters:
         - {$ref: "#/components/parameters/Prefix"}
         - name: state
@@ -78,7 +78,7 @@ paths:
         - {$ref: "#/components/parameters/Page"}
         - name: limit
           in: query
-          description: Transactions in one answer.
+          description: Transactions in one response.
           schema: {type: integer, minimum: 1, maximum: 1000, default: 100}
       responses:
         "200":
@@ -101,13 +101,13 @@ paths:
       parameters:
         - name: X-Chxa-Retention
           in: header
-          description: With a sink. Its checkpoint answers for this transaction, so the record is kept for `sink_retention_ms` only.
+          description: With a sink. Its checkpoint shows this transaction's outcome, so the record is kept for `sink_retention_ms` only.
           schema: {type: string, enum: [checkpoint]}
         - name: X-Chxa-Fail-Over
           in: header
           description: >-
             The client knows other nodes. The owner then rolls back if it cannot write to a table and another node can. With
-            `next`, a node that has lately done so answers `NOT_READY`.
+            `next`, a node that has recently done so returns `NOT_READY`.
           schema: {type: string, enum: [next, last]}
       requestBody:
         required: false
@@ -123,7 +123,7 @@ paths:
     get:
       tags: [transactions]
       operationId: getTransaction
-      summary: The record with its writes and parts; answered by any node (until the prepare, the owner alone lists them)
+      summary: The record with its writes and parts; served by any node (until the prepare, the owner alone lists them)
       parameters:
         - {$ref: "#/components/parameters/OfSink"}
       responses:
@@ -155,10 +155,10 @@ paths:
       operationId: write
       summary: Stage the rows of one INSERT, all of them or none; served by the owner only
       description: >-
-        The node streams the body to ClickHouse. It records the rows and answers only when the body has arrived whole
+        The node streams the body to ClickHouse. It records the rows and responds only when the body has arrived whole
         and ClickHouse has accepted all of it. In a transaction with `batch`, the node joins small bodies into one
-        INSERT, and answers each with `batched` as soon as it has arrived. A repeated write with the same `write_id`
-        gets its first answer again, also after prepare and commit.
+        INSERT, and responds to each with `batched` as soon as it has arrived. A repeated write with the same `write_id`
+        gets its first response again, even after prepare and commit.
         A batched write is recognized only until the prepare. After a failed write, its id is free again. A write waits
         up to `clickhouse_timeout_ms` for a connection and for its share of `body_memory_bytes_max`, and then gets
         CLICKHOUSE_UNAVAILABLE. If the INSERT exceeds its own `max_memory_usage` or `max_execution_time`, the error is
@@ -216,7 +216,7 @@ paths:
         - name: epoch
           in: query
           description: >-
-            The writer's epoch. If its sink has a newer one, the answer is FENCED, even if the transaction was rolled back
+            The writer's epoch. If its sink has a newer one, the response is FENCED, even if the transaction was rolled back
             in the meantime. If the transaction was begun by another epoch or sink, it is WRONG_STATE.
           schema: {type: integer, format: int64, minimum: 0}
         - name: share_hop
@@ -306,7 +306,7 @@ paths:
     post:
       tags: [transactions]
       operationId: prepare
-      summary: Promise that a commit will succeed; after this answer the rows survive a crash and a power cut
+      summary: Promise that a commit will succeed; after this response the rows survive a crash and a power cut
       parameters:
         - {$ref: "#/components/parameters/Writes"}
       requestBody:
@@ -372,7 +372,7 @@ paths:
         - {$ref: "#/components/parameters/Writes"}
         - name: quorum
           in: query
-          description: As in Begin. The larger of the two holds. The answer is 202 until that many replicas have the rows.
+          description: As in Begin. The larger of the two applies. The response is 202 until that many replicas have the rows.
           schema: {type: integer, minimum: 0, maximum: 1000}
       requestBody:
         required: false
@@ -462,7 +462,7 @@ paths:
                 same_bytes: {type: boolean, description: "With repeats: the client has checked that the writes have the same bytes."}
       responses:
         "200":
-          description: PROTOCOL.md explains the answers, under "Deleted rows".
+          description: PROTOCOL.md explains the responses, under "Deleted rows".
           content:
             application/json:
               schema:
@@ -484,10 +484,10 @@ paths:
       operationId: resolve
       summary: An operator's way out of a blocked commit; served by the owner
       description: >-
-        Waits for the end like a commit. `retry`: try the commit again now. `discard`: give up the parts that cannot be
+        Waits for the end like a commit. `retry`: try the commit again now. `discard`: discard the parts that cannot be
         attached, and commit the others; only if the transaction is blocked. `heuristic` then says that rows are
         missing. `convert`: the table was altered; rewrite the staged rows to its present structure. Parts that were
-        given up stay on the owner's disk, in lost/. With `dry_run`, `convert` publishes nothing: 200 means that the
+        discarded stay on the owner's disk, in lost/. With `dry_run`, `convert` publishes nothing: 200 means that the
         rows can be converted, and the transaction is as before.
         A conversion that is not possible gets BLOCKED with the reason, and changes nothing. `waive_quorum`: stop
         waiting for replicas. An action continues after a crash of the node.
@@ -508,9 +508,9 @@ paths:
     post:
       tags: [transactions]
       operationId: abandon
-      summary: An operator ends an open transaction whose owner is gone for good; at any other node
+      summary: An operator ends an open transaction whose owner is permanently gone; at any other node
       description: >-
-        The answer is OWNER_ALIVE as long as the owner holds its lock, and at the owner itself. A transaction without a
+        The response is OWNER_ALIVE as long as the owner holds its lock, and at the owner itself. A transaction without a
         decided commit becomes Aborted. A decided commit becomes Committed with `heuristic: hazard`, because other nodes
         cannot know which of its rows the owner published. If the owner comes back, it publishes nothing more and moves
         the prepared rows it still has to lost/.
@@ -619,7 +619,7 @@ paths:
                   description: >-
                     Write ids, with spaces between them. That of a share with `overwrite=written` is followed by `=` and
                     the partition ids of all shards. All other writes are dropped. If one of these is missing, the
-                    answer is PARTS_LOST.
+                    response is PARTS_LOST.
       responses:
         "200":
           description: It is Prepared, with exactly these shares.
@@ -846,13 +846,13 @@ paths:
     get:
       tags: [sinks]
       operationId: listSinks
-      summary: List sinks in the order of their names, without their open transactions; answered by any node
+      summary: List sinks in the order of their names, without their open transactions; served by any node
       parameters:
         - {$ref: "#/components/parameters/Prefix"}
         - {$ref: "#/components/parameters/Page"}
         - name: limit
           in: query
-          description: Sinks in one answer.
+          description: Sinks in one response.
           schema: {type: integer, minimum: 1, maximum: 1000, default: 100}
       responses:
         "200":
@@ -866,7 +866,7 @@ paths:
     get:
       tags: [sinks]
       operationId: getSink
-      summary: Its epoch, what it committed last, and what it has open; answered by any node
+      summary: Its epoch, what it committed last, and what it has open; served by any node
       responses:
         "200":
           description: The sink. A sink that was never used has epoch 0 and no checkpoint.
@@ -878,8 +878,8 @@ paths:
       summary: Forget a sink that has nothing open; at any node
       description: >-
         What it committed last is lost. Its epoch stays for `retention_ms`, at least an hour, so older writers stay
-        fenced. If the sink has open transactions, the answer is WRONG_STATE and lists them as `open`. If a transaction
-        begins at the same moment, the answer is STORE_CONFLICT, or the sink is a new one with this transaction. You may
+        fenced. If the sink has open transactions, the response is WRONG_STATE and lists them as `open`. If a transaction
+        begins at the same moment, the response is STORE_CONFLICT, or the sink is a new one with this transaction. You may
         repeat this request.
       responses:
         "200":
@@ -896,7 +896,7 @@ paths:
       operationId: recoverSink
       summary: Fence the writers of older epochs, commit what is listed, roll back the rest or what is listed
       description: >-
-        You may repeat this request at any time, also with the same epoch. The node ends only its own transactions.
+        You may repeat this request at any time, even with the same epoch. The node ends only its own transactions.
         Those of other nodes are listed with the error NOT_OWNER and their `owner_url`: send the same request there.
         With `forward`, one request reaches all running nodes.
       requestBody:
@@ -907,7 +907,7 @@ paths:
           description: The epoch is raised. `complete` says whether each transaction ended as it should.
           content: {application/json: {schema: {$ref: "#/components/schemas/SinkRecovered"}}}
         "202":
-          description: The same, but some transactions are still running after `wait_ms`. Send the request again.
+          description: The epoch is raised, but some transactions are still running after `wait_ms`. Send the request again.
           content: {application/json: {schema: {$ref: "#/components/schemas/SinkRecovered"}}}
         default: {$ref: "#/components/responses/Failed"}
 
@@ -940,7 +940,7 @@ paths:
       tags: [cluster]
       operationId: checkNode
       summary: Check this node, and list the tables that the caller sees; changes nothing
-      description: Also answers while the node is not ready.
+      description: Responds even while the node is not ready.
       parameters:
         - {name: database, in: query, description: List only this database., schema: {type: string}}
         - {name: table, in: query, description: List only this table of it., schema: {type: string}}
@@ -994,7 +994,7 @@ paths:
       tags: [cluster]
       operationId: selfTest
       summary: Commit and roll back in a throwaway table
-      description: The table is created and dropped as the caller. A second self-test at the same time is answered with BUSY.
+      description: The table is created and dropped as the caller. A second self-test at the same time is refused with BUSY.
       parameters:
         - {$ref: "#/components/parameters/RelayTo"}
         - {name: database, in: query, description: "Default: one where the node's account and the caller have the grants.", schema: {type: string}}
@@ -1012,12 +1012,12 @@ paths:
       summary: Compare this node's disks with the store; changes nothing
       description: >-
         Checks this node only. Transactions that change during the check are left out. A second fsck at the same time is
-        answered with BUSY.
+        refused with BUSY.
       parameters:
         - {$ref: "#/components/parameters/RelayTo"}
         - name: limit
           in: query
-          description: Most findings in one answer; `truncated` says that there are more.
+          description: Most findings in one response; `truncated` says that there are more.
           schema: {type: integer, minimum: 1, maximum: 10000, default: 1000}
       responses:
         "200":
@@ -1039,11 +1039,11 @@ paths:
       summary: Make the rows of a set-aside folder a prepared transaction again
       description: >-
         If the store does not know the transaction, it gets its old id; otherwise `{xid}:restored`. Then commit it or
-        roll it back. The answer is 409 if the rows are in their tables already, if they were never prepared, or if the
+        roll it back. The response is 409 if the rows are in their tables already, if they were never prepared, or if the
         sink has a newer epoch (FENCED). You may repeat this request.
         If its commit had begun, it comes back as Committing, and only the missing parts are attached. A branch comes
         back as a branch, and a transaction that had a copy comes back without it. A node handles one folder at a time,
-        and answers BUSY meanwhile.
+        and returns BUSY meanwhile.
       parameters:
         - name: force
           in: query
@@ -1057,7 +1057,7 @@ paths:
     delete:
       tags: [cluster]
       operationId: clearLost
-      summary: Remove a folder of rows that were set aside, from this node's disks, for good
+      summary: Permanently remove a folder of rows that were set aside from this node's disks
       responses:
         "200":
           description: It was removed.
@@ -1092,9 +1092,9 @@ paths:
     delete:
       tags: [cluster]
       operationId: retireNode
-      summary: Take a node that is gone for good off the list
+      summary: Take a node that is permanently gone off the list
       description: >-
-        The answer is OWNER_ALIVE if the node runs, and WRONG_STATE if it has open transactions. A node that starts
+        The response is OWNER_ALIVE if the node runs, and WRONG_STATE if it has open transactions. A node that starts
         again is listed again. You may repeat this request.
       parameters:
         - {name: name, in: query, required: true, description: The node., schema: {type: string}}
@@ -1136,7 +1136,12 @@ paths:
                         user: {type: string, nullable: true}
                         session_id: {type: string, nullable: true, description: A restart of the node forgets it.}
                         address: {type: string, nullable: true, description: Only of a native connection.}
-                        state: {type: string, enum: [active, ended, refused, lost]}
+                        state:
+                          type: string
+                          enum: [active, ended, refused, lost]
+                          description: >-
+                            `active`: its transaction is open. `ended`: its transaction has ended, but the client has not
+                            sent ROLLBACK. `refused`: its BEGIN failed. `lost`: its native connection has closed.
                         xid: {type: string, nullable: true}
                         expires_in_ms: {type: integer, description: When it is freed if nobody uses it.}
         default: {$ref: "#/components/responses/Failed"}
@@ -1220,7 +1225,7 @@ components:
       name: relay_to
       in: query
       description: >-
-        The node that must answer. Another node relays the request, which needs `forward` and a login. Use it only if
+        The node that must respond. Another node relays the request, which needs `forward` and a login. Use it only if
         GET /v1/nodes has `relays`. If that node cannot be reached, the error is MEMBER_UNAVAILABLE, or
         OWNER_UNAVAILABLE if it may have made a change.
       schema: {type: string}
@@ -1240,7 +1245,7 @@ components:
       name: sink
       in: query
       description: >-
-        The sink of the transaction. If the node does not know the transaction, the answer then has what this sink
+        The sink of the transaction. If the node does not know the transaction, the response then has what this sink
         committed last.
       schema: {$ref: "#/components/schemas/Id"}
     Prefix:
@@ -1251,18 +1256,18 @@ components:
     Page:
       name: page
       in: query
-      description: The `next` of the previous answer; absent for the first page.
+      description: The `next` of the previous response; absent for the first page.
       schema: {type: string}
     Writes:
       name: X-Chxa-Writes
       in: header
-      description: How many different writes were answered. If the transaction has fewer, the answer is PARTS_LOST.
+      description: How many different writes were acknowledged. If the transaction has fewer, the response is PARTS_LOST.
       schema: {type: integer, minimum: 0}
     WaitMs:
       name: wait_ms
       in: query
       description: >-
-        How long to wait for the end, at most the node's `wait_ms_max`. After that the answer is 202, and the operation
+        How long to wait for the end, at most the node's `wait_ms_max`. After that the response is 202, and the operation
         continues. The default is the node's `wait_ms_default`.
         With 0, the response comes immediately. A node that relays the request waits five seconds longer. After a 202, a
         commit continues even if the node restarts, and a rollback wins over every request that is not decided.
@@ -1300,7 +1305,7 @@ components:
       content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}
     Failed:
       description: >-
-        PROTOCOL.md lists the codes, each with its HTTP status. Any path may also answer 401 and 403 (see Access there), 405
+        PROTOCOL.md lists the codes, each with its HTTP status. Any path may also return 401 and 403 (see Access there), 405
         with `Allow`, and 408, 411, 413, 414, 417 and 431 for a request that breaks a limit.
       headers:
         Retry-After:
@@ -1348,7 +1353,7 @@ components:
           type: boolean
           default: false
           description: >-
-            Join small writes into few INSERTs. The node answers each write when it has the body, before ClickHouse has
+            Join small writes into few INSERTs. The node acknowledges each write when it has the body, before ClickHouse has
             read it. If an INSERT fails or the node restarts before the prepare, the transaction can only be rolled back
             (ROLLBACK_ONLY).
             A row number in that error counts through all bodies of the INSERT. The record lists these INSERTs, under
@@ -1389,8 +1394,8 @@ components:
             that are known only after the last write, such as source offsets. A repeated prepare changes nothing.
         writes:
           description: >-
-            The writes that were answered. A number is the same as the header X-Chxa-Writes. With a list of write ids, the
-            transaction keeps exactly these, and drops all others. If one is missing, the answer is PARTS_LOST.
+            The writes that were acknowledged. A number is the same as the header X-Chxa-Writes. With a list of write ids, the
+            transaction keeps exactly these, and drops all others. If one is missing, the response is PARTS_LOST.
             Running writes are cancelled. Repeat a prepare only with the same list, and count only the listed writes in
             X-Chxa-Writes. The body may have 16 MiB. A transaction with `batch` takes only a number.
           oneOf:
@@ -1457,7 +1462,7 @@ components:
           description: For people. How far its running INSERT … SELECT statements are. Only the owner knows.
         age_ms:
           allOf: [{$ref: "#/components/schemas/Count"}]
-          description: Time since the begin, by the clock of the node that answers. In GET and in lists.
+          description: Time since the begin, by the clock of the node that responds. In GET and in lists.
         in_state_ms:
           allOf: [{$ref: "#/components/schemas/Count"}]
           description: Time since the last change of state. In GET and in lists.
@@ -1531,7 +1536,7 @@ components:
           description: The transaction with the converted rows of its discarded parts. It is committed before this one.
         discarding:
           type: boolean
-          description: Committing, and an operator gave up the rows that cannot be attached.
+          description: Committing, and an operator discarded the rows that cannot be attached.
         parent:
           type: string
           nullable: true
@@ -1607,7 +1612,7 @@ components:
         cover:
           type: string
           enum: [dropped, stuck]
-          description: Only in a copy. It can be picked (in its answer to a node), or it waits for an operator.
+          description: Only in a copy. It can be picked (in its response to a node), or it waits for an operator.
         overwrites:
           type: boolean
           description: Its commit replaces partitions, so it is not empty even without parts. Missing if false.
@@ -1631,7 +1636,7 @@ components:
           properties:
             replay:
               type: boolean
-              description: The request was carried out before; this is its answer again.
+              description: The request was carried out before; this is its response again.
     Write:
       type: object
       required: [write_id, seq, database, table, rows, bytes, body_bytes, time_ms, parts]
@@ -1717,7 +1722,7 @@ components:
             cut: {type: string, description: Members with the same text give each row the same partition id.}
         combining:
           type: array
-          description: The tables whose engines combine rows, also behind views, as "database.table".
+          description: The tables whose engines combine rows, including those behind views, as "database.table".
           items: {type: string}
         overwritten:
           type: array
@@ -1792,7 +1797,7 @@ components:
           description: Index of the table's disk.
         discarded:
           type: boolean
-          description: "An operator gave it up: its rows are not in the table, or this is unknown."
+          description: "An operator discarded it: its rows are not in the table, or this is unknown."
     TransactionList:
       type: object
       required: [transactions, next]
@@ -2052,7 +2057,7 @@ components:
             * `set_aside`: rows in `lost/`, with their size and age
             * `scratch_table`: a table in chxad's database that nobody uses
             * `unreadable_record`: a transaction with staged parts whose record cannot be decoded
-            * `not_looked_at`: ClickHouse does not answer
+            * `not_looked_at`: ClickHouse does not respond
           enum:
             - missing_part
             - blocked

@@ -5,6 +5,8 @@
  * Every statement inherits that profile. We put back ClickHouse's default for the settings that
  * limit, filter, distribute or print a result. Two kinds stay as the operator has set them: caps on
  * resources, and settings that give a meaning to the users' own expressions in views and defaults.
+ * force_data_skipping_indices cannot be reset. An older ClickHouse logs a harmless error for each
+ * override that it does not know.
  *
  * Threads: the loop's. The callback comes on a later turn, exactly once.
  */

@@ -8,6 +8,9 @@
  * profile has a value. As in ClickHouse, insert_quorum means nothing to a table that is not
  * replicated.
  *
+ * insert_quorum_parallel = 0 is refused: ClickHouse lists such INSERTs for
+ * select_sequential_consistency, and an ATTACH cannot add to that list.
+ *
  * Threads: the loop's. The callback comes on a later turn, exactly once.
  */
 #ifndef CHXA_CH_INSERT_QUORUM_H

@@ -75,7 +75,7 @@ CHXA_API const char *chxa_version(void);
 /* ---- errors ---------------------------------------------------------------------------------- */
 
 /*
- * Codes 1-99 come from a node: proto/errors.def lists them, and PROTOCOL.md says what to do about
+ * Codes 1-99 come from a node: proto/errors.def lists them, and PROTOCOL.md gives the meaning of
  * each. Codes from 100 on are the library's own. Numbers never change their meaning. If a node
  * sends a code that this library does not know, you get CHXA_ERR_UNKNOWN_CODE with the code's name
  * in the message.
@@ -372,6 +372,7 @@ struct chxa_written {
  * With chxa_start_options.batch, CHXA_OK means that the node has the body. The rows may still be
  * refused: a later call then fails with ROLLBACK_ONLY.
  * An INSERT … SELECT has no data. The call then waits as long as the transaction lasts.
+ * A DELETE FROM … WHERE … has no data either, and takes effect at the commit (load-again.md).
  * Errors:
  * - statement: INVALID_QUERY, SETTING_REFUSED, URI_TOO_LONG;
  * - table: TARGET_NOT_FOUND, TARGET_UNSUPPORTED, TARGET_HAS_VIEWS;
@@ -465,7 +466,8 @@ CHXA_API CHXA_MUST_CHECK int chxa_prepare(struct chxa_client *client, const char
  *   (PROTOCOL.md, "Not found is not rolled back").
  * - ROLLED_BACK: it was rolled back, and none of its rows are in the tables. A person must look.
  * - HEURISTIC: committed, without rows that an operator gave up. A person must look.
- * For the last two, error->xa_code is XA_HEURRB, XA_HEURMIX or XA_HEURHAZ.
+ * For the last two, error->xa_code is XA_HEURRB, XA_HEURMIX or XA_HEURHAZ, which match the
+ * heuristic outcomes rolled_back, mixed and hazard.
  */
 CHXA_API CHXA_MUST_CHECK int chxa_commit(struct chxa_client *client, const char *xid,
                                          const char *owner_url, bool one_phase,
@@ -583,8 +585,8 @@ CHXA_SIZED void chxa_stream_options_init(struct chxa_stream_options *options);
 
 /*
  * Opens a stream. Nothing is sent before the first append, which also starts the stream's own
- * thread. A transaction may have several streams, for one table or several. Each needs a connection
- * of its own while it sends.
+ * thread. That thread blocks all signals. A transaction may have several streams, for one table or
+ * several. Each needs a connection of its own while it sends.
  * Errors: INVALID_REQUEST, INVALID_QUERY (batches in this format cannot be joined), MISUSE (the
  * handle was ended).
  */
@@ -638,6 +640,8 @@ CHXA_API void chxa_stream_abort(struct chxa_stream *stream);
  * An exactly-once writer for a program that makes checkpoints. It has five stages: open (restore),
  * write, snapshot, notify, close. One transaction takes the rows; it begins with the first of them.
  * Others are prepared and wait until their checkpoints complete.
+ * Their ids are <name>:<epoch>:<number>:<random>. The node's idle_timeout_ms must be longer than
+ * the time between two checkpoints.
  *
  * Every row arrives exactly once if you keep three rules:
  * - After a restart, replay the source from the position of the restored checkpoint.

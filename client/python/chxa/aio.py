@@ -7,6 +7,7 @@ async with chxa.aio.transaction(client, "orders-2026-12-25") as txn:
 
 Each call runs in a thread, because encoding rows would stall the event loop. It has a thread of its own: a blocked
 commit waits without limit, and must hold up neither the loop's executor nor the end of the program.
+Up to 8 inserts of a transaction run at the same time. raw_insert takes no asynchronous iterator.
 """
 
 from __future__ import annotations

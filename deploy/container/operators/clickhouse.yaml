@@ -56,6 +56,7 @@ spec:
   podTemplate:
     securityContext: {runAsUser: 101, runAsGroup: 101, fsGroup: 101, fsGroupChangePolicy: OnRootMismatch}
     initContainers:
+      # It stops after ClickHouse, so a commit that is running then waits for the next start.
       - name: chxad
         image: chxa:0.5.0
         restartPolicy: Always # it starts before ClickHouse, so it must have no startupProbe on /readyz

@@ -36,6 +36,9 @@ void commit_give_verdict(struct commit_part *part, enum verdict verdict, struct 
         tallies[verdict].first = part;
 }
 
+/* Tells the operator how to settle parts whose fate is unknown. If a power cut has removed a part
+ * from every replica, the journal needs 'anew' instead of 'back': from 23.8 on, ZooKeeper remembers
+ * the lost part, so ClickHouse would drop an equal one as a duplicate. */
 static void tell_unknown(struct commit *commit, const struct tally *tally)
 {
     const struct chxa_target *target = commit_table(commit)->target;

@@ -2,7 +2,9 @@
  *
  * Wakes the task that merges a plain MergeTree table and applies its TTL. An INSERT does that, and
  * so does an ATTACH into a replica. An ATTACH into a plain table does not, and the task of an idle
- * table sleeps for up to ten minutes.
+ * table sleeps for up to ten minutes. ClickHouse limits that sleep with
+ * background_processing_pool_task_sleep_seconds_when_no_work_max, and with the same setting of
+ * background_move_processing_pool.
  *
  * The only statement that wakes it and changes no data is SYSTEM START MERGES. That would also undo
  * an operator's SYSTEM STOP MERGES, which no system table shows. But an OPTIMIZE of a partition that

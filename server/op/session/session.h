@@ -163,7 +163,14 @@ bool sql_news_tell(struct coord *coord, const struct sql_news *news, sql_told_cb
 /* Acts on the news from another node. */
 int sql_news_take(struct coord *coord, const struct sql_news *news, struct error *error);
 
-/* A statement *strays* if its session is bound at another node, and not at this one. */
+/* A statement *strays* if its session is bound at another node, and not at this one. Without
+ * chxa_txn, it is treated like this:
+ *   INSERT    is refused. Without chxa_txn_required, the transaction is also rolled back.
+ *   COMMIT    is refused.
+ *   ROLLBACK  succeeds. Unless it is prepared, the transaction accepts no further INSERT or COMMIT.
+ *   BEGIN     begins a new transaction. With `forward` it ends the earlier one as ROLLBACK does;
+ *             without, the earlier one continues as another job's.
+ */
 
 /* Brings sql_stray_node up to date for a turn that is not bound. Returns true, without calling done,
  * if that needs no request. */

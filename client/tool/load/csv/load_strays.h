@@ -2,6 +2,18 @@
  *
  * Finds lines among the rows of a CSV or TSV file that are no rows, although ClickHouse would store
  * them: a second header, as `cat` leaves it, and a spreadsheet's totals and subtotals.
+ *
+ * Totals are recognized by their numbers, and by a label such as "Total 2024", "All" or "North
+ * Total". Within the first LOAD_SUMMED_ROWS rows, these count:
+ * - a line that begins with a label, a gap or NULL, and has the sums of the rows above it;
+ * - a labelled line with the sums of the group below it, or of all other rows;
+ * - subtotals with no text but a label. Without labels, at least two lines must have a gap, and all
+ *   such lines must be sums.
+ * In a file of any length, these count too:
+ * - a first or last row whose only text is "Total" or "Sum";
+ * - a first row that begins with a label, a gap or NULL, and has the sums of all others;
+ * - a labelled line in which one number is the sum of 100 or more smaller ones.
+ * Any other line could be a row, so it is loaded.
  */
 #ifndef CHXA_TOOL_LOAD_STRAYS_H
 #define CHXA_TOOL_LOAD_STRAYS_H

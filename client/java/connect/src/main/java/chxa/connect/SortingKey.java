@@ -17,6 +17,13 @@ import org.apache.kafka.connect.errors.DataException;
 /**
  * Whether a change event reaches the row that it changes, in one ReplacingMergeTree. ClickHouse finds that row by the
  * table's ORDER BY, and the source by its primary key, and the two may differ. Thread-safe.
+ *
+ * <p>If ORDER BY has columns before the primary key, as in (status, id), an update that changes one also deletes the
+ * old row. If it has the version, or a column after the primary key, old rows stay. If it lacks the primary key and the
+ * engine names is_deleted, the task stops when one commit has two rows with the same key.
+ *
+ * <p>These rules also apply to a view's target that gets the deletes. The task stops if an old row must be deleted
+ * there while the view's source table keeps every event.
  */
 final class SortingKey {
     private static final String ADVICE = ". In PostgreSQL, set REPLICA IDENTITY FULL on the table";

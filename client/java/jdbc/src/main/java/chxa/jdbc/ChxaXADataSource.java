@@ -16,6 +16,13 @@ import javax.transaction.xa.XAResource;
  * Branches of distributed transactions for a transaction manager, or for Flink's {@code JdbcSink.exactlyOnceSink}.
  *
  * <p>Do not use it with Flink's newer {@code JdbcSink.builder()}, which commits before the checkpoint is complete.
+ *
+ * <p>The codes are those of libchxa's xa_switch.h, with two exceptions that Flink needs. {@code end} succeeds for every
+ * branch. {@code start} may reuse an XID whose branch was rolled back, or is neither prepared nor held by an open
+ * connection of this JVM; that discards the earlier rows.
+ *
+ * <p>With {@code strict=false}, a rollback after a statement that cannot be undone reports XA_HEURMIX, or XA_HEURCOM if
+ * the branch has no writes.
  */
 public final class ChxaXADataSource extends AbstractDataSource implements XADataSource {
     private static final long serialVersionUID = 1;
