@@ -4,7 +4,7 @@
  * and a holder's node of the one that has its copy (op/copies/copies.h).
  */
 #include "api/api_private.h"
-#include "api/clickhouse/implicit_rerun.h"
+#include "api/clickhouse/implicit_reused_id.h"
 #include "op/dedup/partial_repeat.h"
 #include "op/dedup/reused_id.h"
 #include "op/shards/views/cluster_other_sources.h"
@@ -75,7 +75,7 @@ void api_branch_begin(struct api_call *call)
         .quorum = (uint64_t)member_number(call->body, "quorum"),
         .checkpointed = member_true(call->body, "checkpointed"),
     };
-    begin.meta = copy_of ? NULL : implicit_rerun_branch_meta(begin.parent);
+    begin.meta = copy_of ? NULL : implicit_reused_id_branch_meta(begin.parent);
     const char *wrong = check_begin(call, &begin);
     if (wrong)
         api_answer_error(call, CHXA_E_INVALID_REQUEST, "%s", wrong);

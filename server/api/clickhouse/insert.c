@@ -8,7 +8,7 @@
  *   begin ──> write ──> commit ──> answered
  *     │          └──failed──> rollback ──> answered with the write's error
  *     └──Committed before, by the same query id──> compare ──> answered again, or refused
- *                 └──its rows are gone──> begin another (implicit_rerun.h)
+ *                 └──its rows are gone──> begin another (implicit_reused_id.h)
  */
 #include "api/clickhouse/proxy.h"
 
@@ -223,7 +223,7 @@ static void rerun_judged(void *arg, const struct coord_reply *reply)
  * one. */
 static void implicit_written(struct proxy *proxy, const struct chxa_record *record)
 {
-    if (!implicit_rerun_staged(&proxy->rerun, record, rerun_judged, proxy))
+    if (!implicit_reused_id_staged(&proxy->rerun, record, rerun_judged, proxy))
         commit_implicit(proxy, record);
 }
 
@@ -283,7 +283,7 @@ static void begun(void *arg, const struct coord_reply *reply)
     enum chxa_state state = reply->record ? reply->record->state : CHXA_UNKNOWN;
     bool is_there = reply->code == CHXA_E_WRONG_STATE;
     if (is_named(proxy) && (reply->code == 0 || is_there) && reply->record &&
-        implicit_rerun_find(&proxy->rerun, reply->record, run_found, proxy))
+        implicit_reused_id_find(&proxy->rerun, reply->record, run_found, proxy))
         return;
     if (reply->code == 0 || (is_there && (state == CHXA_COMMITTED || state == CHXA_COMMITTING))) {
         write_request_start(&proxy->in, proxy_written, proxy);

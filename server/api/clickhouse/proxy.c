@@ -37,7 +37,7 @@ void proxy_free(struct proxy *proxy)
     free(proxy->insert);
     free(proxy->bound_at);
     free(proxy->token.meta);
-    implicit_rerun_clear(&proxy->rerun);
+    implicit_reused_id_clear(&proxy->rerun);
     free(proxy->query_id);
     free(proxy);
 }

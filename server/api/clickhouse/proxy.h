@@ -6,7 +6,7 @@
 #ifndef CHXA_API_CLICKHOUSE_PROXY_H
 #define CHXA_API_CLICKHOUSE_PROXY_H
 
-#include "api/clickhouse/implicit_rerun.h"
+#include "api/clickhouse/implicit_reused_id.h"
 #include "api/clickhouse/implicit_token.h"
 #include "api/write_request.h"
 #include "callers/named_query.h"
@@ -61,7 +61,7 @@ struct proxy {
     bool is_trying;
     struct named_query query;
     struct implicit_token token;
-    struct implicit_rerun rerun;
+    struct implicit_reused_id rerun;
     struct chxa_totals totals; /* of the committed transaction, while its token is noted */
     struct error failure;      /* why the implicit transaction is being rolled back */
 

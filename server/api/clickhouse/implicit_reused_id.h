@@ -14,8 +14,8 @@
  *
  * Threads: the loop's. A callback may be called at once.
  */
-#ifndef CHXA_API_CLICKHOUSE_IMPLICIT_RERUN_H
-#define CHXA_API_CLICKHOUSE_IMPLICIT_RERUN_H
+#ifndef CHXA_API_CLICKHOUSE_IMPLICIT_REUSED_ID_H
+#define CHXA_API_CLICKHOUSE_IMPLICIT_REUSED_ID_H
 
 #include "api/write_request.h"
 
@@ -28,7 +28,7 @@
     "each INSERT a query id of its own"
 
 /* The caller owns it, and starts with it zeroed but for the first two members. */
-struct implicit_rerun {
+struct implicit_reused_id {
     struct write_request *in;
     char named[CHXA_XID_BYTES_MAX + 1]; /* by the query id */
     char xid[CHXA_XID_BYTES_MAX + 1];   /* of the run that the INSERT belongs to */
@@ -40,21 +40,21 @@ struct implicit_rerun {
     coord_cb *done;
     void *arg;
 };
-void implicit_rerun_clear(struct implicit_rerun *rerun);
+void implicit_reused_id_clear(struct implicit_reused_id *rerun);
 
 /* The meta for the begin of a branch of this root, or NULL. */
-const char *implicit_rerun_branch_meta(const char *root);
+const char *implicit_reused_id_branch_meta(const char *root);
 
 /* Decides which run an INSERT belongs to, given the record that its begin has found. Returns true
  * if `done` will be called. Without an error, rerun->xid is then the transaction to write in. The
  * reply has no record. */
-bool implicit_rerun_find(struct implicit_rerun *rerun, const struct chxa_record *found,
-                         coord_cb *done, void *arg);
+bool implicit_reused_id_find(struct implicit_reused_id *rerun, const struct chxa_record *found,
+                             coord_cb *done, void *arg);
 
 /* Compares a staged new run with the earlier one. Returns false, without a callback, if it is no
  * new run. After an error, the caller rolls it back. So it does if the reply has `replay` and the
  * earlier record, because it is a retry after all. Otherwise the caller commits it. */
-bool implicit_rerun_staged(struct implicit_rerun *rerun, const struct chxa_record *staged,
-                           coord_cb *done, void *arg);
+bool implicit_reused_id_staged(struct implicit_reused_id *rerun, const struct chxa_record *staged,
+                               coord_cb *done, void *arg);
 
 #endif

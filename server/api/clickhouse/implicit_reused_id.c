@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See implicit_rerun.h.
+ * See implicit_reused_id.h.
  */
-#include "api/clickhouse/implicit_rerun.h"
+#include "api/clickhouse/implicit_reused_id.h"
 
 #include "api/clickhouse/implicit_token.h"
 #include "base/mem.h"
@@ -15,14 +15,14 @@
 
 #define RERUN_PREFIX "rerun:"
 
-void implicit_rerun_clear(struct implicit_rerun *rerun)
+void implicit_reused_id_clear(struct implicit_reused_id *rerun)
 {
     chxa_record_clear(&rerun->earlier);
 }
 
 /* Returns the meta for a branch of an implicit transaction, or NULL. It goes by the root's id,
  * because a node of 0.3.0 would refuse a new field in the branch's begin. */
-const char *implicit_rerun_branch_meta(const char *root)
+const char *implicit_reused_id_branch_meta(const char *root)
 {
     bool is_implicit = chxa_has_prefix(root, IMPLICIT_PREFIX) ||
                        chxa_has_prefix(root, RERUN_PREFIX) ||
@@ -30,20 +30,20 @@ const char *implicit_rerun_branch_meta(const char *root)
     return is_implicit ? reused_id_meta : NULL;
 }
 
-static struct coord *coord_of(const struct implicit_rerun *rerun)
+static struct coord *coord_of(const struct implicit_reused_id *rerun)
 {
     return rerun->in->call->api->coord;
 }
 
 /* Passes the result to the callback, and clears the error. */
-static void call_back(struct implicit_rerun *rerun, struct error *error)
+static void call_back(struct implicit_reused_id *rerun, struct error *error)
 {
     rerun->done(rerun->arg, &(struct coord_reply){.code = error->code, .error = error});
     error_clear(error);
 }
 
 /* Fails with BUSY, so that the client tries again. `cause` may be NULL. */
-static void end_busy(struct implicit_rerun *rerun, const struct error *cause)
+static void end_busy(struct implicit_reused_id *rerun, const struct error *cause)
 {
     struct error error = {0};
     error_set(&error, CHXA_E_BUSY,
@@ -54,7 +54,7 @@ static void end_busy(struct implicit_rerun *rerun, const struct error *cause)
 }
 
 /* Fails with the check's own error or, without one, with the refusal of a reused id. */
-static void end_refused(struct implicit_rerun *rerun, int code, const struct error *cause)
+static void end_refused(struct implicit_reused_id *rerun, int code, const struct error *cause)
 {
     struct error error = {0};
     if (code)
@@ -65,7 +65,7 @@ static void end_refused(struct implicit_rerun *rerun, int code, const struct err
 }
 
 /* True if the record is still the earlier run, and not a later transaction with the same id. */
-static bool is_earlier(const struct implicit_rerun *rerun, const struct chxa_record *record)
+static bool is_earlier(const struct implicit_reused_id *rerun, const struct chxa_record *record)
 {
     return strcmp(record->xid, rerun->earlier.xid) == 0 &&
            record->created_ms == rerun->earlier.created_ms;
@@ -88,7 +88,7 @@ static bool read_pointer(const struct chxa_record *record, char ret_xid[CHXA_XID
 /* Reports success if the pointer is committed, and else asks the client to try again. */
 static void pointer_committed(void *arg, const struct coord_reply *reply)
 {
-    struct implicit_rerun *rerun = arg;
+    struct implicit_reused_id *rerun = arg;
     if (reply->code || reply->pending) {
         end_busy(rerun, reply->code ? reply->error : NULL);
         return;
@@ -97,7 +97,7 @@ static void pointer_committed(void *arg, const struct coord_reply *reply)
     call_back(rerun, &(struct error){0});
 }
 
-static void commit_pointer(struct implicit_rerun *rerun)
+static void commit_pointer(struct implicit_reused_id *rerun)
 {
     const struct api_call *call = rerun->in->call;
     coord_finish(coord_of(rerun), call->caller, rerun->named, TXN_COMMIT, NULL, NULL,
@@ -108,7 +108,7 @@ static void commit_pointer(struct implicit_rerun *rerun)
  * retry. */
 static void pointer_begun(void *arg, const struct coord_reply *reply)
 {
-    struct implicit_rerun *rerun = arg;
+    struct implicit_reused_id *rerun = arg;
     char xid[CHXA_XID_BYTES_MAX + 1];
     if (reply->record && read_pointer(reply->record, xid) && strcmp(xid, rerun->xid) == 0)
         commit_pointer(rerun);
@@ -119,7 +119,7 @@ static void pointer_begun(void *arg, const struct coord_reply *reply)
 /* Begins the pointer to the new run, under the id that the query id names. */
 static void named_forgotten(void *arg, const struct coord_reply *reply)
 {
-    struct implicit_rerun *rerun = arg;
+    struct implicit_reused_id *rerun = arg;
     (void)reply; /* the begin finds what is left */
     char *meta = mem_printf("{\"run\":\"%s\"}", rerun->xid);
     const struct coord_begin params = {
@@ -132,7 +132,7 @@ static void named_forgotten(void *arg, const struct coord_reply *reply)
  * Then begins the new pointer. */
 static void named_read(void *arg, const struct coord_reply *reply)
 {
-    struct implicit_rerun *rerun = arg;
+    struct implicit_reused_id *rerun = arg;
     char xid[CHXA_XID_BYTES_MAX + 1];
     if (reply->code == 0 &&
         (is_earlier(rerun, reply->record) ||
@@ -149,7 +149,7 @@ static void named_read(void *arg, const struct coord_reply *reply)
  * replay, and anything else is refused. */
 static void judged_again(void *arg, int code, struct error *error, enum reused_id_verdict verdict)
 {
-    struct implicit_rerun *rerun = arg;
+    struct implicit_reused_id *rerun = arg;
     if (code == 0 && verdict == REUSED_NEW)
         coord_get(coord_of(rerun), rerun->named, named_read, rerun);
     else if (code == 0 && verdict == REUSED_RETRY)
@@ -161,7 +161,7 @@ static void judged_again(void *arg, int code, struct error *error, enum reused_i
 /* Compares the staged rows with the earlier run's, unless that has been replaced meanwhile. */
 static void earlier_read_again(void *arg, const struct coord_reply *reply)
 {
-    struct implicit_rerun *rerun = arg;
+    struct implicit_reused_id *rerun = arg;
     const struct reused_id_question question = {.record = reply->record, .repeat = rerun->xid};
     if (reply->code == 0 && is_earlier(rerun, reply->record))
         reused_id_judge(coord_of(rerun), &question, judged_again, rerun);
@@ -170,7 +170,7 @@ static void earlier_read_again(void *arg, const struct coord_reply *reply)
 }
 
 /* Returns the entry of the client's INSERT, or NULL. */
-static const struct chxa_write *insert_in(const struct implicit_rerun *rerun,
+static const struct chxa_write *insert_in(const struct implicit_reused_id *rerun,
                                           const struct chxa_record *record)
 {
     for (size_t i = 0; i < record->n_writes; i++)
@@ -180,8 +180,8 @@ static const struct chxa_write *insert_in(const struct implicit_rerun *rerun,
     return NULL;
 }
 
-bool implicit_rerun_staged(struct implicit_rerun *rerun, const struct chxa_record *staged,
-                           coord_cb *done, void *arg)
+bool implicit_reused_id_staged(struct implicit_reused_id *rerun, const struct chxa_record *staged,
+                               coord_cb *done, void *arg)
 {
     char body_hash[HASH_HEX_BYTES + 1];
     struct error error = {0};
@@ -207,7 +207,7 @@ bool implicit_rerun_staged(struct implicit_rerun *rerun, const struct chxa_recor
 
 /* Chooses the new run's id, and starts hashing its body. The id derives from the earlier run, so
  * two nodes that get the same INSERT choose the same. */
-static void name_new_run(struct implicit_rerun *rerun)
+static void name_new_run(struct implicit_reused_id *rerun)
 {
     char digest[HASH_HEX_BYTES + 1];
     struct hash *hash = hash_new();
@@ -224,7 +224,7 @@ static void name_new_run(struct implicit_rerun *rerun)
  * run. */
 static void judged(void *arg, int code, struct error *error, enum reused_id_verdict verdict)
 {
-    struct implicit_rerun *rerun = arg;
+    struct implicit_reused_id *rerun = arg;
     if (code || verdict == REUSED_SPLIT) {
         end_refused(rerun, code, error);
         return;
@@ -238,7 +238,7 @@ static void judged(void *arg, int code, struct error *error, enum reused_id_verd
  * the INSERT reads no table, this is simply a retry. */
 static void earlier_read(void *arg, const struct coord_reply *reply)
 {
-    struct implicit_rerun *rerun = arg;
+    struct implicit_reused_id *rerun = arg;
     if (reply->code || reply->record->state != CHXA_COMMITTED) {
         end_busy(rerun, reply->code ? reply->error : NULL);
         return;
@@ -257,8 +257,8 @@ static void earlier_read(void *arg, const struct coord_reply *reply)
                     rerun);
 }
 
-bool implicit_rerun_find(struct implicit_rerun *rerun, const struct chxa_record *found,
-                         coord_cb *done, void *arg)
+bool implicit_reused_id_find(struct implicit_reused_id *rerun, const struct chxa_record *found,
+                             coord_cb *done, void *arg)
 {
     if (found->state == CHXA_ABORTING || found->state == CHXA_ABORTED ||
         !access_owns(rerun->in->call->caller, found->user))
