@@ -21,7 +21,9 @@
 #define COMMIT_NOTE_KEY    "attached"
 #define COMMIT_NOTE_WANTED "{\"" COMMIT_NOTE_KEY "\":null}"
 
-/* A hash of the values that the transaction has staged for a table. 0: an earlier process did. */
+/* Returns a hash of the values that the transaction has staged for a table, with which a replay is
+ * compared. It has 63 bits, to fit a JSON integer. Returns 0 for rows from before a restart, because
+ * the parts' hashes are only kept in memory. */
 json_int_t commit_note_content(const struct chxa_record *record, const struct chxa_target *target);
 /* Returns a hash of the columns' names, types and defaults. schema: a parsed ch_table.schema. */
 json_int_t commit_note_columns(const json_t *schema);

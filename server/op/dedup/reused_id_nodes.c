@@ -240,7 +240,7 @@ static void ask_other(struct op *op)
 /* ---- the next branch, and the end ---- */
 
 /* Goes on to judge the branch. If its record is gone, its rows count as kept: its node may just
- * have a shorter retention. */
+ * have a shorter retention. So do those of a branch that has yet to follow its root's commit. */
 static void branch_read(void *arg, const struct coord_reply *reply)
 {
     struct round *round = arg;

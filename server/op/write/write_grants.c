@@ -28,7 +28,7 @@
 #define GRANTED_MAX 10000U
 #define TIMEOUT_MS  10000U
 
-struct audit {
+struct grant_check {
     struct coord_write *write;
     struct view_needs needs;
     char key[HASH_HEX_BYTES + 1];
@@ -41,28 +41,28 @@ struct audit {
 /* ---- the end ---- */
 
 /* Remembers for access_cache_ms that these needs are met. A full cache is emptied first. */
-static void cache_success(const struct audit *audit)
+static void cache_success(const struct grant_check *check)
 {
-    struct coord *coord = audit->write->op.coord;
+    struct coord *coord = check->write->op.coord;
     if (coord->writes->granted == NULL)
         coord->writes->granted = mem_made(json_object());
     if (json_object_size(coord->writes->granted) >= GRANTED_MAX)
         json_object_clear(coord->writes->granted);
     uint64_t until_ms = clock_monotonic_ms() + coord->config->access_cache_ms;
-    json_object_set_new(coord->writes->granted, audit->key, json_integer((json_int_t)until_ms));
+    json_object_set_new(coord->writes->granted, check->key, json_integer((json_int_t)until_ms));
 }
 
 /* Frees the check, and lets the write go on or fail. `error` is NULL if all grants are there. */
-static void audit_end(struct audit *audit, struct error *error)
+static void check_end(struct grant_check *check, struct error *error)
 {
-    struct coord_write *write = audit->write;
+    struct coord_write *write = check->write;
     if (error == NULL)
-        cache_success(audit);
-    json_decref(audit->grants.rows);
-    json_decref(audit->grants.rules);
-    policy_files_clear(&audit->files);
-    free(audit->needs.items);
-    free(audit);
+        cache_success(check);
+    json_decref(check->grants.rows);
+    json_decref(check->grants.rules);
+    policy_files_clear(&check->files);
+    free(check->needs.items);
+    free(check);
     if (write_gave_up(write))
         return;
     if (error)
@@ -73,12 +73,12 @@ static void audit_end(struct audit *audit, struct error *error)
 
 /* Fails the write for a grant that is missing (is_sure), or that the node's account may not look
  * up. */
-static void refuse(struct audit *audit, const struct view_need *need, bool is_sure)
+static void refuse(struct grant_check *check, const struct view_need *need, bool is_sure)
 {
     struct error error = {0};
     struct buf grant = {0};
     if (is_sure) {
-        view_need_refuse(&audit->needs, need, &error);
+        view_need_refuse(&check->needs, need, &error);
     } else {
         view_need_put(need, &grant);
         error_set(&error, CHXA_E_TARGET_HAS_VIEWS,
@@ -86,19 +86,19 @@ static void refuse(struct audit *audit, const struct view_need *need, bool is_su
                   "account may not look at that user's grants. ",
                   need->user, buf_str(&grant));
         buf_clear(&grant);
-        sql_put(&grant, VIEW_RULES_GRANT "%i", audit->write->op.coord->config->clickhouse_user);
+        sql_put(&grant, VIEW_RULES_GRANT "%i", check->write->op.coord->config->clickhouse_user);
         error_advise_grant(&error, buf_str(&grant));
     }
-    audit_end(audit, &error);
+    check_end(check, &error);
     error_clear(&error);
     buf_clear(&grant);
 }
 
 /* ---- with the caller's login ---- */
 
-static void ask_as_caller(struct audit *audit, const char *sql, ch_answer_cb *done)
+static void ask_as_caller(struct grant_check *check, const char *sql, ch_answer_cb *done)
 {
-    const struct access_caller *caller = audit->write->caller;
+    const struct access_caller *caller = check->write->caller;
     struct ch_param account[ACCESS_ACCOUNT_HEADERS];
     const struct ch_statement statement = {
         .sql = sql,
@@ -106,40 +106,40 @@ static void ask_as_caller(struct audit *audit, const char *sql, ch_answer_cb *do
         .n_account = access_account(caller, account),
         .timeout_ms = TIMEOUT_MS,
     };
-    ch_query(audit->write->op.coord->client, &statement, done, audit);
+    ch_query(check->write->op.coord->client, &statement, done, check);
 }
 
 /* Lets a writer pass who has no SELECT grant at all, and so cannot read what the views store. */
 static void own_grants_shown(void *arg, const struct ch_answer *answer)
 {
-    struct audit *audit = arg;
+    struct grant_check *check = arg;
     if (answer->code && answer->code != CHXA_E_CLICKHOUSE_REJECTED)
-        audit_end(audit, answer->error);
+        check_end(check, answer->error);
     else if (answer->code || strstr(answer->body, "SELECT") || strstr(answer->body, "GRANT ALL "))
-        refuse(audit, &audit->needs.items[0], false);
+        refuse(check, &check->needs.items[0], false);
     else
-        audit_end(audit, NULL);
+        check_end(check, NULL);
 }
 
 /* Handles the answer to CHECK GRANT. If that has failed and only the writer has needs, asks whether
  * the writer may read anything at all. */
 static void own_grants_checked(void *arg, const struct ch_answer *answer)
 {
-    struct audit *audit = arg;
+    struct grant_check *check = arg;
     if (ch_grants(answer))
-        audit_end(audit, NULL);
-    else if (audit->needs.items[audit->needs.n - 1].is_writer) /* a definer's come last */
-        ask_as_caller(audit, "SHOW GRANTS FINAL", own_grants_shown);
+        check_end(check, NULL);
+    else if (check->needs.items[check->needs.n - 1].is_writer) /* a definer's come last */
+        ask_as_caller(check, "SHOW GRANTS FINAL", own_grants_shown);
     else
-        refuse(audit, &audit->needs.items[audit->needs.n - 1], false);
+        refuse(check, &check->needs.items[check->needs.n - 1], false);
 }
 
 /* Checks all needs with one CHECK GRANT, as the caller. Refuses if any need is another user's,
  * because that statement only knows the user who sends it. */
-static void check_with_callers_login(struct audit *audit)
+static void check_with_callers_login(struct grant_check *check)
 {
-    const struct access_caller *caller = audit->write->caller;
-    const struct view_needs *needs = &audit->needs;
+    const struct access_caller *caller = check->write->caller;
+    const struct view_needs *needs = &check->needs;
     struct buf sql = {0};
     size_t i = 0;
     for (;
@@ -149,9 +149,9 @@ static void check_with_callers_login(struct audit *audit)
         view_need_put(&needs->items[i], &sql);
     }
     if (i < needs->n)
-        refuse(audit, &needs->items[i], false);
+        refuse(check, &needs->items[i], false);
     else
-        ask_as_caller(audit, buf_str(&sql), own_grants_checked);
+        ask_as_caller(check, buf_str(&sql), own_grants_checked);
     buf_clear(&sql);
 }
 
@@ -161,18 +161,18 @@ static void check_with_callers_login(struct audit *audit)
  * doubt, asks with the caller's login. */
 static void statements_shown(void *arg, const struct ch_answer *answer)
 {
-    struct audit *audit = arg;
+    struct grant_check *check = arg;
     bool is_sure;
-    audit->grants.statements = answer->code ? NULL : answer->body;
-    const struct view_need *need = view_grants_lack(&audit->grants, &audit->needs, &is_sure);
+    check->grants.statements = answer->code ? NULL : answer->body;
+    const struct view_need *need = view_grants_lack(&check->grants, &check->needs, &is_sure);
     if (answer->code && answer->ch_code != CH_ACCESS_DENIED)
-        audit_end(audit, answer->error);
+        check_end(check, answer->error);
     else if (need && !is_sure)
-        check_with_callers_login(audit);
+        check_with_callers_login(check);
     else if (need)
-        refuse(audit, need, true);
+        refuse(check, need, true);
     else
-        audit_end(audit, NULL);
+        check_end(check, NULL);
 }
 
 /* Removes the writer's needs, and keeps those of the definers. Without a secret, a direct INSERT
@@ -189,35 +189,35 @@ static void drop_writer_needs(struct view_needs *needs)
 /* Reads ClickHouse's access files and configuration, on a worker thread. */
 static void read_files(uv_work_t *work)
 {
-    struct audit *audit = work->data;
-    audit->files = policy_files_read(audit->needs.graph->tables[0].server_path, !audit->is_hidden);
+    struct grant_check *check = work->data;
+    check->files = policy_files_read(check->needs.graph->tables[0].server_path, !check->is_hidden);
 }
 
 /* Judges the needs again with what the files say. If that does not decide it, asks with the
  * caller's login, or sends SHOW GRANTS. */
 static void files_read(uv_work_t *work, int status)
 {
-    struct audit *audit = work->data;
-    struct coord_write *write = audit->write;
+    struct grant_check *check = work->data;
+    struct coord_write *write = check->write;
     struct error error = {0};
     bool is_sure = false;
-    if (write->share.hop && write->caller && audit->files.secretive == NULL)
-        drop_writer_needs(&audit->needs);
-    audit->grants.statements = audit->files.grants;
-    audit->grants.has_all_statements = audit->files.grants != NULL;
-    const struct view_need *need = audit->is_hidden
-                                       ? (audit->needs.n ? audit->needs.items : NULL)
-                                       : view_grants_lack(&audit->grants, &audit->needs, &is_sure);
+    if (write->share.hop && write->caller && check->files.secretive == NULL)
+        drop_writer_needs(&check->needs);
+    check->grants.statements = check->files.grants;
+    check->grants.has_all_statements = check->files.grants != NULL;
+    const struct view_need *need = check->is_hidden
+                                       ? (check->needs.n ? check->needs.items : NULL)
+                                       : view_grants_lack(&check->grants, &check->needs, &is_sure);
     if (status != 0 && error_set(&error, CHXA_E_CANCELLED, "the node is stopping"))
-        audit_end(audit, &error);
+        check_end(check, &error);
     else if (need == NULL)
-        audit_end(audit, NULL);
-    else if (audit->is_hidden)
-        check_with_callers_login(audit);
+        check_end(check, NULL);
+    else if (check->is_hidden)
+        check_with_callers_login(check);
     else if (is_sure)
-        refuse(audit, need, true);
+        refuse(check, need, true);
     else
-        ch_run(write->op.coord->client, NULL, statements_shown, audit, "SHOW GRANTS FOR ALL");
+        ch_run(write->op.coord->client, NULL, statements_shown, check, "SHOW GRANTS FOR ALL");
     error_clear(&error);
 }
 
@@ -225,18 +225,18 @@ static void files_read(uv_work_t *work, int status)
  * those tables, goes on to ClickHouse's files. */
 static void roles_loaded(void *arg, const struct ch_answer *answer)
 {
-    struct audit *audit = arg;
-    audit->is_hidden = answer->ch_code == CH_ACCESS_DENIED;
+    struct grant_check *check = arg;
+    check->is_hidden = answer->ch_code == CH_ACCESS_DENIED;
     if (answer->code == 0)
-        audit->grants.rules = mem_made(json_pack("[n, O]", answer->rows));
-    audit->work.data = audit;
-    if (answer->code && !audit->is_hidden)
-        audit_end(audit, answer->error);
-    else if (audit->is_hidden || view_grants_lack(&audit->grants, &audit->needs, &(bool){false}))
-        uv_queue_work(ch_client_loop(audit->write->op.coord->client), &audit->work, read_files,
+        check->grants.rules = mem_made(json_pack("[n, O]", answer->rows));
+    check->work.data = check;
+    if (answer->code && !check->is_hidden)
+        check_end(check, answer->error);
+    else if (check->is_hidden || view_grants_lack(&check->grants, &check->needs, &(bool){false}))
+        uv_queue_work(ch_client_loop(check->write->op.coord->client), &check->work, read_files,
                       files_read);
     else
-        audit_end(audit, NULL);
+        check_end(check, NULL);
 }
 
 /* Returns the roles that this write has read with its rules, or NULL. Kept ones will not do, or a REVOKE
@@ -252,15 +252,15 @@ static json_t *roles_just_read(const struct coord_write *write)
 /* Keeps the rows of system.grants, and loads the roles unless this write has just read them. */
 static void grants_loaded(void *arg, const struct ch_answer *answer)
 {
-    struct audit *audit = arg;
-    json_t *roles = roles_just_read(audit->write);
-    audit->grants.rows = json_incref(answer->rows);
+    struct grant_check *check = arg;
+    json_t *roles = roles_just_read(check->write);
+    check->grants.rows = json_incref(answer->rows);
     if (answer->code)
-        roles_loaded(audit, answer);
+        roles_loaded(check, answer);
     else if (roles)
-        roles_loaded(audit, &(struct ch_answer){.rows = roles});
+        roles_loaded(check, &(struct ch_answer){.rows = roles});
     else
-        view_rules_ask(audit->write->op.coord->client, RULES_ROLES, roles_loaded, audit);
+        view_rules_ask(check->write->op.coord->client, RULES_ROLES, roles_loaded, check);
 }
 
 /* ---- the start ---- */
@@ -291,20 +291,20 @@ void write_check_grants(struct coord_write *write, const char *user)
                                        .current = write_current_database(write),
                                        .checks_join_get =
                                            ch_version_compare(coord->caps.version, "26.7") >= 0};
-    struct audit audit = {.write = write};
+    struct grant_check check = {.write = write};
     if (coord->caps.has_parallel_quorum) /* as in view_rules_exist */
-        audit.needs = view_needs_list(&writer);
-    if (audit.needs.n)
-        make_key(write, &audit.needs, audit.key);
-    if (audit.needs.n == 0 ||
+        check.needs = view_needs_list(&writer);
+    if (check.needs.n)
+        make_key(write, &check.needs, check.key);
+    if (check.needs.n == 0 ||
         (!write->is_trial &&
-         (int64_t)clock_monotonic_ms() < member_number(coord->writes->granted, audit.key))) {
-        free(audit.needs.items);
+         (int64_t)clock_monotonic_ms() < member_number(coord->writes->granted, check.key))) {
+        free(check.needs.items);
         write_find_reads(write);
         return;
     }
     struct buf sql = {0};
-    view_grants_put_query(&audit.needs, &sql);
+    view_grants_put_query(&check.needs, &sql);
     ch_select_tables(coord->client, CH_JSON_ROWS(""), grants_loaded,
-                     memcpy(mem_alloc(sizeof audit), &audit, sizeof audit), "%b", &sql);
+                     memcpy(mem_alloc(sizeof check), &check, sizeof check), "%b", &sql);
 }

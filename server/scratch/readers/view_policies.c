@@ -146,7 +146,7 @@ static bool has_filter(const json_t *filters, const json_t *policy)
 }
 
 /* Returns the name of a policy that may show the two users different rows of this table, or
- * NULL. */
+ * NULL. If their filters differ but no single policy explains it, this is the table's first one. */
 static const char *compare_table(struct comparison *comparison, const json_t *table)
 {
     const struct view_sight *sight = comparison->sight;

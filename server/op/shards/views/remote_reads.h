@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Lists the servers at which a graph's views read, and what they read there. Each such *remote
- * read* is an object, which nodes also send to each other:
+ * Lists the servers at which a graph's views read, and what they read there, so that their nodes
+ * can check the row policies. Each such *remote read* is an object, which nodes also send to each
+ * other:
  *
  *   view                    its index in the graph
  *   cluster, has_addresses  as in struct view_read, and `definer` if that has one
