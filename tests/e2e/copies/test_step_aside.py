@@ -35,6 +35,23 @@ def mend(machine, fault):
     machine.node.wait_up()
 
 
+@contextlib.contextmanager
+def out_of_memory(machine):
+    """Only the smallest queries succeed. Afterwards, ClickHouse is killed and started again."""
+    config = machine.server.folder / "config.xml"
+    before = config.read_text()
+    limit = "<max_server_memory_usage>1</max_server_memory_usage>"
+    config.write_text(before.replace("</clickhouse>", f"{limit}</clickhouse>"))
+    try:
+        with contextlib.suppress(ClickHouseError):
+            machine.server.query("SYSTEM RELOAD CONFIG")
+        yield
+    finally:
+        machine.server.kill()
+        config.write_text(before)
+        mend(machine, "dead")
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("fault", FAULTS)
 def test_others_stand_in_for_any_user(start_machines, fault):
@@ -85,19 +102,23 @@ def test_a_commit_that_the_copy_has_made_waits_for_nothing(start_machines):
     replicas = start(start_machines)
     owner = replicas[0]
     replicas.prepared("x")
-    config = owner.server.folder / "config.xml"
-    before = config.read_text()
-    limit = "<max_server_memory_usage>1</max_server_memory_usage>"
-    config.write_text(before.replace("</clickhouse>", f"{limit}</clickhouse>"))
-    try:
-        with contextlib.suppress(ClickHouseError):
-            owner.server.query("SYSTEM RELOAD CONFIG")
+    # The commit must now describe the table anew, which takes more memory than its usual check.
+    owner.server.query(f"ALTER TABLE {replicas.table} MODIFY COMMENT 'changed'")
+    with out_of_memory(owner):
         record = until(lambda: (answer := owner.client.commit("x")).status == 200 and answer.json)
         assert (record["picked"], record["reason"]) == ("unsent", None)
-    finally:
-        owner.server.kill()
-        config.write_text(before)
-    mend(owner, "dead")
+    replicas.has(ROWS, 0)
+
+
+@pytest.mark.slow
+def test_a_commit_that_an_overloaded_owner_has_decided_ends_after_its_restart(start_machines):
+    replicas = start(start_machines)
+    owner = replicas[0]
+    replicas.prepared("x")
+    with out_of_memory(owner):
+        until(lambda: owner.client.commit("x", wait_ms=6000).status in (200, 202))
+    until(lambda: owner.client.commit("x").status == 200)
+    replicas.has(ROWS, 1)
     replicas.has(ROWS, 0)
 
 

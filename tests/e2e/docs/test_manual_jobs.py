@@ -244,4 +244,4 @@ def test_pitfalls(engine, ida, reader, cents, tmp_path):
     assert int(engine.query(counted)) >= len(cents())  # with the rows that a DELETE has only masked
     for line in (longer, shorter):
         (tmp_path / "chxad.conf").write_text(line)
-        assert line in reader.shell("chxad --config chxad.conf --node a --check-config")
+        assert f"\n{line.strip()} " in reader.shell("chxad --config chxad.conf --node a --check-config")

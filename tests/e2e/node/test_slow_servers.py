@@ -92,7 +92,8 @@ def test_the_tables_of_a_commit_are_checked_together(engine, start_node, gate_at
     client.prepared(xid, tables, BOTH)
     gate.shut(b"replica_path")
     client.commit(xid, wait_ms=0).ok(202)
-    until(lambda: len(gate.held) == len(tables), lambda: gate.held)
+    until(lambda: all(b"'t%d'" % i in b"".join(gate.held) for i in range(4)), lambda: gate.held)
+    assert len(gate.held) == 1
     gate.opened.set()
     client.commit(xid).ok()
     assert [engine.count(table) for table in tables] == [3] * 4

@@ -35,6 +35,10 @@ def redefine(cluster, shards, **options):
 
 
 def test_back_up_and_restore(cluster, home):
+    node = cluster.nodes[0]
+    node.stop()
+    node.options["scratch_rows_idle_ms"] = 5000  # BACKUP ALL must wait for that
+    node.start()
     engine, client, database = cluster.engines[0], cluster.client, cluster.database
     table, copy = (engine.make(name, K, "ENGINE = MergeTree ORDER BY k") for name in ("t", "copy"))
     engine.query(f"CREATE MATERIALIZED VIEW {database}.v TO {copy} AS SELECT k FROM {table}")

@@ -52,7 +52,9 @@ class Lab:
         self.run(engine, f"CREATE ROW POLICY OR REPLACE p ON {table} USING {condition} TO {whom}")
 
     def forget_link(self, engine):
-        engine.server.configure(cluster_xml("far_plain", [[self.there.server]]))
+        """Each server stays in a cluster, because its node learns its address from that."""
+        own, far = cluster_xml("own_plain", [[self.here.server]]), cluster_xml("far_plain", [[self.there.server]])
+        engine.server.configure(own + far)
         engine.query("SYSTEM RELOAD CONFIG")
         assert engine.query("SELECT count() FROM system.clusters WHERE user = 'link'").strip() == "0"
 
