@@ -2,9 +2,11 @@
 """ROLLBACK works in its own session while a statement runs."""
 
 import contextlib
+import http.client
 import subprocess
 import threading
 import urllib.parse
+import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -53,11 +55,25 @@ def test_an_insert_select_is_stopped_by_several_at_once(engine, node, table):
     assert_free(engine, session, table)
 
 
+def test_a_read_whose_rows_have_begun_is_cut_off(engine, node, table):
+    session = Session(node).begin()
+    session.run(insert(table, 90))
+    url = f"{node.url}/?{urllib.parse.urlencode(session.parameters)}"
+    try:
+        with urllib.request.urlopen(url, ENDLESS.encode(), timeout=90) as response:
+            session.run("ROLLBACK")
+            with pytest.raises(http.client.IncompleteRead):
+                response.read()
+    finally:
+        engine.query("KILL QUERY WHERE query LIKE '%AS end' || 'less%' SYNC")
+    assert_free(engine, session, table)
+
+
 def test_a_read_is_not_waited_for(engine, node, table):
     session = Session(node).begin()
     session.run(insert(table, 90))
     with ThreadPoolExecutor() as pool:
-        running = pool.submit(session.fails, ENDLESS, "a ROLLBACK of its session")
+        running = pool.submit(session.fails, f"SELECT sum(endless) FROM ({ENDLESS})", "a ROLLBACK of its session")
         until(lambda: engine.rows(f"SELECT 1 {RUNNING}"))
         try:
             session.run("ROLLBACK")
