@@ -73,7 +73,10 @@ class Load:
         shards.make("orders", "k UInt64, s String")
         shards.make("loads", "name String, at DateTime", order="ORDER BY at", key="1")
         store = shards.store if n_nodes > 1 else f"sqlite:{shards.home}/chxa.db"
-        self.lives = [Life(shards.home, store, shards.engines[i], node=f"n{i + 1}") for i in range(n_nodes)]
+        self.lives = [
+            Life(shards.home, store, shards.engines[i], node=f"n{i + 1}", scratch_rows_idle_ms=5000)
+            for i in range(n_nodes)
+        ]
         self.owner = self.lives[0]
 
     def revive(self, lives=None):

@@ -87,7 +87,8 @@ def outcome(reply, engine, tables):
 
 @pytest.mark.parametrize("has_view", [False, True])
 @pytest.mark.slow
-def test_as_a_direct_insert(only_26, engine, node, has_view):
+def test_as_a_direct_insert(only_26, engine, start_node, has_view):
+    node = start_node(engine, "sqlite", scratch_rows_idle_ms=5000)
     names = {"src": make_source(engine), "file": literal(str(file_of(engine.server, "rows.csv", b"1,1.50,2\n")))}
     n_stored = 0
     for number, (columns, cases) in enumerate(CASES.items()):
@@ -332,8 +333,9 @@ def test_without_the_grant(engine, start_node):
 
 @pytest.mark.parametrize("engine_name", ["25.8"])
 @pytest.mark.slow
-def test_any_user_name(engine, node, engine_name):
+def test_any_user_name(engine, start_node, engine_name):
     """The refusal's GRANT is all that each needs."""
+    node = start_node(engine, "sqlite", scratch_rows_idle_ms=5000)
     table, _ = with_view(engine, "t", "k UInt32")
     names = ["all", "Ann", "a.b@example.com", "o'`\\ *{x}", "9", "é" * 40, "é" * 41]
     for number, name in enumerate(names):
