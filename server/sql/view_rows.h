@@ -16,8 +16,8 @@ enum view_rows {
 };
 enum view_rows view_rows_of(const char *select);
 
-/* True if the text has something that sees other rows of its block: a function such as neighbor, or
- * the type JSON. */
+/* True if a SELECT or a table's schema has something that sees other rows of its block: a function
+ * such as neighbor, or the type JSON, whose values are parsed by the types of earlier rows. */
 bool view_rows_sees_block(const char *text);
 
 #endif

@@ -295,6 +295,8 @@ static void own_rows_found(void *arg, int code, struct error *error, enum rows_l
         end_in_doubt(search, search->batch->doubt);
 }
 
+/* Looks in our own shard's table for the rows that the new batch has staged for it. If none is
+ * there, the earlier batch does not count. Otherwise the result is in doubt. */
 static void find_own_rows(struct op *op)
 {
     struct search *search = (struct search *)op;

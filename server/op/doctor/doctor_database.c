@@ -80,6 +80,8 @@ static void node_checked(void *arg, const struct ch_answer *answer)
     doctor_ask(request->coord, request->caller, &sql, caller_checked, choice);
 }
 
+/* Checks the grants of the node's account in the current candidate. If no candidate is left, ends
+ * without an error, and with the first database that suited the node, if any did. */
 static void ask_node(struct choice *choice)
 {
     struct coord *coord = choice->request->coord;

@@ -426,6 +426,7 @@ static void conclude(struct statement *statement, enum sql_outcome outcome, enum
     follow(statement, sql_rules_conclude(statement->ruling, outcome, record));
 }
 
+/* Goes on if the worker has written the session's marker. Otherwise the BEGIN fails. */
 static void reserved(struct op *op)
 {
     if (op->work_code == 0) {
