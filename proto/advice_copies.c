@@ -13,7 +13,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* It never fails, because both programs terminate when out of memory. */
+/* Returns the formatted text, which the caller frees. It never fails, because both programs
+ * terminate when out of memory. */
 __attribute__((format(printf, 1, 2))) static char *text_of(const char *format, ...)
 {
     char *text;
@@ -69,7 +70,7 @@ bool advice_copies_files_gone(const json_t *holder)
     return strcmp(member_text(holder, "files"), "missing") == 0;
 }
 
-/* A node of an earlier release does not say. */
+/* True if the node has found its files. Also true if it does not say, as in earlier releases. */
 static bool has_files(const json_t *holder)
 {
     const char *files = member_text(holder, "files");
@@ -94,7 +95,9 @@ static bool owner_has_nothing(const json_t *record)
     return json_array_size(lines) > 0 && own == 0 && !member_true(record, "overwrites");
 }
 
-/* After the decision, the owner may have sent an ATTACH. Only a pick says that this is settled. */
+/* True if nothing waits for the owner. A Committing record needs a picked copy for that, because
+ * after the decision the owner may have sent an ATTACH, and only a pick says that this is
+ * settled. */
 bool advice_copies_spare_owner(const json_t *record)
 {
     if (*member_text(record, "copy_of") || owner_has_nothing(record))

@@ -12,10 +12,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Only a branch's own record has its state and its copy. Call this before advice_add, to give the
- * root's lines theirs. branches: records by xid. is_whole: it has all that are in doubt. */
+/* Adds in_doubt, copy and files to the root's lines, because only a branch's own record has them.
+ * Call this before advice_add. branches: records by xid. is_whole: it has all that are in doubt. */
 void advice_copies_add_lines(json_t *root, const json_t *branches, bool is_whole);
-/* For advice.c. Adds node_live to each `copy`: true, false, or null if `live` is. */
+/* Adds node_live to each `copy`: true, false, or null if `live` is. For advice.c. */
 void advice_copies_add_live(json_t *record, const json_t *live);
 
 /* The node of the holder's copy, or "". */

@@ -32,7 +32,8 @@ bool advice_line_is_root(const json_t *root, const json_t *line)
     return strcmp(member_text(line, "xid"), member_text(root, "xid")) == 0;
 }
 
-/* The root's reason is about all shards, and is shown once, above the lines. */
+/* Adds the branch's state to its line. The root's own line gets no reason, because the root's
+ * reason is about all shards, and is shown once, above the lines. */
 void advice_line_add(const json_t *root, json_t *line, const json_t *branch)
 {
     bool is_root = advice_line_is_root(root, line);
@@ -87,8 +88,9 @@ void advice_lines_add_live(json_t *root, const json_t *live)
     }
 }
 
-/* After the decision, a branch may have finished before its node stopped. Before it, an operator may
- * have abandoned the branch. */
+/* Returns a line whose node is down and whose branch the root still needs, or NULL. After the
+ * decision, a branch may have finished before its node stopped. Before it, an operator may have
+ * abandoned the branch. */
 const json_t *advice_line_missing(const json_t *root)
 {
     const json_t *lines = json_object_get(root, "branches");

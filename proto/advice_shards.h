@@ -12,13 +12,13 @@
 
 #define ADVICE_SHARDS_BYTES 48u
 
-/* "2" or "1, 3"; a long list ends with "…". Returns room. */
+/* Writes the line's shards into room, as "2" or "1, 3"; a long list ends with "…". Returns room. */
 const char *advice_shards(char room[ADVICE_SHARDS_BYTES], const json_t *line);
 /* True if the line stands for the root's own node, and so has no record of its own. */
 bool advice_line_is_root(const json_t *root, const json_t *line);
 /* Adds state, blocked, reason and copy to the line. branch: its record, or NULL if that is unknown. */
 void advice_line_add(const json_t *root, json_t *line, const json_t *branch);
-/* "Prepared", "Committing, blocked", "Prepared, node down"…; the caller frees it. */
+/* Returns "Prepared", "Committing, blocked", "Prepared, node down"…; the caller frees it. */
 char *advice_line_state(const json_t *line);
 /* True if the line's branch is unfinished, and is blocked or on a node that is down. */
 bool advice_line_alarms(const json_t *line);
@@ -28,7 +28,7 @@ bool advice_is_share(const json_t *root, const json_t *write);
 /* True if this write of a root has no parts of its own: the shards have them. */
 bool advice_is_spread(const json_t *root, const json_t *write);
 
-/* For advice.c. Adds node_live to each line: true, false, or null if `live` is. */
+/* Adds node_live to each line: true, false, or null if `live` is. For advice.c. */
 void advice_lines_add_live(json_t *root, const json_t *live);
 /* Returns a line whose node is down, and without which the root cannot commit; or NULL. */
 const json_t *advice_line_missing(const json_t *root);

@@ -14,9 +14,10 @@
 #include <jansson.h>
 #include <stdbool.h>
 
-/* json_loadb. Even with JSON_ALLOW_NUL, no string should start with a NUL. */
+/* Parses JSON as json_loadb does, but keeps all numbers exact. Even with JSON_ALLOW_NUL, no string
+ * should start with a NUL. */
 json_t *chxa_json_load(const char *text, size_t len, size_t flags, json_error_t *where);
-/* json_dumps for a value that may come from chxa_json_load. */
+/* Returns the value's text as json_dumps does, with the numbers that chxa_json_load has kept. */
 char *chxa_json_dump(const json_t *value, size_t flags);
 /* True for a string, but not for a number that is kept as one. */
 bool chxa_json_is_text(const json_t *value);

@@ -19,7 +19,8 @@
 #define REMEMBER_MS    30000U
 #define CLOCK_SLACK_MS 100U /* curl's time-out may end a little before ours */
 
-/* One attempt at one node. It never outlasts the call, whose deadline an upload may have passed. */
+/* Returns a request for one attempt at one node. It ends by the call's deadline, except during an
+ * upload or an INSERT … SELECT, which may have passed that deadline. */
 static struct cx_call aside(const struct cx_call *call, const char *origin, uint64_t limit_ms)
 {
     uint64_t deadline = cx_now_ms() + limit_ms;
@@ -34,7 +35,8 @@ static struct cx_call aside(const struct cx_call *call, const char *origin, uint
                             .is_aside = true};
 }
 
-/* A refused connection is no silence: a node that stops still answers the requests that it has. */
+/* True if the node leaves a ping unanswered for limit_ms. A refused connection does not count,
+ * because a node that is stopping still answers the requests that it has. */
 static bool ignores_ping(const struct cx_call *call, const char *origin, uint64_t limit_ms)
 {
     struct chxa_error error = {0};

@@ -39,7 +39,8 @@ static int make_query(const struct chxa_filter *filter, struct cx_buf *query,
     return query->failed ? cx_no_memory(error) : 0;
 }
 
-/* The node's older_than_ms counts from the begin, but the filter's from the last change. */
+/* True if the record has the filter's prefix and age. We check the age here, because the node's
+ * older_than_ms counts from the begin, but the filter's from the last change. */
 static bool is_wanted(const json_t *record, const void *context)
 {
     const struct chxa_filter *filter = context;

@@ -25,6 +25,7 @@ static const struct chxa_sink_options sink_defaults = {.pending_max = 1000,
 
 /* ---- to the program ---- */
 
+/* Copies our defaults into the program's struct, and zeroes the fields that we do not know. */
 static void give(void *theirs, size_t their_size, const void *ours, size_t our_size)
 {
     memset(theirs, 0, their_size);

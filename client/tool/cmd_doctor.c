@@ -145,7 +145,8 @@ static const char *path_of(const char *path, const char *database, const char *t
     return table ? ask_query_add(path, "table", table) : path;
 }
 
-/* A node that is not ready may be unable to check a login. It then still says why. */
+/* Runs the node's checks, and reports them. A node that is not ready may be unable to check a
+ * login; its reason for not being ready is then reported as a failed check. */
 static int check_node(struct visit *visit, json_t **ret_answer)
 {
     struct tool *tool = visit->tool, hasty = *tool;
@@ -183,7 +184,8 @@ static int check_node(struct visit *visit, json_t **ret_answer)
 
 /* ---- tables, self-test ---- */
 
-/* *ret_database: that of the first writable table, or unchanged. */
+/* Checks and reports each table. Sets *ret_database, if it is NULL, to the database of the first
+ * writable one. */
 static int check_tables(struct visit *visit, const json_t *answer, const char **ret_database)
 {
     const json_t *tables = json_object_get(answer, "tables"), *table;

@@ -22,7 +22,7 @@ extern "C" {
 CHXA_API void chxa_client_options_init_sized(struct chxa_client_options *options, size_t size);
 CHXA_API void chxa_start_options_init_sized(struct chxa_start_options *options, size_t size);
 CHXA_API void chxa_stream_options_init_sized(struct chxa_stream_options *options, size_t size);
-/* stream_size: of the member `stream`, which grows too. */
+/* Sets the defaults. stream_size is the size of the member `stream`, which grows too. */
 CHXA_API void chxa_sink_options_init_sized(struct chxa_sink_options *options, size_t size,
                                            size_t stream_size);
 

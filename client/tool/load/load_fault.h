@@ -16,10 +16,11 @@ struct load_fault {
     char advice[600]; /* may be "" */
 };
 
-/* Both keep an earlier fault, and return false. advice may be NULL. */
+/* Sets *fault to a refusal of the file's content, unless it has an earlier fault. Returns false.
+ * advice may be NULL. */
 bool load_refuse(struct load_fault *fault, uint64_t line, const char *advice, const char *format,
                  ...) __attribute__((format(printf, 4, 5)));
-/* The bytes could not be read. */
+/* Sets *fault to a failure to read the bytes, unless it has an earlier fault. Returns false. */
 bool load_fail(struct load_fault *fault, int code, const char *cause);
 
 #endif

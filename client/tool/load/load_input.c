@@ -64,7 +64,7 @@ static void insist(const struct load_input *input, json_t *settings, const char 
         json_object_del(settings, name);
 }
 
-/* The same, unless the user has given a value. */
+/* Makes the server use this value, unless the user has given one. */
 static void prefer(const struct load_input *input, json_t *settings, const char *name,
                    const char *value)
 {
@@ -72,7 +72,8 @@ static void prefer(const struct load_input *input, json_t *settings, const char 
         insist(input, settings, name, value);
 }
 
-/* In CSV, ClickHouse spreads a Tuple over several fields, and the tool cannot match those. */
+/* True if the file is CSV and the table has a Tuple or a Point. ClickHouse spreads such a column
+ * over several fields, and the tool cannot match those. */
 static bool has_spread_tuple(const struct load_input *input)
 {
     const struct load_table *table = &input->reading->table;
@@ -170,7 +171,8 @@ static void plan_write(struct load_input *input)
 
 /* ---- starting ---- */
 
-/* Parquet is read from its end, so a pipe or a compressed file is copied first. */
+/* Replaces the source with a decompressed temporary copy. A pipe or a compressed file needs that,
+ * because Parquet is read from its end. */
 static bool make_copy(struct load_input *input, struct load_fault *fault)
 {
     char *piece = tool_alloc(PIECE_BYTES);

@@ -37,7 +37,7 @@ struct load_input {
     struct load_json json;
 };
 
-/* Reads nothing yet. */
+/* Opens the file, but reads nothing yet. */
 bool load_input_open(struct load_input *input, const struct load_reading *reading,
                      const struct load_file *file, struct load_fault *fault);
 /* Looks at the start of the file, and makes the statement. With `as_is`, the statement and the
@@ -45,9 +45,9 @@ bool load_input_open(struct load_input *input, const struct load_reading *readin
 bool load_input_start(struct load_input *input, bool as_is, struct load_fault *fault);
 /* Adds some bytes to rows->out, perhaps none, or sets `ended`. Rows are counted only in text. */
 bool load_input_read(struct load_input *input, struct load_rows *rows, struct load_fault *fault);
-/* False for a long pipe. */
+/* Goes back to the file's first byte. False for a pipe that is too long for that. */
 bool load_input_rewind(struct load_input *input);
-/* A closed input may be closed again. */
+/* Closes the file and frees its readers. A closed input may be closed again. */
 void load_input_close(struct load_input *input);
 
 /* The bad rows that were left out so far. */
@@ -56,7 +56,7 @@ static inline const struct load_skips *load_input_skips(const struct load_input 
     return input->family == LOAD_JSON ? &input->json.skips : &input->csv.skips;
 }
 
-/* What is unusual about the file: "UTF-16LE, semicolons". NULL if nothing is. */
+/* Returns what is unusual about the file, such as "UTF-16LE, separated by semicolons"; or NULL. */
 const char *load_input_describe(const struct load_input *input);
 /* True if ClickHouse might misread what load_reading_earlier makes of the file. */
 bool load_input_is_mended(const struct load_input *input);

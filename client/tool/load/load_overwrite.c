@@ -51,8 +51,8 @@ static const char *views_of(const struct tool_options *options)
     return options->views_apply ? "apply" : NULL;
 }
 
-/* The write must find the table that gets the rows, with the same rights, and pass its views. Other
- * settings may change when a load is resumed. */
+/* Gives the write only the settings that it needs to find the table that gets the rows, with the
+ * same rights, and to pass its views. Other settings may change when a load is resumed. */
 static int choose_settings(struct load *load, struct chxa_error *error)
 {
     const struct tool_list *given = &load->tool->options->setting;
@@ -98,7 +98,8 @@ struct survey {
     bool lacks_old;  /* old rows could not be counted */
 };
 
-/* Only its owner knows the writes of an open transaction. */
+/* Fetches a transaction's record from its owner, and adds it to the survey. Only the owner knows
+ * the writes of an open transaction. Without owner_url, any node is asked for that first. */
 static int add_record(struct survey *survey, const char *xid, const char *owner_url)
 {
     struct tool *tool = survey->load->tool;
@@ -217,7 +218,8 @@ static const json_t *ask_counts(struct tool *tool, const json_t *record, const c
     return error.code == CHXA_OK ? json_object_get(answer, "rows") : NULL;
 }
 
-/* system.parts also counts rows that a policy hides, but an ordinary user may not read it. */
+/* Returns the table's present rows by partition, as ask_counts does. It tries system.parts first,
+ * which also counts rows that a policy hides, but which an ordinary user may not read. */
 static const json_t *ask_old(struct tool *tool, const json_t *record, const json_t *write)
 {
     const char *database = member_text(write, "database");

@@ -10,7 +10,7 @@
 
 #define PAUSE_MS 500
 
-/* Waits until the owner answers, or has lost its lock. */
+/* Waits until the owner answers, or has lost its lock. True only if it has lost the lock. */
 static bool is_lost(struct load *load, const json_t *record)
 {
     struct tool quick = *load->tool;

@@ -29,7 +29,7 @@ struct preview {
 
 /* ---- ClickHouse ---- */
 
-/* Returns true on success. *ret_text is the answer, or the error. */
+/* Runs a statement in ClickHouse. True on success. *ret_text is the answer, or the error. */
 static bool run(struct preview *preview, const char *path, const char *sql, const char **ret_text)
 {
     struct chxa_error error;
@@ -106,7 +106,7 @@ static const char *ask_stored(struct preview *preview, const struct load_input *
 
 /* ---- showing ---- */
 
-/* An array of lines, each an array of escaped cells. */
+/* Splits the text into an array of lines, each an array of escaped cells. */
 static json_t *cells_of(const char *text, const char *separators)
 {
     json_t *lines = tool_keep_json(json_array());

@@ -20,7 +20,7 @@ struct load_query {
     const char *format;
 };
 
-/* False if the statement has another form. */
+/* Splits an INSERT into its parts. False if the statement has another form. */
 bool load_query_parse(const char *text, struct load_query *ret_query);
 /* The table of an INSERT with any ending, such as a SELECT, as it is written. NULL if in doubt. */
 const char *load_query_target(const char *text);
@@ -33,7 +33,7 @@ char *load_query_make(const struct load_query *query, const struct tool_list *co
 
 /* Puts the first `len` bytes between quotes: '`' for a name, '\'' for a string. */
 char *load_quote(const char *text, size_t len, char quote);
-/* "`a`, `b`" */
+/* Returns the names in quotes, with commas between them: "`a`, `b`". */
 char *load_quote_list(const struct tool_list *names, char quote);
 
 #endif

@@ -33,7 +33,8 @@ struct load_format load_format_named(const char *name, bool is_given)
     return (struct load_format){.family = LOAD_AS_IS, .name = name, .is_given = is_given};
 }
 
-/* 0 if the text is not one character that can separate fields. */
+/* Returns the delimiter that the text names; 0 if it is not one character that can separate
+ * fields. */
 static char delimiter_of(const char *text)
 {
     if (strcmp(text, "\\t") == 0 || strcasecmp(text, "tab") == 0)
@@ -87,7 +88,8 @@ static bool is_given_on(const struct load_table *table, const char *name)
     return load_setting_is_on(load_table_given(table, name));
 }
 
-/* The tool skips the lines, so ClickHouse must not. */
+/* Takes the number of lines to skip from this setting, unless it is set already. The tool skips the
+ * lines itself, so ClickHouse must not. */
 static void take_skip_lines(struct load_reading *reading, const char *name)
 {
     const char *given = load_table_given(&reading->table, name);

@@ -45,7 +45,7 @@ struct load_reading {
     bool is_joining;       /* files share writes, so their rows must have one shape */
 };
 
-/* What the tool makes of one of ClickHouse's format names. */
+/* Returns the family and the header that one of ClickHouse's format names stands for. */
 struct load_format load_format_named(const char *name, bool is_given);
 
 /* Takes the options. Returns NULL, or the text of a usage error. */
@@ -54,12 +54,13 @@ const char *load_reading_init(struct load_reading *reading, const struct tool_op
 void load_reading_settle(struct load_reading *reading);
 
 /*
- * The reading of revision 7470137. A node knows a staged write by its bytes, so a load that it began
- * can be resumed only with the bytes that it sent. This reading must therefore never change: a new
- * rule must look at notation.is_earlier. The copy is kept (tool.h).
+ * Returns a copy that reads as revision 7470137 did. A node knows a staged write by its bytes, so a
+ * load that this revision began can be resumed only with the bytes that it sent. This reading must
+ * therefore never change: a new rule must look at notation.is_earlier. The copy is kept (tool.h).
  */
 const struct load_reading *load_reading_earlier(const struct load_reading *reading);
-/* Likewise for 0.3.0 and 0.4.0, which left the names of months to best_effort. */
+/* Returns a copy that leaves the names of months to best_effort, as 0.3.0 and 0.4.0 did. It has the
+ * same purpose and rules as load_reading_earlier. */
 const struct load_reading *load_reading_without_months(const struct load_reading *reading);
 
 static inline bool load_reading_allows_errors(const struct load_reading *reading)

@@ -33,7 +33,8 @@ static const char *until(const char *text, const char *const *words)
     return tool_printf("%.*s", (int)len, text);
 }
 
-/* ClickHouse shows the next ten bytes, with names for some. This is the text up to its line end. */
+/* Returns the plain text of the ten bytes that ClickHouse shows, up to a line end or a tab.
+ * ClickHouse writes some of them as names, such as <BACKSLASH>. */
 static const char *plain_text(const char *shown)
 {
     static const struct {
@@ -52,7 +53,8 @@ static const char *plain_text(const char *shown)
     return text;
 }
 
-/* "column v (UInt8): ", perhaps with the value; or "". */
+/* Returns the column that the message blames, as "column v (UInt8): ", perhaps with the value; or
+ * "". */
 static const char *find_column(const char *message)
 {
     const char *key = after(message, "the value of key "), *last = NULL;

@@ -40,7 +40,8 @@ int load_resume_refuse(struct load *load, const char *why)
     return refuse(load, why, "give each load a --txn of its own");
 }
 
-/* The statement for a file depends on the table's columns, so the file itself may be the same. */
+/* Refuses a file that differs from what was loaded. The statement for a file depends on the table's
+ * columns, so the file itself may be the same. */
 int load_resume_refuse_changed(struct load *load, const char *name)
 {
     return refuse(
@@ -53,7 +54,7 @@ int load_resume_refuse_changed(struct load *load, const char *name)
 
 /* ---- shared writes ---- */
 
-/* "files:<hash>:", by FNV-1a. */
+/* Returns "files:<hash>:", with the FNV-1a hash of the ids of all files that may share a write. */
 static const char *shared_prefix(const struct load_plan *plan)
 {
     uint64_t hash = UINT64_C(0xcbf29ce484222325);
@@ -87,9 +88,9 @@ void load_resume_plan(struct load *load)
 /* ---- the transaction ---- */
 
 /*
- * A load that 8f42924 began keeps its numbered ids, also for the remaining files. A file may have a
- * name like such an id. But files are written in order, so the right kind of id fits more of the
- * first files.
+ * Gives all files numbered ids if revision 8f42924 began the load, also the remaining files. A file
+ * may have a name like such an id. But files are written in order, so the right kind of id fits
+ * more of the first files.
  */
 static void choose_ids(struct load_plan *plan, const json_t *writes)
 {
@@ -129,7 +130,8 @@ static const json_t *find_writes(struct load *load, const json_t *record)
     return NULL;
 }
 
-/* "was committed at 2026-11-30 03:04:05 UTC"; "" for one that is open for writes. */
+/* Returns a phrase such as "was committed at 2026-11-30 03:04:05 UTC"; "" for a transaction that is
+ * open for writes. */
 static const char *past_of(const json_t *record)
 {
     const char *at = text_time(member_number(record, "changed_ms"));

@@ -23,6 +23,7 @@ struct load_rows {
     struct load_bytes places;
 };
 
+/* Notes the line of the row that was counted last, for load_rows_line. */
 void load_rows_mark(struct load_rows *rows, uint64_t line);
 /* The line of a row, or 0. */
 uint64_t load_rows_line(const struct load_rows *rows, uint64_t row);

@@ -15,13 +15,14 @@ struct load_skips {
     struct load_fault first;
 };
 
-/* `fault` is about one row. True: leave that row out; the fault is cleared. */
+/* Counts the bad row that `fault` is about. True if it may be left out; the fault is then
+ * cleared. */
 bool load_skips_take(struct load_skips *skips, const struct load_reading *reading,
                      struct load_fault *fault);
-/* Call it after the last row. Refuses a file with too many bad rows, or without a good one. */
+/* Refuses a file with too many bad rows, or with only bad ones. Call it after the last row. */
 bool load_skips_end(const struct load_skips *skips, const struct load_reading *reading,
                     uint64_t good_rows, struct load_fault *fault);
-/* "2 bad rows skipped, the first in line 7: …", or NULL. The result is kept (tool.h). */
+/* Returns "2 bad rows skipped, the first in line 7: …", or NULL. The result is kept (tool.h). */
 const char *load_skips_describe(const struct load_skips *skips);
 
 #endif

@@ -28,13 +28,14 @@ enum load_kind {
     LOAD_OTHER   /* IPv4, Time …: ClickHouse refuses what is wrong */
 };
 
-/* Any string is a value, even an empty one. */
+/* True if any string is a value of this kind, even an empty one. */
 static inline bool load_kind_is_free(enum load_kind kind)
 {
     return kind <= LOAD_BYTES;
 }
 
-/* No name is a value, so such a column tells a row from a header. */
+/* True for numbers, dates, times and UUIDs. No name is such a value, so such a column tells a row
+ * from a header. */
 static inline bool load_kind_is_telling(enum load_kind kind)
 {
     return kind >= LOAD_INTEGER && kind <= LOAD_UUID;
@@ -115,7 +116,7 @@ const char *load_table_restrict(struct load_table *table, const char *const *nam
 const char *load_table_setting(const struct load_table *table, const char *name);
 /* The user's value, or NULL. */
 const char *load_table_given(const struct load_table *table, const char *name);
-/* False for NULL, "0" and "false". */
+/* True unless the value is NULL, "0" or "false". */
 bool load_setting_is_on(const char *value);
 
 /* From worst to best. */

@@ -34,7 +34,8 @@ static void take_answer(struct load *load, json_t *answer)
     load->body_bytes_max = (uint64_t)member_number(limits, "body_bytes_max");
 }
 
-/* Prefers the owner. If that cannot answer, the first write will leave it. */
+/* Sends a GET to the transaction's owner, or to any node if the owner cannot answer. The first
+ * write will then leave that owner. */
 static int ask_node(struct load *load, const char *path, json_t **ret_answer,
                     struct chxa_error *error)
 {

@@ -192,14 +192,15 @@ static void add_results(struct body *body, const struct chxa_written *written)
                       body->n > 1 ? tool_printf(", with %zu more files,", body->n - 1) : "");
 }
 
-/* "a.csv", or "one of the 11 files from a.csv on" */
+/* Returns the body's name for a message: "a.csv", or "one of the 11 files from a.csv on". */
 static const char *name_of(const struct body *body, size_t n)
 {
     const char *name = load_name_of(&body->files[0]);
     return n > 1 ? tool_printf("one of the %zu files from %s on", n, name) : name;
 }
 
-/* The node has another body, or another statement, under this write id. */
+/* Refuses the load, because the node has another body, or another statement, under this write
+ * id. */
 static int refuse_changed(struct body *body)
 {
     struct load *load = body->load;
@@ -249,7 +250,8 @@ static int report_failure(struct body *body, const struct chxa_error *error)
     return ask_failed(load->tool, load_name_of(&body->files[0]), error);
 }
 
-/* ClickHouse skips the bad rows that only it can find, and does not say so. */
+/* Warns if ClickHouse stored fewer rows than we sent, and fails if a new write stored none. With
+ * input_format_allow_errors_…, it skips the bad rows that only it can find, and does not say so. */
 static int check_stored(struct body *body, const struct chxa_written *written)
 {
     struct load *load = body->load;
@@ -276,8 +278,9 @@ static int check_stored(struct body *body, const struct chxa_written *written)
 /* ---- a write ---- */
 
 /*
- * An earlier version of the tool staged the write: as it is, or with fewer checks. Reads it again, so
- * that rows which ClickHouse misread are not committed now.
+ * Reads the files again, and refuses the load if ClickHouse may have misread them, so that such
+ * rows are not committed now. This is for a write that an earlier version of the tool staged: as it
+ * is, or with fewer checks.
  */
 static int check_staged(struct body *body, const struct chxa_written *written)
 {

@@ -23,7 +23,8 @@
 
 /* ---- opening ---- */
 
-/* Text in an old encoding has no control characters. Hashes and packed numbers have. */
+/* True if the field is not UTF-8 and has control characters. Hashes and packed numbers have those,
+ * but text in an old encoding does not. */
 static bool looks_binary(const struct load_field *field)
 {
     if (!field->is_high || load_utf8_prefix(field->at, field->len) == field->len)
@@ -37,7 +38,7 @@ static bool looks_binary(const struct load_field *field)
     return false;
 }
 
-/* False if arrays and maps have other quotes than in TSV. */
+/* True if arrays and maps have the same quotes as in TSV, so that their elements can be checked. */
 static bool reads_brackets(const struct load_csv *csv)
 {
     return csv->layout.dialect.quoting != LOAD_BOTH_QUOTES &&
@@ -126,7 +127,7 @@ static bool has_decimal_comma(const struct load_csv *csv)
     return has_one;
 }
 
-/* The setting input_format_csv_… or input_format_tsv_…, as the rows are sent. */
+/* True if input_format_csv_<name> is on, or input_format_tsv_<name> if the rows are sent as TSV. */
 static bool is_format_setting_on(const struct load_csv *csv, const char *name)
 {
     const char *format = load_dialect_is_tsv(&csv->layout.dialect) ? "tsv" : "csv";
@@ -203,7 +204,8 @@ void load_csv_close(struct load_csv *csv)
 /* BAD_ROW is a refusal that the user's settings may turn into SKIP. */
 enum outcome { COPY, REWRITE, SKIP, BAD_ROW, REFUSE };
 
-/* ClickHouse keeps the backslash before other characters; old servers drop it. */
+/* True if the backslash at `at` begins an escape of TSV. Before other characters, ClickHouse keeps
+ * the backslash, but old servers drop it. */
 static bool is_escape(const char *at, const char *end)
 {
     return at + 1 < end &&
@@ -217,7 +219,7 @@ static const char *skip_name(const char *at, const char *end)
     return at;
 }
 
-/* \\host\share. With escapes, it would begin with four backslashes. */
+/* True if the text begins like \\host\share. With escapes, it would begin with four backslashes. */
 static bool is_network_path(const char *at, const char *end)
 {
     if (end - at < 5 || at[0] != '\\' || at[1] != '\\')
@@ -226,7 +228,8 @@ static bool is_network_path(const char *at, const char *end)
     return next > at + 2 && next + 1 < end && *next == '\\' && isalnum((unsigned char)next[1]);
 }
 
-/* CORP\tom; or docs\file, where the escape would be a control character that no text has. */
+/* True for an account such as CORP\tom, or a path such as docs\file, where the escape would be a
+ * control character that no text has. */
 static bool is_account_or_path(const char *at, const char *end)
 {
     const char *slash = skip_name(at, end);
@@ -238,7 +241,8 @@ static bool is_account_or_path(const char *at, const char *end)
     return at == slash || strchr("abefv", slash[1]) != NULL;
 }
 
-/* Spreadsheets write TSV with quotes, and leave backslashes as they are. */
+/* Checks a string of a TSV file. Refuses it if it seems to come from a spreadsheet, because those
+ * write TSV with quotes, and leave backslashes as they are. */
 static enum outcome check_tsv(struct load_csv *csv, const struct load_field *field,
                               struct load_fault *fault)
 {
@@ -288,6 +292,8 @@ static void undouble(struct load_value *value, char quote)
     value->len = n;
 }
 
+/* Refuses the bad value of field i, or empties the field if the user's setting asks for defaults in
+ * the place of bad values. */
 static enum outcome refuse_value(struct load_csv *csv, size_t i, uint64_t line,
                                  struct load_fault *fault)
 {
@@ -447,8 +453,9 @@ static enum outcome check_shape(struct load_csv *csv, struct load_fault *fault)
     return is_allowed ? REWRITE : refuse_width(csv, fault);
 }
 
-/* Two stray quotes make one valid record of the rows between them. Then each of its lines has the
- * delimiters of a whole row. With two fields, an address could have those, too. */
+/* True if each line of the record has the delimiters of a whole row, as when two stray quotes join
+ * the rows between them. False for fewer than three fields, because an address could look so
+ * too. */
 static bool swallows_rows(const struct load_csv *csv)
 {
     const char *at = load_text_begin(csv->text), *end = csv->record.next;
@@ -467,7 +474,7 @@ static bool swallows_rows(const struct load_csv *csv)
     return true;
 }
 
-/* The NUL bytes of a damaged file, or NULL. */
+/* Returns the NUL bytes in the record that show a damaged file, or NULL. */
 static const char *find_hole(const struct load_csv *csv)
 {
     for (size_t i = 0; i < csv->record.n; i++) {
@@ -625,7 +632,7 @@ static void rewrite(const struct load_csv *csv, struct load_bytes *out)
     out->len = (size_t)(to - out->data);
 }
 
-/* Rows are copied in runs. Copies the run that ends at the text's position. */
+/* Copies the run of unchanged rows between `from` and the text's position to the output. */
 static void copy_run(const struct load_text *text, size_t from, struct load_rows *rows)
 {
     load_bytes_add(&rows->out, text->window.data + from, text->at - from);

@@ -72,7 +72,8 @@ static struct survey survey_of(const struct search *search, struct load_dialect 
     return survey;
 }
 
-/* Spreadsheets write tab-separated files with the quotes of CSV, and without escapes. */
+/* True if a tab-separated file has the quotes of CSV instead of escapes, as spreadsheets write
+ * it. */
 static bool has_csv_quotes(const struct search *search, struct load_dialect tsv)
 {
     struct survey csv = survey_of(search, (struct load_dialect){'\t', LOAD_QUOTES, false}, '"');
@@ -99,8 +100,9 @@ static bool has_backslash_quotes(const struct search *search, char delimiter)
             (!search->text->ended && without.records * 2 < with.records));
 }
 
-/* Old servers take single quotes for quotes. That is kept only for files that evidently use them,
- * because it would make 's-Hertogenbosch swallow the following lines. */
+/* Returns the file's quoting, from the user's options or from the sample. Old servers accept single
+ * quotes, but we do so only if the file evidently uses them: otherwise 's-Hertogenbosch would
+ * swallow the following lines. */
 static enum load_quoting csv_quoting(const struct search *search, char delimiter)
 {
     const struct load_table *table = &search->reading->table;
@@ -217,6 +219,7 @@ static bool choose_by_width(const struct search *search, const struct load_diale
 
 /* ---- all together ---- */
 
+/* Consumes Excel's first line "sep=;", and returns its delimiter. Returns 0 if there is none. */
 static char take_hint(struct load_text *text)
 {
     const char *at = load_text_begin(text);

@@ -16,12 +16,13 @@ struct load_guess {
     size_t names;       /* columns that it names */
 };
 
-/* Consumes only Excel's first line "sep=;". False: two delimiters fit equally well. */
+/* Detects the dialect and the header. Consumes only Excel's first line "sep=;". Refuses the file if
+ * two delimiters fit equally well. */
 bool load_dialect_detect(const struct load_reading *reading, struct load_format format,
                          struct load_text *text, struct load_guess *ret_guess,
                          struct load_fault *fault);
 
-/* "semicolons" */
+/* Returns the delimiter's name for a message, such as "semicolons". */
 const char *load_delimiter_name(char delimiter);
 
 #endif

@@ -36,7 +36,8 @@ WIDE static inline uint64_t equal(const struct block *block, char byte)
     return top_bits(_mm256_cmpeq_epi8(block->low, all), _mm256_cmpeq_epi8(block->high, all));
 }
 
-/* Among the bytes that are not ASCII, those from `byte` on. */
+/* Returns the mask of the bytes that are `byte` or greater, among those that are not ASCII
+ * (`high`). */
 WIDE static inline uint64_t from(const struct block *block, uint64_t high, unsigned byte)
 {
     const __m256i below = _mm256_set1_epi8((char)(byte - 1));
@@ -44,7 +45,8 @@ WIDE static inline uint64_t from(const struct block *block, uint64_t high, unsig
            top_bits(_mm256_cmpgt_epi8(block->low, below), _mm256_cmpgt_epi8(block->high, below));
 }
 
-/* Rules out long forms of short characters, surrogates, and what lies beyond U+10FFFF. */
+/* True if these two bytes may begin a UTF-8 character of three or four. Rules out long forms of
+ * short characters, surrogates, and what lies beyond U+10FFFF. */
 static inline bool is_allowed(const unsigned char *at)
 {
     unsigned both = (unsigned)at[0] << 8 | at[1];
@@ -66,7 +68,7 @@ WIDE static inline bool is_utf8(const struct block *block, uint64_t high, struct
     return expected == (high & ~from(block, high, 0xc0)) && (expected | two) == high;
 }
 
-/* Removes the separators within quotes from *ends. */
+/* True if the block is regular CSV. Removes the separators within quotes from *ends. */
 WIDE static inline bool is_csv(const struct block *block, uint64_t feeds, uint64_t *ends,
                                struct carry *carry)
 {
@@ -112,7 +114,8 @@ WIDE static inline bool is_tsv(const struct block *block, bool has_escapes, uint
     return true;
 }
 
-/* Writes in runs of four, past the last offset, because a loop of varying length is slower. */
+/* Writes the offset of each bit of `ends`. It writes in runs of four, past the last offset, because
+ * a loop of varying length is slower. */
 WIDE static inline void put_offsets(uint16_t *to, uint64_t ends, size_t base)
 {
     do {

@@ -19,8 +19,9 @@ struct load_index {
     uint16_t ends[LOAD_INDEX_BYTES + 64]; /* offsets of delimiters and line feeds outside quotes */
 };
 
-/* `at` is the start of a record. Looks at whole blocks of 64 within the first `len` bytes, and at the
- * byte after them. Stops before the first block that is not regular. */
+/* Fills the index with the separators from `at` on. `at` is the start of a record. Looks at whole
+ * blocks of 64 within the first `len` bytes, and at the byte after them. Stops before the first
+ * block that is not regular. */
 void load_index_make(struct load_index *index, const struct load_dialect *dialect, const char *at,
                      size_t len);
 

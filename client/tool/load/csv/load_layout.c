@@ -27,7 +27,8 @@ static void use_table_order(struct detection *detection)
         layout->columns[i] = i;
 }
 
-/* A failed download is a page or an error message under the name of the file. */
+/* Refuses a file that begins like a web page or XML, or like JSON if it should be CSV. A failed
+ * download leaves such a page or error message under the name of the file. */
 static bool check_content(struct detection *detection)
 {
     static const char *const starts[] = {"<!doctype html", "<html", "<?xml", "<head>", "<Error>"};
@@ -56,7 +57,8 @@ static bool check_content(struct detection *detection)
 
 /* ---- names ---- */
 
-/* A column goes to the field that names it best. Others of that name become spare. */
+/* Gives each column to the field that names it best, and marks it in `taken`. Other fields of that
+ * name become spare. Refuses two that name it equally well. */
 static bool match_names(struct detection *detection, bool *taken)
 {
     const struct load_table *table = &detection->reading->table;
@@ -86,7 +88,8 @@ static bool match_names(struct detection *detection, bool *taken)
     return true;
 }
 
-/* A field without a name is harmless if it is empty, or numbers the rows as pandas and R do. */
+/* True if the field has no name, and is empty or numbers the rows as pandas and R do. Such a field
+ * is harmless. */
 static bool is_filling(const struct detection *detection, size_t field)
 {
     const char *name = detection->layout->names.items[field];
@@ -131,7 +134,7 @@ static bool check_unknown(struct detection *detection, const bool *taken)
 
 /* ---- the lines around the header ---- */
 
-/* Lines above the header are a title, unless they could be rows. */
+/* Refuses the file if a line above the header could be a row. Otherwise those lines are a title. */
 static bool check_title(struct detection *detection, const char *header)
 {
     const struct load_layout *layout = detection->layout;
@@ -188,7 +191,8 @@ static void skip_rule(struct detection *detection, const struct load_record *hea
     load_sample_end(&sample);
 }
 
-/* A rule gives away a header whose names are not the table's. */
+/* Refuses a file that seems to have no header, but has a line of dashes under its first line. That
+ * line is then a header whose names are not the table's. */
 static bool check_no_rule(struct detection *detection)
 {
     struct load_sample sample = load_sample_start(detection->text, detection->layout->dialect);

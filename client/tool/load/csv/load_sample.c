@@ -114,7 +114,9 @@ static size_t count_names(const struct load_table *table, const struct load_reco
     return n;
 }
 
-/* One match alone may be a row, such as index.html,example.org for the columns url and html. */
+/* True if the record names columns only once qualifiers such as "p." are removed. If the qualifiers
+ * differ, two names must match, because one match alone may be a row: index.html,example.org for
+ * the columns url and html. */
 bool load_record_is_qualified(const struct load_reading *reading, const struct load_record *record)
 {
     size_t mark = tool_mark();

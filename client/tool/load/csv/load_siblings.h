@@ -9,8 +9,9 @@
 
 #include "client/tool/load/load_input.h"
 
-/* Call it after load_input_start, and again if the file is started again. `headers` is an array
- * that starts empty; `number` is the file's place in the load. */
+/* Remembers the file's header, or refuses a file without one if that could be misread. Call it
+ * after load_input_start, and again if the file is started again. `headers` is an array that starts
+ * empty; `number` is the file's place in the load. */
 bool load_siblings_check(json_t *headers, size_t number, const struct load_input *input,
                          struct load_fault *fault);
 

@@ -31,7 +31,7 @@ static inline const char *field_at(const struct skim *skim, size_t number, size_
     return at;
 }
 
-/* A row must not be blank, nor begin with a byte order mark. */
+/* True if the row is blank, or begins with a byte order mark. */
 static bool starts_oddly(const struct skim *skim, size_t row)
 {
     const char *at = skim->text + (row ? skim->ends[row * skim->width - 1] + 1 : 0);
@@ -62,7 +62,8 @@ static size_t check_widths(const struct skim *skim, const struct load_index *ind
     return row;
 }
 
-/* Inlined with a constant `kind`, so that each loop holds only its own test. */
+/* Returns how many of the first n rows precede a value in this field that is not clean. It is
+ * inlined with a constant `kind`, so that each loop holds only its own test. */
 static inline __attribute__((always_inline)) size_t
 check_values(const struct skim *skim, size_t field, size_t n, enum load_kind kind)
 {

@@ -41,7 +41,7 @@ static const char *read_quoted(const struct load_dialect *dialect, const char *a
     }
 }
 
-/* Goes on from a backslash or a CR. Returns the end of the field. */
+/* Reads the rest of an unquoted field, from a backslash or a CR on. Returns the field's end. */
 static const char *read_rest(const struct load_dialect *dialect, const char *at, const char *end,
                              struct load_field *field, struct load_record *record)
 {

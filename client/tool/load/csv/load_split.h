@@ -50,7 +50,8 @@ enum load_split {
     LOAD_SPLIT_TOO_WIDE     /* more than LOAD_FIELDS_MAX */
 };
 
-/* [at, end) is sealed (load_bytes.h). `ended`: it is the rest of the file. */
+/* Splits the record at `at` into its fields. [at, end) is sealed (load_bytes.h). `ended`: it is the
+ * rest of the file. */
 enum load_split load_split(const struct load_dialect *dialect, const char *at, const char *end,
                            bool ended, struct load_record *record);
 

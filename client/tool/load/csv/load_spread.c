@@ -41,7 +41,8 @@ static void add_leaves(struct spread *spread, struct load_column column)
     }
 }
 
-/* By the first record. No leaves, if it is a header that is not understood. */
+/* Finds the column of each field, from the first record. Finds none if that is a header that we do
+ * not understand. */
 static void find_leaves(struct spread *spread, enum load_header header)
 {
     const struct load_table *table = &spread->reading->table;

@@ -10,7 +10,8 @@
 #include "client/tool/load/input/load_source.h"
 #include "client/tool/load/load_plan.h"
 
-/* The source is a file, and must be rewound afterwards. What cannot be read is left to ClickHouse. */
+/* Reads the whole source, and refuses a value that ClickHouse would store wrongly. The source is a
+ * file, and must be rewound afterwards. What cannot be read is left to ClickHouse. */
 bool load_spread_check(const struct load_reading *reading, const struct load_file *file,
                        struct load_source *source, struct load_fault *fault);
 

@@ -25,6 +25,7 @@ static const char *const statistics[] = {"average", "avg", "mean", "median",
                                          "count",   "min", "max",  NULL};
 static const char *const placeholders[] = {"", "-", "--", "–", "—", "null", "\\N", NULL};
 
+/* Makes load_strays_suspect true for fields with this word's first letter and length. */
 static void suspect(struct load_strays *strays, const char *word)
 {
     size_t len = strlen(word);
@@ -100,7 +101,7 @@ static bool is_one_of(const struct load_field *field, const char *const *words)
     return *words != NULL;
 }
 
-/* "Total 2024", but not "TotalEnergies". */
+/* True if a label is the first of several words: "Total 2024", but not "TotalEnergies". */
 static bool begins_with_label(const struct load_field *field)
 {
     for (const char *const *label = labels; *label; label++) {
@@ -112,7 +113,8 @@ static bool begins_with_label(const struct load_field *field)
     return false;
 }
 
-/* Only the comparison with a sum uses this number. The tool does not set LC_NUMERIC. */
+/* Returns the field's number, which is only compared with sums. strtod expects a point, because the
+ * tool does not set LC_NUMERIC. */
 static double number_of(const struct load_notation *notation, const struct load_column *column,
                         const struct load_field *field)
 {
@@ -175,7 +177,8 @@ static struct signs signs_of(struct load_strays *strays, const struct load_recor
     return signs;
 }
 
-/* One match may be chance: the id 3 is the sum of the ids above it. */
+/* True if the record begins with a label or a gap, and has the sums of the rows above it. One match
+ * among several numbers may be chance: the id 3 is the sum of the ids above it. */
 static bool adds_up(const struct signs *signs)
 {
     return signs->opens_oddly && signs->true_sums &&
@@ -183,7 +186,8 @@ static bool adds_up(const struct signs *signs)
            (signs->texts == 0 || signs->labels);
 }
 
-/* Short of that, totals have no text but a label. A sum, or a label beside gaps, gives them away. */
+/* True if the record looks like totals, by weaker signs than adds_up needs: it has no text but a
+ * label, and has two of these: a label, a sum, a gap. */
 static bool is_totals(const struct signs *signs, uint64_t row)
 {
     if (signs->texts || signs->numbers == 0 || row < 2)
@@ -297,7 +301,8 @@ static struct ties ties_of(const struct load_strays *strays, const struct load_r
     return ties;
 }
 
-/* A subtotal has no text of its own but a label, and its numbers are the sums of its group. */
+/* True if the record has no text of its own but a label, and its numbers are the sums of its group.
+ * Also updates the group's sums, and counts lines that may be subtotals without a label. */
 static bool is_subtotal(struct load_strays *strays, const struct load_record *record, uint64_t line)
 {
     struct ties ties = ties_of(strays, record);
@@ -335,7 +340,8 @@ static bool ends_with_label(struct load_field field)
     return cut_label(&field) && field.at == begin;
 }
 
-/* Beyond the rows that are added up, a subtotal shows as the last line, by its label and a gap. */
+/* True if the record looks like a subtotal by its label and a gap alone. This is for rows beyond
+ * those that are added up, and counts only in the last line. */
 static bool ends_group(const struct load_strays *strays, const struct load_record *record)
 {
     struct ties ties = ties_of(strays, record);
@@ -391,7 +397,8 @@ static void look_for_lead(struct load_strays *strays, const struct load_record *
         };
 }
 
-/* At the end. As in the last line, a bare label beside gaps needs no sums in the first. */
+/* True if the lead has the totals of other rows. Call it after the last row. As in the last line, a
+ * bare label beside gaps needs no sums in the first. */
 static bool lead_is_totals(const struct load_strays *strays)
 {
     const struct load_lead *lead = &strays->lead;
@@ -412,7 +419,9 @@ void load_strays_read(const struct load_strays *strays, struct load_sum *sum, co
     sum->number = __builtin_isfinite(number) ? number : 0;
 }
 
-/* For a line with a label or a gap. Equal numbers would close groups of one row without end. */
+/* Ends the current group if this line, which has a label or a gap, has the group's sum. A group of
+ * one row counts only as the first or after a known group, or equal numbers would close groups
+ * without end. */
 static void close_group(struct load_sum *sum, uint64_t line)
 {
     struct load_groups *groups = &sum->groups;
@@ -476,8 +485,8 @@ void load_strays_add(struct load_strays *strays, const struct load_record *recor
     }
 }
 
-/* At the end: a line with the sum of the rows above it, of those below it, or of both; or with that
- * of a long group, if another group has one too. Else 0. */
+/* Returns a line that has the sum of the rows above it, of those below it, or of both; or that of a
+ * long group, if another group has one too. Otherwise 0. Call it after the last row. */
 static uint64_t line_of_sum(const struct load_strays *strays)
 {
     for (size_t i = 0; i < strays->n_sums && strays->sum_line == 0; i++) {

@@ -74,12 +74,12 @@ bool load_strays_inspect(struct load_strays *strays, const struct load_record *r
                          uint64_t line, struct load_fault *fault);
 /* Adds the row to the sums of the whole file. */
 void load_strays_add(struct load_strays *strays, const struct load_record *record, uint64_t line);
-/* For a text that load_sum_read does not take. */
+/* Sets sum->number from a text that load_sum_read cannot read. */
 void load_strays_read(const struct load_strays *strays, struct load_sum *sum, const char *at,
                       size_t len);
-/* The row that was checked last is not loaded after all. */
+/* Stops suspecting the row that was checked last, because it is not loaded after all. */
 void load_strays_drop(struct load_strays *strays, uint64_t line);
-/* Call it after the last row. */
+/* Refuses the file if a line looked like totals. Call it after the last row. */
 bool load_strays_end(const struct load_strays *strays, struct load_fault *fault);
 
 /* True if field i could be from a header. */
@@ -99,7 +99,8 @@ static inline bool load_strays_sums(const struct load_strays *strays)
     return strays->rows <= LOAD_SUMMED_ROWS || strays->lead.is_first;
 }
 
-/* Call it for each row, before its values are checked. The record has the layout's width. */
+/* Counts the row, refuses a second header, and notes signs of totals. Call it for each row, before
+ * its values are checked. The record has the layout's width. */
 static inline bool load_strays_check(struct load_strays *strays, const struct load_record *record,
                                      uint64_t line, struct load_fault *fault)
 {

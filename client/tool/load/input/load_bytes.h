@@ -77,7 +77,7 @@ static inline const char *load_find(const char *at, char a, char b, bool *high)
 #endif
 }
 
-/* Bit i is set if byte i is not a digit. len is less than 32. */
+/* Returns a mask in which bit i is set if byte i is not a digit. len is less than 32. */
 static inline uint32_t load_non_digits(const char *at, size_t len)
 {
     uint32_t mask = 0;

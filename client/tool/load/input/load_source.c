@@ -74,7 +74,8 @@ bool load_source_replace(struct load_source *source, int fd, struct load_fault *
     return take_over(source, fd, fault);
 }
 
-/* The end only means that we have all rows if nobody truncated or changed the file meanwhile. */
+/* True if we have read all of the file, and nobody has truncated or changed it meanwhile. Only then
+ * does its end mean that we have all rows. */
 static bool is_whole(const struct load_source *source)
 {
     const struct stat *opened = &source->opened;

@@ -29,9 +29,10 @@ struct load_source {
     bool has_ended;     /* the pipe has */
 };
 
-/* "-" is standard input. Close the source only after success. */
+/* Opens a file or a pipe. "-" is standard input. Close the source only after success. */
 bool load_source_open(struct load_source *source, const char *path, struct load_fault *fault);
-/* Returns the number of bytes, 0 at the end, or -1. A file that has changed has no end. */
+/* Reads up to `room` bytes. Returns their number, 0 at the end, or -1. If a file has changed
+ * meanwhile, its end is an error. */
 ptrdiff_t load_source_read(struct load_source *source, void *buffer, size_t room,
                            struct load_fault *fault);
 /* Closes the source, and takes over this file in its place, from its start. */

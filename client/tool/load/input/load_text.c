@@ -56,7 +56,7 @@ static bool is_native(const char *encoding)
            strcasecmp(encoding, "UTF8") == 0 || strcasecmp(encoding, "binary") == 0;
 }
 
-/* NULL if iconv does not know the encoding. */
+/* Returns a converter to UTF-8, or NULL if iconv does not know the encoding. */
 static iconv_t open_converter(const char *encoding)
 {
     /* Python's names are as common as iconv's. */
@@ -73,7 +73,8 @@ bool load_encoding_is_known(const char *encoding)
     return converter && iconv_close(converter) == 0;
 }
 
-/* Without a mark, UTF-16 shows in its ASCII characters: every other byte is NUL. */
+/* Returns "UTF-16LE" or "UTF-16BE" if every other byte is NUL, as in ASCII characters; else NULL.
+ * This finds UTF-16 that has no byte order mark. */
 static const char *guess_utf16(const struct load_bytes *bytes)
 {
     size_t pairs = (bytes->len < 256 ? bytes->len : 256) / 2, zeros[2] = {0, 0};

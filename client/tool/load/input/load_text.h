@@ -52,8 +52,8 @@ void load_text_close(struct load_text *text);
 bool load_text_check(const struct load_text *text, const char *value, size_t len,
                      struct load_fault *fault);
 
-/* The NUL bytes of a damaged file within this value, or NULL. A few may be a string's own, and
- * exports put the padding of a FixedString in quotes. */
+/* Returns a run of NUL bytes in this value that shows a damaged file, or NULL. A few may be a
+ * string's own, and exports put the padding of a FixedString in quotes. */
 const char *load_text_hole(const char *value, size_t len, bool is_quoted);
 
 /* Refuses the NUL bytes at this place in the window. Returns false. */

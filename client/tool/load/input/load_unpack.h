@@ -16,12 +16,13 @@ struct load_unpack;
  */
 struct load_unpack *load_unpack_open(struct load_source *source, const char *named, bool is_certain,
                                      struct load_fault *fault);
-/* "gzip"; NULL if the source is not compressed. */
+/* Returns the name of the compression, such as "gzip"; NULL if the source is not compressed. */
 const char *load_unpack_name(const struct load_unpack *unpack);
-/* Returns the number of bytes, 0 at the end, or -1. Data that is cut short has no end. */
+/* Reads up to `room` decompressed bytes. Returns their number, 0 at the end, or -1. Data that is
+ * cut short is an error. */
 ptrdiff_t load_unpack_read(struct load_unpack *unpack, char *buffer, size_t room,
                            struct load_fault *fault);
-/* NULL is allowed. */
+/* Frees the decompressor, but not its source. NULL is allowed. */
 void load_unpack_free(struct load_unpack *unpack);
 
 #endif

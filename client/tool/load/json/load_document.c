@@ -73,7 +73,7 @@ static bool is_stored(const struct load_table *table, const struct load_member *
     return column_of(table, member->key, member->key_len) != LOAD_NO_COLUMN;
 }
 
-/* The user has said that keys which are no columns are left out on purpose. */
+/* True if the user has said that keys which are no columns are left out on purpose. */
 static bool may_drop_keys(const struct load_table *table)
 {
     return load_setting_is_on(load_table_given(table, "input_format_skip_unknown_fields"));
@@ -110,7 +110,8 @@ static const struct load_member *find_rows(const struct load_table *table,
 
 /* ---- whole columns ---- */
 
-/* pandas writes {"name": {"0": "Ann", …}, …} by default, and {"name": ["Ann", …], …} on request. */
+/* True if the object seems to hold whole columns. pandas writes {"name": {"0": "Ann", …}, …} by
+ * default, and {"name": ["Ann", …], …} on request. */
 static bool holds_columns(const struct load_keys *keys, const struct load_object *object)
 {
     size_t strings = 0;

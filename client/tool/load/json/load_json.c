@@ -99,7 +99,7 @@ static enum outcome check_value(struct load_json *json, const struct load_column
     }
 }
 
-/* The NUL bytes of a damaged file, or NULL. */
+/* Returns the NUL bytes in the object that show a damaged file, or NULL. */
 static const char *find_hole(const struct load_json *json)
 {
     const char *hole = NULL;
@@ -209,7 +209,8 @@ static bool refuse_at(struct load_json *json, const char *at, const char *expect
                        (unsigned long long)line, excerpt);
 }
 
-/* What follows "data" is short: counts and statistics, or the error that ended an export. */
+/* Checks and consumes what follows "data". That is short: counts and statistics, or the error that
+ * ended an export. */
 static bool end_document(struct load_json *json, struct load_fault *fault)
 {
     struct load_text *text = json->text;
@@ -262,7 +263,8 @@ static size_t pass_between(struct load_json *json, const char *at)
     return *at == ' ' || *at == '\t' || *at == ',' || *at == ';' || *at == '\x1e';
 }
 
-/* With the user's input_format_allow_errors_…, a line that is no object goes to ClickHouse. */
+/* Copies a line that is no object to the output, for ClickHouse to judge by the user's
+ * input_format_allow_errors_…. False if the line is not complete yet. */
 static bool pass_bad_line(struct load_json *json, struct load_rows *rows)
 {
     struct load_text *text = json->text;

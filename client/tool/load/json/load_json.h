@@ -38,7 +38,7 @@ struct load_json {
     struct load_fault doubt; /* about the first object; it counts if there is no other */
 };
 
-/* The text and the reading must outlive *json. */
+/* Starts reading the text. The text and the reading must outlive *json. */
 void load_json_open(struct load_json *json, const struct load_reading *reading,
                     struct load_text *text);
 /* Moves the whole objects of the text's window to `rows`. */

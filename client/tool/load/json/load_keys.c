@@ -33,8 +33,8 @@ static bool has_same_shape(const struct load_keys *keys, const struct load_objec
     return true;
 }
 
-/* The common case of objects that leave keys out: every key is exactly a column's name. Each search
- * starts where the one before ended. */
+/* Fills keys->keys if every key is exactly a column's name; else returns false. That is the common
+ * case of objects that leave keys out. Each search starts where the one before ended. */
 static bool match_exactly(struct load_keys *keys, const struct load_object *object)
 {
     const struct load_table *table = keys->table;
@@ -83,7 +83,8 @@ static struct meaning meaning_of(struct load_keys *keys, const struct load_membe
     return meaning;
 }
 
-/* `present` has a '1' for each column that stood beside the key, and a '-' for the others. */
+/* Judges an unknown key by load_table_allow_unknown. `present` has a '1' for each column that stood
+ * beside the key, and a '-' for the others. */
 static bool judge(const struct load_keys *keys, const char *name, const char *present,
                   uint64_t line, struct load_fault *fault)
 {

@@ -31,7 +31,8 @@ struct load_keys {
     json_t *unknown; /* by key: its first line, and the columns that stood beside it */
 };
 
-/* Fills keys->keys. Costs little if the object has the keys of the one before. */
+/* Matches the object's keys with the columns, and fills keys->keys. Costs little if the object has
+ * the keys of the one before. */
 bool load_keys_match(struct load_keys *keys, const struct load_object *object, uint64_t line,
                      struct load_fault *fault);
 /* Judges the unknown keys, after the last object. */

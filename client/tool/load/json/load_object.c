@@ -24,7 +24,7 @@ static inline const char *skip_space(const struct scanner *scanner, const char *
     return at;
 }
 
-/* `at` follows the opening quote. Returns the closing one, or the end of the text. */
+/* Returns the string's closing quote, or the end of the text. `at` follows the opening quote. */
 static inline const char *skip_string(const struct scanner *scanner, const char *at, bool *high)
 {
     for (;; at++) {

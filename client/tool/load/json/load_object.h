@@ -28,8 +28,8 @@ struct load_object {
 
 enum load_scan { LOAD_SCAN_DONE, LOAD_SCAN_MORE, LOAD_SCAN_WRONG };
 
-/* *at is '{', and [at, end) is sealed (load_bytes.h). With MORE, the members so far are there; the
- * last one has a key, and perhaps a value that does not end. */
+/* Splits an object into its members. *at is '{', and [at, end) is sealed (load_bytes.h). With MORE,
+ * the members so far are there; the last one has a key, and perhaps a value that does not end. */
 enum load_scan load_object_scan(const char *at, const char *end, struct load_object *object);
 
 /* Returns what follows the array or object at `at`; NULL unless it ends on the same line. */

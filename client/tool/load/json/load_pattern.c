@@ -30,7 +30,8 @@ void load_pattern_learn(struct load_pattern *pattern, const char *at,
     load_bytes_seal(&pattern->text);
 }
 
-/* Both texts are sealed, and only the last byte of a gap can be a line feed. */
+/* True if the text at `at` begins with the gap. It reads past both ends, which is safe because both
+ * texts are sealed, and only the last byte of a gap can be a line feed. */
 static inline bool has_gap(const char *at, const char *gap, size_t len)
 {
 #ifdef __SSE2__

@@ -44,7 +44,8 @@ static uint64_t take_number(const unsigned char **at, const unsigned char *end, 
     return number;
 }
 
-/* After the size come literals, and copies of earlier output. Each begins with a tag. */
+/* Decompresses a Snappy block. After the size come literals, and copies of earlier output. Each
+ * begins with a tag. */
 static bool expand_snappy(const unsigned char *at, size_t len, unsigned char *to, size_t size)
 {
     const unsigned char *end = at + len;
@@ -77,7 +78,8 @@ static bool expand_lz4(const unsigned char *from, size_t len, unsigned char *to,
     return LZ4_decompress_safe((const char *)from, (char *)to, (int)len, (int)size) == (int)size;
 }
 
-/* Hadoop puts the plain and the packed size before each block. */
+/* Decompresses LZ4 in Hadoop's framing, which puts the plain and the packed size before each
+ * block. */
 static bool expand_hadoop(const unsigned char *from, size_t len, unsigned char *to, size_t size)
 {
     for (uint32_t sizes[2]; len >= sizeof sizes;) {

@@ -8,7 +8,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-/* `codec` is Parquet's CompressionCodec. False if it is unknown, or the result has another size. */
+/* Decompresses `from` into `to`. `codec` is Parquet's CompressionCodec. False if it is unknown, or
+ * the result does not have `size` bytes. */
 bool load_codec_expand(unsigned codec, const unsigned char *from, size_t len, unsigned char *to,
                        size_t size);
 

@@ -31,7 +31,8 @@ static const char *judge_integer(const struct load_column *column,
                                                                         : NULL;
 }
 
-/* ClickHouse multiplies in the float's own precision, and cuts the rest off: 19.99 becomes 19.98. */
+/* Judges a float for a Decimal column. ClickHouse multiplies in the float's own precision, and cuts
+ * the rest off: 19.99 becomes 19.98. */
 static const char *judge_decimal(const struct load_column *column,
                                  const struct load_extreme *extreme)
 {
@@ -72,7 +73,7 @@ static const char *judge_time(const struct load_column *column, long double seco
     return "is out of range";
 }
 
-/* A plain number for a date: days, or a Unix time in seconds, also for a DateTime64. */
+/* Judges a plain number for a date: days, or a Unix time in seconds, also for a DateTime64. */
 static const char *judge_count(const struct load_column *column, long double count)
 {
     struct load_column narrow = *column;
@@ -105,14 +106,16 @@ static const char *judge_label(const struct load_column *column, long double num
                : "is none of the Enum's values";
 }
 
-/* "throw" does not count: ClickHouse's reader of Parquet ignores it. */
+/* True if the user's setting says what becomes of a date that is out of range. "throw" does not
+ * count, because ClickHouse's reader of Parquet ignores it. */
 static bool may_overflow(const struct load_table *table)
 {
     const char *given = load_table_given(table, "date_time_overflow_behavior");
     return given && strcmp(given, "throw") != 0;
 }
 
-/* ClickHouse casts the text. In a Nullable column, what it cannot read becomes NULL. */
+/* Judges text that ClickHouse will cast to the column's type. In a Nullable column, what it cannot
+ * read becomes NULL. */
 static const char *judge_text(const struct load_table *table, const struct load_column *column,
                               const char *at, size_t len)
 {

@@ -14,7 +14,8 @@ struct load_flaw {
     const char *shown, *problem, *advice;
 };
 
-/* `kind` is that of the file's field. False if the value would be misread. */
+/* True if the column would store the value as it is meant; else fills *ret_flaw. `kind` is that of
+ * the file's field. */
 bool load_extreme_check(const struct load_table *table, const struct load_column *column,
                         enum load_field_kind kind, const struct load_extreme *extreme,
                         struct load_flaw *ret_flaw);

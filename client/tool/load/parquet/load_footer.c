@@ -146,7 +146,8 @@ static bool find_field(struct thrift *thrift, uint64_t *id, uint64_t wanted, uns
 
 /* ---- the schema ---- */
 
-/* Only times need the logical type: writers give all others as a converted type too. */
+/* Sets the kind and the scale of a time from its logical type. Only times need that, because
+ * writers give all others as a converted type too. */
 static void read_logical(struct thrift thrift, struct load_field *field)
 {
     uint64_t id = 0, inner = 0, unit = 0;
@@ -220,7 +221,8 @@ static uint64_t read_node(struct thrift *thrift, const unsigned char *footer,
     return children;
 }
 
-/* From the last field back, so that the children of each are known. False if some are missing. */
+/* Sets `next` of each field. False if children are missing. It goes from the last field back, so
+ * that the children of each are known. */
 static bool link_fields(struct load_footer *footer)
 {
     for (size_t i = footer->n_fields; i > 0; i--) {
@@ -292,7 +294,7 @@ struct visitor {
     struct load_extreme extreme;
 };
 
-/* A value of 4 or 8 bytes, the lowest first. */
+/* Decodes an integer or a float of 4 or 8 bytes, the lowest first. */
 static long double decode_fixed(const struct load_field *field, const unsigned char *at, size_t len)
 {
     uint64_t bits = 0;
@@ -309,7 +311,8 @@ static long double decode_fixed(const struct load_field *field, const unsigned c
                               : (long double)(len == 4 ? (int32_t)low : (int64_t)bits);
 }
 
-/* Nanoseconds of the day, then the Julian day. Returns seconds; a writer's padding has the day 0. */
+/* Returns the Unix seconds of an INT96: nanoseconds of the day, then the Julian day. Returns 0 for
+ * the day 0, which is a writer's padding. */
 static long double decode_int96(const struct load_field *field, const unsigned char *at)
 {
     long double day = decode_fixed(field, at + 8, 4);
@@ -348,7 +351,8 @@ bool load_footer_decode(const struct load_field *field, const unsigned char *at,
     return !__builtin_isnan(value);
 }
 
-/* Old writers compared in the wrong order, but their extremes are values of the column too. */
+/* Visits the extremes in a chunk's statistics, and a NULL if it has any. Old writers compared in
+ * the wrong order, but their extremes are values of the column too. */
 static bool visit_chunk(struct thrift thrift, struct visitor *visitor)
 {
     const struct load_field *field = &visitor->footer->fields[visitor->extreme.field];
@@ -400,7 +404,8 @@ static struct members read_members(struct thrift *thrift)
     return members;
 }
 
-/* INT96 has no order, so its extremes prove nothing. */
+/* True if the statistics have a finite extreme under this id. False for INT96, which has no order,
+ * so its extremes prove nothing. */
 static bool has_extreme(const struct load_field *field, const struct members *statistics, size_t id)
 {
     struct thrift thrift = statistics->inner[id];

@@ -89,7 +89,8 @@ struct load_page {
 typedef bool load_extreme_fn(void *context, const struct load_extreme *extreme);
 typedef bool load_chunk_fn(void *context, const struct load_chunk *chunk);
 
-/* False if the schema is malformed. */
+/* Reads the schema from the footer's bytes, which must outlive the result. False if it is
+ * malformed. */
 bool load_footer_read(const unsigned char *bytes, size_t len, struct load_footer *ret_footer);
 /* The value of a key in the file's metadata, kept (tool.h); or NULL. */
 const char *load_footer_note(const struct load_footer *footer, const char *key);
@@ -98,7 +99,7 @@ const char *load_footer_note(const struct load_footer *footer, const char *key);
 bool load_footer_visit(const struct load_footer *footer, load_extreme_fn *visit, void *context);
 /* Visits the chunks of all leaves. False if `visit` has stopped it. */
 bool load_footer_chunks(const struct load_footer *footer, load_chunk_fn *visit, void *context);
-/* False if these bytes do not begin with a whole header. */
+/* Reads the header of a page. False if these bytes do not begin with a whole one. */
 bool load_footer_page(const unsigned char *bytes, size_t len, struct load_page *ret_page);
 /* The bytes of each value, if they all have as many; else 0. */
 size_t load_footer_width(const struct load_field *field);

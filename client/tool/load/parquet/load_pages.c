@@ -42,7 +42,8 @@ static bool visit_value(const struct reader *reader, const void *at, size_t len)
     return !(counts || value.text) || reader->visit(reader->context, &value);
 }
 
-/* A value without a width begins with its length. */
+/* Visits values in the plain encoding, where a value without a fixed width begins with its
+ * length. */
 static enum load_pages_end visit_plain(const struct reader *reader, struct values values)
 {
     for (size_t len = values.width; values.most > 0; values.most--, values.at += len) {
@@ -62,7 +63,8 @@ static enum load_pages_end visit_plain(const struct reader *reader, struct value
     return LOAD_PAGES_DONE;
 }
 
-/* The first bytes of all values come first, then the second ones, and so on. */
+/* Visits values that are split by byte: the first bytes of all values come first, then the second
+ * ones, and so on. */
 static enum load_pages_end visit_split(const struct reader *reader, struct values values)
 {
     unsigned char value[VALUE_BYTES_MAX];
@@ -88,8 +90,8 @@ static enum load_pages_end visit_deltas(const struct reader *reader, struct valu
     return delta.is_bad ? LOAD_PAGES_ENCODED : LOAD_PAGES_DONE;
 }
 
-/* All lengths come before all bytes. With has_prefixes, they follow the number of bytes that each
- * value shares with the one before it. */
+/* Visits values whose lengths all come before their bytes. With has_prefixes, the lengths follow
+ * the number of bytes that each value shares with the one before it. */
 static enum load_pages_end visit_suffixes(const struct reader *reader, struct values values,
                                           bool has_prefixes)
 {
@@ -120,7 +122,8 @@ static bool has_indexes(const struct load_page *page)
     return page->encoding == LOAD_PAGE_INDEXES || page->encoding == LOAD_PAGE_OLD_INDEXES;
 }
 
-/* Moves values->at behind the levels of version 1. outer: those of version 2. */
+/* Counts the page's values and NULLs from its levels, and moves values->at behind the levels of
+ * version 1. outer: those of version 2. */
 static bool read_levels(const struct load_page *page, const unsigned char *outer,
                         struct values *values, struct load_levels *levels)
 {

@@ -87,7 +87,8 @@ static const char *assign(struct check *check, struct level *level)
     return unknown;
 }
 
-/* pandas stores no column for an index that counts up, only a note about its range. */
+/* Refuses a file in which one of the table's columns is pandas' range index. pandas stores no
+ * values for an index that counts up, only a note about its range. */
 static bool check_index(struct check *check, const struct level *level)
 {
     const char *note = load_footer_note(&check->footer, "pandas");
@@ -107,7 +108,8 @@ static bool check_index(struct check *check, const struct level *level)
     return true;
 }
 
-/* ClickHouse gives 0 to an Enum that the file lacks, and its first value to one that the INSERT does. */
+/* Makes the INSERT list the file's columns, if the file lacks an Enum that has no 0. ClickHouse
+ * gives 0 to an Enum that the file lacks, but its first value to one that the INSERT lacks. */
 static void list_columns(struct check *check, const struct level *level)
 {
     const struct load_table *table = level->table;
@@ -154,8 +156,8 @@ static bool check_names(struct check *check, struct level *level)
 
 /* ---- the tree of fields; the column's type limits how deep this goes ---- */
 
-/* A list is a field around a repeated one, which is the element, or has that as its only child.
- * Returns i if the field is no list, or is itself repeated. */
+/* Returns the element of the list at field i; or i if that is no list, or is itself repeated. A
+ * list is a field around a repeated one, which is the element, or has that as its only child. */
 static size_t element_of(const struct load_footer *footer, size_t i)
 {
     const struct load_field *field = &footer->fields[i];
@@ -224,7 +226,8 @@ static void add_patch(struct load_parquet *parquet, struct load_patch patch)
     parquet->patches[parquet->n_patches++] = patch;
 }
 
-/* ClickHouse can ignore the case of a name, and no more. `whole` is the footer's length. */
+/* Plans the patches that rename fields in the footer. ClickHouse can ignore the case of a name, but
+ * no other difference. `whole` is the footer's length. */
 static void plan_names(struct load_parquet *parquet, const struct check *check, uint64_t size,
                        uint64_t whole)
 {
@@ -270,7 +273,8 @@ static bool check_value(void *context, const struct load_extreme *extreme)
                        flaw.shown, flaw.problem);
 }
 
-/* Within a list, the footer's count of NULLs includes the empty lists. The pages tell them apart. */
+/* Checks a value from the footer's statistics, except a NULL within a nested column. In a list, the
+ * footer's count of NULLs includes the empty lists, and only the pages tell them apart. */
 static bool check_extreme(void *context, const struct load_extreme *extreme)
 {
     const struct check *check = context;

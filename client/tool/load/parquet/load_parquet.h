@@ -21,7 +21,8 @@ struct load_parquet {
     size_t n_patches, n_done;
 };
 
-/* The source is a file. Its position does not change. */
+/* Checks the file's names and values against the table, and fills *parquet. The source is a file.
+ * Its position does not change. */
 bool load_parquet_check(struct load_parquet *parquet, const struct load_table *table,
                         const struct load_source *source, struct load_fault *fault);
 /* Reads up to `most` bytes, and adds what is to be sent for them. Returns as load_source_read. */

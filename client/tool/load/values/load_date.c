@@ -136,7 +136,7 @@ static struct load_time day_of(uint64_t year, uint64_t month, uint64_t day, bool
                               .is_exotic = is_exotic};
 }
 
-/* 31/01/2024 or 01/31/2024, which becomes 2024-01-31. */
+/* Checks 31/01/2024 or 01/31/2024, and spells it as 2024-01-31. */
 static enum load_verdict check_year_last(struct check *check, const struct part parts[3])
 {
     uint64_t first = parts[0].number, second = parts[1].number;
@@ -172,7 +172,8 @@ static bool is_month_and_day(uint64_t month, uint64_t day)
     return month >= 1 && month <= 12 && day >= 1 && day <= 31;
 }
 
-/* 2024, 202401, 20240131, 31012024 or 01312024. As Unix times, all would be before 1972. */
+/* True for a number like 2024, 202401, 20240131, 31012024 or 01312024. As Unix times, all would be
+ * before 1972. */
 static bool looks_like_day(struct part part)
 {
     uint64_t n = part.number, first = n / 1000000, second = n / 10000 % 100;
@@ -186,7 +187,7 @@ static bool looks_like_day(struct part part)
            (is_month_and_day(first, second) || is_month_and_day(second, first));
 }
 
-/* A number alone: 20240131, a Unix time, or a count of days. */
+/* Checks a number alone: 20240131, a Unix time, or a count of days. */
 static enum load_verdict check_count(struct check *check, struct part part, bool is_json_number)
 {
     const struct load_column *column = check->column;
@@ -238,7 +239,8 @@ static bool check_named(struct check check, const char *begin, enum load_verdict
     return check_time(&check, day_of(named.year, named.month, named.day, true), ret_verdict);
 }
 
-/* Another spelling, which best_effort may know. Without a year, ClickHouse would take this year. */
+/* Checks any other spelling, which best_effort may know. It must have a year, or ClickHouse would
+ * take this year. */
 static enum load_verdict check_words(struct check *check, const char *begin)
 {
     bool has_letters = false;

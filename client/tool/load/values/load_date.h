@@ -7,7 +7,7 @@
 
 #include "load_value.h"
 
-/* The value is trimmed and not empty. */
+/* Checks a date or a time, as load_value_check does. The value is trimmed and not empty. */
 enum load_verdict load_date_check(const struct load_notation *notation,
                                   const struct load_column *column, const char *at, size_t len,
                                   bool is_json_number, struct load_value *ret_value);

@@ -54,7 +54,8 @@ static enum load_verdict send_as(struct load_value *value, const char *text, enu
     return load_value_spell(value, text, strlen(text));
 }
 
-/* What an empty value becomes where ClickHouse cannot be asked for the default. */
+/* Spells a gap as the column's constant default or as 0, or refuses it. This is for cases in which
+ * ClickHouse cannot be asked for the default. */
 static enum load_verdict fill_in(const struct load_column *column, struct load_value *value)
 {
     bool is_number = column->kind == LOAD_INTEGER || column->kind == LOAD_REAL;

@@ -19,14 +19,15 @@ enum load_gap {
     LOAD_GAP_ZERO  /* MySQL's 0000-00-00; in other columns it is the type's first day */
 };
 
-/* The value is trimmed. */
+/* Returns the kind of gap that the value is, or LOAD_NO_GAP. The value is trimmed. */
 enum load_gap load_gap_of(const struct load_notation *notation, const struct load_column *column,
                           const char *at, size_t len, enum load_form form);
 /* Says what to send for a gap. value->form is the gap's own. */
 enum load_verdict load_gap_fill(const struct load_notation *notation,
                                 const struct load_column *column, enum load_gap gap, const char *at,
                                 size_t len, struct load_value *value);
-/* For a word in the place of a number or the like: how to declare it a gap. May return NULL. */
+/* Returns advice on how to declare a word a gap, if it stands in the place of a number or the like.
+ * May return NULL. */
 const char *load_gap_advice(const struct load_notation *notation, const struct load_column *column,
                             const char *at, size_t len);
 

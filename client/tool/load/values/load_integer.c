@@ -21,7 +21,8 @@ static enum load_verdict spell(struct load_value *value, bool is_negative, const
     return load_value_spell(value, text, sign + len);
 }
 
-/* d[.ddd]e[+]dd, where the zeros that the exponent adds may hide digits that were rounded away. */
+/* Spells d[.ddd]e[+]dd as plain digits. Refuses it if the zeros that the exponent adds may hide
+ * digits that were rounded away. */
 static enum load_verdict respell_exponent(const char *at, const char *end, bool is_negative,
                                           struct load_value *value)
 {

@@ -127,7 +127,7 @@ static const char *walk_element(struct walk *walk, const struct load_column *col
                    (char)(value.form == LOAD_QUOTED ? walk->quote : 0));
 }
 
-/* The elements of an array, a tuple, or a map, whose keys and values take turns. */
+/* Checks the elements of an array, a tuple, or a map, whose keys and values alternate. */
 /* NOLINTNEXTLINE(misc-no-recursion) */
 static const char *walk_list(struct walk *walk, const struct load_column *column, const char *at)
 {
@@ -157,7 +157,7 @@ static struct load_tuple *tuple_of(struct load_nested *nested, const struct load
     return tuple;
 }
 
-/* ClickHouse gives the value 0 to an element that is left out. */
+/* True if the object leaves out an Enum that has no 0. ClickHouse would give it that value. */
 static bool leaves_enum_out(const struct load_tuple *tuple)
 {
     const struct load_table *parts = tuple->keys.table;
@@ -171,7 +171,7 @@ static bool leaves_enum_out(const struct load_tuple *tuple)
     return false;
 }
 
-/* A JSON object for a tuple with names. */
+/* Checks a JSON object for a tuple with names. */
 /* NOLINTNEXTLINE(misc-no-recursion) */
 static const char *walk_record(struct walk *walk, const struct load_column *column, const char *at)
 {

@@ -7,7 +7,7 @@
 #define DAY_SECONDS  86400U
 #define YEAR_SECONDS 31556952U /* on average */
 
-/* It begins like 20240131. */
+/* True if the digits begin like 20240131. */
 static bool begins_with_day(const char *at)
 {
     unsigned century = load_two_digits(at);
@@ -32,7 +32,7 @@ static const char *doubt_ticks(const struct load_notation *notation,
                : NULL;
 }
 
-/* Returns NULL, or the problem. */
+/* Returns why a number for a date or a time was probably meant in another way, or NULL. */
 static const char *doubt(const struct load_notation *notation, const struct load_column *column,
                          const char *at, size_t len)
 {

@@ -10,7 +10,8 @@
 
 #include "load_value.h"
 
-/* Like load_value_check. */
+/* Checks a value as load_value_check does, and also refuses a doubtful number for a date or a
+ * time. */
 enum load_verdict load_stamp_check(const struct load_notation *notation,
                                    const struct load_column *column, const char *at, size_t len,
                                    enum load_form form, struct load_value *ret_value);

@@ -31,7 +31,7 @@ static size_t digits_at(const struct cursor *cursor)
     return n;
 }
 
-/* There are at least n digits. */
+/* Reads n digits as a number. The caller has checked that they are there. */
 static uint64_t take_long(struct cursor *cursor, size_t n)
 {
     uint64_t number = 0;
@@ -52,7 +52,8 @@ static bool take_mark(struct cursor *cursor, char mark)
     return is_there;
 }
 
-/* In any case, and not as the start of a longer word. */
+/* Consumes the word if it comes next, in upper or lower case, and is not the start of a longer
+ * one. */
 static bool take_word(struct cursor *cursor, const char *word)
 {
     size_t len = strlen(word), left = (size_t)(cursor->end - cursor->at);
@@ -63,7 +64,8 @@ static bool take_word(struct cursor *cursor, const char *word)
     return is_there;
 }
 
-/* Days outside the month count into the next months, or the last. */
+/* Returns the date of a day of the year, counted from 1. A day outside the year counts into the
+ * next year, or the last. */
 static struct tm day_of_year(unsigned year, int day)
 {
     struct tm parts = {.tm_year = (int)year - 1900, .tm_mday = day};
@@ -78,7 +80,8 @@ static void set_day(struct load_time *time, const struct tm *parts)
     time->day = (unsigned)parts->tm_mday;
 }
 
-/* W05-3. A week belongs to the year of its Thursday, and the first one has the 4th of January. */
+/* Reads the "05-3" of 2024-W05-3, and sets the day. A week belongs to the year of its Thursday, and
+ * the first one has the 4th of January. */
 static bool take_week(struct cursor *cursor, struct load_time *time)
 {
     if (digits_at(cursor) < 2)
@@ -118,7 +121,7 @@ const char *load_time_read_day(const char *at, const char *end, struct load_time
     return is_in_year ? cursor.at : NULL;
 }
 
-/* h:mm, h:mm:ss, hh, hhmm or hhmmss. Returns the number of parts, or 0. */
+/* Reads h:mm, h:mm:ss, hh, hhmm or hhmmss. Returns the number of parts, or 0. */
 static size_t take_parts(struct cursor *cursor, unsigned parts[static 3], struct load_time *time)
 {
     size_t digits = digits_at(cursor), n = 0;
@@ -138,6 +141,8 @@ static size_t take_parts(struct cursor *cursor, unsigned parts[static 3], struct
     return n;
 }
 
+/* Reads AM or PM, if there is one, and corrects the hour. False only for AM after an hour above
+ * 12. */
 static bool take_meridiem(struct cursor *cursor, struct load_time *time)
 {
     struct cursor next = *cursor;
@@ -154,7 +159,8 @@ static bool take_meridiem(struct cursor *cursor, struct load_time *time)
     return true;
 }
 
-/* The name that Go and Java put after an offset: " CET", " +03", "[Europe/Paris]". */
+/* True if the rest is a name that Go and Java put after an offset: " CET", " +03",
+ * "[Europe/Paris]". */
 static bool is_zone_name(struct cursor cursor)
 {
     if (take_mark(&cursor, '['))
@@ -169,7 +175,8 @@ static bool is_zone_name(struct cursor cursor)
     return letters > 2 && cursor.at + letters == cursor.end;
 }
 
-/* Z, UTC, +02, -03:30, GMT+0200. Other names have several meanings, as CST and IST have. */
+/* Reads a zone such as Z, UTC, +02, -03:30 or GMT+0200. False for other names, because they may
+ * have several meanings, as CST and IST have. */
 static bool read_zone(struct cursor cursor, struct load_time *time)
 {
     take_mark(&cursor, ' ');
@@ -232,7 +239,8 @@ static uint32_t power_of_ten(size_t exponent)
     return power;
 }
 
-/* Digits beyond the column's scale are dropped, as ClickHouse drops them. */
+/* Returns the fraction of a second in the column's ticks. Digits beyond the column's scale are
+ * dropped, as ClickHouse drops them. */
 static uint32_t ticks_of(const struct load_column *column, const char *fraction, size_t len)
 {
     uint32_t ticks = 0;
@@ -333,7 +341,8 @@ static enum load_verdict out_of_range(const struct load_column *column, struct l
                                             "holds more");
 }
 
-/* A Date takes the midnight that pandas and spreadsheets add to it. */
+/* Checks a time for a Date column. Drops the midnight that pandas and spreadsheets add to a date,
+ * and refuses any other time of day. */
 static enum load_verdict send_day(const struct load_column *column, const struct load_time *time,
                                   struct load_value *value)
 {
@@ -391,7 +400,8 @@ bool load_time_is_count(const char *at, size_t len, enum load_form form)
            (form != LOAD_TOKEN || has_fraction);
 }
 
-/* 202401312359, with seconds, or with milliseconds too. */
+/* Reads 202401312359, perhaps with seconds, or with milliseconds too. False if it is no such
+ * time. */
 static bool read_compact(struct cursor cursor, size_t digits, struct load_time *time)
 {
     if (digits != 12 && digits != 14 && digits != 17)
@@ -413,7 +423,8 @@ static bool read_compact(struct cursor cursor, size_t digits, struct load_time *
            time->second < 60;
 }
 
-/* The digits after the second; or -1 if several units are plausible. */
+/* Returns how many digits of a Unix time come after the second; -1 if several units are
+ * plausible. */
 static int unit_of(const struct load_column *column, struct cursor cursor, size_t digits)
 {
     if (digits <= SECOND_DIGITS ||

@@ -26,14 +26,15 @@ struct load_time {
 const char *load_time_read_day(const char *at, const char *end, struct load_time *time);
 /* Reads what follows the day, which may be nothing. False if it has no known form. */
 bool load_time_read_clock(const char *at, const char *end, struct load_time *time);
-/* Judges a time whose day was checked. */
+/* Judges a time whose day was checked, and spells it anew if ClickHouse needs that. Sends
+ * nothing. */
 enum load_verdict load_time_send(const struct load_notation *notation,
                                  const struct load_column *column, const struct load_time *time,
                                  struct load_value *value);
 
 /* True for a number that load_time_check_count can judge. */
 bool load_time_is_count(const char *at, size_t len, enum load_form form);
-/* A Unix time, whose length tells its unit; or 20240131235900. */
+/* Judges a Unix time, whose length tells its unit, or a time such as 20240131235900. */
 enum load_verdict load_time_check_count(const struct load_notation *notation,
                                         const struct load_column *column, const char *at,
                                         size_t len, struct load_value *value);

@@ -121,7 +121,7 @@ struct load_table *load_type_parts(const struct load_table *table, const char *n
     return parts;
 }
 
-/* "" if the element has only a type. */
+/* Reads the name of a tuple's element. Returns "" if the element has only a type. */
 static const char *take_element_name(const char **at)
 {
     if (**at == '`')

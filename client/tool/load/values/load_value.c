@@ -28,7 +28,7 @@ static const char *skip_digits(const char *at, const char *end)
     return at;
 }
 
-/* [sign] digits [mark digits] [exponent] */
+/* True if the text has the form [sign] digits [mark digits] [exponent]. */
 static bool is_real(const char *at, const char *end, char mark)
 {
     at += at < end && (*at == '-' || *at == '+');
@@ -112,8 +112,8 @@ static enum load_verdict check_integer(const struct load_notation *notation,
                                       : LOAD_VALUE_GOOD;
 }
 
-/* pandas writes 1.0 for 1 if the column has gaps. But 1.000 may be a thousand, and a number of
- * more than 15 digits has lost some as a float. */
+/* Writes 1.0 as 1 into value->text, because pandas adds the fraction if a column has gaps. False
+ * for 1.000, which may be a thousand, and for more than 15 digits, where a float has lost some. */
 static bool drop_zero_fraction(const char *at, size_t len, struct load_value *value)
 {
     const char *end = at + len, *digits = at + (*at == '-'), *point = skip_digits(digits, end);
@@ -127,7 +127,8 @@ static bool drop_zero_fraction(const char *at, size_t len, struct load_value *va
     return true;
 }
 
-/* ClickHouse stores a float that is too large as inf. The text is a number. */
+/* True if the number is too large for a Float column, where ClickHouse would store it as inf. The
+ * text must be a number. */
 static bool overflows_float(const struct load_column *column, const char *at, size_t len)
 {
     char text[400];
@@ -149,7 +150,7 @@ static bool is_special_real(const char *at, size_t len)
            is_word(at + sign, len - sign, "infinity");
 }
 
-/* The range of an integer that is spelled anew in value->text, if it is not plain digits yet. */
+/* Checks the range of the integer in value->text, after making it plain digits if it is not yet. */
 static enum load_verdict check_respelled(const struct load_notation *notation,
                                          const struct load_column *column, struct load_value *value)
 {
@@ -215,7 +216,8 @@ static bool is_truth(const char *at, size_t len)
     return is_word(at, len, "true") || is_word(at, len, "false");
 }
 
-/* ClickHouse reads no Bool in quotes. Other words may be the user's bool_true_representation. */
+/* Spells a quoted Bool as true or false, because ClickHouse reads no Bool in quotes. Other words
+ * pass, because they may be the user's bool_true_representation. */
 static enum load_verdict check_bool(const char *at, size_t len, struct load_value *value)
 {
     static const char *const words[] = {"false", "true", "0", "1", "f", "t", "no", "yes", "n", "y"};
@@ -227,7 +229,8 @@ static enum load_verdict check_bool(const char *at, size_t len, struct load_valu
     return LOAD_VALUE_GOOD;
 }
 
-/* A name with escapes or quotes is left to ClickHouse. */
+/* Refuses a value that is none of the Enum's names or numbers. A name with escapes or quotes is
+ * left to ClickHouse. */
 static enum load_verdict check_enum(const struct load_column *column, const char *at, size_t len,
                                     struct load_value *value)
 {
@@ -242,7 +245,7 @@ static enum load_verdict check_enum(const struct load_column *column, const char
     return load_value_bad(value, "is none of the Enum's values", NULL);
 }
 
-/* The value is trimmed, and no gap. */
+/* Checks a value by its column's kind. The value is trimmed, and no gap. */
 static enum load_verdict check_kind(const struct load_notation *notation,
                                     const struct load_column *column, const char *at, size_t len,
                                     struct load_value *value)
@@ -271,8 +274,8 @@ static bool is_text(const char *at, size_t len, const char *text)
     return text && len == strlen(text) && memcmp(at, text, len) == 0;
 }
 
-/* The earlier reading knew gaps only in Nullable columns of CSV and TSV. It left some words to
- * ClickHouse. */
+/* Checks a value for load_reading_earlier. That reading knows gaps only in Nullable columns of CSV
+ * and TSV, and leaves some words to ClickHouse. */
 static enum load_verdict check_earlier(const struct load_notation *notation,
                                        const struct load_column *column, const char *at, size_t len,
                                        struct load_value *value)

@@ -54,7 +54,8 @@ struct load_value {
     bool is_mended;               /* RESPELLED: ClickHouse might have stored another value */
 };
 
-/* The parts of a nested value are left to load_nested.h. */
+/* Returns whether a value is good, must be spelled anew, or is bad, with the details in *ret_value.
+ * The parts of a nested value are left to load_nested.h. */
 enum load_verdict load_value_check(const struct load_notation *notation,
                                    const struct load_column *column, const char *at, size_t len,
                                    enum load_form form, struct load_value *ret_value);
@@ -70,7 +71,7 @@ static inline enum load_verdict load_value_bad(struct load_value *value, const c
     return LOAD_VALUE_BAD;
 }
 
-/* The text fits into value->text. */
+/* Copies the text, which must fit, into value->text. Returns RESPELLED. */
 static inline enum load_verdict load_value_spell(struct load_value *value, const char *text,
                                                  size_t len)
 {
@@ -85,7 +86,8 @@ static inline unsigned load_two_digits(const char *at)
     return (unsigned)(at[0] - '0') * 10 + (unsigned)(at[1] - '0');
 }
 
-/* The digits are in their places already. */
+/* True for a day such as 2024-01-31 from 1970 to 2105, except February 29. The caller has checked
+ * that the digits are in their places. */
 static inline bool load_day_is_plain(const char *at)
 {
     static const unsigned char days[] = {31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31};
@@ -97,7 +99,7 @@ static inline bool load_day_is_plain(const char *at)
            year <= 0x32313035 /* "2105" */ && month < 12 && day < days[month];
 }
 
-/* 36 bytes: hexadecimal digits, with hyphens in their places. */
+/* True if these 36 bytes are hexadecimal digits, with hyphens in their places. */
 static inline bool load_uuid_is_plain(const char *at)
 {
     static const char hyphens[] =
@@ -113,8 +115,8 @@ static inline bool load_uuid_is_plain(const char *at)
     return wrong == 0;
 }
 
-/* What follows the second: a fraction, then Z or an offset such as +02:00. Bit i of `others` is set
- * if byte i is no digit. */
+/* True if ClickHouse reads what follows the second: a fraction, then Z or an offset such as +02:00.
+ * Bit i of `others` is set if byte i is no digit. */
 static inline bool load_time_end_is_plain(const struct load_notation *notation,
                                           const struct load_column *column, const char *at,
                                           size_t len, uint64_t others)
@@ -134,7 +136,7 @@ static inline bool load_time_end_is_plain(const struct load_notation *notation,
            from[left - 2] < '6' && memcmp(at - 19, "1970", 4) != 0;
 }
 
-/* Unix seconds for a DateTime, or milliseconds for a DateTime64(3), from 2001 to 2096. */
+/* True for Unix seconds in a DateTime, or milliseconds in a DateTime64(3), from 2001 to 2096. */
 static inline bool load_count_is_plain(const struct load_notation *notation,
                                        const struct load_column *column, const char *at, size_t len)
 {
@@ -143,7 +145,7 @@ static inline bool load_count_is_plain(const struct load_notation *notation,
     return is_own && *at >= '1' && *at <= '3' && load_non_digits(at, len) == 0;
 }
 
-/* 2024-01-31 23:59:59, and perhaps a fraction or a zone. */
+/* True for 2024-01-31 23:59:59, perhaps with a fraction or a zone, or for a plain Unix time. */
 static inline bool load_time_is_plain(const struct load_notation *notation,
                                       const struct load_column *column, const char *at, size_t len)
 {
@@ -157,7 +159,8 @@ static inline bool load_time_is_plain(const struct load_notation *notation,
            at[16] == ':' && load_two_digits(at + 11) < 24 && at[14] < '6' && at[17] < '6';
 }
 
-/* `kind` is the column's. A value in double quotes is followed by its quote. The text must be sealed (load_bytes.h). */
+/* True if the value is good without a closer look. `kind` is the column's. A value in double quotes
+ * is followed by its quote. The text must be sealed (load_bytes.h). */
 static inline __attribute__((always_inline)) bool
 load_kind_is_plain(enum load_kind kind, const struct load_notation *notation,
                    const struct load_column *column, const char *at, size_t len)
