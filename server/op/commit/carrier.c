@@ -70,7 +70,8 @@ static void ran(void *arg, const struct ch_answer *answer)
         op_goto(&carrier->op, carrier->paths ? carrier_attach : carrier_path);
 }
 
-/* ClickHouse parses the parts' types, so an ATTACH needs all that a CREATE needs. */
+/* Sends the carrier's CREATE or ATTACH. Both get the settings of a CREATE, because ClickHouse
+ * parses the parts' types in an ATTACH. */
 static void run(struct carrier *carrier, const char *sql)
 {
     const struct coord *coord = carrier->op.coord;

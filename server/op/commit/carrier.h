@@ -27,6 +27,7 @@ struct carrier_plan {
 /* The table may exist after an error, too. Whoever uses it must count its rows first. The error is
  * one of ch_http.h or table.h, or BLOCKED; it may be moved out. */
 typedef void carrier_cb(void *arg, int code, struct error *error);
+/* Creates the carrier, and attaches links of the plan's parts to it. */
 void carrier_make(const struct op *user, const struct carrier_plan *plan, carrier_cb *done,
                   void *arg);
 
@@ -37,12 +38,12 @@ char *carrier_disk(const struct ch_table *table, const struct chxa_target *targe
 
 /* Returns {partition id: rows} of the parts. */
 json_t *carrier_rows(const struct chxa_part *parts, size_t n_parts);
-/* Asks for the same of a carrier. Errors as of ch_query_tables. */
+/* Asks ClickHouse for a carrier's rows in each partition. Errors as of ch_query_tables. */
 void carrier_count(struct coord *coord, const char *name, ch_answer_cb *done, void *arg);
-/* Compares that answer with the result of carrier_rows. */
+/* True if the answer to carrier_count equals `rows`, the result of carrier_rows. */
 bool carrier_has_rows(const struct ch_answer *answer, const json_t *rows);
 
-/* Success means that no statement reads the carrier any more, and that none ever will. */
+/* Drops the carrier. After a success, no statement reads it any more, and none ever will. */
 void carrier_drop(struct coord *coord, const char *name, ch_answer_cb *done, void *arg);
 
 #endif

@@ -43,6 +43,7 @@ static void new_round(struct commit *commit)
         branch_round_new(commit->op.coord, chxa_branches_elsewhere(&commit->op.txn->record));
 }
 
+/* Sets the reply's error to say that the store has lost the branch. */
 static void tell_lost(struct branch_reply *reply)
 {
     error_set_caused(
@@ -99,7 +100,8 @@ static void start_checks(struct commit *commit)
     send_check(commit);
 }
 
-/* Returns the code of a refusal, or 0. *ret_pending: some are still at it. */
+/* Settles the branches that have passed their check. Returns the code of a refusal, or 0.
+ * *ret_pending: some checks are still running. */
 static int judge_checks(struct branch_round *round, bool *ret_pending)
 {
     int code = 0;
@@ -153,8 +155,8 @@ void commit_ask(struct op *op)
 
 /* ---- gather ---- */
 
-/* A blocked branch of a converted root gets one try to convert its rows too, and another one
- * whenever an operator asks again. */
+/* True if the branch is blocked, and should be asked to convert its rows as its root did. It gets
+ * one try, and another one whenever an operator asks again. */
 static bool is_to_convert(const struct chxa_record *root, const struct branch_reply *reply)
 {
     return root->converted_to && !root->discarding && reply->blocked && !reply->settled &&
@@ -170,8 +172,8 @@ static bool is_asked_to_convert(const struct txn *txn)
     return false;
 }
 
-/* The conversion that the branches need, or NULL. A branch that has no use for it refuses,
- * and looks at its root by itself. */
+/* Returns the body of a request to convert, or NULL if no branch needs one. A branch that has no
+ * use for it refuses, and looks at its root by itself. */
 static json_t *resolution(struct commit *commit)
 {
     const struct txn *txn = commit->op.txn;

@@ -102,7 +102,8 @@ void commit_part(struct op *op)
 
 /* ---- yield ---- */
 
-/* A table that does not fit here does not fit at the copy either. */
+/* True if a table is blocked for a reason that the copy may not have. False if any table was
+ * altered so that the parts do not fit, because they do not fit at the copy either. */
 bool commit_is_unable(const struct commit *commit)
 {
     bool any = false;

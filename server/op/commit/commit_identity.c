@@ -95,7 +95,8 @@ static struct commit_table *next_suspect(const struct commit *commit)
     return NULL;
 }
 
-/* In a copied data folder, the same table has another folder. */
+/* True if the schemas `staged` and `now` belong to different tables. In a copied data folder it
+ * ignores the table's folder, because the same table has another one there. */
 static bool is_another(const struct commit *commit, const char *staged, const char *now)
 {
     bool is_copy = staged && (commit->is_copy || commit->op.txn->is_from_backup);
@@ -110,7 +111,8 @@ static bool is_another(const struct commit *commit, const char *staged, const ch
 #define ALTERED   "was altered while these parts were being attached"
 #define UNPROVEN  "may have been restored, or lost parts, after these parts were attached"
 
-/* The outcome names only the first table of each cause. */
+/* Makes the outcome `hazard`, and adds the table to its reason. That names only the first table of
+ * each cause. */
 static void tell_hazard(struct commit *commit, const struct chxa_target *target, const char *what,
                         unsigned cause)
 {
@@ -154,7 +156,8 @@ void commit_tell_missed(struct commit *commit, const struct chxa_target *target)
     tell_hazard(commit, target, ALTERED, CAUSE_ALTER_MISSED);
 }
 
-/* seen: NULL if nothing can be proven. */
+/* Gives up the next suspect table's parts from before its upset_s, unless `seen` proves that they
+ * are still there. Then goes on with the other tables. seen: NULL if nothing can be proven. */
 static void give_up_unproven(struct commit *commit, const struct replica_parts_seen *seen)
 {
     struct commit_table *table = next_suspect(commit);
@@ -174,7 +177,8 @@ static void give_up_unproven(struct commit *commit, const struct replica_parts_s
     commit_identify_tables(commit);
 }
 
-/* An operator who has ended the commit must not have to wait for ZooKeeper. */
+/* Waits and retries after a failed query for proof. If an operator has ended the commit, it gives
+ * up the parts instead, because the operator must not have to wait for ZooKeeper. */
 static void cannot_prove(struct commit *commit, const struct error *error)
 {
     struct txn *txn = commit->op.txn;

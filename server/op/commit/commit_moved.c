@@ -37,7 +37,8 @@ char **commit_all_paths(const struct commit_table *table, size_t *ret_n)
     return paths;
 }
 
-/* Outdated parts count, too: the source of a merge stays for old_parts_lifetime. */
+/* Appends the expression for the hashes. It includes outdated parts, because the source of a merge
+ * stays for old_parts_lifetime. */
 void commit_moved_put_sql(const struct commit_table *table, struct buf *sql)
 {
     if (!has_several_disks(table)) {

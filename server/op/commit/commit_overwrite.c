@@ -94,7 +94,7 @@ static struct commit_overwrite *overwrite_of(const struct op *op)
     return commit_table((const struct commit *)op)->overwrite;
 }
 
-/* The next "unload" drops it. */
+/* Forgets the table's carrier, so that the next "unload" drops it. */
 static void let_carrier_go(struct commit_overwrite *overwrite)
 {
     mem_replace(&overwrite->carrier, NULL);
@@ -208,7 +208,8 @@ void commit_survey(struct op *op)
 
 /* ---- list ---- */
 
-/* The smaller limit counts. After the decision, neither applies. */
+/* Fails with BLOCKED if a partition to replace is larger than the write's or the account's drop
+ * limit, whichever is smaller. After the decision, neither applies. */
 static int check_sizes(const struct commit *commit, struct error *error)
 {
     const struct commit_table *table = commit_table(commit);
@@ -248,7 +249,8 @@ static void listed(void *arg, const struct ch_answer *answer)
     op_next(&commit->op);
 }
 
-/* A partition that has neither old nor new rows is left out: ClickHouse may refuse its id. */
+/* Asks for the partitions to replace. One that has neither old nor new rows is left out, because
+ * ClickHouse may refuse its id. */
 static void list_partitions(struct op *op)
 {
     const struct commit_table *table = commit_table((struct commit *)op);
@@ -263,7 +265,8 @@ static void synced(void *arg, int code, struct error *error)
         list_partitions(&commit->op);
 }
 
-/* A partition that is only emptied may just have got its first rows, on another replica. */
+/* Finds the partitions to replace. After the decision, it first syncs with ZooKeeper if a partition
+ * may only be emptied, because that may just have got its first rows on another replica. */
 void commit_list(struct op *op)
 {
     const struct commit *commit = (struct commit *)op;
@@ -403,7 +406,7 @@ static void counted(void *arg, const struct ch_answer *answer)
     }
 }
 
-/* A REPLACE from a carrier that lacks rows would succeed. */
+/* Counts the carrier's rows, because a REPLACE from a carrier that lacks some would succeed. */
 void commit_count(struct op *op)
 {
     carrier_count(op->coord, overwrite_of(op)->carrier, counted, op);
@@ -444,8 +447,10 @@ void commit_mark(struct op *op)
     op_sent(op);
 }
 
-/* A request that arrives late must not replace the parts of the next one, whose folders "outlive"
- * would miss. But a replica that has lost its session still needs the carrier for its queue. */
+/* Goes on after a REPLACE, or waits or blocks if it has failed. It then gives up the carrier,
+ * because a request that arrives late must not replace the parts of the next one, whose folders
+ * "outlive" would miss. But a replicated table keeps it after an error that will pass: a replica
+ * that has lost its session still needs it for its queue. */
 static void replaced(void *arg, const struct ch_answer *answer)
 {
     struct commit *commit = arg;
@@ -523,7 +528,7 @@ static void look_again(struct op *op)
     op_retry(op, NULL, op_backoff_ms(op->tries, OUTLIVE_FIRST_MS, OUTLIVE_MAX_MS));
 }
 
-/* The sweep is a hint, which changes no rows. Whatever became of it, only the folders count. */
+/* Looks at the folders again, even if the sweep has failed: it is a hint, which changes no rows. */
 static void swept(void *arg, const struct ch_answer *answer)
 {
     struct op *op = arg;
@@ -610,7 +615,8 @@ static void shed(struct op *op)
         op_retry(op, commit_outlive, OUTLIVE_FIRST_MS);
 }
 
-/* No statement removes a stale part before old_parts_lifetime is over. */
+/* Renames the folders of stale parts, so that ClickHouse never loads them again. No statement
+ * removes such a part before old_parts_lifetime is over. */
 void commit_shed(struct op *op)
 {
     if (!commit_may_act((struct commit *)op))
@@ -629,7 +635,8 @@ static void flush_work(struct op *op)
                                       &op->work_error);
 }
 
-/* After a failed fsync, replace again: a second fsync could falsely succeed. */
+/* Goes on if the fsync has succeeded. Otherwise the partitions must be replaced again, because a
+ * second fsync could falsely succeed. */
 static void flushed(struct op *op)
 {
     overwrite_of(op)->replaced = op->work_code == 0;
@@ -647,7 +654,8 @@ void commit_flush(struct op *op)
     op_sent(op);
 }
 
-/* Only the last line counts. The parts' lines let whoever finds the folder remove them. */
+/* Journals the parts as done, and then the overwrite itself. Only the last line counts. The parts'
+ * lines let whoever finds the folder remove them. */
 static void seal_work(struct op *op)
 {
     const struct commit_table *table = commit_table((struct commit *)op);

@@ -7,10 +7,11 @@
 
 #include "op/commit/commit_private.h"
 
-/* Returns NULL if the table loses no rows. The result points into the record. */
+/* Returns the state for overwriting the table, or NULL if the table loses no rows. The result
+ * points into the record. */
 struct commit_overwrite *commit_overwrite_new(const struct chxa_record *record,
                                               const struct chxa_target *target);
-/* NULL is fine. */
+/* Frees the state. NULL is fine. */
 void commit_overwrite_free(struct commit_overwrite *overwrite);
 
 op_step_run commit_survey, commit_list, commit_unload, commit_carry, commit_count, commit_mark,
@@ -21,8 +22,8 @@ bool commit_is_replaced(const struct commit_table *table);
 /* For the end of the commit: drops the carriers that are left, and does not wait. */
 void commit_drop_carriers(struct commit *commit);
 
-/* Call it right before the decision. Returns true, and ends the step, if another commit of this
- * node must go first, or if the tables must be checked again after such a wait. */
+/* Returns true, and ends the step, if another commit of this node must go first, or if the tables
+ * must be checked again after such a wait. Call it right before the decision. */
 bool commit_is_held(struct commit *commit);
 /* True if the step "rivals" must run before the decision. */
 bool commit_may_have_rivals(const struct commit *commit);

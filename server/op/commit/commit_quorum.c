@@ -16,7 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Returns NULL if no table has a quorum. */
+/* Returns a new wait for the tables that have a quorum, or NULL if none has. */
 static struct quorum_wait *tables_to_await(const struct commit *commit)
 {
     struct quorum_wait *wait = NULL;
@@ -55,7 +55,8 @@ static void waive(struct commit *commit, const char *why)
     log_warn("quorum waived", "xid=%s reason=\"%s\"", txn_xid(txn), commit->remark);
 }
 
-/* Best effort: without its name, all parts of its partition stand in for a part. */
+/* Journals the names that the parts have in their replicated tables. It ignores errors: without its
+ * name, all parts of its partition stand in for a part. */
 static void note_names_work(struct op *op)
 {
     const struct commit *commit = (const struct commit *)op;

@@ -161,8 +161,8 @@ static bool goes_again(const struct commit_part *part)
     return part->fate == FATE_AGAIN || part->fate == FATE_ANEW;
 }
 
-/* ClickHouse may have detached a missing clone since we searched for it. Cancels the retry of such
- * a part: it is not lost, and the next "look" finds it. */
+/* Cancels the retry of each part whose missing clone has turned up. ClickHouse may have detached it
+ * since we searched for it. Such a part is not lost, and the next "look" finds it. */
 static int keep_what_came_back(struct commit *commit, struct error *error)
 {
     struct commit_table *table = commit_table(commit);

@@ -257,7 +257,8 @@ static void compared(void *arg, int code, struct error *error, struct ch_table *
         next_or_fail(compact, code, error);
 }
 
-/* The carrier has the columns that the target had at its CREATE, and the record must name those. */
+/* Checks that the target was not altered meanwhile. The carrier has the columns that the target had
+ * at its CREATE, and the record must name those. */
 static void compact_compare(struct op *op)
 {
     const struct chxa_target *target = ((struct compact *)op)->target;
@@ -275,14 +276,14 @@ static void timed(void *arg, const struct ch_answer *answer)
     answered(compact, answer);
 }
 
-/* A restart undoes "hold", so "list" must notice one. */
+/* Asks ClickHouse for its uptime, so that "list" can notice a restart, which undoes "hold". */
 static void compact_time(struct op *op)
 {
     ch_select_tables(op->coord->client, CH_ROW("n"), timed, op, "SELECT uptime()");
 }
 
-/* An expired row may still have to replace or cancel one in the target. A carrier without the TTL
- * would not do: its parts would never expire. */
+/* Stops the carrier's TTL merges, because an expired row may still have to replace or cancel one in
+ * the target. A carrier without the TTL would not do: its parts would never expire. */
 static void compact_hold(struct op *op)
 {
     struct compact *compact = (struct compact *)op;
@@ -320,8 +321,9 @@ static void signs_known(void *arg, const struct ch_answer *answer)
         answered(arg, answer);
 }
 
-/* ClickHouse refuses a wrong sign only while it combines the rows of an INSERT. A merge keeps such
- * a row, and FINAL hides it. */
+/* Checks that the uncombined rows for a CollapsingMergeTree have the sign 1 or -1. ClickHouse
+ * refuses a wrong sign only while it combines the rows of an INSERT. A merge keeps such a row, and
+ * FINAL hides it. */
 static void compact_signs(struct op *op)
 {
     const struct compact *compact = (struct compact *)op;
@@ -353,7 +355,8 @@ static void merged(void *arg, const struct ch_answer *answer)
         answered(compact, answer);
 }
 
-/* It takes as long as the rows need. A rollback cancels the request, and "drop" then ends the merge. */
+/* Sends OPTIMIZE TABLE … FINAL for the carrier, without a time limit. A rollback cancels the
+ * request, and "drop" then ends the merge. */
 static void compact_merge(struct op *op)
 {
     static const struct ch_param params[] = {{"optimize_throw_if_noop", "1"}};
@@ -473,7 +476,8 @@ static void compact_link(struct op *op)
 
 /* ---- note ---- */
 
-/* last: {partition id: the number of its last part}. places: {partition id: index into `merged`}. */
+/* Adds the entry, as it will be after the merge, to compact->entries if it changes. last:
+ * {partition id: the number of its last part}. places: {partition id: index into `merged`}. */
 static void plan_entry(struct compact *compact, const struct chxa_write *entry, const json_t *last,
                        const json_t *places)
 {
@@ -530,7 +534,8 @@ static void note_work(struct op *op)
                                       &op->work_error);
 }
 
-/* compact->entries gets the old ones, and so what is to be freed. */
+/* Swaps the new entries into the record if the journal has them. compact->entries then has the old
+ * ones, which are freed with it. */
 static void noted(struct op *op)
 {
     struct compact *compact = (struct compact *)op;

@@ -24,7 +24,7 @@
 
 struct merge_wakes;
 
-/* It lives as long as the process, and so must the arguments. */
+/* Returns an empty list of wakes. It lives as long as the process, and so must the arguments. */
 struct merge_wakes *merge_wakes_new(struct ch_client *client, const struct ch_caps *caps);
 
 /* Notes that parts were attached to the table. */

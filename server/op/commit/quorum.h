@@ -13,7 +13,8 @@
 #include "op/txn/txn.h"
 #include "tables/replica_quorum.h"
 
-/* The table's quorum in this transaction; below 2: none. The record must have its writes. */
+/* Returns the table's quorum in this transaction; below 2: none. The record must have its
+ * writes. */
 uint64_t quorum_of(const struct chxa_record *record, const struct chxa_target *target);
 
 /* The commit's step (commit_quorum.c). */
@@ -23,7 +24,7 @@ op_step_run commit_quorum;
 struct quorum_wait;
 
 struct quorum_wait *quorum_wait_new(void);
-/* No look may be running. NULL is fine. */
+/* Frees the wait and its watches. No look may be running. NULL is fine. */
 void quorum_wait_free(struct quorum_wait *wait);
 /* Adds a table. The wait owns the watch, to which the caller may add parts. */
 struct replica_watch *quorum_wait_add(struct quorum_wait *wait, const struct ch_table *table,
@@ -35,7 +36,7 @@ void quorum_wait_add_log(struct quorum_wait *wait, const struct ch_table *table,
 typedef void quorum_wait_cb(void *arg, const char *why);
 void quorum_wait_look(struct quorum_wait *wait, struct coord *coord, quorum_wait_cb *done,
                       void *arg);
-/* The pause after look number `tries`. */
+/* Returns the pause after look number `tries`. */
 uint64_t quorum_pause_ms(unsigned tries);
 
 #endif

@@ -163,7 +163,8 @@ static bool is_ours(const struct quorum_request *request, const struct chxa_reco
     return strcmp(record->owner, request->op.coord->config->node) == 0;
 }
 
-/* Whatever else is wrong with the request, the ordinary commit says it. */
+/* Notes the record's tables if the request raises the quorum of an undecided transaction of ours.
+ * Fails only if the record cannot be read: the ordinary commit reports whatever else is wrong. */
 static void record_read(void *arg, const struct coord_reply *reply)
 {
     struct quorum_request *request = arg;
@@ -298,7 +299,8 @@ static void answer(struct quorum_request *request, const struct coord_reply *rep
     uv_timer_stop(&request->timer);
 }
 
-/* A client gets no 202: that would promise a commit whose quorum may be impossible. */
+/* Answers a request that still waits for ClickHouse after its deadline. A branch's check gets 202.
+ * A client gets an error, because a 202 would promise a commit whose quorum may be impossible. */
 static void overdue(uv_timer_t *timer)
 {
     struct quorum_request *request = timer->data;

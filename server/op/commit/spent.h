@@ -10,7 +10,8 @@
 
 #include "op/txn/txn.h"
 
-/* False while the disk does not keep up: a commit then removes its folder itself. */
+/* True if another folder may wait for its removal. False while the disk does not keep up: a commit
+ * then removes its folder itself. */
 bool spent_has_room(const struct coord *coord);
 /* Removes what staged_spend has left on that disk under this number. 0: under any. */
 void spent_remove(struct coord *coord, const char *root, uint64_t number);

@@ -10,7 +10,8 @@
 
 #include "op/txn/step.h"
 
-/* Call it in a step, once no write is in flight. True: the step will run again. */
+/* Drops the scratch tables that depend on the user's objects. Returns true if the step must wait
+ * for that, and will run again. Call it in a step, once no write is in flight. */
 bool unbind_delays(struct op *op);
 
 #endif
