@@ -97,6 +97,7 @@ bool elsewhere_tell(struct coord *coord, const struct sql_news *news, size_t n_n
 
 /* Notes that a session is bound at another node. */
 void strays_note(struct coord_sessions *sessions, const struct sql_news *bound);
+/* Forgets that a session is bound at another node. Without a token, it forgets all its nodes. */
 void strays_forget(struct coord_sessions *sessions, const struct sql_news *freed);
 
 /* ---- places.c ---- */

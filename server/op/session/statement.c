@@ -76,6 +76,7 @@ static enum sql_state state_of(const struct sql_turn *turn)
     return turn->is_bound ? SQL_RESTORED : SQL_FREE;
 }
 
+/* True if the session is bound at another node, and not at this one. */
 static bool strays(const struct sql_turn *turn)
 {
     return !sql_state_is_bound(state_of(turn)) && sql_stray_node(turn);

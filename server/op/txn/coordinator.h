@@ -80,6 +80,7 @@ struct coord {
 
 /* Returns the code's text. For a store error, returns the specific cause if it is known. */
 const char *coord_error_text(const struct coord *coord, int code);
+/* Returns a new part number. Any thread. */
 uint64_t coord_number(struct coord *coord);
 /* Return the query id prefix, or a new query id, for a statement of that kind ("write", "attach");
  * malloc'd. The prefix includes the xid's length, so "job" does not match "job:1". */

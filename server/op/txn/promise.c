@@ -46,7 +46,7 @@ static char *request_text(const struct waiter *waiter)
     return chxa_record_encode(&record, &text) == 0 ? text : NULL;
 }
 
-/* Takes ownership of the text; NULL: take the note back. */
+/* Starts to write the note, and takes ownership of the text. NULL: it removes the note. */
 static void promise_start(struct txn *txn, char *text)
 {
     struct promise *promise = mem_alloc(sizeof *promise);

@@ -13,16 +13,16 @@
 #include "op/txn/txn.h"
 #include "op/txn/waiters.h"
 
-/* Call it before a 202. If the disk does not agree with that answer yet, it sees to that and
- * returns true: ask again when the waiter's timer fires. It fires as soon as the disk is done, and
- * waiter->unpromised is then set if the disk has failed. */
+/* Returns true if a 202 must wait until the note is written or removed, and starts that if need be.
+ * Call it before a 202, and again when the waiter's timer fires. It fires as soon as the disk is
+ * done, and waiter->unpromised is then set if the disk has failed. */
 bool promise_is_pending(struct waiter *waiter);
 
-/* The commit has failed, so no later process may continue it. */
+/* Removes the note of a commit that has failed, so that no later process continues it. */
 void promise_take_back(struct txn *txn);
 
-/* Call it first in a step that decides or blocks a commit, or removes the folder. If the note is being changed,
- * it retries the step later and returns true. */
+/* Returns true, and retries the step later, if the note is being changed. Call it first in a step
+ * that decides or blocks a commit, or removes the folder. */
 bool promise_delays(struct op *op);
 
 /* Sends the commit that recovery has found in txn->request. */

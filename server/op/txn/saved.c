@@ -75,7 +75,8 @@ bool saved_was_given_up(const struct chxa_record *record)
     return record->abandoned_by || record->n_discarded;
 }
 
-/* The folder must show that the parts were given up, even after the record has expired. */
+/* Saves the finished record beside the rows, because the folder must show that the parts were given
+ * up, even after the store's record has expired. */
 static int note_given_up(char *const *roots, const struct chxa_record *ended, struct error *error)
 {
     char *text = saved_text(ended, NULL);
@@ -116,8 +117,9 @@ bool saved_has_orphans(const struct chxa_record *ended)
                                             CAUSE_COLUMN_RENAMED | CAUSE_ALTER_MISSED);
 }
 
-/* The journal calls the parts attached, but their table is gone. Only a commit that is recorded
- * may take that back: one that continues would attach them again. */
+/* Journals the discarded parts on this disk as not attached, if their table may have lost them
+ * (saved_has_orphans). Only a commit that is recorded may do that: one that continues would attach
+ * them again. */
 static int keep_orphaned(const char *root, const struct chxa_record *ended, struct error *error)
 {
     if (!saved_has_orphans(ended))
@@ -176,9 +178,9 @@ bool saved_is_same_root(const struct chxa_record *a, const struct chxa_record *b
     return chxa_record_is_root(a) && chxa_record_is_root(b) && strcmp(a->token, b->token) == 0;
 }
 
-/* The name can mean a different transaction on each disk, so the folder's own record decides. One
- * matching part must be enough, because given-up rows are restored without the parts that are
- * elsewhere. */
+/* Compares the record with the folder's own, because the name can mean a different transaction on
+ * each disk. One matching part must be enough, because given-up rows are restored without the parts
+ * that are elsewhere. */
 int saved_is_folder_of(const char *root, const char *name, const struct chxa_record *record,
                        bool *ret_is, struct error *error)
 {

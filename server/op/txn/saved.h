@@ -22,18 +22,18 @@ bool saved_has_orphans(const struct chxa_record *ended);
 /* Saves the record, with its new meta, beside the staged rows, in case the store is lost.
  * writes: encoded, or NULL for the record's own. Worker thread. */
 int saved_write(const struct txn *txn, const char *writes, struct error *error);
-/* Returns the text that saved_write saves, malloc'd. */
+/* Returns the text that saved_write saves, malloc'd; or NULL if the record cannot be encoded. */
 char *saved_text(const struct chxa_record *record, const char *writes);
-/* The meta in the first line of that text, malloc'd; or NULL. */
+/* Returns the meta in the first line of that text, malloc'd; or NULL. */
 char *saved_meta(const char *text);
 /* Disposes of the folder of a transaction that is not open. Moves it to lost/ (*ret_kept) if it has
  * prepared rows that are in no table; otherwise removes it. ended: the store's finished record with
  * this xid, or NULL. On failure, *ret_kept says whether it may have such rows. Worker thread. */
 int saved_put_away(const char *root, const char *xid, const struct chxa_record *ended,
                    bool *ret_kept, struct error *error);
-/* Call it before saved_put_away. If the folder is from before the prepare, and its rows may have
- * been committed, saves a record beside them, so that they are kept. forgotten_ms: the store may have
- * dropped the records of transactions that began before that. Worker thread. */
+/* Saves a record beside the rows, so that they are kept, if the folder is from before the prepare
+ * and its rows may have been committed. Call it before saved_put_away. forgotten_ms: the store may
+ * have dropped the records of transactions that began before that. Worker thread. */
 int saved_write_unprepared(const struct coord *coord, const char *root, const char *xid,
                            const struct chxa_record *ended, int64_t forgotten_ms,
                            struct error *error);
@@ -46,14 +46,16 @@ int saved_put_back(const char *root, const char *name, const char *text, bool *r
 /* saved_is_moving_back is true while the folder is being moved back from lost/. Poll at this interval. */
 #define RESTORE_POLL_MS 20u
 bool saved_is_moving_back(const struct coord *coord, const char *xid);
-/* A restore made this record and did not finish: its rows are in lost/. */
+/* True if a restore made this record and did not finish, so that its rows are in lost/. */
 bool saved_is_half_restored(const struct chxa_record *record);
-/* It is a branch that was restored while the store lacked its root. */
+/* True for a branch that was restored while the store lacked its root. */
 bool saved_was_restored_before_root(const struct chxa_record *record);
-/* The store has no such root, or one from before its first write to shards. root may be NULL. */
+/* True if the store has no such root, or one from before its first write to shards. root may be
+ * NULL. */
 bool saved_lacks_root(const struct chxa_record *root);
 
-/* A root without parts has only its token to be recognized by. */
+/* True if both are roots with the same token. A root without parts has nothing else to be
+ * recognized by. */
 bool saved_is_same_root(const struct chxa_record *a, const struct chxa_record *b);
 /* Reads a text of saved_text. 0 or INVALID_RECORD. */
 int saved_parse(const char *text, struct chxa_record *ret_record);

@@ -84,7 +84,8 @@ bool record_names_part(const struct chxa_record *record, uint64_t number, uint64
     return false;
 }
 
-/* schema may be NULL. */
+/* Fails with SCHEMA_CHANGED if rows that were staged under `schema` do not fit the table now. A
+ * NULL schema passes. */
 static int check_schema(const struct txn *txn, const struct chxa_target *target, const char *schema,
                         const struct ch_table *now, struct error *error)
 {
@@ -194,7 +195,8 @@ char *txn_part_mark(const struct op *op, const struct ch_table *table, uint64_t 
                       coord->config->node, (unsigned long long)coord->random_id);
 }
 
-/* A part that came back after a power cut would block the commit (commit_explain.c). */
+/* Removes the parts and syncs their folders, because a part that came back after a power cut would
+ * block the commit (commit_explain.c). */
 int txn_remove_parts(const struct txn *txn, const struct chxa_target *target,
                      const struct chxa_part *parts, size_t n_parts, struct error *error)
 {

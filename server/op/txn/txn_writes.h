@@ -32,7 +32,8 @@ char **txn_roots(const struct txn *txn, bool with_node, size_t *ret_n);
 /* Returns shallow copies of the target's parts (NULL: all) in write order; free() the array. */
 struct chxa_part *record_parts(const struct chxa_record *record, const struct chxa_target *target,
                                size_t *ret_n);
-/* Compares the inode too, because part numbers start over with a new store. */
+/* True if the record has this part. It compares the inode too, because part numbers start over with
+ * a new store. */
 bool record_names_part(const struct chxa_record *record, uint64_t number, uint64_t inode);
 int txn_check_schema(const struct txn *txn, const struct chxa_target *target,
                      const struct ch_table *now, struct error *error);

@@ -12,9 +12,9 @@
 /* Gives a new transaction the states of the folders above, and frees them. */
 void requests_txn_new(struct txn *txn);
 void requests_txn_free(struct txn *txn);
-/* The xid now stands for another transaction. */
+/* Resets what shards/ knows of the xid, which now stands for another transaction. */
 void requests_txn_reused(struct txn *txn);
-/* Its exclusive operation has ended. */
+/* Clears what the folders above kept for the transaction's exclusive operation, which has ended. */
 void requests_op_ended(struct txn *txn);
 /* Loads the transaction if need be, and serves its waiters. May free it. */
 void requests_serve(struct txn *txn);
@@ -23,7 +23,7 @@ void recover_again(struct coord *coord);
 
 /* ---- from shards/ to write/: a share for this node is a write (coord_write_start) ---- */
 
-/* coord_write_fail that also ends a write whose body is complete, if that write has shares. */
+/* Fails the write like coord_write_fail. If it has shares, it does so even after the body's end. */
 void write_cancel(struct coord_write *write, int code, const char *message);
 
 #endif

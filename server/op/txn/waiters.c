@@ -139,7 +139,7 @@ void txn_answer_tried(struct txn *txn)
 
 /* ---- the queue ---- */
 
-/* A rollback overtakes an undecided operation that is waiting. Once the rollback got 202, it
+/* Moves a rollback ahead of an undecided operation that is waiting. Once the rollback got 202, it
  * overtakes any undecided operation: its client must never find the rows in the tables. */
 void waiter_overtake(struct waiter *waiter)
 {
@@ -191,9 +191,10 @@ void txn_pump(struct txn *txn)
 
 #define OVERDUE_POLL_MS 10u
 
-/* wait_ms has passed. It only limits the wait for the operation. There is no true answer yet while
- * the record is being read (that has its own deadline), before the waiter was examined, or for a
- * rollback while a commit decision is being stored. */
+/* Answers a waiter whose wait_ms has passed, normally with 202. wait_ms only limits the wait for
+ * the operation. So this tries again later while there is no true answer yet: while the record is
+ * being read (that has its own deadline), before the waiter was examined, or for a rollback while a
+ * commit decision is being stored. */
 static void waiter_timed_out(uv_timer_t *timer)
 {
     struct waiter *waiter = timer->data;

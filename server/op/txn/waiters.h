@@ -50,7 +50,8 @@ struct waiter {
     struct access_caller *caller; /* a counted reference, or NULL */
 };
 
-/* coord_finish. The caller may complete the waiter, which is served on a later turn. */
+/* Queues a request as coord_finish does, and returns its waiter. The caller may set more of its
+ * fields, because it is served on a later turn. */
 struct waiter *txn_request(struct coord *coord, struct access_caller *caller, const char *xid,
                            enum txn_event event, const char *reason, const char *meta,
                            uint64_t wait_ms, coord_cb *done, void *arg);

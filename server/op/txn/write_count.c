@@ -6,7 +6,8 @@
 
 #include <string.h>
 
-/* The copy of a Distributed table is a plain MergeTree, too. */
+/* True if the table's scratch table combines no rows. That of a Distributed table is a plain
+ * MergeTree, too. */
 static bool keeps_each_row(const struct ch_table *table)
 {
     return table->route || strcmp(table->engine, "MergeTree") == 0;

@@ -18,8 +18,9 @@ struct write_count {
     uint64_t least, most;
 };
 
-/* rows: those in the parts, for each table of the graph. written: ClickHouse's number, or
- * WRITE_COUNT_UNKNOWN. False: they do not fit. */
+/* Sets bounds on the rows that the INSERT has read. Returns false if `rows` and `written` do not
+ * fit. rows: those in the parts, for each table of the graph. written: ClickHouse's number, or
+ * WRITE_COUNT_UNKNOWN. */
 bool write_count_rows(const struct view_graph *graph, const uint64_t *rows, uint64_t written,
                       struct write_count *ret_read);
 

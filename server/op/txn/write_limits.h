@@ -27,7 +27,8 @@ struct write_pending {
     bool may_merge;                 /* its root has `batch` */
     const struct view_graph *graph; /* has a table for each of its own entries */
 };
-/* 0 or TOO_MANY_PARTS. With `batch`, and for a share, raises target->fullest. */
+/* Checks that the pending entries keep the transaction within its limits. 0 or TOO_MANY_PARTS. With
+ * `batch`, and for a share, raises target->fullest. */
 int write_limits_check(const struct txn *txn, struct txn_target *target,
                        const struct write_pending *pending, struct error *error);
 
@@ -39,9 +40,9 @@ bool write_limits_can_merge(const struct txn *txn, const struct ch_table *table)
  * write is answered before its parts are known. open: the batches whose rows are not staged yet. */
 bool write_limits_are_near(const struct txn *txn, const struct txn_target *target, size_t open);
 
-/* A member tells how many more parts of the target fit, and the sender of the share notes that for
- * its own target, the Distributed table. */
+/* Returns how many more parts of the target fit. A member tells that to the sender of the share. */
 size_t write_limits_room(const struct txn *txn, const struct txn_target *target);
+/* Notes a member's room for the sender's own target, the Distributed table. */
 void write_limits_note_room(const struct txn *txn, struct txn_target *target, size_t room);
 
 #endif
