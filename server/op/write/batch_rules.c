@@ -38,7 +38,8 @@ static const char *format_of(const struct insert_head *head)
 
 /* ---- tables and views ---- */
 
-/* False for engines whose merges keep one of several rows, or may. */
+/* True if the order of rows cannot matter to the table. False for engines whose merges keep one of
+ * several rows, or may. */
 static bool ignores_order(const struct ch_table *table)
 {
     return strcmp(table->engine, "MergeTree") == 0 || strcmp(table->engine, TABLE_NULL) == 0;
@@ -85,7 +86,8 @@ static bool merges_groups(const struct view_graph *graph, const struct view *vie
            view_groups_merge(view->definition + view->select, view->types, table->schema);
 }
 
-/* A join may give its rows in any order, so that those of an earlier write come last. */
+/* True if the view keeps the order of rows, or no table behind it depends on that. A join may give
+ * its rows in any order, so that those of an earlier write come last. */
 static bool order_survives(const struct view_graph *graph, const struct view *view)
 {
     if (!view_text_joins(view->definition + view->select))
@@ -269,8 +271,9 @@ static bool rows_join(const struct batch_body *body)
     return joins;
 }
 
-/* If one row of a block leaves out a column, servers before 26.7 may take that column's default for
- * all rows of the block when they compute another default from it. */
+/* True if defaults get the same values in a batch. If one row of a block leaves out a column,
+ * servers before 26.7 may take that column's default for all rows of the block when they compute
+ * another default from it. */
 static bool defaults_join(const struct write_insert *insert, const struct ch_caps *caps)
 {
     const char *format = format_of(insert->head);

@@ -12,7 +12,8 @@
 
 /* Cancels every write of the transaction (a rollback does not wait for bodies). */
 void write_cancel_all(struct txn *txn);
-/* The same for a prepare that lists its writes: those were answered, so they do not run. */
+/* Cancels every running write, for a prepare that lists its writes. The listed ones were answered,
+ * so they do not run. */
 void write_cancel_unlisted(struct txn *txn);
 /* Fails the running writes because the sink has a newer epoch. */
 void write_fence_all(struct txn *txn);

@@ -68,7 +68,8 @@ static bool is_writers(const struct coord_write *write, const struct chxa_record
 
 /* ---- admit ---- */
 
-/* Searches backwards: it is usually the last. */
+/* Returns the write's own entry, or NULL. It searches backwards, because that is usually the
+ * last. */
 const struct chxa_write *write_find(const struct txn *txn, const char *write_id)
 {
     for (size_t i = txn->record.n_writes; i > 0; i--) {
@@ -136,7 +137,8 @@ static void refuse_option(struct coord_write *write, const struct option_row *ro
             write->op.xid, row->lacking, row->setting, value, row->setting, value);
 }
 
-/* It comes after the join, so that a syntax error's reply includes the transaction. */
+/* Parses the statement, or goes to the head of a stream of parts. Call it after the join, so that a
+ * syntax error's reply includes the transaction. */
 static void parse(struct coord_write *write)
 {
     struct op *op = &write->op;
@@ -148,7 +150,7 @@ static void parse(struct coord_write *write)
         op_goto(op, write_compare);
 }
 
-/* The transaction takes writes, and this caller's. */
+/* Makes the last checks, and joins the write to a transaction that takes this caller's writes. */
 static void admit_open(struct coord_write *write, struct txn *txn)
 {
     struct op *op = &write->op;
@@ -188,7 +190,7 @@ static void stood_in(void *arg, const struct coord_reply *reply)
         op_retry(&write->op, NULL, 0); /* with the record as it is now, which the answer shows */
 }
 
-/* The transaction is in memory and loaded. */
+/* Admits the write, or fails it with the reason. The transaction must be in memory and loaded. */
 static void admit(struct coord_write *write, struct txn *txn)
 {
     struct op *op = &write->op;
@@ -275,7 +277,8 @@ void write_admit(struct op *op)
 
 /* ---- compare ---- */
 
-/* The first release's REST interface fingerprinted a compressed body without decoding it. */
+/* True if body_hash is that of the body as it was sent, before decoding. The first release's REST
+ * interface fingerprinted a compressed body that way. */
 static bool is_same_as_sent(struct coord_write *write, const char *body_hash)
 {
     char as_sent[HASH_HEX_BYTES + 1];
@@ -311,8 +314,8 @@ static void name_target(struct coord_write *write)
     write->write.target.table = mem_strdup(write->head.table);
 }
 
-/* The default database is part of a statement's meaning, and so are a query's parameters and
- * what it overwrites. */
+/* Hashes the statement with all that is part of its meaning: the default database, what it
+ * overwrites or deletes, and, if asked, its query parameters. */
 static void hash_statement(const struct coord_write *write, bool with_parameters,
                            char ret_hash[HASH_HEX_BYTES + 1])
 {
@@ -340,8 +343,8 @@ static void hash_statement(const struct coord_write *write, bool with_parameters
     hash_final(hash, ret_hash);
 }
 
-/* Earlier releases hashed a statement without its parameters, and the first without the default
- * database. */
+/* True if query_hash is that of the write's statement. It also accepts the hashes of earlier
+ * releases, which left out the parameters; the first one also left out the default database. */
 static bool is_same_statement(const struct coord_write *write, const char *query_hash)
 {
     char bare[HASH_HEX_BYTES + 1];
@@ -394,7 +397,8 @@ void write_compare(struct op *op)
 
 /* ---- access ---- */
 
-/* ClickHouse has accepted the caller's grants, but the table takes no INSERT from anybody. */
+/* True if the error says that the table takes no INSERT from anybody. ClickHouse has then accepted
+ * the caller's grants. */
 static bool is_unwritable(const struct error *error)
 {
     static const char *const heads[] = {
@@ -426,8 +430,9 @@ static void access_told(void *arg, int code, struct error *error)
     op_next_or_end(&write->op, code, error);
 }
 
-/* The check is an INSERT without the query. Of that query's settings, one decides which columns it
- * may list. The caller clears the result. */
+/* Returns the settings for the access check, which the caller clears. The check is an INSERT
+ * without the query, so this adds the query's one setting that decides which columns it may
+ * list. */
 static struct ch_params access_settings(const struct coord_write *write)
 {
     const struct insert_head *head = &write->head;

@@ -12,7 +12,8 @@
 
 struct write_behind;
 
-/* The write is about to send its statement. Returns NULL if that makes no parts to be synced. */
+/* Starts the write-behind for the statement that the write is about to send. Returns NULL if that
+ * makes no parts to be synced. */
 struct write_behind *write_behind_start(const struct coord_write *write);
 /* Frees it. NULL is fine. */
 void write_behind_end(struct write_behind *behind);

@@ -68,7 +68,8 @@ bool write_keep(struct coord_write *write, const void *data, size_t len)
     return fits;
 }
 
-/* Returns false if the upload's buffer is full. */
+/* Passes bytes to the upload, through the guard for VALUES if there is one. Returns false if the
+ * upload's buffer is full. */
 static bool upload(struct coord_write *write, const void *data, size_t len, bool is_last)
 {
     if (write->abort.code)
@@ -187,7 +188,8 @@ void write_note_batch(struct coord_write *write, size_t n_writes, uint64_t parti
 /* The end of an INSERT takes ClickHouse some milliseconds. */
 #define BATCH_POLL_MS 2u
 
-/* The reason may have any name in it, and goes into a header. */
+/* Notes why the write is not batched. It replaces all but printable ASCII, because the reason may
+ * have any name in it, and goes into a header. */
 void write_keep_apart(struct coord_write *write, char *reason)
 {
     if (reason == NULL)

@@ -58,7 +58,8 @@ static void go_to_scratch(struct coord_write *write)
 
 /* ---- inbox ---- */
 
-/* This starts to watch the folder, so that a part from elsewhere is noticed. */
+/* Checks that nobody has changed the inbox. This also starts to watch its folder, so that a part
+ * from elsewhere is noticed. */
 static void check_work(struct op *op)
 {
     struct scratch *table = ((struct coord_write *)op)->inbox->table;
@@ -66,7 +67,8 @@ static void check_work(struct op *op)
         op->work_code = scratch_tampered(table, "changed", &op->work_error);
 }
 
-/* Its user may have inserted into it while it was idle. Nothing was sent yet, so another will do. */
+/* Goes on if the inbox is untouched, and otherwise retries with another one. Its user may have
+ * inserted into it while it was idle. Nothing was sent yet, so another will do. */
 static void checked(struct op *op)
 {
     struct write_inbox *inbox = ((struct coord_write *)op)->inbox;
@@ -166,7 +168,7 @@ static int read_refusal(const struct coord_write *write, const struct ch_answer 
     return error->code;
 }
 
-/* The caller's statement has ended, or we have lost it. */
+/* Fails the write or goes on, after the caller's statement has ended or we have lost it. */
 static void filled(void *arg, const struct ch_answer *answer)
 {
     struct coord_write *write = arg;
@@ -206,8 +208,9 @@ static const char *selected(const struct coord_write *write, const char *name)
     return write_setting(&sent, NULL, name);
 }
 
-/* ClickHouse drops a parameter that the account has anyway, before it applies a named profile. So
- * behind one, our settings go into the statement. */
+/* Appends the caller's statement, rewritten to insert into the inbox. If the request names a
+ * profile, our settings go into the statement, because ClickHouse drops a parameter that the
+ * account has anyway before it applies that profile. */
 static void put_statement(const struct coord_write *write, struct buf *sql)
 {
     const struct ch_caps *caps = &write->op.coord->caps;
@@ -281,7 +284,8 @@ void coord_write_filled(struct coord_write *write, const struct ch_answer *answe
     filled(write, answer);
 }
 
-/* The only place where the caller's statement runs. It ends in `filled`; write_watch_stop stops it. */
+/* Runs the caller's statement into the inbox; nothing else does. It ends in `filled`;
+ * write_watch_stop stops it. */
 static void fill(void *arg)
 {
     struct coord_write *write = arg;

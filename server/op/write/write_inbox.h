@@ -44,10 +44,11 @@ struct write_inbox {
 void write_inbox_return(struct coord_write *write, int code);
 void write_inbox_free(struct write_inbox *inbox);
 
-/* Sets ACCESS_DENIED, with the GRANT that the caller lacks. */
+/* Sets an error that names the GRANT that the caller lacks: ACCESS_DENIED, or CLICKHOUSE_REJECTED
+ * if a value needs the inbox (`occasion`). */
 int write_inbox_refuse(const struct coord_write *write, struct error *error);
 
-/* From now on, the write's body is the rows of its inbox. */
+/* Makes the rows of the inbox the write's body from now on, and returns their reader. */
 struct inbox_read *inbox_read_start(struct coord_write *write);
 /* Frees it. It makes no more calls. */
 void inbox_read_end(struct inbox_read *reader);

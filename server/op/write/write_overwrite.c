@@ -98,7 +98,8 @@ static int mark_entries(struct coord_write *write, struct error *error)
     return code;
 }
 
-/* Unless the members check the caller, its right on the Distributed table stands for theirs. */
+/* True if table i is the write's Distributed table, and the caller's right on it stands for that on
+ * the members' tables. It does unless the members check the caller. */
 static bool stands_in(const struct coord_write *write, size_t i)
 {
     return i == 0 && write->graph->tables[0].route &&
@@ -130,7 +131,8 @@ static void checked(void *arg, int code, struct error *error)
         op_next_or_end(&write->op, code, error);
 }
 
-/* This and the next five steps run for each table that loses rows. */
+/* Checks that the caller may delete from the next table that loses rows. After the last one, it
+ * compares their partition keys. This and the next five steps run for each such table. */
 void write_overwrite(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
@@ -181,7 +183,8 @@ void write_database(struct op *op)
                       database_known, op);
 }
 
-/* A replica without its ZooKeeper cannot tell. The path alone decides then. */
+/* Notes the table's `born`, or 0 after an error: a replica without its ZooKeeper cannot tell. The
+ * path alone decides then. */
 static void lists_known(void *arg, int code, struct error *error, const struct replica_lists *lists)
 {
     struct coord_write *write = arg;
@@ -230,7 +233,8 @@ void write_replicas(struct op *op)
         op_next(op);
 }
 
-/* A server without CHECK GRANT rejects it. There, a missing grant blocks the commit. */
+/* Fails the write if chxad's account may not delete from the table. A server without CHECK GRANT
+ * rejects the query, and the write goes on. There, a missing grant blocks the commit. */
 static void account_known(void *arg, const struct ch_answer *answer)
 {
     struct coord_write *write = arg;
@@ -329,7 +333,8 @@ static void partitions_known(void *arg, const struct ch_answer *answer)
     free(odd);
 }
 
-/* The ids go by the first table that has partitions. view_keys_check compares the others with it. */
+/* True if the table being checked is the first that has partitions. The named ids go by its key,
+ * and view_keys_check compares the others with it. */
 static bool is_first_key(const struct coord_write *write)
 {
     return view_keys_first(write->keys) == write->n_overwrites_checked;
@@ -394,7 +399,8 @@ void write_overwrite_clear(struct coord_write *write)
 
 /* ---- for "profile" ---- */
 
-/* The profile's value becomes a setting of the write, so that its shares get it too. */
+/* Reads the write's drop limit, or else the profile's. The profile's value becomes a setting of the
+ * write, so that its shares get it too. */
 int write_take_drop_limit(struct coord_write *write, const struct caller_profile *profile)
 {
     const struct write_insert insert = insert_of(write);

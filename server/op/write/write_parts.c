@@ -73,7 +73,8 @@ static void want(struct coord_write *write, bool wanted)
     write->flow(write->flow_arg, wanted);
 }
 
-/* The caller goes on using the write, so `resume` must not end it within this call. */
+/* Resumes the step if it waits for the body. The caller goes on using the write, so `resume` must
+ * not end it within this call. */
 void write_parts_wake(struct coord_write *write)
 {
     op_step_run *resume = write->parts->resume;
@@ -106,7 +107,8 @@ static int check_taker(const struct chxa_record *record, struct error *error)
     return 0;
 }
 
-/* The limit for a partition was the sender's to check, when it could still refuse a write. */
+/* Checks that n_parts more fit parts_per_transaction_max. The limit for a partition was the
+ * sender's to check, when it could still refuse a write. */
 static int check_room(const struct txn *txn, uint64_t n_parts, struct error *error)
 {
     size_t most = txn->coord->config->parts_per_transaction_max;
@@ -369,7 +371,8 @@ static void record_work(struct op *op)
                                       &op->work_error);
 }
 
-/* The write's own entry is added when it has ended, like that of any write. */
+/* Adds the further entries to the record and ends the write, or discards its parts after an error.
+ * The write's own entry is added when it has ended, like that of any write. */
 static void recorded(struct op *op)
 {
     struct write_parts *parts = ((struct coord_write *)op)->parts;

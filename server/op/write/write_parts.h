@@ -14,15 +14,16 @@
 struct write_parts;
 
 struct write_parts *write_parts_new(void);
-/* NULL is fine. */
+/* Frees it. NULL is fine. */
 void write_parts_free(struct coord *coord, struct write_parts *parts);
 
-/* The next bytes of the body. */
+/* Takes the next bytes of the body. */
 void write_parts_put(struct coord_write *write, const void *data, size_t len);
-/* The body has ended, or the write was aborted. */
+/* Resumes the step if it waits for the body. Call it when the body has ended, or the write was
+ * aborted. */
 void write_parts_wake(struct coord_write *write);
 
-/* What a write that has succeeded answers: its `parts`, `rows` and `bytes`. */
+/* Returns the answer to a write that has succeeded: its `parts`, `rows` and `bytes`. */
 json_t *write_parts_answer(const struct write_parts *parts);
 
 op_step_run write_parts_head, write_parts_table, write_parts_unpack, write_parts_record;

@@ -161,7 +161,8 @@ static void load_target(struct coord_write *write)
     table_cache_request(coord->tables, &coord->caps, &request, &wanted, 1, target_loaded);
 }
 
-/* With an old definition, a write would silently lose the values of a column that was added. */
+/* Checks whether the definitions that the write goes by are outdated. With an old one, it would
+ * silently lose the values of a column that was added. */
 static void check_seen_work(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
@@ -226,7 +227,8 @@ static char *views_into(const struct view_graph *graph, size_t table)
     return buf_take(&names);
 }
 
-/* Returns false if it has ended the step. */
+/* Gives the rules to the write, and keeps them in its target for later writes. Returns false if it
+ * has ended the step. */
 static bool take_rules(struct coord_write *write, int code, struct error *error, json_t *rules)
 {
     struct txn_target *target = write->target;
@@ -251,7 +253,7 @@ static void rules_loaded(void *arg, int code, struct error *error, json_t *rules
         tables_known(arg);
 }
 
-/* is_anew: nothing that the node has kept will do. */
+/* Loads the rules for the write's views. is_anew: nothing that the node has kept will do. */
 static void ask_rules(struct coord_write *write, bool is_anew, view_rules_cb *done)
 {
     struct coord *coord = write->op.coord;
@@ -265,7 +267,8 @@ static void ask_rules(struct coord_write *write, bool is_anew, view_rules_cb *do
     cluster_rules_load(coord, write->graph, wants, done, write);
 }
 
-/* In a direct INSERT, a shard computes values with the settings of the cluster's user. */
+/* True if a share's values may depend on the settings of the cluster's user. A shard computes them
+ * with those in a direct INSERT. */
 static bool depends_on_cluster_user(const struct coord_write *write)
 {
     const struct write_insert insert = insert_of(write);
@@ -273,8 +276,9 @@ static bool depends_on_cluster_user(const struct coord_write *write)
            write_settings_computes(&insert);
 }
 
-/* A query for each write would slow batches down. So these go by the last rules, and their INSERT
- * compares them at its end. */
+/* Gets the rules if the write needs any, and goes on with tables_known. Batches go by the last
+ * rules, because a query for each write would slow them down. Their INSERT compares the rules at
+ * its end. */
 static void load_rules(struct coord_write *write)
 {
     struct coord *coord = write->op.coord;
@@ -321,7 +325,8 @@ static void graph_loaded(void *arg, int code, struct error *error, struct view_g
     }
 }
 
-/* Only batching needs the types. A share's answer tells its owner whether later writes may be batched. */
+/* Loads the types of the views' columns if batching needs them, and goes on with graph_loaded. A
+ * share needs them too, because its answer tells its owner whether later writes may be batched. */
 static void views_found(void *arg, int code, struct error *error, struct view_graph *graph)
 {
     struct coord_write *write = arg;
@@ -374,7 +379,8 @@ static void name_writer(struct coord_write *write)
     json_decref(writer);
 }
 
-/* has_settings: as in struct view_writer. Sets op.error. */
+/* Fills `plan` with what the views need under the write's rules. has_settings: as in struct
+ * view_writer. Sets op.error. */
 static int plan_views(struct coord_write *write, const struct caller_profile *profile,
                       bool has_settings, struct view_plan *plan)
 {
@@ -491,7 +497,8 @@ bool write_reloads_rules(struct coord_write *write)
     return write->has_old_rules;
 }
 
-/* Shares and batches get only the write's own settings, but must know this one. */
+/* Adds PREFERS_LOCAL = 0 to the write's settings if only the profile says so. Shares and batches
+ * get only the write's own settings, but must know this one. */
 static void pass_on_preference(struct coord_write *write, const struct caller_profile *profile)
 {
     const struct write_insert insert = insert_of(write);
@@ -523,7 +530,8 @@ static char *check_batching(struct coord_write *write, const struct caller_profi
     return batch_rules_check(&joined, profile, config, &write->item.partitions_max);
 }
 
-/* profile: NULL if nothing needs it. */
+/* Merges the profile into the write's settings, checks them, and decides whether the write may be
+ * batched. profile: NULL if nothing needs it. */
 static void use_profile(struct coord_write *write, const struct caller_profile *profile)
 {
     struct op *op = &write->op;
@@ -616,7 +624,8 @@ static struct insert_quorum quorum_asked(const struct coord_write *write)
     };
 }
 
-/* Writes with the same key have the same quorums. */
+/* Returns a malloc'd key for the quorums that a write asks for. Writes with the same key have the
+ * same quorums. */
 static char *quorum_key(const struct insert_quorum *asked)
 {
     return mem_printf("%zu %llu\n%s\n%s", asked->n_tables, (unsigned long long)asked->listed,
@@ -624,7 +633,8 @@ static char *quorum_key(const struct insert_quorum *asked)
                       asked->parallel ? asked->parallel : "\n");
 }
 
-/* The target keeps the quorums, so that the INSERT of a batch need not ask again. */
+/* Keeps the quorums in the target, so that the INSERT of a batch need not ask again, and goes
+ * on. */
 static void quorum_known(void *arg, int code, struct error *error, const uint64_t *quorums)
 {
     struct coord_write *write = arg;

@@ -104,7 +104,7 @@ struct coord_write {
     struct slot slot;        /* for the outboxes */
 };
 
-/* How many tables the INSERT writes to. */
+/* Returns how many tables the INSERT writes to. */
 static inline size_t n_filled(const struct coord_write *write)
 {
     return write->graph ? write->graph->n_tables : 1;
@@ -117,7 +117,8 @@ static inline bool repeats_into_inbox(const struct coord_write *write)
     return write->replaying && write->own.filler && coord_write_needs_body(write);
 }
 
-/* The INSERT that fills the scratch tables: the client's, or the one that copies a plain inbox. */
+/* Returns the INSERT that fills the scratch tables: the client's, or the one that copies a plain
+ * inbox. */
 static inline struct write_insert insert_of(const struct coord_write *write)
 {
     const struct write_inbox *inbox = write->inbox;
@@ -130,7 +131,7 @@ static inline struct write_insert insert_of(const struct coord_write *write)
                                  write->share.hop || inbox};
 }
 
-/* The INSERT of a batch that the write joins. */
+/* Returns the INSERT of a batch that the write joins. */
 static inline struct write_insert insert_for_batch(const struct coord_write *write)
 {
     struct write_insert insert = insert_of(write);
@@ -147,13 +148,14 @@ static inline bool follows_batches(const struct coord_write *write)
     return write->op.txn->record.batch && !write->batches && write->share.hop == 0;
 }
 
-/* The columns that a batched write must send (scratch/clock_keys.h). NULL: none would help. */
+/* Returns the columns that a batched write must send (scratch/clock_keys.h). NULL: none would
+ * help. */
 static inline json_t *clock_defaults_of(const struct coord_write *write)
 {
     return write->forward ? forward_clock_defaults(write->forward) : write->graph->clock_defaults;
 }
 
-/* Where its views look for a name without a database. */
+/* Returns the database in which the write's views look for a name without one. */
 static inline const char *write_current_database(const struct coord_write *write)
 {
     return write->client_database ? write->client_database : write->op.coord->caps.default_database;
@@ -165,7 +167,7 @@ static inline bool write_runs_lookup(const struct coord_write *write, const stru
     return lookup->table || !write_settings_sends(&insert, lookup->name);
 }
 
-/* A view's entry is recorded only if it changes the view's table. */
+/* True if the entry adds or removes rows. A view's entry is recorded only then. */
 static inline bool changes_table(const struct chxa_write *entry)
 {
     return entry->n_parts || entry->overwrite || entry->condition;
@@ -188,7 +190,7 @@ static inline struct filled filled_at(struct coord_write *write, size_t i)
 
 /* Returns true, and ends the step, if the write was aborted. */
 bool write_gave_up(struct coord_write *write);
-/* unfit_ends_step, for a client's own write. */
+/* Calls unfit_ends_step for a client's own write. False for a batch, a share or a trial. */
 bool write_finds_unfit(struct coord_write *write, const char *database, const char *table);
 
 /* ---- write_admit.c ---- */
@@ -200,7 +202,8 @@ const struct chxa_write *write_find(const struct txn *txn, const char *write_id)
 /* ---- write_plan.c ---- */
 
 op_step_run write_target, write_views, write_profile, write_quorum, write_shards;
-/* After the INSERT. True if it must check the row policies again; the step then fails, or runs again. */
+/* Returns true, and loads the rules again, if the write went by old ones. The step then fails, or
+ * runs again. Call it after the INSERT. */
 bool write_reloads_rules(struct coord_write *write);
 
 /* ---- write_source.c, write_inbox.c ---- */
@@ -218,12 +221,14 @@ struct ch_params write_caller_params(const struct coord_write *write, const char
 bool write_blocks_are_plain(const struct coord_write *write);
 /* Sets inbox->columns for such a write, unless its rows travel in another format. */
 void write_blocks_expect(struct coord_write *write);
-/* For a write with an inbox, besides batch_rules_check. user: NULL for the node's account. */
+/* True if a write with an inbox may join a batch; batch_rules_check must pass too. user: NULL for
+ * the node's account. */
 bool write_blocks_may_join(const struct coord_write *write, const struct caller_profile *profile,
                            const char *user);
-/* As write_collect. Afterwards body_ended says whether `kept` has the rows. */
+/* Has the filler collect the client's blocks, and returns as write_collect does. Afterwards
+ * body_ended says whether `kept` has the rows. */
 bool write_blocks_collect(struct coord_write *write);
-/* The rows go into the inbox after all. The filler still has them. */
+/* Drops the collected rows, because they go into the inbox after all. The filler still has them. */
 void write_blocks_drop(struct coord_write *write);
 
 /* ---- write_overwrite.c ---- */
@@ -256,7 +261,7 @@ void write_check_grants(struct coord_write *write, const char *user);
 void write_find_reads(struct coord_write *write);
 /* Checks it again, after a wait for earlier batches, or without previews. Sets op.error. */
 int write_check_reads(struct coord_write *write);
-/* The same when the shares are staged, with what their views have read. */
+/* Checks the write's reads once its shares are staged, with what their views have read. */
 int write_check_unseen_on_shards(struct coord_write *write);
 
 /* ---- write_constraints.c ---- */
@@ -276,7 +281,8 @@ bool write_has_previews(const struct coord_write *write);
 struct view_graph *write_graph_to_mirror(struct coord_write *write);
 /* If the error may be due to the previews, takes it, ends the step, and returns true. */
 bool write_previews_fail(struct coord_write *write, int code, struct error *error);
-/* After the INSERT, if the row policies have changed. Sets op.error. */
+/* Checks that the views may still read the previews. Call it after the INSERT, if the row policies
+ * have changed. Sets op.error. */
 int write_previews_check_again(struct coord_write *write);
 void write_previews_free(struct write_previews *previews);
 
@@ -295,7 +301,8 @@ void write_send(struct coord_write *write, const void *data, size_t len);
 bool write_keep(struct coord_write *write, const void *data, size_t len);
 /* Frees the buffered bytes of the body. */
 void write_drop_kept(struct coord_write *write);
-/* Call before the body of a batch's INSERT ends: see forward_note_batch. */
+/* Passes the facts of a batch to forward_note_batch, if its INSERT has shares. Call it before the
+ * body ends. */
 void write_note_batch(struct coord_write *write, size_t n_writes, uint64_t partitions_max,
                       json_t *sent);
 /* Notes why the write runs by itself, and takes that text. NULL changes nothing. */

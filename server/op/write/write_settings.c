@@ -108,13 +108,13 @@ bool write_settings_sends(const struct write_insert *insert, const char *column)
     return is_sent(insert, NULL, column);
 }
 
-/* In a table's schema, a column is [type, stored, rule]. */
+/* Returns the column's rule. In a table's schema, a column is [type, stored, rule]. */
 static const char *rule_of(const json_t *column)
 {
     return member_at(column, 2);
 }
 
-/* An ALIAS is computed when it is read, unless another column's rule uses it. */
+/* True for an ALIAS column that no other column's rule uses. An INSERT does not compute it. */
 static bool is_idle_alias(json_t *columns, const char *name)
 {
     const char *other;
@@ -161,7 +161,8 @@ static int check_columns(const struct write_insert *insert, const struct caller_
     return code;
 }
 
-/* ClickHouse prints a table's constraints behind its columns. */
+/* Refuses a table with a constraint that asks who the user is. ClickHouse prints a table's
+ * constraints behind its columns. */
 static int check_constraints(const struct write_insert *insert, size_t at, const char *user,
                              struct error *error)
 {

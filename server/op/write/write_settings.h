@@ -29,9 +29,9 @@ const char *write_setting(const struct write_insert *insert, const struct caller
 bool write_settings_key(const struct write_insert *insert, const struct access_caller *caller,
                         struct caller_profile_key *ret_key);
 
-/* In a direct INSERT, a named profile overrides the settings that stand before it. In a write it does
- * not, so this refuses a conflict: SETTING_REFUSED. Call it before the merge. in_url: the settings
- * of the statement are among those for the URL already. */
+/* Fails with SETTING_REFUSED if a named profile changes a setting that stands before it. The
+ * profile would win in a direct INSERT, but does not in a write. Call it before the merge. in_url:
+ * the settings of the statement are among those for the URL already. */
 int write_settings_check_order(const struct write_insert *insert, bool in_url,
                                const struct caller_profile *profile, struct error *error);
 
@@ -65,10 +65,10 @@ bool write_settings_computes(const struct write_insert *insert);
 /* Adds a sentence to ClickHouse's refusal. */
 void write_settings_advise(struct error *error, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
-/* Does so if the node may be the cause. */
+/* Adds advice to ClickHouse's refusal if the node may be its cause. */
 void write_settings_explain(int ch_code, struct error *error);
 
-/* After write_settings_merge. True if every row has the column, so that its default never runs. */
+/* True if every row has the column, so that its default never runs. Call it after the merge. */
 bool write_settings_sends(const struct write_insert *insert, const char *column);
 
 #endif

@@ -18,7 +18,7 @@
 
 /* ---- source ---- */
 
-/* occasion and is_wish: as in struct write_inbox. */
+/* Gives the write an inbox, and goes on. occasion and is_wish: as in struct write_inbox. */
 static void use_inbox(struct coord_write *write, char *occasion, bool is_wish)
 {
     write->inbox = mem_alloc(sizeof *write->inbox);
@@ -41,7 +41,8 @@ static bool asks_for_inbox(const struct coord_write *write)
     return value && (strcmp(value, "1") == 0 || strcasecmp(value, "true") == 0);
 }
 
-/* The body is in `kept`, as far as it fits. Literals need no inbox, and cost far less without. */
+/* Decides whether the VALUES need an inbox, from as much of the body as fits in `kept`. Literals
+ * need none, and cost far less without. */
 static void judge_values(struct coord_write *write)
 {
     const struct write_insert insert = insert_of(write);
@@ -52,7 +53,8 @@ static void judge_values(struct coord_write *write)
         use_inbox(write, occasion, occasion == NULL);
 }
 
-/* The transaction may have loaded its tables before one of them became read-only. */
+/* Returns true, and ends the step, if the node may be unfit for one of the write's tables. The
+ * transaction may have loaded its tables before one of them became read-only. */
 static bool meets_unfit_table(struct coord_write *write)
 {
     for (size_t i = 0; i < write->graph->n_tables; i++) {
@@ -146,7 +148,8 @@ void write_grant(struct op *op)
 
 /* ---- kind ---- */
 
-/* ClickHouse would not take these for settings in a URL, so they must never get into ours. */
+/* True for a name that ClickHouse would not take for a setting in a URL. It must never get into
+ * ours. */
 bool write_is_parameter(const char *name)
 {
     static const char names[] = "query user password database role decompress session_id "
@@ -155,7 +158,8 @@ bool write_is_parameter(const char *name)
            name[strspn(name, "abcdefghijklmnopqrstuvwxyz_0123456789")] != '\0';
 }
 
-/* The INSERT's own clause wins, and then the query's first one. */
+/* Returns the setting of this name that applies to the whole statement, or NULL. The INSERT's own
+ * clause wins, and then the query's first one. */
 static const struct insert_setting *setting_for_all(const struct insert_head *head,
                                                     const char *name)
 {
@@ -174,14 +178,15 @@ static bool is_for_copy(const struct ch_caps *caps, const char *name)
            !ch_params_find(caps->inbox_read_params.items, caps->inbox_read_params.n, name);
 }
 
-/* In a direct INSERT, views would get it too. */
+/* True if the setting adds a filter. In a direct INSERT, views would get that filter too. */
 static bool is_filter(const char *name, const char *value)
 {
     return chxa_has_word("additional_table_filters additional_result_filter", name, strncmp) &&
            *value && strcmp(value, "{}") != 0;
 }
 
-/* The statement's settings also govern views, defaults and limits. So our INSERT gets them. */
+/* Sets write->settings to those for the node's INSERT. That also gets the statement's settings,
+ * because they govern views, defaults and limits too. */
 static void settle_settings(struct coord_write *write)
 {
     const struct ch_caps *caps = &write->op.coord->caps;
@@ -247,8 +252,10 @@ static void columns_told(void *arg, int code, struct error *error)
         use_kind(arg, code == 0);
 }
 
-/* The caller may insert into all columns of a full inbox, and its parts reach the target as they are. Views
- * in the inbox's database would run with the caller's rights, or lend out those of their definer. */
+/* Decides whether the inbox is full or plain. A full one needs a caller who may insert into all
+ * columns, because its parts reach the target as they are. A table with views gets a plain one:
+ * views in the inbox's database would run with the caller's rights, or lend out those of their
+ * definer. */
 void write_inbox_kind(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;

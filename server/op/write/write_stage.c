@@ -54,8 +54,9 @@ static bool disks_are_locked(struct coord_write *write)
     return true;
 }
 
-/* ClickHouse lists a disk that a table defines only once that table is loaded, so a start may not
- * see it. The journal must be found nevertheless. */
+/* Returns the root of the disk for the journal: the table's first, or the node's first if the table
+ * has none or defines its own. ClickHouse lists such a disk only once the table is loaded, so a
+ * start might not find the journal there. */
 static const char *home_for(const struct coord *coord, const struct ch_table *table)
 {
     bool is_listed = table->n_disks && strstr(table->engine_plain, "disk = disk(") == NULL;
@@ -83,7 +84,8 @@ void write_journal(struct op *op)
     }
 }
 
-/* Nothing is staged yet, so even an unknown outcome is a plain failure for the client. */
+/* Goes on if the store has noted the first write, and otherwise fails. Nothing is staged yet, so
+ * even an unknown outcome is a plain failure for the client. */
 static void announced(struct op *op, int code)
 {
     op->txn->announcing = false;
@@ -126,7 +128,8 @@ static void scratch_check_work(struct op *op)
             op->work_code = scratch_tampered(&write->scratch[i], "changed", &op->work_error);
 }
 
-/* Nothing was sent yet, so other tables will do. A RESTORE may have spoiled the whole pool. */
+/* Goes on if the scratch tables are untouched, and otherwise retries with others, because nothing
+ * was sent yet. A RESTORE may have spoiled the whole pool. */
 static void scratch_checked(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
@@ -247,7 +250,8 @@ static int check_rows(struct coord_write *write, struct error *error)
         (unsigned long long)(sent < read->least ? read->least : read->most));
 }
 
-/* On a worker thread: touches only this write and its own scratch tables' directories. */
+/* Stages the new parts of each table, or lists them for an outbox, and checks their rows. It runs
+ * on a worker thread, and touches only this write and its own scratch tables' directories. */
 static void link_work(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
@@ -322,7 +326,8 @@ void write_forward(struct op *op)
         op_next(op);
 }
 
-/* Worker thread. txn->home does not change while there are writes. */
+/* Writes the entries, with their overwrites or DELETE, into the journal. Worker thread. txn->home
+ * does not change while there are writes. */
 static void record_work(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;

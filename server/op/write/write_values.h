@@ -11,10 +11,11 @@
 
 struct write_values;
 
-/* NULL if the write needs no guard. The insert's members and the caller must outlive it. */
+/* Returns a guard for the write's VALUES, or NULL if it needs none. The insert's members and the
+ * caller must outlive it. */
 struct write_values *write_values_new(const struct write_insert *insert,
                                       const struct access_caller *caller);
-/* NULL is fine. */
+/* Frees it. NULL is fine. */
 void write_values_free(struct write_values *values);
 
 /* Looks ahead at the body, or its beginning. Returns which value the guard would refuse, as a
@@ -30,7 +31,7 @@ int write_values_begin(struct write_values *values, struct buf *sql, struct erro
 int write_values_put(struct write_values *values, const void **data, size_t *len, bool is_last,
                      struct error *error);
 
-/* ClickHouse names only the type of a bad value. Adds the column to its message. */
+/* Adds the column of a bad value to ClickHouse's message, which names only its type. */
 void write_values_explain(const struct write_values *values, struct error *error);
 
 #endif

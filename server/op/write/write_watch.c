@@ -64,7 +64,7 @@ static void publish(struct txn *txn)
     buf_clear(&text);
 }
 
-/* Clears `what`. */
+/* Sets the write's progress to `what` and the elapsed time, and publishes it. Clears `what`. */
 static void show(struct write_watch *watch, struct buf *what)
 {
     free(watch->progress);
@@ -124,6 +124,7 @@ static void replaced(void *arg, const struct ch_answer *answer)
     free_if_idle(watch);
 }
 
+/* Stops the write's statement, by sending a query with the same login and id. */
 static void replace_statement(struct write_watch *watch)
 {
     static const struct ch_param params[] = {{"replace_running_query", "1"},

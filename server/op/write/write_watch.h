@@ -15,15 +15,16 @@
 
 struct write_watch;
 
-/* The write is about to send the statement write->query_id. runs_as: whose login that has; NULL: the
- * node's. Creates write->watch if there is none. */
+/* Watches the statement write->query_id, which the write is about to send. runs_as: whose login
+ * that has; NULL: the node's. Creates write->watch if there is none. */
 void write_watch_statement(struct coord_write *write, struct access_caller *runs_as);
-/* The statement was answered, or its connection has ended. NULL is fine. */
+/* Tries to stop the statement if its request has ended without an answer from ClickHouse. Call it
+ * whenever that request ends. NULL is fine. */
 void write_watch_answered(struct write_watch *watch, const struct ch_answer *answer);
 /* Ends write->upload, and the statement. The upload's callback comes when that has stopped, or after
  * some seconds. */
 void write_watch_stop(struct write_watch *watch);
-/* From now on, the progress is that of copying the inbox. */
+/* Shows how many of the inbox's rows are copied. From now on, that is the write's progress. */
 void write_watch_copied(struct write_watch *watch, uint64_t rows, uint64_t of_rows);
 /* Frees it, while the write still has its transaction. NULL is fine. */
 void write_watch_end(struct write_watch *watch);
