@@ -255,10 +255,10 @@ static void sink_read(void *arg, const struct store_result *result)
     api_answer_with_history(call, call->status, call->answer);
 }
 
-/* The transaction may never have begun, or may be finished and forgotten. So that nobody mistakes
- * this for "rolled back", the answer says how far back the records go and, on request, what the
- * sink committed last. We read the start of the history after the failed lookup, because it is
- * raised before a record is removed. */
+/* Answers that the store has no such transaction. The transaction may never have begun, or may be
+ * finished and forgotten. So that nobody mistakes this for "rolled back", the answer says how far
+ * back the records go and, on request, what the sink committed last. We read the start of the
+ * history after the failed lookup, because it is raised before a record is removed. */
 static void answer_not_found(struct api_call *call, const struct error *error)
 {
     const char *sink = http_request_param(call->request, "sink");
@@ -335,7 +335,7 @@ void api_hold_session(struct api_call *call, enum session_binding binding)
 
 /* ---- access checks ---- */
 
-/* Truncates path and error, so that strangers cannot flood the log. */
+/* Logs a refused request. Truncates path and error, so that strangers cannot flood the log. */
 static void log_refusal(const struct api_call *call, const struct error *error)
 {
     const struct http_head *head = http_request_head(call->request);
@@ -349,7 +349,8 @@ static void log_refusal(const struct api_call *call, const struct error *error)
     free(why);
 }
 
-/* An anonymous request gets 401, so that a browser prompts for a login. */
+/* Logs the refusal, and answers with it. An anonymous request gets 401, so that a browser prompts
+ * for a login. */
 void api_refuse(struct api_call *call, const struct error *error)
 {
     bool unnamed = error->code == CHXA_E_ACCESS_DENIED && call->caller && call->caller->anonymous;

@@ -83,7 +83,8 @@ static void columns_came(void *arg, const struct ch_answer *answer)
                           &inquiry->missing, missing_explained, inquiry);
 }
 
-/* profile: NULL if it is the node's own. */
+/* Puts the caller's own settings into the answer, and asks for the table's columns. profile: NULL
+ * if it is the node's own. */
 static void profile_told(void *arg, int code, struct error *error,
                          const struct caller_profile *profile)
 {

@@ -97,7 +97,8 @@ static int judge_setting(struct write_params *params, struct access_caller *call
     return 0;
 }
 
-/* Setting names are identifiers; anything else is a typo or an attack. */
+/* True if the name has 1 to 99 letters, digits or underscores. Setting names are identifiers;
+ * anything else is a typo or an attack. */
 static bool is_word(const char *name)
 {
     size_t len = strlen(name);
@@ -105,7 +106,8 @@ static bool is_word(const char *name)
            strspn(name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_") == len;
 }
 
-/* ClickHouse ignores the case of its parameters. As a setting, one could undo the node's own. */
+/* True if the name is a known parameter or a refused setting, but not in lower case. ClickHouse
+ * ignores the case of its parameters, so as a setting, it could undo the node's own. */
 static bool is_misspelled(const char *name)
 {
     char *lower = mem_strdup(name);
@@ -118,7 +120,8 @@ static bool is_misspelled(const char *name)
     return is_known && differs;
 }
 
-/* Query parameters that nothing can use are left out, because 18.16 knows none. */
+/* True if the statement, its DELETE condition or its VALUES may use query parameters. Otherwise
+ * they are left out, because 18.16 knows none. */
 static bool may_use_parameters(const struct write_params *params, const struct api_call *call)
 {
     return strchr(params->statement, '{') || params->condition_has_braces ||
@@ -227,7 +230,8 @@ static bool keeps_session(const struct api_call *call)
            http_request_header(call->request, WRITE_RELAYED_SESSION) == NULL;
 }
 
-/* A statement that runs in the caller's session needs no guard, unless a parameter names its table. */
+/* Puts the query parameters that the statement may use into call->guard. A statement that runs in
+ * the caller's session needs no guard, unless a parameter names its table. */
 static void guard_parameters(const struct write_params *params, struct api_call *call,
                              const char *statement)
 {
@@ -286,7 +290,8 @@ bool write_params_is_temporary(const struct write_params *params, const struct a
            session_has_table(&call->session, params->head.table);
 }
 
-/* Outside of the session, it would read a lasting table of the same name. A query parameter may name it. */
+/* Refuses a statement that names a temporary table of the session, directly or through a query
+ * parameter. Outside of the session, it would read an ordinary table of the same name. */
 static int check_query(const struct write_params *params, const struct api_call *call,
                        struct error *error)
 {
@@ -312,8 +317,9 @@ static int check_query(const struct write_params *params, const struct api_call 
     return error->code;
 }
 
-/* A version of the write's own undoes the defaults that the session's has brought, but not what SET
- * has changed. A look cannot tell the two apart. */
+/* True if the session sets `compatibility`, and the write sets another value. The write's value
+ * undoes the defaults that the session's has brought, but not what SET has changed. A look cannot
+ * tell the two apart. */
 static bool changes_compatibility(const struct write_params *params, const struct api_call *call)
 {
     const struct session *session = &call->session;

@@ -29,7 +29,7 @@ struct write_params {
 
 void write_params_clear(struct write_params *params);
 
-/* An insert_parameter whose arg is the http_request. */
+/* Returns the value of the URL's param_<name>, or NULL. arg is the http_request. */
 insert_parameter write_params_find;
 
 /* Reads the URL and the headers. own: as for request_options_read.
@@ -37,7 +37,7 @@ insert_parameter write_params_find;
  * ACCESS_DENIED. */
 int write_params_read(struct write_params *params, struct api_call *call, const char *statement,
                       const char *own, bool is_implicit, struct error *error);
-/* Reads only the roles, and returns the database or NULL. */
+/* Gives the caller the request's roles, and returns the request's database or NULL. */
 const char *write_params_login(struct api_call *call);
 
 /* Reads call->session, as session_read does. It is read only once for a call. */
@@ -49,8 +49,8 @@ bool write_params_is_temporary(const struct write_params *params, const struct a
 int write_params_take_session(struct write_params *params, struct api_call *call,
                               struct error *error);
 
-/* The value that the statement, the URL or the session gives a setting, even one without effect. Or
- * NULL. */
+/* Returns the value that the statement, the URL or the session gives a setting, even one without
+ * effect. NULL if none does. */
 const char *write_params_setting(const struct write_params *params, const struct api_call *call,
                                  const char *name);
 

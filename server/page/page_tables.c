@@ -139,7 +139,8 @@ void page_put_sinks(struct buf *out, const struct page *page)
 
 /* ---- named loads ---- */
 
-/* A load whose name is no id has the name in its meta. */
+/* Returns a load's name: from its meta if it is there, as for a name that is no id, and else from
+ * its sink's name. */
 static const char *load_name(const char *sink_name, const json_t *checkpoint)
 {
     const char *name = member_text(json_object_get(checkpoint, "meta"), "name");

@@ -14,17 +14,18 @@
 #define TIME(ms)     human_time(HUMAN_ROOM, ms)
 #define PLURAL(n)    ((n) == 1 ? "" : "s")
 
-/* " · on 2 nodes" for a root, or " · a branch of …" with a link; then where its copy is. */
+/* Appends " · on 2 nodes" for a root, or " · a branch of …" with a link; then where its copy is. */
 void page_put_spread(struct buf *out, const json_t *record);
-/* A section with a line for each node of a root (advice_line_add); else nothing. */
+/* Appends a section with a line for each node of a root (advice_line_add), or nothing if it has no
+ * branches. */
 void page_put_shards(struct buf *out, const json_t *root);
-/* page->records, the latest first. */
+/* Appends a table of page->records, the latest first. */
 void page_put_commits(struct buf *out, const struct page *page);
-/* page->sinks, in their order. */
+/* Appends a table of page->sinks, in their order. */
 void page_put_sinks(struct buf *out, const struct page *page);
 /* The same for sinks that all stand for named loads (advice_load_of). */
 void page_put_loads(struct buf *out, const struct page *page);
-/* The heading and the state of the load whose sink the page shows. */
+/* Appends the heading and the state of the load whose sink the page shows. */
 void page_put_load(struct buf *out, const struct page *page);
 
 #endif

@@ -28,9 +28,10 @@ struct implicit_token {
     uint64_t n_views;                 /* of its table */
 };
 
-/* Fills *ret_token. Returns true, without calling done, if the INSERT has no token. Otherwise done
- * is called, maybe at once, and the arguments must live until then. query_xid: the transaction that
- * the query id names, or NULL. WRITE_ID_REUSED: it is a repeat, and nothing tells. */
+/* Looks up the transaction that the INSERT's token names, and fills *ret_token. Returns true,
+ * without calling done, if the INSERT has no token. Otherwise done is called, maybe at once, and
+ * the arguments must live until then. query_xid: the transaction that the query id names, or NULL.
+ * WRITE_ID_REUSED: it is a repeat, and we cannot tell whether ClickHouse would drop it. */
 bool implicit_token_find(struct api_call *call, const struct write_params *params,
                          const char *query_xid, struct implicit_token *ret_token, access_cb *done,
                          void *arg);

@@ -81,7 +81,7 @@ int relay_start(const struct api_call *call, const char *node, int64_t body_byte
     return 0;
 }
 
-/* reason: may be empty. */
+/* Answers with OWNER_UNAVAILABLE. reason may be empty. */
 static void answer_unavailable(struct api_call *call, const char *xid, const char *owner,
                                const char *reason)
 {
@@ -128,7 +128,8 @@ static void body_end(struct http_request *request, void *arg)
     ch_upload_end(relay->sent);
 }
 
-/* The owner must see a broken body, never a short one. */
+/* Cancels the relayed request when the client's body fails. The owner must see a broken body, never
+ * a short one. */
 static void body_abort(struct http_request *request, void *arg, int code)
 {
     struct relay *relay = arg;
@@ -248,8 +249,10 @@ static void stay_here(struct relay *relay)
     relay_free(relay);
 }
 
-/* The owner cannot see a session of this node's ClickHouse, so it must learn if that holds anything.
- * A ClickHouse that is down has lost its sessions. */
+/* Sends the request to the owner, or handles it here if the owner is not running. The owner cannot
+ * see a session of this node's ClickHouse, so it must learn if that holds anything. A session that
+ * could not be read is sent as "unknown", unless ClickHouse is down: it has then lost its
+ * sessions. */
 static void session_known(void *arg, int code, struct error *error)
 {
     struct relay *relay = arg;
@@ -263,7 +266,9 @@ static void session_known(void *arg, int code, struct error *error)
     error_clear(&unsent);
 }
 
-/* A session stays bound to an aborted transaction, and only the owner can take its ROLLBACK. */
+/* True if only the owner can answer: the transaction is unfinished, or it is aborted and the
+ * request's session may be bound to it. Such a session stays bound, and only the owner can take its
+ * ROLLBACK. */
 static bool needs_owner(const struct relay *relay, const struct chxa_record *record,
                         const char *session_id)
 {

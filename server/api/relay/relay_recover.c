@@ -49,7 +49,8 @@ static void answer_when_all_have(struct recover *recover)
     free(recover);
 }
 
-/* A line that the owner does not replace keeps its error, so the client asks again. */
+/* Replaces our NOT_OWNER lines for this owner with the lines of its own answer. A line that it does
+ * not replace keeps its error, so the client asks again. */
 static void take_lines(json_t *ours, const json_t *theirs, const char *owner)
 {
     json_t *lines = json_object_get(ours, "transactions"), *by_xid = json_object();

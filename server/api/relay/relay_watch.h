@@ -13,10 +13,11 @@
 
 struct relay_watch;
 
-/* Cancels `sent` when the time has come. `owner` is copied. */
+/* Starts a watch that cancels `sent` when it is time to give up. `owner` is copied. */
 struct relay_watch *relay_watch_start(const struct api_call *call, const char *owner,
                                       struct ch_request *sent);
-/* Call it whenever bytes have moved. While we wait for the client, no silence is too long. */
+/* Restarts the timeout. Call it whenever bytes have moved. There is no timeout while we wait for
+ * the client. */
 void relay_watch_moved(struct relay_watch *watch, bool waits_for_client);
 /* Frees the watch. Call it when `sent` has ended. */
 void relay_watch_end(struct relay_watch *watch);
