@@ -90,7 +90,9 @@ bool copy_is_newer(const char *xid, const char *other_xid)
     return number_of(xid) > number_of(other_xid);
 }
 
-/* A Prepared holder may be about to name a new copy (copy_audit.c). */
+/* True if the holder has no more use for a copy that it does not name. While the holder is
+ * undecided, only a newer copy shows that, because a Prepared holder may be about to name a new
+ * copy (copy_audit.c). */
 bool copy_is_spare(const struct chxa_record *copy, const struct chxa_record *holder)
 {
     if (holder->state == CHXA_COMMITTING || holder->state == CHXA_COMMITTED)

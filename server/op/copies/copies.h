@@ -33,11 +33,13 @@
 /* Gives a record that is being begun the node's settings, and a token if it has copies.
  * INVALID_REQUEST or NOT_READY: this node cannot make them. */
 int copies_begin(const struct coord *coord, struct chxa_record *record, struct error *error);
-/* Call it after the begin. */
+/* Notes that this process has begun the transaction, so its files count as present, and no earlier
+ * process has left offers. Call it after the begin. */
 void copies_begun(struct txn *txn);
-/* TARGET_UNSUPPORTED if the transaction has copies, and the table's parts can have none. */
+/* Returns TARGET_UNSUPPORTED if the transaction has copies, and the table's parts can have none. */
 int copies_check_table(const struct txn *txn, const struct ch_table *table, struct error *error);
-/* The refusals of these two, without a transaction. */
+/* These return an error if the node, or the table, cannot have copies. They make the checks of the
+ * two functions above, without a transaction. */
 int copies_check_node(const struct coord *coord, struct error *error);
 int copies_check_engine(const struct ch_table *table, struct error *error);
 /* True if a copy that its holder does not name has no rows that anybody may need: the holder names
@@ -51,9 +53,11 @@ bool copies_verify(const struct chxa_record *record);
 /* True for a copy whose commit has nothing to attach or to wait for. */
 bool copy_is_spent(const struct txn *txn);
 
-/* Call it four times a second, while the node is ready: stands in where no request does. */
+/* Stands in for nodes without a lock, where no request does. Call it four times a second, while the
+ * node is ready. */
 void copies_sweep(struct coord *coord, uint64_t now_ms);
-/* The same for each transaction: checks its files if that is due (copy_audit.c). */
+/* Checks the transaction's files if that is due (copy_audit.c). Call it for each transaction, as
+ * often as copies_sweep. */
 void copy_audit_sweep(struct txn *txn, uint64_t now_ms);
 void copies_collect_metrics(const struct coord *coord);
 

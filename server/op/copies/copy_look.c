@@ -65,7 +65,7 @@ void coord_look_copy(struct coord *coord, const char *xid, uint64_t wait_ms, coo
     op_start(&look->op, &copy_look_kind, coord, NULL, NULL);
 }
 
-/* NULL if it has ended meanwhile. */
+/* Returns the copy's transaction, or NULL if it has ended meanwhile. */
 static struct txn *find_copy(const struct copy_look *look)
 {
     struct txn *txn = txn_find(look->op.coord, look->op.xid);
@@ -123,7 +123,8 @@ static void copy_look_copy(struct op *op)
     coord_get(op->coord, op->xid, copy_loaded, op);
 }
 
-/* Only "not found" says that the holder is gone. */
+/* Keeps the holder's record. Only "not found" says that the holder is gone, so any other error
+ * fails the look. */
 static void holder_read(void *arg, const struct store_result *result)
 {
     struct copy_look *look = arg;
@@ -194,7 +195,8 @@ static void covered(void *arg, enum cover_verdict verdict, const char *reason)
     op_next(&look->op);
 }
 
-/* Only one attempt to make a copy runs at a time. */
+/* True if this node has a newer copy of the same holder. Only one attempt to make a copy runs at a
+ * time, so the older attempt is over. */
 static bool has_successor(const struct coord *coord, const struct chxa_record *copy)
 {
     const struct txn *txn;

@@ -139,7 +139,8 @@ static void copy_make_note(struct op *op)
 
 /* ---- place ---- */
 
-/* Keeps what happened at the nodes that were tried before. */
+/* Appends a failure to the operation's error, which keeps what happened at the nodes that were
+ * tried before. */
 static void add_failure(struct copy_make *make, int code, const struct error *failure)
 {
     struct error *all = &make->op.error;
@@ -167,7 +168,8 @@ static void tell_no_node(struct copy_make *make, const struct error *why)
     buf_clear(&names);
 }
 
-/* why: NULL if no node was asked. */
+/* Goes on with the chosen node. Without one, the operation fails, unless the prepare may do without
+ * a second copy. why: NULL if no node was asked. */
 static void place_known(void *arg, const char *node, const struct error *why)
 {
     struct copy_make *make = arg;
@@ -196,7 +198,9 @@ static void place_known(void *arg, const char *node, const struct error *why)
     op_end(op, 0);
 }
 
-/* A node that has started again is asked again: its tables may be in another ZooKeeper now. */
+/* Returns the key (malloc'd) under which the node for these tables is remembered. It includes the
+ * nodes' epochs, so that a restarted node is asked again: its tables may be in another ZooKeeper
+ * now. */
 static char *place_key(const struct copy_make *make)
 {
     size_t n;
@@ -225,7 +229,8 @@ static void copy_make_place(struct op *op)
         place_known(make, NULL, NULL);
 }
 
-/* The client's own transaction and tables are in order, so these codes would mislead it. */
+/* True if this code from the copy's node would mislead the client, whose own transaction and tables
+ * are in order. */
 static bool misleads(int code)
 {
     return code == CHXA_E_TARGET_UNSUPPORTED || code == CHXA_E_TARGET_NOT_FOUND ||

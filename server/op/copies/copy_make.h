@@ -15,11 +15,10 @@
 /* Appends a table that has parts, as the prepare has checked it, to the array `tables`. */
 void copy_make_add(json_t *tables, const struct ch_table *table);
 
-/*
- * Sets txn->new_copy. It stays NULL if no node takes the copy, and copies_min allows a prepare
- * that. The writes must not change until done. Errors, which may be moved out: MEMBER_UNAVAILABLE; those of
- * ClickHouse; the copy's own, such as IO_FAILED; PARTS_LOST; CANCELLED for txn->give_way.
- */
+/* Makes the copy, and sets txn->new_copy. That stays NULL if no node takes the copy, and copies_min
+ * lets the prepare do without. The writes must not change until done. Errors, which may be moved
+ * out: MEMBER_UNAVAILABLE; those of ClickHouse; the copy's own, such as IO_FAILED; PARTS_LOST;
+ * CANCELLED for txn->give_way. */
 typedef void copy_made_cb(void *arg, int code, struct error *error);
 void copy_make(struct txn *txn, json_t *tables, copy_made_cb *done, void *arg);
 

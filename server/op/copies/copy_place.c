@@ -182,7 +182,8 @@ struct question {
     void *arg;
 };
 
-/* Nodes before 0.4.0 send neither a mark nor the name of an auxiliary ZooKeeper. */
+/* True if the asking node has sent marks. Nodes before 0.4.0 send neither a mark nor the name of an
+ * auxiliary ZooKeeper. */
 static bool has_marks(const struct question *question)
 {
     return json_object_get(json_array_get(question->tables, 0), "mark") != NULL;

@@ -12,7 +12,7 @@
 #include "op/txn/txn.h"
 #include "tables/replica.h"
 
-/* An entry of `tables` below. */
+/* Returns a new entry for the `tables` of copy_place_find. */
 json_t *copy_place_table(const struct replica *replica);
 
 /* node: NULL if there is none. `why` then names each node that was asked, and what happened:
@@ -20,8 +20,8 @@ json_t *copy_place_table(const struct replica *replica);
  *   MEMBER_UNAVAILABLE  some could not say
  * or, with CLICKHOUSE_UNAVAILABLE, why this node could not ask them. */
 typedef void copy_place_cb(void *arg, const char *node, const struct error *why);
-/* Returns false, without calling done, if there is no node to ask. unwanted: nodes, as the keys of
- * an object; or NULL. */
+/* Asks the running nodes for one that can hold a copy of these tables. Returns false, without
+ * calling done, if there is no node to ask. unwanted: nodes, as the keys of an object; or NULL. */
 bool copy_place_find(struct coord *coord, json_t *tables, const json_t *unwanted,
                      copy_place_cb *done, void *arg);
 

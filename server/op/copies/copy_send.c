@@ -61,7 +61,7 @@ static bool is_sent(const struct chxa_write *entry, const struct chxa_target *ta
     return !entry->dropped && entry->n_parts && target_equal(&entry->target, target);
 }
 
-/* txn_targets without those that have no parts. */
+/* Returns those of txn_targets that have parts to send. The caller frees the array. */
 static const struct chxa_target **sent_targets(const struct txn *txn, size_t *ret_n)
 {
     const struct chxa_record *record = &txn->record;
@@ -99,7 +99,7 @@ json_t *copy_send_ids(const struct txn *txn)
     return ids;
 }
 
-/* schema may be NULL. */
+/* Adds the schema to the head, unless it is NULL or there already. */
 static void add_schema(struct part_stream_head *head, const char *schema)
 {
     size_t at = 0;
@@ -111,7 +111,8 @@ static void add_schema(struct part_stream_head *head, const char *schema)
     head->schemas[head->n_schemas++] = mem_strdup(schema);
 }
 
-/* The schemas are those of txn_check_schema, so that both nodes refuse the same ALTERs. */
+/* Fills the transfer's head and sources with the record's parts for one table. The schemas are
+ * those of txn_check_schema, so that both nodes refuse the same ALTERs. */
 static void gather(struct transfer *transfer, const struct chxa_record *record,
                    const struct chxa_target *target)
 {
@@ -305,8 +306,8 @@ static void drained(void *arg)
     pump(send);
 }
 
-/* These codes would tell the client something about its own transaction, body or ClickHouse. They
- * only mean that this copy is of no use. */
+/* Returns MEMBER_UNAVAILABLE in place of a code that would tell the client something about its own
+ * transaction, body or ClickHouse. Such a code only means that this copy is of no use. */
 static int code_for_client(int code)
 {
     switch (code) {

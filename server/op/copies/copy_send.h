@@ -32,10 +32,11 @@ typedef void copy_sent_cb(void *arg, int code, struct error *error);
  * copied. The result is valid until done. */
 struct copy_send *copy_send(struct txn *txn, const char *node, const char *xid, copy_sent_cb *done,
                             void *arg);
-/* The callback still comes, usually with CANCELLED. */
+/* Stops the transfer. The callback still comes, usually with CANCELLED. */
 void copy_send_cancel(struct copy_send *send);
 
-/* The ids of the writes that copy_send leaves in the copy, as an array. The caller frees it. */
+/* Returns the ids of the writes that copy_send leaves in the copy, as an array. The caller frees
+ * it. */
 json_t *copy_send_ids(const struct txn *txn);
 
 #endif

@@ -142,7 +142,8 @@ static void forget_pass(struct cover_table *table)
     }
 }
 
-/* The replica may have a new queue. */
+/* Sets the awaited and fetched parts back to PUBLISHED, because the replica may have a new
+ * queue. */
 static void forget_round(struct cover_table *table)
 {
     cover_set_standing(table, STANDING_AWAITED, STANDING_PUBLISHED);
@@ -203,6 +204,7 @@ static struct cover_table *current(const struct pass *pass)
     return &pass->cover->tables[pass->at];
 }
 
+/* Returns what the holder's record has noted about the current table. */
 static const json_t *noted(const struct pass *pass)
 {
     return chxa_copy_table(pass->copy, &current(pass)->target);
@@ -213,7 +215,7 @@ static bool is_decided(const struct pass *pass)
     return pass->holder->state != CHXA_PREPARED;
 }
 
-/* For all parts that the replica lacks. */
+/* Gives this standing to all parts that the replica lacks. */
 static void set_lacking(struct cover_table *table, enum standing to)
 {
     for (enum standing from = STANDING_OPEN; from <= STANDING_UNKNOWN; from++)
@@ -250,7 +252,7 @@ static bool has_nameless(const struct cover_table *table)
     return false;
 }
 
-/* The partitions of the parts with these standings, as the keys of a new object. */
+/* Returns the partitions of the parts with these standings, as the keys of a new object. */
 static json_t *partitions_of(const struct cover_table *table, enum standing first,
                              enum standing last)
 {
@@ -325,7 +327,8 @@ static const struct store_node *source_node(const struct pass *pass)
                       cover->at_owner ? member_text(pass->copy, "node") : pass->holder->owner);
 }
 
-/* A pod that came back with an empty disk runs again, and serves nothing. */
+/* True if the source's node is live and, for a copy, has not restarted since it wrote the holder's
+ * record. A pod that came back with an empty disk runs again, and serves nothing. */
 static bool source_runs(const struct pass *pass)
 {
     const struct cover *cover = pass->cover;
@@ -459,7 +462,9 @@ static void replica_known(void *arg, int code, struct error *error, struct repli
                                                     : cover_source);
 }
 
-/* Without its table, a copy waits only for a source that is down: it may have the only rows. */
+/* Loads the replica of a lost table under its current name. If no such table has existed for
+ * GONE_MS and the source runs, the lacking parts become UNKNOWN. Without its table, a copy waits
+ * only for a source that is down: it may have the only rows. */
 static void names_known(void *arg, int code, struct error *error, const char *database,
                         const char *name)
 {
@@ -479,8 +484,9 @@ static void names_known(void *arg, int code, struct error *error, const char *da
     op_goto(&pass->op, cover_offer);
 }
 
-/* A table that was renamed or created again may still get published parts. A commit of rows that were
- * never sent says by itself what is wrong. */
+/* Marks the table as gone, and looks for it under its current name if the holder has committed. A
+ * table that was renamed or created again may still get published parts. Parts that were never sent
+ * become ABSENT, because their commit says by itself what is wrong. */
 static void lose_table(struct pass *pass)
 {
     struct cover_table *table = current(pass);
@@ -550,8 +556,9 @@ static uint64_t noted_number(const struct pass *pass, const char *name)
     return (uint64_t)member_number(noted(pass), name);
 }
 
-/* A table is never younger than a replica of it. A new ZooKeeper counts its zxids anew, so there only
- * the time tells. If the clocks make a table seem restored, that only asks for more proof. */
+/* True if the table was created anew in ZooKeeper since the prepare. A table is never younger than
+ * a replica of it. A new ZooKeeper counts its zxids anew, so there only the time tells. If the
+ * clocks make a table seem restored, that only asks for more proof. */
 static bool is_restored(const struct pass *pass, const struct replica_view *view)
 {
     return view->table_born > noted_number(pass, "born") ||
@@ -664,8 +671,9 @@ static void traces_known(void *arg, int code, struct error *error,
     op_goto(&pass->op, cover_traces);
 }
 
-/* The holder's record says that a part was published, and ZooKeeper shows no trace of it. Either that
- * has forgotten the part, or the member that ClickHouse reads from is behind. */
+/* Reads the source again if ClickHouse's view of ZooKeeper is current by now, and else goes on to
+ * "gap". The holder's record says that a part was published, and ZooKeeper shows no trace of it.
+ * Either ZooKeeper has forgotten the part, or the member that ClickHouse reads from is behind. */
 static void synced(void *arg, int code, struct error *error)
 {
     struct pass *pass = arg;
@@ -771,7 +779,9 @@ static void cover_queue(struct op *op)
     json_decref(partitions);
 }
 
-/* Only the replica that has published a part is sure to have merged it. */
+/* True if a part whose name is forgotten must be in this replica's merged parts, because they cover
+ * the source's in that partition. Only the replica that has published a part is sure to have merged
+ * it. */
 static bool is_in_merged(const struct pass *pass, const struct replica_parts_seen *seen,
                          const struct cover_part *part)
 {

@@ -45,9 +45,10 @@ bool cover_is_published(const struct chxa_record *holder);
 
 struct cover;
 
-/* Copies what it needs of the transaction. may_have_offers: an earlier process may have made some. */
+/* Returns a new cover, with a copy of what it needs of the transaction. may_have_offers: an earlier
+ * process may have made some. */
 struct cover *cover_new(const struct txn *txn, bool may_have_offers);
-/* No pass may be running. NULL is fine. */
+/* Frees the cover. No pass may be running. NULL is fine. */
 void cover_free(struct cover *cover);
 
 /* reason: NULL if there is nothing to say; valid during the call. From COVER_READY on, no offer is

@@ -21,7 +21,8 @@
 
 /* ---- read ---- */
 
-/* 0 or negative errno; -EBADMSG if these are not the recorded files. */
+/* Reads a staged part's hash into part->hash. Returns 0 or negative errno; -EBADMSG if these are
+ * not the recorded files. */
 static int read_hash(int staged, struct cover_part *part)
 {
     char checksum[HASH_HEX_BYTES + 1];
@@ -79,7 +80,8 @@ int cover_read_files(struct cover *cover, struct error *error)
 
 /* ---- offers ---- */
 
-/* 0 or negative errno; -ENOENT if there was no offer. */
+/* Removes a part's offer from detached/. Returns 0 or negative errno; -ENOENT if there was no
+ * offer. */
 static int withdraw(int staged, int detached, const struct chxa_part *part)
 {
     if (staged < 0) { /* the transaction has lost its folder */
@@ -94,7 +96,7 @@ static int withdraw(int staged, int detached, const struct chxa_part *part)
     return number ? number : dirs_remove_tree(staged, out.text);
 }
 
-/* 0 or negative errno. */
+/* Puts a clone of a staged part into detached/. Returns 0 or negative errno. */
 static int offer(int staged, int detached, const struct chxa_part *part, int64_t version)
 {
     struct staged_entry_name out = staged_out_name(part->number);
@@ -121,8 +123,9 @@ static int update_offer(int staged, int detached, const struct cover_table *tabl
     return number;
 }
 
-/* ClickHouse takes an offer by its checksums.txt, and reads no other file. A part that cannot be read
- * is not offered either. */
+/* Verifies the parts that the replica lacks, if that is due, and marks the damaged or unreadable
+ * ones. They must not be offered, because ClickHouse takes an offer by its checksums.txt, and reads
+ * no other file. */
 static void find_damage(const struct cover *cover, struct cover_table *table)
 {
     uint64_t now_ms = clock_monotonic_ms();
@@ -167,7 +170,8 @@ int cover_offer_files(const struct cover *cover, struct cover_table *table, bool
 
 /* ---- note ---- */
 
-/* Also syncs a projection's folder with its files. What is gone by now was merged. */
+/* Syncs one file of a part, or a projection's folder with its files. A file that is gone is no
+ * error, because its part was merged. */
 static int sync_entry(void *arg, int dir, const struct dirent64 *entry)
 {
     int fd = openat(dir, entry->d_name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
@@ -181,7 +185,8 @@ static int sync_entry(void *arg, int dir, const struct dirent64 *entry)
     return number;
 }
 
-/* ClickHouse does not sync a part that it has fetched. 0 or negative errno. */
+/* Syncs an active part and its table's folder, because ClickHouse does not sync a part that it has
+ * fetched. Returns 0 or negative errno. */
 static int sync_found(const char *folder)
 {
     int dir = dirs_open(folder);
@@ -244,8 +249,9 @@ static struct chxa_part *parts_of(const struct cover_table *table, size_t disk, 
     return parts;
 }
 
-/* A later process takes the counts for all parts that are not done. So they must not pass a part
- * that was published: it would seem absent. */
+/* True if the table's counts may be journaled: this process has read them, and no part that the
+ * replica lacks was or may have been published. A later process takes the counts for all parts that
+ * are not done, so a published one would seem absent. */
 static bool are_counts_for_all(const struct cover_table *table)
 {
     for (enum standing standing = STANDING_PUBLISHED; standing <= STANDING_UNKNOWN; standing++)

@@ -42,8 +42,8 @@ void cover_set_standing(struct cover_table *table, enum standing from, enum stan
     }
 }
 
-/* The source may have moved the rows into another table first. By the next pass, that table's queue
- * shows it. */
+/* Handles a part that was dropped on purpose. It counts as found only in a later pass, because the
+ * source may have moved the rows into another table first. By then, that table's queue shows it. */
 static void take_drop(const struct cover_table *table, struct cover_part *part)
 {
     if (part->dropped && !table->moves && !table->dropped)
@@ -86,7 +86,7 @@ static bool has(const struct cover *cover, enum standing standing)
     return false;
 }
 
-/* The first table with a part of that standing. There must be one. */
+/* Returns the first table with a part of that standing. There must be one. */
 static const struct cover_table *table_with(const struct cover *cover, enum standing standing)
 {
     const struct cover_table *table = cover->tables;
@@ -95,7 +95,7 @@ static const struct cover_table *table_with(const struct cover *cover, enum stan
     return table;
 }
 
-/* The parts that ClickHouse may still bring. */
+/* Counts the parts that ClickHouse may still bring. */
 static size_t count_awaited(const struct cover_table *table)
 {
     size_t n = 0;
@@ -104,14 +104,14 @@ static size_t count_awaited(const struct cover_table *table)
     return n;
 }
 
-/* The parts that somebody may have to attach. */
+/* Counts the parts that somebody may have to attach. */
 static size_t count_rest(const struct cover_table *table)
 {
     return cover_count(table, STANDING_UNKNOWN) + cover_count(table, STANDING_ABSENT) +
            cover_count(table, STANDING_EMPTIED) + cover_count(table, STANDING_MISSING);
 }
 
-/* Takes ownership of the reason. */
+/* Sets the cover's verdict. Takes ownership of the reason. */
 static void give(struct cover *cover, enum cover_verdict verdict, char *reason)
 {
     cover->verdict = verdict;
@@ -119,7 +119,8 @@ static void give(struct cover *cover, enum cover_verdict verdict, char *reason)
     cover->reason = reason;
 }
 
-/* Returns true if it has given a verdict, as the next three do. */
+/* Gives COVER_STUCK if the replica lacks a part that is damaged here, and that the source cannot
+ * serve. Returns true if it has given a verdict, as the next three awaits_ functions do. */
 static bool awaits_damaged(struct cover *cover, const char *source)
 {
     for (size_t at = 0; at < cover->n_tables; at++) {
@@ -177,7 +178,8 @@ static bool awaits_clickhouse(struct cover *cover, const struct chxa_record *hol
     return true;
 }
 
-/* The owner's ATTACH may still arrive, unless its replica is dropped. */
+/* Gives a verdict that waits if parts are left to attach, and the owner's replica of their table
+ * still exists. Until that is dropped, the owner's ATTACH may still arrive. */
 static bool awaits_fence(struct cover *cover, const struct chxa_record *holder, const json_t *copy)
 {
     struct buf statements = {0};
@@ -238,7 +240,7 @@ static bool awaits_person(struct cover *cover)
     return true;
 }
 
-/* The source has finished, and attaches nothing more. */
+/* Gives the verdict for a Committed holder: the source has finished, and attaches nothing more. */
 static void judge_finished(struct cover *cover, const struct chxa_record *holder)
 {
     bool may_attach = cover_is_published(holder) && !cover->at_owner;

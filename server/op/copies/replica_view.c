@@ -129,8 +129,8 @@ static void fetches_known(void *arg, const struct ch_answer *answer)
     free(question);
 }
 
-/* It reads the queue in ZooKeeper, which gets an entry together with the log's pointer. The one in
- * system.replication_queue gets it a moment later. */
+/* Reads the replica's pending fetches from its queue in ZooKeeper, which gets an entry together
+ * with the log's pointer. system.replication_queue gets it a moment later. */
 void replica_fetches_load(const struct coord *coord, const struct replica *replica,
                           json_t *partitions, replica_fetches_cb *done, void *arg)
 {

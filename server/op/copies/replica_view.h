@@ -10,7 +10,7 @@
 #include "op/txn/txn.h"
 #include "tables/replica.h"
 
-/* The replica's name. */
+/* Returns the replica's name: the last part of its own path. */
 const char *replica_name(const struct replica *replica);
 
 struct replica_view {
@@ -33,11 +33,13 @@ struct replica_view {
 };
 typedef void replica_view_cb(void *arg, int code, struct error *error,
                              const struct replica_view *view);
+/* Reads the state of the table, of this server's replica, and of the replica named `about`. */
 void replica_view_load(const struct coord *coord, const struct replica *replica, const char *about,
                        replica_view_cb *done, void *arg);
 
-/* The numbers of the replica's queue entries that fetch a part of these partitions (the keys of an
- * object), plus 1. Both are 0 if there is none. */
+/* Finds the first and the last of the replica's queue entries that fetch a part of these partitions
+ * (the keys of an object). The callback gets their numbers plus 1, or 0 for both if there is
+ * none. */
 typedef void replica_fetches_cb(void *arg, int code, struct error *error, uint64_t first,
                                 uint64_t last);
 void replica_fetches_load(const struct coord *coord, const struct replica *replica,

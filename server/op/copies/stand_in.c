@@ -272,8 +272,9 @@ static void stand_in_read(struct op *op)
 
 /* ---- parent ---- */
 
-/* A copy of committed rows may be the last one, and its node may only be restarting. So it stays
- * until an operator retires that node. Should the node return then, it keeps the rows. */
+/* Rolls back a copy that its holder does not need, or whose node is retired, and else leaves it to
+ * its owner. A copy of committed rows may be the last one, and its node may only be restarting. So
+ * it stays until an operator retires that node. Should the node return then, it keeps the rows. */
 static void judge_copy(struct stand_in *stand_in, const struct chxa_record *holder)
 {
     struct op *op = &stand_in->op;
@@ -296,7 +297,8 @@ static void judge_copy(struct stand_in *stand_in, const struct chxa_record *hold
     op_goto(op, stand_in_record);
 }
 
-/* An orphan's rows must be kept. Its owner sees to that, or an operator. */
+/* Commits or rolls back a branch, as its root says. Leaves one that waits, or an orphan, to its
+ * owner. An orphan's rows must be kept, and its owner or an operator sees to that. */
 static void judge_branch(struct stand_in *stand_in, const struct chxa_record *root)
 {
     enum branch_verdict verdict = branch_judge(&stand_in->record, root);
@@ -333,7 +335,8 @@ static void stand_in_parent(struct op *op)
 
 /* ---- history, branches ---- */
 
-/* Only its folder shows whether a transaction that the store may have forgotten was committed
+/* Goes on with the rollback, unless the store may have forgotten a commit of the transaction. It is
+ * then left to its owner, because only its folder shows whether it was committed
  * (store_restored.h). */
 static void history_read(void *arg, const struct store_result *result)
 {
@@ -413,8 +416,9 @@ static bool has_reason(const struct chxa_record *record, const char *reason)
     return record->reason && strncmp(record->reason, reason, SAME_BYTES) == 0;
 }
 
-/* A changed table waits for a person, so the record says that, as its owner would have it. The sweep
- * then tries again. */
+/* Fails a commit that the copy or a branch has not agreed to. If a table has changed, first records
+ * the commit as blocked, as its owner would, because that needs a person. The sweep then tries
+ * again. */
 static void refuse_commit(struct stand_in *stand_in, int code)
 {
     const struct chxa_record *record = &stand_in->record;
@@ -477,7 +481,8 @@ static void stand_in_ask(struct op *op)
     }
 }
 
-/* Returns true if it needs an operator. */
+/* Settles the reply of a finished branch or copy, and gives it an error if that is gone or blocked.
+ * Returns true if it needs an operator. */
 static bool judge_end(const struct stand_in *stand_in, struct branch_reply *reply)
 {
     const struct chxa_record *record = &stand_in->record;
@@ -495,8 +500,10 @@ static bool judge_end(const struct stand_in *stand_in, struct branch_reply *repl
            (reply->cover && strcmp(reply->cover, CHXA_COVER_STUCK) == 0);
 }
 
-/* Everybody can read in the store why a commit is blocked, or that it waits for a quorum: both may
- * need an operator. An owner that has not picked its copy stores its own reason. */
+/* Handles a commit that has not finished: stores why, and then fails if it is blocked, or else
+ * looks again until the deadline. Everybody can read in the store why a commit is blocked, or that
+ * it waits for a quorum: both may need an operator. An owner that has not picked its copy stores
+ * its own reason. */
 static void end_unfinished(struct stand_in *stand_in, bool blocked)
 {
     struct op *op = &stand_in->op;
@@ -528,7 +535,8 @@ static void end_unfinished(struct stand_in *stand_in, bool blocked)
     free(whom);
 }
 
-/* Returns true, and ends the step, while answers are missing. The look after it shows the result. */
+/* Sends an operator's waiver of the quorum, if there is one, to the copy and the branches. Returns
+ * true, and ends the step, while answers are missing. The look after it shows the result. */
 static bool passes_waiver(struct stand_in *stand_in)
 {
     if (stand_in->waiver == NULL || stand_in->round == NULL)

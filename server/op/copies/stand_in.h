@@ -39,7 +39,8 @@ struct stand_in_request {
     bool gives_up;                /* roll back an Initialized one, also without copies */
 };
 
-/* Replies as the owner would. NOT_OWNER: it takes the owner. */
+/* Carries out the request in the owner's place, and replies as the owner would. NOT_OWNER: only the
+ * owner can do it. */
 void stand_in(struct coord *coord, const struct stand_in_request *request, coord_cb *done,
               void *arg);
 

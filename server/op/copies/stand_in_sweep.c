@@ -76,6 +76,7 @@ static void stood_in(void *arg, const struct coord_reply *reply)
     one_ended(arg);
 }
 
+/* True if a stand-in may be able to advance this record without a client's request. */
 static bool may_get_on(const struct chxa_record *record)
 {
     bool is_decided = record->state == CHXA_COMMITTING || record->state == CHXA_ABORTING;
@@ -84,7 +85,8 @@ static bool may_get_on(const struct chxa_record *record)
     return (record->copies || record->ended_by_node) && (is_decided || record->blocked);
 }
 
-/* No request has reached its owner for that long. */
+/* True for an Initialized transaction with copies, and without a parent, whose owner has had no
+ * lock for idle_timeout_ms. No request has reached the owner for that long. */
 static bool is_idle(const struct round *round, const struct chxa_record *record)
 {
     uint64_t since_ms = (uint64_t)time_of(round->coord, round->node, "since");
