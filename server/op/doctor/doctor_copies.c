@@ -22,7 +22,8 @@ struct inquiry {
     void *arg;
 };
 
-/* why: NULL if `node` can hold a copy. lacks_node: copies_min = 1 would do without one. */
+/* Adds the result to the finding, and ends the inquiry. why: NULL if `node` can hold a copy.
+ * lacks_node: copies_min = 1 would do without one. */
 static void conclude(struct inquiry *inquiry, const char *node, const struct error *why,
                      bool lacks_node)
 {

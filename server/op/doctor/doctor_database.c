@@ -40,7 +40,8 @@ static void end(struct choice *choice, const struct error *error)
     free(choice);
 }
 
-/* A server without CHECK GRANT cannot say no. It shows only databases with some grant. */
+/* True if CHECK GRANT said yes, or the server does not know that statement. Such a server cannot
+ * say no, but it shows only databases with some grant. */
 static bool is_granted(const struct ch_answer *answer)
 {
     return answer->ch_code == CH_SYNTAX_ERROR || ch_grants(answer);

@@ -21,7 +21,8 @@ static const char *const status_names[] = {
     [DOCTOR_FAILED] = "failed",
 };
 
-/* Names and ClickHouse's messages may have any bytes. Takes ownership of text. */
+/* Returns the text as a JSON string, and frees it. If it is not UTF-8, bytes outside ASCII become
+ * '?', because names and ClickHouse's messages may have any bytes. */
 static json_t *text_json(char *text)
 {
     json_t *json = json_string(text);

@@ -144,7 +144,8 @@ static bool is_denial(const char *message)
     return message && strstr(message, "Not enough privileges");
 }
 
-/* Without CHECK GRANT, only a refusal shows that a grant is missing. */
+/* Adds the grants that ClickHouse's earlier refusals point to. Without CHECK GRANT, only a refusal
+ * shows that a grant is missing. */
 static void guess_needs(struct inspection *inspection)
 {
     const struct coord *coord = inspection->coord;
@@ -231,7 +232,9 @@ static void profile_tried(void *arg, int code, struct error *error)
     inspection_next(inspection);
 }
 
-/* A constraint may have been added since the start. Before that, the node's line names it. */
+/* Checks that the profile of the node's account allows what a write sets, because a constraint may
+ * have been added since the start. Skipped until ClickHouse is probed: the finding "node" then
+ * names the constraint. */
 static void check_profile(struct inspection *inspection)
 {
     struct coord *coord = inspection->coord;

@@ -13,7 +13,8 @@
 
 enum doctor_status { DOCTOR_OK, DOCTOR_SKIPPED, DOCTOR_WARNING, DOCTOR_FAILED };
 
-/* A new finding: {"name", "status", "message", "grants"}. It is ok, and has no message yet. */
+/* Returns a new finding: {"name", "status", "message", "grants"}. It is ok, and has no message
+ * yet. */
 json_t *finding_new(const char *name);
 enum doctor_status finding_status(const json_t *finding);
 /* Replaces status and message, unless the finding is worse already. */
@@ -27,7 +28,7 @@ void finding_fail(json_t *finding, const struct coord *coord, const struct error
 
 /* What the node's account needs whatever its tables are. */
 enum doctor_need { NEED_SCRATCH, NEED_MIRRORS, NEED_SYSTEM, NEED_ENGINES, NEED_COUNT };
-/* version: ClickHouse's. */
+/* Adds the GRANT that gives the node's account this need. version: ClickHouse's. */
 void finding_grant_need(json_t *finding, const struct coord *coord, enum doctor_need need,
                         const char *version);
 
@@ -35,7 +36,7 @@ void finding_grant_need(json_t *finding, const struct coord *coord, enum doctor_
 
 /* True if the caller is the node's own account. */
 bool doctor_is_node(const struct doctor_request *request);
-/* The user whom ClickHouse sees in the caller's statements. */
+/* Returns the user whom ClickHouse sees in the caller's statements. */
 const char *doctor_user(const struct doctor_request *request);
 /* Runs a statement as the caller, or with NULL as the node. Clears sql. */
 void doctor_ask(struct coord *coord, const struct access_caller *caller, struct buf *sql,

@@ -152,7 +152,8 @@ static void choose_database(struct self_test *test)
         doctor_choose_database(&test->request, database_chosen, test);
 }
 
-/* ClickHouse's message would be taken for one about the node's account. */
+/* Ends a CREATE or DROP step. After a denial, adds the grants that the caller lacks and replaces
+ * ClickHouse's message, which would be taken for one about the node's account. */
 static void ddl_ended(void *arg, const struct ch_answer *answer)
 {
     struct self_test *test = arg;

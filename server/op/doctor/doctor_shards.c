@@ -45,7 +45,8 @@ struct shard {
     size_t n_open;
 };
 
-/* A shard whose replicas copy rows to each other needs only one of them. */
+/* Returns a shard's status, from the findings of its replicas. A shard whose replicas copy rows to
+ * each other needs only one of them. */
 static enum doctor_status shard_status(const struct shard *shard, struct error *error)
 {
     size_t n_failed = 0, n_warned = 0;
@@ -66,7 +67,8 @@ static enum doctor_status shard_status(const struct shard *shard, struct error *
     return n_failed || n_warned ? DOCTOR_WARNING : DOCTOR_OK;
 }
 
-/* A member's table may have shards of its own, and only their messages have the cause. */
+/* Appends the messages of a member's own shards that are not ok. A member's table may be a
+ * Distributed one too, and then only those messages have the cause. */
 static void put_causes(struct buf *text, const json_t *finding)
 {
     const json_t *shard;
@@ -137,7 +139,8 @@ static void member_missing(void *arg, const struct ch_answer *answer)
     member_answered(arg, &(struct peer_answer){.code = answer->code, .error = answer->error});
 }
 
-/* As in share_send of op/shards/share.c. */
+/* Sets in request->share as whom the member's views read, as share_send of op/shards/share.c
+ * does. */
 static void choose_reader(const struct member *member, struct doctor_request *request)
 {
     const struct shard *shard = member->shard;

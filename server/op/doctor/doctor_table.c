@@ -229,7 +229,8 @@ static void check_views(struct exam *exam)
         exam_next(exam, NULL);
 }
 
-/* ClickHouse's message is left out, because it quotes the SELECT, which may have secrets. */
+/* Reports a view that reads an unknown table or column, and goes on to the next view. ClickHouse's
+ * message is left out, because it quotes the SELECT, which may have secrets. */
 static void select_described(void *arg, const struct ch_answer *answer)
 {
     struct exam *exam = arg;
@@ -251,7 +252,8 @@ static void select_described(void *arg, const struct ch_answer *answer)
     exam_run(exam);
 }
 
-/* An INSERT without rows does not run the views. */
+/* Has ClickHouse DESCRIBE the next view's SELECT, because the trial INSERT has no rows, and so does
+ * not run the views. */
 static void check_select(struct exam *exam)
 {
     if (exam->view == exam->graph->n_views) {
@@ -452,7 +454,8 @@ static void read_files(uv_work_t *work)
     exam->files = policy_files_read(exam->graph->tables[0].server_path, false);
 }
 
-/* Only a node that stops cancels the work, and exam_end reports that. */
+/* Ends the step, whatever the status. Only a node that stops cancels the work, and exam_end reports
+ * that. */
 static void files_read(uv_work_t *work, int status)
 {
     (void)status;

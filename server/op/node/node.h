@@ -14,21 +14,24 @@ void txn_fence_older(struct coord *coord, const char *sink, uint64_t epoch);
 void retention_start(struct coord *coord);
 /* Sets why requests are refused. NULL: serve them. */
 void coord_set_not_ready(struct coord *coord, const char *why);
-/* Call it when coord->silence has changed: that reason comes first. */
+/* Updates the reason why the node is not ready. Call it when coord->silence has changed: that
+ * reason comes first. */
 void coord_tell_not_ready(struct coord *coord);
 /* Makes every operation that is backing off retry now. */
 void coord_wake_all(struct coord *coord);
 
 /* ---- health.c ---- */
 
-/* Call it four times a second. passed_ms: since the last call. */
+/* Checks that ClickHouse still answers, and sets or clears coord->silence. Call it four times a
+ * second. passed_ms: since the last call. */
 void health_sweep(struct coord *coord, uint64_t now_ms, uint64_t passed_ms);
 
 /* ---- resign.c ---- */
 
-/* Recovery tells whether it waits for ClickHouse or a disk, or needs the store. */
+/* Notes whether recovery waits for ClickHouse or a disk. If it does not, it needs the store, so a
+ * node that has given up its lock takes it again, unless ClickHouse is silent. */
 void resign_set_waiting(struct coord *coord, bool waits);
-/* Call it four times a second. */
+/* Gives up the node's lock, or takes it again, if that is due. Call it four times a second. */
 void resign_sweep(struct coord *coord);
 /* True while the node has given up its lock. */
 bool resign_is_done(const struct coord *coord);

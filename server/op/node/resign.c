@@ -26,7 +26,8 @@
 #define YIELD_MAX_MS 3000u
 #define NOTICED_MS   500u /* until then, another node may still see the lock, and redirect back */
 
-/* The clients that wait get their 202 now, and can ask another node. */
+/* Cuts short the wait of all waiting clients, so that they get their 202 now and can ask another
+ * node. */
 static void hurry_waiters(const struct coord *coord)
 {
     const struct txn *txn;
@@ -134,7 +135,8 @@ static void list_page(struct coord *coord, const char *after)
 
 /* ---- while ClickHouse is silent ---- */
 
-/* Until its decision, only this node knows of a commit that got 202. */
+/* True while the node should keep its lock, so that running commits can turn to their copies. Until
+ * its decision, only this node knows of a commit that got 202. */
 static bool commits_may_yield(const struct coord *coord)
 {
     uint64_t waited_ms = clock_monotonic_ms() - coord->node->silenced_ms;

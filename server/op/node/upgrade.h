@@ -11,9 +11,9 @@
 
 struct coord;
 
-/* For recovery, after it has loaded the open transactions: converts those of 8f42924, and that
- * revision's folders. reload: the records in memory are outdated now. After an error, call it
- * again. */
+/* Converts the open transactions and the folders of revision 8f42924. Recovery calls it after it
+ * has loaded the open transactions. reload: the records in memory are outdated now. After an error,
+ * call it again. */
 typedef void upgrade_node_cb(void *arg, int code, const struct error *error, bool reload);
 void upgrade_node_start(struct coord *coord, upgrade_node_cb *done, void *arg);
 

@@ -158,7 +158,8 @@ static void upgrade_node_read(struct op *op)
 
 /* ---- files ---- */
 
-/* Returns the root of a folder that the transaction has in a staging area, or NULL. */
+/* Converts the old folders of the current transaction. Returns the root of a folder that the
+ * transaction has in a staging area, or NULL. */
 static const char *convert_folders(struct upgrade_node *upgrade, bool is_open)
 {
     struct op *op = &upgrade->op;

@@ -62,7 +62,8 @@ static void list_again(struct upgrade_store *upgrade)
 
 /* ---- list ---- */
 
-/* An open record of today's format may have been begun by an older release. */
+/* True if the record must be rewritten: a finished one in an old format, or an open one with a
+ * sink. An open record of today's format may have been begun by an older release. */
 static bool needs_it(const struct chxa_record *record)
 {
     return chxa_state_kind(record->state) == CHXA_KIND_FINAL
@@ -117,7 +118,8 @@ static void one_done(struct upgrade_store *upgrade)
     }
 }
 
-/* A record whose writes cannot be read stays as it is. */
+/* Counts one record's result. An error has the page listed again, unless the record is gone or its
+ * writes cannot be read. Such a record stays as it is. */
 static void converted(void *arg, const struct store_result *result)
 {
     struct upgrade_store *upgrade = arg;

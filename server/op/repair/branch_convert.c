@@ -13,7 +13,8 @@ static void send_next(struct branch_trial *trial)
                                                .wait_ms = BRANCH_PREPARE_WAIT_MS});
 }
 
-/* Returns true if there is more to ask. */
+/* Settles the branches that can follow, and sets *error if one cannot. Returns true if there is
+ * more to ask. */
 static bool judge(struct branch_trial *trial, struct error *error)
 {
     struct branch_round *round = trial->round;

@@ -17,8 +17,9 @@ struct branch_trial {
     bool needed; /* the rows of some branch do not fit, and the round is their dry run */
 };
 
-/* Call it in a step of the root's conversion. Returns true if it has ended the step, which will run
- * again. Otherwise the trial is over, and *error is set if a branch could not follow. */
+/* Asks the branches whether they can follow a conversion. Call it in a step of the root's
+ * conversion. Returns true if it has ended the step, which will run again. Otherwise the trial is
+ * over, and *error is set if a branch could not follow. */
 bool branch_trial_runs(struct branch_trial *trial, struct op *op, struct error *error);
 
 #endif

@@ -46,8 +46,9 @@ op_step_run root_announce;
  * root_announce has nothing left to do. */
 txn_amend root_amend_token;
 
-/* The transaction that takes the shares for that node: the root at its owner, else the node's
- * branch. txn is a root or a branch, and branch_begin has succeeded. The caller frees the result. */
+/* Returns the id of the transaction that takes the shares for that node: the root at its owner,
+ * else the node's branch. txn is a root or a branch, and branch_begin has succeeded. The caller
+ * frees the result. */
 char *branch_xid(const struct txn *txn, const char *node);
 
 /*
@@ -58,29 +59,32 @@ char *branch_xid(const struct txn *txn, const char *node);
  */
 typedef void branch_begun_cb(void *arg, int code, struct error *error);
 bool branch_begin(struct txn *txn, const char *node, branch_begun_cb *done, void *arg);
-/* The fields that every begin of a branch of the same root has. */
+/* Returns a new object with the fields that every begin of a branch of the same root has. */
 json_t *branch_begin_body(const struct chxa_record *record);
-/* NOT_READY while a node of an older release may run: it would take a branch for an ordinary
- * transaction. */
+/* Returns NOT_READY while a node of an older release may run: it would take a branch for an
+ * ordinary transaction. */
 int branch_gate(const struct coord *coord, struct error *error);
 
 /* ---- a branch (branch_look.c) ---- */
 
-/* The table above. root: its state is UNKNOWN if there is none. */
+/* The table above. */
 enum branch_verdict { BRANCH_WAITS, BRANCH_COMMITS, BRANCH_ROLLS_BACK, BRANCH_IS_ORPHAN };
+/* Returns what the branch must do. root: its state is UNKNOWN if there is none. */
 enum branch_verdict branch_judge(const struct chxa_record *branch, const struct chxa_record *root);
 /* True if the branch should look at its root now. The next look is due BRANCH_LOOK_MS later. */
 bool branch_look_is_due(struct txn *txn, uint64_t now_ms);
-/* WRONG_STATE if the request would end a branch without its root, or takes another transaction for
- * a branch. PARTS_LOST if the branch was prepared with other shares. */
+/* Checks a request against the rules for branches. WRONG_STATE if it would end a branch without its
+ * root, or takes another transaction for a branch. PARTS_LOST if the branch was prepared with other
+ * shares. */
 int branch_refuses(const struct waiter *waiter, struct error *error);
 /* Tells all branches of a rolled-back root to look, and waits for none. */
 void branches_tell(const struct txn *txn);
 
 /* ---- finished records (branch_hold.c) ---- */
 
-/* Returns false, without calling done, if nothing can need this finished record. Otherwise done gets
- * 0 if it may be removed, WRONG_STATE if it is needed, or the store's error. */
+/* Finds out whether an unfinished root, branch or copy still needs this finished record. Returns
+ * false, without calling done, if none can. Otherwise done gets 0 if the record may be removed,
+ * WRONG_STATE if it is needed, or the store's error. */
 typedef void branch_hold_cb(void *arg, int code, const struct error *error);
 bool branch_may_hold(struct coord *coord, const struct chxa_record *record, branch_hold_cb *done,
                      void *arg);

@@ -32,7 +32,8 @@ void root_amend_token(struct op *op, struct chxa_record *record)
     record->token = mem_printf("%016llx%016llx", bits[0], bits[1]);
 }
 
-/* No share was sent yet, so even an unknown outcome is a plain failure for the client. */
+/* Ends the step that stores the token. An unknown outcome becomes STORE_UNAVAILABLE: no share was
+ * sent yet, so it is a plain failure for the client. */
 static void announced(struct op *op, int code)
 {
     op->txn->announcing = false;

@@ -42,7 +42,7 @@ static void other_read(void *arg, const struct store_result *result)
     free(hold);
 }
 
-/* The transactions that may still need the record. */
+/* Returns a new array of the transactions that may still need the record. */
 static json_t *others_of(const struct chxa_record *record)
 {
     /* The owner of a committed root has waited for the branches. */

@@ -103,7 +103,8 @@ static void look_branch(struct op *op)
     coord_get(op->coord, op->xid, branch_loaded, op);
 }
 
-/* Only "not found" says that the root is gone. */
+/* Keeps the root's record. Only "not found" says that the root is gone, so any other error fails
+ * the look. */
 static void root_read(void *arg, const struct store_result *result)
 {
     struct look *look = arg;

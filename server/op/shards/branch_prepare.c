@@ -90,7 +90,8 @@ static char *shares_text(const struct chxa_record *root, const char *node)
     return joined;
 }
 
-/* In a branch, nothing counts but what the root names. */
+/* True if the write must still be dropped, because `keep` does not name it. In a root, that applies
+ * only to shares. In a branch, nothing counts but what the root names. */
 static bool is_to_drop(const struct chxa_record *record, const json_t *keep,
                        const struct chxa_write *write)
 {
@@ -98,7 +99,7 @@ static bool is_to_drop(const struct chxa_record *record, const json_t *keep,
            json_object_get(keep, write->write_id) == NULL;
 }
 
-/* The partitions that the root has named for this entry of a share, or NULL. */
+/* Returns the partitions that the root has named for this entry of a share, or NULL. */
 static const char *written_for(const json_t *keep, const struct chxa_write *write)
 {
     return write->view ? NULL : json_string_value(json_object_get(keep, write->write_id));
@@ -225,7 +226,8 @@ void branches_prepare_again(struct branch_round *round)
         round, &(struct branch_request){.action = "prepare", .wait_ms = BRANCH_PREPARE_WAIT_MS});
 }
 
-/* The client's transaction exists and is Initialized, so these codes would mislead it. */
+/* Turns a branch's TXN_NOT_FOUND or WRONG_STATE into PARTS_LOST. The client's transaction exists
+ * and is Initialized, so these codes would mislead it. */
 static void translate(struct branch_reply *reply)
 {
     if (reply->error.code == CHXA_E_TXN_NOT_FOUND || reply->error.code == CHXA_E_WRONG_STATE)
@@ -234,7 +236,8 @@ static void translate(struct branch_reply *reply)
                   error_message(&reply->error));
 }
 
-/* With copies, no client waits for a machine that may never return. */
+/* Turns a branch's error into PARTS_LOST if its node is gone. With copies, no client waits for a
+ * machine that may never return. */
 static void give_up_on_node(const struct branch_round *round, struct branch_reply *reply)
 {
     if (reply->error.code && peers_is_gone(round->coord->peers, reply->node))

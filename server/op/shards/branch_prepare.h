@@ -33,7 +33,7 @@ int shares_choose(struct txn *txn, struct error *error);
 int shares_remove(const struct txn *txn, struct error *error);
 /* Forgets those parts, once that is done. */
 void shares_drop(struct txn *txn);
-/* PARTS_LOST unless the prepared branch holds exactly these shares. */
+/* Returns PARTS_LOST unless the prepared branch holds exactly these shares. */
 int shares_compare(const struct chxa_record *record, const json_t *keep, struct error *error);
 
 /* Asks the root's branches to prepare. NULL if it has none. */

@@ -165,7 +165,7 @@ static void ask(struct branch_reply *reply, const char *xid, const char *node,
     free(path);
 }
 
-/* The caller releases its body. */
+/* Returns the request that waives the quorum. The caller releases *ret_body. */
 static struct branch_request waiver_of(const char *reason, json_t **ret_body)
 {
     *ret_body = json_pack("{s:s,s:s}", "action", "waive_quorum", "reason", reason);
@@ -176,7 +176,8 @@ static struct branch_request waiver_of(const char *reason, json_t **ret_body)
                                    .reads = true};
 }
 
-/* The branch's record shows the result later. */
+/* Ends the reply, whatever the copy has answered to the waiver. The branch's record shows the
+ * result later. */
 static void copy_waived(void *arg, const struct peer_answer *answer)
 {
     branch_count_request("resolve", answer->code);
@@ -212,7 +213,9 @@ static void copy_answered(void *arg, const struct peer_answer *answer)
     replied(reply);
 }
 
-/* After the decision, that node or a stand-in picks the copy (op/copies/stand_in.h). */
+/* Repeats a failed check at the branch's copy, if the branch is Prepared and has one. If it has no
+ * parts, the error is dropped. After the decision, the branch's node or a stand-in picks the copy
+ * (op/copies/stand_in.h). */
 static void holder_read(void *arg, const struct store_result *result)
 {
     struct branch_reply *reply = arg;
@@ -390,7 +393,8 @@ bool branch_round_awaits(struct branch_round *round, struct op *op)
     return true;
 }
 
-/* The reply's error or reason, or NULL. Its name has the node already. */
+/* Returns the reply's error or reason, or NULL. Strips the node's name, which reply->name has
+ * already. */
 static const char *why_of(const struct branch_reply *reply)
 {
     const char *why = reply->error.code ? error_message(&reply->error) : reply->reason;
@@ -434,7 +438,8 @@ void branch_count_request(const char *action, int code)
     metrics_count(METRIC_branch_requests_total, 1, action, code ? chxa_error_name(code) : "ok");
 }
 
-/* coord->shards->awaited remembers the nodes, so that their series return to 0. */
+/* Sets the metric of how many slow rounds wait for each node. coord->shards->awaited remembers the
+ * nodes, so that their series return to 0. */
 static void count_awaited(struct coord *coord)
 {
     const struct branch_round *round;

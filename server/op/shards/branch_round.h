@@ -64,9 +64,10 @@ struct branch_request {
     bool tries_copies;  /* a check: if a node cannot attach its parts, its copy may say yes */
 };
 
-/* branches: entries as in a root's `branches`; the round takes the reference. NULL if it is empty. */
+/* Returns a new round, or NULL if `branches` is empty. Its entries are as in a root's `branches`.
+ * The round takes the reference. */
 struct branch_round *branch_round_new(struct coord *coord, json_t *branches);
-/* Running requests go on, and their answers are dropped. NULL is fine. */
+/* Frees the round. Running requests go on, and their answers are dropped. NULL is fine. */
 void branch_round_free(struct branch_round *round);
 
 /* Sends the request to the branches that are not settled. None may be running. */
@@ -76,8 +77,9 @@ void branch_round_send(struct branch_round *round, const struct branch_request *
 void branch_round_waive(struct branch_round *round, const char *reason);
 /* Reads the records of all branches from the store, and asks no node. None may be running. */
 void branch_round_read(struct branch_round *round);
-/* A branch that has committed refuses a prepare and a check. The store has then forgotten the root's
- * decision, so this turns the refusal into a yes, and returns true. */
+/* Turns the refusal of a branch that is Committing or Committed into a yes, and then returns true.
+ * Such a branch refuses a prepare and a check, which it gets only if the store has forgotten the
+ * root's decision. */
 bool branch_reply_pass_committed(struct branch_reply *reply);
 /* Adds the outcomes of the finished branches to the record's own. counts: it has one. */
 void branch_round_outcome(const struct branch_round *round, bool counts,
@@ -89,7 +91,7 @@ bool branch_round_has_failed(const struct branch_round *round);
 bool branch_round_awaits(struct branch_round *round, struct op *op);
 /* Names the branches that are not settled, each with its error or reason. The caller frees it. */
 char *branch_round_explain(const struct branch_round *round);
-/* The causes that go with that text. */
+/* Returns the causes that go with that text. */
 unsigned branch_round_causes(const struct branch_round *round);
 
 #endif

@@ -111,7 +111,8 @@ static void refresh(uv_timer_t *timer)
         own_addresses_ask(peers->own);
 }
 
-/* An unknown address may be new in ClickHouse's configuration, and ours. */
+/* Brings the next refresh of our addresses forward. An unknown address may be new in ClickHouse's
+ * configuration, and ours. */
 static void refresh_soon(struct peers *peers)
 {
     uint64_t now_ms = clock_monotonic_ms(), due_ms = peers->refreshed_ms + HURRY_MS;
@@ -212,7 +213,9 @@ bool peers_is_gone(const struct peers *peers, const char *node)
     return found && !found->live;
 }
 
-/* A node may replace one whose lock has not ended yet. Only a clash that outlasts it is a mistake. */
+/* Returns the error for two live nodes that claim one address: MEMBER_UNAVAILABLE at first, and
+ * TARGET_UNSUPPORTED after two session timeouts. A node may replace one whose lock has not ended
+ * yet, so only a clash that outlasts the lock is a mistake. */
 static int refuse_clash(struct peers *peers, const struct store_node *one,
                         const struct store_node *other, const char *address, struct error *error)
 {
@@ -318,7 +321,8 @@ static void link_drop(struct link *link)
     free(link);
 }
 
-/* A new process may take the lock so soon that it was never seen free. */
+/* True if the link's node has lost its lock, or has another epoch or URL. The epoch counts because
+ * a new process may take the lock so soon that it was never seen free. */
 static bool link_is_stale(const struct peers *peers, const struct link *link)
 {
     const struct store_node *node = node_named(peers, link->node);

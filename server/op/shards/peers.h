@@ -27,14 +27,16 @@
 
 struct peers;
 
-/* The arguments are borrowed. Never freed. clickhouse: the client of the node's own server. */
+/* Returns a new object, which is never freed. The arguments are borrowed. clickhouse: the client of
+ * the node's own server. */
 struct peers *peers_new(const struct config *config, struct ch_client *clickhouse,
                         struct store *store);
-/* Call when the store has become ready: the addresses are published without delay. */
+/* Publishes this node's addresses without delay. Call it when the store has become ready. */
 void peers_store_ready(struct peers *peers);
-/* Call when ClickHouse was probed: until then, a profile may have garbled the addresses. */
+/* Reads this node's addresses again. Call it when ClickHouse was probed: until then, a profile may
+ * have garbled them. */
 void peers_probed(struct peers *peers);
-/* Call before the store is closed. */
+/* Stops the timers, and makes new requests fail. Call it before the store is closed. */
 void peers_halt(struct peers *peers);
 
 /* ---- who is where ---- */
@@ -56,7 +58,8 @@ bool peers_stands_at(struct peers *peers, const char *node, const char *address)
 bool peers_is_live(const struct peers *peers, const char *node);
 /* True if the node has failed to serve our last request, not long ago. */
 bool peers_is_doubted(const struct peers *peers, const char *node);
-/* The other node as the store last showed it, valid until the next turn. NULL with SQLite. */
+/* Returns another node as the store last showed it, valid until the next turn. NULL for this node
+ * or an unknown one, and with SQLite. */
 const struct store_node *peers_find(const struct peers *peers, const char *node);
 /* True if it is another node of a ZooKeeper store, and holds no lock. */
 bool peers_is_gone(const struct peers *peers, const char *node);
@@ -88,15 +91,17 @@ struct peer_answer {
 };
 typedef void peer_answer_cb(void *arg, const struct peer_answer *answer);
 
-/* The result is never NULL. It is valid for ch_request_cancel until the callback. */
+/* Sends a request to a node. The result is never NULL. It is valid for ch_request_cancel until the
+ * callback. */
 struct ch_request *peers_ask(struct peers *peers, const struct peer_request *request,
                              peer_answer_cb *done, void *arg);
-/* A request with a streamed body: use ch_upload_takes, ch_upload_write and ch_upload_end, as after
- * ch_upload. It starts at once, and is not counted in the memory budget: the caller limits them. */
+/* Sends a request with a streamed body: use ch_upload_takes, ch_upload_write and ch_upload_end, as
+ * after ch_upload. It starts at once, and is not counted in the memory budget: the caller limits
+ * them. */
 struct ch_request *peers_upload(struct peers *peers, const struct peer_request *request,
                                 void (*on_drain)(void *arg), peer_answer_cb *done, void *arg);
-/* The node's HTTP client, for ch_proxy. Use it at once. MEMBER_UNAVAILABLE: the node is not live, or
- * its URL cannot be used. */
+/* Sets *ret_client to the node's HTTP client, for ch_proxy. Use it at once. MEMBER_UNAVAILABLE: the
+ * node is not live, or its URL cannot be used. */
 int peers_client(struct peers *peers, const char *node, struct ch_client **ret_client,
                  struct error *error);
 

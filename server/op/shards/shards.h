@@ -7,13 +7,14 @@
 
 #include "op/txn/txn.h"
 
-/* The shares that count in the next prepare: an object with their write ids as its keys. */
+/* Sets the shares that count in the next prepare. keep: an object with their write ids as its keys.
+ * It adds a reference. */
 void shares_keep(struct txn *txn, json_t *keep);
-/* Call it after the begin. The first look at a root is due BRANCH_LOOK_MS later. */
+/* Schedules a branch's first look at its root, BRANCH_LOOK_MS from now. Call it after the begin. */
 void branch_begun(struct txn *txn);
 /* True if the branch's last look found no root. */
 bool branch_is_orphaned(const struct txn *txn);
-/* The rollback of a copy then moves its rows to lost/, too. */
+/* Marks a copy as orphaned, so that its rollback moves its rows to lost/, as a branch's does. */
 void branch_set_orphaned(struct txn *txn);
 /* True for a branch that was restored before its root, and has not seen it since. */
 bool branch_lacks_root(const struct txn *txn);

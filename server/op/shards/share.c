@@ -204,7 +204,8 @@ static void member_asked(void *arg, int code, struct error *error)
         op_next(&share->op);
 }
 
-/* As in ClickHouse, nobody needs a grant on the target of a view. */
+/* Checks that the caller may insert into the member's table. As in ClickHouse, nobody needs a grant
+ * on the target of a view. */
 static void share_grant(struct op *op)
 {
     struct share *share = (struct share *)op;
@@ -270,7 +271,9 @@ static void right_known(void *arg, int code, struct error *error)
     check_overwritten(share);
 }
 
-/* Only the member knows which tables lose rows. Until the write names it, the share does not count. */
+/* Checks each table that the member says it overwrites: the caller may delete its rows, and no
+ * server of the shard keeps the old ones. Only the member knows these tables, so this comes after
+ * the send. That is safe, because the share does not count until the write names it. */
 static void check_overwritten(struct share *share)
 {
     struct op *op = &share->op;
@@ -329,7 +332,8 @@ static bool rows_came(void *arg, const void *data, size_t len)
 
 static void read_on(struct share *share);
 
-/* A row policy or a limit of the node's account can shorten a SELECT without an error. */
+/* Counts the rows of a part that was read, and fails if rows are missing. A row policy or a limit
+ * of the node's account can shorten a SELECT without an error. */
 static int count_part(struct share *share, const struct ch_answer *answer, struct error *error)
 {
     struct attempt *attempt = &share->attempt;
@@ -434,7 +438,8 @@ static void upload_drained(void *arg)
     member_wants(arg, true);
 }
 
-/* Some codes would tell the client something about its own transaction or body. */
+/* Returns the code that the client gets for a member's error. Some codes would tell the client
+ * something about its own transaction or body. */
 static int code_for_client(int code)
 {
     switch (code) {

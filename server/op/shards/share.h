@@ -83,11 +83,12 @@ struct share_result {
 };
 typedef void share_cb(void *arg, const struct share_result *result);
 
-/* replica NULL: to the shard's member (share_member.h). If that fails before it has any rows of the
- * transaction, another replica is tried. The arguments must live until the callback. */
+/* Starts sending the rows to `replica` or, if that is NULL, to the shard's member (share_member.h).
+ * If the member fails before it has any rows of the transaction, another replica is tried. The
+ * arguments must live until the callback. */
 struct share *share_start(const struct share_origin *origin, const struct share_rows *rows,
                           const struct cluster_replica *replica, share_cb *done, void *arg);
-/* The callback still comes, usually with CANCELLED. */
+/* Stops the share. The callback still comes, usually with CANCELLED. */
 void share_cancel(struct share *share);
 
 #endif

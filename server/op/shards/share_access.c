@@ -89,7 +89,8 @@ static void member_answered(void *arg, const struct peer_answer *answer)
     free(inquiry);
 }
 
-/* right: "delete", or "" for the INSERT itself. */
+/* Asks another node whether the caller has the right. Returns true, without calling done, if a yes
+ * is cached. right: "delete", or "" for the INSERT itself. */
 static bool ask_member(struct coord *coord, struct access_caller *caller, const char *node,
                        const char *right, const char *insert, access_cb *done, void *arg)
 {

@@ -18,11 +18,12 @@
 
 #include "op/txn/txn.h"
 
-/* False for the node's own account, which needs no check. */
+/* True if the caller's grants must be checked. False for NULL and for the node's own account. */
 bool share_access_applies(const struct access_caller *caller);
 
-/* table: the Distributed one. Returns true, without calling done, if the caller is known to be
- * allowed. Errors as in access.h and peers.h. */
+/* Checks that the caller may insert into the table behind `table`, the Distributed one, at that
+ * node. Returns true, without calling done, if the caller is known to be allowed. Errors as in
+ * access.h and peers.h. */
 bool share_access(struct coord *coord, struct access_caller *caller, const struct ch_table *table,
                   const char *node, access_cb *done, void *arg);
 /* The same for the right to delete rows of one of that node's tables (access_delete). */

@@ -18,7 +18,8 @@ static char *shard_key(const char *cluster, int64_t shard)
     return mem_printf("%lld %s", (long long)shard, cluster);
 }
 
-/* After a restart, the shares in the journal say who the members are. */
+/* Returns the transaction's members, by shard. The first call builds them from the shares in the
+ * journal, so they survive a restart. */
 static json_t *members_of(struct txn *txn)
 {
     if (txn->shards->members)
@@ -47,7 +48,7 @@ static bool is_replica(struct peers *peers, const struct cluster_shard *shard, c
     return false;
 }
 
-/* The shard's member so far, or NULL. */
+/* Returns the shard's member so far, or NULL. None is kept for a shard with one replica. */
 static const char *member_kept(struct txn *txn, const struct cluster_route *route,
                                const struct cluster_shard *shard)
 {

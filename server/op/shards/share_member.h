@@ -16,12 +16,13 @@
 #include "op/txn/txn.h"
 #include "tables/cluster.h"
 
-/* failed: an object whose keys are nodes not to choose, or NULL. The caller frees *ret_node. Errors
- * as of peers_choose; MEMBER_UNAVAILABLE also if the shard's member is not running. */
+/* Sets *ret_node to the shard's member, or chooses a node if it has none yet. failed: an object
+ * whose keys are nodes not to choose, or NULL. The caller frees *ret_node. Errors as of
+ * peers_choose; MEMBER_UNAVAILABLE also if the shard's member is not running. */
 int member_choose(struct txn *txn, const struct cluster_route *route,
                   const struct cluster_shard *shard, const json_t *failed, char **ret_node,
                   struct error *error);
-/* The node of one replica. */
+/* Finds the live node beside one replica, as peers_choose does. The caller frees *ret_node. */
 int member_at_replica(struct coord *coord, const struct cluster_replica *replica, char **ret_node,
                       struct error *error);
 /* False if the node runs a release that refuses share_user, share_secret and share_definers. */
@@ -33,7 +34,8 @@ bool member_is_recent(struct coord *coord, const char *node);
 bool member_is_local(struct coord *coord, const struct cluster_shard *shard, const char *node);
 /* Returns the cluster's own user for a node's replica, or NULL if there is none. */
 const char *member_user(struct coord *coord, const struct cluster_shard *shard, const char *node);
-/* The node has staged a share. Makes it the shard's member; false if another node is that. */
+/* Makes the node the shard's member, after it has staged a share. Returns false if another node is
+ * the member already. */
 bool member_keep(struct txn *txn, const struct cluster_route *route,
                  const struct cluster_shard *shard, const char *node);
 

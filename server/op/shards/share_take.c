@@ -59,7 +59,8 @@ static bool is_target(const struct ch_table *table, const struct chxa_write *ent
            strcmp(table->table, entry->target.table) == 0;
 }
 
-/* The write's entries follow each other, usually at the end. Returns the place after them. */
+/* Returns the index after the write's last entry, or 0 if it has none. Its entries follow each
+ * other, usually at the end. */
 static size_t end_of_write(const struct chxa_record *record, const char *write_id)
 {
     size_t at = record->n_writes;
@@ -89,7 +90,8 @@ static void add_view(json_t *views, const struct ch_table *source, const struct 
     free(name);
 }
 
-/* Only where the order of the rows decides how they are combined. */
+/* Returns a new array with the names of the graph's tables in which the order of the rows decides
+ * how they are combined. */
 static json_t *combining_of(const struct view_graph *graph)
 {
     json_t *names = mem_made(json_array());

@@ -61,8 +61,9 @@ struct forward {
 
 /* ---- settings ---- */
 
-/* A share's rows are parsed already, and the member decides how it reads them. Other settings of
- * formats go along, because functions in a shard's defaults and views obey them. */
+/* True if the setting is passed on to the members. A share's rows are parsed already, and the
+ * member decides how it reads them. Other settings of formats go along, because functions in a
+ * shard's defaults and views obey them. */
 static bool is_for_members(const char *name)
 {
     static const char *const prefixes[] = {"input_format_native_", "input_format_null_as_default",
@@ -73,7 +74,7 @@ static bool is_for_members(const char *name)
     return !insert_setting_refused(name);
 }
 
-/* A later value replaces an earlier one. */
+/* Adds a setting, if it is for the members. A later value replaces an earlier one. */
 static void add_setting(struct forward *forward, const char *name, const char *value)
 {
     struct ch_params *settings = &forward->settings;
@@ -159,8 +160,8 @@ static char *joining_key(const struct forward *forward)
                       graph->tables[0].database, graph->tables[0].table);
 }
 
-/* Only the members know their views, and they tell with each share. Returns what they have told
- * recently, or NULL. It has "clock_defaults" if they allow batches. */
+/* Returns what the members have recently told about batches, or NULL. It has "clock_defaults" if
+ * they allow batches. Only the members know their views, and they tell with each share. */
 static json_t *recall_joining(const struct forward *forward)
 {
     char *key = joining_key(forward);
@@ -169,7 +170,8 @@ static json_t *recall_joining(const struct forward *forward)
     return (int64_t)clock_monotonic_ms() < member_number(told, "until_ms") ? told : NULL;
 }
 
-/* A no outlasts the yes of writes that did not reach that member, and so do the columns it needs. */
+/* Remembers for JOINING_MS whether the members allow batches. A no outlasts the yes of writes that
+ * did not reach that member, and so do the columns that it needs. */
 static void note_joining(struct forward *forward)
 {
     struct coord *coord = forward->origin.txn->coord;
@@ -202,7 +204,8 @@ static void member_told(void *arg, int code, struct error *error)
         forward->on_ready(forward->arg, forward->obstacle);
 }
 
-/* Any replica may become the member, and all of them may be needed. */
+/* Checks that the shard has a member, and that the caller may insert at each of its replicas. Sets
+ * forward->obstacle if not. Any replica may become the member, and all of them may be needed. */
 static void ask_shard(struct forward *forward, const struct ch_table *table,
                       const struct cluster_shard *shard, struct access_caller *caller)
 {
@@ -295,7 +298,8 @@ json_t *forward_key_sources(const struct forward *forward)
 
 /* ---- the rows ---- */
 
-/* `like` has all but the view and the parts. */
+/* Returns the entry for the outbox and shard of `like`, and adds it if there is none. `like` has
+ * all but the view and the parts. */
 static struct share_rows *rows_for(struct forward *forward, const struct share_rows *like,
                                    const char *view)
 {
@@ -352,7 +356,8 @@ int forward_list(struct forward *forward, size_t i, struct scratch *outbox, cons
 
 /* ---- the shares ---- */
 
-/* A message of ClickHouse stays in front, where clients look for its code. */
+/* Sets *error to the share's error, with its table, shard and cluster. A message of ClickHouse
+ * stays in front, where clients look for its code. */
 static void name_place(struct error *error, const struct share_result *result)
 {
     const struct cluster_route *route = result->rows->table->route;
@@ -385,7 +390,8 @@ static void send_rows(struct forward *forward, const struct share_rows *rows,
         share_start(&forward->origin, rows, replica, share_ended, forward);
 }
 
-/* The next hop runs with the nodes' account, and no longer knows the caller. */
+/* Refuses a share whose table is Distributed too, if the caller's grants must be checked behind it.
+ * The next hop runs with the nodes' account, and no longer knows the caller. */
 static int check_next_hop(const struct forward *forward, const struct share_result *result)
 {
     const struct share_origin *origin = &forward->origin;
@@ -399,7 +405,8 @@ static int check_next_hop(const struct forward *forward, const struct share_resu
                      "the tables behind it: insert into it directly, or set shard_access = node");
 }
 
-/* A share runs with an id of its member's. That will do unless the client has chosen one. */
+/* Notes that a member's defaults or views read the query id, and then refuses the share if the
+ * client has chosen that id. A share runs with an id of its member's. */
 static int check_query_id(struct forward *forward, const struct share_result *result)
 {
     const struct access_caller *caller = forward->origin.caller;
@@ -448,7 +455,8 @@ static int check_joins(struct forward *forward, const struct share_result *resul
                      result->node);
 }
 
-/* All shards lose the same ids, so an id must mean the same rows on each. 0.3.0 tells no key:
+/* Refuses a share of an overwrite whose partition key differs from the first that a member has
+ * told. All shards lose the same ids, so an id must mean the same rows on each. 0.3.0 tells no key:
  * see share_upgrade.h. */
 static int check_key(struct forward *forward, const struct share_result *result)
 {
@@ -470,7 +478,8 @@ static int check_key(struct forward *forward, const struct share_result *result)
         member_text(forward->key, "zone"));
 }
 
-/* As in a transaction's totals, only a client's rows count, and they count where they stay. */
+/* Adds a staged share, and those that it has caused, to the write's list. As in a transaction's
+ * totals, only a client's rows count, and they count where they stay. */
 static void note_staged(struct forward *forward, const struct share_result *result)
 {
     const struct share_rows *rows = result->rows;

@@ -18,40 +18,40 @@
 
 struct forward;
 
-/* origin has the write's settings from the URL; head has its statement's. The settings are copied.
- * All else must live as long as the result. */
+/* Returns the state for forwarding one write. origin has the write's settings from the URL; head
+ * has its statement's. The settings are copied. All else must live as long as the result. */
 struct forward *forward_new(const struct share_origin *origin, const struct insert_head *head,
                             const struct view_graph *graph, struct txn_target *target);
-/* No callback may be pending. NULL is fine. */
+/* Frees that state. No callback may be pending. NULL is fine. */
 void forward_free(struct forward *forward);
 
 /* Checks the INSERT's settings: see outbox_check_setting. */
 int forward_check(const struct forward *forward, struct error *error);
 
-/* For a write that would be answered before it is forwarded: finds out whether every shard has a
- * member that lets the caller insert, and whether a recent write has shown that the members' views
- * allow batches. Returns true, with *ret_obstacle, if that is known at once. Otherwise done is
- * called. obstacle: a static text that says why the write is not batched; or NULL. */
+/* Finds out whether every shard has a member that lets the caller insert, and whether a recent
+ * write has shown that the members' views allow batches. It is for a write that would be answered
+ * before it is forwarded. Returns true, with *ret_obstacle, if that is known at once. Otherwise
+ * done is called. obstacle: a static text that says why the write is not batched; or NULL. */
 typedef void forward_ready_cb(void *arg, const char *obstacle);
 bool forward_is_ready(struct forward *forward, const char **ret_obstacle, forward_ready_cb *done,
                       void *arg);
 
-/* The write is the INSERT of a batch, which has joined so many writes. Each may fill partitions_max
+/* Notes that the write is the INSERT of a batch of n_writes writes. Each may fill partitions_max
  * partitions; 0: the INSERT's own setting holds. sent: its keys are columns that each row has. */
 void forward_note_batch(struct forward *forward, size_t n_writes, uint64_t partitions_max,
                         json_t *sent);
 /* True if that batch has several writes. */
 bool forward_is_joined(const struct forward *forward);
-/* The `reads` of all members' answers (share.h). */
+/* Returns the `reads` of all members' answers (share.h). */
 json_t *forward_reads(const struct forward *forward);
-/* The graphs of the members that tell none (share_survey.h). NULL behind the last. */
+/* Returns graph i of the members that tell no `reads` (share_survey.h), or NULL after the last. */
 const struct surveyed *forward_surveyed(const struct forward *forward, size_t i);
-/* The graph's clock_defaults, with those that the members' keys need, as far as forward_is_ready or
- * their answers have shown. NULL: a member allows no batches. */
+/* Returns the graph's clock_defaults, with those that the members' keys need, as far as
+ * forward_is_ready or their answers have shown. NULL: a member allows no batches. */
 json_t *forward_clock_defaults(const struct forward *forward);
 /* True if a member has answered with `reads_id`. NULL is fine. */
 bool forward_reads_id(const struct forward *forward);
-/* The `key_sources` of all members' answers, or NULL. NULL is fine. */
+/* Returns the `key_sources` of all members' answers, or NULL. `forward` may be NULL. */
 json_t *forward_key_sources(const struct forward *forward);
 
 /* Notes the parts that the INSERT has left in the outbox of the graph's table i, and counts their
@@ -62,9 +62,10 @@ int forward_list(struct forward *forward, size_t i, struct scratch *outbox, cons
 /* The error names shard and node, and may be moved out. spoiled: retire the outboxes. shares: an
  * array as in record/record_branch.h; valid during the call. */
 typedef void forward_cb(void *arg, struct error *error, bool spoiled, const json_t *shares);
-/* Returns false, without calling done, if the outboxes got no rows. */
+/* Sends all shares. Returns false, without calling done, if the outboxes got no rows. */
 bool forward_start(struct forward *forward, forward_cb *done, void *arg);
-/* The callback still comes. Does nothing before the start, or after the callback. */
+/* Cancels the running shares. The callback still comes. Does nothing before the start, or after the
+ * callback. */
 void forward_cancel(struct forward *forward);
 
 /* For the client's answer: adds the bytes and parts that its rows take on their shards to a shallow
