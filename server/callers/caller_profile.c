@@ -78,7 +78,7 @@ static void reading_clear(struct reading *reading)
     *reading = (struct reading){0};
 }
 
-/* Both accounts have answered. */
+/* Compares the two accounts' settings once both have answered, and calls every waiter. */
 static void entry_read(struct entry *entry)
 {
     const struct buf *of_node = &entry->of_node.answer;
@@ -171,7 +171,8 @@ static void reading_send(struct reading *reading)
     free(sql);
 }
 
-/* guest: NULL for the node. Its login is explicit too, so that the client adds no overrides. */
+/* Starts to read one account's settings. guest: NULL for the node. The node's login is explicit
+ * too, so that the client adds no overrides. */
 static void reading_start(struct reading *reading, struct entry *entry,
                           const struct access_caller *guest)
 {
@@ -202,7 +203,7 @@ static void drop_oldest(struct caller_profiles *profiles)
     free(entry);
 }
 
-/* The caller clears the result. */
+/* Returns the URL parameters of the caller's query. Clear the result after use. */
 static struct ch_params params_of(const struct caller_profile_key *key)
 {
     const struct access_caller *caller = key->caller;

@@ -42,7 +42,7 @@ struct caller_profile_key {
 
 struct caller_profiles;
 
-/* The arguments must outlive the cache, which is never freed. */
+/* Returns an empty cache, which is never freed. The arguments must outlive it. */
 struct caller_profiles *caller_profiles_new(struct ch_client *client, const struct config *config,
                                             const struct ch_caps *caps);
 

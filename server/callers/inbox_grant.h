@@ -11,7 +11,8 @@
 #include "callers/access.h"
 
 typedef void inbox_grant_cb(void *arg, bool is_granted);
-/* database: that of the user's inboxes; copied. The caller must live until the callback. */
+/* Asks whether the caller may insert into `database`, which holds the user's inboxes. The name is
+ * copied. `caller` must live until the callback. */
 void inbox_grant_check(struct ch_client *client, const struct access_caller *caller,
                        const char *database, inbox_grant_cb *done, void *arg);
 

@@ -142,7 +142,8 @@ static void add(struct ch_params *params, const struct row *row)
     free(value);
 }
 
-/* node: NULL if the node's account lacks the setting. */
+/* Compares the two accounts' values of one setting, and adds the result to the profile.
+ * node: NULL if the node's account lacks the setting. */
 static int compare_rows(const struct row *caller, const struct row *node, const char *user,
                         struct caller_profile *profile, struct error *error)
 {

@@ -25,8 +25,8 @@ char *profile_sql(const char *first, bool is_old, enum profile_lifts lifts);
 /* True if the answer has a whole list of settings. */
 bool profile_is_whole(const struct buf *answer);
 
-/* Takes two whole answers. `user` is for the messages. 0, SETTING_REFUSED or ACCESS_DENIED. Clear
- * the profile in any case. */
+/* Builds the caller's profile from two whole answers. `user` is for the messages. Returns 0,
+ * SETTING_REFUSED or ACCESS_DENIED. Clear the profile in any case. */
 int profile_compare(const struct buf *of_caller, const struct buf *of_node, const char *user,
                     struct caller_profile *ret_profile, struct error *error);
 void profile_clear(struct caller_profile *profile);

@@ -122,7 +122,7 @@ static bool must_stay(const struct session_entry *entry)
     return entry->n_users || (is_needed && unseen_ms(entry) < sessions->config->idle_timeout_ms);
 }
 
-/* The session has ended as its client expects. */
+/* Forgets what the session held, because it has ended as its client expects. */
 static void entry_forget(struct session_entry *entry)
 {
     entry->memory = (struct session_memory){0};
@@ -183,12 +183,13 @@ static bool is_recent(const struct session_entry *entry)
     return entry->read_ms && clock_monotonic_ms() - entry->read_ms < most_ms;
 }
 
+/* Returns when the user's answer without a session came, or 0 if it has expired. */
 static uint64_t usual_ms(const struct session_entry *usual)
 {
     return is_recent(usual) ? usual->read_ms : 0;
 }
 
-/* How long we rely on a session being there, after ClickHouse has seen it. */
+/* Returns how long we rely on a session being there after ClickHouse has seen it. */
 static uint64_t touch_ms(const struct session_entry *entry)
 {
     return entry->n_empty ? PERIOD_MS : TOUCH_MS;
@@ -369,7 +370,9 @@ static void woke(uv_timer_t *timer)
     entry->n_users--;
 }
 
-/* Another statement runs in the session. One that was empty stays so until that has ended. */
+/* Handles the waiting asks while another statement locks the session: each retries until LOCKED_MS
+ * has passed. If the session was empty, ordinary asks are answered now, because it stays empty
+ * until that statement has ended. */
 static void entry_locked(struct session_entry *entry)
 {
     struct ask_list empty = TAILQ_HEAD_INITIALIZER(empty), late = TAILQ_HEAD_INITIALIZER(late);
@@ -410,6 +413,7 @@ static void look_end(struct session_entry *entry, struct ask_list *asks, const s
     asks_end(asks, error);
 }
 
+/* Goes on with the asks that waited for the user's answer without a session. */
 static void usual_read(struct session_entry *entry)
 {
     struct ask_list ended = TAILQ_HEAD_INITIALIZER(ended);
@@ -507,7 +511,8 @@ static bool read_failure(const struct session_entry *entry, const struct ch_answ
     return error->code != 0;
 }
 
-/* The first ask's login or parameters may be at fault, so the others get another look. */
+/* Fails the first ask, or all of them if ClickHouse is unavailable. The others get another look,
+ * because the first ask's login or parameters may be at fault. */
 static void look_failed(struct session_entry *entry, const struct error *error)
 {
     struct ask_list ended = TAILQ_HEAD_INITIALIZER(ended);
@@ -604,7 +609,8 @@ void session_compare(struct sessions *sessions, const struct access_caller *call
 
 /* ---- holds ---- */
 
-/* Even a query that fails has kept the session alive. If not, the next look finds out. */
+/* Records the result of a touch, and starts what waits. Even a query that fails has kept the
+ * session alive. If not, the next look finds out. */
 static void touched(void *arg, const struct ch_answer *answer)
 {
     struct session_entry *entry = arg;
@@ -619,7 +625,7 @@ static void touched(void *arg, const struct ch_answer *answer)
     entry->n_users--;
 }
 
-/* It does nothing while something else runs in the session. */
+/* Sends a query that keeps the session alive, unless something else runs in the session. */
 static void touch(const struct session_hold *hold)
 {
     const struct ch_statement statement = {.sql = "SELECT 1", .timeout_ms = TOUCH_TIMEOUT_MS};

@@ -66,7 +66,7 @@ void session_clear(struct session *session);
 
 struct sessions;
 
-/* The arguments must outlive the result, which is never freed. */
+/* Returns an empty cache of sessions, which is never freed. The arguments must outlive it. */
 struct sessions *sessions_new(struct ch_client *client, const struct config *config,
                               const struct ch_caps *caps);
 
@@ -85,11 +85,11 @@ bool session_read(struct sessions *sessions, const struct access_caller *caller,
                   const struct session_name *name, struct session *ret_session, session_cb *done,
                   void *arg);
 
-/* When the user's usual answer came. 0: it has expired. */
+/* Returns when the user's usual answer (without a session) came, or 0 if it has expired. */
 uint64_t session_usual_ms(struct sessions *sessions, const struct access_caller *caller);
 
-/* For a look that the calling code has made itself, with session_answer_sql. Call it as soon as
- * session_read without an id has succeeded. It replaces *session. */
+/* Replaces *session with what `answer` shows. This is for a look that the calling code has made
+ * itself, with session_answer_sql. Call it as soon as session_read without an id has succeeded. */
 void session_compare(struct sessions *sessions, const struct access_caller *caller,
                      const struct buf *answer, struct session *session);
 
@@ -99,12 +99,12 @@ void session_compare(struct sessions *sessions, const struct access_caller *call
  * so long. It does nothing without an id, or a second time. */
 void session_hold(struct sessions *sessions, struct access_caller *caller,
                   const struct session_name *name, enum session_binding binding);
-/* NULL is fine, and so is a caller without a hold. */
+/* Ends the caller's hold. NULL is fine, and so is a caller without a hold. */
 void session_release(struct access_caller *caller);
 
 /* The next three are fine for a caller without a hold. */
 
-/* The session's BEGIN has succeeded. */
+/* Records that the session's BEGIN has succeeded. */
 void session_begin(const struct access_caller *caller);
 /* Looks again, as session_read does, if INSERTs of the transaction have relied on the last look. It
  * fails only if that stays unconfirmed. Call it before the transaction commits, and before a
@@ -131,9 +131,9 @@ bool session_turn_take(const struct access_caller *caller, struct session_turn *
 bool session_turn_expects(const struct session_turn *turn);
 /* Sets the effect of a statement that is under way. */
 void session_turn_affects(struct session_turn *turn, enum session_effect effect);
-/* The head of ClickHouse's answer has come. */
+/* Records the statement's effect on the session, once the head of ClickHouse's answer has come. */
 void session_turn_answered(const struct session_turn *turn, bool has_succeeded);
-/* The statement has ended. Do not call this while it waits. */
+/* Gives up the turn after the statement has ended. Do not call this while the turn waits. */
 void session_turn_leave(struct session_turn *turn);
 
 #endif

@@ -9,7 +9,8 @@
 #include "sql/insert_head.h"
 
 bool session_has_table(const struct session *session, const char *name);
-/* SETTING_REFUSED: it runs as another user, or has a transaction of ClickHouse's own.
+/* Checks that the INSERT can be staged from this session.
+ * SETTING_REFUSED: the session runs as another user, or has a transaction of ClickHouse's own.
  * TARGET_UNSUPPORTED: the INSERT goes into one of its temporary tables. */
 int session_check_target(const struct session *session, const struct insert_head *head,
                          struct error *error);

@@ -10,7 +10,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The length of the `db`.`table` at the start of text, without the sentence's punctuation. */
+/* Returns the length of the `db`.`table` that starts the text, without the sentence's
+ * punctuation. */
 static size_t object_bytes(const char *text)
 {
     size_t len = 0;

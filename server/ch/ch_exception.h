@@ -15,10 +15,11 @@ struct ch_exception {
     size_t text_at; /* the offset behind "Code: N. " */
 };
 
-/* An error that has ClickHouse's own message keeps it, and its number. */
+/* Returns the exception for an error. ClickHouse's own errors keep their message and number. */
 struct ch_exception ch_exception_of(const struct error *error);
 struct ch_exception ch_exception_new(int number, const char *name, const char *message);
-/* The status of ClickHouse's answer with that exception, if clients retry after it; else 0. */
+/* Returns the HTTP status that ClickHouse sends with that exception, or 0 if clients do not retry
+ * after it. */
 int ch_exception_retry_status(int number);
 
 #endif

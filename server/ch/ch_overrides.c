@@ -94,7 +94,8 @@ static void search_end(struct search *search, int code, struct error *error)
     free(search);
 }
 
-/* A client's INSERT gets its caller's value of every other setting. */
+/* True if the override also applies to a client's INSERT. That INSERT gets its caller's value of
+ * every other setting. */
 static bool is_shared(const char *name)
 {
     return no_effect(NO_EFFECT_SETTING, name) || no_effect(NO_EFFECT_PROFILE, name);

@@ -10,7 +10,8 @@
 
 enum ch_version_rank { CH_VERSION_OLDER, CH_VERSION_TESTED, CH_VERSION_BETWEEN, CH_VERSION_NEWER };
 
-/* Both take versions like "25.8.2.1", of which only the first two numbers count. */
+/* Returns -1, 0 or 1 if `left` is older than, equal to or newer than `right`. Only the first two
+ * numbers of a version like "25.8.2.1" count, here and in ch_version_rank. */
 int ch_version_compare(const char *left, const char *right);
 enum ch_version_rank ch_version_rank(const char *version);
 

@@ -58,7 +58,8 @@ static void finish(struct own_addresses *own, bool is_whole)
 
 static void go_on(struct own_addresses *own);
 
-/* ClickHouse opens no connection to itself, so an entry that refuses one is another server. */
+/* Records whether the tried address is ours, and goes on to the next. ClickHouse opens no
+ * connection to itself, so an entry that refuses one is another server. */
 static void tried(void *arg, const struct ch_answer *answer)
 {
     struct own_addresses *own = arg;

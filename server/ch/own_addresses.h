@@ -17,10 +17,11 @@ struct own_addresses;
 /* addresses: "host:port,host:port", sorted, perhaps ""; NULL: ClickHouse did not tell. */
 typedef void own_addresses_cb(void *arg, const char *addresses);
 
-/* Never freed. */
+/* Returns a finder that reports to `done`. It is never freed. */
 struct own_addresses *own_addresses_new(struct ch_client *client, own_addresses_cb *done,
                                         void *arg);
-/* Calls done once, on a later turn. Do not ask again before that. */
+/* Asks ClickHouse for its own addresses. Calls done once, on a later turn. Do not ask again before
+ * that. */
 void own_addresses_ask(struct own_addresses *own);
 /* True if such a list, which may be NULL, has the address. */
 bool addresses_contain(const char *addresses, const char *address);

@@ -48,7 +48,7 @@ static bool skip(struct reader *reader, uint64_t n, size_t bytes)
     return true;
 }
 
-/* LEB128. Servers disagree about more than eight bytes. */
+/* Reads a LEB128 number of at most eight bytes. Servers disagree about longer ones. */
 static bool take_count(struct reader *reader, uint64_t *ret_count)
 {
     *ret_count = 0;
@@ -71,7 +71,7 @@ static bool take_uint64(struct reader *reader, uint64_t *ret_number)
     return true;
 }
 
-/* A byte that is 0 or 1. */
+/* Reads a byte that must be 0 or 1. */
 static bool take_flag(struct reader *reader, bool *ret_flag)
 {
     if (!has(reader, 1) || *reader->at > 1)
@@ -132,7 +132,8 @@ static bool add_column(struct binary_types *types, const struct batch_column *co
     return column->type && binary_types_add(types, column->type, column->type_len);
 }
 
-/* Searches from `first`, because a header usually has the columns in their order. */
+/* Returns the column with that name, or NULL. The search starts at `first`, because a header
+ * usually has the columns in their order. */
 static const struct batch_column *find_column(const struct batch_body *body, size_t first,
                                               const char *name, size_t len)
 {
@@ -144,7 +145,8 @@ static const struct batch_column *find_column(const struct batch_body *body, siz
     return NULL;
 }
 
-/* ClickHouse reads the values with the table's types, or refuses a header that has other ones. */
+/* Reads the header, and appends the table's type for each column that it names. The header's own
+ * types are skipped: ClickHouse uses the table's, or refuses a header that has other ones. */
 static bool read_header(struct reader *reader, const struct batch_body *body, bool has_types,
                         struct binary_types *types)
 {
@@ -166,7 +168,7 @@ static bool read_header(struct reader *reader, const struct batch_body *body, bo
     return true;
 }
 
-/* It fails if the row leaves out the column at the place `needed`. */
+/* Skips one row. Also fails if the row leaves out the column at the place `needed`. */
 static bool skip_row(struct reader *reader, const struct binary_types *types, bool has_defaults,
                      size_t needed)
 {
@@ -227,7 +229,7 @@ bool row_binary_fills(const struct batch_body *body, enum row_binary kind, size_
 
 static bool skip_column(struct reader *reader, const struct binary_type *type, uint64_t n);
 
-/* A dictionary without NULL, then an index for each of the n values. */
+/* Skips a LowCardinality column: a dictionary without NULL, then an index for each of n values. */
 static bool skip_low_cardinality(struct reader *reader, const struct binary_type *keys, uint64_t n)
 {
     uint64_t flags, n_keys, n_indexes;
@@ -269,7 +271,7 @@ static bool skip_column(struct reader *reader, const struct binary_type *type, u
     return false;
 }
 
-/* A column begins with a version for each LowCardinality in its type. */
+/* Skips the versions at the start of a column, one for each LowCardinality in its type. */
 static bool skip_versions(struct reader *reader, const struct binary_types *types)
 {
     uint64_t version;
@@ -298,7 +300,7 @@ size_t native_column_bytes(const char *type, size_t type_len, uint64_t n_rows, c
     return reader.is_short ? len + 1 : 0;
 }
 
-/* Appends the block's names and types to `columns`. */
+/* Skips one block, and appends its columns' names and types to `columns`. */
 static bool skip_block(struct reader *reader, struct buf *columns)
 {
     uint64_t n_columns, n_rows = 0;

@@ -76,7 +76,7 @@ static struct reading reading_of(const struct batch_column *column)
 
 static const struct batch_column skipped = {"", "String", sizeof "String" - 1};
 
-/* Newer servers ignore case if no name is equal. */
+/* Finds the column by its name. If no name is equal, it ignores case, as newer servers do. */
 const struct batch_column *reach_column(const struct batch_body *body, const char *name, size_t len)
 {
     const struct batch_column *similar = &skipped;
@@ -144,6 +144,7 @@ static bool opens(char c)
     return c == '[' || c == '(' || c == '{';
 }
 
+/* True if a value that ClickHouse reads by its usual length ends within the body. */
 static bool counted_stays(struct value value, const struct reading *reading)
 {
     return reading->bytes <= value.room ||
@@ -151,7 +152,8 @@ static bool counted_stays(struct value value, const struct reading *reading)
            (reading->has_seconds && value.len > 4 && isdigit((unsigned char)value.data[4]));
 }
 
-/* All its brackets and quotes must be closed. Any quoted element may be a counted one. */
+/* True if a nested value ends within the body. All its brackets and quotes must be closed, and any
+ * quoted element may be one that ClickHouse reads by its usual length. */
 static bool nested_stays(struct value value, const struct reading *reading)
 {
     size_t depth = 0;
@@ -207,7 +209,8 @@ bool reach_tsv_stays(const struct batch_body *rows)
     return risk != RISK_ALWAYS;
 }
 
-/* We do not decode the escapes of a name. */
+/* True if a TSKV pair's value ends within the body. False if the name has escapes, because we do
+ * not decode them. */
 static bool pair_stays(const struct batch_body *rows, size_t begin, size_t end)
 {
     const char *name = rows->data + begin, *equals = memchr(name, '=', end - begin);
@@ -254,7 +257,8 @@ static struct value take_csv_field(const struct batch_body *rows, char quote, si
     return value_in(rows, begin, *at);
 }
 
-/* Arrays and maps are read as strings first, so they end with their field. */
+/* Checks only the values that are read by their usual length. Arrays and maps are read as strings
+ * first, so they end with their field. */
 bool reach_csv_stays(const struct batch_body *rows, char quote)
 {
     enum risk risk = risk_of(rows, true);

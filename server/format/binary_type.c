@@ -81,7 +81,7 @@ static bool is(struct text word, const char *name)
     return strlen(name) == len && memcmp(word.at, name, len) == 0;
 }
 
-/* Returns 0 if there is no number up to NUMBER_MAX. */
+/* Reads a number from 1 to NUMBER_MAX. Returns 0 if there is none. */
 static size_t take_number(struct text *text)
 {
     struct text word = take_word(text);
@@ -96,7 +96,7 @@ static size_t take_number(struct text *text)
     return number <= NUMBER_MAX ? number : 0;
 }
 
-/* The text is at the opening quote. */
+/* Skips a quoted string or name. The text must be at the opening quote. */
 static bool skip_quoted(struct text *text)
 {
     char quote = *text->at++;
@@ -165,7 +165,7 @@ static bool add_with_elements(struct binary_types *types, enum binary_kind kind,
     return take(text, ')');
 }
 
-/* The text is behind the opening bracket. */
+/* Appends a type that has arguments. The text must be just after the opening bracket. */
 static bool add_with_arguments(struct binary_types *types, struct text name, struct text *text,
                                unsigned depth)
 {

@@ -11,11 +11,11 @@
 
 #define ADDRESS_BYTES INET6_ADDRSTRLEN
 
-/* Takes IPv4:port, [IPv6]:port or localhost:port. */
+/* Parses IPv4:port, [IPv6]:port or localhost:port. Returns false for anything else. */
 bool address_parse(const char *listen, struct sockaddr_storage *ret_address);
-/* The socket's own host:port, malloc'd. */
+/* Returns the socket's own host:port, malloc'd. */
 char *address_text(uv_tcp_t *tcp);
-/* The peer's IP address. It writes nothing if the peer has gone. */
+/* Writes the peer's IP address, or nothing if the peer has gone. */
 void address_of_peer(const uv_tcp_t *tcp, char ret_address[ADDRESS_BYTES]);
 
 #endif

@@ -31,7 +31,7 @@ static int check_request_line(struct http_lines *lines, const struct config *lim
     return 0;
 }
 
-/* The first byte of a header, or of a field in the trailer. */
+/* Checks the first byte of a header, or of a field in the trailer. */
 static int check_field_start(unsigned char c, struct error *error)
 {
     if (c == ' ' || c == '\t')
@@ -77,7 +77,7 @@ static int check_chunk_size(struct http_lines *lines, unsigned char c, struct er
     return 0;
 }
 
-/* A byte of the line, without its CRLF. */
+/* Checks one byte of a line, other than its CRLF. */
 static int check_text(struct http_lines *lines, const struct config *limits, unsigned char c,
                       struct error *error)
 {

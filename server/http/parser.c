@@ -19,7 +19,7 @@ static int on_begin(llhttp_t *llhttp)
     return HPE_OK;
 }
 
-/* A piece of the target, of a name or of a value. Those of a trailer are dropped. */
+/* Appends a piece of the target, of a name or of a value. Those of a trailer are dropped. */
 static int on_text(llhttp_t *llhttp, const char *data, size_t len)
 {
     struct http_parser *parser = llhttp->data;
@@ -35,7 +35,8 @@ static int on_text_end(llhttp_t *llhttp)
     return on_text(llhttp, "", 1);
 }
 
-/* llhttp leaves the white space at the end of a value. The name's NUL ends the loop. */
+/* Ends a value, and trims the trailing white space that llhttp leaves. The name's NUL ends the
+ * loop. */
 static int on_value_end(llhttp_t *llhttp)
 {
     struct buf *text = &((struct http_parser *)llhttp->data)->text;
@@ -105,7 +106,8 @@ void http_parser_clear(struct http_parser *parser)
     buf_clear(&parser->text);
 }
 
-/* llhttp pauses only at the end of a line or of the content, so it always takes all. */
+/* Passes the bytes to llhttp. It always takes them all, because it pauses only at the end of a line
+ * or of the content. */
 static int feed(struct http_parser *parser, const char *data, size_t len, struct error *error)
 {
     llhttp_errno_t status = len ? llhttp_execute(&parser->llhttp, data, len) : HPE_OK;

@@ -104,6 +104,7 @@ static struct wire_text read_list(struct wire *wire)
     return list;
 }
 
+/* Reads the empty Data packet that ends a Query or an INSERT's rows. Refuses any other packet. */
 static void read_end(struct wire *wire, bool is_compressed)
 {
     static const char problem[] = "external tables are not supported: put their rows into the "

@@ -19,7 +19,7 @@ struct client_hello {
 };
 
 void client_hello_read(struct wire *wire, struct client_hello *ret_hello);
-/* What follows the server's Hello, from WIRE_ADDENDUM on. */
+/* Reads what the client sends after the server's Hello, from revision WIRE_ADDENDUM on. */
 void client_addendum_read(struct wire *wire, uint64_t revision);
 
 /* ---- a statement ---- */
@@ -42,9 +42,10 @@ struct client_query {
 /* Reads a packet between two statements: CLIENT_QUERY, CLIENT_CANCEL or CLIENT_PING. */
 enum client_packet_kind client_packet_read(struct wire *wire, uint64_t revision,
                                            struct client_query *ret_query);
-/* It lowers the client's revision, as in the Hello: ClickHouse may compare the two. */
+/* Appends the Query and its empty Data packet. It lowers the client's revision as in the Hello,
+ * because ClickHouse may compare the two. */
 void client_query_put(struct buf *out, uint64_t revision, const struct client_query *query);
-/* A statement of ours with the client's settings, whose answer is not compressed. */
+/* Returns a Query for our own `sql` with the client's settings. Its answer is not compressed. */
 struct client_query client_query_own(const struct client_query *query, const char *sql);
 
 struct client_setting {
@@ -57,7 +58,7 @@ struct client_setting {
 bool client_setting_next(struct wire_text *list, struct client_setting *ret_setting);
 /* Appends an entry that the server must know. */
 void client_setting_put(struct buf *list, const char *name, const char *value);
-/* The value without its quotes and escapes, malloc'd; NULL if it has a NUL. */
+/* Returns the value without its quotes and escapes, malloc'd, or NULL if it has a NUL. */
 char *client_setting_value(const struct client_setting *setting);
 
 /* ---- the rows of an INSERT ---- */

@@ -96,8 +96,8 @@ void connection_advance(struct connection *connection);
 /* Sends and clears the packets. */
 void connection_send(struct link *link, struct buf *packets);
 void connection_send_error(struct connection *connection, const struct error *error);
-/* The statement has been answered. It may free the connection. is_lost: the next packet of either
- * side cannot be found, so the connection ends. */
+/* Goes on with the connection after its statement was answered, and may free the connection.
+ * is_lost: the next packet of either side cannot be found, so the connection ends. */
 void connection_resume(struct connection *connection, bool is_lost);
 /* Parses ClickHouse's next packet. On WIRE_OK, the caller consumes its wire.at bytes. */
 struct wire connection_peek_server(struct connection *connection, bool is_compressed,

@@ -47,7 +47,8 @@ static void ended(uv_handle_t *later)
     statement->exchange.done(statement);
 }
 
-/* A close callback is libuv's cheapest "on the next turn". */
+/* Ends the exchange, and calls `done` later. A close callback is libuv's cheapest way to do
+ * that. */
 static void end(struct native_statement *statement)
 {
     struct exchange *exchange = &statement->exchange;
@@ -57,7 +58,7 @@ static void end(struct native_statement *statement)
     uv_close((uv_handle_t *)&exchange->later, ended);
 }
 
-/* ClickHouse stops a statement whose connection has ended. */
+/* Fails a running exchange, and closes the link to ClickHouse, which then stops the statement. */
 void exchange_break(struct native_statement *statement, int code, const char *why)
 {
     struct exchange *exchange = &statement->exchange;
@@ -151,7 +152,8 @@ static void drop_kept(struct native_statement *statement)
     budget_hold(statement->connection->port->node.budget, &statement->exchange.held, 0);
 }
 
-/* For the write, or to count them: ClickHouse does not tell an old client how many it has got. */
+/* Keeps a copy of the rows while they fit the limits. The write may want them, or we must count
+ * them: ClickHouse does not tell an old client how many it has got. */
 static void keep_rows(struct native_statement *statement, const char *data, size_t len)
 {
     const struct connection *connection = statement->connection;
@@ -271,6 +273,8 @@ static void take_answer(struct native_statement *statement, const struct server_
         end(statement);
 }
 
+/* Sends a Ping after the INSERT's answer, to learn whether ClickHouse has read all that was sent.
+ * Breaks the exchange instead if the client has neither ended nor cancelled its rows. */
 static void confirm(struct native_statement *statement)
 {
     static const char ping = CLIENT_PING;
@@ -304,7 +308,7 @@ static void take_of_insert(struct native_statement *statement, const struct serv
     exchange->inserted_rows += packet->inserted;
 }
 
-/* Returns false if no whole packet waits. */
+/* Handles ClickHouse's next packet. Returns false if no whole packet waits. */
 static bool take_packet(struct native_statement *statement)
 {
     struct connection *connection = statement->connection;

@@ -165,7 +165,8 @@ static void stop_fill(void *arg, const struct error *why)
     exchange_break(arg, why->code, error_message(why));
 }
 
-/* Only a DELETE, a TRUNCATE, or the repeat of a statement without rows asks for a body. */
+/* Ends the body as soon as the write asks for it. Only a DELETE, a TRUNCATE, or the repeat of a
+ * statement without rows asks for one. */
 static void flow(void *arg, bool want)
 {
     struct native_statement *statement = arg;
@@ -173,7 +174,8 @@ static void flow(void *arg, bool want)
         coord_write_end(statement->write);
 }
 
-/* A repeated write_id must have the same parameters. */
+/* Returns the statement's query parameters as URL parameters, if it uses any. A repeated write_id
+ * must have the same ones. */
 static struct ch_params parameters_of(const struct native_statement *statement)
 {
     struct ch_params params = {0};
@@ -309,7 +311,8 @@ static int name_target(struct native_statement *statement, struct error *error)
     return error->code;
 }
 
-/* The caller's own statement has all of it anyway. This is for the checks, and for views and shards. */
+/* Gives the caller the session's settings and roles, and refuses a read-only session. The checks,
+ * views and shards need them; the caller's own statement has them anyway. */
 static int take_session(const struct session *session, struct access_caller *caller,
                         struct error *error)
 {
@@ -324,7 +327,7 @@ static int take_session(const struct session *session, struct access_caller *cal
     return session->sets_roles ? session_give_roles(session, caller, error) : 0;
 }
 
-/* See `written`. */
+/* Aborts the INSERT, or returns false if it is too late for that. See `written`. */
 static bool stop_insert(void *arg, const struct error *why)
 {
     struct native_statement *statement = arg;
@@ -380,7 +383,8 @@ static void nodes_asked(void *arg, const struct error *refusal)
         session_known(statement);
 }
 
-/* The client may have lost its transaction at another node. */
+/* Asks the other nodes whether the client has lost a transaction there, before the INSERT
+ * starts. */
 static void ask_nodes(struct native_statement *statement)
 {
     const struct sql_news news = {.event = SQL_NEWS_INSERT,

@@ -107,7 +107,8 @@ static void written(uv_write_t *request, int status)
         link->handler->changed(link);
 }
 
-/* After a failed write, the peer's last words may still wait to be read. The read ends the link. */
+/* Writes the bytes to the socket, and queues the rest. A failed write does not end the link,
+ * because the peer's last bytes may still wait to be read. The read ends it. */
 static void send_raw(struct link *link, const char *data, size_t len)
 {
     uv_buf_t piece = {.base = (char *)(uintptr_t)data, .len = len};
@@ -174,7 +175,8 @@ static bool can_splice(const struct link *link)
            onward->is_connected && !onward->is_closing && !link_is_full(onward);
 }
 
-/* Returns what libuv's read would. The pipe is empty again afterwards. */
+/* Moves input to the onward link through the pipe, which is empty again afterwards. Returns what
+ * libuv's read would. */
 static ssize_t splice_onward(struct link *link)
 {
     struct link_buffers *buffers = link->buffers;
@@ -194,7 +196,8 @@ static ssize_t splice_onward(struct link *link)
     return n;
 }
 
-/* Without a buffer, libuv reads nothing, and reports UV_ENOBUFS. */
+/* Gives libuv the shared read buffer, or an empty one if the link can splice. libuv then reads
+ * nothing, and reports UV_ENOBUFS. */
 static void allocate(uv_handle_t *handle, size_t suggested, uv_buf_t *ret_buf)
 {
     const struct link *link = handle->data;

@@ -51,25 +51,27 @@ struct link {
     int failure;  /* libuv's code, if that is not for an ordinary end */
 };
 
-/* They are never freed. */
+/* Returns new buffers for a port's links. They are never freed. */
 struct link_buffers *link_buffers_new(void);
 
-/* The link must be zeroed, and must be closed in any case. */
+/* Initialises a zeroed link. It must then be closed in any case. */
 void link_init(struct link *link, uv_loop_t *loop, struct link_buffers *buffers,
                const struct link_handler *handler, void *owner);
 bool link_accept(struct link *link, uv_stream_t *listener, struct tls *tls);
 void link_connect(struct link *link, const struct sockaddr_storage *address);
 
+/* Starts or stops reading. */
 void link_read(struct link *link, bool wanted);
-/* What it reads may go straight to the other link, without `got`, which saves two copies. NULL: no
- * longer. */
+/* Lets the link's input go straight to `onward`, without `got`, which saves two copies. NULL turns
+ * that off. */
 void link_pass(struct link *link, struct link *onward);
-/* Copies what it cannot write at once. A failure shows when the link is read. */
+/* Sends the bytes, and copies what it cannot write at once. A failure shows when the link is
+ * read. */
 void link_send(struct link *link, const void *data, size_t len);
 bool link_is_full(const struct link *link);
 /* Ends the stream that it sends, after what is queued. */
 void link_end(struct link *link);
-/* Drops what is queued. Calling it again is harmless. */
+/* Closes the link, and drops what is queued. Calling it again is harmless. */
 void link_close(struct link *link);
 
 #endif

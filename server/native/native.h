@@ -33,7 +33,7 @@ struct native_port;
 /* Listens at native_listen. INVALID_REQUEST: an address or a certificate is bad. IO_FAILED. */
 int native_start(uv_loop_t *loop, const struct native_node *node, struct native_port **ret_port,
                  struct error *error);
-/* host:port, with the port that it got. */
+/* Returns the host:port on which it listens, with the port that it got. */
 const char *native_address(const struct native_port *port);
 /* Reads the TLS certificate again, if there is one. */
 void native_reload(struct native_port *port);

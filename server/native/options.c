@@ -35,7 +35,8 @@ static bool begins_source(const struct insert_lexer *lexer, const struct token *
            token_is_word(lexer, token, "SELECT") || token_is_word(lexer, token, "WITH");
 }
 
-/* Returns NULL if the text has a NUL. */
+/* Returns the INSERT without FROM INFILE, and with FORMAT Native if it names no source of rows. The
+ * text is malloc'd, or NULL if `sql` has a NUL. */
 static char *insert_text(struct wire_text sql)
 {
     struct insert_lexer lexer = {.text = sql.data, .len = sql.len};
@@ -63,7 +64,8 @@ static char *insert_text(struct wire_text sql)
 
 /* ---- settings ---- */
 
-/* After a SET, clickhouse-client repeats the setting with every statement. */
+/* True for a setting that only repeats an earlier SET. After a SET, clickhouse-client sends the
+ * setting with every statement. */
 static bool is_echo(struct wire_text name)
 {
     return wire_is(name, "chxa_begin") || wire_is(name, "chxa_prepare") ||
@@ -71,7 +73,8 @@ static bool is_echo(struct wire_text name)
            wire_is(name, "chxa_audit");
 }
 
-/* Drivers quote a value once or twice, and a SET gives a number its type. Only a condition has quotes. */
+/* Returns a copy of the value without quotes or type. Drivers quote a value once or twice, and a
+ * SET gives a number its type. Not for a condition, the only value with quotes of its own. */
 static char *bare_value(struct wire_text value)
 {
     static const char number[] = "UInt64_";
@@ -122,7 +125,7 @@ static bool take_of_clause(void *arg, const struct insert_setting *setting)
     return is_ours(entry.name);
 }
 
-/* The target does not matter yet. */
+/* Returns a dummy value for any query parameter, because the target does not matter yet. */
 static const char *any_name(void *arg, const char *name)
 {
     (void)arg, (void)name;
@@ -146,8 +149,8 @@ static int read_insert(struct wire_text sql, struct native_options *options, str
     return error->code;
 }
 
-/* Only ClickHouse would learn of such a SET. A driver's next INSERT would go without the option, and
- * append where it should overwrite, say. */
+/* Refuses a SET of one of chxad's options, because only ClickHouse would learn of it. A driver's
+ * next INSERT would go without the option, and append where it should overwrite, say. */
 static int check_set(struct wire_text sql, struct error *error)
 {
     static const char parameter[] = "param_";

@@ -9,7 +9,8 @@
 /* ClickHouse starts another frame after so many bytes, and nothing says whether one follows. */
 #define FRAME_BYTES_MAX (1U << 20U)
 
-/* The types in logs and profile events, by the start of their names. 0: another type. */
+/* Returns the size of one value, for the fixed types in logs and profile events. 0: another
+ * type. */
 static size_t bytes_of(struct wire_text type)
 {
     static const struct {
@@ -62,7 +63,7 @@ static uint64_t read_u64(struct wire *wire)
     return low | (uint64_t)wire_u32(wire) << 32U;
 }
 
-/* Thread 0 stands for the whole query. */
+/* Returns the sum of the InsertedRows events of thread 0, which stands for the whole query. */
 static uint64_t inserted_rows(struct events *events)
 {
     uint64_t rows = 0;
@@ -109,12 +110,13 @@ static void read_exception(struct wire *wire, struct server_packet *packet)
     }
 }
 
-/* The numbers of a Progress packet before the written rows, and behind them. */
+/* Returns how many numbers a Progress packet has before the written rows. */
 static size_t numbers_before(uint64_t revision)
 {
     return revision >= WIRE_TOTAL_BYTES ? 4 : 3;
 }
 
+/* Returns how many numbers it has after them. */
 static size_t numbers_behind(uint64_t revision)
 {
     return revision >= WIRE_ELAPSED ? 2 : 1;

@@ -35,14 +35,15 @@ struct server_packet {
     uint64_t inserted;     /* SERVER_EVENTS: the rows that were inserted since the last */
 };
 
-/* is_compressed: as in the query. Such a Data packet must then be a header, without rows. */
+/* Reads one packet of ClickHouse. is_compressed: as in the query. A compressed Data packet must be
+ * a header, without rows. */
 void server_packet_read(struct wire *wire, uint64_t revision, bool is_compressed,
                         struct server_packet *ret_packet);
 
 void server_put_exception(struct buf *out, int code, const char *message);
-/* It reports nothing, and keeps a waiting client from its time-out. */
+/* Appends a Progress packet that reports nothing. It keeps a waiting client from its time-out. */
 void server_put_progress(struct buf *out, uint64_t revision);
-/* Profile events without any. */
+/* Appends an empty packet of profile events. */
 void server_put_events(struct buf *out);
 void server_put_end(struct buf *out);
 

@@ -195,7 +195,8 @@ static void ruled(void *arg, const struct sql_reply *reply)
     }
 }
 
-/* Nobody can guess it, so no request over HTTP can join the session. */
+/* Returns a random id, malloc'd. Nobody can guess it, so no request over HTTP can join the
+ * session. */
 static char *make_session_id(void)
 {
     uint64_t bits[2];
@@ -254,7 +255,9 @@ static void control(struct native_statement *statement, bool is_stranger)
     sql_turn_run(&statement->turn, &request, ruled, statement);
 }
 
-/* ClickHouse never sees the statement, and the user may have been dropped since the Hello. */
+/* Runs the statement after its login was checked, or ends the connection if that was refused for
+ * good. We check because ClickHouse never sees the statement, and the user may have been dropped
+ * since the Hello. */
 static void login_checked(void *arg, int code, struct error *error)
 {
     struct native_statement *statement = arg;

@@ -86,21 +86,24 @@ struct native_statement {
 
 /* ---- statement.c ---- */
 
-/* Takes a whole Query packet. Returns NULL if it was passed on or answered at once. */
+/* Starts the statement of a whole Query packet. Returns NULL if it was passed on or answered at
+ * once. */
 struct native_statement *statement_start(struct connection *connection, struct wire_text packet);
-/* The connection was closed, or the client has cancelled. The statement ends as soon as it can. */
+/* Ends the statement as soon as it can, because the connection was closed or the client has
+ * cancelled. */
 void statement_abort(struct native_statement *statement, int code, const char *why);
 void statement_sweep(struct native_statement *statement, uint64_t now_ms);
 /* Answers with statement->failure, or with success. Frees the statement. */
 void statement_end(struct native_statement *statement);
-/* Fails a bound session's transaction too. */
+/* Ends the statement with this error, and fails a bound session's transaction too. */
 void statement_fail(struct native_statement *statement, const struct error *error);
-/* From now on, the client waits only for the end. */
+/* Starts to send the client a Progress packet every second. Call it once the client waits only for
+ * the end. */
 void statement_keep_alive(struct native_statement *statement);
 
 /* ---- insert.c ---- */
 
-/* statement->txn and xid say where the rows go. */
+/* Starts the INSERT's write. statement->txn and xid say where the rows go. */
 void insert_start(struct native_statement *statement);
 
 /* ---- look.c ---- */
@@ -118,7 +121,8 @@ bool collect_start(struct native_statement *statement, const struct coord_collec
 bool collect_advance(struct native_statement *statement);
 /* True if the client was asked for rows, and ClickHouse does not take them yet. */
 bool collect_holds_rows(const struct exchange *exchange);
-/* Sees each packet of ClickHouse during the INSERT. False: the client has got it from us already. */
+/* Sees each packet of ClickHouse during the INSERT, and returns true if the client must get it.
+ * False: the client has got it from us already. */
 bool collect_passes(struct native_statement *statement, enum server_packet_kind kind,
                     struct wire_text bytes);
 /* Remembers the prompt of an INSERT that has succeeded. */
@@ -137,7 +141,7 @@ void exchange_ask(struct native_statement *statement, const char *sql,
 /* Runs the INSERT. Without an error, its rows are whole. */
 void exchange_fill(struct native_statement *statement, const struct coord_fill *fill,
                    void (*done)(struct native_statement *statement));
-/* The number of those rows; 0 if it is not known. */
+/* Returns the number of those rows, or 0 if it is not known. */
 uint64_t exchange_count(const struct native_statement *statement);
 /* Gives them to the write, if it wants them and they were kept. */
 void exchange_give_blocks(struct native_statement *statement);
@@ -154,7 +158,8 @@ void exchange_clear(struct native_statement *statement);
 bool statement_listens(const struct native_statement *statement);
 /* Handles the input that waits. */
 void statement_advance(struct native_statement *statement);
-/* False if the bytes must wait. */
+/* Passes bytes of the client's rows to ClickHouse, or drops them if the connection is lost. Returns
+ * false if they must wait. */
 bool statement_takes_rows(struct native_statement *statement, const char *data, size_t len);
 
 #endif

@@ -72,11 +72,11 @@ void wire_skip_strings(struct wire *wire, size_t n);
 void wire_skip_block_fields(struct wire *wire);
 /* Skips one frame of compressed bytes, and returns how many it stands for. */
 uint32_t wire_skip_frame(struct wire *wire);
-/* What was read since that offset. */
+/* Returns the bytes that were read since that offset. */
 struct wire_text wire_since(const struct wire *wire, size_t at);
 
 bool wire_is(struct wire_text text, const char *other);
-/* A malloc'd string; NULL if the text has a NUL. */
+/* Returns the text as a malloc'd string, or NULL if it has a NUL. */
 char *wire_copy(struct wire_text text);
 
 void wire_put_byte(struct buf *out, uint8_t byte);
@@ -84,7 +84,7 @@ void wire_put_u32(struct buf *out, uint32_t number);
 void wire_put_number(struct buf *out, uint64_t number);
 void wire_put_string(struct buf *out, struct wire_text text);
 void wire_put_text(struct buf *out, const char *text);
-/* Without a length. */
+/* Appends the bytes without a length before them. */
 void wire_put_bytes(struct buf *out, struct wire_text bytes);
 
 #endif
