@@ -47,7 +47,8 @@ bool chxa_is_share(const struct chxa_record *record, const char *write_id)
            strncmp(write_id + strlen(SHARE), record->token, CHXA_TOKEN_BYTES) == 0;
 }
 
-/* A share may have caused shares itself. The client's write names them too, if they count. */
+/* Returns the shares that a client's write names, or NULL. A write that is a share itself gives
+ * NULL: it may have caused shares too, but the client's write names those if they count. */
 static json_t *shares_of(const struct chxa_record *root, const struct chxa_write *write)
 {
     return write->shares && !chxa_is_share(root, write->write_id)

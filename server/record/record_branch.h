@@ -45,23 +45,24 @@ static inline bool chxa_record_is_root(const struct chxa_record *record)
     return record->token && record->parent == NULL;
 }
 
-/* "branch.<token>.<node>" */
+/* Returns "branch.<token>.<node>". */
 char *chxa_branch_xid(const char *token, const char *node);
-/* The reverse. NULL if the xid is not that of a branch at this node. */
+/* Returns the token in such an xid, or NULL if the xid is not that of a branch at this node. */
 char *chxa_branch_token(const char *xid, const char *node);
 
-/* "share.<token>." */
+/* Returns "share.<token>.", with which the write_id of each share begins. */
 char *chxa_share_prefix(const char *token);
 /* True if this is the write_id of a share in that root or branch. */
 bool chxa_is_share(const struct chxa_record *record, const char *write_id);
-/* The ids of the shares that count at the node, as an array. The root must have its writes. */
+/* Returns an array with the ids of the shares that count at the node. The root must have its
+ * writes. */
 json_t *chxa_shares_at(const struct chxa_record *root, const char *node);
 
 /* Sums the shares of the root's writes, as `branches` has them. */
 json_t *chxa_branches_sum(const struct chxa_record *root);
-/* The stored `branches` or, while the root is Initialized, that sum. Always an array. */
+/* Returns the stored `branches` or, while the root is Initialized, that sum. Always an array. */
 json_t *chxa_branches_of(const struct chxa_record *root);
-/* The same without the root's own entry. */
+/* Returns the same array without the root's own entry. */
 json_t *chxa_branches_elsewhere(const struct chxa_record *root);
 /* True if the root's stored `branches` has this xid. */
 bool chxa_branches_list(const struct chxa_record *root, const char *xid);
@@ -74,14 +75,14 @@ bool chxa_branches_list(const struct chxa_record *root, const char *xid);
 #define CHXA_COVER_DROPPED "dropped" /* the copy can be picked for that reason */
 #define CHXA_COVER_STUCK   "stuck"   /* it waits for an operator, as its reason says */
 
-/* "copy.<token>.<the holder's node>.<number>" */
+/* Returns "copy.<token>.<the holder's node>.<number>". */
 char *chxa_copy_xid(const struct chxa_record *holder, uint64_t number);
-/* The token in it. NULL if the xid is not that of a copy. */
+/* Returns the token in such an xid, or NULL if the xid is not that of a copy. */
 char *chxa_copy_token(const char *xid);
 
-/* The holder's `copy`, or NULL. */
+/* Returns the holder's `copy`, parsed, or NULL. */
 json_t *chxa_copy_read(const struct chxa_record *holder);
-/* The table's entry in that, borrowed; or NULL. */
+/* Returns the table's entry in a parsed `copy`, borrowed, or NULL. */
 const json_t *chxa_copy_table(const json_t *copy, const struct chxa_target *target);
 bool chxa_picked_unsent(const struct chxa_record *holder);
 /* True if the holder names this copy. */

@@ -54,7 +54,8 @@ static bool is_list(const char *value)
     return strcmp(value, OVERWRITE_ALL) != 0 && strcmp(value, OVERWRITE_WRITTEN) != 0;
 }
 
-/* ClickHouse makes an id of numbers and dashes, or of a hash. So a misspelled word is none. */
+/* True if the text can be a partition id. ClickHouse makes an id of numbers and dashes, or of a
+ * hash, so we require a digit. A misspelled word then does not pass. */
 static bool is_id(const char *text, size_t len)
 {
     return len > 0 && len <= ID_BYTES_MAX && strspn(text, ID_LETTERS) >= len &&
@@ -111,7 +112,8 @@ const struct chxa_write *overwrite_find(const struct chxa_record *record,
     return NULL;
 }
 
-/* The entries of one INSERT follow each other, and that of its own table comes first. */
+/* Returns the entry of the INSERT's own table. The entries of one INSERT follow each other, and
+ * that one comes first. */
 static const struct chxa_write *source_of(const struct chxa_record *record,
                                           const struct chxa_write *entry)
 {
@@ -176,7 +178,7 @@ static int refuse_other_value(const struct chxa_write *first, const struct chxa_
                      second->overwrite, is_same ? " of another table" : "");
 }
 
-/* Frees `outside`. Returns 0 if it is empty. */
+/* Fails with OUTSIDE_OVERWRITE unless the set `outside` is empty. Frees the set. */
 static int refuse_outside(json_t *outside, const struct chxa_write *entry, const char *value,
                           struct error *error)
 {

@@ -27,9 +27,10 @@
 /* Returns the value as an entry has it, or NULL if the text is none. */
 char *overwrite_parse(const char *text);
 
-/* Sets of partition ids are the keys of an object. Adds those of a list with commas. */
+/* Adds the ids of a comma-separated list to a set. A set of partition ids is the keys of an
+ * object. */
 void overwrite_ids_add(json_t *ids, const char *list);
-/* The reverse, sorted. */
+/* Returns the set as a sorted, comma-separated list. */
 char *overwrite_ids_text(const json_t *ids);
 
 /* True if any write that counts has `overwrite`. An Initialized record must have its writes. */
@@ -44,10 +45,10 @@ json_t *overwrite_partitions(const struct chxa_record *record, const struct chxa
  * INVALID_REQUEST for another value, OUTSIDE_OVERWRITE for rows outside the named partitions. */
 int overwrite_check_entry(const struct chxa_record *record, const struct chxa_write *entry,
                           struct error *error);
-/* The same for all that counts, once no more writes can come. */
+/* Makes the same checks for all entries that count. Call it once no more writes can come. */
 int overwrite_check(const struct chxa_record *record, struct error *error);
-/* INVALID_REQUEST if a table would no longer be overwritten with only these writes, which are the
- * keys of an object. */
+/* Checks that each overwritten table would still be overwritten with only these writes, which are
+ * the keys of an object. INVALID_REQUEST if not. */
 int overwrite_check_kept(const struct chxa_record *record, const json_t *names,
                          struct error *error);
 

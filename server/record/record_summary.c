@@ -25,7 +25,7 @@ bool chxa_record_ended_normally(const struct chxa_record *record)
 
 /* ---- parts ---- */
 
-/* A part's name ends with _<number>_<number>_0. */
+/* Returns a part's name without the _<number>_<number>_0 at its end. */
 static json_t *start_of_name(const struct chxa_part *part)
 {
     size_t tail = (size_t)snprintf(NULL, 0, NAME_TAIL, part->number, part->number);
@@ -54,7 +54,8 @@ static json_t *list_parts(const struct chxa_write *write)
     return list;
 }
 
-/* *number: that of the part before, and then this one's. */
+/* Returns one listed part as the REST API shows it, or NULL if it is malformed. *number is that of
+ * the part before, and becomes this one's. */
 static json_t *show_part(const json_t *cells, uint64_t *number)
 {
     size_t n = json_array_size(cells);

@@ -14,8 +14,9 @@
 
 #define BODY_HASH_PREFIX "poly1305:"
 
-/* Columns were [[name, type, stored], …], and ALTERs a list. Defaults, TTLs and indexes were not
- * recorded: they stay out, so that nothing is compared with them. Returns NULL if it is damaged. */
+/* Returns an old schema in today's form, malloc'd, or NULL if it is damaged. The old form has
+ * columns as [[name, type, stored], …], and ALTERs as a list. It lacks defaults, TTLs and indexes:
+ * they stay out, so that nothing is compared with them. */
 static char *schema_upgrade(const char *old)
 {
     json_t *schema = json_loads(old, 0, NULL);
@@ -64,7 +65,8 @@ static bool has_write(const struct chxa_record *record, const char *write_id)
     return false;
 }
 
-/* Takes ownership of the write's contents. Only the old writes have bare_hash. */
+/* Inserts an old write before those of later revisions, unless the record has its write_id. Takes
+ * ownership of the write's contents. Only the old writes have bare_hash. */
 static void add_write(struct chxa_record *record, struct chxa_write *write)
 {
     if (record->has_writes && has_write(record, write->write_id)) {

@@ -13,8 +13,8 @@
 /* Adds one entry to the record's writes; give them in the order of their seq. They come before the
  * writes of later revisions, and are skipped if those have their write_id. 0 or INVALID_RECORD. */
 int chxa_old_write_add(struct chxa_record *record, const char *text, size_t text_bytes);
-/* Call it after the last entry. If any was added, which sets old_writes, it fills in what that
- * revision did not record. */
+/* Fills in what that revision did not record, if any entry was added (which sets old_writes). Call
+ * it after the last entry. */
 void chxa_old_writes_end(struct chxa_record *record);
 
 #endif

@@ -48,7 +48,7 @@ bool inbox_owns(const char *database, const char *name)
             chxa_has_prefix(name + strlen(database), INBOX_INFIX "hash_"));
 }
 
-/* Quotes a name only if a GRANT would misread it. */
+/* Appends a name, and quotes it only if a GRANT would misread it. */
 static void put_name(const char *name, struct buf *sql)
 {
     static const char word[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ_0123456789";
@@ -72,7 +72,7 @@ void inbox_put_grant(const char *database, const char *user, struct buf *sql)
 
 /* ---- columns ---- */
 
-/* In a table's schema, a column is [type, stored, rule]. */
+/* Returns a column's type. In a table's schema, a column is [type, stored, rule]. */
 static const char *type_of(const json_t *column)
 {
     return member_at(column, 0);
@@ -142,8 +142,9 @@ static bool names_column(const char *text, size_t len, const char *column)
     }
 }
 
-/* For a list with expressions, all ordinary columns travel: the inbox computes the defaults of those
- * that it leaves out. The value of any other column would be lost. */
+/* Refuses a column list with expressions if it may include a column that is not ordinary, whose
+ * value would be lost. For such a list, we copy all ordinary columns: the inbox computes the
+ * defaults of those that the list leaves out. */
 static int check_expressions(const struct ch_table *table, const struct inbox_columns *ordinary,
                              const char *list, size_t len, struct error *error)
 {
@@ -217,7 +218,8 @@ static char *default_of(const struct ch_table *table, const char *name, const js
     return found;
 }
 
-/* Leaves out the columns that the statement does not need, for the user sees the definition. */
+/* Appends the definitions of the listed columns, and of those that their defaults need. It leaves
+ * out the others, because the user can see the inbox's definition. */
 static void put_columns(const struct ch_table *table, const struct inbox_columns *listed,
                         struct buf *sql)
 {
@@ -271,7 +273,8 @@ bool inbox_put_guard(const struct ch_table *table, const struct ch_caps *caps,
 
 /* ---- taking rows out ---- */
 
-/* Over HTTP, Native has each aggregate state in its oldest version. Old servers have no others. */
+/* Returns RowBinary if a listed column has aggregate states, else Native. Over HTTP, Native has
+ * each state in its oldest version. Old servers have no other version, so they get Native. */
 const char *inbox_format(const struct ch_table *table, const struct ch_caps *caps,
                          const struct inbox_columns *listed)
 {

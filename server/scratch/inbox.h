@@ -35,7 +35,8 @@ struct inbox_columns {
     char **names;
     size_t n;
 };
-/* INVALID_QUERY: its list has expressions, which may stand for a column that is not ordinary. */
+/* Finds the columns that the INSERT fills. INVALID_QUERY: its list has expressions, which may stand
+ * for a column that is not ordinary. */
 int inbox_columns_of(const struct ch_table *table, const char *insert,
                      const struct insert_head *head, struct inbox_columns *ret_columns,
                      struct error *error);

@@ -69,7 +69,7 @@ static json_t *texts_of(const json_t *rows, const char *kind, const char *databa
     return texts;
 }
 
-/* Returns "" if there is no such table. */
+/* Returns a table's CREATE or engine clause from the rows, or "" if there is no such table. */
 static const char *text_of(const json_t *rows, const char *database, const char *name,
                            enum table_text which)
 {
@@ -214,7 +214,8 @@ static char *engine_in_common(const char *engine_full, const struct ch_table *ta
     return common;
 }
 
-/* Where the parts are is checked by their paths. */
+/* True if both tables have the same engine clause, apart from what a copy must change. Disks are
+ * not compared, because the parts' paths show where they are. */
 static bool is_same_engine(const json_t *rows, const struct pair *pair, const struct ch_caps *caps)
 {
     const struct ch_table *table = pair->table;
@@ -250,7 +251,7 @@ static char *compare_table(const struct mirror_copies *copies, const json_t *row
 
 /* ---- views ---- */
 
-/* Returns "" if the text is no view's. */
+/* Returns the SELECT within a view's CREATE, or "" if the text is no view's. */
 static const char *select_of(const char *create)
 {
     char *database = NULL, *table = NULL;

@@ -32,8 +32,9 @@ struct mirror_copies {
 /* Appends the query. Its format is JSONCompact. */
 void mirror_compare_put_sql(const struct mirror_copies *copies, struct buf *sql);
 
-/* rows: the answer's, which are changed. Returns NULL if all are equal, or else a malloc'd sentence.
- * It quotes no definition, because the caller may not be allowed to see it. */
+/* Compares each copy with its original. Returns NULL if all are equal, or else a malloc'd sentence.
+ * That quotes no definition, because the caller may not be allowed to see it.
+ * rows: the answer's, which are changed. */
 char *mirror_compare(const struct mirror_copies *copies, const json_t *rows);
 
 #endif

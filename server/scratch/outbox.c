@@ -53,8 +53,9 @@ static bool key_reads_row(const struct ch_table *table)
     }
 }
 
-/* ClickHouse takes the key as unsigned. It first widens a column of 8 or 16 bits to 32, with its
- * sign, but not a constant. A key that reads no column is constant or random. */
+/* Appends the expression that gives a row's shard number. ClickHouse takes the key as unsigned. It
+ * first widens a column of 8 or 16 bits to 32, with its sign, but not a constant. A key that reads
+ * no column is constant or random. */
 static void put_shard(const struct ch_table *table, struct buf *sql)
 {
     const struct cluster_route *route = table->route;
@@ -143,13 +144,14 @@ static const char *type_of(const json_t *columns, const char *name)
     return member_at(json_object_get(columns, name), 0);
 }
 
-/* Over HTTP, the format Native calls such a type just DateTime. */
+/* True for a DateTime with a time zone. Over HTTP, the format Native calls it just DateTime. */
 static bool loses_zone(const char *type)
 {
     return strncmp(type, "DateTime(", strlen("DateTime(")) == 0;
 }
 
-/* It also writes every aggregate state in version 0, which for sumMap has narrower sums. */
+/* True if the type has an aggregate state with a version. Over HTTP, Native writes every state in
+ * version 0, which for sumMap has narrower sums. */
 static bool loses_version(const char *type)
 {
     for (const char *at = type; (at = strstr(at, STATE "(")) != NULL; at++)
@@ -205,9 +207,10 @@ static bool key_can_be_checked(const char *key)
     return is_steady(key, &calls) && calls;
 }
 
-/* ClickHouse prepares a sharding key with the server's settings, but a MATERIALIZED column with the
- * INSERT's, such as session_timezone. The SELECT has none of those, so it finds the rows where they
- * made a difference. */
+/* Appends a condition that fails the SELECT if a row is in the wrong shard. ClickHouse prepares a
+ * sharding key with the server's settings, but a MATERIALIZED column with the INSERT's, such as
+ * session_timezone. The SELECT has none of those, so it finds the rows where they made a
+ * difference. */
 static void put_key_check(const struct ch_table *table, struct buf *sql)
 {
     buf_puts(sql, " AND NOT throwIf(" OUTBOX_SHARD_COLUMN " != ");
@@ -217,9 +220,9 @@ static void put_key_check(const struct ch_table *table, struct buf *sql)
                   "in the sharding key')");
 }
 
-/* As in a direct INSERT, each shard computes its own MATERIALIZED columns. A shard needs a time's
- * zone to convert it to a Date or a String, so we wrap it in a type that changes only its name.
- * States go within a Dynamic, whose values Native leaves alone. */
+/* Selects no MATERIALIZED columns: as in a direct INSERT, each shard computes its own. A shard
+ * needs a time's zone to convert it to a Date or a String, so we wrap the time in a type that
+ * changes only its name. States go within a Dynamic, whose values Native leaves alone. */
 void outbox_put_select(const struct ch_table *table, const struct ch_caps *caps,
                        const struct scratch *outbox, const char *part, bool has_settings,
                        struct buf *sql)
@@ -267,7 +270,7 @@ static uint64_t first_bits(struct hash *hash, unsigned bits)
     return strtoull(hex, NULL, 16);
 }
 
-/* Returns 0 if the table lacks one of the columns. */
+/* Returns a fingerprint of these columns' types, or 0 if the table lacks one of the columns. */
 static uint64_t fingerprint(const struct ch_table *table, char *const *columns, size_t n)
 {
     json_t *schema = json_loads(table->schema, 0, NULL);

@@ -42,29 +42,31 @@ void outbox_put_insert(const struct ch_table *table, struct buf *sql);
 
 /* Returns a fingerprint of the types in those rows, of at most 61 bits. 0: unknown. */
 uint64_t outbox_types(const struct ch_table *table);
-/* On the shard. insert: from outbox_put_insert. TARGET_UNSUPPORTED if the shard's table has other
- * types, and this server does not convert them. 18.16 would take the bytes as they are, or crash. */
+/* Checks on the shard that its table can take rows of these types. TARGET_UNSUPPORTED if it has
+ * other types, and this server does not convert them: 18.16 would take the bytes as they are, or
+ * crash. insert: from outbox_put_insert. */
 int outbox_check_types(const struct ch_table *table, const struct ch_caps *caps, const char *insert,
                        const struct insert_head *head, uint64_t types, struct error *error);
-/* Likewise. SETTING_REFUSED if the shard would convert dates or times under session_timezone. */
+/* Checks on the shard that no date or time would be converted under session_timezone.
+ * SETTING_REFUSED if one would. */
 int outbox_check_zone(const struct ch_table *table, const char *insert,
                       const struct insert_head *head, uint64_t types,
                       const struct ch_param *settings, size_t n_settings, struct error *error);
 
-/* TARGET_UNSUPPORTED if the table is Distributed, and this server would send its MATERIALIZED
- * columns to the shards, as 18.16 does. */
+/* Refuses a Distributed table whose MATERIALIZED columns this server would send to the shards, as
+ * 18.16 does. TARGET_UNSUPPORTED. */
 int outbox_check_columns(const struct ch_table *table, const struct ch_caps *caps,
                          struct error *error);
 
-/* On the shard. True if any table of the graph is replicated. */
+/* True if any table of the graph is replicated. Call it on the shard. */
 bool outbox_replicates(const struct view_graph *graph);
-/* On a shard where a direct INSERT sends the rows to `copies` replicas, and relies on replicated
- * tables to drop the repeats. We send them to one replica or to all, so the graph's tables must all
- * need the same. TARGET_UNSUPPORTED if they do not. */
+/* Checks on the shard that the graph's tables all need the rows at one replica, or all at every
+ * replica, because we send them to one or to all. TARGET_UNSUPPORTED if not. A direct INSERT sends
+ * them to `copies` replicas, and relies on replicated tables to drop the repeats. */
 int outbox_check_replicas(const struct view_graph *graph, size_t copies, struct error *error);
 
-/* SETTING_REFUSED if the graph has an outbox, and this setting of the INSERT would make ClickHouse
- * place rows in another way. */
+/* Refuses a setting of the INSERT that would make ClickHouse place rows in another way, if the
+ * graph has an outbox. SETTING_REFUSED. */
 int outbox_check_setting(const struct view_graph *graph, const char *name, const char *value,
                          struct error *error);
 

@@ -15,8 +15,9 @@ struct distributed_engine {
     char *key; /* an expression; "": none */
 };
 
-/* False if the clause is another engine's, or has an expression in place of a name. 18.16 keeps
- * currentDatabase() that way, and evaluates it anew at each start. */
+/* Reads the clause's arguments. Returns false if the clause is another engine's, or has an
+ * expression in place of a name. 18.16 keeps currentDatabase() that way, and evaluates it anew at
+ * each start. */
 bool distributed_engine_read(const char *engine_full, struct distributed_engine *ret_engine);
 
 /* Returns the width of a sharding key of this type: 8, 16, 32 or 64. 0: ClickHouse cannot shard by

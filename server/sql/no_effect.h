@@ -14,6 +14,7 @@ enum no_effect_place {
     NO_EFFECT_PROFILE,   /* a setting, but only in the session or the profile */
 };
 
+/* True if no_effect.def lists the name for this place. */
 bool no_effect(enum no_effect_place place, const char *name);
 
 #endif

@@ -83,17 +83,16 @@ struct options {
  * another one already. */
 int options_set(struct options *options, const struct option_row *row, const char *value,
                 struct error *error);
-/* INVALID_REQUEST unless all options of an INSERT fit together. */
+/* Checks that all options of an INSERT fit together. INVALID_REQUEST if not. */
 int options_check_insert(const struct options *options, struct error *error);
 /* True if an INSERT with these options also removes rows. */
 bool options_remove_rows(const struct options *options);
 /* True if an INSERT with these options must not go straight into its table. */
 bool options_need_txn(const struct options *options);
-/* The INSERT gets a transaction of its own. It has no other write to join, and a repeat must find it
- * in the record, so this turns batch off. */
+/* Turns batch off for an INSERT that gets a transaction of its own. It has no other write to join,
+ * and a repeat must find it in the record. */
 void options_make_implicit(struct options *options);
-/* Call it with the error of such an INSERT. If no transaction can take it, the message then says
- * where to send it. */
+/* Adds advice on where to send such an INSERT to its error, if no transaction can take it. */
 void options_advise_implicit(struct error *error);
 void options_clear(struct options *options);
 

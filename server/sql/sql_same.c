@@ -54,7 +54,7 @@ static bool is_database(struct side *side, const char *database, bool prefix)
     return is;
 }
 
-/* 'name' and 'database.name', as in dictGet. */
+/* True if a is the string 'name' and b is 'database.name', as in dictGet. */
 static bool is_qualified_string(const struct side *a, const struct side *b, const char *database)
 {
     struct buf whole = {0};

@@ -101,7 +101,7 @@ static bool take_semicolons(struct reader *reader)
     return has_any;
 }
 
-/* Returns the problem, or NULL. */
+/* Reads the semicolons and the FORMAT that may end the statement. Returns the problem, or NULL. */
 static const char *read_end(struct reader *reader)
 {
     bool has_ended = take_semicolons(reader);
@@ -137,7 +137,8 @@ static enum txn_verb verb_of_setting(const struct reader *reader)
     return VERB_OTHER;
 }
 
-/* The current token follows SET. */
+/* Reads a SET of chxa_begin, chxa_commit or the like. Any other SET stays VERB_OTHER. The current
+ * token follows SET. */
 static void read_set(struct reader *reader, struct txn_statement *statement)
 {
     bool is_first = true;
@@ -158,7 +159,7 @@ static void read_set(struct reader *reader, struct txn_statement *statement)
             "a SET that begins, audits or ends a transaction can have no other setting";
 }
 
-/* The current token follows COMMIT or ROLLBACK. */
+/* Reads the rest of a COMMIT or ROLLBACK. The current token follows that word. */
 static void read_ending(struct reader *reader, enum txn_verb plain, enum txn_verb prepared,
                         struct txn_statement *statement)
 {
@@ -195,7 +196,7 @@ static const char *read_begin_setting(struct reader *reader, struct txn_options 
     return unknown;
 }
 
-/* The current token follows the SETTINGS of a BEGIN. */
+/* Reads the options of a BEGIN. The current token follows SETTINGS. */
 static void read_begin_settings(struct reader *reader, struct txn_statement *statement)
 {
     do

@@ -45,7 +45,7 @@ static bool is_word_char(char c)
     return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '_';
 }
 
-/* A point and the sign of an exponent end a word, so this may be a piece of a number. */
+/* True if the word is a number or a piece of one: a point and an exponent's sign end a word. */
 static bool is_number(const char *word)
 {
     if (word[0] == '0' && word[1] && strchr("xXbB", word[1]))

@@ -60,7 +60,7 @@ struct values_guard {
 
 /* Appends the text for ClickHouse to out; the last word may be held back. False: it is refused. */
 bool values_guard_put(struct values_guard *guard, const char *data, size_t len, struct buf *out);
-/* The rows have ended. */
+/* Appends what was held back, after the rows have ended. False: the text is refused. */
 bool values_guard_end(struct values_guard *guard, struct buf *out);
 
 /* Appends the words that may pass, with spaces between them. */

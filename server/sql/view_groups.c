@@ -131,7 +131,7 @@ static char *bare_type(const char *type)
     return bare.len ? buf_take(&bare) : mem_strdup("");
 }
 
-/* The bits of an integer, or the scale of a Decimal(P, S). */
+/* Returns the bits of an integer type, or the scale of a Decimal(P, S). */
 static unsigned long size_of(const char *type)
 {
     const char *before = strrchr(type, is_integer(type) ? 't' : ',');
@@ -169,7 +169,9 @@ static bool ignores_order(const char *function)
     return false;
 }
 
-/* Without GROUP BY, a view gives a row even if its WHERE leaves none. Its zeros change no sum. */
+/* True if merges of a column of `type` continue the aggregate function, whose result has the type
+ * `given`. Without GROUP BY (has_keys), a view gives a row even if its WHERE leaves none. That
+ * row's zeros change no sum, but would change a min, say. */
 static bool merges_continue(const char *function, const char *given, const char *type, bool sums,
                             bool has_keys)
 {
@@ -190,10 +192,10 @@ static bool merges_continue(const char *function, const char *given, const char 
     return false;
 }
 
-/*
- * items: the view's expressions by name. keeps_order: it gives one row for each of their keys, and
- * reads the source's rows in their order. Otherwise anyLast and its like would lose the writes' order.
- */
+/* True if the table's merges join the view's groups correctly in every column.
+ * items: the view's expressions by name. keeps_order: the view gives one row for each of their
+ * keys, and reads the source's rows in their order. Otherwise anyLast and its like would lose the
+ * writes' order. */
 static bool columns_merge(json_t *items, const json_t *types, const json_t *table, bool has_keys,
                           bool keeps_order)
 {

@@ -13,7 +13,8 @@
 #include <jansson.h>
 #include <stdbool.h>
 
-/* select: as ClickHouse prints it. types: of its columns, by name; NULL: not known. schema: of the
+/* True if the table merges the view's groups as described above.
+ * select: as ClickHouse prints it. types: of its columns, by name; NULL: not known. schema: of the
  * view's table (tables/schema/table_schema.h). */
 bool view_groups_merge(const char *select, const json_t *types, const char *schema);
 

@@ -90,7 +90,8 @@ static bool is_in_word(char c)
     return isalnum((unsigned char)c) || c == '_';
 }
 
-/* A value of that type is parsed as one of the types that earlier rows had at its path, if it can be. */
+/* True if the text names the type JSON. Such a value is parsed as one of the types that earlier
+ * rows had at its path, if it can be. */
 static bool names_json_type(const char *text)
 {
     for (const char *at = text; (at = strstr(at, "JSON")) != NULL; at++)

@@ -18,8 +18,9 @@
 
 /* ---- a list of columns that is cut short ---- */
 
-/* A whole list has a line with its version, one with a number, and that many more. Returns 0,
- * -ENODATA if lines are missing, or another negative errno. */
+/* Checks that a list of columns is whole. A whole list has a line with its version, one with a
+ * number, and that many more. Returns 0, -ENODATA if lines are missing, or another negative
+ * errno. */
 static int check_columns(int dir, const char *name)
 {
     struct buf text = {0};
@@ -34,7 +35,8 @@ static int check_columns(int dir, const char *name)
     return number;
 }
 
-/* The usual case, which is known without opening a file. */
+/* True if the attached part's columns.txt has the size of the staged one. That is the usual case,
+ * and needs no open file. */
 static bool has_staged_size(int staged, const char *table_path, const struct attached_part *part)
 {
     char *original = mem_printf("%s/%s", staged_part_name(part->number).text, COLUMNS_FILE);
@@ -103,7 +105,8 @@ static bool is_ours(const struct part_syncing *syncing, const struct dirent64 *e
     return same;
 }
 
-/* ATTACH writes only text files: columns.txt on 18.16, metadata_version.txt on 24.8 and 25.5. */
+/* Syncs the entry if it is a text file that ATTACH may have written. ATTACH writes no other files:
+ * columns.txt on 18.16, metadata_version.txt on 24.8 and 25.5. */
 static int sync_text_file(void *arg, int dir, const struct dirent64 *entry)
 {
     const char *dot = strrchr(entry->d_name, '.');
@@ -117,7 +120,7 @@ static int sync_text_file(void *arg, int dir, const struct dirent64 *entry)
     return number;
 }
 
-/* With `syncing`, syncs the folder's text files, too. 0 or negative errno. */
+/* Syncs a folder and, with `syncing`, its text files. Returns 0 or a negative errno. */
 static int sync_folder(int parent, const char *name, struct part_syncing *syncing)
 {
     int dir = dirs_open_at(parent, name);
@@ -239,7 +242,8 @@ int table_highest_block(char *const *paths, size_t n_paths, bool old_syntax, uin
 
 /* ---- room for a missing part ---- */
 
-/* An old-syntax name starts with a date of its month, and the month is the partition. */
+/* True if the entry is in the part's partition. An old-syntax name starts with a date of its month,
+ * and the month is the partition. */
 static bool is_in_partition(const struct part_entry *entry, const struct chxa_part *part)
 {
     size_t len = strlen(part->partition_id);
@@ -262,7 +266,7 @@ static uint64_t count_taken(const struct part_list *list, uint64_t first, uint64
     return n;
 }
 
-/* 1, 0, or negative errno. */
+/* Returns 1 if the entry has the same checksums as the part, 0 if not, or a negative errno. */
 static int is_copy(const struct part_entry *entry, char *const *paths, const struct chxa_part *part)
 {
     char hex[HASH_HEX_BYTES + 1];

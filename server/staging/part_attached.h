@@ -21,9 +21,9 @@ struct attached_part {
     const char *name;
 };
 
-/* The ATTACH of 18.16 writes a part's columns.txt anew, and succeeds if the disk is full. No replica
- * can fetch such a part, and ClickHouse removes it at its next start. This puts a link to the staged
- * file in the place of one that is cut short. Call it before attached_sync. */
+/* Replaces each attached part's columns.txt that is cut short with a link to the staged file. The
+ * ATTACH of 18.16 writes that file anew, and succeeds if the disk is full. No replica can fetch
+ * such a part, and ClickHouse removes it at its next start. Call it before attached_sync. */
 int attached_mend(const char *root, const char *xid, const char *table_path,
                   const struct attached_part *parts, size_t n, struct error *error);
 
@@ -50,7 +50,7 @@ struct part_room {
     bool copy; /* another disk has an equal part: a storage policy moves a part by copying it */
     bool ours; /* that copy has the part's mark; not set here, see op/commit/commit_moved.h */
 };
-/* Looks only at the block numbers after `above`. */
+/* Finds where the table may have the missing part. Looks only at block numbers after `above`. */
 int table_room_for(const struct part_list *list, char *const *paths, const struct chxa_part *part,
                    uint64_t above, struct part_room *ret_room, struct error *error);
 /* Finds out whether the staged part's files have other hard links. A clone keeps them when its

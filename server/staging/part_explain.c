@@ -91,7 +91,8 @@ static int claims_read(const char *root, const struct chxa_record *record, struc
     return code;
 }
 
-/* A journal of format 1 has no "link" lines. There it must do that a list exists without the part. */
+/* True if the part is done, or if it was linked and no list of writes has it. A journal of format 1
+ * has no "link" lines, so there it is enough that a list exists without the part. */
 static bool is_explained(const struct staging_journal *journal, const struct claims *claims,
                          uint64_t number)
 {

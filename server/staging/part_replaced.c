@@ -83,7 +83,8 @@ struct syncing {
     unsigned depth; /* 0: in the table's folder */
 };
 
-/* A merge may remove a part meanwhile. */
+/* Syncs a part of the given partitions with all its files. Missing is fine, because a merge may
+ * remove a part meanwhile. */
 static int sync_entry(void *arg, int dir, const struct dirent64 *entry)
 {
     const struct syncing *syncing = arg;

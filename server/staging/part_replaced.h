@@ -16,7 +16,8 @@
 /* Creates the transaction's folder, if need be, and journals "link". */
 int staged_overwrite_begin(const char *root, const char *xid, uint64_t number, bool durable,
                            struct error *error);
-/* All zero if the folder or its journal is missing. `seen` is NULL. */
+/* Reads the journal's note for the overwrite's number. If the folder or its journal is missing, the
+ * note has only that number. Its `seen` is always NULL. */
 int staged_overwrite_read(const char *root, const char *xid, uint64_t number,
                           struct staged_note *ret_note, struct error *error);
 

@@ -105,7 +105,8 @@ void part_watch_remove(struct part_watch *watch)
     free(watch);
 }
 
-/* A part stays an INSERT's when it moves to another disk. */
+/* Records whether a part that arrives in the folder was made by an INSERT. A part stays an INSERT's
+ * when it moves to another disk. */
 static void note(struct part_watch *watch, struct folder *folder, const struct inotify_event *event)
 {
     if (event->len == 0) { /* the folder is gone */

@@ -20,10 +20,11 @@ struct part_watcher;
 struct part_watch;
 
 struct part_watcher *part_watcher_new(void);
-/* Remove its watches first. */
+/* Frees the watcher. Remove its watches first. */
 void part_watcher_free(struct part_watcher *watcher);
 
-/* paths: one per disk, or NULL. Logs a warning, once, if the kernel refuses. */
+/* Starts to watch a table's folders. paths: one per disk, each may be NULL. Logs a warning, once,
+ * if the kernel refuses. */
 struct part_watch *part_watch_add(struct part_watcher *watcher, char *const *paths, size_t n_paths);
 void part_watch_remove(struct part_watch *watch); /* NULL is fine, here and below */
 

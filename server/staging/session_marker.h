@@ -42,7 +42,7 @@ struct session_markers {
 };
 
 int session_marker_put(const struct session_marker *marker, bool durable, struct error *error);
-/* Missing is fine. */
+/* Removes the marker's file. A missing file is fine. */
 int session_marker_remove(const struct session_marker *marker, bool durable, struct error *error);
 /* Replaces *markers with those of all roots. */
 int session_markers_read(char *const *roots, size_t n_roots, struct session_markers *markers,

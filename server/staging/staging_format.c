@@ -50,7 +50,8 @@ static int head_read(int folder, const char *name, char ret_head[HEAD_BYTES + 1]
     return number;
 }
 
-/* A power cut before the prepare can leave a file without its number. It is at least 2. */
+/* Parses a format number, and returns at least 2, because a power cut before the prepare can leave
+ * a file without its number. */
 static int number_of(const char *text)
 {
     long number = strtol(text, NULL, 10);
@@ -74,7 +75,7 @@ int staging_format_of_journal(const char *text)
     return strncmp(text, word, sizeof word - 1) == 0 ? number_of(text + sizeof word - 1) : 1;
 }
 
-/* The format, 0 if there is no journal, or negative errno. */
+/* Returns the journal's format, 0 if there is no journal, or a negative errno. */
 static int journal_format(int folder)
 {
     char head[HEAD_BYTES + 1];
@@ -106,7 +107,8 @@ int staging_format_check(int folder, bool journal, const char *root, bool in_los
 
 /* ---- from format 1 ---- */
 
-/* Format 1 has no "link" lines. The commit has checked these parts by the rules of that format. */
+/* Appends a "link" line if the entry is a staged part, because format 1 has none. The commit has
+ * checked these parts by the rules of that format. */
 static int say_linked(void *arg, int dir, const struct dirent64 *entry)
 {
     uint64_t number = staged_entry_number(entry->d_name);

@@ -30,13 +30,13 @@
 /* Gives a folder that was just created its journal and its format. 0 or negative errno. */
 int staging_format_begin(int folder);
 
-/* The folder's format, or negative errno. */
+/* Returns the folder's format, or a negative errno. */
 int staging_format_of_folder(int folder);
-/* The format of a journal that starts with this text. Pure. */
+/* Returns the format of a journal that starts with this text. Pure. */
 int staging_format_of_journal(const char *text);
 
-/* INVALID_RECORD if the format of the folder `name` in <root>/chxa (or its lost/) is newer than
- * ours; with `journal`, also if its journal's is. IO_FAILED if that cannot be read. */
+/* Checks that we can read the folder `name` in <root>/chxa (or its lost/) and, with `journal`, its
+ * journal. INVALID_RECORD: a format is newer than ours. IO_FAILED: it cannot be read. */
 int staging_format_check(int folder, bool journal, const char *root, bool in_lost, const char *name,
                          struct error *error);
 

@@ -11,7 +11,7 @@
 
 #define REQUEST_FILE "request"
 
-/* Not dirs_put_file: a prepare may be using its temporary name. */
+/* Writes the file in place, because a prepare may be using the temporary name of dirs_put_file. */
 int staged_request_put(const char *root, const char *xid, const char *text, bool durable,
                        struct error *error)
 {

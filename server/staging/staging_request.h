@@ -15,9 +15,9 @@
 /* Writes the file, and creates the folder if need be. A crash can leave a part of the text. */
 int staged_request_put(const char *root, const char *xid, const char *text, bool durable,
                        struct error *error);
-/* Missing is fine. */
+/* Removes the file. A missing file is fine. */
 int staged_request_remove(const char *root, const char *xid, bool durable, struct error *error);
-/* *ret_text is NULL if there is none; the caller frees it. */
+/* Reads the file into *ret_text, which the caller frees. It is NULL if there is no file. */
 int staged_request_read(const char *root, const char *xid, char **ret_text, struct error *error);
 
 #endif

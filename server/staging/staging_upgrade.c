@@ -60,14 +60,15 @@ static int contents_visit(void *arg, int dir, const struct dirent64 *entry)
     return 0;
 }
 
-/* 0 or negative errno, like all static functions here. */
+/* Lists the folder's parts and markers. Returns 0 or a negative errno, like the other static
+ * functions here that take no `error`. */
 static int contents_read(int folder, struct contents *ret_contents)
 {
     int again = openat(folder, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     return again < 0 ? -errno : dirs_each(again, contents_visit, ret_contents);
 }
 
-/* *ret_other: the file exists, and does not begin with `start`. */
+/* Sets *ret_other if the file exists, and does not begin with `start`. Never clears it. */
 static int begins_otherwise(int folder, const char *name, const char *start, bool *ret_other)
 {
     char text[64] = "";
@@ -112,8 +113,8 @@ static int64_t age_of(int64_t wall_ms)
     return age_ms >= 0 && (uint64_t)age_ms <= clock_monotonic_ms() ? age_ms : -1;
 }
 
-/* What the markers say of one part. ret_note->seen points into `text`. That revision took a clone
- * for sent as soon as it existed. */
+/* Reads what the markers say of one part. ret_note->seen points into `text`. Revision 8f42924 took
+ * a clone for sent as soon as it existed. */
 static int note_read(int folder, const struct contents *contents, uint64_t number, struct buf *text,
                      struct staged_note *ret_note)
 {
@@ -245,7 +246,8 @@ static bool lists_all(const struct chxa_record *listed, const struct chxa_record
     return at == record->n_writes;
 }
 
-/* Without its list of writes, a transaction can only be rolled back, and says so. */
+/* Replaces the journal with one that lists no writes. Without that list, the transaction can only
+ * be rolled back, and says so. */
 static int writes_spoil(const struct chxa_record *record, const char *home, struct error *error)
 {
     int folder = -1, code = dirs_need_staged(home, record->xid, &folder, error);
@@ -258,8 +260,9 @@ static int writes_spoil(const struct chxa_record *record, const char *home, stru
     return code;
 }
 
-/* A journal that has our writes stays: if the store is an old backup, it may have more of them. One
- * with only the writes of 7a0c8d8 cannot be completed, since the order of the two lists is lost. */
+/* Writes the journal unless it lists writes already. A journal that has our writes stays: if the
+ * store is an old backup, it may have more of them. One with only the writes of 7a0c8d8 cannot be
+ * completed, since the order of the two lists is lost, so it is emptied. */
 int staging_upgrade_initialized(const struct chxa_record *record, const char *root,
                                 char *const *roots, size_t n_roots, struct error *error)
 {
@@ -308,8 +311,8 @@ static int strike_listed(int folder, struct contents *contents, const struct chx
     return number;
 }
 
-/* An unlisted part is of a write that was never acknowledged. A note of an unfinished sync gets
- * today's name, because nobody knows what the disk answered. */
+/* Removes an open transaction's unlisted parts, whose writes were never acknowledged. Also gives a
+ * note of an unfinished sync today's name, because nobody knows what the disk answered. */
 static int tidy_open(int folder, const struct contents *contents)
 {
     int number = 0;

@@ -29,8 +29,9 @@ static int run(sqlite3 *db, const char *sql)
     return sqlite3_exec(db, sql, NULL, NULL, NULL) == SQLITE_OK ? 0 : SQL_FAILED;
 }
 
-/* An older process would go on writing into tables that have changed. One that takes its lock after
- * this check has opened the file before, which only a start at the same moment does. */
+/* Fails if a node still uses the file, because an older process would go on writing into tables
+ * that have changed. One that takes its lock after this check has opened the file before, which
+ * only a start at the same moment does. */
 static int check_all_stopped(sqlite3 *db, const char *path, struct error *error)
 {
     sqlite3_stmt *stmt = NULL;

@@ -90,7 +90,8 @@ static void retired(struct zk_call *call)
                                                  : CHXA_E_STORE_UNAVAILABLE);
 }
 
-/* The multi creates and deletes the node's lock, to prove that nobody holds it. */
+/* Marks the node as retired in its `about`. The same multi creates and deletes the node's lock, to
+ * prove that nobody holds it. */
 static void retire_about_read(struct zk_call *call)
 {
     static const char about[] = "{\"retired\":true}";
@@ -163,7 +164,8 @@ static void set_stage(struct zk_store *zk, const char *running, const char *stop
     store->own_formats_ms = running ? UINT64_MAX : until_ms;
 }
 
-/* A release that publishes `about` says there which records it reads. */
+/* Decides from when on this record format may be written, by the other nodes that cannot read it. A
+ * release that publishes `about` says there which records it reads. */
 static void judge_readers(struct zk_store *zk, unsigned format)
 {
     struct store *store = &zk->base;
@@ -181,7 +183,8 @@ static void judge_readers(struct zk_store *zk, unsigned format)
     store->record_format_ms[format] = runs ? UINT64_MAX : until_ms;
 }
 
-/* Returns true if an older release has run after `since_zxid`, or still runs. */
+/* Looks for nodes of an older release, and sets the stage. Returns true if one has run after
+ * `since_zxid`, or still runs. */
 static bool judge_nodes(struct zk_store *zk, int64_t since_zxid)
 {
     const struct zk_survey *survey = zk->survey;
@@ -258,7 +261,8 @@ static void about_got(struct zk_call *call)
         zk_about_read(call->data, &survey->directory[call->index]);
 }
 
-/* The epoch is read first, so a node that starts in between does not look old. */
+/* Asks for each node's epoch and `about`, and then for `format`. The epoch is read first, so a node
+ * that starts in between does not look old. */
 static void epochs_got(struct zk_call *call)
 {
     struct zk_store *zk = call->zk;

@@ -27,7 +27,7 @@ static char *done_path(const struct zk_store *zk, const struct store_op *op)
                       op->checkpointed ? op->owner : "", op->finished_age_ms, op->xid);
 }
 
-/* NULL: the record has no entry in that index. */
+/* Returns the path of the record's entry in that index, malloc'd, or NULL if it has none. */
 static char *entry_path(const struct zk_run *run, enum zk_index index)
 {
     const struct store_op *op = run->op;

@@ -20,7 +20,8 @@ void zk_sweep_one(struct zk_store *zk, char *path)
     zk_call_multi(zk_call_new(zk, NULL, NULL), multi);
 }
 
-/* Today's pieces are p-<i>; those of 8f42924 have more dashes. */
+/* True if the record still needs this child. Today's pieces are p-<i>; those of 8f42924 have more
+ * dashes. */
 static bool is_needed(const char *child, bool has_pieces)
 {
     return strcmp(child, ZK_WRITES) == 0 ||

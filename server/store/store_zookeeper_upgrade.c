@@ -35,7 +35,7 @@ void zk_old_writes_free(struct zk_old_writes *old)
     free(old);
 }
 
-/* head: "<n>:<nonce>:<bytes>" */
+/* Joins the pieces of a large write, and adds it to the record. head: "<n>:<nonce>:<bytes>". */
 static int add_pieces(struct zk_old_writes *old, const char *seq, const char *head)
 {
     char *nonce;
@@ -70,7 +70,8 @@ static int take_child(struct zk_old_writes *old, struct zk_call *call)
     return chxa_old_write_add(old->record, call->data, call->data_bytes);
 }
 
-/* A conversion may have removed some children before we listed them. */
+/* Ends the read, with STORE_CONFLICT if the record has changed meanwhile. A conversion may then
+ * have removed some children before we listed them. */
 static void record_checked(struct zk_call *call)
 {
     struct zk_old_writes *old = call->run->old_writes;

@@ -147,7 +147,8 @@ int cluster_shard_needs_all(const struct cluster_route *route, const struct clus
 
 /* ---- loading ---- */
 
-/* Records hold the fingerprint, and a user moves no row. */
+/* Returns shards_text without the users, malloc'd, for the fingerprint. Records hold that, and a
+ * change of user moves no row. */
 static char *without_users(const char *text)
 {
     struct buf out = {0};
@@ -196,7 +197,7 @@ __attribute__((format(printf, 2, 3))) static void refuse(struct route_load *load
     load_end(load);
 }
 
-/* Ends the load if so. */
+/* True if the query has failed. It then ends the load. */
 static bool has_failed(struct route_load *load, const struct ch_answer *answer)
 {
     if (answer->code == 0)

@@ -59,8 +59,8 @@ void cluster_route_load(struct ch_client *client, const char *database, const ch
 /* Appends a scalar subquery. It gives route->shards_text while the cluster is unchanged. */
 void cluster_put_shards(const struct cluster_route *route, struct buf *sql);
 
-/* The sum of the shards' weights. With several shards it is 1 to CLUSTER_WEIGHT_MAX, so that a
- * statement can list one slot for each unit. */
+/* Returns the sum of the shards' weights. With several shards it is 1 to CLUSTER_WEIGHT_MAX, so
+ * that a statement can list one slot for each unit. */
 uint64_t cluster_weight(const struct cluster_route *route);
 #define CLUSTER_WEIGHT_MAX 32768u
 

@@ -63,7 +63,7 @@ static void look_failed(struct replica_log *log, const char *why)
     error_clear(&error);
 }
 
-/* Ends the look if so. */
+/* True if the query has failed. It then ends the look. */
 static bool has_failed(struct replica_log *log, const struct ch_answer *answer)
 {
     if (answer->code)
@@ -89,7 +89,7 @@ static void put_select_of(const struct replica_log *log, const char *replica, co
     free(path);
 }
 
-/* Ends the look if there is nothing to ask. */
+/* Sends the query, or ends the look if there is nothing to ask. */
 static void select_or_end(struct replica_log *log, struct buf *sql, ch_answer_cb *done)
 {
     if (sql->len)
@@ -98,7 +98,8 @@ static void select_or_end(struct replica_log *log, struct buf *sql, ch_answer_cb
         look_end(log);
 }
 
-/* Rows: [a replica, its entries that replace a partition or copy another replica]. */
+/* Counts the replicas whose queue the answer does not list, and ends the look.
+ * Rows: [a replica, an entry of its queue that replaces a partition or copies another replica]. */
 static void queues_listed(void *arg, const struct ch_answer *answer)
 {
     struct replica_log *log = arg;
@@ -111,7 +112,8 @@ static void queues_listed(void *arg, const struct ch_answer *answer)
     look_end(log);
 }
 
-/* Rows: [a replica, its pointer; 0 if it is lost]. A replica that has been lost skips the log. It
+/* Asks for the queues of the replicas whose pointer is past the log's end.
+ * Rows: [a replica, its pointer; 0 if it is lost]. A replica that has been lost skips the log. It
  * fetches the parts of another one, with entries that have no source. */
 static void pointers_listed(void *arg, const struct ch_answer *answer)
 {
@@ -132,7 +134,8 @@ static void pointers_listed(void *arg, const struct ch_answer *answer)
     select_or_end(log, &sql, queues_listed);
 }
 
-/* Rows: ["replica", a name], and at the first look ["log", the last entry]. */
+/* Asks for the pointers of the replicas that do not count yet.
+ * Rows: ["replica", a name], and at the first look ["log", the last entry]. */
 static void replicas_listed(void *arg, const struct ch_answer *answer)
 {
     struct replica_log *log = arg;

@@ -16,9 +16,9 @@
 
 struct replica_log;
 
-/* "So far" is the time of the first look that succeeds. */
+/* Returns a counter for the table. "So far" is the time of its first look that succeeds. */
 struct replica_log *replica_log_new(const struct ch_table *table);
-/* No look may be running. NULL is fine. */
+/* Frees the counter. No look may be running. NULL is fine. */
 void replica_log_free(struct replica_log *log);
 void replica_log_look(struct replica_log *log, struct ch_client *client, const struct ch_caps *caps,
                       replica_watch_cb *done, void *arg);

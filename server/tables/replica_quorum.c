@@ -98,7 +98,7 @@ static void spans_add(struct spans *spans, struct span span)
     spans->items[spans->n++] = span;
 }
 
-/* False if the name is not a part's. */
+/* Adds the part's range of blocks. Returns false if the name is not a part's. */
 static bool spans_add_part(struct spans *spans, const char *name, bool old_syntax)
 {
     struct part_name part;
@@ -110,7 +110,7 @@ static bool spans_add_part(struct spans *spans, const char *name, bool old_synta
     return true;
 }
 
-/* A part sorts before those that it covers. */
+/* Orders parts by partition and first block. A part sorts before those that it covers. */
 static int by_position(const void *left, const void *right)
 {
     const struct span *a = left, *b = right;
@@ -122,7 +122,8 @@ static int by_position(const void *left, const void *right)
     return (a->last < b->last) - (a->last > b->last);
 }
 
-/* 0 if the part covers the key. Parts are nested or disjoint, so this suits bsearch. */
+/* Compares a key with a part, and returns 0 if the part covers it. Parts are nested or disjoint, so
+ * this suits bsearch. */
 static int by_cover(const void *key, const void *part)
 {
     const struct span *inner = key, *outer = part;
@@ -147,7 +148,7 @@ static void spans_reduce(struct spans *spans)
     spans->n = n;
 }
 
-/* `spans` must be reduced. */
+/* True if one of `spans` covers the span. They must be reduced. */
 static bool spans_cover(const struct spans *spans, const struct span *span)
 {
     return spans->n && bsearch(span, spans->items, spans->n, sizeof *spans->items, by_cover);
@@ -225,7 +226,8 @@ static struct replica_listing *listing_hold(struct replica_listings *listings, j
     return listing;
 }
 
-/* parts: NULL if the look has failed. */
+/* Stores the new shared list if this watch was renewing it, and sets when the next one is due.
+ * parts: NULL if the look has failed. */
 static void listing_renewed(struct replica_watch *watch, json_t *parts)
 {
     struct replica_listing *listing = watch->listing;
@@ -307,9 +309,10 @@ static uint64_t fewest_copies(const struct spans *wanted)
 /* This replica's parts: active with rows, active without, and replaced ones with rows. */
 enum served { SERVED_FILLED, SERVED_EMPTY, SERVED_BEFORE, SERVED_COUNT };
 
-/* A name in ZooKeeper is no evidence of rows: ClickHouse replaces a lost part by an empty one. If a
- * merge has emptied the part (TTL, collapsing), its source is still here for a while. Returns true
- * if a missing part may have been replaced. */
+/* Marks the wanted parts whose rows this replica lacks. Returns true if a missing part may have
+ * been replaced. A name in ZooKeeper is no evidence of rows: ClickHouse replaces a lost part by an
+ * empty one. If a merge has emptied the part (TTL, collapsing), its source is still here for a
+ * while. */
 static bool find_missing(struct replica_watch *watch, const struct spans *served)
 {
     bool is_news = false;
@@ -349,7 +352,8 @@ static void conclude(struct replica_watch *watch, struct error *error)
     look_end(watch, error, fewest_copies(&watch->wanted));
 }
 
-/* Rows: [the range that a REPLACE drops]. Every replica drops it, so none needs those parts. */
+/* Stops watching the parts that a REPLACE drops, because every replica drops them. Then ends the
+ * look. Rows: [the range that a REPLACE drops]. */
 static void replaced_listed(void *arg, const struct ch_answer *answer)
 {
     struct replica_watch *watch = arg;
@@ -372,7 +376,8 @@ static void replaced_listed(void *arg, const struct ch_answer *answer)
     conclude(watch, answer->error);
 }
 
-/* ATTACH PARTITION FROM logs a range too, but not with the highest level. */
+/* Asks the table's log for the ranges that a REPLACE PARTITION has dropped. ATTACH PARTITION FROM
+ * logs a range too, but not with the highest level. */
 static void list_replaced(struct replica_watch *watch)
 {
     const char *zookeeper = member_at(watch->place, PLACE_ZOOKEEPER);
@@ -385,7 +390,7 @@ static void list_replaced(struct replica_watch *watch)
     free(path);
 }
 
-/* Rows: [a part's name, enum served]. */
+/* Checks that this replica has the wanted parts' rows. Rows: [a part's name, enum served]. */
 static void served_listed(void *arg, const struct ch_answer *answer)
 {
     struct replica_watch *watch = arg;
@@ -429,7 +434,8 @@ static void count_copies(struct spans *wanted, const struct spans *listed, size_
     }
 }
 
-/* Rows: [the replica's index, a part's name]. */
+/* Counts the replicas that list each wanted part, and goes on with the look.
+ * Rows: [the replica's index, a part's name]. */
 static void take_parts(struct replica_watch *watch, const json_t *rows, struct error *error)
 {
     size_t n = json_array_size(watch->replicas);

@@ -24,7 +24,7 @@ struct replica_count {
     uint64_t active; /* those with a session in ZooKeeper */
 };
 typedef void replica_count_cb(void *arg, int code, struct error *error, struct replica_count count);
-/* The table must be replicated. */
+/* Asks ClickHouse how many replicas the table has. The table must be replicated. */
 void replica_count_load(struct ch_client *client, const struct ch_table *table,
                         replica_count_cb *done, void *arg);
 
@@ -34,12 +34,14 @@ struct replica_watch;
 /* The lists that watches share. Zero it; it is empty again when the last watch is freed. */
 LIST_HEAD(replica_listings, replica_listing);
 
-/* Without replica_watch_add, it watches all parts that this replica has at the first look. */
+/* Returns a new watch. Without replica_watch_add, it watches all parts that this replica has at the
+ * first look. */
 struct replica_watch *replica_watch_new(const struct ch_table *table);
-/* No look may be running. NULL is fine. */
+/* Frees the watch. No look may be running. NULL is fine. */
 void replica_watch_free(struct replica_watch *watch);
-/* Call before the first look. name: the part's name in the table. If that is not known (NULL), all
- * parts that this replica has in the partition at the first look stand in for it. */
+/* Adds a part to the watch. Call it before the first look. name: the part's name in the table. If
+ * that is not known (NULL), all parts that this replica has in the partition at the first look
+ * stand in for it. */
 void replica_watch_add(struct replica_watch *watch, const char *partition_id, const char *name);
 
 /* copies: how many replicas have the rarest part. It is an error if this replica has lost an added

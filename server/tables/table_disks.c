@@ -35,7 +35,8 @@ void table_disks_put_sql(const struct ch_caps *caps, struct buf *sql)
                   " toString(volume_priority)], disks), '', '' FROM system.storage_policies");
 }
 
-/* 18.16 shows <root>//data/… once a table was renamed. */
+/* Returns a copy without repeated or trailing slashes. 18.16 shows <root>//data/… once a table was
+ * renamed. */
 char *ch_path_clean(const char *path)
 {
     char *clean = mem_strdup(path);
@@ -49,7 +50,8 @@ char *ch_path_clean(const char *path)
     return clean;
 }
 
-/* <root>/data/<database>/<table> or <root>/store/<3 digits>/<uuid> → <root>; NULL otherwise. */
+/* Returns the <root> of <root>/data/<database>/<table> or <root>/store/<3 digits>/<uuid>, malloc'd.
+ * NULL for any other path. */
 static char *root_of_path(const char *table_path)
 {
     char *root = ch_path_clean(table_path);
@@ -114,8 +116,8 @@ static const json_t *disk_of_path(const json_t *disks, const char *table_path)
     return found;
 }
 
-/* ClickHouse lists a table's paths in the order of its policy's disks. Returns false if the two
- * lists do not match. */
+/* Finds the disk of each path by its position: ClickHouse lists a table's paths in the order of its
+ * policy's disks. Returns false if the two lists do not match. */
 static bool place_by_policy(const struct table_disks_told *told, struct place *places)
 {
     size_t n = 0, n_paths = json_array_size(told->paths);
@@ -140,7 +142,7 @@ int table_disks_refuse(const struct ch_table *table, const char *where, const ch
                      table->database, table->table, what, where);
 }
 
-/* Without system.disks (18.16), a table has one path. */
+/* Gives the table its single disk. Without system.disks (18.16), a table has one path. */
 static int read_only_disk(const char *path, struct ch_table *table, struct error *error)
 {
     char *root = *path == '/' ? root_of_path(path) : NULL;

@@ -44,7 +44,8 @@ int table_replace_check(const struct ch_caps *caps, const struct ch_table *table
                : 0;
 }
 
-/* A Replicated database may run the ALTER on servers that have no carrier. */
+/* Accepts only Atomic and Ordinary databases without lazy loading. A Replicated database may run
+ * the ALTER on servers that have no carrier. */
 void table_replace_ask(struct ch_client *client, const struct ch_caps *caps,
                        const struct ch_table *table, ch_answer_cb *done, void *arg)
 {
@@ -169,7 +170,7 @@ bool table_revives_parts(const struct ch_caps *caps, const struct ch_table *tabl
     return !table->replicated && ch_version_compare(caps->version, COVERING_VERSION) < 0;
 }
 
-/* The rows are a kind and a part's name. */
+/* Asks for the parts and merges as rows of a kind and a part's name. */
 void table_replaced_ask(struct ch_client *client, const struct ch_table *table, ch_answer_cb *done,
                         void *arg)
 {
@@ -238,9 +239,10 @@ static bool is_covered(const json_t *spans, const struct part_entry *folder)
     return false;
 }
 
-/* A restart loads every folder that no other covers. That includes parts which others inserted
- * after `above` was noted, and which the REPLACE has removed. An empty part brings no row back,
- * and ClickHouse keeps it as long as the stale parts that it covers. */
+/* Judges each folder that no active part covers, because a restart loads every such folder. That
+ * includes parts which others inserted after `above` was noted, and which the REPLACE has removed.
+ * Empty parts are skipped: they bring no row back, and ClickHouse keeps one as long as the stale
+ * parts that it covers. */
 struct replaced_parts table_replaced_judge(const json_t *rows, const struct part_list *folders,
                                            const json_t *ids, uint64_t above)
 {

@@ -12,10 +12,11 @@
 
 /* Returns why the server or the table rules out an overwrite or a DELETE (static), or NULL. */
 const char *table_replace_obstacle(const struct ch_caps *caps, const struct ch_table *table);
-/* TARGET_UNSUPPORTED if the server or the table rules out an overwrite. */
+/* Fails with TARGET_UNSUPPORTED if the server or the table rules out an overwrite. */
 int table_replace_check(const struct ch_caps *caps, const struct ch_table *table,
                         struct error *error);
-/* The answer has no row, or one that says why the table's database rules it out. */
+/* Asks whether the table's database rules out an overwrite. The answer has no row, or one that says
+ * why. */
 void table_replace_ask(struct ch_client *client, const struct ch_caps *caps,
                        const struct ch_table *table, ch_answer_cb *done, void *arg);
 
@@ -25,9 +26,10 @@ void table_replace_ask(struct ch_client *client, const struct ch_caps *caps,
 
 /* Reads a value of that setting, such as 1000, 1e9 or 10Gi. False if it is none. */
 bool table_drop_limit_parse(const char *value, uint64_t *ret_bytes);
-/* A write keeps the limit in its table's schema, which this replaces. 0: none. */
+/* Replaces *schema with one that has the limit, because a write keeps it there. Does nothing for
+ * 0. */
 void table_drop_limit_add(char **schema, uint64_t bytes);
-/* The smallest that the record's writes have for the table; 0: none. */
+/* Returns the smallest limit that the record's writes have for the table; 0: none. */
 uint64_t table_drop_limit_of(const struct chxa_record *record, const struct chxa_target *table);
 
 /* ---- the partitions ---- */
@@ -39,7 +41,8 @@ struct table_partitions {
 };
 #define TABLE_REPLACE_EMPTY "allow_replace_partition_from_empty_source"
 
-/* replica: NULL for a plain table. A replica also lists partitions that it has not fetched yet. */
+/* Asks for the table's partitions, their sizes and the limit on dropping one. replica: NULL for a
+ * plain table. A replica also lists partitions that it has not fetched yet. */
 void table_partitions_ask(struct ch_client *client, const struct ch_table *table,
                           const struct replica *replica, ch_answer_cb *done, void *arg);
 /* Adds those rows, and the partitions of the table's folders, which also show a table that
@@ -71,15 +74,17 @@ struct replaced_parts {
 /* Asks for the table's parts and merges. */
 void table_replaced_ask(struct ch_client *client, const struct ch_table *table, ch_answer_cb *done,
                         void *arg);
-/* folders: listed before that query. ids: the replaced partitions. above: the table's highest block
- * before the REPLACE. The caller clears the result. */
+/* Returns what has become of the replaced parts, by the rows of that query. The caller clears the
+ * result. folders: listed before the query. ids: the replaced partitions. above: the table's
+ * highest block before the REPLACE. */
 struct replaced_parts table_replaced_judge(const json_t *rows, const struct part_list *folders,
                                            const json_t *ids, uint64_t above);
 void table_replaced_clear(struct replaced_parts *parts);
 
-/* ClickHouse looks for parts to remove about once a second; 26.3 only after 30 seconds or more. A
- * DETACH PARTITION removes those that are due at once, also if it names a partition that cannot
- * exist. But it cancels the table's running merges and mutations. */
+/* Makes ClickHouse remove the outdated parts that are due now, which also cancels the table's
+ * running merges and mutations. It sends a DETACH PARTITION for a partition that cannot exist. By
+ * itself, ClickHouse looks for such parts about once a second; 26.3 only after 30 seconds or
+ * more. */
 void table_sweep(struct ch_client *client, const struct ch_table *table, ch_answer_cb *done,
                  void *arg);
 

@@ -93,7 +93,7 @@ static const struct rule {
 
 #define N_RULES (sizeof rules / sizeof rules[0])
 
-/* How many parts may be added before any limit applies. */
+/* Returns how many parts may be added before any limit applies. */
 static uint64_t room_left(const uint64_t *of)
 {
     uint64_t room = UINT64_MAX;
@@ -107,7 +107,8 @@ static uint64_t room_left(const uint64_t *of)
     return room;
 }
 
-/* The delay grows evenly from the first limit to the second, as in ClickHouse since 23.1. */
+/* Fails with BUSY if an INSERT would be refused, or else raises *delay_ms to its delay. The delay
+ * grows evenly from the first limit to the second, as in ClickHouse since 23.1. */
 static int judge(const struct ch_table *table, const uint64_t *of, uint64_t *delay_ms,
                  struct error *error)
 {
@@ -150,7 +151,7 @@ static struct room *room_of(struct table_rooms *rooms, const struct ch_table *ta
     return &rooms->rooms[strtoul(digits, NULL, 16) % ROOMS];
 }
 
-/* Each row is a name and a number. */
+/* Returns the figures in the answer. Each row is a name and a number. */
 static struct figures figures_read(const json_t *rows)
 {
     struct figures figures = {0};
@@ -204,7 +205,8 @@ static char *figures_sql(const struct ch_caps *caps, const struct ch_table *tabl
 
 /* ---- without a query ---- */
 
-/* Every part is a subfolder, so their number bounds all counts. */
+/* True if the table's folder has too few subfolders to reach a limit. Every part is a subfolder, so
+ * their number bounds all counts. */
 static bool has_few_folders(const struct table_rooms *rooms, const struct ch_table *table)
 {
     struct figures figures = rooms->server[table->replicated].settings;

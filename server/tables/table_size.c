@@ -102,7 +102,7 @@ static void read_parts(uv_work_t *work)
         read_uncompressed(&size->parts[i]);
 }
 
-/* The most that these parts can have added to the table before the last one is attached. */
+/* Returns the most that these parts can have added to the table before the last one is attached. */
 static uint64_t before_last(const struct table_size *size, enum measure measure, bool with_others)
 {
     uint64_t sum = 0, least = UINT64_MAX;
@@ -114,7 +114,8 @@ static uint64_t before_last(const struct table_size *size, enum measure measure,
     return sum ? sum - least : 0;
 }
 
-/* The row has for each measure the server's limit and what the table has. */
+/* Fails if the parts would not fit one of the limits. The row has, for each measure, the server's
+ * limit and what the table has. */
 static int judge(const struct table_size *size, const json_t *rows, struct error *error)
 {
     const struct ch_table *table = size->table;

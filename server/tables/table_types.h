@@ -17,9 +17,9 @@
 
 /* TARGET_UNSUPPORTED with ClickHouse's reason; CLICKHOUSE_UNAVAILABLE. */
 typedef void table_types_cb(void *arg, int code, struct error *error);
-/* accepted: an object that remembers types between calls. Returns true, without calling done, if it
- * has all of the table's. Otherwise done is called on a later turn; the arguments must live until
- * then. */
+/* Checks that ClickHouse accepts the table's types. `accepted` is an object that remembers types
+ * between calls. Returns true, without calling done, if it has all of the table's. Otherwise done
+ * is called on a later turn; the arguments must live until then. */
 bool table_types_check(json_t *accepted, struct ch_client *client, const struct ch_caps *caps,
                        const struct ch_table *table, table_types_cb *done, void *arg);
 

@@ -98,7 +98,8 @@ static int folder_visit(void *arg, int dir, const struct dirent64 *entry)
     return 0;
 }
 
-/* This and the following functions return 0 or negative errno; -EBADMSG: the part is damaged. */
+/* Opens a part or projection, and lists its files. This and the following functions without an
+ * `error` return 0 or a negative errno; -EBADMSG: the part is damaged. */
 static int folder_open(struct folder *folder, int parent, const char *name)
 {
     folder_close(folder);

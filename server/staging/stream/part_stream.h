@@ -64,14 +64,14 @@ struct part_source {
 
 struct part_pack;
 
-/* Does not block. xid and the head->n_parts sources are borrowed. */
+/* Returns a packer for the head->n_parts sources. They and xid are borrowed. Does not block. */
 struct part_pack *part_pack_new(const struct part_stream_head *head, const char *xid,
                                 const struct part_source *sources);
 /* Fills `to` with the next bytes. *ret_len is less than room only at the end. PARTS_LOST: a part is
  * missing or damaged. Other errors as in part_files.h. Do not read on after an error. */
 int part_pack_read(struct part_pack *pack, char *to, size_t room, size_t *ret_len,
                    struct error *error);
-/* Only closes descriptors. NULL is fine. */
+/* Frees the packer, and only closes descriptors: no file changes. NULL is fine. */
 void part_pack_free(struct part_pack *pack);
 
 /* ---- receiving (part_unpack.c) ---- */
@@ -90,7 +90,8 @@ struct part_destination {
 
 struct part_unpack;
 
-/* Does not block. start, len: the bytes that the head was read from. */
+/* Returns an unpacker for the rest of a stream. start, len: the bytes that the head was read from.
+ * Does not block. */
 struct part_unpack *part_unpack_new(const struct part_stream_head *head, const char *start,
                                     size_t len, const struct part_destination *destination);
 /*
@@ -100,11 +101,12 @@ struct part_unpack *part_unpack_new(const struct part_stream_head *head, const c
  * and the errors of part_files.h.
  */
 int part_unpack_put(struct part_unpack *unpack, const char *data, size_t len, struct error *error);
-/* Does not block. 0 if the stream has ended, else BODY_TRUNCATED. */
+/* Returns 0 if the stream has ended, else BODY_TRUNCATED. Does not block. */
 int part_unpack_end(const struct part_unpack *unpack, struct error *error);
 /* Removes all that was staged, as far as the disk allows. */
 void part_unpack_discard(struct part_unpack *unpack);
-/* Does not block after a stream that has ended, or was discarded. NULL is fine. */
+/* Frees the unpacker. Does not block after a stream that has ended, or was discarded. NULL is
+ * fine. */
 void part_unpack_free(struct part_unpack *unpack);
 
 #endif

@@ -136,7 +136,8 @@ static int malformed(const char *what, struct error *error)
     return error_set(error, CHXA_E_INVALID_REQUEST, "the stream of parts is damaged: %s", what);
 }
 
-/* name: that of a file or projection, and not NUL-terminated. */
+/* Fails with PARTS_LOST, and says `what` is wrong with a file or projection. Its name need not be
+ * NUL-terminated. */
 static int differs(const struct part_unpack *unpack, const char *name, size_t name_len,
                    const char *what, struct error *error)
 {
@@ -157,7 +158,7 @@ static int named_differs(const struct part_unpack *unpack, const char *name, con
     return differs(unpack, name, strlen(name), what, error);
 }
 
-/* Returns 0 for the number 0. */
+/* Turns an errno of either sign into an error. Returns 0 for the number 0. */
 static int disk_failed(const struct part_unpack *unpack, int number, struct error *error)
 {
     const struct chxa_part *part = current_part(unpack);
@@ -174,7 +175,7 @@ static struct folder *current_folder(struct part_unpack *unpack)
     return unpack->projection.dir < 0 ? &unpack->part : &unpack->projection;
 }
 
-/* 0 or negative errno. */
+/* Creates and opens a folder. Returns 0 or a negative errno. */
 static int folder_make(struct folder *folder, int parent, const char *name)
 {
     if (mkdirat(parent, name, FOLDER_MODE) != 0)
@@ -305,7 +306,8 @@ static int begin_part(struct part_unpack *unpack, const char *name, struct error
 
 /* ---- files ---- */
 
-/* Bounds what a stream can put on the disk. */
+/* Counts a file's bytes, and refuses more than were staged. That bounds what a stream can put on
+ * the disk. */
 static int count_file(struct part_unpack *unpack, const char *name, struct error *error)
 {
     uint64_t bytes = unpack->content_left;
@@ -349,7 +351,8 @@ static int begin_file(struct part_unpack *unpack, const char *name, struct error
     return disk_failed(unpack, file->fd < 0 ? errno : 0, error);
 }
 
-/* It does not wait, which would take the file's error away from the sync. */
+/* Starts the file's write-back up to `until`, if a sync will follow. It does not wait, which would
+ * take the file's error away from the sync. */
 static void start_writing(struct part_unpack *unpack, uint64_t until)
 {
     struct file *file = &unpack->file;
@@ -412,7 +415,7 @@ static bool is_plain_name(const char *name, size_t len)
            strcmp(name, "..") != 0;
 }
 
-/* All before the frame's content has come. */
+/* Checks a frame whose kind, lengths and name have arrived, and prepares for its content. */
 static int begin_content(struct part_unpack *unpack, struct error *error)
 {
     const char kind = unpack->frame[FRAME_KIND], *name = unpack->frame + FRAME_NAME;
@@ -469,7 +472,7 @@ static int end_content(struct part_unpack *unpack, struct error *error)
     }
 }
 
-/* The bytes that the frame still lacks before its content, as far as that is known. */
+/* Returns how many bytes the frame still lacks before its content, as far as that is known. */
 static size_t frame_left(const struct part_unpack *unpack)
 {
     size_t name_len =

@@ -33,7 +33,7 @@ static bool is_word(char c)
     return isalnum((unsigned char)c) || c == '_';
 }
 
-/* Errs towards "yes": the name counts in a string, too. */
+/* Searches for the name as a whole word. Errs towards "yes": the name counts in a string, too. */
 bool schema_names(const char *expression, const char *column)
 {
     if (strpbrk(column, "`\\"))
@@ -86,8 +86,9 @@ static const struct {
              {"sampling_key", "sampling key"},
              {"ttl", "TTL"}};
 
-/* Parts are also sorted by a longer key if its new columns have the same value in all their rows.
- * So the parts must lack these columns, and the columns must have no default. */
+/* True if the staged parts are also sorted by today's key. That holds for a longer key if its new
+ * columns have the same value in all their rows. So the parts must lack these columns, and the
+ * columns must have no default. */
 static bool key_extends(const json_t *staged, const json_t *now)
 {
     const char *before = member_text(staged, "sorting_key");
@@ -163,7 +164,8 @@ static char *compare_alters(const json_t *staged, const json_t *now)
     return NULL;
 }
 
-/* Only for tables without a UUID. A UUID shows the same thing more directly. */
+/* Returns a reason if the table has another data folder now, or NULL. Only for tables without a
+ * UUID, because a UUID shows the same thing more directly. */
 static char *compare_folders(const json_t *staged, const json_t *now)
 {
     if (member_number(staged, "folder") == member_number(now, "folder") ||
@@ -199,7 +201,7 @@ enum piece_changes schema_harmless_changes(const char *piece)
     return PIECE_NONE;
 }
 
-/* member: "indexes" or "pieces". */
+/* Returns the first harmful difference in `member` ("indexes" or "pieces"), or NULL. */
 static char *compare_pieces(const json_t *staged, const json_t *now, const char *member)
 {
     json_t *before = json_object_get(staged, member), *after = json_object_get(now, member), *each;
@@ -225,7 +227,8 @@ static char *compare_meaning(const json_t *staged, const json_t *now, const char
                   : NULL;
 }
 
-/* An ALIAS or EPHEMERAL column is in no part, but what was computed from it is. */
+/* Returns a reason if a TTL, a stored column or an index depends on a changed ALIAS or EPHEMERAL
+ * column, or NULL. Such a column is in no part, but what was computed from it is. */
 static char *compare_meanings(const json_t *staged, const json_t *now)
 {
     json_t *columns = json_object_get(staged, "columns");
@@ -251,8 +254,8 @@ static bool selects_all(const char *projection)
     return false;
 }
 
-/* Such a projection gets each new column. Where a part lacks it, older servers read zero in place
- * of the column's default. */
+/* Returns a reason if a projection that selects all columns has got a new one with a default, or
+ * NULL. Where a part lacks that column, older servers read zero in place of the default. */
 static char *compare_projections(const json_t *staged, const json_t *now)
 {
     json_t *indexes = json_object_get(staged, "indexes");
@@ -268,8 +271,9 @@ static char *compare_projections(const json_t *staged, const json_t *now)
     return NULL;
 }
 
-/* A replica takes a plain table's part for a repeat of an equal one (staging/part_mark.h). And the
- * shard's other servers may have staged the same rows, or none. */
+/* Returns a reason if the table has become Replicated or is no longer so, or NULL. A replica takes
+ * a plain table's part for a repeat of an equal one (staging/part_mark.h). And the shard's other
+ * servers may have staged the same rows, or none. */
 static char *compare_replication(const json_t *staged, const json_t *now)
 {
     bool is_replicated = member_true(now, "replicated");

@@ -18,7 +18,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Parts of `narrow` lack some columns. "added" lists them, so that they get their defaults. */
+/* Returns `wide` with a member "added", which lists the columns that parts of `narrow` lack, so
+ * that they get their defaults. The text is malloc'd, or NULL if such a column has a TTL. */
 static char *widened(const char *narrow, const char *wide)
 {
     json_t *before = json_loads(narrow, 0, NULL), *after = json_loads(wide, 0, NULL);
@@ -55,7 +56,7 @@ char *table_schema_merge(const char *a, const char *b)
     return fits(a, b) ? widened(a, b) : fits(b, a) ? widened(b, a) : NULL;
 }
 
-/* A stored column of `from` that `in` does not have, or NULL. */
+/* Returns a stored column of `from` that `in` does not store, or NULL. */
 static const char *missing_column(json_t *from, const json_t *in)
 {
     const char *name;
@@ -68,9 +69,9 @@ static const char *missing_column(json_t *from, const json_t *in)
 
 #define RENAMED "the column %s was renamed to %s: rename it back first"
 
-/* The conversion goes by names. So it would put a renamed column's values into the column that has
- * its old name now, or a dropped column's into the one that took its name. Returns the reason to
- * refuse it, or NULL. */
+/* Returns a reason to refuse the conversion if a column was renamed, or NULL. The conversion goes
+ * by names. So it would put a renamed column's values into the column that has its old name now, or
+ * a dropped column's into the one that took its name. */
 static char *find_renamed(const json_t *before, const json_t *after)
 {
     const json_t *known = json_object_get(before, "alters"),
@@ -119,7 +120,8 @@ static char *differing_settings(const json_t *from, const json_t *other)
     return buf_take(&list);
 }
 
-/* The current settings, except for those that the parts may depend on. */
+/* Appends the table's current settings, but with the old values of those that the parts may depend
+ * on. */
 static void put_settings(struct buf *sql, const json_t *before, const json_t *after,
                          const struct ch_table *now)
 {
@@ -150,7 +152,7 @@ static void put_engine(struct buf *sql, const json_t *before, const struct ch_ta
     }
 }
 
-/* The length of a column's rule without its TTL. */
+/* Returns the length of a column's rule without its TTL. */
 static size_t default_len(const char *rule)
 {
     const char *end = rule + strlen(rule), *ttl = table_text_behind(rule, end, "TTL");

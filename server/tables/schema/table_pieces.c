@@ -54,7 +54,7 @@ static void add_piece(json_t *schema, const char *kind, const char *name, const 
 
 /* ---- the list ---- */
 
-/* system.columns has no TTL. It goes into the column's rule, with all that follows it. */
+/* Appends a column's TTL, with all that follows it, to its rule. system.columns has no TTL. */
 static void add_ttl(json_t *column, const char *p, const char *end)
 {
     const char *rule = member_at(column, COLUMN_RULE);
@@ -109,7 +109,8 @@ static const char *read_clause(json_t *schema, const char *column, const char *p
     return NULL;
 }
 
-/* The list has the order of system.columns, so start at `likely`. */
+/* Returns the column of that name from system.columns, or NULL. The CREATE's list has the same
+ * order, so the search starts at `likely`. */
 static const struct table_schema_column *find_told(const struct table_schema *told,
                                                    const char *name, size_t likely)
 {
@@ -121,7 +122,8 @@ static const struct table_schema_column *find_told(const struct table_schema *to
     return NULL;
 }
 
-/* [p, end) follows the column's name. told may be NULL. */
+/* Adds a column's TTL and other clauses to the schema. [p, end) follows the column's name. told may
+ * be NULL. */
 static void read_clauses(json_t *schema, const char *name, const struct table_schema_column *told,
                          const char *p, const char *end)
 {
@@ -143,7 +145,8 @@ static void read_clauses(json_t *schema, const char *name, const struct table_sc
     }
 }
 
-/* False if the element is no column. Only 18.16 leaves out the backticks. */
+/* Reads one element of the list as a column, or returns false if it is none. Only 18.16 leaves out
+ * the backticks. */
 static bool read_column(const struct table_schema *told, json_t *schema, size_t number,
                         const char *p, const char *end)
 {
@@ -218,7 +221,8 @@ static bool is_only_key(const char *p, const char *end, const char *key)
     return is_same;
 }
 
-/* [p, end) lies between the engine's arguments and its TTL or SETTINGS. */
+/* Adds as pieces whatever the key clauses say beyond the keys in system.tables. [p, end) lies
+ * between the engine's arguments and its TTL or SETTINGS. */
 static void read_keys(const struct table_schema *told, json_t *schema, const char *p,
                       const char *end)
 {

@@ -47,7 +47,8 @@ static char *read_name(const char **p)
     return buf_take(&name);
 }
 
-/* `to` is NULL if the text is no rename. */
+/* Parses a RENAME COLUMN command and its mutation's number. `to` is NULL if the text is no
+ * rename. */
 static struct rename read_rename(const char *p)
 {
     struct rename rename = {0};

@@ -40,7 +40,7 @@ static inline bool schema_is_old(const json_t *schema)
 
 /* Hex-escapes text that is not valid UTF-8; malloc'd. */
 char *schema_valid_text(const char *text);
-/* The same as a JSON string. */
+/* Returns the same as a JSON string. */
 json_t *schema_text(const char *text);
 /* Sets a member whose key may be any bytes. Takes the value. */
 void schema_put(json_t *object, const char *key, json_t *value);
@@ -58,10 +58,10 @@ const char *schema_find_list(const char *create, const char **ret_end);
 
 enum piece_changes { PIECE_NONE, PIECE_ADDED, PIECE_ANY };
 
-/* The changes of this piece that table_harmless.def allows. */
+/* Returns the changes of this piece that table_harmless.def allows. */
 enum piece_changes schema_harmless_changes(const char *piece);
-/* Like table_schema_compatible, for what a SELECT from the parts depends on. Returns the difference,
- * malloc'd, or NULL. */
+/* Compares two schemas as table_schema_compatible does, but only in what a SELECT from the parts
+ * depends on. Returns the difference, malloc'd, or NULL. */
 char *schema_compare_rows(const json_t *before, const json_t *after);
 /* True if the expression may name the column. */
 bool schema_names(const char *expression, const char *column);
