@@ -14,7 +14,8 @@ struct native_options {
     struct options own;  /* the chxa_… settings and parameters */
     struct buf settings; /* the list of all other settings */
     /* An INSERT as HTTP would have it: without these options and the name of the file that
-     * clickhouse-client reads, and with a format. NULL: it is no INSERT, or has a NUL. */
+     * clickhouse-client reads, and with a format. Also set for a DELETE or TRUNCATE. NULL for any
+     * other statement, and for one with a NUL. */
     char *insert;
 };
 

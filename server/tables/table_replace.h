@@ -2,7 +2,7 @@
  *
  * What REPLACE PARTITION needs of a table, and what ClickHouse says about its partitions.
  *
- * Sets of partition ids are the keys of an object. Everything here is pure.
+ * Sets of partition ids are the keys of an object.
  */
 #ifndef CHXA_TABLES_TABLE_REPLACE_H
 #define CHXA_TABLES_TABLE_REPLACE_H

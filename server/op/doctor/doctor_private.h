@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the doctor's checks share. Private to op/doctor_*.c.
+ * What the doctor's checks share. Private to op/doctor/.
  */
 #ifndef CHXA_OP_DOCTOR_PRIVATE_H
 #define CHXA_OP_DOCTOR_PRIVATE_H

@@ -207,7 +207,7 @@ void bindings_open(struct coord *coord);
 void bindings_restore(struct coord *coord, const struct session_markers *markers);
 /* Rolls back the open transactions of an earlier process's sessions. Returns how many remain. */
 size_t bindings_abort_open(struct coord *coord);
-/* Keeps the transactions of running statements alive, and frees sessions after retention_ms. */
+/* Keeps the transactions of running statements alive, and frees the sessions that have expired. */
 void bindings_sweep(struct coord *coord, uint64_t now_ms);
 
 #endif

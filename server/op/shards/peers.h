@@ -48,7 +48,8 @@ bool peers_is_own(struct peers *peers, const char *address);
  * this node, then one that answered its last request. *ret_node is for the caller to free. The
  * message names the addresses, but not the shard.
  *   MEMBER_UNAVAILABLE  no live node has published any of them
- *   TARGET_UNSUPPORTED  several live nodes claim one address, or the store is SQLite
+ *   TARGET_UNSUPPORTED  several live nodes claim one address, or the store is SQLite. Such a clash
+ *                       gives MEMBER_UNAVAILABLE for the first two session timeouts.
  */
 int peers_choose(struct peers *peers, const char *const *addresses, size_t n_addresses,
                  char **ret_node, struct error *error);

@@ -18,7 +18,7 @@ struct write_insert {
     const struct view_graph *graph;
     const struct ch_param *settings; /* for the URL; a later one wins */
     size_t n_settings;
-    bool is_share; /* of a Distributed table: it has a value for each column that it lists */
+    bool is_share; /* from a shard or an inbox: it has a value for each column that it lists */
 };
 
 /* Returns the value of a setting, or NULL. profile: where to look last, or NULL. */
