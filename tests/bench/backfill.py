@@ -7,7 +7,7 @@ import os
 import time
 import urllib.parse
 
-from lab import COLUMNS, MANY_PARTS, NO_MERGES, LoadFailed, servers
+from lab import COLUMNS, ENGINES, MANY_PARTS, NO_MERGES, LoadFailed, servers
 from rounds import Cell
 
 USER = (
@@ -41,7 +41,7 @@ class Backfill:
         self.clickhouse.query(f"INSERT INTO {self.source} SELECT {values} FROM numbers({rows})")
 
     def _server(self, engine):
-        server = servers.ClickHouse26(self.lab.folder / f"ch{engine}-users")
+        server = servers.KINDS[ENGINES[engine]](self.lab.folder / f"ch{engine}-users")
         server.users = USER
         return server
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The servers of a benchmark, each started when a comparison first asks for it, and the compiled load generator."""
+"""The servers of a comparison, each started when it is first asked for, and the compiled load generator."""
 import itertools
 import json
 import os
@@ -29,7 +29,6 @@ class Lab:
     def __init__(self, folder):
         self.folder = folder
         self.running = {}
-        self.temporary = []  # keys of what runs only until the comparison ends
         self.names = itertools.count(1)
 
     def _once(self, key, make):
@@ -42,11 +41,8 @@ class Lab:
         return self._once("zookeeper", lambda: servers.ZooKeeper(self.folder / "zookeeper"))
 
     def clickhouse(self, engine):
-        def make():
-            # Replicated tables are not measured; 18.16 wants no ZooKeeper then.
-            return servers.ClickHouse18(self.folder / "ch18") if engine == "18" else servers.ClickHouse26(self.folder / "ch26")
-
-        server = self._once(f"clickhouse {engine}", make)
+        """A server without ZooKeeper, and so without replicated tables."""
+        server = self._once(f"clickhouse {engine}", lambda: servers.KINDS[ENGINES[engine]](self.folder / f"ch{engine}"))
         server.query("CREATE DATABASE IF NOT EXISTS bench")
         return server
 
@@ -61,7 +57,7 @@ class Lab:
         return servers.Chxad(self.folder / name, name, self.store(store, name), self.clickhouse(engine), options)
 
     def node(self, engine, store, fresh=False, **options):
-        """The one that the comparisons share, or a new one. A ClickHouse has one chxad: another is stopped first."""
+        """The one that the cells share, or a new one. A ClickHouse has one chxad: another is stopped first."""
         key, wanted = f"chxad {engine}", (store, options)
         if key in self.running and (fresh or self.running[key].wanted != wanted):
             self.running.pop(key).stop()
@@ -70,18 +66,8 @@ class Lab:
         return node
 
     def program(self, name, make):
-        """A client's program that stays for all rounds."""
+        """A server, or a client's program, that stays for all rounds."""
         return self._once(name, make)
-
-    def start_for_comparison(self, server):
-        """Starts a server that end_comparison() ends."""
-        self._once(server.folder, lambda: server)
-        self.temporary.append(server.folder)
-        return server
-
-    def end_comparison(self):
-        while self.temporary:
-            self.running.pop(self.temporary.pop()).kill()
 
     def cpu_seconds(self):
         """What the servers and such programs have used so far."""

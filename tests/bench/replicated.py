@@ -27,17 +27,17 @@ STEPS_SHOWN = 12
 
 
 class Site:
-    """The whole server 25.8 with its chxad. Both end with the comparison, so that their upkeep disturbs no other."""
+    """The whole server 25.8 with its chxad."""
 
     def __init__(self, lab, store):
         self.lab = lab
         name = f"site{next(lab.names)}"
-        self.clickhouse = lab.start_for_comparison(self._server(lab.folder / f"ch-{name}", lab.zookeeper))
+        self.clickhouse = lab.program(f"ch-{name}", lambda: self._server(lab.folder / f"ch-{name}", lab.zookeeper))
         for database in ("dbbench", "dbapart"):
             self.clickhouse.query(f"CREATE DATABASE {database}")
         options = {"log_level": "warn", "implicit_transactions": "true", **servers.PATIENT}
         node = servers.Chxad(lab.folder / name, name, lab.store(store, name), self.clickhouse, options)
-        self.node = lab.start_for_comparison(node)
+        self.node = lab.program(name, lambda: node)
 
     @staticmethod
     def _server(folder, zookeeper):

@@ -4,7 +4,6 @@ import datetime
 import json
 import os
 import pathlib
-import re
 import shutil
 import subprocess
 
@@ -59,11 +58,6 @@ def summary(cells, titles):
 def plain_table(heads, rows):
     widths = [max(len(row[i]) for row in [heads, *rows]) for i in range(len(heads))]
     return "\n".join("  ".join(cell.ljust(width) for cell, width in zip(row, widths)).rstrip() for row in [heads, *rows])
-
-
-def markdown_table(heads, rows):
-    lines = ["| " + " | ".join(row) + " |" for row in [heads, *rows]]
-    return "\n".join([lines[0], "|" + "---|" * len(heads), *lines[1:]])
 
 
 def lacks_journal(folder):
@@ -212,51 +206,3 @@ def write_plots(folder, cells, plots):
         (plot_curves if len(labels) == 3 else plot_dots)(path, *labels, mine)
         written.append(path)
     return written
-
-
-# ---- the page ----
-
-MARK = re.compile(r"(<!-- bench: (\w+)((?: [\w-]+)*) -->\n).*?(<!-- bench end -->\n)", re.DOTALL)
-
-
-def page_table(title, cells, rows):
-    """The page is for users: it has no targets, and no empty column."""
-    shown = [i for i, head in enumerate(HEADS) if head not in ("what", "target", "met") and any(row[i] != "–" for row in rows)]
-    rounds = " or ".join(map(str, sorted({len(cell["ours"]) for cell in cells})))
-    return f"{title} ({rounds} rounds):\n\n" + markdown_table([HEADS[i] for i in shown], [[row[i] for i in shown] for row in rows])
-
-
-def is_noise(cell):
-    """For a setting whose effect is no larger than the difference between two runs."""
-    return cell["case"] == "tuning" and 0.745 <= cell["median"] <= 1.25
-
-
-def page_section(kind, cases, result, titles, plots):
-    if kind == "plot":
-        return "\n".join(f"![{plots[case][0]}](plots/{case}.svg)" for case in cases if is_plotted(case, result["cells"]))
-    cells = [cell for cell in result["cells"] if (not cases or cell["case"] in cases) and not is_noise(cell)]
-    if not cells:
-        return "The runs above do not include this comparison."
-    if kind == "table":
-        tables = {}
-        for cell in cells:
-            tables.setdefault(titles[cell["case"]], []).append(cell)
-        return "\n\n".join(page_table(title, mine, rows_of(mine, titles)) for title, mine in tables.items())
-    if kind == "machine":
-        lines = [
-            f"* {machine['date']}, a {machine['size']} run on {machine['cores']} cores ({machine['model']}), {machine['memory_gb']} GB;"
-            f" load average before it {machine['load_average']:.1f}"
-            + (".\n  The machine was busy with other things, so this run's times prove nothing." if machine["load_average"] > machine["cores"] else "")
-            for machine in result["machines"]
-        ]
-        if any(machine.get("lacks_journal") for machine in result["machines"]):
-            lines.append("* The disk had ext4 without a journal, which [creates files slowly](tuning.md#memory-files-disk).")
-        return "\n".join(lines)
-    raise ValueError(f"no section is called {kind}")
-
-
-def write_page(path, result, titles, plots):
-    """Everything between two marks of the page is written anew, from the result."""
-    text = path.read_text()
-    path.write_text(MARK.sub(
-        lambda match: match[1] + page_section(match[2], match[3].split(), result, titles, plots) + "\n" + match[4], text))  # fmt: skip

@@ -29,20 +29,25 @@ def test_every_comparison(tmp_path):
 def test_page_holds_what_was_measured(tmp_path):
     docs = servers.ROOT / "deploy" / "docs"
     page = tmp_path / "measurements.md"
-    shutil.copy(docs / "measurements.md", page)
-    subprocess.run([BENCH, "--from", docs / "plots" / "result.json", "--page", page], check=True, capture_output=True)
-    assert page.read_text() == (docs / "measurements.md").read_text()
-    for plot in re.findall(r"\]\((plots/.*?)\)", page.read_text()):
-        assert (docs / plot).exists(), plot
+    page.write_text(re.sub(r"(<!-- bench: \w+ -->\n).*?(<!-- bench end)", r"\1\2", (docs / page.name).read_text(), flags=re.S))
+    command = [BENCH, "--from", docs / "measured" / "result.json", "--page", page, "--out", tmp_path / "out"]
+    subprocess.run(command, check=True, capture_output=True)
+    for name in (page.name, "measured/other.txt"):
+        assert (tmp_path / name).read_text() == (docs / name).read_text()
 
 
-def test_leading_figures_are_in_the_sections_that_they_name():
-    text = (servers.ROOT / "deploy" / "docs" / "measurements.md").read_text()
-    sections = {re.sub(r"[^\w ]", "", part.partition("\n")[0]).lower().replace(" ", "-"): part for part in text.split("\n## ")}
-    rows = re.findall(r"^\| \[.*\]\(#(.*?)\)(.*)", sections["the-figures-that-decide"], re.M)
+def test_page_takes_only_one_machine(tmp_path):
+    docs = servers.ROOT / "deploy" / "docs"
+    result = json.loads((docs / "measured" / "result.json").read_text())
+    result["machines"].append({**result["machines"][0], "model": "another"})
+    (tmp_path / "two.json").write_text(json.dumps(result))
+    page = shutil.copy(docs / "measurements.md", tmp_path)
+    command = [BENCH, "--from", tmp_path / "two.json", "--page", page, "--out", tmp_path / "out"]
+    done = subprocess.run(command, check=False, capture_output=True, text=True)
+    assert done.returncode == 1 and "one machine" in done.stderr, done.stderr
+
+
+def test_readme_repeats_the_measured_speeds():
+    rows = re.findall(r"^\| \d+ × .*", (servers.ROOT / "README.md").read_text(), re.M)
     assert rows
-    for anchor, cells in rows:
-        figures = re.findall(r"\| (\d+\.\d+) ", cells)
-        assert figures, cells
-        for figure in figures:
-            assert f"| {figure} (" in sections[anchor], (anchor, figure)
+    assert rows == re.findall(r"^\| \d+ × .*", (servers.ROOT / "deploy" / "docs" / "measurements.md").read_text(), re.M)
