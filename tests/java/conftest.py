@@ -66,10 +66,10 @@ def compile_programs(module, classpath, *sources):
     return f"{classes}:{classpath}"
 
 
-def compile_readme(module, classpath, imports, replace):
-    """The README's first Java example as the class Readme: what people copy has to run."""
+def compile_readme(module, classpath, imports, replace, number=1):
+    """The README's Java example with that number as the class Readme: what people copy has to run."""
     text = (JAVA / module / "README.md").read_text()
-    code = text.split("```java\n", 1)[1].split("```", 1)[0]
+    code = text.split("```java\n")[number].split("```", 1)[0]
     for old, new in replace.items():
         assert old in code, f"the example has no {old}"
         code = code.replace(old, new)

@@ -19,21 +19,47 @@ from spark_session import numbers, run_stream, stream_of, troubled
 from tool import Tool
 
 
-def test_readme(spark, engine, node):
-    """Its first example, and its first SQL."""
+def test_readme(spark, engine, node, tmp_path):
+    """All its examples, in the order of the page."""
     text = (JAVA / "spark" / "README.md").read_text()
     columns = re.search(r"`CREATE TABLE shop.orders \((.*)\)\s+ENGINE", text, re.S)[1]
     orders = Target(engine, node, "orders", columns, "PARTITION BY day ORDER BY id")
-    code, sql = (text.split(f"```{language}\n")[1].split("```")[0] for language in ("python", "sql"))
-    for example in code, sql:
-        assert "http://127.0.0.1:8124" in example
-    code, sql = (example.replace("http://127.0.0.1:8124", node.url).replace("shop.", f"{engine.database}.")
-                 for example in (code, sql))
+    examples = re.findall(r"```(?:python|sql)\n(.*?)```", text, re.S)
+    assert all("http://127.0.0.1:8124" in example for example in examples)
+    append, overwrite, sql, stream, each_batch = (
+        example.replace("http://127.0.0.1:8124", node.url)
+        .replace("shop.", f"{engine.database}.")
+        .replace("/data", str(tmp_path))
+        for example in examples
+    )
+
+    def has_exactly(rows):
+        assert engine.rows(f"SELECT count(), uniqExact(id) FROM {orders.table}") == [[str(rows)] * 2]
+
+    def events(first):
+        add_file(tmp_path / str(first), first)
+        return stream_of(spark, tmp_path / str(first)).selectExpr("n id", "date'2026-12-27' day", "1.00 amount")
+
+    def finish(query):
+        query.processAllAvailable()
+        query.stop()
+
+    names = {"spark": spark, "events": events(2000)}
     for _ in range(2):
-        exec(code, {"spark": spark})
+        exec(append, names)
+    has_exactly(1000)
+    names["orders"] = names["orders"].where("id < 600")
+    exec(overwrite.replace(".save()", ".options(**login).save()"), {**names, "login": LOGIN})  # has ALTER DELETE
+    has_exactly(600)
     for statement in filter(str.strip, sql.split(";")):
         spark.sql(statement)
-    assert engine.rows(f"SELECT count(), uniqExact(id) FROM {orders.table}") == [["1001", "1001"]]
+    has_exactly(601)
+    finish(eval(stream, names))
+    has_exactly(701)
+    exec(each_batch, names)
+    writer = events(3000).writeStream.option("checkpointLocation", str(tmp_path / "each"))
+    finish(writer.foreachBatch(names["load"]).start())
+    has_exactly(801)
 
 
 def test_failed_attempts(spark, target):

@@ -29,6 +29,24 @@ def test_readme(engine, node, jars, flink):
     assert engine.rows(f"SELECT uniqExact(n), count() FROM {engine.table('numbers')}") == [["1000000", "1000000"]]
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("number, kind, element", [(2, "Order", "new Order()"), (3, "String", r'"{\"id\": 7, \"amount\": 250}"')], ids=["name", "text"])
+def test_readme_sinks(engine, node, jars, flink, number, kind, element):
+    """These examples only build a sink, so they get a job around them."""
+    engine.make("orders", "id Int64, amount Int64", "ENGINE = MergeTree ORDER BY id")
+    job = f"""class Order {{ long id = 7, amount = 250; }}
+        var loopback = java.util.Map.of("rest.bind-address", "127.0.0.1", "jobmanager.bind-host", "127.0.0.1");
+        var env = StreamExecutionEnvironment.getExecutionEnvironment(Configuration.fromMap(loopback));
+        env.fromSequence(1, 1).map(n -> {element}).returns({kind}.class).sinkTo(ChxaSink.<{kind}>"""
+    imports = ["chxa.flink.ChxaSink", "java.nio.charset.StandardCharsets", "org.apache.flink.configuration.Configuration",
+               "org.apache.flink.streaming.api.environment.StreamExecutionEnvironment"]
+    replace = {"http://127.0.0.1:8124": node.url, ".tableName(": f'.databaseName("{engine.database}").tableName(',
+               "orders-job": f"orders-job-{number}", f"ChxaSink.<{kind}>": job, ".build();": ".build()); env.execute();"}
+    classpath = compile_readme("flink", f"{jars['flink']}:{flink(NEWEST)}", imports, replace, number)
+    run([*JVM, *OPENS, "-cp", classpath, "Readme"])
+    assert engine.rows(f"SELECT * FROM {engine.table('orders')}") == [["7", "250"]]
+
+
 @pytest.mark.parametrize("version", [OLDEST, pytest.param(NEWEST, marks=pytest.mark.slow)])
 def test_failures(jobs, version):
     """The job fails within a snapshot, and after a complete checkpoint."""
