@@ -24,7 +24,7 @@ bool compact_is_due(const struct txn *txn, const struct chxa_target *target);
  * it is now. It must fit the staged parts, and live until the callback.
  *
  * The transaction has the same rows after an error, which may be moved out. CLICKHOUSE_REJECTED: the
- * merge has failed. PARTS_LOST: a staged part is missing. Others may pass.
+ * merge has failed. PARTS_LOST: a staged part is missing. Other errors may be temporary.
  */
 typedef void compact_cb(void *arg, int code, struct error *error);
 void compact_start(struct txn *txn, const struct chxa_target *target, const struct ch_table *table,

@@ -69,6 +69,8 @@ static const struct op_step statement_steps[] = {
 
 OP_KIND(statement);
 
+/* Returns the session's state. Until the node has read its markers, any session may be bound, so
+ * one without a binding counts as SQL_RESTORED. */
 static enum sql_state state_of(const struct sql_turn *turn)
 {
     if (turn->binding)

@@ -13,7 +13,7 @@
 #include "op/commit/carrier.h"
 
 /* Starts the dry run. user: the transaction's operation, which waits. The target must live until
- * the callback. Errors: CLICKHOUSE_UNAVAILABLE if it may pass; else CLICKHOUSE_REJECTED,
+ * the callback. Errors: CLICKHOUSE_UNAVAILABLE if it may be temporary; else CLICKHOUSE_REJECTED,
  * ACCESS_DENIED, TARGET_UNSUPPORTED, or those of staging/delete/staging_delete.h. */
 void dry_run_start(const struct op *user, const struct chxa_target *target,
                    const struct ch_table *now, carrier_cb *done, void *arg);
