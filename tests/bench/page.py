@@ -9,6 +9,12 @@ from lab import ENGINES, servers
 
 PATH = servers.ROOT / "deploy" / "docs" / "measurements.md"
 MARK = re.compile(r"(<!-- bench: (\w+) -->\n).*?(<!-- bench end -->\n)", re.DOTALL)
+LEGEND = """The comparisons that ../measurements.md leaves out, from the same run and with its method.
+A title says whether more is better (a speed) or less (a time). The quartiles are in brackets.
+"CPU time" is what all servers used on chxa's side, as a multiple of the other side.
+
+
+"""
 
 
 class Figures:
@@ -167,4 +173,4 @@ def write(path, result, titles):
     folder = path.parent / "measured"
     folder.mkdir(exist_ok=True)
     report.write_json(folder / "result.json", result)
-    folder.joinpath("other.txt").write_text(other_tables(figures.unused, titles) + "\n")
+    folder.joinpath("other.txt").write_text(LEGEND + other_tables(figures.unused, titles) + "\n")
