@@ -170,13 +170,15 @@ class Cluster:
         for node, statements in ADVICE.findall(message):
             server = self.shards.servers[int(node) - 1]
             for replica, table in re.findall(r"REPLICA '(\w+)' FROM TABLE ([^\s;]+)", statements):
-                if (replica, table) in self.dropped:
-                    continue
-                name = table.split(".")[1].strip("`")
-                path = server.value(f"SELECT zookeeper_path FROM system.replicas WHERE table = '{name}'")
-                self.remove_znode(f"{path}/replicas/{replica}/is_active")
-                server.query(f"SYSTEM DROP REPLICA '{replica}' FROM TABLE {table}")
-                self.dropped.add((replica, table))
+                if (replica, table) not in self.dropped:
+                    self.drop_replica(server, replica, table)
+
+    def drop_replica(self, server, replica, table):
+        name = table.split(".")[1].strip("`")
+        path = server.value(f"SELECT zookeeper_path FROM system.replicas WHERE table = '{name}'")
+        self.remove_znode(f"{path}/replicas/{replica}/is_active")
+        server.query(f"SYSTEM DROP REPLICA '{replica}' FROM TABLE {table}")
+        self.dropped.add((replica, table))
 
     def replace_dropped(self):
         for replica, table in self.dropped:

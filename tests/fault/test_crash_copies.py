@@ -437,6 +437,34 @@ def test_an_attach_that_waits_in_a_frozen_server_doubles_nothing(start_cluster):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("engine_name", ["25.8"])
+@pytest.mark.parametrize("fate", ["is lost", "runs on"])
+def test_an_owner_whose_replica_is_dropped_keeps_its_copy(start_cluster, fate):
+    """The replica goes after the owner has found it writable. Only the copy can finish the commit then."""
+    cluster = start_cluster()
+    owner, other = cluster.owner, cluster.server_of(cluster.second)
+    replica = cluster.server_of(owner).replica
+    xid, keys = cluster.transaction("given-up", "prepare")
+    owner.arm("commit.vet:before:delay=900")
+    owner.client.commit(xid, wait_ms=0).ok(202)
+    until(owner.fired, pause=0.005)
+    owner.server.freeze()
+    for table in cluster.locals:
+        cluster.drop_replica(other, replica, table)
+    owner.server.thaw()
+    until(lambda: owner.visits()["commit.part:after"] or owner.client.get(xid)["tries"], cluster.log)
+    assert owner.client.get(xid)["copy"], cluster.log()
+    if fate == "is lost":
+        cluster.take_away(owner)
+    else:  # as after the expiry of its session, without which no replica can be dropped
+        cluster.tell_tables(owner, "SYSTEM RESTART REPLICA")
+    at = cluster.second if fate == "is lost" else owner
+    assert cluster.commit_at(at, xid, keys)["picked"] == "dropped"
+    cluster.assert_rows(cluster.second)
+    cluster.replace_dropped()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("engine_name", ["25.8"])
 def test_an_owner_whose_server_dies_does_not_settle_for_one_copy(start_cluster):
     cluster = start_cluster()
     owner = cluster.owner

@@ -5,7 +5,7 @@
  *   vet     The copy can tell what was published only if the owner attaches the copied bytes, to the
  *           replica that the record notes, and with the same metadata version.
  *   part    Otherwise the owner first removes the copy from the record. It then waits for a quorum
- *           of copies_min instead (quorum.h).
+ *           of copies_min instead (quorum.h). An owner whose replica is gone keeps the copy.
  *   yield   An owner that cannot attach, or whose copy is picked, stands in for itself.
  *   outlast After a takeover the owner attaches nothing. If its copy has attached parts, its own are
  *           the second copy now, and stay until its replica has those rows.
@@ -50,6 +50,11 @@ static int64_t noted_number(const struct commit *commit, const char *name)
 static void view_known(void *arg, int code, struct error *error, const struct replica_view *view)
 {
     struct commit *commit = arg;
+    const struct chxa_target *target = commit_table(commit)->target;
+    if (code == 0 && view->born == 0) /* the owner can attach nothing, so it needs its copy */
+        code = error_set(error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
+                         "this server's replica of %s.%s was dropped", target->database,
+                         target->table);
     if (code) {
         commit_wait_for_clickhouse(commit, error);
     } else if (view->born != (uint64_t)noted_number(commit, "born")) {
