@@ -188,6 +188,18 @@ def test_told_to_stop_before_rows_are_compared(engine, home, patience_ms):
         life.server.kill()
 
 
+def test_a_token_is_known_after_a_slow_commit_and_a_rename(life, engine):
+    """The part's time then lies a second before the end of its commit."""
+    table, renamed = engine.make("t", "k UInt32", REPLICATED), engine.table("u")
+    life.arm("commit.verify:before:delay=1100")
+    ship(life, table, "(1)", insert_deduplication_token="a")
+    assert life.fired()
+    engine.query(f"RENAME TABLE {table} TO {renamed}")
+    reply = ask(life.server.url, body=f"INSERT INTO {renamed} VALUES (1)", insert_deduplication_token="a")
+    assert keys(engine, renamed) == [1]
+    assert reply.status == 422
+
+
 @pytest.mark.big
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize("story", STORIES)

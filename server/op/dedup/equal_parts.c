@@ -23,9 +23,11 @@
 
 #define ASKED_MAX 10000U /* the parts' hashes must fit into a query */
 
-/* The columns of the query in list_parts. An element of `earlier` has the first four, so it is also
- * a part as part_fate.h takes it. */
+/* The columns of the query in list_parts. */
 enum { PARTITION, IDENTITY, BLOCK, WRITTEN_S, PLAIN_HASH };
+/* An element of `earlier` has the first three, so it is a part as part_fate.h takes it. Then come
+ * the times between which it was written. */
+enum { SINCE_S = BLOCK + 1, UNTIL_S };
 
 struct search {
     struct op op;
@@ -34,7 +36,7 @@ struct search {
     json_t *staged;          /* the set of the staged parts' keys */
     json_t *matched;         /* those of them that an earlier part has too */
     json_t *earlier;         /* the array of those earlier parts */
-    uint64_t since_s;        /* when the oldest of them was written */
+    uint64_t since_s;        /* none of them was written before this */
     bool needs_all;          /* ClickHouse would drop all of the staged parts, or none */
     struct replica *replica; /* NULL: it has no parts to fetch */
     struct part_claims *claims;
@@ -251,11 +253,12 @@ static void check_fetches(struct op *op)
 /* ---- collecting the earlier parts ---- */
 
 static void add_earlier(struct search *search, const char *key, const char *identity,
-                        uint64_t block, uint64_t written_s)
+                        uint64_t block, uint64_t since_s, uint64_t until_s)
 {
     json_object_set_new(search->matched, key, json_true());
-    json_array_append_new(search->earlier, json_pack("[s, s, I, I]", partition_of(key), identity,
-                                                     (json_int_t)block, (json_int_t)written_s));
+    json_array_append_new(search->earlier,
+                          json_pack("[s, s, I, I, I]", partition_of(key), identity,
+                                    (json_int_t)block, (json_int_t)since_s, (json_int_t)until_s));
 }
 
 static void parts_listed(void *arg, const struct ch_answer *answer)
@@ -266,7 +269,7 @@ static void parts_listed(void *arg, const struct ch_answer *answer)
         char *key = mem_printf("%s %s", ch_text(rows, i, PLAIN_HASH), ch_text(rows, i, PARTITION));
         if (json_object_get(search->staged, key))
             add_earlier(search, key, ch_text(rows, i, IDENTITY), ch_number(rows, i, BLOCK),
-                        ch_number(rows, i, WRITTEN_S));
+                        ch_number(rows, i, WRITTEN_S), ch_number(rows, i, WRITTEN_S));
         free(key);
     }
     op_next_or_end(&search->op, answer->code, answer->error);
@@ -303,7 +306,7 @@ static void claim_found(void *arg, const char *key, const struct part_claimed *c
     search->has_claimed = true;
     search->is_foreign |= !claimed->is_ours;
     search->may_lag |= search->replica && !claimed->is_ours;
-    add_earlier(search, key, "", claimed->block, claimed->written_s);
+    add_earlier(search, key, "", claimed->block, claimed->since_s, claimed->until_s);
 }
 
 static void claims_read(void *arg, int code, const struct error *error)
@@ -364,15 +367,16 @@ static void window_read(void *arg, int code, struct error *error, const struct t
         json_t *part = json_array_get(search->earlier, i);
         const struct window_partition *partition =
             window->engine ? partition_in(window, part) : NULL;
-        uint64_t block = number_at(part, BLOCK), written_s = number_at(part, WRITTEN_S);
-        bool has_passed = partition && table_window_has_passed(window, partition, block, written_s);
+        uint64_t block = number_at(part, BLOCK), since_s = number_at(part, SINCE_S);
+        bool has_passed = partition && table_window_has_passed(window, partition, block,
+                                                               number_at(part, UNTIL_S));
         have_all_passed &= has_passed;
         if (block == INT64_MAX)
             json_array_set_new(part, BLOCK, json_null());
         if (partition == NULL || has_passed)
             json_array_remove(search->earlier, i);
-        else if (written_s < search->since_s)
-            search->since_s = written_s;
+        else if (since_s < search->since_s)
+            search->since_s = since_s;
     }
     search->may_lag |= search->question.token && search->is_foreign && window->queued;
     search->may_lag &= !have_all_passed;

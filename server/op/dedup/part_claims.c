@@ -225,7 +225,8 @@ static void report_committed(const struct cursor *cursor, const struct chxa_reco
     const struct part_claimed claimed = {
         .is_ours = strcmp(record->owner, cursor->op.coord->config->node) == 0,
         .block = last_block(json_object_get(noted, "parts"), strchr(key, ' ') + 1),
-        .written_s = (uint64_t)record->changed_ms / 1000};
+        .since_s = (uint64_t)record->created_ms / 1000,
+        .until_s = (uint64_t)record->changed_ms / 1000};
     cursor->each(cursor->arg, key, &claimed);
     json_decref(meta);
 }

@@ -22,10 +22,10 @@ void part_claims_window_name(const struct coord *coord, const struct table_windo
 
 /* What the claim of an equal part tells. */
 struct part_claimed {
-    bool is_undecided; /* its transaction may still commit; nothing else is set */
-    bool is_ours;      /* this node has committed it */
-    uint64_t block;    /* its block number or a higher one; INT64_MAX: unknown */
-    uint64_t written_s;
+    bool is_undecided;         /* its transaction may still commit; nothing else is set */
+    bool is_ours;              /* this node has committed it */
+    uint64_t block;            /* its block number or a higher one; INT64_MAX: unknown */
+    uint64_t since_s, until_s; /* it was written between these times */
 };
 
 struct part_claims;
