@@ -19,5 +19,6 @@ def test_a_load_with_names_of_months(revision, engine, node, tmp_path):
     command = [program, *loader.words, *options, "--prepare-only", loader.file("a.csv", rows)]
     subprocess.run(command, env=loader.tool.environment, check=True)
     assert "differs from" in loader.run("a.csv", rows.replace("25", "26"), options, 5).err
+    loader.run("a.csv", rows, options, 0)
+    assert engine.count(loader.table) == 1
     loader.loads("a.csv", rows, [[1, "2026-03-25 10:05:00"]], *options)
-    loader.loads("a.csv", rows, [], *options)
