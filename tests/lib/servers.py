@@ -28,6 +28,7 @@ import threading
 import time
 import urllib.parse
 import uuid
+import weakref
 
 import versions
 
@@ -676,7 +677,7 @@ class Chxad(Server):
         flags = {
             "node": self.node,
             # The second start is at the same address, as it is in life.
-            "listen": self.address or "127.0.0.1:0",
+            "listen": self.address or self.reserve_address(),
             "store": self.store,
             "clickhouse": self.clickhouse.url,
             **({} if "clickhouse_user" in self.options else getattr(self.clickhouse, "account", {})),
@@ -686,6 +687,14 @@ class Chxad(Server):
         for key, value in flags.items():
             command += [f"--{key}", str(value)]
         return command
+
+    def reserve_address(self):
+        """Binds a port without listening, so that the kernel gives it to nobody else while chxad is down."""
+        holder = socket.socket()
+        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        holder.bind(("127.0.0.1", 0))
+        weakref.finalize(self, holder.close)
+        return f"127.0.0.1:{holder.getsockname()[1]}"
 
     def bury(self):
         """Kills it, and spares the test the wait for its lock. (A short session would also end on a busy machine.)"""
