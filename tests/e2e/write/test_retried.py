@@ -395,7 +395,7 @@ def test_a_select_as_often_as_directly(engine, node):
     assert found[0] == 6
 
 
-def test_a_repeat_into_a_distributed_table_is_refused(start_shards):
+def test_a_repeat_into_a_distributed_table_is_refused(start_shards, only_26):
     shards = start_shards(2, 1, **ONCE)
     shards.make("t", "k UInt32", engine="ReplicatedMergeTree")
     for rows in "(1), (2)", "(3)", "(4)":
