@@ -169,7 +169,12 @@ class TestClients:
             else:
                 connection.sock.shutdown(socket.SHUT_RDWR)
             assert len(client.get(xid).ok()["writes"]) == number
-            client.write(xid, insert(table), rows(number * 10, 10), write_id=f"w{number}").ok()
+
+            def is_written(number=number):  # BUSY: chxad has yet to notice the cut, or to end that write
+                reply = client.write(xid, insert(table), rows(number * 10, 10), write_id=f"w{number}")
+                return reply.code != "BUSY" and reply.ok()
+
+            until(is_written)
         client.commit(xid).ok()
         assert engine.count(table) == 20
 
