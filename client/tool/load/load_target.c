@@ -50,6 +50,27 @@ static int ask_node(struct load *load, const char *path, json_t **ret_answer,
     return ask(load->tool, NULL, "GET", path, NULL, ret_answer, error);
 }
 
+/* Asks about the table in the database and with the role that the writes will use. A node before
+ * 0.3.0 refuses these parameters, so it is asked again without them. */
+static int ask_target(struct load *load, json_t **ret_answer, struct chxa_error *error)
+{
+    static const char *const names[] = {"database", "role"};
+    const struct load_query *query = &load->reading.query;
+    const char *bare =
+        ask_query_add("/v1/target", "query", load_query_make(query, &query->columns, "CSV"));
+    const char *path = bare;
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+        const char *value = load_table_given(&load->reading.table, names[i]);
+        if (value)
+            path = ask_query_add(path, names[i], value);
+    }
+    int rc = ask_node(load, path, ret_answer, error);
+    if (rc != TOOL_OK && error->code == CHXA_ERR_INVALID_REQUEST &&
+        strstr(error->message, "unknown parameter"))
+        return ask_node(load, bare, ret_answer, error);
+    return rc;
+}
+
 int load_target_ask(struct load *load)
 {
     struct load_reading *reading = &load->reading;
@@ -58,9 +79,7 @@ int load_target_ask(struct load *load)
         return TOOL_OK;
     struct chxa_error error;
     json_t *answer;
-    const char *path =
-        ask_query_add("/v1/target", "query", load_query_make(query, &query->columns, "CSV"));
-    if (ask_node(load, path, &answer, &error) != TOOL_OK) {
+    if (ask_target(load, &answer, &error) != TOOL_OK) {
         if (error.code == CHXA_ERR_TARGET_NOT_FOUND && *load->past)
             return TOOL_OK; /* nothing is written, and the comparison says what differs */
         bool is_older = error.code == CHXA_ERR_ROUTE_NOT_FOUND;
