@@ -203,7 +203,7 @@ static bool is_replaced(const struct survey *survey, const char *id)
 
 /* Returns [[partition id, rows], …], or NULL. The format is not one of JSON, because ClickHouse
  * would put a refusal into it, which libchxa then takes for a passing fault. */
-static const json_t *ask_counts(struct tool *tool, const json_t *record, const char *select)
+static const json_t *ask_counts(struct load *load, const json_t *record, const char *select)
 {
     struct chxa_error error;
     json_t *answer = NULL;
@@ -214,18 +214,21 @@ static const json_t *ask_counts(struct tool *tool, const json_t *record, const c
     const char *url = member_text(record, "owner_url"), *path = ask_query_add("/", "query", sql);
     if (*url == '\0') /* with `forward`, the transaction's id leads to its owner */
         path = ask_query_add(path, "chxa_txn", member_text(record, "xid"));
-    (void)ask(tool, url, "GET", path, NULL, &answer, &error);
+    (void)ask(load->tool, url, "GET", path, NULL, &answer, &error);
+    const char *role = load_table_given(&load->reading.table, "role");
+    if (error.code != CHXA_OK && role) /* it may have a grant that the default roles lack */
+        (void)ask(load->tool, url, "GET", ask_query_add(path, "role", role), NULL, &answer, &error);
     return error.code == CHXA_OK ? json_object_get(answer, "rows") : NULL;
 }
 
 /* Returns the table's present rows by partition, as ask_counts does. It tries system.parts first,
  * which also counts rows that a policy hides, but which an ordinary user may not read. */
-static const json_t *ask_old(struct tool *tool, const json_t *record, const json_t *write)
+static const json_t *ask_old(struct load *load, const json_t *record, const json_t *write)
 {
     const char *database = member_text(write, "database");
     const char *table = member_text(write, "table");
     const json_t *rows =
-        ask_counts(tool, record,
+        ask_counts(load, record,
                    tool_printf("SELECT partition_id AS chxa_id, sum(rows) AS chxa_rows "
                                "FROM system.parts WHERE active AND database = %s AND table = %s "
                                "AND NOT startsWith(partition_id, 'patch-')",
@@ -234,7 +237,7 @@ static const json_t *ask_old(struct tool *tool, const json_t *record, const json
     if (rows)
         return rows;
     return ask_counts(
-        tool, record,
+        load, record,
         tool_printf("SELECT _partition_id AS chxa_id, count() AS chxa_rows FROM %s.%s",
                     load_quote(database, strlen(database), '`'),
                     load_quote(table, strlen(table), '`')));
@@ -244,7 +247,7 @@ static void count_old(struct survey *survey, const json_t *record, const json_t 
 {
     if (!loses_rows(survey, write))
         return;
-    const json_t *rows = ask_old(survey->load->tool, record, write);
+    const json_t *rows = ask_old(survey->load, record, write);
     survey->lacks_old |= rows == NULL;
     for (size_t i = 0; i < json_array_size(rows); i++) {
         const json_t *row = json_array_get(rows, i);

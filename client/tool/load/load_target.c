@@ -50,23 +50,23 @@ static int ask_node(struct load *load, const char *path, json_t **ret_answer,
     return ask(load->tool, NULL, "GET", path, NULL, ret_answer, error);
 }
 
-/* Asks about the table in the database and with the role that the writes will use. A node before
- * 0.3.0 refuses these parameters, so it is asked again without them. */
+/* Asks about the table, in the database and with the role that the writes will use. */
 static int ask_target(struct load *load, json_t **ret_answer, struct chxa_error *error)
 {
-    static const char *const names[] = {"database", "role"};
     const struct load_query *query = &load->reading.query;
+    const char *database = load_table_given(&load->reading.table, "database");
+    const char *role = load_table_given(&load->reading.table, "role");
     const char *bare =
         ask_query_add("/v1/target", "query", load_query_make(query, &query->columns, "CSV"));
-    const char *path = bare;
-    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
-        const char *value = load_table_given(&load->reading.table, names[i]);
-        if (value)
-            path = ask_query_add(path, names[i], value);
-    }
-    int rc = ask_node(load, path, ret_answer, error);
-    if (rc != TOOL_OK && error->code == CHXA_ERR_INVALID_REQUEST &&
-        strstr(error->message, "unknown parameter"))
+    const char *path = database ? ask_query_add(bare, "database", database) : bare;
+    int rc = ask_node(load, role ? ask_query_add(path, "role", role) : path, ret_answer, error);
+    if (rc == TOOL_OK)
+        return rc;
+    /* The role may cover only the columns that the files have. Each write checks it anyway. */
+    if (role && error->code == CHXA_ERR_ACCESS_DENIED)
+        return ask_node(load, path, ret_answer, error);
+    /* A node before 0.3.0 knows neither parameter. */
+    if (error->code == CHXA_ERR_INVALID_REQUEST && strstr(error->message, "unknown parameter"))
         return ask_node(load, bare, ret_answer, error);
     return rc;
 }

@@ -39,3 +39,18 @@ def test_a_role_that_is_not_a_default(tenants, tmp_path):
     )
     assert "ACCESS_DENIED" in notes.run("a.csv", "1,x\n", ("--user", "ann"), 1).err
     notes.loads("a.csv", "1,x\n", [[1, "x"]], "--user", "ann", "--setting", "role=staff")
+
+    tenants.run("GRANT SELECT, ALTER DELETE ON {db}.notes TO staff", "INSERT INTO notes VALUES (1, 'x'), (2, 'y')")
+    options = ("--user", "ann", "--setting", "role=staff", "--overwrite", "all")
+    (partition,) = notes.tool.json(*notes.words, *options, notes.file("b.csv", "3,z\n"))["partitions"]
+    assert (partition["old_rows"], notes.take_rows()) == (2, [[3, "z"]])
+
+
+def test_a_role_that_may_write_only_some_columns(tenants, tmp_path):
+    notes = by_bare_name(tenants.engine, tenants.node, tmp_path, "notes")
+    tenants.run("GRANT INSERT ON {db}.notes TO tenants", "GRANT INSERT(id) ON {db}.notes TO staff")
+    tenants.run("CREATE USER OR REPLACE ann", "GRANT tenants, staff TO ann")
+    options = ("--user", "ann", "--setting", "role=staff")
+    notes.loads("a.csv", "id\n1\n", [[1, ""]], *options)
+    assert "ACCESS_DENIED" in notes.run("b.csv", "id,note\n1,x\n", options, 1).err
+    assert notes.take_rows() == []
