@@ -66,7 +66,7 @@ static int ask_target(struct load *load, json_t **ret_answer, struct chxa_error 
     if (role && error->code == CHXA_ERR_ACCESS_DENIED)
         return ask_node(load, path, ret_answer, error);
     /* A node before 0.3.0 knows neither parameter. */
-    if (error->code == CHXA_ERR_INVALID_REQUEST && strstr(error->message, "unknown parameter"))
+    if ((database || role) && error->code == CHXA_ERR_INVALID_REQUEST)
         return ask_node(load, bare, ret_answer, error);
     return rc;
 }
