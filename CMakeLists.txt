@@ -2,7 +2,7 @@
 # One library per layer (see server/server.cmake), so that a wrong include or a
 # dependency that points upwards fails to link; tests mirror the tree.
 cmake_minimum_required(VERSION 3.20)
-project(chxa VERSION 0.5.0 LANGUAGES C)
+project(chxa VERSION 0.6.0 LANGUAGES C)
 
 option(CHXA_WERROR "Warnings are errors (CI)" OFF)
 option(CHXA_ASAN "AddressSanitizer and LeakSanitizer" OFF)
