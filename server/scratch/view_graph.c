@@ -28,8 +28,9 @@
 
 #define VIEWS_MAX 1000u /* per graph; an error message repeats this number */
 
-/* A row of system.tables. CREATE is empty if the table is missing or hidden from our account. */
-enum definition { DATABASE, NAME, UUID, IDENTITY, CREATE, FIRES };
+/* A row of system.tables. CREATE is empty if the table is missing or hidden from our account.
+ * MATCHES has a digit for each pattern that was known at its query: 1 if the name matches. */
+enum definition { DATABASE, NAME, UUID, IDENTITY, CREATE, FIRES, MATCHES };
 
 /* A table that is being loaded. */
 struct slot {
@@ -228,25 +229,33 @@ static const char *find_uuid(void *arg, const char *database, const char *name)
     return member_at(find_definition(arg, database, name), UUID);
 }
 
+/* True if the row's name matches the i-th pattern. Until ClickHouse has answered, a guess lets the next
+ * query ask for what is behind that table too. */
+static bool matches(const struct graph_load *load, const json_t *row, size_t i)
+{
+    const char *digits = member_at(row, MATCHES);
+    if (i < load->n_patterns_asked)
+        return i < strlen(digits) && digits[i] == '1';
+    return view_read_matches(member_at(json_array_get(load->patterns, i), 1), member_at(row, NAME));
+}
+
 static bool next_or_want(void *arg, const char *database, const char *pattern, size_t *at,
                          const char **ret_database, const char **ret_table)
 {
     struct graph_load *load = arg;
-    if (*at == 0) {
-        json_t *pair =
-            json_pack("[o?, o]", json_string_nocheck(database), json_string_nocheck(pattern));
-        size_t i = 0, n = json_array_size(load->patterns);
-        while (i < n && !json_equal(json_array_get(load->patterns, i), pair))
-            i++;
-        if (i == n)
-            json_array_append(load->patterns, pair);
-        json_decref(pair);
-    }
+    json_t *pair =
+        json_pack("[o?, o]", json_string_nocheck(database), json_string_nocheck(pattern));
+    size_t i = 0, n = json_array_size(load->patterns);
+    while (i < n && !json_equal(json_array_get(load->patterns, i), pair))
+        i++;
+    if (i == n)
+        json_array_append(load->patterns, pair);
+    json_decref(pair);
     while (*at < json_array_size(load->definitions)) {
         const json_t *row = json_array_get(load->definitions, (*at)++);
         if (*member_at(row, CREATE) && *member_at(row, DATABASE) &&
             (database == NULL || strcmp(member_at(row, DATABASE), database) == 0) &&
-            view_read_matches(pattern, member_at(row, NAME))) {
+            matches(load, row, i)) {
             *ret_database = member_at(row, DATABASE);
             *ret_table = member_at(row, NAME);
             return true;
@@ -751,10 +760,13 @@ static void ask(struct graph_load *load)
     sql_put(&sql,
             "SELECT database, name, %s, if(match(%s, '[1-9a-f]'), %s, %s),"
             " %s, arraySort(arrayMap((d, t) -> [d, t], dependencies_database,"
-            " dependencies_table))"
-            " FROM system.tables WHERE ",
+            " dependencies_table)), ''",
             uuid, uuid, uuid, made,
             load->in_hex ? "hex(create_table_query)" : "create_table_query");
+    for (size_t i = 0; i < json_array_size(load->patterns); i++)
+        sql_put(&sql, " || toString(match(name, %q))",
+                member_at(json_array_get(load->patterns, i), 1));
+    buf_puts(&sql, " AS matches FROM system.tables WHERE ");
     if (load->n_patterns_asked < json_array_size(load->patterns)) {
         buf_puts(&sql, "(" CH_LOCAL_DATABASES " OR database IN (");
         put_names(&sql, load, 0);
@@ -772,7 +784,7 @@ static void ask(struct graph_load *load)
             sql_put(&sql, " AND database = %q", member_at(pair, 0));
     }
     buf_puts(&sql, ")");
-    const struct ch_shape shape = CH_JSON_ROWS("ttttta");
+    const struct ch_shape shape = CH_JSON_ROWS("tttttat");
     if (load->ask_far)
         load->ask_far(load->arg, buf_str(&sql), shape, definitions_answered, load);
     else
