@@ -95,6 +95,21 @@ static const char *skip_replica_strings(const char *p, const char *end)
     return at < end ? skip_spaces(at) : at;
 }
 
+bool table_engine_cancels(const char *engine)
+{
+    static const char *const endings[] = {"SummingMergeTree", "CollapsingMergeTree",
+                                          "CoalescingMergeTree"};
+    struct engine_text text;
+    if (!engine_read(engine, &text))
+        return *engine != '\0';
+    for (size_t i = 0; i < sizeof endings / sizeof *endings; i++) {
+        size_t len = strlen(endings[i]);
+        if (text.name_len >= len && memcmp(text.name + text.name_len - len, endings[i], len) == 0)
+            return true;
+    }
+    return false;
+}
+
 char *table_engine_plain(const char *engine_full)
 {
     struct engine_text engine;

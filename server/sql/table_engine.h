@@ -19,6 +19,10 @@ char *table_engine_plain(const char *engine_full);
  * False if the text cannot be parsed. */
 bool table_engine_split(const char *engine_full, char **ret_name, char **ret_arguments);
 
+/* True if the engine may combine rows into none at all, as SummingMergeTree does. Takes its name, or
+ * its whole clause. */
+bool table_engine_cancels(const char *engine);
+
 /* True for MergeTree(date, key, granularity): arguments, and no clause after them. */
 bool table_engine_is_old_syntax(const char *engine_plain);
 

@@ -4,7 +4,6 @@
  */
 #include "sql/user_functions.h"
 
-#include "base/mem.h"
 #include "proto/text.h"
 #include "sql/insert_lexer.h"
 
@@ -12,32 +11,47 @@
 #include <string.h>
 #include <strings.h>
 
-static const char user_functions[] =
-    "currentUser user current_user session_user authenticatedUser authUser currentRoles "
-    "enabledRoles defaultRoles currentProfiles enabledProfiles defaultProfiles";
+#define BARE_FUNCTIONS "currentUser current_user session_user"
+#define NAME_FUNCTIONS BARE_FUNCTIONS " user authenticatedUser authUser"
+#define ROLE_FUNCTIONS                                                                             \
+    "currentRoles enabledRoles defaultRoles currentProfiles enabledProfiles defaultProfiles"
 
 bool user_functions_may_be_in(const char *text)
 {
     return strcasestr(text, "user(") || strstr(text, "Roles(") || strstr(text, "Profiles(");
 }
 
-bool user_functions_are_in(const char *text)
+/* Returns what a name asks. The lexer stands behind it. */
+static unsigned asks_of_name(const char *name, struct insert_lexer lexer)
+{
+    const struct token opening = insert_lexer_next(&lexer);
+    const struct token closing = insert_lexer_next(&lexer);
+    if (!token_is_char(&lexer, &opening, '(') || !token_is_char(&lexer, &closing, ')'))
+        return chxa_has_word(BARE_FUNCTIONS, name, strncasecmp) ? USER_MAY_ASK_NAME : 0;
+    if (chxa_has_word(NAME_FUNCTIONS, name, strncasecmp))
+        return USER_ASKS_NAME;
+    return chxa_has_word(ROLE_FUNCTIONS, name, strncasecmp) ? USER_ASKS_ROLES : 0;
+}
+
+unsigned user_functions_in(const char *text)
 {
     struct insert_lexer lexer = {.text = text, .len = strlen(text)};
-    bool asks = false;
-    if (!user_functions_may_be_in(text))
-        return false;
-    while (!asks) {
-        struct token token = insert_lexer_next(&lexer);
+    unsigned asks = 0;
+    for (;;) {
+        const struct token token = insert_lexer_next(&lexer);
         if (token.kind == TOKEN_END || token.kind == TOKEN_ERROR)
-            return token.kind == TOKEN_ERROR;
-        if (token.kind != TOKEN_WORD || text[token.end] != '(')
-            continue;
-        char *name = mem_strndup(text + token.begin, token.end - token.begin);
-        asks = chxa_has_word(user_functions, name, strncasecmp);
+            return token.kind == TOKEN_END ? asks : USER_ASKS_NAME | USER_ASKS_ROLES;
+        struct insert_lexer copy = lexer;
+        char *name = token_name(&copy, &token);
+        asks |= name ? asks_of_name(name, lexer) : 0;
         free(name);
     }
-    return true;
+}
+
+bool user_functions_are_in(const char *printed)
+{
+    return user_functions_may_be_in(printed) &&
+           (user_functions_in(printed) & (USER_ASKS_NAME | USER_ASKS_ROLES));
 }
 
 bool query_id_function_is_in(const char *text)

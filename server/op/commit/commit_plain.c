@@ -21,6 +21,7 @@
 #include "base/mem.h"
 #include "ch/ch_ask.h"
 #include "sql/sql.h"
+#include "sql/table_engine.h"
 #include "staging/part_attached.h"
 
 #include <stdlib.h>
@@ -72,8 +73,7 @@ static void room_work(struct op *op)
 static bool may_leave_nothing(const struct commit *commit)
 {
     const char *engine = commit_table(commit)->now.engine;
-    return commit->op.coord->caps.has_drop_sync &&
-           (strstr(engine, "Collapsing") || strstr(engine, "Summing"));
+    return commit->op.coord->caps.has_drop_sync && table_engine_cancels(engine);
 }
 
 static enum verdict judge(const struct commit *commit, const struct commit_part *part)

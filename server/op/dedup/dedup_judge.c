@@ -12,7 +12,7 @@
 #include "op/dedup/filled_tables.h"
 #include "op/dedup/part_fate.h"
 #include "op/dedup/rows_left.h"
-#include "op/txn/uncombined.h"
+#include "sql/table_engine.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -185,7 +185,7 @@ static bool list_emptied(struct judging *judging, const struct table_window *win
 {
     const char *id;
     json_t *block;
-    if (!may_remember(judging, window) || !uncombined_engine_cancels(window->engine))
+    if (!may_remember(judging, window) || !table_engine_cancels(window->engine))
         return false;
     json_decref(judging->emptied);
     judging->emptied = json_array();
@@ -236,7 +236,7 @@ static void window_read(void *arg, int code, struct error *error, const struct t
         .blocks = json_object_get(filled_tables_noted(tables), "blocks"),
         .since_s = (uint64_t)tables->record.created_ms / 1000,
         .has_marks = *window->path != '\0',
-        .may_cancel = uncombined_engine_cancels(window->engine),
+        .may_cancel = table_engine_cancels(window->engine),
     };
     /* Without a note, the verdict came from the parts' age. Finding the parts is better proof. */
     judging->by_blocks = judging->question.blocks ? verdict : DEDUP_DROPS;

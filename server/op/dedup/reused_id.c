@@ -14,10 +14,10 @@
 #include "op/dedup/part_fate.h"
 #include "op/dedup/rows_left.h"
 #include "op/txn/txn.h"
-#include "op/txn/uncombined.h"
 #include "proto/member.h"
 #include "record/record_branch.h"
 #include "sql/sql.h"
+#include "sql/table_engine.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -237,7 +237,7 @@ static void ask_about_parts(struct reused_id_check *check, const struct table_wi
         .blocks = json_object_get(noted, "blocks"),
         .since_s = listed ? (uint64_t)check->tables.record.created_ms / 1000 : 0,
         .has_marks = *window->path != '\0',
-        .may_cancel = uncombined_engine_cancels(window->engine),
+        .may_cancel = table_engine_cancels(window->engine),
     };
     check->is_behind = check->fetches = false;
     mem_replace(&check->path, window->path);

@@ -7,11 +7,11 @@
 #include "base/mem.h"
 #include "ch/ch_ask.h"
 #include "op/shards/peers.h"
-#include "op/txn/uncombined.h"
 #include "proto/member.h"
 #include "record/record_overwrite.h"
 #include "scratch/other_sources.h"
 #include "sql/sql.h"
+#include "sql/table_engine.h"
 #include "tables/table_replace.h"
 
 #include <stdlib.h>
@@ -143,7 +143,7 @@ static void check_old_member(struct comparison *comparison, const json_t *descri
         refuse(comparison, CHXA_E_OUTSIDE_OVERWRITE,
                "its partition keys, columns, time zones or views differ from another shard's");
     else if (overwrite_is(comparison, OVERWRITE_WRITTEN) &&
-             uncombined_engine_cancels(member_at(comparison->row, ENGINE)))
+             table_engine_cancels(member_at(comparison->row, ENGINE)))
         refuse(comparison, CHXA_E_NOT_READY,
                "with \"written\" it would keep a partition whose new rows cancel");
     else if (comparison->drop_bytes_max && largest > comparison->drop_bytes_max)

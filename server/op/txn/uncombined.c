@@ -8,14 +8,9 @@
 #include "op/txn/txn_writes.h"
 #include "proto/member.h"
 #include "record/record_overwrite.h"
+#include "sql/table_engine.h"
 
 #include <string.h>
-
-bool uncombined_engine_cancels(const char *engine)
-{
-    return strstr(engine, "Summing") || strstr(engine, "Collapsing") ||
-           strstr(engine, "Coalescing");
-}
 
 static bool engine_combines(const char *engine)
 {
@@ -77,7 +72,7 @@ bool uncombined_in(const struct chxa_record *record, const struct chxa_target *t
     for (size_t i = 0; i < record->n_writes; i++) {
         const struct chxa_write *entry = &record->writes[i];
         if (entry->overwrite && entry == find_written(record, &entry->target) &&
-            has_engine(record, &entry->target, uncombined_engine_cancels) &&
+            has_engine(record, &entry->target, table_engine_cancels) &&
             fills_both(record, table, &entry->target))
             return has_engine(record, table, engine_combines);
     }

@@ -11,9 +11,6 @@
 
 #include "record/record.h"
 
-/* True for the engines that may combine rows into none at all, such as SummingMergeTree. */
-bool uncombined_engine_cancels(const char *engine);
-
 /* True if the table's own rows say which partitions it loses. */
 bool uncombined_rows_decide(const struct chxa_record *record, const struct chxa_target *table);
 

@@ -14,6 +14,7 @@
 #include "op/write/write_state.h"
 #include "proto/member.h"
 #include "record/record_overwrite.h"
+#include "sql/table_engine.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -52,8 +53,7 @@ static bool has_overwrite_written(const struct coord_write *write, size_t i)
 bool write_must_not_combine(const struct coord_write *write)
 {
     for (size_t i = 0; i < n_filled(write); i++)
-        if (uncombined_engine_cancels(write->graph->tables[i].engine) &&
-            has_overwrite_written(write, i))
+        if (table_engine_cancels(write->graph->tables[i].engine) && has_overwrite_written(write, i))
             return true;
     return false;
 }
@@ -104,7 +104,7 @@ int write_check_written(struct coord_write *write, struct error *error)
     struct txn *txn = write->op.txn;
     for (size_t i = 0; i < n_filled(write); i++) {
         const struct ch_table *table = &write->graph->tables[i];
-        if (!uncombined_engine_cancels(table->engine))
+        if (!table_engine_cancels(table->engine))
             continue;
         enum past past = has_overwrite_written(write, i) ? PAST_WRITTEN
                          : may_have_cancelled(write, i)  ? PAST_COMBINED

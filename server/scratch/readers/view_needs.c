@@ -9,6 +9,7 @@
 #include "sql/insert_lexer.h"
 #include "sql/sql.h"
 #include "sql/table_text.h"
+#include "sql/view_columns.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -129,22 +130,10 @@ void view_need_put(const struct view_need *need, struct buf *out)
         sql_put(out, "%s ON %t", view_need_right(need), need->database, need->table);
 }
 
-/* True if a call such as tuple(*) gets all columns. count(*) reads none. */
-static bool passes_all_columns(const char *select)
-{
-    const size_t len = strlen("count");
-    for (const char *at = select; (at = strstr(at, "(*")) != NULL; at++)
-        if ((size_t)(at - select) < len || strncasecmp(at - len, "count", len) != 0)
-            return true;
-    return false;
-}
-
 /* True if the SELECT names the column, or has a wildcard that may include it. */
-static bool may_read_column(const char *select, const char *column)
+static bool may_read_column(const char *select, const struct view_read *read, const char *column)
 {
-    return strstr(select, "SELECT *") || strstr(select, "DISTINCT *") || strstr(select, ", *") ||
-           strstr(select, ".*") || strstr(select, "COLUMNS(") || passes_all_columns(select) ||
-           view_text_has_name(select, column);
+    return view_columns_reads_all(select, read) || view_columns_names(select, read, column);
 }
 
 json_t *view_need_columns(const struct view_needs *needs, const struct view_need *need,
@@ -165,8 +154,8 @@ json_t *view_need_columns(const struct view_needs *needs, const struct view_need
         char *name = first.kind == TOKEN_QUOTED ? token_name(&lexer, &first) : NULL;
         if (name)
             json_array_append_new(all, json_string_nocheck(name));
-        if (name && (may_read_column(view->definition + view->select, name) ||
-                     may_read_column(view->reached, name)))
+        if (name && (may_read_column(view->definition + view->select, need->read, name) ||
+                     may_read_column(view->reached, need->read, name)))
             json_array_append_new(needed, json_string_nocheck(name));
         free(name);
     }

@@ -122,6 +122,15 @@ static bool reads_unseen_tables(const char *text)
     return false;
 }
 
+/* True if a filter on that table asks who the user is, and does not just name a column of it. */
+static bool asks_user(const char *filter, const struct view_read *read)
+{
+    unsigned asks = user_functions_in(filter);
+    if (read->columns)
+        asks &= ~(user_functions_in(read->columns) & USER_MAY_ASK_NAME);
+    return asks != 0;
+}
+
 /* True if one and the same filter may give the two users different rows, for example because it
  * calls currentUser(). Also queues the tables that it may read, since their policies may differ. */
 static bool filter_differs(struct comparison *comparison, const char *filter)
@@ -132,7 +141,7 @@ static bool filter_differs(struct comparison *comparison, const char *filter)
         add_tables_named_in(comparison, text);
     bool differs =
         strstr(text, HEADER_FUNCTION) ||
-        (!sight->is_one_user && (sight->read->knows_user || user_functions_are_in(text) ||
+        (!sight->is_one_user && (sight->read->knows_user || asks_user(text, sight->read) ||
                                  (has_subquery(text) && reads_unseen_tables(text))));
     free(text);
     return differs;
@@ -379,7 +388,7 @@ static bool still_depends_on_user(const json_t *rules, const char *filter)
     const char *table = strstr(text, "system.");
     while (table && chxa_has_prefix(table, "system.role_grants"))
         table = strstr(table + 1, "system.");
-    bool asks = table || strcasestr(text, "current_user") || strcasestr(text, "currentUser");
+    bool asks = table || user_functions_in(text);
     free(text);
     return asks;
 }

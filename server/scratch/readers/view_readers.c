@@ -12,6 +12,7 @@
 #include "scratch/readers/view_policies.h"
 #include "sql/setting.h"
 #include "sql/sql.h"
+#include "sql/user_functions.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -619,26 +620,41 @@ static void check_without_rules(const struct view_writer *writer, const struct v
 
 /* ---- views that ask who the user is ---- */
 
+/* Returns what the rules of the table's columns ask, as user_functions_in does. */
+static unsigned user_functions_in_rules(const struct ch_table *table)
+{
+    if (!user_functions_may_be_in(table->schema))
+        return 0;
+    json_t *schema = json_loads(table->schema, 0, NULL);
+    const json_t *column;
+    const char *name;
+    unsigned asks = 0;
+    json_object_foreach (json_object_get(schema, "columns"), name, column)
+        asks |= user_functions_in(member_at(column, 2)); /* of [type, stored, rule] */
+    json_decref(schema);
+    return asks;
+}
+
 /* Refuses a view with a definer if it, or anything downstream, calls a function such as
  * currentRoles() or currentProfiles(). In a mirror, that would describe the node's account. */
 static void check_role_functions(const struct view_writer *writer, const struct view *view,
                                  struct error *error)
 {
     struct view_chain chain = view_readers_chain(writer->graph, view, true);
-    struct buf text = {0};
+    unsigned asks = 0;
     for (size_t i = 0; i < chain.n; i++) {
         const struct view *behind = chain.views[i];
-        buf_printf(&text, "%s\n%s\n%s\n", behind->definition + behind->select, behind->reached,
-                   writer->graph->tables[behind->target].schema);
+        asks |= user_functions_in(behind->definition + behind->select) |
+                user_functions_in(behind->reached) |
+                user_functions_in_rules(&writer->graph->tables[behind->target]);
     }
-    if (strstr(buf_str(&text), "Roles()") || strstr(buf_str(&text), "Profiles()"))
+    if (asks & USER_ASKS_ROLES)
         error_set(error, CHXA_E_TARGET_HAS_VIEWS,
                   "the materialized view %s.%s asks for the roles or profiles of its DEFINER, and "
                   "would see those of chxad's account: let it read a column instead, or write with "
                   "views=skip",
                   view->database, view->name);
     free(chain.views);
-    buf_clear(&text);
 }
 
 /* Refuses the view if something that it reads on another server asks for the user or the roles, and

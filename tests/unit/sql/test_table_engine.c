@@ -77,8 +77,31 @@ START_TEST(numbers_have_units)
 }
 END_TEST
 
+static const struct {
+    const char *engine;
+    bool cancels;
+} cancelling[] = {
+    {"SummingMergeTree", true},
+    {"CoalescingMergeTree", true},
+    {"CollapsingMergeTree(sign) ORDER BY k", true},
+    {"ReplicatedVersionedCollapsingMergeTree", true},
+    {"MergeTree('never closed", true},
+    {"ReplicatedMergeTree('/SummingMergeTree', 'r') ORDER BY Collapsing", false},
+    {"AggregatingMergeTree", false},
+    {"Null", false},
+    {"", false},
+};
+
+START_TEST(some_engines_cancel_rows)
+{
+    const char *engine = cancelling[_i].engine;
+    ck_assert_msg(table_engine_cancels(engine) == cancelling[_i].cancels, "%s", engine);
+}
+END_TEST
+
 int main(void)
 {
     return suite_main(0, NULL, NULL, {moves_become_optional, 1}, {pieces_of_a_file, 1},
-                      {alias_names_its_table, ROWS(aliases)}, {numbers_have_units, 1});
+                      {alias_names_its_table, ROWS(aliases)}, {numbers_have_units, 1},
+                      {some_engines_cancel_rows, ROWS(cancelling)});
 }

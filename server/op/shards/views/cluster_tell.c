@@ -94,9 +94,9 @@ static json_t *asks_of(const struct view *view)
         const struct view_read *read = &view->reads.items[i];
         has_alias = has_alias || (read->is_direct && read->knows_user && !read->is_plain_view);
     }
-    return json_pack("{s:b, s:b, s:b}", "user", strcasestr(view->reached, "user(") != NULL, "roles",
-                     strstr(view->reached, "Roles(") || strstr(view->reached, "Profiles("), "alias",
-                     has_alias);
+    unsigned asks = user_functions_in(view->reached);
+    return json_pack("{s:b, s:b, s:b}", "user", (asks & USER_ASKS_NAME) != 0, "roles",
+                     (asks & USER_ASKS_ROLES) != 0, "alias", has_alias);
 }
 
 /* Fills in the answer's `reads`, `further` and `asks`, and then queries the policies. */

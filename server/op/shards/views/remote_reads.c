@@ -9,6 +9,7 @@
 #include "scratch/readers/policy_files.h"
 #include "sql/insert_lexer.h"
 #include "sql/sql.h"
+#include "sql/view_columns.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -96,7 +97,7 @@ static void put_reads(struct buf *out, const struct view *view, const struct vie
         if (reads_any && !read->is_unread)
             put_table(out, read);
         if (read->columns && !read->knows_user &&
-            (strstr(select, "SELECT *") || strstr(select, ".*")))
+            (view_columns_reads_all(select, read) || view_columns_reads_all(view->reached, read)))
             put_names(out, read->columns);
     }
     put_names(out, select);
