@@ -284,7 +284,7 @@ int write_request_take_session(struct write_request *in, struct error *error)
     in->params.settings = in->taken.settings.items;
     in->params.n_settings = in->taken.settings.n;
     in->params.own =
-        (struct coord_own){in->taken.own.items, in->taken.own.n, in->taken.reads, NULL};
+        (struct coord_own){in->taken.own.items, in->taken.own.n, in->taken.reads, NULL, NULL};
     return code;
 }
 

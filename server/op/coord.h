@@ -31,6 +31,7 @@
 struct budget;
 struct config;
 struct coord;
+struct dedup_insert;
 struct peers;
 
 /* The arguments and the store are borrowed and must outlive the coordinator. url: the advertised
@@ -175,6 +176,9 @@ void coord_tell_reason(struct coord *coord, struct chxa_record *record);
 /* Removes a finished record; WRONG_STATE for others. */
 void coord_forget(struct coord *coord, struct access_caller *caller, const char *xid,
                   coord_cb *done, void *arg);
+/* The same for a record that the caller has seen. TXN_NOT_FOUND: its id stands for another now. */
+void coord_forget_seen(struct coord *coord, struct access_caller *caller, const char *xid,
+                       int64_t created_ms, coord_cb *done, void *arg);
 struct store *coord_store(struct coord *coord);
 struct caller_profiles *coord_profiles(struct coord *coord);
 /* The address never changes. The content is valid while the node is ready. */
@@ -340,6 +344,8 @@ struct coord_own {
     size_t n_params;
     bool reads;                        /* one of those settings reads data */
     const struct coord_filler *filler; /* static; NULL: the node sends the statement, over HTTP */
+    /* Or NULL. Runs a SELECT of one string on the filler's connection, for its temporary tables. */
+    void (*ask)(void *arg, const struct coord_fill *select, ch_answer_cb *done, void *done_arg);
 };
 
 /* What a write says about its table's views. */
@@ -357,7 +363,8 @@ struct coord_overwrite {
 
 struct coord_write_params {
     const char *xid;
-    const char *query;    /* the INSERT */
+    int64_t created_ms; /* of the transaction to which its session is bound; 0: it only names one */
+    const char *query;  /* the INSERT */
     const char *write_id; /* NULL: generate one */
     const char *database; /* the client's default database, or NULL */
     /* A NULL sink means the transaction's. FENCED, before any
@@ -373,8 +380,11 @@ struct coord_write_params {
     const struct ch_param *settings; /* the client's settings */
     size_t n_settings;
     struct coord_own own;
-    struct access_caller *caller; /* referenced until the write ends */
-    bool batches;                 /* set by batch.c only: this is the INSERT of a batch */
+    /* Or NULL. The write is left out if it repeats one with this insert_deduplication_token. */
+    const char *token;
+    const struct dedup_insert *dedup; /* with a token; lives until the write ends */
+    struct access_caller *caller;     /* referenced until the write ends */
+    bool batches;                     /* set by batch.c only: this is the INSERT of a batch */
     struct coord_share share;
     bool
         is_parts; /* a share whose body is a stream of parts (op/write/write_parts.h); query is "" */

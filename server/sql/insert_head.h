@@ -35,7 +35,15 @@ enum insert_source {
     INSERT_SELECT, /* SELECT or WITH: no body */
 };
 
-enum head_verb { HEAD_INSERT, HEAD_DELETE, HEAD_TRUNCATE };
+enum head_verb {
+    HEAD_INSERT,
+    HEAD_DELETE,
+    HEAD_TRUNCATE,
+    HEAD_DROP_PARTITION,
+    /* Only from sql/job/temporary.h */
+    HEAD_TEMPORARY, /* DDL with that word */
+    HEAD_DDL,       /* DDL on a table without a database, which may be a temporary one */
+};
 
 /* An entry of a SETTINGS clause. */
 struct insert_setting {
@@ -57,7 +65,7 @@ struct insert_head {
     struct insert_setting *settings; /* of all SETTINGS clauses, in order */
     size_t n_settings;
     enum head_verb verb;
-    size_t condition_end; /* of a DELETE, whose condition begins at source_begin */
+    size_t condition_end; /* of a DELETE's condition or the DROP PARTITIONs, from source_begin on */
     enum insert_source source;
     char *format; /* for INSERT_FORMAT, as written; else NULL */
     /* Offset right after FORMAT X or VALUES, before any whitespace; len for INSERT_SELECT. */

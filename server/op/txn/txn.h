@@ -90,6 +90,9 @@ struct txn {
     char *encoded;
     json_t *named;    /* the writes that the last prepare listed, see expected_writes.h; or NULL */
     bool has_dropped; /* a prepare has dropped writes of the client */
+    /* The record's created_ms, if a session has begun it in the place of a rolled-back attempt. Only
+     * that session may write then, because the id alone does not tell the attempts apart. */
+    int64_t rerun_ms;
     /* See op/copies/unfit.h */
     bool fails_over; /* its client knows other nodes */
     char *unfit;     /* why it is to be rolled back, until that has ended; or NULL */
