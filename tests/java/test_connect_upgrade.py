@@ -25,7 +25,13 @@ def released():
 @pytest.mark.big
 @pytest.mark.parametrize(
     ("revision", "version", "left_open"),
-    [("7a0c8d8", "0.1.0", 1), ("7470137", "0.2.0", 0), ("78173cc", "0.3.0", 0), ("b05027a", "0.4.0", 0)],
+    [
+        ("7a0c8d8", "0.1.0", 1),
+        ("7470137", "0.2.0", 0),
+        ("78173cc", "0.3.0", 0),
+        ("b05027a", "0.4.0", 0),
+        ("c4d4f8c", "0.5.0", 0),
+    ],
 )
 def test_released_offsets(revision, version, left_open, engine, start_node, connect, released):
     """0.2.0 has not begun a transaction for ten small records when it crashes."""

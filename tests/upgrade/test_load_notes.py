@@ -19,5 +19,7 @@ def test_loads_of_both_releases(engine, node_of, tmp_path):
     assert load("new") == [[1]]
     assert node.run("b05027a").get("new").ok()["rows"] == 1
     assert [load("new"), load("old")] == [[], [[1]]]
+    node.run("c4d4f8c")
+    assert load("noted") == [[1]]
     node.run()
-    assert [load("new", 5), load("old")] == [[], []]
+    assert [load("new", 5), load("noted", 5), load("old")] == [[], [], []]

@@ -1,15 +1,28 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A node of 0.4.0 knows no DELETE, and must never commit the rows without it."""
+"""A DELETE that a release has stored is committed whole. 0.4.0 knows none, and must never commit the rows alone."""
 
 import pytest
 
 import days
+import released
 from deleting import month, reload, reloaded
 from rest import until
 
 OLD = "b05027a"
 
 pytestmark = pytest.mark.parametrize(("engine_name", "store_name"), [("25.8", "zookeeper")])
+
+
+@pytest.mark.parametrize("is_prepared", [True, False], ids=["prepared", "open"])
+@pytest.mark.parametrize("revision", released.REVISIONS[released.REVISIONS.index(OLD) + 1 :])
+def test_the_delete_of_a_release(engine, node_of, revision, is_prepared):
+    table, node = month(engine), node_of(engine)
+    client = node.run(revision)
+    xid = reload(client, table)
+    if is_prepared:
+        client.prepare(xid).ok()
+    node.run().commit(xid).ok()
+    assert days.held(engine, table) == reloaded()
 
 
 def test_the_node_goes_back(engine, node_of):

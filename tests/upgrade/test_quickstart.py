@@ -62,6 +62,8 @@ def send(url, body="", method="POST"):
     ("78173cc", "cluster", False),
     ("b05027a", "", True),
     ("b05027a", "cluster", False),
+    ("c4d4f8c", "", True),
+    ("c4d4f8c", "cluster", False),
 ])
 def test_folder_keeps_its_engine_and_its_data(quickstart, revision, words, left_running):
     url = quickstart(revision, *words.split())

@@ -240,7 +240,7 @@ def test_writes_of_both_releases(engine, node_of):
 def test_the_old_process_still_runs(revision, engine, node_of):
     old, new = node_of(engine), node_of(engine)
     client = old.run(revision)
-    if revision in ("7470137", "78173cc", "b05027a"):  # the schema is the same, so the new one only waits for the lock
+    if revision in released.REVISIONS[2:]:  # the schema is the same, so the new one only waits for the lock
         new.choose()
         new.spawn()
         until(lambda: "another process holds the lock of node n1" in new.log_tail(5), new.log_tail)
