@@ -86,6 +86,9 @@ foreach(source ${tools})
   target_link_libraries(${name} PRIVATE PkgConfig::UV Threads::Threads ${CMAKE_DL_LIBS})
 endforeach()
 
+add_library(chdb_replica MODULE lib/chdb_launcher.c)
+set_target_properties(chdb_replica PROPERTIES PREFIX "")
+
 # tests/lib/preload/<thing>.c: what tests put between a program and its kernel.
 file(GLOB preloads CONFIGURE_DEPENDS lib/preload/*.c)
 foreach(source ${preloads})

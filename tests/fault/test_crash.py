@@ -46,6 +46,13 @@ def test_sample(world, engine_name, store_name, second, story):
     tell_all(world, story, sample_of(visited_by(world, story, (engine_name, store_name, second)), SAMPLE[story]))
 
 
+@pytest.mark.slow
+@pytest.mark.versions
+@pytest.mark.parametrize("story", ["commit", "batch"])
+def test_sample_with_a_replicated_table(world, engine_name, store_name, story):
+    tell_all(world, story, sample_of(visited_by(world, story, (engine_name, store_name)), SAMPLE[story]))
+
+
 @pytest.mark.big
 @pytest.mark.parametrize("engine_name,store_name", ALL_PAIRS)
 @pytest.mark.parametrize("kind", KINDS)

@@ -31,7 +31,9 @@ MOMENTS = [
     for step in ("arm", "fence", "queue", "bar", "enter", "attach", "settle", "await", "persist")
 ]
 
-pytestmark = [pytest.mark.own_account, pytest.mark.parametrize("engine_name,store_name", [(versions.WHOLE, "sqlite")])]
+ENGINE = versions.WHOLE if versions.CHOSEN == versions.USUAL else versions.USUAL  # the tier `versions` chooses one
+
+pytestmark = [pytest.mark.own_account, pytest.mark.parametrize("engine_name,store_name", [(ENGINE, "sqlite")])]
 kinds = pytest.mark.parametrize("kind", [PLAIN, REPLICATED])
 serial = itertools.count(1)
 
@@ -64,6 +66,7 @@ def world(engine, store_name, lab, home):
     world.zookeeper.close()
 
 
+@pytest.mark.versions(since="25.8")
 def test_sample(world):
     visits = visited_by(world, "delete", ())
     assert_visited(visits, set(STEPS) - set(steps_in_code("STEP_CACHED")))

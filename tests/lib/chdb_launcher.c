@@ -9,7 +9,8 @@
  * The engine has replicated tables, but lacks what a server gives them. CHXA_TEST_REPLICA=ID:PORT
  * in the environment (ID: 32 hexadecimal digits) gives it a server id, system.zookeeper, and a server
  * for the other replicas on 127.0.0.2:PORT. PORT has to be its HTTP port, and 127.0.0.2 its first
- * listen_host. For that some code of the library is replaced in memory, in the one build known here.
+ * listen_host. For that some code of the library is replaced in memory, in the builds known here.
+ * chdb_wheel.py loads this file as the module chdb_replica.so, and calls make_replica for 26.11.
  *
  * It ends with the process that started it, so that a killed test run leaves no server behind, and
  * on SIGTERM at once: what is on disk then is what a crash would leave, which ClickHouse has to
@@ -110,50 +111,57 @@ static struct jump jump_to(uintptr_t function)
 }
 
 /*
- * The one build that is known, and where its functions are. To find one in another build: look for
+ * The builds that are known, and where their functions are. To find one in another build: look for
  * the text in the read-only data, for the instruction that refers to it, and in .eh_frame_hdr for the
  * start of the function around that.
  */
-#define KNOWN_LIBRARY "lib-linux-x64-gnu 26.7.3-stable.1"
-static const unsigned char known_build[] = {0xd3, 0xd8, 0xf5, 0x51, 0x75, 0x77, 0xad,
-                                            0x52, 0x77, 0x5b, 0x52, 0x31, 0x8a, 0x19,
-                                            0x37, 0x84, 0xb2, 0xfb, 0x53, 0x17};
-
-enum {
+#define KNOWN_LIBRARIES "lib-linux-x64-gnu 26.7.3-stable.1 or chdb-core 26.11.1"
+static const struct build {
+    char id[20];
     /* ServerUUID::get(): "ServerUUID is not initialized yet" */
-    GET_SERVER_UUID = 0x12f9d5c0,
+    uintptr_t get_server_uuid;
     /* Context::getInterserverIOAddress(): "required for replication is not specified in" */
-    GET_INTERSERVER_ADDRESS = 0x1417c9c0,
+    uintptr_t get_interserver_address;
     /* Its neighbours, Context::getInterserverScheme() and getInterserverCredentials(); the function
      * with "Server requires HTTP Basic authentication" calls the second. */
-    GET_INTERSERVER_SCHEME = 0x1417cac0,
-    GET_INTERSERVER_CREDENTIALS = 0x1417c940,
-    /* createHandlerFactory(): LocalServer::startServers() calls it with "HTTPHandler-factory". */
-    CREATE_HANDLER_FACTORY = 0x18395cc0,
+    uintptr_t get_interserver_scheme, get_interserver_credentials;
+    /* createHandlerFactory(): "Unknown HTTP handler factory name" */
+    uintptr_t create_handler_factory;
     /* attachSystemTablesServer(): "Exposes data from the [Zoo]Keeper cluster". Here it keeps its
-     * last argument, whether there is a ZooKeeper: mov %ecx,%r12d */
-    HAS_ZOOKEEPER = 0x11e77211,
+     * argument that says whether there is a ZooKeeper. */
+    uintptr_t has_zookeeper;
+    const char *keep_true; /* an instruction of the same length */
+} builds[] = {
+    {"\xd3\xd8\xf5\x51\x75\x77\xad\x52\x77\x5b\x52\x31\x8a\x19\x37\x84\xb2\xfb\x53\x17", 0x12f9d5c0,
+     0x1417c9c0, 0x1417cac0, 0x1417c940, 0x18395cc0, 0x11e77211, "\x41\xb4\x01" /* mov $1,%r12b */},
+    {"\xd6\x02\x79\xd8\xf4\xb1\xb6\xfa\x6f\x62\x6f\x05\x0d\xc6\xa4\xf9\x9d\x8f\xc3\x9f", 0x13949e40,
+     0x156d8e80, 0x156d9000, 0x156d8e00, 0x19072400, 0x1239487f,
+     "\xc6\x44\x24\x14\x01" /* movb $1,0x14(%rsp) */},
 };
+static const struct build *build;
 
 static struct jump create_handler_factory_begin;
 
-/* The first HTTP server that it starts is the one for other replicas. */
+/* The first HTTP server that it starts is the one for other replicas. 26.7 has fewer arguments. */
 static struct pair create_first_handler_factory(void *server, void *config, void *metrics,
-                                                const struct long_string *name, void *rest)
+                                                const struct long_string *name, void *fifth,
+                                                void *sixth, void *seventh)
 {
-    typedef struct pair create_fn(void *, void *, void *, const struct long_string *, void *);
+    typedef struct pair create_fn(void *, void *, void *, const struct long_string *, void *,
+                                  void *, void *);
     static const char interserver[] = "InterserverIOHTTPHandler-factory";
     const size_t bytes = sizeof interserver - 1;
     const struct long_string other = {interserver, bytes, (bytes + 1) | (size_t)1 << 63};
     (void)name;
-    if (!write_code(CREATE_HANDLER_FACTORY, &create_handler_factory_begin, sizeof(struct jump)))
+    if (!write_code(build->create_handler_factory, &create_handler_factory_begin,
+                    sizeof(struct jump)))
         abort();
     create_fn *create = NULL;
-    *(void **)&create = code + CREATE_HANDLER_FACTORY;
-    return create(server, config, metrics, &other, rest);
+    *(void **)&create = code + build->create_handler_factory;
+    return create(server, config, metrics, &other, fifth, sixth, seventh);
 }
 
-static bool is_known(const struct link_map *library)
+static bool is_build(const struct link_map *library, const struct build *known)
 {
     const unsigned char *base = (const unsigned char *)library->l_addr;
     const ElfW(Ehdr) *elf = (const void *)base;
@@ -161,9 +169,9 @@ static bool is_known(const struct link_map *library)
     for (int i = 0; i < elf->e_phnum; i++) {
         const ElfW(Nhdr) *note = (const void *)(base + segment[i].p_vaddr);
         if (segment[i].p_type == PT_NOTE && note->n_type == NT_GNU_BUILD_ID &&
-            note->n_descsz == sizeof known_build)
-            return memcmp((const char *)(note + 1) + note->n_namesz, known_build,
-                          sizeof known_build) == 0;
+            note->n_descsz == sizeof known->id)
+            return memcmp((const char *)(note + 1) + note->n_namesz, known->id, sizeof known->id) ==
+                   0;
     }
     return false;
 }
@@ -173,22 +181,23 @@ static bool replace_code(void)
     const struct {
         uintptr_t offset, function;
     } replacements[] = {
-        {GET_SERVER_UUID, (uintptr_t)get_server_uuid},
-        {GET_INTERSERVER_ADDRESS, (uintptr_t)get_interserver_address},
-        {GET_INTERSERVER_SCHEME, (uintptr_t)get_interserver_scheme},
-        {GET_INTERSERVER_CREDENTIALS, (uintptr_t)get_interserver_credentials},
-        {CREATE_HANDLER_FACTORY, (uintptr_t)create_first_handler_factory},
+        {build->get_server_uuid, (uintptr_t)get_server_uuid},
+        {build->get_interserver_address, (uintptr_t)get_interserver_address},
+        {build->get_interserver_scheme, (uintptr_t)get_interserver_scheme},
+        {build->get_interserver_credentials, (uintptr_t)get_interserver_credentials},
+        {build->create_handler_factory, (uintptr_t)create_first_handler_factory},
     };
-    memcpy(&create_handler_factory_begin, code + CREATE_HANDLER_FACTORY, sizeof(struct jump));
+    memcpy(&create_handler_factory_begin, code + build->create_handler_factory,
+           sizeof(struct jump));
     for (size_t i = 0; i < sizeof replacements / sizeof replacements[0]; i++) {
         const struct jump jump = jump_to(replacements[i].function);
         if (!write_code(replacements[i].offset, &jump, sizeof jump))
             return false;
     }
-    return write_code(HAS_ZOOKEEPER, "\x41\xb4\x01", 3); /* mov $1,%r12b */
+    return write_code(build->has_zookeeper, build->keep_true, strlen(build->keep_true));
 }
 
-static bool make_replica(void *handle, const char *replica)
+bool make_replica(void *handle, const char *replica)
 {
     struct link_map *library = NULL;
     if (sscanf(replica, "%16" SCNxPTR "%16" SCNxPTR ":%" SCNu16, &server_uuid.first,
@@ -196,9 +205,12 @@ static bool make_replica(void *handle, const char *replica)
         fprintf(stderr, "chdb_launcher: CHXA_TEST_REPLICA is not ID:PORT: %s\n", replica);
         return false;
     }
-    if (dlinfo(handle, RTLD_DI_LINKMAP, &library) != 0 || !is_known(library)) {
-        fprintf(stderr, "chdb_launcher: replicated tables need the libchdb.so of " KNOWN_LIBRARY
-                        ": the addresses in chdb_launcher.c are of that build\n");
+    for (size_t i = 0; i < sizeof builds / sizeof builds[0]; i++)
+        if (dlinfo(handle, RTLD_DI_LINKMAP, &library) == 0 && is_build(library, &builds[i]))
+            build = &builds[i];
+    if (build == NULL) {
+        fprintf(stderr, "chdb_launcher: replicated tables need the library of " KNOWN_LIBRARIES
+                        ": the addresses in chdb_launcher.c are of those builds\n");
         return false;
     }
     code = (unsigned char *)library->l_addr;

@@ -4,11 +4,11 @@
     chdb_wheel.py FOLDER MODE [ARGUMENT…]
 
 server   The package has the whole clickhouse-server (24.8, 25.8).
-local    It has clickhouse-local, which can open an HTTP port (26.11).
+local    It has clickhouse-local, which can open an HTTP port (26.11). The argument is the path of chdb_replica.so.
 front    It has no HTTP at all (26.3): chdb_front.py answers for it.
 client   Runs the clickhouse-client of 25.8's package, with these arguments.
 
-No code of the library is changed.
+Only for replicated tables in the mode `local` is code of the library changed: see chdb_launcher.c.
 """
 import contextlib
 import ctypes
@@ -49,6 +49,11 @@ def run_client(engine):
 
 
 def run_local(engine):
+    if replica := os.environb.get(b"CHXA_TEST_REPLICA"):
+        make_replica = ctypes.CDLL(sys.argv[3]).make_replica
+        make_replica.restype = ctypes.c_bool
+        if not make_replica(ctypes.c_void_p(ctypes.CDLL(engine.__file__)._handle), replica):  # noqa: SLF001
+            return 1
     print(engine.query(LISTEN, "TabSeparated", path=f"{os.getcwd()}/data").error_message(), flush=True)
     return 1
 

@@ -390,11 +390,11 @@ CONFIG_26 = """<clickhouse>
 </clickhouse>
 """
 
-# Besides the default user, the service account with no more rights than deploy/docs/security.md gives it. The first setting is on wherever
-# a profile has a `compatibility` before 22.4. The second one keeps an idle server from waking up every 10 ms.
+# Besides the default user, the service account with no more rights than deploy/docs/security.md gives it.
+# e2e/scripts/test_server_defaults.py has the reasons for the two settings.
 USERS_26 = """<clickhouse>
   <profiles><default><allow_settings_after_format_in_insert>1</allow_settings_after_format_in_insert>
-    <async_insert_poll_timeout_ms>1000</async_insert_poll_timeout_ms></default></profiles>
+    <async_insert_poll_timeout_ms>1000</async_insert_poll_timeout_ms>{defaults}</default></profiles>
   <quotas><default/></quotas>
   <users>
     <default>
@@ -461,7 +461,7 @@ class ClickHouse26(ClickHouse):
                 replica=self.replica,
                 zookeeper=zookeeper_config(self.zookeeper),
                 settings=settings,
-                for_replicas="<listen_host>127.0.0.2</listen_host>" if self.zookeeper and self.version == versions.USUAL else "",
+                for_replicas="<listen_host>127.0.0.2</listen_host>" if self.zookeeper and versions.is_patched(self.version) else "",
             )
         )
 
@@ -471,7 +471,8 @@ class ClickHouse26(ClickHouse):
         """Read at the start only: the engine in the library has no place for users that SQL makes."""
         opens_ports = () if versions.is_whole(self.version) else ("GRANT SYSTEM LISTEN ON *.*",)  # as `default`
         default_grants = grants_xml(ORDINARY_GRANTS + opens_ports) if self.is_ordinary else ""
-        users = self.with_own(USERS_26.format(grants=grants_xml(documented_grants()), default_grants=default_grants))
+        grants, defaults = grants_xml(documented_grants()), versions.defaults(self.version)
+        users = self.with_own(USERS_26.format(grants=grants, default_grants=default_grants, defaults=defaults))
         self.folder.joinpath("chxa.password").write_text("secret")
         self.folder.joinpath("users.xml").write_text(versions.users(self.version, users))
 
@@ -491,7 +492,7 @@ class ClickHouse26(ClickHouse):
     def command(self):
         if self.version != versions.USUAL:
             assert not self.flags, f"{self.version} takes no flags: use a profile"
-            return versions.command(self.version)
+            return [*versions.command(self.version), LAUNCHER.with_name("chdb_replica.so")]
         return [
             LAUNCHER,
             LIBCHDB,

@@ -61,6 +61,23 @@ SERVER_CONFIG = """
   <asynchronous_metrics_update_period_s>120</asynchronous_metrics_update_period_s>
 """
 
+# ClickHouse's own defaults where chDB has others, under the first of our versions that needs them.
+DEFAULTS = {
+    "24.8": {"mutations_sync": 0},
+    "26.3": {"allow_introspection_functions": 0, "implicit_select": 0, "storage_file_read_method": "pread"},
+    "26.7": {
+        "output_format_arrow_use_native_writer": 1,
+        "output_format_pretty_max_rows": 1000,
+        "output_format_pretty_max_value_width": 10000,
+    },
+    "26.11": {
+        "allow_parallel_distinct": 1,
+        "default_format": "",
+        "materialize_statistics_on_insert": 1,
+        "max_insert_threads": 0,
+    },
+}
+
 
 def numbers(version):
     return tuple(int(number) for number in version.split("."))
@@ -68,6 +85,12 @@ def numbers(version):
 
 def config(version, **values):
     return (CONFIG + (SERVER_CONFIG if is_whole(version) else "")).format(**values)
+
+
+def defaults(version):
+    """For the default profile."""
+    needed = [settings for since, settings in DEFAULTS.items() if numbers(since) <= numbers(version)]
+    return "".join(f"<{name}>{value}</{name}>" for settings in needed for name, value in settings.items())
 
 
 def has_wildcards(version):
@@ -83,9 +106,13 @@ def is_whole(version):
     return version in VERSIONS and VERSIONS[version].mode == "server"
 
 
+def is_patched(version):
+    """It has replicated tables only through chdb_launcher.c."""
+    return version == USUAL or (version in VERSIONS and VERSIONS[version].mode == "local")
+
+
 def replicates(version):
-    """Only a whole server has replicated tables, and 26.7 through its launcher."""
-    return version not in VERSIONS or is_whole(version)
+    return version == OLDEST or is_whole(version) or is_patched(version)
 
 
 def has_users(version):

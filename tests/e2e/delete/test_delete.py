@@ -13,6 +13,7 @@ from rest import Client, until
 from sql_session import Session
 
 
+@pytest.mark.versions(since="25.8")
 def test_a_day_is_loaded_again(engine, client):
     table = month(engine)
     client.rollback(reload(client, table)).ok()
@@ -28,6 +29,7 @@ def test_a_day_is_loaded_again(engine, client):
     assert (held(engine, table), mutations(engine)) == ({**reloaded(), (2, 7): 1}, 2)
 
 
+@pytest.mark.versions(since="25.8")
 def test_in_a_session(engine, eraser, node):
     table, other = month(engine, kind=PLAIN), month(engine, "other")
     session = Session(node, user=eraser.name, database=engine.database)

@@ -64,6 +64,7 @@ def make_twins(engine, draw, names):
 
 @pytest.mark.sample(2)
 @pytest.mark.parametrize("seed", range(16))
+@pytest.mark.versions(since="25.8")
 def test_twins(engine, only_26, node, seed):
     draw = random.Random(seed)
     names = draw.sample(sorted(COLUMNS), 4)

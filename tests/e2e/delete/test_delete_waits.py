@@ -45,6 +45,7 @@ def test_operators_see_the_wait_and_appends_go_on(engine, node, client, kind):
 
 @pytest.mark.sample(1)
 @kinds
+@pytest.mark.versions(since="25.8")
 def test_a_killed_mutation_is_a_hazard(engine, node, client, kind):
     table = month(engine, kind=kind)
     xid = waiting(engine, client, table)
@@ -89,6 +90,7 @@ class Withholder(Relay):
 
 @pytest.mark.sample(1)
 @kinds
+@pytest.mark.versions(since="25.8")
 def test_a_late_delete_takes_no_new_row(engine, eraser, start_node, kind):
     proxy = Withholder(("127.0.0.1", engine.server.http_port))
     table, client = month(engine, kind=kind), eraser.client(start_node(engine, "sqlite", clickhouse=proxy.url))

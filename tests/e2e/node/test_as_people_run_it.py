@@ -127,7 +127,7 @@ def test_tables_are_still_loading(own, start_node):
 def test_a_renamed_column_is_still_noticed(engine, client):
     """Only the table's list of mutations shows that two columns have swapped their names."""
     table = engine.make("t", "k UInt64, a UInt8, b UInt8", DEFINITION)
-    engine.query(f"ALTER TABLE {table} DELETE WHERE k = 0")
+    engine.query(f"ALTER TABLE {table} DELETE WHERE k = 0 SETTINGS mutations_sync = 1")
     client.prepared("x", table, b"1\t2\t3\n")
     for old, new in ("ac", "ba", "cb"):
         engine.query(f"ALTER TABLE {table} RENAME COLUMN {old} TO {new}")
