@@ -17,6 +17,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #define CHUNK_BYTES   16384u /* fits most checksums.txt files */
@@ -255,7 +256,8 @@ int dirs_each(int dir, dirs_visit *visit, void *arg)
     int result = 0;
     ssize_t got;
     do {
-        got = getdents64(dir, entries.bytes, sizeof entries.bytes);
+        /* glibc has no function for it before 2.30. */
+        got = syscall(SYS_getdents64, dir, entries.bytes, sizeof entries.bytes);
         if (got < 0)
             result = -errno;
         for (ssize_t at = 0; at < got && result == 0;) {

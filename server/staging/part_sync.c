@@ -27,6 +27,10 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
+#ifndef FUSE_SUPER_MAGIC /* in the headers of older kernels */
+#define FUSE_SUPER_MAGIC 0x65735546
+#endif
+
 /* With at most this much dirty data per part, one syncfs is faster. */
 #define DIRTY_BYTES_PER_PART (8u << 20)
 #define NS_PER_SECOND        INT64_C(1000000000)

@@ -52,7 +52,8 @@ static const char *take_settings(json_t *given, const struct tool_list *settings
             strspn(text, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_");
         if (len == 0 || text[len] != '=')
             return tool_printf("load: --setting takes NAME=VALUE, not '%.100s'", text);
-        json_object_setn_new(given, text, len, json_string_nocheck(text + len + 1));
+        json_object_set_new(given, tool_printf("%.*s", (int)len, text),
+                            json_string_nocheck(text + len + 1));
     }
     return NULL;
 }

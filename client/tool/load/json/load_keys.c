@@ -10,6 +10,7 @@
 
 /* Limits the memory for files whose keys are data. Further unknown keys are judged one by one. */
 #define KEYS_REMEMBERED 4096U
+#define KEY_BYTES       1000U /* longer keys are not remembered */
 
 /* A key, looked up. */
 struct meaning {
@@ -68,7 +69,13 @@ static const char *name_of(const struct load_member *member)
 static struct meaning meaning_of(struct load_keys *keys, const struct load_member *member)
 {
     struct meaning meaning = {0};
-    const json_t *known = json_object_getn(keys->columns, member->key, member->key_len);
+    char key[KEY_BYTES]; /* Jansson before 2.14 takes only keys that end with a NUL */
+    bool fits = member->key_len < sizeof key && !memchr(member->key, '\0', member->key_len);
+    if (fits) {
+        memcpy(key, member->key, member->key_len);
+        key[member->key_len] = '\0';
+    }
+    const json_t *known = fits ? json_object_get(keys->columns, key) : NULL;
     if (known) {
         memcpy(&meaning, json_string_value(known), sizeof meaning);
         return meaning;
@@ -77,9 +84,9 @@ static struct meaning meaning_of(struct load_keys *keys, const struct load_membe
     meaning.column = load_table_find(keys->table, name, &meaning.match);
     for (size_t i = 0; i < keys->table->n_expected && meaning.column == LOAD_NO_COLUMN; i++)
         meaning.has_parts |= load_column_is_within(&keys->table->columns[i], name);
-    if (json_object_size(keys->columns) < KEYS_REMEMBERED && member->key_len < 1000)
-        json_object_setn_new_nocheck(keys->columns, member->key, member->key_len,
-                                     json_stringn_nocheck((const char *)&meaning, sizeof meaning));
+    if (json_object_size(keys->columns) < KEYS_REMEMBERED && fits)
+        json_object_set_new_nocheck(keys->columns, key,
+                                    json_stringn_nocheck((const char *)&meaning, sizeof meaning));
     return meaning;
 }
 
