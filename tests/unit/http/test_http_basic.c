@@ -5,6 +5,8 @@
 #include "http_client.h"
 #include "lib/suite.h"
 
+#include <llhttp.h>
+
 START_TEST(answers_and_keeps_the_connection)
 {
     int fd = client_connect(&server);
@@ -31,8 +33,10 @@ static const char *const echoes[] = {
     "1\r\nh\r\n0004;a=b;c=\"d\"\r\nello\r\n000\r\nX-Trailer: 1\r\nY: 2\r\n\r\n",
     "\r\n\r\nPOST /echo HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\nhello",
     "POST http://host:1/echo HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\nhello",
-    /* What llhttp's strict build refuses, and what it would take for another protocol. */
+#if LLHTTP_VERSION_MAJOR < 9 /* later ones refuse raw UTF-8 in a URL, as ClickHouse does */
     "POST /echo?q=\xc3\xa4 HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\nhello",
+#endif
+    /* What llhttp would take for another protocol. */
     "POST /echo HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n"
     "Content-Length: 5\r\n\r\nhello",
 };
@@ -158,7 +162,10 @@ static const struct {
     {"http://host/p?q=1", "GET /p [q]=[1]"},
     {"http://host?q=1", "GET / [q]=[1]"},
     {"/x?u=http://a/%2F", "GET /x [u]=[http://a//]"},
+    {"/%c3%a4?%C3%b6=%c3%BC", "GET /\xc3\xa4 [\xc3\xb6]=[\xc3\xbc]"},
+#if LLHTTP_VERSION_MAJOR < 9
     {"/\xc3\xa4?\xc3\xb6=%c3%BC", "GET /\xc3\xa4 [\xc3\xb6]=[\xc3\xbc]"},
+#endif
     {"*", "GET *"},
 };
 

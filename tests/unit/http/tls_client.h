@@ -51,14 +51,22 @@ static inline char *tls_new_file(int *ret_fd)
     return path;
 }
 
+/* One for all connections, or the test of an idle connection's memory would count it each time. */
+static SSL_CTX *tls_client_context;
+
+static inline void tls_make_client_context(void)
+{
+    tls_client_context = SSL_CTX_new(TLS_client_method());
+    SSL_CTX_clear_mode(tls_client_context, SSL_MODE_AUTO_RETRY); /* tickets come before answers */
+}
+
 /* The client's side of a connection; version 0: the newest. Certificates are not verified here. */
 static inline SSL *tls_client(int fd, int version)
 {
-    SSL_CTX *context = SSL_CTX_new(TLS_client_method());
-    SSL_CTX_set_max_proto_version(context, version);
-    SSL_CTX_clear_mode(context, SSL_MODE_AUTO_RETRY); /* tickets come before answers */
-    SSL *ssl = SSL_new(context);
-    SSL_CTX_free(context);
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    pthread_once(&once, tls_make_client_context);
+    SSL *ssl = SSL_new(tls_client_context);
+    SSL_set_max_proto_version(ssl, version);
     SSL_set_fd(ssl, fd);
     return ssl;
 }
