@@ -94,7 +94,7 @@ start_shard() {
     install -m 755 "$build/chxad" "$folder/chxad"
     start_process "$folder" "$me" chxad "$folder/chxad" --node "n$1" --listen "127.0.0.1:${chxad_ports[$1]}" \
         --store "zookeeper:127.0.0.1:$zookeeper_port/chxa-$private" --session_timeout_ms 4000 \
-        --clickhouse "http://127.0.0.1:${http_ports[$1]}" "${options[@]}"
+        --clickhouse "http://127.0.0.1:${http_ports[$1]}" --strict_transactions=true "${options[@]}"
     wait_until "$folder" chxad curl --silent --fail --max-time 5 "http://127.0.0.1:${chxad_ports[$1]}/readyz"
 }
 
@@ -210,7 +210,7 @@ start_cluster() {
             "  chxad n$shard http://127.0.0.1:${chxad_ports[shard]}"
     done
     advise_on_version "$(ask_shard 1 'SELECT version()')"
-    say "Use:   export CHXA=$chxad CHXA_URL=$chxad PATH=$cluster/bin:$build:\$PATH"
+    say "Use:   export CHXA=$chxad CHXA_URL=$chxad PATH=$(printf %q "$cluster/bin:$build"):\$PATH"
     say "       chxa list --all --branches"
     offer_client "$cluster/shard1" "$cluster/bin"
     say "       The cluster's name in ClickHouse is two_shards. deploy/docs/cluster.md says more."

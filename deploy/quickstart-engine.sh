@@ -32,12 +32,13 @@ usual_engine() {
 # fetch_whole DATA_FOLDER: sets $wheel_folder, or $misfit to the reason why the package is of no use here
 fetch_whole() {
     local lib=$root/tests/lib log=$build/chdb.log package
-    if [[ $(uname -m) != x86_64 ]]; then
-        misfit="its package is for x86-64, and this machine is $(uname -m)"
+    if [[ $(uname -m) != x86_64 && $(uname -m) != aarch64 ]]; then
+        misfit="its package is for x86-64 and 64-bit ARM, and this machine is $(uname -m)"
+    elif ! "$lib/install" pip; then
+        return 1
     elif ! {
-        "$lib/install" pip \
-            && read -ra package < <(cd "$lib" && /usr/bin/python3 -B -c \
-                'import versions; v = versions.VERSIONS["25.8"]; print(v.package, v.release, v.sha256)') \
+        read -ra package < <(cd "$lib" && /usr/bin/python3 -B -c \
+            'import versions; v = versions.VERSIONS["25.8"]; print(v.package, v.release, v.sha256)') \
             && wheel_folder=$("$lib/install" wheel "${package[@]}" | tail -n 1)
     } > "$log" 2>&1; then
         misfit="its package could not be downloaded (see $log)"
@@ -55,6 +56,8 @@ choose_engine() {
     if [[ $private == "$whole" ]]; then
         step "fetching ClickHouse 25.8" fetch_whole "$data/$whole"
         if [[ -n $misfit ]]; then
+            clickhouse_program > /dev/null || apt-cache show clickhouse-server > /dev/null 2>&1 \
+                || die "ClickHouse 25.8 cannot run here: $misfit. Install a ClickHouse, and set CLICKHOUSE_URL"
             [[ -z $asked && ! -d $data/$whole ]] \
                 || die "ClickHouse 25.8 cannot run here: $misfit. --debian starts Debian's 18.16, with data of its own"
             say "  ClickHouse 25.8 cannot run here: $misfit."

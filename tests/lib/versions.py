@@ -14,6 +14,7 @@ import unittest
 
 LIB = pathlib.Path(__file__).resolve().parent
 OLDEST, WHOLE, USUAL = "18.16", "25.8", "26.7"
+ON_ARM = os.uname().machine == "aarch64"  # where only the quickstart and the short run work
 ONLY_OLDEST = os.environ.get("CHXA_CLICKHOUSE") == OLDEST
 CHOSEN = USUAL if ONLY_OLDEST else os.environ.get("CHXA_CLICKHOUSE") or USUAL
 
@@ -35,6 +36,7 @@ VERSIONS = {
     "24.8": Version("chdb", "3.2.0", "server",
                     "4f86fbcfca16ab9f6a4c9bbf824aa28b64ad57f572fe6d9ef342f864643e83f1"),
     "25.8": Version("chdb", "3.7.2", "server",
+                    "605f121162b55bb3944af07c56a6f2290110b8f298c888047457c70105a0667b" if ON_ARM else
                     "c119f0830c12438a4e4b60b8370859ba50992e8b1b01a8c681e1c57eeb2dc82d"),
     "26.3": Version("chdb-core", "26.3.0", "front",
                     "2b91a47a69db1185908f51aebdb32d1258cf7c0646e7dc6be3d2922cb694e3ad"),
