@@ -4,23 +4,28 @@
 cmake_minimum_required(VERSION 3.20)
 project(chxa VERSION 0.6.0 LANGUAGES C)
 
+# Within another project, the default is libchxa alone, and the build type is that project's.
+string(COMPARE EQUAL "${CMAKE_SOURCE_DIR}" "${PROJECT_SOURCE_DIR}" CHXA_IS_TOP)
+
 option(CHXA_WERROR "Warnings are errors (CI)" OFF)
 option(CHXA_ASAN "AddressSanitizer and LeakSanitizer" OFF)
 option(CHXA_UBSAN "UndefinedBehaviorSanitizer" OFF)
 option(CHXA_TSAN "ThreadSanitizer" OFF)
 option(CHXA_FUZZ "Fuzz targets for libFuzzer instead of the other tests (clang)" OFF)
 option(CHXA_FAULTS "Compile fault points in (tests only, never a release)" OFF)
-option(CHXA_SERVER "Build chxad; OFF: the client library and the tool chxa only, which need none of its packages" ON)
+option(CHXA_SERVER "Build chxad; OFF: the client library and the tool chxa only, which need none of its packages" ${CHXA_IS_TOP})
 include(CMakeDependentOption)
-cmake_dependent_option(CHXA_TESTS "Build the tests" ON "CHXA_SERVER" OFF) # they want both sides
+cmake_dependent_option(CHXA_TESTS "Build the tests" ON "CHXA_SERVER;CHXA_IS_TOP" OFF) # they want both sides
 
-if(NOT CMAKE_BUILD_TYPE)
+if(CHXA_IS_TOP AND NOT CMAKE_BUILD_TYPE)
   set(CMAKE_BUILD_TYPE RelWithDebInfo)
 endif()
 set(CMAKE_C_STANDARD 11)
 set(CMAKE_C_STANDARD_REQUIRED ON)
 set(CMAKE_C_EXTENSIONS OFF)
-set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
+if(CHXA_IS_TOP)
+  set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
+endif()
 
 add_compile_definitions(_GNU_SOURCE)
 # Asserts stay on in every build type.
@@ -48,19 +53,33 @@ endif()
 if(CHXA_FUZZ)
   add_compile_options(-fsanitize=fuzzer-no-link)
 endif()
+if(CHXA_PORTABLE) # set by deploy/portable/toolchain.cmake
+  add_compile_definitions(CHXA_PORTABLE)
+endif()
 add_compile_definitions(CHXA_VERSION="${PROJECT_VERSION}")
-include_directories(${CMAKE_SOURCE_DIR} ${CMAKE_SOURCE_DIR}/server)
+include_directories(${PROJECT_SOURCE_DIR} ${PROJECT_SOURCE_DIR}/server)
 
 find_package(PkgConfig REQUIRED)
 find_package(Threads REQUIRED)
 pkg_check_modules(CURL REQUIRED IMPORTED_TARGET libcurl)
 pkg_check_modules(JANSSON REQUIRED IMPORTED_TARGET jansson)
 
+function(chxa_require program library found oldest)
+  if(found VERSION_LESS oldest)
+    message(FATAL_ERROR "${program} needs ${library} ${oldest} or newer, but this machine has ${found}.\n"
+      "The programs of a release need only glibc: see deploy/docs/systems.md.")
+  endif()
+endfunction()
+chxa_require(libchxa Jansson "${JANSSON_VERSION}" 2.13)
+
 if(CHXA_SERVER)
   include(server/server.cmake)
 endif()
 add_subdirectory(client)
-include(deploy/debian/packages.cmake)
+if(CHXA_IS_TOP)
+  include(deploy/manual.cmake)
+  include(deploy/debian/packages.cmake)
+endif()
 
 if(CHXA_TESTS)
   enable_testing()

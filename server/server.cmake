@@ -9,11 +9,22 @@ pkg_check_modules(CODECS REQUIRED IMPORTED_TARGET zlib libzstd liblz4 libbrotlid
 find_path(ZOOKEEPER_INCLUDE zookeeper/zookeeper.h REQUIRED)
 # On Debian, the first name is missing while libzookeeper-mt-dev is installed.
 find_library(ZOOKEEPER_ST_LIBRARY NAMES zookeeper_st libzookeeper_st.so.2 REQUIRED)
+# An old header has three numbers in place of a string.
+file(STRINGS ${ZOOKEEPER_INCLUDE}/zookeeper/zookeeper_version.h zookeeper_version REGEX "^#define ZOO_[A-Z_]*VERSION ")
+string(REGEX MATCHALL "[0-9]+" zookeeper_version "${zookeeper_version}")
+list(JOIN zookeeper_version . zookeeper_version)
+
+chxa_require(chxad libcurl "${CURL_VERSION}" 7.87)
+chxa_require(chxad Jansson "${JANSSON_VERSION}" 2.14)
+chxa_require(chxad libuv "${UV_VERSION}" 1.43)
+chxa_require(chxad OpenSSL "${SSL_VERSION}" 3.0)
+chxa_require(chxad "ZooKeeper's C client" "${zookeeper_version}" 3.5)
 
 # llhttp: a shared library where the distribution has one (libllhttp-dev), else its C sources (Debian 12's node-llhttp).
 add_library(chxa_llhttp INTERFACE)
 pkg_check_modules(LLHTTP QUIET IMPORTED_TARGET libllhttp)
 if(LLHTTP_FOUND)
+  chxa_require(chxad llhttp "${LLHTTP_VERSION}" 8)
   target_link_libraries(chxa_llhttp INTERFACE PkgConfig::LLHTTP)
 else()
   find_path(LLHTTP_INCLUDE llhttp.h PATHS /usr/share/include/llhttp REQUIRED)
@@ -65,7 +76,7 @@ set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${style})
 file(READ ${style} bytes HEX)
 string(REGEX REPLACE "(..)" "0x\\1," bytes "${bytes}")
 file(CONFIGURE OUTPUT page_style.c CONTENT "extern const char page_style[];\nconst char page_style[] = {${bytes} 0};\n")
-target_sources(chxa_page PRIVATE ${CMAKE_BINARY_DIR}/page_style.c)
+target_sources(chxa_page PRIVATE ${PROJECT_BINARY_DIR}/page_style.c)
 
 add_executable(chxad server/main.c)
 target_link_libraries(chxad PRIVATE chxa_flags chxa_api chxa_native)
@@ -73,11 +84,12 @@ include(GNUInstallDirs)
 install(TARGETS chxad RUNTIME DESTINATION ${CMAKE_INSTALL_SBINDIR} COMPONENT server)
 install(FILES deploy/man/chxad.8 DESTINATION ${CMAKE_INSTALL_MANDIR}/man8 COMPONENT server)
 install(FILES deploy/man/chxad.conf.5 DESTINATION ${CMAKE_INSTALL_MANDIR}/man5 COMPONENT server)
+install(PROGRAMS deploy/warn-of-staged-rows DESTINATION ${CMAKE_INSTALL_DATADIR}/chxa COMPONENT server)
 # The unit names the configuration's place.
 file(READ deploy/chxad.service unit)
 string(REPLACE /etc/chxa ${CMAKE_INSTALL_FULL_SYSCONFDIR}/chxa unit "${unit}")
 file(CONFIGURE OUTPUT chxad.service CONTENT "${unit}" @ONLY)
-install(FILES ${CMAKE_BINARY_DIR}/chxad.service DESTINATION lib/systemd/system COMPONENT server)
+install(FILES ${PROJECT_BINARY_DIR}/chxad.service DESTINATION lib/systemd/system COMPONENT server)
 # An edited configuration stays.
 install(CODE "
   set(folder \"${CMAKE_INSTALL_SYSCONFDIR}/chxa\")
@@ -85,5 +97,5 @@ install(CODE "
     set(folder \"\${CMAKE_INSTALL_PREFIX}/\${folder}\")
   endif()
   if(NOT EXISTS \"\$ENV{DESTDIR}\${folder}/chxad.conf\")
-    file(INSTALL \"${CMAKE_SOURCE_DIR}/deploy/chxad.conf\" DESTINATION \"\${folder}\")
+    file(INSTALL \"${PROJECT_SOURCE_DIR}/deploy/chxad.conf\" DESTINATION \"\${folder}\")
   endif()" COMPONENT server)

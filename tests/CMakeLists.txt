@@ -109,7 +109,8 @@ set_tests_properties(release_has_no_faults PROPERTIES WILL_FAIL $<BOOL:${CHXA_FA
 if(NOT CHXA_ASAN AND NOT CHXA_UBSAN AND NOT CHXA_TSAN)
   add_test(NAME client_installed COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/contract/client/install/check ${CMAKE_BINARY_DIR})
   add_test(NAME client_only COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/contract/client/install/client_only)
-  set_tests_properties(client_installed client_only PROPERTIES TIMEOUT ${test_seconds})
+  add_test(NAME client_embedded COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/contract/client/install/embedded)
+  set_tests_properties(client_installed client_only client_embedded PROPERTIES TIMEOUT ${test_seconds})
 endif()
 
 # The benchmark's load generator; tests/bench/run drives it.

@@ -10,6 +10,7 @@
  */
 #include "client/src/internal.h"
 #include "proto/socket.h"
+#include "proto/system_cas.h"
 
 #include <curl/curl.h>
 #include <errno.h>
@@ -280,7 +281,7 @@ static CURLcode set_texts(CURL *curl, const struct chxa_client *client, const ch
 #if LIBCURL_VERSION_NUM >= 0x075500
         {CURLOPT_PROTOCOLS_STR, "http,https"},
 #endif
-        {CURLOPT_CAINFO, options->ca_file},
+        {CURLOPT_CAINFO, options->ca_file ? options->ca_file : chxa_system_cas()},
         {CURLOPT_SSLCERT, options->cert_file},
         {CURLOPT_SSLKEY, options->key_file},
         {CURLOPT_USERNAME, options->user},

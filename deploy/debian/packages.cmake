@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # The Debian packages chxad, chxa, libchxa0 and libchxa-dev, one for each component of the installation. deploy/debian/build
-# makes them.
+# makes them for this system. deploy/release makes the first two, for any system.
 set(CPACK_GENERATOR DEB)
 set(CPACK_SET_DESTDIR ON) # the configuration goes to /etc, outside the prefix
 set(CPACK_DEB_COMPONENT_INSTALL ON)
@@ -55,4 +55,14 @@ libchxa.")
 set(CPACK_COMPONENT_DEVELOPMENT_DEPENDS library)
 set(CPACK_DEBIAN_DEVELOPMENT_PACKAGE_DEPENDS
   "libcurl4-openssl-dev | libcurl4-gnutls-dev | libcurl4-nss-dev, libjansson-dev")
+
+if(CHXA_PORTABLE)
+  set(CPACK_CHXA_PORTABLE ON) # for stage.cmake
+  set(CPACK_COMPONENTS_ALL tool server)
+  set(CPACK_STRIP_FILES OFF) # the linker has done it
+  set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS OFF)
+  set(CPACK_DEBIAN_PACKAGE_GENERATE_SHLIBS OFF)
+  set(CPACK_DEBIAN_PACKAGE_DEPENDS "libc6 (>= ${CHXA_GLIBC})")
+  set(CPACK_DEBIAN_PACKAGE_RECOMMENDS ca-certificates)
+endif()
 include(CPack)

@@ -12,6 +12,15 @@ foreach(component ${CPACK_COMPONENTS_ALL})
   string(TOUPPER ${component} component)
   set(documents ${folder}/usr/share/doc/${CPACK_DEBIAN_${component}_PACKAGE_NAME})
   configure_file(${here}/copyright ${documents}/copyright COPYONLY)
+  if(CPACK_CHXA_PORTABLE)
+    file(READ ${here}/copyright text)
+    string(REPLACE "Upstream-Name: chxa\n" "Upstream-Name: chxa
+Comment: The programs contain other libraries. Their licences and versions are
+ in /usr/share/doc/chxa/licenses.\n" text "${text}")
+    file(WRITE ${documents}/copyright "${text}")
+    file(WRITE ${folder}/usr/share/lintian/overrides/${CPACK_DEBIAN_${component}_PACKAGE_NAME}
+      "# So that one package fits every distribution.\nembedded-library\n")
+  endif()
   configure_file(${here}/../../CHANGELOG.md ${documents}/NEWS COPYONLY)
   configure_file(${here}/changelog.in ${documents}/changelog @ONLY)
   file(GLOB pages ${folder}/usr/share/man/man*/*)

@@ -33,6 +33,7 @@
 #include "ch/ch_codes.h"
 #include "ch/ch_response.h"
 #include "proto/socket.h"
+#include "proto/system_cas.h"
 #include "proto/text.h"
 #include "sql/sql.h"
 
@@ -854,10 +855,11 @@ static void set_options(struct ch_request *request, struct curl_slist *headers)
     curl_easy_setopt(easy, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
     curl_easy_setopt(easy, CURLOPT_TCP_NODELAY, 1l);
     curl_easy_setopt(easy, CURLOPT_TCP_KEEPALIVE, 1l);
-    if (client->ca_file) {
-        curl_easy_setopt(easy, CURLOPT_CAINFO, client->ca_file);
+    const char *cas = client->ca_file ? client->ca_file : chxa_system_cas();
+    if (cas)
+        curl_easy_setopt(easy, CURLOPT_CAINFO, cas);
+    if (client->ca_file)
         curl_easy_setopt(easy, CURLOPT_CAPATH, NULL); /* or the system's CAs stay trusted */
-    }
     if (client->certificate_file) {
         curl_easy_setopt(easy, CURLOPT_SSLCERT, client->certificate_file);
         curl_easy_setopt(easy, CURLOPT_SSLKEY, client->key_file);

@@ -1,8 +1,17 @@
 # SPDX-License-Identifier: Apache-2.0
-# A stranger's project, against the installed package.
+# A stranger's project, against the installed package, or with the sources in FETCH or SUBDIRECTORY.
 cmake_minimum_required(VERSION 3.20)
 project(stranger LANGUAGES C CXX)
-find_package(chxa 0.1 REQUIRED)
+if(FETCH)
+  include(FetchContent)
+  FetchContent_Declare(chxa SOURCE_DIR ${FETCH} BINARY_DIR ${CMAKE_BINARY_DIR}/chxa)
+  FetchContent_MakeAvailable(chxa)
+elseif(SUBDIRECTORY)
+  find_package(CURL REQUIRED) # its variables have the same names as chxa's
+  add_subdirectory(${SUBDIRECTORY} chxa)
+else()
+  find_package(chxa 0.1 REQUIRED)
+endif()
 add_executable(shared_c stranger.c)
 target_link_libraries(shared_c PRIVATE chxa::chxa)
 add_executable(shared_cc stranger.cc)
