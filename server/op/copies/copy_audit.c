@@ -122,14 +122,16 @@ void copy_audit_sweep(struct txn *txn, uint64_t now_ms)
     if (now_ms < state->audit_ms)
         return;
     struct copy_audit *audit = mem_alloc(sizeof *audit);
-    char *text = saved_text(&txn->record, NULL);
+    char *text = NULL;
     state->audit_ms = UINT64_MAX;
-    if (text && saved_parse(text, &audit->record) == 0) {
+    if (saved_text(&txn->record, NULL, &text, &audit->op.error) == 0 &&
+        saved_parse(text, &audit->record) == 0) {
         audit->record.version = txn->record.version;
         audit->depth = now_ms >= state->verify_ms ? VERIFY_CONTENT : VERIFY_SIZES;
         audit->op.xid = mem_strdup(txn_xid(txn));
         op_start(&audit->op, &copy_audit_kind, txn->coord, NULL, NULL);
     } else {
+        error_clear(&audit->op.error);
         free(audit);
     }
     free(text);

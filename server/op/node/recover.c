@@ -741,9 +741,13 @@ static bool is_to_put_back(struct coord *coord, struct folder *folder)
     for (size_t i = 0; folder->xid && i < 2; i++) {
         char *xid = mem_printf("%s%s", folder->xid, tails[i]);
         const struct txn *txn = txn_find(coord, xid);
+        struct error error = {0};
         if (txn && txn->loaded && txn_is_ours(txn) &&
-            (txn->record.state == CHXA_PREPARED || txn->record.state == CHXA_COMMITTING))
-            folder->promises[i] = saved_text(&txn->record, NULL);
+            (txn->record.state == CHXA_PREPARED || txn->record.state == CHXA_COMMITTING) &&
+            saved_text(&txn->record, NULL, &folder->promises[i], &error))
+            log_error("cannot put rows back from lost/", "xid=%s error=\"%s\"", xid,
+                      error_message(&error));
+        error_clear(&error);
         free(xid);
     }
     return folder->promises[0] || folder->promises[1];

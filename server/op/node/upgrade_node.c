@@ -165,7 +165,9 @@ static const char *convert_folders(struct upgrade_node *upgrade, bool is_open)
     struct op *op = &upgrade->op;
     const struct chxa_record *record = upgrade->record.xid ? &upgrade->record : NULL;
     const char *home = NULL;
-    char *text = record ? saved_text(record, NULL) : NULL;
+    char *text = NULL;
+    if (record && op->work_code == 0)
+        op->work_code = saved_text(record, NULL, &text, &op->work_error);
     for (size_t i = 0; op->work_code == 0 && i < upgrade->survey.n_folders; i++) {
         const struct staging_folder *folder = &upgrade->survey.folders[i];
         if (folder->xid == NULL || strcmp(folder->xid, upgrade->xids[upgrade->at]) != 0)

@@ -579,7 +579,8 @@ static void restore_promise(struct op *op)
 static void move_work(struct op *op)
 {
     struct restore *restore = (struct restore *)op;
-    char *text = saved_text(&restore->record, NULL);
+    char *text = NULL;
+    op->work_code = saved_text(&restore->record, NULL, &text, &op->work_error);
     for (size_t i = 0; op->work_code == 0 && i < op->coord->n_roots; i++) {
         bool done;
         op->work_code =

@@ -14,15 +14,20 @@
 
 /* ---- the text beside the rows: a line with the record, and one with its writes ---- */
 
-char *saved_text(const struct chxa_record *record, const char *writes)
+int saved_text(const struct chxa_record *record, const char *writes, char **ret_text,
+               struct error *error)
 {
-    char *line = NULL, *lines = mem_strdup(writes), *text = NULL;
-    if (chxa_record_encode(record, &line) == 0 &&
-        (lines || chxa_writes_encode(record->writes, record->n_writes, &lines) == 0))
-        text = mem_printf("%s\n%s\n", line, lines);
+    char *line = NULL, *lines = mem_strdup(writes);
+    int code = chxa_record_encode(record, &line);
+    if (code == 0 && lines == NULL)
+        code = chxa_writes_encode(record->writes, record->n_writes, &lines);
+    if (code == 0)
+        *ret_text = mem_printf("%s\n%s\n", line, lines);
+    else
+        error_set(error, code, "the record of transaction %s cannot be encoded", record->xid);
     free(line);
     free(lines);
-    return text;
+    return code;
 }
 
 int saved_write(const struct txn *txn, const char *writes, struct error *error)
@@ -32,10 +37,12 @@ int saved_write(const struct txn *txn, const char *writes, struct error *error)
         record.meta = txn->new_meta;
     size_t n_roots;
     char **roots = txn_roots(txn, false, &n_roots);
-    char *text = saved_text(&record, writes);
+    char *text = NULL;
     bool durable =
         writes == NULL && txn->coord->config->fsync; /* a prepare syncs the file itself */
-    int code = text ? staged_note_record(txn_xid(txn), roots, n_roots, text, durable, error) : 0;
+    int code = saved_text(&record, writes, &text, error);
+    if (code == 0)
+        code = staged_note_record(txn_xid(txn), roots, n_roots, text, durable, error);
     free(text);
     mem_free_texts(roots, n_roots);
     return code;
@@ -79,8 +86,10 @@ bool saved_was_given_up(const struct chxa_record *record)
  * up, even after the store's record has expired. */
 static int note_given_up(char *const *roots, const struct chxa_record *ended, struct error *error)
 {
-    char *text = saved_text(ended, NULL);
-    int code = text ? staged_note_record(ended->xid, roots, 1, text, true, error) : 0;
+    char *text = NULL;
+    int code = saved_text(ended, NULL, &text, error);
+    if (code == 0)
+        code = staged_note_record(ended->xid, roots, 1, text, true, error);
     free(text);
     return code;
 }
@@ -267,10 +276,9 @@ int saved_write_unprepared(const struct coord *coord, const char *root, const ch
         record.user = mem_strdup(is_same ? ended->user : NULL);
         sort_writes(&record);
         saved_stand_alone(&record);
-        text = saved_text(&record, NULL);
-        code = text ? staged_note_record(xid, coord->roots, coord->n_roots, text, true, error)
-                    : error_set(error, CHXA_E_INVALID_RECORD, "the writes of %s cannot be listed",
-                                xid);
+        code = saved_text(&record, NULL, &text, error);
+        if (code == 0)
+            code = staged_note_record(xid, coord->roots, coord->n_roots, text, true, error);
     }
     chxa_record_clear(&record);
     free(text);

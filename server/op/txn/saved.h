@@ -22,8 +22,10 @@ bool saved_has_orphans(const struct chxa_record *ended);
 /* Saves the record, with its new meta, beside the staged rows, in case the store is lost.
  * writes: encoded, or NULL for the record's own. Worker thread. */
 int saved_write(const struct txn *txn, const char *writes, struct error *error);
-/* Returns the text that saved_write saves, malloc'd; or NULL if the record cannot be encoded. */
-char *saved_text(const struct chxa_record *record, const char *writes);
+/* Makes the text that saved_write saves, malloc'd. INVALID_RECORD: it cannot be encoded. */
+__attribute__((warn_unused_result)) int saved_text(const struct chxa_record *record,
+                                                   const char *writes, char **ret_text,
+                                                   struct error *error);
 /* Returns the meta in the first line of that text, malloc'd; or NULL. */
 char *saved_meta(const char *text);
 /* Disposes of the folder of a transaction that is not open. Moves it to lost/ (*ret_kept) if it has

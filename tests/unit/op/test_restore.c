@@ -30,7 +30,8 @@ static void prepare(void)
     chxa_part_clear(&write->parts[0]);
     write->parts[0] = link_part("all_1_1_0", 5);
     write->n_parts = 1;
-    char *text = saved_text(&record, NULL), *const roots[] = {root};
+    char *text = NULL, *const roots[] = {root};
+    ck_assert_int_eq(saved_text(&record, NULL, &text, &err), 0);
     ck_assert_int_eq(staged_note_record(XID, roots, 1, text, false, &err), 0);
     free(text);
 }
@@ -53,7 +54,8 @@ static bool put_away(const struct chxa_record *ended)
 static bool put_back(void)
 {
     bool done;
-    char *text = saved_text(&record, NULL);
+    char *text = NULL;
+    ck_assert_int_eq(saved_text(&record, NULL, &text, &err), 0);
     ck_assert_int_eq(saved_put_back(root, FOLDER, text, &done, &err), 0);
     free(text);
     ck_assert_int_eq(exists(path_of(root, "chxa/" FOLDER "/record")), done);
@@ -87,6 +89,15 @@ START_TEST(abandoned)
     free(text);
 }
 
+START_TEST(a_record_that_cannot_be_encoded)
+{
+    bool kept;
+    record.state = CHXA_ABORTED;
+    record.abandoned_by = mem_strdup("no node has this name");
+    ck_assert_int_eq(saved_put_away(root, XID, &record, &kept, &err), CHXA_E_INVALID_RECORD);
+    ck_assert(exists(path_of(root, "chxa/" FOLDER "/5")));
+}
+
 /* A new store begins anew with the numbers of parts. */
 START_TEST(another_has_the_number)
 {
@@ -112,5 +123,6 @@ START_TEST(moved_out)
 int main(void)
 {
     return suite_main(0, prepare, clean, {rolled_back, 1}, {another_was_rolled_back, 1},
-                      {abandoned, 1}, {another_has_the_number, 1}, {moved_out, 1});
+                      {abandoned, 1}, {a_record_that_cannot_be_encoded, 1},
+                      {another_has_the_number, 1}, {moved_out, 1});
 }
