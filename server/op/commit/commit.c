@@ -32,7 +32,7 @@
  *   DELETE, decided          look           bar … enter             clone
  *   … and at the end         pass two       await … persist         quorum
  *
- * Invariants
+ * Invariants, which commit_guard.c asserts
  *   - Every table is checked before the decision. No row is visible before the decision.
  *   - Committing only moves forward. No step leads to Aborting.
  *   - After the decision, a blocked table does not hold up the other tables.
@@ -98,7 +98,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-static op_step_run commit_decide, commit_attach, commit_verify, commit_record;
+static op_step_run commit_verify;
 
 /* The steps that are not in this file are in commit_*.c. */
 static const struct op_step commit_steps[] = {
@@ -219,6 +219,7 @@ static struct commit *start(struct txn *txn, bool recovering, bool checks)
 {
     struct commit *commit = mem_alloc(sizeof *commit);
     commit->checks = checks;
+    commit->op.guard = commit_guard;
     commit->one_phase = txn->record.state == CHXA_INITIALIZED;
     commit->obey = txn->record.state == CHXA_COMMITTED;
     commit->epoch = store_epoch(txn->coord->store);
@@ -803,7 +804,7 @@ static void amend_decision(struct op *op, struct chxa_record *record)
         commit_amend_discarding(op, record);
 }
 
-static void commit_decide(struct op *op)
+void commit_decide(struct op *op)
 {
     struct commit *commit = (struct commit *)op;
     bool is_blocked = op->txn->commit->decide_anyway;
@@ -948,7 +949,7 @@ static void commit_attached(void *arg, const struct ch_answer *answer)
     op_next(&commit->op);
 }
 
-static void commit_attach(struct op *op)
+void commit_attach(struct op *op)
 {
     struct commit *commit = (struct commit *)op;
     if (!commit_may_act(commit))
@@ -1157,7 +1158,7 @@ static void recalled(struct op *op)
 
 /* While a commit waits, its disk may be restored. The journal then knows better than we do. A
  * table may be restored, too: see commit_identity.c. */
-static void commit_record(struct op *op)
+void commit_record(struct op *op)
 {
     const struct commit *commit = (const struct commit *)op;
     bool is_old = clock_wall_ms() - op->txn->record.changed_ms > LONG_US / 1000;

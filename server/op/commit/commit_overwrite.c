@@ -89,6 +89,12 @@ bool commit_is_replaced(const struct commit_table *table)
     return table->overwrite && table->overwrite->replaced && !table->done;
 }
 
+bool commit_can_replace(const struct commit_table *table)
+{
+    const struct commit_overwrite *overwrite = table->overwrite;
+    return overwrite && overwrite->carrier && overwrite->note.linked && !overwrite->note.done;
+}
+
 static struct commit_overwrite *overwrite_of(const struct op *op)
 {
     return commit_table((const struct commit *)op)->overwrite;

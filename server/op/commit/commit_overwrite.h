@@ -19,6 +19,8 @@ op_step_run commit_survey, commit_list, commit_unload, commit_carry, commit_coun
 
 /* True if the table's partitions are replaced, and the steps from "unload" on must finish it. */
 bool commit_is_replaced(const struct commit_table *table);
+/* True if the table has a carrier, and its journal does not forbid a REPLACE. */
+bool commit_can_replace(const struct commit_table *table);
 /* For the end of the commit: drops the carriers that are left, and does not wait. */
 void commit_drop_carriers(struct commit *commit);
 

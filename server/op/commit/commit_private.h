@@ -103,11 +103,10 @@ struct commit {
     bool hazard;  /* a given-up part may be in its table */
     char **roots; /* disks with staged parts */
     size_t n_roots;
-    uint64_t spent;    /* at "clear": the number that its folder gets (spent.h); or 0 */
-    json_t *carriers;  /* the names of those that may exist, as keys; or NULL */
-    bool was_held;     /* it has waited for another commit since its tables were checked */
-    bool has_no_rival; /* "rivals" has found none */
-    int64_t serial;    /* the store's, which "rivals" got for the decision; or 0 */
+    uint64_t spent;   /* at "clear": the number that its folder gets (spent.h); or 0 */
+    json_t *carriers; /* the names of those that may exist, as keys; or NULL */
+    bool was_held;    /* it has waited for another commit since its tables were checked */
+    int64_t serial;   /* the store's, which "rivals" got for the decision; or 0 */
     /* A holder's copy (commit_copy.c) */
     op_step_run *or_else; /* where to continue if "yield" changes nothing; or NULL */
     uint64_t away_ms;     /* monotonic: since when it waits for ClickHouse; or 0 */
@@ -141,7 +140,8 @@ static inline bool commit_is_in_doubt(const struct commit_part *part)
 
 /* ---- commit.c ---- */
 
-op_step_run commit_check, commit_clear, commit_clone, commit_look, commit_move, commit_send;
+op_step_run commit_attach, commit_check, commit_clear, commit_clone, commit_decide, commit_look,
+    commit_move, commit_record, commit_send;
 
 /* Continues with the first unfinished table from `at` on, or ends the pass. */
 void commit_continue_pass(struct commit *commit);
@@ -181,6 +181,11 @@ void commit_tell_unusable(struct commit *commit, size_t n, size_t first);
 /* ---- commit_explain.c ---- */
 
 op_step_run commit_explain;
+
+/* ---- commit_guard.c ---- */
+
+/* Asserts what allows the step that is about to run. */
+op_step_run commit_guard;
 
 /* ---- commit_identity.c ---- */
 

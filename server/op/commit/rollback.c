@@ -30,6 +30,7 @@
 #include "base/mem.h"
 #include "base/metrics.h"
 
+#include <assert.h>
 #include <stdlib.h>
 
 struct rollback {
@@ -267,6 +268,7 @@ static void rollback_cleared(struct op *op)
 static void rollback_clear(struct op *op)
 {
     struct rollback *rollback = (struct rollback *)op;
+    assert(op->txn->record.state == CHXA_ABORTING);
     if (promise_delays(op) || unbind_delays(op))
         return;
     if (saved_is_moving_back(op->coord, op->xid)) {

@@ -21,6 +21,7 @@
 #include "op/shards/branch.h"
 #include "op/shards/shards.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -261,6 +262,19 @@ static void copy_look_cover(struct op *op)
 
 /* ---- obey ---- */
 
+/* Asserts that the holder's record allows this end of the copy. */
+static void guard_end(const struct copy_look *look, const struct chxa_record *copy)
+{
+    enum chxa_state state = look->holder.state;
+    bool is_needed = chxa_copy_is(&look->holder, copy->xid) && copy->state != CHXA_INITIALIZED &&
+                     state != CHXA_ABORTING && state != CHXA_ABORTED;
+    if (look->event == TXN_COMMIT)
+        assert(state == CHXA_COMMITTING || state == CHXA_COMMITTED);
+    else
+        assert(!is_needed || look->sets_aside);
+    assert(!look->is_spent || state == CHXA_COMMITTED);
+}
+
 static void copy_look_obey(struct op *op)
 {
     struct copy_look *look = (struct copy_look *)op;
@@ -269,6 +283,7 @@ static void copy_look_obey(struct op *op)
         answer_as_it_is(look);
         return;
     }
+    guard_end(look, &txn->record);
     if (look->sets_aside)
         branch_set_orphaned(txn);
     txn->copies->spent = txn->copies->spent || look->is_spent;

@@ -114,6 +114,8 @@ static void run_steps(struct op *op)
         op->moved = false;
         if (held_at(op, OP_HELD_BEFORE))
             break;
+        if (op->guard)
+            op->guard(op);
         op->tries++;
         op->step_us = clock_monotonic_us();
         fault_step(op->kind->name, op->kind->steps[op->at].name);

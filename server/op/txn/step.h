@@ -96,6 +96,7 @@ struct op {
     struct error error;      /* the last failure; kept across retries */
     struct error work_error; /* set by `work` */
     int work_code;
+    op_step_run *guard; /* asserts, before each step, that it may run; or NULL */
     /* private to step.c */
     bool in_run, moved, over;
     enum op_held held;      /* delayed by an injected fault */
@@ -109,7 +110,7 @@ struct op {
 };
 
 /* Starts at step `first` (NULL: the first in the table) on a later turn. The op must be zeroed. txn
- * may be NULL; the caller may then set op->xid. */
+ * may be NULL; the caller may then set op->xid. It may also set op->guard. */
 void op_start(struct op *op, const struct op_kind *kind, struct coord *coord, struct txn *txn,
               op_step_run *first);
 
