@@ -38,6 +38,8 @@ void api_answer(struct api_call *call, int status, const struct http_field *head
 
 void api_call_free(struct api_call *call)
 {
+    if (call->caller)
+        call->caller->line = (struct access_line){0};
     session_release(call->caller);
     access_release(call->caller);
     session_clear(&call->session);

@@ -303,6 +303,8 @@ void api_clickhouse(struct api_call *call)
         error_clear(&error);
         return;
     }
+    if (call->caller)
+        call->caller->line = proxy_line(proxy);
     if (http_request_param(call->request, "session_id") == NULL ||
         sql_sessions_load(call->api->coord, find_session, proxy))
         find_session(proxy);

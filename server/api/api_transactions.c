@@ -137,9 +137,15 @@ void api_prepare(struct api_call *call)
     json_decref(stated.names);
 }
 
+static bool client_waits(const void *request)
+{
+    return http_request_is_awaited(request);
+}
+
 void api_commit(struct api_call *call)
 {
     uint64_t quorum = 0, n_writes = 0;
+    call->caller->line = (struct access_line){.waits = client_waits, .arg = call->request};
     if (api_param_number(call, "quorum", 0, COORD_QUORUM_MAX, &quorum) &&
         read_count(call, &n_writes))
         coord_commit_quorum(call->api->coord, call->caller, call->xid, quorum, n_writes,

@@ -349,6 +349,11 @@ static bool is_loopback(const char *address)
            strncmp(address, "localhost:", 10) == 0;
 }
 
+bool config_is_set(const struct config *config, const char *key)
+{
+    return origin_of(config, row_of(key))->source != CONFIG_FROM_DEFAULT;
+}
+
 bool config_is_local(const struct config *config)
 {
     return is_loopback(config->listen) &&

@@ -61,6 +61,8 @@ int config_read_password(struct config *config, char **ret_password, struct erro
  * for a bad configuration). */
 bool config_start(int argc, char *const argv[], struct config *ret_config, int *ret_exit);
 
+/* True if the file or a flag has this key. */
+bool config_is_set(const struct config *config, const char *key);
 /* True if only this machine can connect. */
 bool config_is_local(const struct config *config);
 /* Prints every key with its value and origin, in the configuration file's format. */

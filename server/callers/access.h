@@ -42,6 +42,14 @@ struct access_credentials {
     const char *address;  /* the client's IP address */
 };
 
+/* The connection on which a request is to be answered. It is empty once the request has ended. */
+struct access_line {
+    bool (*waits)(const void *arg); /* true until the client hangs up or cancels */
+    /* Returns a statement's max_execution_time, or 0. NULL: the request is not one in SQL. */
+    double (*limit_s)(const void *arg);
+    const void *arg;
+};
+
 /* The sender of a request. Reference-counted: access_hold, access_release. */
 struct access_caller {
     unsigned references;
@@ -58,6 +66,7 @@ struct access_caller {
     struct ch_params settings; /* those that the session has set, as far as a write may have them */
     struct session_hold *hold; /* on its session, while its request runs (session.h); or NULL */
     struct named_query *query; /* likewise, its INSERT with a query id (named_query.h); or NULL */
+    struct access_line line;
     bool has_temporary_tables; /* in a session that its statement cannot run in */
     bool has_filters;          /* an additional_… filter was left out, because it could read */
     bool anonymous;            /* the request names no user */

@@ -126,6 +126,8 @@ void http_reply_end(struct http_request *request, bool whole);
  * complete. The handler must still reply. A half-close does not count. NULL unregisters. */
 void http_request_on_gone(struct http_request *request,
                           void (*gone)(struct http_request *request, void *arg), void *arg);
+/* True if the client has neither closed the connection nor shut its side. It sends nothing. */
+bool http_request_is_awaited(const struct http_request *request);
 /* For an answer that takes long: finds out whether a client that has shut its side is gone, and if
  * so calls `gone` later. Call it every second or so. It may send 100 Continue. */
 void http_request_probe(struct http_request *request);

@@ -368,6 +368,13 @@ void http_reply_end(struct http_request *request, bool whole)
     conn_reply_over(conn, whole);
 }
 
+bool http_request_is_awaited(const struct http_request *request)
+{
+    struct pollfd watched = {.events = POLLRDHUP};
+    return request->conn && uv_fileno((uv_handle_t *)&request->conn->tcp, &watched.fd) == 0 &&
+           poll(&watched, 1, 0) == 0;
+}
+
 #define PROBE_EVERY 60U
 
 /* A closed socket answers any byte with a reset, and a half-closed one does not. HTTP/1.0 has no

@@ -22,6 +22,7 @@ static void statement_free(struct native_statement *statement)
     sql_turn_leave(&statement->turn);
     named_query_end(&statement->named);
     mem_free_text(statement->named.id);
+    statement->caller->line = (struct access_line){0};
     access_release(statement->caller);
     native_options_clear(&statement->options);
     insert_head_clear(&statement->head);
@@ -206,6 +207,28 @@ static char *make_session_id(void)
                       (unsigned long long)bits[1]);
 }
 
+static bool client_waits(const void *arg)
+{
+    const struct native_statement *statement = arg;
+    const struct buf *early = &statement->connection->from_client.bytes;
+    return statement->abort.code == 0 && !(early->len && *early->data == CLIENT_CANCEL);
+}
+
+static double limit_s(const void *arg)
+{
+    static const char name[] = "max_execution_time";
+    const struct native_statement *statement = arg;
+    char *value = mem_strdup(insert_head_setting(&statement->head, name));
+    struct wire_text list = statement->query.settings;
+    struct client_setting setting;
+    while (value == NULL && client_setting_next(&list, &setting))
+        if (wire_is(setting.name, name))
+            value = client_setting_value(&setting);
+    double seconds = value ? strtod(value, NULL) : 0;
+    free(value);
+    return seconds;
+}
+
 static struct native_statement *statement_new(struct connection *connection,
                                               struct wire_text packet, struct error *error)
 {
@@ -221,6 +244,7 @@ static struct native_statement *statement_new(struct connection *connection,
     const struct access_credentials credentials = {first->user, first->password, first->address};
     if (access_caller_new(first->access, &credentials, &statement->caller, error))
         abort(); /* they have passed with the Hello */
+    statement->caller->line = (struct access_line){client_waits, limit_s, statement};
     return statement;
 }
 

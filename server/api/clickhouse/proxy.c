@@ -8,6 +8,24 @@
 #include <string.h>
 #include <strings.h>
 
+static bool client_waits(const void *arg)
+{
+    const struct proxy *proxy = arg;
+    return proxy->abort.code == 0 && http_request_is_awaited(proxy->request);
+}
+
+static double limit_s(const void *arg)
+{
+    const struct proxy *proxy = arg;
+    const char *value = write_params_setting(&proxy->in.taken, proxy->call, "max_execution_time");
+    return value ? strtod(value, NULL) : 0;
+}
+
+struct access_line proxy_line(const struct proxy *proxy)
+{
+    return (struct access_line){client_waits, limit_s, proxy};
+}
+
 void proxy_begin_waiting(struct proxy *proxy)
 {
     proxy->state = PROXY_WAITING;

@@ -81,6 +81,8 @@ void proxy_begin_waiting(struct proxy *proxy);
 /* Frees the buffers used for sniffing. */
 void proxy_forget_beginning(struct proxy *proxy);
 void proxy_free(struct proxy *proxy);
+/* Returns the line for the request's caller. */
+struct access_line proxy_line(const struct proxy *proxy);
 /* True if the body is a multipart form. ClickHouse also reads parameters, including the statement,
  * from multipart/form-data. */
 bool proxy_has_form(const struct http_request *request);

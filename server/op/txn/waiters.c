@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/metrics.h"
+#include "op/txn/patience.h"
 #include "op/txn/promise.h"
 #include "op/txn/upward.h"
 
@@ -190,6 +191,7 @@ void txn_pump(struct txn *txn)
 }
 
 #define OVERDUE_POLL_MS 10u
+#define PATIENT_POLL_MS 250u
 
 /* Answers a waiter whose wait_ms has passed, normally with 202. wait_ms only limits the wait for
  * the operation. So this tries again later while there is no true answer yet: while the record is
@@ -202,6 +204,10 @@ static void waiter_timed_out(uv_timer_t *timer)
     bool too_late = waiter->event == TXN_ROLLBACK && txn->deciding;
     if (txn->loading || !txn->loaded || txn->pumping || too_late) {
         uv_timer_start(timer, waiter_timed_out, OVERDUE_POLL_MS, 0);
+        return;
+    }
+    if (patience_lasts(waiter)) {
+        uv_timer_start(timer, waiter_timed_out, PATIENT_POLL_MS, 0);
         return;
     }
     if (waiter->role != WAITER_OBEYS && promise_is_pending(waiter)) /* the root has that request */
@@ -220,6 +226,7 @@ static void waiter_timed_out(uv_timer_t *timer)
 
 void txn_hurry(struct waiter *waiter)
 {
+    waiter->is_hurried = true;
     uv_timer_start(&waiter->timer, waiter_timed_out, 0, 0);
 }
 
@@ -233,6 +240,7 @@ static struct waiter *waiter_add(struct coord *coord, struct access_caller *call
     waiter->txn = txn;
     waiter->event = event;
     waiter->n_reads = txn->n_reads;
+    waiter->came_ms = clock_monotonic_ms();
     waiter->caller = access_hold(caller);
     waiter->done = done;
     waiter->arg = arg;

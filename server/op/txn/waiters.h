@@ -39,6 +39,8 @@ struct waiter {
     bool has_woken;   /* a rollback: it has ended the sleep of the operation that it overtakes */
     bool overdue;     /* its 202 waits for the disk (promise.h) */
     bool unpromised;  /* that disk has failed */
+    bool is_hurried;  /* by txn_hurry */
+    uint64_t came_ms; /* monotonic */
     unsigned n_reads; /* the transaction's, when it came */
     coord_cb *done;
     void *arg;
