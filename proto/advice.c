@@ -357,6 +357,15 @@ static void advise_blocked(FILE *why, FILE *next, const json_t *record)
 {
     const char *xid = member_text(record, "xid"), *reason = member_text(record, "reason");
     fputs(reason, why);
+    if (chxa_has_cause(record, CAUSE_SUPERSEDED) && !chxa_has_cause(record, CAUSES_HAZARD)) {
+        fputs("if a later run of its job has succeeded, roll this one back:\n", next);
+        put_command(next, "rollback", xid, "");
+        fputs(
+            "\nOtherwise commit it. Where the two overlap, that removes the later commit's rows:\n",
+            next);
+        put_command(next, "commit", xid, "");
+        return;
+    }
     fprintf(next,
             "%sfix what the reason says. The commit then continues by itself. To try at once:\n"
             "chxa commit %s%s\n",

@@ -36,6 +36,7 @@ static const struct sentence of_undecided[] = {
 static const struct sentence of_rollback[] = {
     {"transaction time-out", CAUSE_TIMED_OUT},
     {"idle time-out", CAUSE_TIMED_OUT},
+    {"its client has stopped waiting, and a later commit ", CAUSE_SUPERSEDED},
     {"it had no write yet: ", CAUSE_LEFT_EMPTY},
     {"node @ is gone, with rows that were not prepared: write them again", CAUSE_LEFT_WITH_ROWS},
     {"the table * at node @, and another node can write to it. The rows were not prepared: write",
@@ -47,6 +48,7 @@ static const struct sentence of_rollback[] = {
 static const struct sentence of_commit[] = {
     {"% was altered after rows were staged: ", CAUSE_TABLE_ALTERED},
     {"waiting for a quorum of %: ", CAUSE_QUORUM_AWAITED},
+    {"its client has stopped waiting, and a later commit ", CAUSE_SUPERSEDED},
     {"hazard: # staged parts of ", CAUSE_PARTS_GONE},
     {"the staged rows of % are gone: its node has started with an empty disk", CAUSE_DISK_LOST},
     {"hazard: # parts for ", CAUSE_PARTS_GONE},

@@ -193,6 +193,7 @@ static void got(void *arg, json_t *json, const struct coord_reply *reply)
 
 void api_get(struct api_call *call)
 {
+    coord_note_poll(call->api->coord, call->caller, call->xid);
     checked_get(call, call->xid, got, call);
 }
 

@@ -165,6 +165,8 @@ void coord_abandon(struct coord *coord, struct access_caller *caller, const char
                    const char *reason, coord_cb *done, void *arg);
 /* Works on any node, not just the owner. */
 void coord_get(struct coord *coord, const char *xid, coord_cb *done, void *arg);
+/* Notes that the caller looks at the transaction. After a 202, that counts as waiting for its commit. */
+void coord_note_poll(struct coord *coord, const struct access_caller *caller, const char *xid);
 /* Whether the node of a holder or a copy has found its staged files. The record is as stored. */
 enum coord_files { COORD_FILES_UNCHECKED, COORD_FILES_PRESENT, COORD_FILES_MISSING };
 enum coord_files coord_files(const struct coord *coord, const struct chxa_record *stored);

@@ -205,6 +205,7 @@ void store_op_clear_results(struct store_op *op)
     free(ret->sinks);
     store_nodes_free(ret->nodes, ret->n_nodes);
     free(ret->next);
+    free(ret->removals);
     *ret = (struct store_result){0};
 }
 
@@ -214,6 +215,7 @@ static void op_free(struct store_op *op)
     free(op->xid);
     free(op->text);
     free(op->writes);
+    free(op->removals);
     free(op->plain_text);
     free(op->owner);
     free(op->sink);
@@ -330,6 +332,8 @@ static unsigned format_for(const struct store_op *op, const struct chxa_record *
     bool summarizes = op->writes && chxa_summary_is(op->writes);
     bool has_listed =
         record->format >= CHXA_RECORD_FORMAT_FULL && !store_state_unfinished(record->state);
+    if (record->placed && store_state_unfinished(record->state))
+        return CHXA_RECORD_FORMAT_PLACED;
     if (record->deletes)
         return CHXA_RECORD_FORMAT_DELETE;
     if ((record->reason || record->causes) &&
@@ -353,6 +357,7 @@ static int op_encode(struct store_op *op, const struct chxa_record *record)
 {
     struct chxa_record stored = *record;
     if (!store_state_unfinished(record->state)) {
+        stored.placed = false;
         if (stored.finished_age_ms == 0)
             stored.finished_age_ms = store_age_ms(op->store);
         stored.checkpointed = op->checkpointed = checkpoint_answers_for(record);
@@ -414,6 +419,7 @@ void store_cas(struct store *store, const struct chxa_record *record, const char
     struct store_op *op = op_new_for(store, STORE_OP_CAS, record->xid, done, arg, &code);
     op->version = record->version;
     op->serial = record->serial;
+    op->removals = mem_strdup(record->removals ? record->removals : "");
     op->writes = mem_strdup(writes);
     op->writes_bytes = writes ? strlen(writes) : 0;
     if (writes && !store_has_writes(record))

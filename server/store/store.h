@@ -108,7 +108,8 @@ struct store_result {
     size_t n_sinks;
     struct store_node *nodes;
     size_t n_nodes;
-    char *next; /* list, sinks: the next page's `after`; NULL: this is the last one */
+    char *next;     /* list, sinks: the next page's `after`; NULL: this is the last one */
+    char *removals; /* list, with_serial: those of the change that took the last serial; or NULL */
 };
 typedef void store_result_cb(void *arg, const struct store_result *result);
 
@@ -127,7 +128,8 @@ void store_create(struct store *store, const struct chxa_record *record, store_r
  *     the record may replace them by their summary (store_summary);
  *   - checks the record's sink_epoch, if `fenced` is set and the record has a sink;
  *   - takes record->serial, unless that is 0. Only one change can take each serial. So nobody has
- *     taken one since the list that returned it (`with_serial`) began;
+ *     taken one since the list that returned it (`with_serial`) began. record->removals is kept
+ *     with it;
  *   - makes a Committed record its sink's last checkpoint, unless the current checkpoint has a
  *     newer epoch, or the same epoch and a higher sink_number. */
 void store_cas(struct store *store, const struct chxa_record *record, const char *writes,

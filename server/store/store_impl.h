@@ -60,6 +60,7 @@ struct store_op {
     char *xid;
     int64_t version;
     int64_t serial; /* cas */
+    char *removals; /* cas */
     char *text;     /* the encoded record */
     size_t text_bytes;
     char *writes; /* cas: the encoded writes, or NULL */

@@ -27,7 +27,8 @@
  *   txns/<00..ff>/<xid>      the record; bucket: first two hex digits of SHA-256 of the xid
  *   txns/…/<xid>/writes      all its writes, their summary, or "pieces:<bytes>"
  *   txns/…/<xid>/p-<i>       a piece of the writes; ignored unless "writes" says "pieces:"
- *   open                     empty; its data version is the last serial that store_cas took
+ *   open                     its data version is the last serial that store_cas took, and its data
+ *                            the `removals` of that change
  *   open/<owner>/<xid>       index of unfinished records; the folder's version is the barrier
  *   by-sink/<sink>/<xid>     index of those that have a sink
  *   done/<span>/<age>:<xid>  index of finished records, by the store's age at their end, in hex.

@@ -190,7 +190,8 @@ static void cas_send(struct zk_run *run)
     }
     if (op->serial) {
         run->serial_op = multi->n_ops;
-        zk_multi_set(multi, zk_path_top(run->zk, "open"), "", 0, version_of(op->serial - 1));
+        zk_multi_set(multi, zk_path_top(run->zk, "open"), op->removals, strlen(op->removals),
+                     version_of(op->serial - 1));
     }
     if (finishes)
         zk_index_drop(run, multi, true);

@@ -503,6 +503,7 @@ static enum walk choose_walk(const struct zk_run *run)
 
 static void serial_got(struct zk_call *call)
 {
+    mem_replace(&call->run->op->ret.removals, call->data);
     if (call->rc == ZOK)
         call->run->op->ret.version = (int64_t)call->version + 1;
     else

@@ -71,7 +71,7 @@ def test_sample(world):
     visits = visited_by(world, "delete", ())
     assert_visited(visits, set(STEPS) - set(steps_in_code("STEP_CACHED")))
     faults = ["commit.queue:sent:crash:1", "commit.queue:after:lost:2", "commit.attach:after:crash:1"]
-    tell_all(world, "delete", faults + sample_of(visits, ("commit.enter",)))
+    tell_all(world, "delete", faults + sample_of(visits, ("commit.enter", "commit.place")))
 
 
 @pytest.mark.big
@@ -184,17 +184,22 @@ def test_a_decided_delete_is_given_up_only_whole(engine, life, pattern):
     assert (days.held(engine, table), mutations(engine)) == (days.old(1, 2, 3), 0)
 
 
-@pytest.mark.slow
-def test_a_journal_that_has_gone_back_sends_no_second_delete(engine, life):
+@pytest.mark.parametrize("step", [pytest.param("settle", marks=pytest.mark.slow), "persist"])
+def test_a_journal_that_has_gone_back_sends_no_second_delete(engine, life, step):
     """A replica would drop the second ATTACH as a repeat, so the day would be gone."""
     table = month(engine)
-    xid = commit_until(life, table, "commit.persist:after")
+    xid = commit_until(life, table, f"commit.{step}:after")
     life.dead()
     journal = engine.roots()[0] / "chxa" / f"t-{xid}" / "journal"
     journal.write_text(journal.read_text().partition("\nsent ")[0])
     life.start()
-    assert "gone back" in life.client.commit(xid).fails("BLOCKED").error["message"]
-    assert (days.held(engine, table), mutations(engine)) == (reloaded(), 1)
+    if step == "settle":
+        assert "gone back" in life.client.commit(xid).fails("BLOCKED").error["message"]
+    else:  # the record says that its rows were placed
+        record = life.client.commit(xid).ok()
+        assert record["heuristic"] == "hazard" and "gone back" in record["reason"]
+    until(lambda: days.held(engine, table) == reloaded())
+    assert mutations(engine) == 1
 
 
 @pytest.mark.slow

@@ -24,6 +24,7 @@ struct relay_watch {
     uv_timer_t timer;
     uint64_t limit_ms, moved_ms;
     bool waits_for_client, is_query;
+    bool is_commit; /* its owner must learn if the client gives up */
 };
 
 static void watch_free(uv_handle_t *timer)
@@ -58,7 +59,7 @@ static void tick(uv_timer_t *timer)
                                        .path = "/healthz",
                                        .anonymous = true,
                                        .timeout_ms = GRACE_MS};
-    if (watch->is_query)
+    if (watch->is_query || watch->is_commit)
         http_request_probe(watch->request);
     if (!peers_is_live(watch->peers, watch->owner) || (is_overdue(watch) && !watch->is_query))
         ch_request_cancel(watch->sent);
@@ -80,6 +81,7 @@ struct relay_watch *relay_watch_start(const struct api_call *call, const char *o
         .limit_ms =
             GRACE_MS + (runs_statement ? call->api->config->clickhouse_timeout_ms : call->wait_ms),
         .moved_ms = clock_monotonic_ms(),
+        .is_commit = call->route->handler == api_commit,
         .is_query = runs_statement || call->route->access == PROXIED ||
                     http_request_param(call->request, RELAY_TO) != NULL,
     };

@@ -30,7 +30,7 @@
  *   overwrite                look           survey … seal           the next table
  *   DELETE, undecided        look           try                     the next table
  *   DELETE, decided          look           bar … enter             clone
- *   … and at the end         pass two       await … persist         quorum
+ *   … and at the end         pass two       place … persist         quorum
  *
  * Invariants, which commit_guard.c asserts
  *   - Every table is checked before the decision. No row is visible before the decision.
@@ -79,6 +79,7 @@
 #include "op/commit/commit.h"
 #include "op/commit/commit_state.h"
 #include "op/commit/delete/commit_delete.h"
+#include "op/commit/order/commit_runs.h"
 #include "op/commit/quorum.h"
 #include "op/commit/spent.h"
 #include "op/copies/copies.h"
@@ -180,7 +181,9 @@ static const struct op_step commit_steps[] = {
     {"queue", commit_queue, STEP_SENDS, FOR_DELETE},
     /* journal the mutation as queued; then attach the parts */
     {"enter", commit_enter, STEP_SENDS, FOR_DELETE},
-    /* after all tables: wait until a mutation has finished */
+    /* after all tables: record that rivals need not wait any more */
+    {"place", commit_place, STEP_SENDS, FOR_DELETE},
+    /* wait until a mutation has finished */
     {"await", commit_await, STEP_READS, FOR_DELETE},
     /* replicated: check that no part from before it is active */
     {"review", commit_review, STEP_READS, FOR_DELETE},
@@ -225,6 +228,8 @@ static struct commit *start(struct txn *txn, bool recovering, bool checks)
     commit->epoch = store_epoch(txn->coord->store);
     commit->fresh = table_cache_now(txn->coord->tables);
     txn->op = &commit->op;
+    if (txn->asked_ms == 0)
+        runs_resume(txn);
     txn->commit_waits = txn->record.state == CHXA_PREPARED && txn->record.blocked;
     op_start(&commit->op, &commit_kind, txn->coord, txn,
              recovering || commit_needs_clickhouse(commit, txn) ? commit_quiet : commit_check);
@@ -357,7 +362,7 @@ void commit_continue_pass(struct commit *commit)
     else if (commit->obey)
         op_goto(op, op->txn->record.ended_by_node ? commit_outlast : commit_clear);
     else if (commit_find_awaited(commit))
-        op_goto(op, commit_await);
+        op_goto(op, commit_must_place(commit) ? commit_place : commit_await);
     else if (op->txn->record.branches && !commit->gathered)
         op_goto(op, commit_gather);
     else
@@ -719,6 +724,8 @@ void commit_plan(struct commit *commit)
     choose_chunk(commit);
     if (!commit_is_decided(commit)) {
         plan_undecided(commit);
+    } else if (op->txn->record.placed && (commit_owes_delete(table) || commit->n_chunk)) {
+        commit_give_up_placed(commit);
     } else if (n_vanished) {
         for (size_t i = 0; i < table->n_parts; i++)
             table->parts[i].hopeless = table->parts[i].todo == PART_VANISHED;
@@ -800,6 +807,7 @@ static void commit_decided(struct op *op, int code)
 static void amend_decision(struct op *op, struct chxa_record *record)
 {
     record->serial = ((struct commit *)op)->serial;
+    mem_replace(&record->removals, ((struct commit *)op)->removals);
     if (op->txn->commit->decide_anyway)
         commit_amend_discarding(op, record);
 }
@@ -810,12 +818,14 @@ void commit_decide(struct op *op)
     bool is_blocked = op->txn->commit->decide_anyway;
     if (promise_delays(op) || (!op->txn->give_way && commit_is_held(commit)))
         return;
-    if (op->txn->give_way)
+    if (op->txn->give_way) {
         txn_give_way(op);
-    else
-        txn_store_amended(op, CHXA_COMMITTING,
-                          is_blocked ? chxa_record_reason(&op->txn->record) : NO_REASON, is_blocked,
-                          amend_decision, commit_decided);
+        return;
+    }
+    runs_decide(op->txn);
+    txn_store_amended(op, CHXA_COMMITTING,
+                      is_blocked ? chxa_record_reason(&op->txn->record) : NO_REASON, is_blocked,
+                      amend_decision, commit_decided);
 }
 
 /* ---- clone, move, send ---- */
@@ -1111,6 +1121,7 @@ static void commit_recorded(struct op *op, int code)
 static void amend_outcome(struct op *op, struct chxa_record *record)
 {
     mem_replace(&record->ended_by_node, NULL); /* a stand-in may have decided it */
+    record->placed = false;
     commit_outcome(op, record);
     commit_outcome_of_branches((const struct commit *)op, record);
     commit_note_outcome((const struct commit *)op, record);
@@ -1248,6 +1259,8 @@ static void commit_finished(struct op *op, int code)
     branch_round_free(commit->round);
     commit_drop_carriers(commit);
     txn_op_finished(op->txn, op, commit->checks ? TXN_PREPARE : TXN_COMMIT, code);
+    if (code && op->error.causes & CAUSE_SUPERSEDED && op->txn->record.state == CHXA_INITIALIZED)
+        rollback_start(op->txn, (struct chxa_reason){RUNS_SUPERSEDED, CAUSE_SUPERSEDED});
 }
 
 static void commit_release(struct op *op)
@@ -1261,6 +1274,7 @@ static void commit_release(struct op *op)
     cover_free(commit->cover);
     free(commit->unexplained);
     free(commit->remark);
+    free(commit->removals);
     free(commit->lost);
     free(commit->block);
     free(commit);

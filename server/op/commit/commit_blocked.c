@@ -381,6 +381,8 @@ static char *whole_reason(const struct commit *commit)
 static unsigned all_causes(const struct commit *commit)
 {
     unsigned causes = store_restored_cause(commit->op.txn) | commit->trouble.causes;
+    if (commit->op.txn->commit->later_ms && !commit_is_decided(commit))
+        causes |= CAUSE_SUPERSEDED;
     for (size_t i = 0; i < commit->n_tables; i++)
         causes |= commit->tables[i].trouble.causes;
     return causes;
@@ -615,6 +617,17 @@ static void give_up_table(struct commit *commit, const struct error *error)
             commit_lose(commit, &table->parts[i]);
     table->done = table->given_up = commit->hazard = true;
     commit_next_table(commit);
+}
+
+void commit_give_up_placed(struct commit *commit)
+{
+    const struct chxa_target *target = commit_table(commit)->target;
+    error_set(&commit->op.error, CHXA_E_BLOCKED,
+              "hazard: the transaction's journal has gone back since %s.%s got its rows. They are "
+              "not sent again, because a later run may have replaced them",
+              target->database, target->table);
+    mem_replace(&commit->remark, error_message(&commit->op.error));
+    give_up_table(commit, &commit->op.error);
 }
 
 void commit_cannot_overwrite(struct commit *commit, struct error *error)

@@ -37,6 +37,7 @@ static const struct commit_table *table_to_change(const struct commit *commit)
     assert(record_of(commit)->state == CHXA_COMMITTING);
     assert(!commit->checks && !commit->obey);
     assert(record_of(commit)->picked == NULL);
+    assert(!record_of(commit)->placed);
     assert(commit->at < commit->n_tables);
     assert(!commit_table(commit)->done);
     return commit_table(commit);
@@ -135,8 +136,8 @@ static const struct {
     {commit_mark, before_replace},      {commit_replace, before_replace},
     {commit_shed, after_replace},       {commit_seal, after_replace},
     {commit_queue, before_delete},      {commit_enter, after_delete},
-    {commit_discard, before_discard},   {commit_record, before_outcome},
-    {commit_clear, before_clear},
+    {commit_discard, before_discard},   {commit_place, after_all_tables},
+    {commit_record, before_outcome},    {commit_clear, before_clear},
 };
 
 void commit_guard(struct op *op)

@@ -195,6 +195,8 @@ static void surveyed(struct op *op)
     if (table->overwrite->note.done) {
         table->done = true;
         commit_next_table(commit);
+    } else if (op->txn->record.placed) {
+        commit_give_up_placed(commit);
     } else if (check_survey(commit)) {
         commit_cannot_overwrite(commit, &op->error);
     } else {

@@ -103,10 +103,13 @@ struct commit {
     bool hazard;  /* a given-up part may be in its table */
     char **roots; /* disks with staged parts */
     size_t n_roots;
-    uint64_t spent;   /* at "clear": the number that its folder gets (spent.h); or 0 */
-    json_t *carriers; /* the names of those that may exist, as keys; or NULL */
-    bool was_held;    /* it has waited for another commit since its tables were checked */
-    int64_t serial;   /* the store's, which "rivals" got for the decision; or 0 */
+    uint64_t spent;       /* at "clear": the number that its folder gets (spent.h); or 0 */
+    json_t *carriers;     /* the names of those that may exist, as keys; or NULL */
+    bool was_held;        /* it has waited for another commit since its tables were checked */
+    int64_t serial;       /* the store's, which "rivals" got for the decision; or 0 */
+    char *removals;       /* … and what the decision stores with it; or NULL */
+    bool has_waited;      /* for another commit, ever */
+    uint64_t given_up_ms; /* monotonic: then a superseded run stops waiting for its client; or 0 */
     /* A holder's copy (commit_copy.c) */
     op_step_run *or_else; /* where to continue if "yield" changes nothing; or NULL */
     uint64_t away_ms;     /* monotonic: since when it waits for ClickHouse; or 0 */
@@ -300,6 +303,8 @@ void commit_trouble(struct commit *commit, struct error *error);
 /* The same for an overwrite or a DELETE that no retry may mend. If an operator has asked to discard, it gives up
  * the whole table. */
 void commit_cannot_overwrite(struct commit *commit, struct error *error);
+/* Gives up the current table, whose journal has forgotten work of a commit that is `placed`. */
+void commit_give_up_placed(struct commit *commit);
 /* Sets op->error: n parts of the table are missing. `first` is the index of the first one. */
 void commit_tell_vanished(struct commit *commit, size_t n, size_t first);
 /* Adds op->error to the outcome as a warning: the table was altered during the ATTACH, which cannot

@@ -26,6 +26,8 @@ struct txn_commit {
     uint64_t claim_ms;         /* monotonic: until then, appends wait for this commit */
     bool claim_binds_branches; /* … also those whose root has decided */
     uint64_t ticket;           /* grows with each commit that begins to wait; 0: it has not */
+    /* commit_runs.c */
+    int64_t later_ms; /* when the last run that supersedes this one was asked for; 0: none does */
 };
 
 #endif

@@ -917,10 +917,13 @@ static void was_noted(struct op *op)
     struct cover *cover = pass->cover;
     if (has_failed(pass, op->work_code, &op->work_error))
         return;
-    if (is_decided(pass))
+    if (is_decided(pass)) {
         cover_judge(cover, pass->holder, pass->copy);
-    else
+    } else {
         mem_replace(&cover->reason, NULL);
+        if (cover->verdict <= COVER_WHOLE) /* the store may have gone back since that */
+            cover->verdict = COVER_WAITS;
+    }
     pass->withdraws = cover->verdict >= COVER_READY;
     pass->at = 0;
     if (pass->withdraws)

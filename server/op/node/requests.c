@@ -78,6 +78,7 @@ static void start_operation(struct waiter *waiter)
     mem_replace(&txn->given_reason, waiter->given_reason);
     txn_set_ender(txn, waiter->caller);
     txn->new_quorum = waiter->quorum;
+    txn->asked_ms = waiter->asked_ms;
     json_decref(txn->named);
     txn->named = json_incref(waiter->stated.names);
     if (waiter->event != TXN_BEGIN)

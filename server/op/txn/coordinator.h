@@ -52,6 +52,7 @@ struct coord {
 
     _Atomic uint64_t next_number; /* the next part number; worker threads take numbers too */
     uint64_t op_counter;
+    int64_t asked_ms;   /* the last time of patience_now_ms */
     uint64_t random_id; /* identifies this process in operation ids */
 
     /* Statements since the start that strict_transactions would not have let run as they did */

@@ -13,4 +13,15 @@
 /* True if the request is a commit in SQL that waits on, although its wait_ms is over. */
 bool patience_lasts(const struct waiter *waiter);
 
+/* A client that polls may be silent for so long. */
+#define PATIENCE_SILENT_MS 10000
+
+/* Returns the wall clock, but later than at the last call, so that this node's requests have an order.
+ * Only a clock that is set back by over a minute breaks that. */
+int64_t patience_now_ms(struct coord *coord);
+/* Notes that the request is about to be answered with "still running". */
+void patience_note_pending(const struct waiter *waiter);
+/* True if a client is connected and waits for the commit, or has lately polled, later than after_ms. */
+bool patience_is_awaited(const struct txn *txn, int64_t after_ms);
+
 #endif

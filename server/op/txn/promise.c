@@ -42,6 +42,7 @@ static char *request_text(const struct waiter *waiter)
     char *text = NULL;
     record.meta = waiter->meta;
     record.quorum = waiter->quorum;
+    record.changed_ms = waiter->txn->asked_ms ? waiter->txn->asked_ms : waiter->asked_ms;
     record.given_reason = waiter->given_reason;
     return chxa_record_encode(&record, &text) == 0 ? text : NULL;
 }
@@ -123,6 +124,8 @@ void promise_resume(struct txn *txn)
         struct waiter *waiter = txn_request(txn->coord, NULL, txn_xid(txn), TXN_COMMIT,
                                             asked.given_reason, asked.meta, 0, resumed, NULL);
         waiter->quorum = asked.quorum;
+        waiter->asked_ms = asked.changed_ms;
+        waiter->is_resumed = true;
     }
     chxa_record_clear(&asked);
     mem_replace(&txn->request, NULL);

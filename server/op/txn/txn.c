@@ -394,6 +394,7 @@ void txn_op_finished(struct txn *txn, struct op *op, enum txn_event event, int c
     mem_replace(&txn->new_copy, NULL);
     mem_replace(&txn->given_reason, NULL);
     txn->new_quorum = 0;
+    txn->asked_ms = txn->heard_ms = 0;
     requests_op_ended(txn);
     txn->record.tries = 0;
     txn->record.next_try_ms = 0;

@@ -55,6 +55,9 @@ struct txn {
     bool give_way;     /* a rollback arrived meanwhile and goes first */
     bool storing;      /* a new state is on its way to the store */
     bool deciding;     /* the decision was sent to the store; the outcome is not known yet */
+    /* Its client, see patience.h. The times are those of patience_now_ms. */
+    int64_t asked_ms; /* when it asked for the running commit; 0: none is running */
+    int64_t heard_ms; /* when it last got a 202 for that, or polled; 0: never */
     /* A commit that got 202 before its decision, see promise.h */
     struct op *promise; /* changes the note on the disk; or NULL */
     enum { REQUEST_NONE, REQUEST_NOTED, REQUEST_UNSURE } request_note;

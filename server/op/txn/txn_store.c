@@ -34,6 +34,7 @@ static void state_stored(void *arg, const struct store_result *result)
         next.state = now->state; /* txn_set_state changes it */
         next.version = result->version;
         next.serial = 0;
+        mem_replace(&next.removals, NULL);
         next.writes = now->writes;
         next.n_writes = now->n_writes;
         now->writes = NULL;

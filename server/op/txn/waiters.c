@@ -87,6 +87,8 @@ void waiter_answer_record(struct waiter *waiter, bool replay, bool pending)
     shown.causes = txn_causes(txn);
     shown.progress = txn->progress;
     txn->promised = txn->promised || (pending && !in_line && txn->op);
+    if (pending)
+        patience_note_pending(waiter);
     if (in_line && !is_repeated(waiter)) {
         /* It is queued behind another operation. A 202 is a promise, so it stays queued. */
         waiter->done(waiter->arg, &reply);
@@ -120,6 +122,7 @@ static void answer_error_to(struct txn *txn, enum txn_event event, bool converts
 
 void txn_answer_error(struct txn *txn, enum txn_event event, const struct error *error)
 {
+    txn->heard_ms = 0; /* whoever looks now may be an operator */
     answer_error_to(txn, event, false, error);
 }
 
@@ -291,6 +294,7 @@ struct waiter *txn_request(struct coord *coord, struct access_caller *caller, co
     struct waiter *waiter = waiter_add(coord, caller, xid, event, done, arg);
     waiter->given_reason = mem_strdup(reason);
     waiter->meta = mem_strdup(meta);
+    waiter->asked_ms = event == TXN_COMMIT ? patience_now_ms(coord) : 0;
     waiter->txn->touched_ms = clock_monotonic_ms();
     uv_timer_start(&waiter->timer, waiter_timed_out, wait_ms, 0);
     return waiter;

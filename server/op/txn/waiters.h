@@ -41,6 +41,8 @@ struct waiter {
     bool unpromised;  /* that disk has failed */
     bool is_hurried;  /* by txn_hurry */
     uint64_t came_ms; /* monotonic */
+    int64_t asked_ms; /* commit: see patience_now_ms */
+    bool is_resumed;  /* commit: its client sent it to an earlier process (promise.h) */
     unsigned n_reads; /* the transaction's, when it came */
     coord_cb *done;
     void *arg;

@@ -27,7 +27,7 @@ struct commit_delete *commit_delete_new(const struct chxa_record *record,
 void commit_delete_free(struct commit_delete *deletion);
 
 op_step_run commit_try, commit_bar, commit_hush, commit_find, commit_arm, commit_fence,
-    commit_queue, commit_enter, commit_await, commit_review, commit_persist;
+    commit_queue, commit_enter, commit_place, commit_await, commit_review, commit_persist;
 
 /* Reads the journal for the current table, as a part of "look". Worker thread. */
 int commit_delete_look(struct commit *commit, struct error *error);
@@ -35,6 +35,8 @@ int commit_delete_look(struct commit *commit, struct error *error);
 bool commit_owes_delete(const struct commit_table *table);
 /* Makes a table current whose mutation may be running. False: there is none. */
 bool commit_find_awaited(struct commit *commit);
+/* True if the step "place" is due before "await". */
+bool commit_must_place(const struct commit *commit);
 
 /* Returns the text that only the current table's mutation has; malloc'd. Without a fence, all mutations
  * that any attempt of this commit has queued have it. */

@@ -18,6 +18,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "op/commit/commit_state.h"
+#include "op/commit/order/commit_runs.h"
 #include "op/commit/order/footprint.h"
 #include "op/commit/quorum.h"
 #include "op/txn/txn_writes.h"
@@ -159,12 +160,14 @@ bool commit_is_held(struct commit *commit)
     struct op *op = &commit->op;
     if (op->txn->deciding) /* the store may have the decision */
         return false;
-    if (must_wait(commit)) {
-        commit->was_held = true;
+    if (must_wait(commit) || runs_must_wait(commit)) {
+        commit->was_held = commit->has_waited = true;
         txn_pump(op->txn); /* a rollback need not wait */
         op_retry(op, NULL, POLL_MS);
         return true;
     }
+    if (runs_hold_superseded(commit))
+        return true;
     if (!commit->was_held)
         return false;
     commit->was_held = commit->explained = commit->asked = false;

@@ -10,11 +10,12 @@
  * wait, and only for decided ones, so there is no deadlock.
  *
  * A record does not say which tables are replicas of each other, so equal names count as one table.
- * A DELETE counts as an overwrite of all partitions.
+ * A DELETE counts as an overwrite of all partitions, until its record says `placed`.
  */
 #include "op/commit/commit_overwrite.h"
 
 #include "base/mem.h"
+#include "op/commit/order/commit_runs.h"
 #include "op/commit/order/footprint.h"
 #include "op/txn/promise.h"
 #include "op/txn/waiters.h"
@@ -47,22 +48,6 @@ bool commit_may_have_rivals(const struct commit *commit)
     return chxa_record_is_root(record);
 }
 
-/* Returns a table in which both replace a partition, malloc'd; or NULL. */
-static char *contested_table(const struct chxa_record *own, const struct chxa_record *other)
-{
-    json_t *ours[] = {footprint_here(own), footprint_on_shards(own)};
-    json_t *theirs[] = {footprint_here(other), footprint_on_shards(other)};
-    char *table = NULL;
-    for (size_t i = 0; i < 2; i++)
-        for (size_t j = 0; table == NULL && j < 2; j++)
-            table = mem_strdup(footprints_both_replace(ours[i], theirs[j]));
-    for (size_t i = 0; i < 2; i++) {
-        json_decref(ours[i]);
-        json_decref(theirs[i]);
-    }
-    return table;
-}
-
 /* Goes on to the decision if there is no rival, and else repeats the step after a pause. An error
  * of the store ends the commit, unless that must keep trying. */
 static void conclude(const struct search *search)
@@ -82,7 +67,7 @@ static void conclude(const struct search *search)
         }
         txn_note(op->txn, "%s", error_message(&op->error));
     }
-    commit->was_held = true;
+    commit->was_held = commit->has_waited = true;
     txn_pump(op->txn); /* a rollback need not wait */
     op_retry(op, NULL, op_backoff_ms(op->tries, POLL_FIRST_MS, POLL_MAX_MS));
 }
@@ -106,7 +91,7 @@ static void record_read(void *arg, const struct store_result *result)
     struct txn *txn = search->commit->op.txn;
     const struct chxa_record *other = result->record;
     bool is_unfinished = result->code == 0 && other->state == CHXA_COMMITTING;
-    char *table = is_unfinished ? contested_table(&txn->record, other) : NULL;
+    char *table = is_unfinished ? footprint_contested(&txn->record, other) : NULL;
     if (table) {
         search->has_found = true;
         txn_note(txn, "waiting for the commit of transaction %s, which %s %s through node %s",
@@ -140,11 +125,14 @@ static void listed(void *arg, const struct store_result *result)
 {
     struct search *search = arg;
     const struct coord *coord = search->commit->op.coord;
-    if (result->version)
+    if (result->version) {
         search->commit->serial = result->version;
+        runs_take_removals(search->commit, result->removals);
+    }
     for (size_t i = 0; i < result->n_records; i++) {
         const struct chxa_record *other = &result->records[i];
-        if (!chxa_record_removes(other) || strcmp(other->owner, coord->config->node) == 0)
+        if (!chxa_record_removes(other) || other->placed ||
+            strcmp(other->owner, coord->config->node) == 0)
             continue; /* commit_hold.c orders this node's own */
         search->n_running++;
         store_get(coord->store, other->xid, record_read, search);

@@ -153,3 +153,37 @@ bool footprint_replaces(const json_t *footprint, const char *table)
 {
     return has_any(set_of(footprint, table, REPLACES));
 }
+
+/* Adds what `footprint` replaces to `replaced`, and releases it. */
+static void take_replaced(json_t *replaced, json_t *footprint)
+{
+    const char *table = NULL;
+    const json_t *unused = NULL;
+    json_object_foreach (footprint, table, unused) {
+        json_t *set = set_of(footprint, table, REPLACES);
+        json_t *before = set_of(replaced, table, REPLACES);
+        if (json_is_true(set) || (before == NULL && has_any(set)))
+            json_object_set_new(replaced, table, json_pack("{s:O}", REPLACES, set));
+        else if (json_is_object(before))
+            json_object_update(before, set);
+    }
+    json_decref(footprint);
+}
+
+json_t *footprint_replaced(const struct chxa_record *record)
+{
+    json_t *replaced = mem_made(json_object());
+    take_replaced(replaced, footprint_here(record));
+    take_replaced(replaced, footprint_on_shards(record));
+    return replaced;
+}
+
+char *footprint_contested(const struct chxa_record *a, const struct chxa_record *b)
+{
+    json_t *of_a = footprint_replaced(a);
+    json_t *of_b = footprint_replaced(b);
+    char *table = mem_strdup(footprints_both_replace(of_a, of_b));
+    json_decref(of_a);
+    json_decref(of_b);
+    return table;
+}

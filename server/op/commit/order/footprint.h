@@ -19,10 +19,14 @@ json_t *footprint_here(const struct chxa_record *record);
 /* Returns the footprint of a root's shares. Tables with the same name count as one. It is empty for
  * other records. */
 json_t *footprint_on_shards(const struct chxa_record *record);
+/* Returns only what the commit replaces, on any server. */
+json_t *footprint_replaced(const struct chxa_record *record);
 
 bool footprints_clash(const json_t *a, const json_t *b, const char *table);
 /* The first table in which both replace the same partition, or NULL. It points into `a`. */
 const char *footprints_both_replace(json_t *a, const json_t *b);
 bool footprint_replaces(const json_t *footprint, const char *table);
+/* Returns a table in which both commits replace the same partition, malloc'd; or NULL. */
+char *footprint_contested(const struct chxa_record *a, const struct chxa_record *b);
 
 #endif

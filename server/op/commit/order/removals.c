@@ -1,0 +1,86 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See removals.h.
+ */
+#include "op/commit/order/removals.h"
+
+#include "base/mem.h"
+#include "op/commit/order/footprint.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#define FORMAT 1
+
+struct removals {
+    json_int_t forgotten_ms;
+    json_t *commits; /* in the order of their decisions */
+};
+
+static struct removals decode(const char *text)
+{
+    json_t *json = text ? json_loads(text, 0, NULL) : NULL;
+    struct removals removals = {0};
+    int format = 0;
+    if (json_unpack(json, "{s:i,s:I,s:o}", "format", &format, "forgotten_ms",
+                    &removals.forgotten_ms, "commits", &removals.commits) == 0 &&
+        format == FORMAT && json_is_array(removals.commits))
+        json_incref(removals.commits);
+    else
+        removals = (struct removals){.commits = mem_made(json_array())};
+    json_decref(json);
+    return removals;
+}
+
+static char *encode(const struct removals *removals)
+{
+    json_t *json = mem_made(json_pack("{s:i,s:I,s:O}", "format", FORMAT, "forgotten_ms",
+                                      removals->forgotten_ms, "commits", removals->commits));
+    char *text = mem_made(json_dumps(json, JSON_COMPACT));
+    json_decref(json);
+    return text;
+}
+
+static int64_t time_at(const struct removals *removals, size_t i)
+{
+    return json_integer_value(json_array_get(json_array_get(removals->commits, i), 0));
+}
+
+static const json_t *footprint_at(const struct removals *removals, size_t i)
+{
+    return json_array_get(json_array_get(removals->commits, i), 1);
+}
+
+char *removals_add(const char *text, json_t *replaced, int64_t asked_ms)
+{
+    struct removals removals = decode(text);
+    for (size_t i = json_array_size(removals.commits); i-- > 0;)
+        if (json_equal(footprint_at(&removals, i), replaced)) {
+            asked_ms = MAX(asked_ms, time_at(&removals, i));
+            json_array_remove(removals.commits, i);
+        }
+    json_array_append_new(removals.commits, json_pack("[I,O]", (json_int_t)asked_ms, replaced));
+    char *longer = encode(&removals);
+    while (strlen(longer) > REMOVALS_BYTES_MAX) {
+        for (size_t n = json_array_size(removals.commits) / 4 + 1; n > 0; n--) {
+            removals.forgotten_ms = MAX(removals.forgotten_ms, time_at(&removals, 0));
+            json_array_remove(removals.commits, 0);
+        }
+        free(longer);
+        longer = encode(&removals);
+    }
+    json_decref(removals.commits);
+    return longer;
+}
+
+int64_t removals_latest_ms(const char *text, json_t *replaced)
+{
+    struct removals removals = decode(text);
+    int64_t latest_ms = removals.forgotten_ms;
+    for (size_t i = 0; i < json_array_size(removals.commits); i++)
+        if (footprints_both_replace(replaced, footprint_at(&removals, i)))
+            latest_ms = MAX(latest_ms, time_at(&removals, i));
+    json_decref(removals.commits);
+    return latest_ms;
+}

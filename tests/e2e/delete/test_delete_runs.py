@@ -1,0 +1,235 @@
+# SPDX-License-Identifier: Apache-2.0
+"""How long a job waits for its commit, and what becomes of a run whose client has given up."""
+
+import concurrent.futures
+import urllib.parse
+
+import pytest
+
+import days
+import versions
+from days import held
+from deleting import LAYOUT, REPLICATED, month, reload, reloaded
+from native_clients import driver, port_of
+from rest import read_response, until
+from skipping import Skipping
+from sql_session import Session
+from tool import Tool
+
+pytestmark = [pytest.mark.versions, pytest.mark.usefixtures("only_26")]
+
+
+class AsShipped(Skipping):
+    """Nobody has set its wait_ms_default."""
+
+    def command(self):
+        self.options.pop("wait_ms_default", None)
+        return super().command()
+
+
+def statements(table, run):
+    return f"DELETE FROM {table} WHERE day = 1", f"INSERT INTO {table} SELECT 1, {run}, number FROM numbers(3)"
+
+
+def reason_has(client, xid, words):
+    until(lambda: words in (client.get(xid).json.get("reason") or ""), lambda: client.get(xid))
+
+
+def ends_as(client, xid, state):
+    until(lambda: client.get(xid)["state"] == state, lambda: client.get(xid))
+    return client.get(xid)
+
+
+def send_commit(line, session):
+    target = urllib.parse.urlencode(session.parameters)
+    line.sendall(f"POST /?{target} HTTP/1.1\r\nHost: x\r\nContent-Length: 6\r\n\r\nCOMMIT".encode())
+
+
+# ---- the wait ----
+
+
+def test_a_statement_waits_for_its_mutation(engine, start_node):
+    versions.skip_unless_ports(engine.server.version)
+    ports = {"native_listen": "127.0.0.1:0", "clickhouse_native": f"127.0.0.1:{engine.server.tcp_port}"}
+    node = start_node(engine, "sqlite", kind=AsShipped, implicit_transactions="true", **ports)
+    client, tables = days.deleter(node.url), [month(engine, f"t{i}") for i in range(5)]
+
+    def script(table):
+        return ["BEGIN TRANSACTION", *statements(table, 1), "COMMIT"]
+
+    def implicit(table):
+        return [f"{statements(table, 1)[1]} SETTINGS chxa_delete = 'day = 1'"]
+
+    def over_http(lines, **more):
+        session = Session(node, user="admin", **more)
+        replies = [session.send(line) for line in lines]
+        return next((reply.exception for reply in replies if reply.status != 200), None)
+
+    def over_native(lines, **settings):
+        with driver(port_of(node), engine, user="admin", settings=settings) as session:
+            for line in lines:
+                session.execute(line)
+
+    def n_waiting():
+        return sum(one["causes"] == ["mutation_awaited"] for one in client.list(unfinished=1)["transactions"])
+
+    for table in tables:
+        engine.query(f"SYSTEM STOP MERGES {table}")
+    with concurrent.futures.ThreadPoolExecutor(5) as pool:
+        try:
+            jobs = [
+                pool.submit(over_http, script(tables[0])),
+                pool.submit(over_http, implicit(tables[1])),
+                pool.submit(over_native, script(tables[2]), chxa_txn_required=1),
+                pool.submit(over_native, implicit(tables[3])),
+            ]
+            until(lambda: n_waiting() == 4 or any(job.done() for job in jobs), n_waiting)
+            limited = pool.submit(over_http, script(tables[4]), max_execution_time=33)
+            until(lambda: n_waiting() == 5 or any(job.done() for job in jobs), n_waiting)
+            for _ in range(8):
+                node.skip(4)
+                n_waiting()
+            assert limited.result(90) == 319
+            assert [job.result() for job in jobs if job.done()] == []
+        finally:
+            for table in tables:
+                engine.query(f"SYSTEM START MERGES {table}")
+        assert [job.result() for job in jobs] == [None] * 4
+    assert [held(engine, table) for table in tables[:4]] == [reloaded()] * 4
+    until(lambda: not client.list(unfinished=1)["transactions"])
+
+
+# ---- the order ----
+
+
+class Replicas:
+    def __init__(self, pair):
+        self.pair, self.nodes, self.table = pair, pair.nodes, pair.table("t")
+        self.clients = [days.deleter(node.url) for node in pair.nodes]
+        kind = f"{REPLICATED}('/runs/{pair.database}', '{{replica}}')"
+        pair.query_all(f"CREATE TABLE {self.table} ({days.COLUMNS}) ENGINE = {kind} {LAYOUT}")
+        pair.engines[1].query(f"{days.insert(self.table)}\n{days.rows(0, 1, 2).decode()}")
+
+    def slow_reload(self, **fields):
+        """Reloads day 2 at the second node, whose mutations do not run."""
+        self.pair.engines[1].query(f"SYSTEM STOP MERGES {self.table}")
+        xid = reload(self.clients[1], self.table, day=2, **fields)
+        days.waits(self.clients[1], xid, "waiting for the mutation")
+        return xid
+
+    def mutate(self):
+        self.pair.engines[1].query(f"SYSTEM START MERGES {self.table}")
+
+    def end_with(self, run):
+        def seen():
+            return [held(engine, self.table) for engine in self.pair.engines]
+
+        until(lambda: seen() == [{(1, run): 3, (2, 1): 3}] * 2, seen)
+
+
+@pytest.fixture
+def replicas(start_shards):
+    return Replicas(start_shards(1, 2))
+
+
+def test_a_rival_counts_until_its_rows_are_placed(replicas):
+    slow = replicas.slow_reload()
+    replicas.nodes[1].bury()
+    replicas.clients[0].commit(reload(replicas.clients[0], replicas.table, 2), wait_ms=90_000).ok()
+    replicas.nodes[1].start()
+    replicas.mutate()
+    assert ends_as(replicas.clients[1], slow, "Committed")["heuristic"] is None
+    replicas.end_with(2)
+
+
+def test_the_runs_of_one_node_keep_their_order(replicas):
+    """A rival with a quorum holds them all until its end."""
+    slow, client, xids = replicas.slow_reload(quorum=2), replicas.clients[0], []
+    for run in 2, 3, 4:
+        session = Session(replicas.nodes[0], user="admin").begin()
+        session.run(*statements(replicas.table, run))
+        with client.raw() as line:
+            send_commit(line, session)
+            reason_has(client, session.xid, slow)
+        xids.append(session.xid)
+    replicas.mutate()
+    for xid in xids:
+        ends_as(client, xid, "Committed")
+    replicas.end_with(4)
+
+
+def overtake(replicas):
+    """The later run commits at the second node, while the first one is stopped."""
+    replicas.nodes[0].bury()
+    replicas.mutate()
+    replicas.clients[1].commit(reload(replicas.clients[1], replicas.table, 3)).ok()
+    replicas.nodes[0].start()
+
+
+@pytest.mark.sample(1)
+@pytest.mark.parametrize("is_prepared", [False, True])
+def test_a_promised_run_does_not_return_after_a_later_one(replicas, is_prepared):
+    slow, client = replicas.slow_reload(quorum=2), replicas.clients[0]
+    xid = reload(client, replicas.table, 2)
+    if is_prepared:
+        client.prepare(xid).ok()
+    days.waits(client, xid, slow)
+    overtake(replicas)
+    if is_prepared:
+        until(lambda: client.get(xid)["blocked"], lambda: client.get(xid))
+        assert "roll this one back" in " ".join(Tool(replicas.nodes[0].url)("show", xid).out.split())
+    assert ends_as(client, xid, "Prepared" if is_prepared else "Aborted")["causes"] == ["superseded"]
+    replicas.end_with(3)
+    if is_prepared:
+        until(lambda: client.commit(xid).status == 200)
+        replicas.end_with(2)
+
+
+@pytest.mark.parametrize("client_does", ["hang up", "wait", pytest.param("poll", marks=pytest.mark.slow)])
+def test_a_superseded_run_commits_only_while_its_client_waits(replicas, client_does):
+    """The earlier run also reloads another table, where it waits for a rival."""
+    (first, second), table = replicas.clients, replicas.table
+    other = replicas.pair.table("other")
+    kind = f"{REPLICATED}('/runs/{replicas.pair.database}-other', '{{replica}}')"
+    replicas.pair.query_all(f"CREATE TABLE {other} ({days.COLUMNS}) ENGINE = {kind} {LAYOUT}")
+    slow = replicas.slow_reload(quorum=2)
+    session = Session(replicas.nodes[0], user="admin").begin()
+    session.run(*statements(other, 2), *statements(table, 2))
+    with first.raw() as line:
+        if client_does == "poll":
+            first.commit(session.xid, wait_ms=0).ok(202)
+        else:
+            send_commit(line, session)
+        reason_has(first, session.xid, slow)
+        if client_does == "hang up":
+            line.close()
+        second.commit(reload(second, other, 3)).ok()
+        replicas.mutate()
+        ends_as(first, session.xid, "Aborted" if client_does == "hang up" else "Committed")
+        assert client_does != "wait" or read_response(line).status == 200
+    if client_does == "hang up":
+        assert first.get(session.xid)["causes"] == ["superseded"]
+        replicas.end_with(0)
+        assert held(replicas.pair.engines[1], other) == {(1, 3): 3}
+    else:
+        replicas.end_with(2)
+        assert held(replicas.pair.engines[0], other) == {(1, 2): 3}
+
+
+@pytest.mark.slow
+def test_a_blocked_run_stays_behind_across_a_restart(engine, start_node):
+    node, table, other = start_node(engine, "sqlite"), month(engine, kind="MergeTree"), month(engine, "u", "MergeTree")
+    client = days.deleter(node.url)
+    xid = reload(client, table, 2)
+    client.write(xid, days.insert(other), days.rows(2, 4)).ok()
+    client.prepare(xid).ok()
+    engine.query(f"RENAME TABLE {other} TO {other}_away")
+    client.commit(xid).fails("BLOCKED")
+    client.commit(reload(client, table, 3)).ok()
+    until(lambda: client.get(xid)["causes"] == ["superseded"], lambda: client.get(xid))
+    node.bury()
+    engine.query(f"RENAME TABLE {other}_away TO {other}")
+    node.start()
+    reason_has(client, xid, "Roll it back")
+    client.rollback(xid).ok()
+    assert held(engine, table) == reloaded(3)

@@ -1,0 +1,106 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The order of a job's runs (server/op/commit/order/commit_runs.c and commit_rivals.c), for the model checker spin. Three
+ * runs delete the same day of a replicated table, and insert it again. They are asked for in the order of their numbers,
+ * each at one of two nodes. delete.pml has the inside of a DELETE, which is one step here.
+ *
+ * What may go wrong:
+ *   - a client gives up, at any time;
+ *   - a node restarts, and forgets what it has read;
+ *   - after `placed`, a run's disk is restored; or its mutation never ends, as when its node stays away.
+ *
+ * What is checked:
+ *   - A run whose client has given up is never decided after a later one.
+ *   - A run is rolled back only because of a later one at the other node.
+ *   - The day never has the rows of two runs, and ends with those of the last decision.
+ *   - A run that starts over after `placed` ends as `hazard`.
+ *   - No run waits for another one's mutation.
+ *
+ * Mistakes, which `run` makes one at a time to see that they are found:
+ *   NO_REMOVALS   a run does not look whether it is superseded
+ *   NO_SERIAL     a decision need not take the serial that was read with the removals
+ *   NO_TURNS      the runs of one node do not wait for the earlier ones
+ *   NO_PLACED     a rival counts until it is Committed
+ *   PLACED_EARLY  the record says `placed` before the new rows are attached
+ *   SENDS_AGAIN   a restored run sends its DELETE and its rows again
+ */
+#define N 3
+#define ALL 14 /* sets of runs have a bit for each, from 1 on */
+#define BIT(r) (1 << (r))
+#define ME BIT(r)
+#define EARLIER (ME - 1)
+#define LATER (ALL & ~EARLIER & ~ME)
+
+byte asked, at_first;                          /* at_first: their node is the first one */
+byte waits;                                    /* their clients do */
+byte decided, placed, ended, hazard, removals; /* in the store */
+byte serial = 1;
+byte deleted, attached, restored;              /* in the journals */
+byte day, last;                                /* whose rows it has; the last decision */
+
+#define HERE ((at_first & ME) -> at_first : ALL & ~at_first)
+#ifdef NO_PLACED
+#define RIVALS (decided & ~ended & ~HERE)
+#else
+#define RIVALS (decided & ~placed & ~HERE)
+#endif
+#ifdef NO_TURNS
+#define AHEAD (HERE & decided & ~attached & ~ended)
+#else
+#define AHEAD (HERE & ~ended & ((decided & ~attached) | (EARLIER & ~decided)))
+#endif
+#define HAS_TURN (seen && !((decided | ended) & ME) && !AHEAD)
+#ifdef NO_SERIAL
+#define HAS_SERIAL true
+#else
+#define HAS_SERIAL (seen == serial)
+#endif
+#ifdef SENDS_AGAIN
+#define SENDS (decided & ~ended & ME)
+#else
+#define SENDS (decided & ~ended & ~(placed & restored) & ME)
+#endif
+#ifdef PLACED_EARLY
+#define PLACES deleted
+#else
+#define PLACES attached
+#endif
+
+proctype Run(byte r)
+{
+    byte seen; /* the serial that "rivals" has read; 0: none */
+    bool superseded, restarted;
+    atomic { (asked | 1) == EARLIER ->
+        asked = asked | ME; waits = waits | ME;
+        if :: at_first = at_first | ME :: r > 1 fi };
+end:
+    do
+    :: d_step { waits & ~decided & ME -> waits = waits & ~ME }
+    :: d_step { seen && !restarted -> restarted = true; seen = 0; superseded = false }
+    :: d_step { !((decided | ended) & ME) && seen != serial && !RIVALS ->
+#ifndef NO_REMOVALS
+        superseded = removals > r;
+#endif
+        seen = serial }
+    :: d_step { HAS_TURN && superseded && !(waits & ME) -> assert(decided & LATER & ~HERE); ended = ended | ME; seen = 0 }
+    :: d_step { HAS_TURN && HAS_SERIAL && (!superseded || (waits & ME)) ->
+        assert((waits & ME) || !(decided & LATER));
+        decided = decided | ME; serial++; removals = (r > removals -> r : removals); last = r;
+        seen = 0; superseded = false; restarted = false; waits = waits & ~ME }
+    :: d_step { SENDS & ~deleted -> day = 0; deleted = deleted | ME }
+    :: d_step { SENDS & deleted & ~attached -> assert(day == 0); day = r; attached = attached | ME }
+    :: d_step { PLACES & ~placed & ME -> placed = placed | ME }
+    :: d_step { placed & attached & ~ended & ~restored & ME ->
+        restored = restored | ME; deleted = deleted & ~ME; attached = attached & ~ME }
+    :: d_step { (restored & ~ended & ME) && !SENDS -> hazard = hazard | ME; ended = ended | ME }
+    :: d_step { placed & attached & ~ended & ME -> ended = ended | ME }
+    :: placed & attached & ~ended & ME -> break /* its mutation never ends */
+    od
+}
+
+init
+{
+    atomic { run Run(1); run Run(2); run Run(3) };
+    timeout;
+    assert((placed | ended) == ALL && day == last && hazard == restored)
+}
