@@ -14,6 +14,17 @@ static bool is_same_table(const struct chxa_target *a, const struct chxa_target 
     return strcmp(a->database, b->database) == 0 && strcmp(a->table, b->table) == 0;
 }
 
+size_t delete_bytes_of(const char *condition, bool is_replicated)
+{
+    size_t bytes = strlen(condition);
+    size_t escaped = bytes;
+    for (const char *at = condition; is_replicated && *at; at++)
+        escaped += *at == '\\' || *at == '\'';
+    /* The limit is half of ZooKeeper's, and the mutation also lists the table's partitions. */
+    size_t counted = escaped / 2 + escaped / 64;
+    return counted > bytes ? counted : bytes;
+}
+
 bool delete_in(const struct chxa_record *record)
 {
     bool any = record->deletes;
@@ -43,11 +54,12 @@ const struct chxa_write *delete_find(const struct chxa_record *record,
 
 int delete_refuse_size(const struct chxa_target *table, struct error *error)
 {
-    return error_set(error, CHXA_E_INVALID_QUERY,
-                     "the DELETEs for %s.%s exceed %zu KiB with the results of their subqueries, "
-                     "which is about 32000 keys of 8 bytes. Delete by a range such as the day, "
-                     "or use a ReplacingMergeTree or an overwrite: see load-again.md",
-                     table->database, table->table, DELETE_BYTES_MAX / 1024);
+    return error_set(
+        error, CHXA_E_INVALID_QUERY,
+        "the DELETEs for %s.%s exceed %zu KiB with the results of their subqueries, "
+        "which is about 32000 keys of 8 bytes, or 16000 UUIDs. Delete by a range such as the day, "
+        "or use a ReplacingMergeTree or an overwrite: see load-again.md",
+        table->database, table->table, DELETE_BYTES_MAX / 1024);
 }
 
 int delete_refuse_shards(struct error *error)

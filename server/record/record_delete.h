@@ -21,6 +21,9 @@
  * mutation of over 1 MiB. */
 #define DELETE_BYTES_MAX ((size_t)512 * 1024)
 
+/* Returns what a frozen condition counts against that limit. A replica escapes it once more. */
+size_t delete_bytes_of(const char *condition, bool is_replicated);
+
 /* True if any write has a condition. An Initialized record must have its writes. */
 bool delete_in(const struct chxa_record *record);
 /* True if the commit removes rows, by a DELETE or by an overwrite. */

@@ -141,6 +141,8 @@ static bool has_filter(const struct rules_load *load, const char *text)
 /* True if a policy covers a table that the views read here, or a server that they read has any. */
 static bool has_any_filter(const struct rules_load *load)
 {
+    if (load->wants.all_policies)
+        return json_array_size(json_array_get(load->rules, RULES_POLICIES)) > 0;
     const json_t *far = json_array_get(load->rules, RULES_FAR);
     for (size_t i = 0; i < json_array_size(far); i++)
         if (json_object_get(json_array_get(far, i), "policies"))
@@ -167,7 +169,7 @@ static bool is_needed(const struct rules_load *load, size_t part)
                          (reads_cluster_as_definer(&load->graph->views[i]) && has_any_filter(load));
     switch (part) {
     case RULES_POLICIES:
-        return load->graph->n_views != 0;
+        return load->graph->n_views != 0 || load->wants.all_policies;
     case RULES_ROLES:
         return needs_settings || has_any_filter(load);
     case RULES_FUNCTIONS:

@@ -14,6 +14,8 @@
 #include "base/mem.h"
 #include "ch/ch_ask.h"
 #include "ch/ch_codes.h"
+#include "op/shards/views/cluster_rules.h"
+#include "op/write/delete/hidden_rows.h"
 #include "record/record_delete.h"
 #include "sql/delete/condition.h"
 #include "sql/sql.h"
@@ -34,8 +36,10 @@ struct freeze {
     char *printed;    /* the same, from ClickHouse */
     char *database;   /* of the inbox */
     struct scratch *inbox;
+    json_t *rules; /* from "policies"; or NULL */
     /* the statement that runs with the caller's login */
     struct buf sql;
+    struct ch_shape shape;
     struct ch_params params;
     struct session_turn turn;
     ch_answer_cb *answered;
@@ -43,7 +47,8 @@ struct freeze {
 };
 
 static op_step_run freeze_allow, freeze_database, freeze_account, freeze_zone, freeze_keep,
-    freeze_inbox, freeze_rehearse, freeze_read, freeze_calls, freeze_probe, freeze_prove;
+    freeze_policies, freeze_hidden, freeze_inbox, freeze_rehearse, freeze_read, freeze_calls,
+    freeze_probe, freeze_prove;
 
 static const struct op_step freeze_steps[] = {
     /* check that the caller may delete from the table */
@@ -56,6 +61,10 @@ static const struct op_step freeze_steps[] = {
     {"zone", freeze_zone, STEP_READS, FOR_DELETE},
     /* as the caller, for each subquery: put its result in its place */
     {"keep", freeze_keep, STEP_READS, FOR_DELETE},
+    /* with a subquery: read the row policies */
+    {"policies", freeze_policies, STEP_READS, FOR_DELETE},
+    /* as the caller: check that no policy or filter makes it take more rows */
+    {"hidden", freeze_hidden, STEP_READS, FOR_DELETE},
     /* borrow an inbox with the table's definition */
     {"inbox", freeze_inbox, STEP_CHANGES, FOR_DELETE},
     /* as the caller: mutate the inbox, so that ClickHouse fills in all constants */
@@ -136,11 +145,13 @@ static void send_as_caller(void *arg)
         .n_params = freeze->params.n,
         .account = account,
         .n_account = access_account(freeze->write->caller, account),
+        .shape = freeze->shape,
     };
     freeze->write->freezing =
         ch_query(freeze->op.coord->client, &statement, caller_answered, freeze);
     buf_clear(&freeze->sql);
     ch_params_clear(&freeze->params);
+    freeze->shape = CH_UNREAD;
 }
 
 /* Runs freeze->sql with the caller's roles, session and settings. As in a mutation, a bare name is one
@@ -292,8 +303,62 @@ static void freeze_keep(struct op *op)
     } else if (freeze->kept.len + strlen(freeze->rest) > DELETE_BYTES_MAX) {
         op_end(op, delete_refuse_size(freeze->table, &op->error));
     } else {
-        op_next(op);
+        op_goto(op, freeze->kept.len ? freeze_policies : freeze_inbox);
     }
+}
+
+/* ---- policies, hidden ---- */
+
+static struct view_graph *table_alone(const struct freeze *freeze)
+{
+    struct ch_table table;
+    ch_table_copy(&freeze->write->graph->tables[0], &table);
+    return view_graph_alone(&table);
+}
+
+static void rules_loaded(void *arg, int code, struct error *error, json_t *rules)
+{
+    struct freeze *freeze = arg;
+    freeze->rules = rules;
+    op_next_or_end(&freeze->op, code, error);
+}
+
+static void freeze_policies(struct op *op)
+{
+    struct view_graph *alone = table_alone((struct freeze *)op);
+    cluster_rules_load(op->coord, alone, (struct view_rules_wants){.all_policies = true},
+                       rules_loaded, op);
+    view_graph_release(alone);
+}
+
+static void filters_known(void *arg, const struct ch_answer *answer)
+{
+    struct freeze *freeze = arg;
+    const struct coord_write *write = freeze->write;
+    if (has_failed(freeze, answer))
+        return;
+    const struct hidden_rows facts = {
+        .condition = write->condition,
+        .database = freeze->table->database,
+        .params = &write->own.params,
+        .caller = {write->caller->login ? write->caller->login : user_of(write),
+                   write->caller->roles.items, write->caller->roles.n},
+        .account = freeze->op.coord->config->clickhouse_user,
+        .rules = freeze->rules,
+        .rows = answer->rows,
+    };
+    if (hidden_rows_check(&facts, &freeze->op.error))
+        op_end(&freeze->op, freeze->op.error.code);
+    else
+        op_next(&freeze->op);
+}
+
+static void freeze_hidden(struct op *op)
+{
+    struct freeze *freeze = (struct freeze *)op;
+    hidden_rows_put_query(&freeze->sql, freeze->rules);
+    freeze->shape = HIDDEN_ROWS_SHAPE;
+    ask_as_caller(freeze, filters_known);
 }
 
 /* ---- inbox, rehearse, read ---- */
@@ -310,9 +375,7 @@ static void freeze_inbox(struct op *op)
 {
     static const struct inbox_columns all = {0};
     struct freeze *freeze = (struct freeze *)op;
-    struct ch_table table;
-    ch_table_copy(&freeze->write->graph->tables[0], &table);
-    struct view_graph *alone = view_graph_alone(&table);
+    struct view_graph *alone = table_alone(freeze);
     scratch_acquire_inbox(op->coord->pool, alone, freeze->database, &all, inbox_lent, op);
     view_graph_release(alone);
 }
@@ -339,6 +402,10 @@ static void rehearsed(void *arg, const struct ch_answer *answer)
     struct freeze *freeze = arg;
     if (answer->ch_code == CH_ACCESS_DENIED)
         refuse_access(freeze, answer);
+    else if (answer->ch_code == CH_UNKNOWN_IDENTIFIER)
+        op_fail(&freeze->op, answer->code,
+                "%s. In a transaction, a DELETE names its columns without their table",
+                error_message(answer->error));
     else if (!has_failed(freeze, answer))
         op_next(&freeze->op);
 }
@@ -509,6 +576,7 @@ static void freeze_release(struct op *op)
 {
     struct freeze *freeze = (struct freeze *)op;
     buf_clear(&freeze->kept);
+    json_decref(freeze->rules);
     free(freeze->printed);
     free(freeze->database);
     free(freeze);

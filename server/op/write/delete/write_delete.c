@@ -208,7 +208,8 @@ static void condition_frozen(struct coord_write *write, int code, struct error *
         return;
     if (code == 0) {
         char hash[HASH_HEX_BYTES + 1];
-        write->write.condition_bytes = strlen(write->condition);
+        write->write.condition_bytes =
+            delete_bytes_of(write->condition, write->graph->tables[0].replicated);
         hash_of(write->condition, strlen(write->condition), hash);
         write->write.condition = mem_strdup(hash);
         code = delete_check_entry(&write->op.txn->record, &write->write, error);

@@ -1,0 +1,38 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Keeps a DELETE from taking rows because of others that its caller cannot see.
+ *
+ * A subquery runs as the caller, so row policies and additional_table_filters apply to it. In a direct DELETE
+ * they do not, and they never apply to the mutation. `id NOT IN (SELECT id FROM t …)` would so take the rows of
+ * all other tenants. A subquery that may read such a table must be monotone (sql/delete/monotone.h).
+ *
+ * Pure.
+ */
+#ifndef CHXA_OP_WRITE_DELETE_HIDDEN_ROWS_H
+#define CHXA_OP_WRITE_DELETE_HIDDEN_ROWS_H
+
+#include "ch/ch_rows.h"
+#include "scratch/readers/view_rules.h"
+
+#define HIDDEN_ROWS_SHAPE CH_JSON_ROWS("tttt")
+
+/* Appends a query for the caller's filters. If those or `rules` can hide anything, it also gives the views and
+ * functions through which a subquery may read. */
+void hidden_rows_put_query(struct buf *sql, const json_t *rules);
+
+/* All of it is borrowed. */
+struct hidden_rows {
+    const char *condition; /* the client's */
+    const char *database;  /* of its bare names */
+    const struct ch_params *params;
+    struct view_user caller;
+    const char *account;
+    const json_t *rules; /* loaded with `all_policies` */
+    const json_t *rows;  /* the answer to that query, with the caller's login */
+};
+
+/* INVALID_QUERY: hidden rows could make the DELETE remove more. ACCESS_DENIED: the account may not
+ * see the policies that would tell. */
+int hidden_rows_check(const struct hidden_rows *facts, struct error *error);
+
+#endif

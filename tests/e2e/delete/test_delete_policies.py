@@ -1,0 +1,89 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A DELETE never takes rows because a policy or a filter hides others from its subquery."""
+
+import pytest
+
+import days
+from deleting import client, eraser, month  # noqa: F401
+from granted import ida  # noqa: F401
+from inbox_users import engine, node  # noqa: F401
+from rest import Client
+from sql_session import Session
+
+pytestmark = pytest.mark.versions
+
+TAKES_MORE = (
+    "(k, day) NOT IN (SELECT k, max(day) FROM dbshared.tenants GROUP BY k)",
+    "k IN (SELECT count() FROM `dbshared`.`tenants`)",
+    "k NOT IN (SELECT k FROM dbshared.{name:Identifier})",
+    "k NOT IN (SELECT k FROM merge('dbshared', '^ten'))",
+    "k NOT IN (SELECT k FROM seen)",
+    "k IN (SELECT k FROM missing)",
+)
+
+
+@pytest.fixture
+def table(engine, only_26):
+    """Each day has the keys 0 to 2, like dbshared.tenants, where tess does not see the 1."""
+    db = engine.database
+    rows = "SELECT number AS k, toUInt8(1) AS day FROM numbers(3)"
+    engine.query(f"CREATE TABLE IF NOT EXISTS dbshared.tenants ENGINE = MergeTree ORDER BY k AS {rows}")
+    engine.query(f"CREATE VIEW {db}.seen AS SELECT k FROM dbshared.tenants")
+    engine.query(f"CREATE VIEW {db}.missing AS {rows} WHERE k NOT IN (SELECT k FROM {db}.seen)")
+    return month(engine)
+
+
+def left(engine, table):
+    return engine.value(f"SELECT arraySort(groupArray(day * 10 + k)) FROM {table}")
+
+
+def refusal(client, table, condition, **more):
+    answer = client.write(days.begin(client), f"DELETE FROM {table} WHERE {condition}", **more)
+    assert answer.code == "INVALID_QUERY", (condition, answer)
+    return answer.error["message"]
+
+
+@pytest.mark.both_pairs
+def test_a_row_policy(engine, node, table):
+    tess = Client(node.url, headers={"X-ClickHouse-User": "tess"})
+    for condition in TAKES_MORE:
+        assert "the row policy" in refusal(tess, table, condition, param_name="tenants")
+    session = Session(node, user="tess", database=engine.database)
+    session.run("CREATE TEMPORARY TABLE gone AS SELECT max(k) AS k FROM dbshared.tenants")
+    session.begin().run(
+        "DELETE FROM t WHERE day = 1 AND k IN (SELECT k FROM seen WHERE k = 0)",
+        "DELETE FROM t WHERE day = 2 AND k IN (SELECT k FROM gone)",
+        "DELETE FROM t WHERE day = 3 AND k NOT IN (SELECT k FROM gone)",
+        "COMMIT",
+    )
+    assert left(engine, table) == "[11,12,20,21,32]"
+
+
+def test_a_filter_and_a_user_without_either(engine, client, table):
+    condition = "k NOT IN (SELECT k FROM seen WHERE k > 0)"
+    filters = {"additional_table_filters": "{'dbshared.tenants':'k = 2'}"}
+    assert "additional_table_filters" in refusal(client, table, condition, **filters)
+    xid = days.begin(client)
+    client.write(xid, f"DELETE FROM {table} WHERE {condition}").ok()
+    client.commit(xid).ok()
+    assert left(engine, table) == "[11,12,21,22,31,32]"
+
+
+@pytest.mark.parametrize("engine_name", ["25.8"])
+def test_a_roles_policy_on_the_whole_database(engine, node, table, ida):
+    db, client = engine.database, ida.client(node)
+    condition = "(k, day) NOT IN (SELECT k, max(day) FROM t GROUP BY k)"
+    ida.grant("ALTER DELETE ON db*.*", f"ALTER DELETE ON {ida.database}.*", "CREATE TEMPORARY TABLE ON *.*")
+    ida.manage(f"CREATE ROLE {db}")
+    ida.grant(db)
+    try:
+        ida.manage(f"CREATE ROW POLICY own ON {db}.* USING k = 1 TO {db}")
+        assert "the row policy own" in refusal(client, table, condition)
+        ida.manage(f"CREATE ROW POLICY whole ON {db}.* USING 1 TO ALL")
+        xid = days.begin(client)
+        client.write(xid, f"DELETE FROM {table} WHERE {condition}").ok()
+        client.commit(xid).ok()
+        assert left(engine, table) == "[30,31,32]"
+    finally:
+        ida.manage(f"DROP ROW POLICY IF EXISTS own, whole ON {db}.*")
+        ida.manage(f"DROP ROLE {db}")
