@@ -7,19 +7,19 @@ import urllib.parse
 import pytest
 
 import days
+import servers
 import versions
 from days import held
 from deleting import LAYOUT, REPLICATED, month, reload, reloaded
 from native_clients import driver, port_of
 from rest import read_response, until
-from skipping import Skipping
 from sql_session import Session
 from tool import Tool
 
 pytestmark = [pytest.mark.versions, pytest.mark.usefixtures("only_26")]
 
 
-class AsShipped(Skipping):
+class AsShipped(servers.Chxad):
     """Nobody has set its wait_ms_default."""
 
     def command(self):
@@ -84,12 +84,8 @@ def test_a_statement_waits_for_its_mutation(engine, start_node):
                 pool.submit(over_native, implicit(tables[3])),
             ]
             until(lambda: n_waiting() == 4 or any(job.done() for job in jobs), n_waiting)
-            limited = pool.submit(over_http, script(tables[4]), max_execution_time=33)
-            until(lambda: n_waiting() == 5 or any(job.done() for job in jobs), n_waiting)
-            for _ in range(8):
-                node.skip(4)
-                n_waiting()
-            assert limited.result(90) == 319
+            limited = pool.submit(over_http, script(tables[4]), max_execution_time=31)
+            assert limited.result(300) == 319  # so the others have passed wait_ms_default
             assert [job.result() for job in jobs if job.done()] == []
         finally:
             for table in tables:
