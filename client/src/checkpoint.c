@@ -228,8 +228,9 @@ int chxa_sink_recover(struct chxa_client *client, const char *name, uint64_t epo
     if (code == 0)
         code = check_list(rollback, n_rollback, error);
     if (code == 0 && (n_commit > LISTED_MAX || n_rollback > LISTED_MAX || epoch > INT64_MAX))
-        code = cx_fail(error, CHXA_ERR_INVALID_REQUEST, "at most %u ids, and epochs end at 2^63-1",
-                       LISTED_MAX);
+        code =
+            cx_fail(error, CHXA_ERR_INVALID_REQUEST,
+                    "a list may have at most %u ids, and epoch must be at most 2^63-1", LISTED_MAX);
     if (code)
         return code;
     struct recovery recovery = {

@@ -351,7 +351,8 @@ static int check_options(const struct chxa_sink_options *options, struct chxa_er
         return cx_fail(error, CHXA_ERR_INVALID_REQUEST, "name is not 1-%u of A-Z a-z 0-9 . _ : -",
                        CX_SINK_NAME_BYTES_MAX);
     if (options->epoch > INT64_MAX || options->timeout_ms > INT64_MAX)
-        return cx_fail(error, CHXA_ERR_INVALID_REQUEST, "epoch and timeout_ms end at 2^63-1");
+        return cx_fail(error, CHXA_ERR_INVALID_REQUEST,
+                       "epoch and timeout_ms must be at most 2^63-1");
     if (options->pending_max < 1 || options->pending_max > CX_SINK_PENDING_MAX)
         return cx_fail(error, CHXA_ERR_INVALID_REQUEST, "pending_max is 1-%u", CX_SINK_PENDING_MAX);
     return cx_stream_check(&options->stream, error);

@@ -56,7 +56,8 @@ static int check_start(const char *xid, const struct chxa_start_options *options
     if (code == 0 && options->sink)
         code = cx_check_id("the sink's name", options->sink, error);
     if (code == 0 && (options->epoch > INT64_MAX || options->timeout_ms > INT64_MAX))
-        code = cx_fail(error, CHXA_ERR_INVALID_REQUEST, "epoch and timeout_ms end at 2^63-1");
+        code =
+            cx_fail(error, CHXA_ERR_INVALID_REQUEST, "epoch and timeout_ms must be at most 2^63-1");
     if (code == 0 && options->meta)
         code = cx_json_check_meta(options->meta, error);
     return code;

@@ -239,7 +239,9 @@ static void admit(struct coord_write *write, struct txn *txn)
         refuse_option(write, lacking);
     } else if (txn->has_dropped) {
         op_fail(op, CHXA_E_WRONG_STATE,
-                "cannot write: a prepare of transaction %s has listed its writes", op->xid);
+                "transaction %s takes no more writes, because its prepare has begun: use a new "
+                "transaction",
+                op->xid);
     } else if (txn->fenced && !is_share) {
         op_fail(op, CHXA_E_FENCED,
                 "transaction %s was begun by epoch %llu of sink %s, which has a newer epoch now",
