@@ -6,6 +6,8 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
 #include <time.h>
 
 const char *human_duration(char text[HUMAN_BYTES], int64_t ms)
@@ -58,4 +60,65 @@ const char *human_time(char text[HUMAN_BYTES], int64_t unix_ms)
         strftime(text, HUMAN_BYTES, "%Y-%m-%d %H:%M:%S UTC", &parts) == 0)
         snprintf(text, HUMAN_BYTES, "%" PRId64, unix_ms);
     return text;
+}
+
+bool human_read_duration(const char *text, uint64_t bare_ms, uint64_t *ret_ms)
+{
+    static const struct {
+        const char *name;
+        uint64_t ms;
+    } units[] = {{"ms", 1},      {"s", 1000},     {"m", 60000},
+                 {"h", 3600000}, {"d", 86400000}, {"w", 604800000}};
+    const uint64_t max = (uint64_t)1 << 53;
+    uint64_t sum = 0, last_unit = max;
+    if (*text == '\0')
+        return false;
+    while (*text) {
+        uint64_t value = 0, unit = 0;
+        size_t digits = strspn(text, "0123456789");
+        if (digits == 0 || digits > 12)
+            return false;
+        for (size_t i = 0; i < digits; i++)
+            value = value * 10 + (uint64_t)(text[i] - '0');
+        text += digits;
+        size_t letters = strcspn(text, "0123456789");
+        for (size_t i = 0; i < sizeof units / sizeof units[0]; i++)
+            if (strlen(units[i].name) == letters && memcmp(units[i].name, text, letters) == 0)
+                unit = units[i].ms;
+        if (letters == 0 && last_unit == max)
+            unit = bare_ms;
+        /* Accept "1h30m" but not "30m1h", which is probably a typo. */
+        if (unit == 0 || unit >= last_unit || value > max / unit || sum > max - value * unit)
+            return false;
+        sum += value * unit;
+        last_unit = unit;
+        text += letters;
+    }
+    *ret_ms = sum;
+    return true;
+}
+
+bool human_read_size(const char *text, uint64_t *ret_bytes)
+{
+    static const struct {
+        const char *name;
+        uint64_t bytes;
+    } units[] = {{"B", 1},
+                 {"kB", 1000},
+                 {"KB", 1000},
+                 {"MB", 1000000},
+                 {"GB", 1000000000},
+                 {"TB", 1000000000000},
+                 {"KiB", 1ULL << 10},
+                 {"MiB", 1ULL << 20},
+                 {"GiB", 1ULL << 30},
+                 {"TiB", 1ULL << 40}};
+    size_t digits = strspn(text, "0123456789");
+    uint64_t value = strtoull(text, NULL, 10);
+    for (size_t i = 0; digits && i < sizeof units / sizeof units[0]; i++)
+        if (strcmp(text + digits, units[i].name) == 0 && value <= (1ULL << 53) / units[i].bytes) {
+            *ret_bytes = value * units[i].bytes;
+            return true;
+        }
+    return false;
 }

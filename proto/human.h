@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Formats numbers for people, in the tool and on the page. Each function fills `text` and returns
- * it. Pure; any thread.
+ * Formats numbers for people, and reads those that they type. Each formatting function fills `text`
+ * and returns it. Pure; any thread.
  */
 #ifndef CHXA_PROTO_HUMAN_H
 #define CHXA_PROTO_HUMAN_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #define HUMAN_BYTES 40u
@@ -20,5 +21,11 @@ const char *human_count(char text[HUMAN_BYTES], uint64_t count);
 const char *human_size(char text[HUMAN_BYTES], uint64_t bytes);
 /* "2026-12-17 09:30:00 UTC" */
 const char *human_time(char text[HUMAN_BYTES], int64_t unix_ms);
+
+/* Reads "250ms", "90s", "1h30m", "2d" or "1w". A number alone is multiplied by bare_ms. False: it
+ * is not a duration, or over 2^53 ms. */
+bool human_read_duration(const char *text, uint64_t bare_ms, uint64_t *ret_ms);
+/* Reads "512B", "10MB" or "64MiB". False: it is not a size with a unit, or over 2^53 bytes. */
+bool human_read_size(const char *text, uint64_t *ret_bytes);
 
 #endif

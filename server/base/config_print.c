@@ -4,8 +4,16 @@
  */
 #include "base/config_table.h"
 
+#include "proto/manual.h"
+#include "proto/text.h"
+
 #include <inttypes.h>
 #include <string.h>
+
+/* --help shows these settings first. */
+#define FIRST_KEYS                                                                                 \
+    "node listen advertise native_listen store clickhouse clickhouse_user "                        \
+    "clickhouse_password_file retention_ms strict_transactions"
 
 static void print_value(const struct config *config, const struct config_row *row, FILE *out)
 {
@@ -64,11 +72,27 @@ static void print_wrapped(const char *text, FILE *out)
 {
     while (*text) {
         size_t len = strlen(text);
-        if (len > 96)
-            for (len = 96; text[len] != ' ';)
+        if (len > 94)
+            for (len = 94; text[len] != ' ';)
                 len--;
         fprintf(out, "      %.*s\n", (int)len, text);
         text += len + (text[len] == ' ');
+    }
+}
+
+/* Prints the settings of FIRST_KEYS, or all others under the titles of their groups. */
+static void print_settings(bool are_first, FILE *out)
+{
+    for (const struct config_row *row = config_rows; row < config_rows + config_n_rows; row++) {
+        if (row->kind == KIND_GROUP && !are_first)
+            fprintf(out, "\n%s\n", row->key);
+        if (row->kind == KIND_GROUP || chxa_has_word(FIRST_KEYS, row->key, strncmp) != are_first)
+            continue;
+        fprintf(out, "  --%s\n", row->key);
+        print_wrapped(row->doc, out);
+        fputs("      (", out);
+        print_range(row, out);
+        fputs(")\n", out);
     }
 }
 
@@ -76,23 +100,17 @@ void config_help(FILE *out)
 {
     fputs("chxad gives the ClickHouse server beside it transactions with two-phase commit.\n\n"
           "usage: chxad --node NAME [--config FILE] [--KEY VALUE | --KEY=VALUE]...\n\n"
+          "Start a node, with the account that `chxa grants` describes:\n"
+          "$ sudo -u clickhouse chxad --node n1 --strict_transactions true \\\n"
+          "      --clickhouse_user chxa --clickhouse_password_file /etc/chxa/password\n\n"
           "  --config FILE   read settings from FILE (`key = value` lines); flags override them\n"
           "  --check-config  print the settings that would be used, and exit (status 2: one is "
           "wrong)\n"
           "  --version       print the version and exit\n"
           "  --help          print this and exit\n\n"
-          "Flags may have dashes instead of underscores.\n",
+          "Flags may have dashes instead of underscores. Times and sizes take units: 90s, 30d, "
+          "64MiB.\n" CHXA_MANUAL_PLACE "\nSettings of a first setup\n",
           out);
-    for (size_t i = 0; i < config_n_rows; i++) {
-        const struct config_row *row = &config_rows[i];
-        if (row->kind == KIND_GROUP) {
-            fprintf(out, "\n%s\n", row->key);
-            continue;
-        }
-        fprintf(out, "  --%s\n", row->key);
-        print_wrapped(row->doc, out);
-        fputs("      (", out);
-        print_range(row, out);
-        fputs(")\n", out);
-    }
+    print_settings(true, out);
+    print_settings(false, out);
 }

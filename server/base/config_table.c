@@ -5,6 +5,7 @@
 #include "base/config_table.h"
 
 #include "base/mem.h"
+#include "proto/human.h"
 #include "proto/text.h"
 
 #include <assert.h>
@@ -169,6 +170,25 @@ void *config_member(const struct config *config, const struct config_row *row)
     return (char *)(uintptr_t)config + row->offset;
 }
 
+/* config_set for a number. A time or a size may have a unit. */
+static char *set_number(const struct config_row *row, const char *value, uint64_t *member)
+{
+    bool is_time = strcmp(row->unit, "ms") == 0, is_size = strcmp(row->unit, "bytes") == 0;
+    uint64_t number;
+    bool is_read = chxa_number(value, 0, row->max, &number) ||
+                   (is_time && human_read_duration(value, 1, &number)) ||
+                   (is_size && human_read_size(value, &number));
+    if (is_read && number >= row->min && number <= row->max) {
+        *member = number;
+        return NULL;
+    }
+    return mem_printf(
+        "a whole number from %" PRIu64 " to %" PRIu64 " (%s)%s", row->min, row->max, row->unit,
+        is_time   ? ", or such a time with a unit: ms, s, m, h, d or w, as in 10s"
+        : is_size ? ", or such a size with a unit: kB, MB, GB, KiB, MiB or GiB, as in 64KiB"
+                  : "");
+}
+
 /* Sets the member and returns NULL, or describes the allowed values. The caller frees the text. */
 char *config_set(struct config *config, const struct config_row *row, const char *value)
 {
@@ -186,10 +206,7 @@ char *config_set(struct config *config, const struct config_row *row, const char
         return NULL;
     }
     case KIND_UINT:
-        if (chxa_number(value, row->min, row->max, member))
-            return NULL;
-        return mem_printf("a whole number from %" PRIu64 " to %" PRIu64 " (%s)", row->min, row->max,
-                          row->unit);
+        return set_number(row, value, member);
     case KIND_BOOL:
         if (strcmp(value, "true") != 0 && strcmp(value, "false") != 0)
             return mem_strdup("true or false");

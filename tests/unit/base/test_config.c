@@ -356,6 +356,36 @@ START_TEST(long_lines)
     expect_problem(":3: \"0000");
 }
 
+START_TEST(times_and_sizes_take_units)
+{
+    static const struct {
+        const char *time, *size;
+        uint64_t ms, bytes;
+    } good[] = {{"30d", "64MiB", 2592000000, 67108864},
+                {"1h30m", "2GB", 5400000, 2000000000},
+                {"1000ms", "1kB", 1000, 1000},
+                {"1w", "8192TiB", 604800000, 1ULL << 53},
+                {"3153600000000", "5000", 3153600000000, 5000}};
+    for (size_t i = 0; i < sizeof good / sizeof good[0]; i++) {
+        ck_assert_int_eq(load("--node=a", "--retention_ms", good[i].time, "--body_bytes_max",
+                              good[i].size, NULL),
+                         0);
+        ck_assert_uint_eq(config.retention_ms, good[i].ms);
+        ck_assert_uint_eq(config.body_bytes_max, good[i].bytes);
+        config_clear(&config);
+    }
+    static const char *const bad[] = {
+        "--retention_ms=999",    "--retention_ms=999ms",  "--retention_ms=1.5h",
+        "--retention_ms=1M",     "--retention_ms=1MB",    "--retention_ms=1h30",
+        "--idle_timeout_ms=31d", "--threads=1s",          "--body_bytes_max=1m",
+        "--body_bytes_max=MB",   "--body_bytes_max=-1MB", "--body_bytes_max=16777216TiB",
+        "--meta_bytes_max=1MiB"};
+    for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
+        ck_assert_msg(load("--node=a", bad[i], NULL) != 0, "%s", bad[i]);
+        expect_problem("must be a whole number");
+    }
+}
+
 START_TEST(actions)
 {
     ck_assert_int_eq(load("--help", NULL), 0);
@@ -379,5 +409,6 @@ int main(void)
     return suite_main(0, make_folder, remove_folder, {defaults, 1}, {every_default_is_allowed, 1},
                       {flags_win_over_the_file, 1}, {every_problem_is_named_with_its_place, 1},
                       {single_problems, 1}, {values_allowed_and_not, 1}, {password_file, 1},
-                      {zookeeper_auth, 1}, {tls, 1}, {long_lines, 1}, {actions, 1});
+                      {zookeeper_auth, 1}, {tls, 1}, {long_lines, 1},
+                      {times_and_sizes_take_units, 1}, {actions, 1});
 }
