@@ -5,10 +5,12 @@
  */
 #include "args.h"
 
+#include "proto/manual.h"
 #include "proto/text.h"
 #include "text.h"
 #include "tool.h"
 
+#include <assert.h>
 #include <limits.h>
 #include <string.h>
 
@@ -102,38 +104,7 @@ static bool command_takes(enum tool_command command, const char *name)
 
 bool tool_duration_parse(const char *text, uint64_t *ret_ms)
 {
-    static const struct {
-        const char *name;
-        uint64_t ms;
-    } units[] = {{"ms", 1},      {"s", 1000},     {"m", 60000},
-                 {"h", 3600000}, {"d", 86400000}, {"w", 604800000}};
-    const uint64_t max = (uint64_t)1 << 53;
-    uint64_t sum = 0, last_unit = max;
-    if (*text == '\0')
-        return false;
-    while (*text) {
-        uint64_t value = 0, unit = 0;
-        size_t digits = strspn(text, "0123456789");
-        if (digits == 0 || digits > 12)
-            return false;
-        for (size_t i = 0; i < digits; i++)
-            value = value * 10 + (uint64_t)(text[i] - '0');
-        text += digits;
-        size_t letters = strcspn(text, "0123456789");
-        for (size_t i = 0; i < sizeof units / sizeof units[0]; i++)
-            if (strlen(units[i].name) == letters && memcmp(units[i].name, text, letters) == 0)
-                unit = units[i].ms;
-        if (letters == 0 && last_unit == max)
-            unit = 1000;
-        /* Accept "1h30m" but not "30m1h", which is probably a typo. */
-        if (unit == 0 || unit >= last_unit || value > max / unit || sum > max - value * unit)
-            return false;
-        sum += value * unit;
-        last_unit = unit;
-        text += letters;
-    }
-    *ret_ms = sum;
-    return true;
+    return human_read_duration(text, 1000, ret_ms);
 }
 
 /* ---- parsing ---- */
@@ -303,6 +274,17 @@ bool tool_args_parse(int argc, char *const *argv, struct tool_args *ret_args)
 
 /* ---- help ---- */
 
+#define HELP_COLUMNS_MAX 100u
+
+static const struct group {
+    enum tool_command command;
+    const char *title, *names;
+} groups[] = {
+#define TOOL_GROUP(command, title, names) {TOOL_CMD_##command, title, names},
+#include "help.def"
+};
+#define GROUPS_COUNT (sizeof groups / sizeof groups[0])
+
 static const char *doc_of(const struct option *option, enum tool_command command)
 {
 #define TOOL_OPTION_DOC(of_command, option_name, doc)                                              \
@@ -332,38 +314,62 @@ static void print_option(FILE *file, const struct option *option, enum tool_comm
     text_wrap(file, tool_printf("  %-28s ", name), doc_of(option, command), width);
 }
 
-static void print_commands(FILE *file, unsigned width)
+/* Prints a group of commands, or one of options, which it marks in `shown`. */
+static void print_group(FILE *file, const struct group *group, unsigned width,
+                        bool shown[OPTIONS_COUNT])
 {
-    fputs("usage: chxa COMMAND [OPTION…] [ARGUMENT…]\n\n", file);
-    text_wrap(file, "",
-              "Shows the transactions of a chxa cluster, and ends those that are left in doubt.\n",
-              width);
+    fprintf(file, "%s:\n", group->title);
+    for (char *rest = tool_strdup(group->names), *name; (name = strsep(&rest, " ")) != NULL;) {
+        enum tool_command command = tool_command_find(name);
+        const struct option *option = find_name(name, strlen(name));
+        if (group->command == TOOL_CMD_COUNT) {
+            assert(command < TOOL_CMD_COUNT);
+            text_wrap(file, tool_printf("  %-10s ", name), commands[command].doc, width);
+        } else {
+            assert(option != NULL);
+            print_option(file, option, group->command, width);
+            shown[option - options] = true;
+        }
+    }
     fputc('\n', file);
-    for (size_t i = 0; i < TOOL_CMD_COUNT; i++)
-        text_wrap(file, tool_printf("  %-10s ", commands[i].name), commands[i].doc, width);
-    fputs("\nOptions of all commands; `chxa help COMMAND` lists the others:\n", file);
 }
 
 void tool_help_print(FILE *file, enum tool_command command, unsigned width)
 {
-    if (command == TOOL_CMD_COUNT) {
-        print_commands(file, width);
+    bool is_general = command == TOOL_CMD_COUNT, has_groups = false, shown[OPTIONS_COUNT] = {0};
+    width = width && width < HELP_COLUMNS_MAX ? width : HELP_COLUMNS_MAX;
+    if (is_general) {
+        fputs("usage: chxa COMMAND [OPTION…] [ARGUMENT…]\n\n", file);
+        text_wrap(
+            file, "",
+            "Loads files into ClickHouse, checks a setup, and shows and repairs transactions.",
+            width);
     } else {
         fprintf(file, "usage: chxa %s [OPTION…]%s%s\n\n", commands[command].name,
                 *commands[command].operands ? " " : "", commands[command].operands);
         text_wrap(file, "", commands[command].doc, width);
-        fputc('\n', file);
-        print_examples(file, command);
     }
+    fputc('\n', file);
+    print_examples(file, command);
+    for (size_t i = 0; i < GROUPS_COUNT; i++)
+        if (groups[i].command == command) {
+            print_group(file, &groups[i], width, shown);
+            has_groups = true;
+        }
+    if (has_groups)
+        fputs(is_general ? "Options of all commands; `chxa help COMMAND` lists the others:\n"
+                         : "Other options:\n",
+              file);
     for (size_t i = 0; i < OPTIONS_COUNT; i++)
-        if (command != TOOL_CMD_COUNT && options[i].doc && options[i].commands != C_ALL &&
+        if (!shown[i] && options[i].doc && options[i].commands != C_ALL &&
             (options[i].commands & (1u << command)))
             print_option(file, &options[i], command, width);
     for (size_t i = 0; i < OPTIONS_COUNT; i++)
-        if (options[i].commands == C_ALL)
+        if (!shown[i] && options[i].commands == C_ALL)
             print_option(file, &options[i], command, width);
-    if (command == TOOL_CMD_COUNT)
+    if (is_general)
         fputs("      --version                the version\n\n"
-              "The manual is chxa(1); begin at \"A stuck checkpoint\".\n",
+              "chxa(1) has the details; if a job hangs, begin at \"A stuck "
+              "checkpoint\".\n" CHXA_MANUAL_PLACE,
               file);
 }

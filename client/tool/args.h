@@ -61,7 +61,7 @@ const char *tool_command_name(enum tool_command command);
 /* TOOL_CMD_COUNT for an unknown name. */
 enum tool_command tool_command_find(const char *name);
 
-/* Prints --help, wrapped to `width` columns (0: unwrapped). TOOL_CMD_COUNT: the general help. */
+/* Prints --help, in `width` columns or at most 100 (0: 100). TOOL_CMD_COUNT: the general help. */
 void tool_help_print(FILE *file, enum tool_command command, unsigned width);
 
 #endif

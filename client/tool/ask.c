@@ -25,8 +25,7 @@
 
 /* ---- the client ---- */
 
-/* Returns a file's first line, or prints an error and returns NULL. */
-static char *read_secret(const char *path)
+char *ask_read_secret(const char *path)
 {
     FILE *file = fopen(path, "re");
     char line[SECRET_BYTES_MAX];
@@ -103,9 +102,9 @@ int ask_open(struct tool *tool)
     options->key_file = given->key_file;
     options->user_agent = "chxa/" CHXA_VERSION;
     /* Read once: the file may be a pipe. */
-    if (given->password_file && (options->password = read_secret(given->password_file)) == NULL)
+    if (given->password_file && (options->password = ask_read_secret(given->password_file)) == NULL)
         return TOOL_USAGE;
-    if (given->token_file && (options->bearer_token = read_secret(given->token_file)) == NULL)
+    if (given->token_file && (options->bearer_token = ask_read_secret(given->token_file)) == NULL)
         return TOOL_USAGE;
     /* The "no answer yet" message lists these URLs. */
     const char *whom = urls.items[0];

@@ -66,4 +66,7 @@ int ask_to_lose(struct tool *tool, const char *id, const char *noun, const char 
 int ask_report(struct tool *tool, const char *xid, const char *action, int exit_code,
                const char *sentence, const char *state, const struct chxa_error *error);
 
+/* Returns a file's first line, or prints an error and returns NULL. */
+char *ask_read_secret(const char *path);
+
 #endif

@@ -234,11 +234,12 @@ static void put_summary(const struct visit *visit, bool is_ready)
     const char *grant;
     size_t i, n_writable = 0;
     if (json_object_size(visit->grants))
-        puts("\nMissing grants. Run these in ClickHouse, then chxa doctor again:");
+        puts("\nGrants to change. Run these in ClickHouse, then chxa doctor again:");
     json_object_foreach (visit->grants, grant, value)
         printf("    %s\n", text_safe(grant));
     if (json_object_size(visit->grants))
-        puts("If users.xml defines a user, put each one into its <grants> there, without the TO.");
+        puts("If users.xml defines a user, put each one into its <grants> there, without TO or "
+             "FROM.");
     json_array_foreach (tables, i, value)
         n_writable += !has_status(value, "failed");
     size_t n_other = visit->n_failed - (json_array_size(tables) - n_writable);

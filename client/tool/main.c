@@ -59,7 +59,8 @@ static int run(const struct tool_args *args)
     if (args->options.json && args->command != TOOL_CMD_help)
         tool.document = tool_keep_json(
             json_pack("{s:i, s:s}", "chxa", 1, "command", tool_command_name(args->command)));
-    int rc = args->command == TOOL_CMD_help ? TOOL_OK : ask_open(&tool);
+    bool is_offline = args->command == TOOL_CMD_help || args->command == TOOL_CMD_grants;
+    int rc = is_offline ? TOOL_OK : ask_open(&tool);
     if (rc == TOOL_OK)
         rc = functions[args->command](&tool);
     if (tool.document && !tool.is_streaming) {

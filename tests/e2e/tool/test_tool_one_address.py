@@ -63,6 +63,7 @@ def test_every_command(cluster):
     spread, table = cluster.make("t", "k UInt32"), cluster.table("t_local")
     Tool(cluster.inner.url)("list", "--deadline", "1s", exit=3)
     assert "--node" in tool("help", "fsck").out
+    assert "GRANT" in tool("grants", "--database", "shop").out
     assert [(node["node"], node["ready"]) for node in tool.json("nodes")["nodes"]] == [("n1", True), ("n2", True)]
     assert "Writable tables: 2 of 2" in tool("doctor", cluster.database).out
 
