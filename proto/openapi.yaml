@@ -1924,7 +1924,7 @@ components:
         name: {type: string, description: What was checked.}
         status: {type: string, enum: [ok, skipped, warning, failed]}
         message: {type: string, description: For people.}
-        grants: {type: array, items: {type: string}, description: GRANT statements that are missing.}
+        grants: {type: array, items: {type: string}, description: GRANT and REVOKE statements to run in this order.}
         code: {type: string, description: "The error that a client would get, if there is one."}
         engine: {type: string, description: Of a table.}
         replicated: {type: boolean, description: Of a table.}

@@ -18,9 +18,7 @@
 #include <string.h>
 #include <strings.h>
 
-/* A dropped table's file is named <database>.<table>.<UUID>.sql, which must fit into 255 bytes. */
-#define DATABASE_BYTES_MAX 170U
-#define HASH_DIGITS        32
+#define HASH_DIGITS 32
 
 #define EPHEMERAL "EPHEMERAL"
 
@@ -29,15 +27,12 @@
 char *inbox_database(const char *database, const char *user)
 {
     char *name = mem_printf("%s" INBOX_INFIX "_%s", database, user);
-    struct buf file = {0};
-    sql_file_name(&file, name, strlen(name));
-    if (file.len > DATABASE_BYTES_MAX) {
+    if (!grant_inbox_fits(name)) {
         char hash[HASH_HEX_BYTES + 1];
         hash_of(user, strlen(user), hash);
         free(name);
         name = mem_printf("%s" INBOX_INFIX "hash_%.*s", database, HASH_DIGITS, hash);
     }
-    buf_clear(&file);
     return name;
 }
 
@@ -48,25 +43,13 @@ bool inbox_owns(const char *database, const char *name)
             chxa_has_prefix(name + strlen(database), INBOX_INFIX "hash_"));
 }
 
-/* Appends a name, and quotes it only if a GRANT would misread it. */
-static void put_name(const char *name, struct buf *sql)
-{
-    static const char word[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ_0123456789";
-    static const char keywords[] = "all any none except current_user currentUser id null on to";
-    if (name[strspn(name, word)] == '\0' && *name > '9' &&
-        !chxa_has_word(keywords, name, strncasecmp))
-        buf_puts(sql, name);
-    else
-        sql_identifier(sql, name);
-}
-
 void inbox_put_grant(const char *database, const char *user, struct buf *sql)
 {
     char *own = inbox_database(database, user);
-    buf_puts(sql, "GRANT INSERT ON ");
-    put_name(own, sql);
-    buf_puts(sql, ".* TO ");
-    put_name(user, sql);
+    char *grant =
+        mem_made(grant_statement(GRANT_INBOX, &(struct grant_names){.user = user, .inbox = own}));
+    buf_puts(sql, grant);
+    free(grant);
     free(own);
 }
 

@@ -15,12 +15,10 @@
 #ifndef CHXA_SCRATCH_INBOX_H
 #define CHXA_SCRATCH_INBOX_H
 
+#include "proto/grants.h"
 #include "scratch/scratch_table.h"
 #include "sql/insert_head.h"
 #include "tables/table.h"
-
-/* What the names of the users' databases have after the node's `database`. */
-#define INBOX_INFIX "_s_by"
 
 /* Returns <database>_s_by_<user>, malloc'd. If that is too long for ClickHouse's file names, it is
  * <database>_s_byhash_<hash of the user>. */

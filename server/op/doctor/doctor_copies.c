@@ -3,7 +3,8 @@
  * Says whether a table and its views' targets can have copies (doctor_private.h). It asks what a begin,
  * a write and a prepare ask.
  *
- * That they cannot is a fault only if the node's setting gives every transaction copies.
+ * That they cannot is a fault only if the node's setting gives every transaction copies. Otherwise
+ * a single node leaves it out of the message.
  */
 #include "op/doctor/doctor_private.h"
 
@@ -29,6 +30,8 @@ static void conclude(struct inquiry *inquiry, const char *node, const struct err
 {
     const struct config *config = inquiry->coord->config;
     json_t *finding = inquiry->finding;
+    size_t n_nodes;
+    store_directory(inquiry->coord->store, &n_nodes);
     enum doctor_status status = finding_status(finding);
     char *text = why ? chxa_text_repair(error_message(why), SIZE_MAX)
                      : mem_printf("it can have copies, at node %s", node);
@@ -36,7 +39,7 @@ static void conclude(struct inquiry *inquiry, const char *node, const struct err
                         json_pack("{s:b, s:s}", "possible", why == NULL, "message", text));
     if (why && config->copies > 1 && !(lacks_node && config->copies_min == 1))
         finding_fail(finding, inquiry->coord, why);
-    else if (config->copies > 1 || member_true(finding, "replicated"))
+    else if (config->copies > 1 || (member_true(finding, "replicated") && n_nodes > 1))
         finding_set(finding, why && config->copies > 1 ? DOCTOR_WARNING : status, "%s; %s",
                     member_text(finding, "message"), text);
     free(text);

@@ -76,24 +76,60 @@ void finding_grant(json_t *finding, const char *format, ...)
     json_decref(grant);
 }
 
-void finding_grant_need(json_t *finding, const struct coord *coord, enum doctor_need need,
+struct grant_names doctor_account_names(const struct coord *coord, const char *version)
+{
+    return (struct grant_names){.user = coord->config->clickhouse_user,
+                                .scratch = coord->config->database,
+                                .lacks_wildcards =
+                                    ch_version_compare(version ? version : "", "24.10") < 0};
+}
+
+void finding_take_grant(json_t *finding, char *statement)
+{
+    finding_grant(finding, "%s", (char *)mem_made(statement));
+    free(statement);
+}
+
+void finding_grant_need(json_t *finding, const struct coord *coord, enum grant_id need,
                         const char *version)
 {
-    const char *user = coord->config->clickhouse_user, *database = coord->config->database;
-    if (need == NEED_SCRATCH)
-        finding_grant(finding, "GRANT ALL ON %i.* TO %i", database, user);
-    else if (need == NEED_SYSTEM)
-        finding_grant(finding, "GRANT SELECT ON system.* TO %i", user);
-    else if (need == NEED_ENGINES)
-        finding_grant(finding, "GRANT TABLE ENGINE ON * TO %i", user);
-    else if (ch_version_compare(version, "24.10") >= 0)
-        finding_grant(finding, "GRANT ALL ON %s_s_*.* TO %i", database, user);
-    else /* a grant has no wildcard within a name yet */
-        finding_grant(
-            finding,
-            "GRANT CREATE DATABASE, DROP DATABASE, CREATE TABLE, DROP TABLE, CREATE VIEW, "
-            "DROP VIEW, SELECT, INSERT ON *.* TO %i",
-            user);
+    const struct grant_names names = doctor_account_names(coord, version);
+    finding_take_grant(finding, grant_statement(need, &names));
+}
+
+/* Returns what `make` gives for the grant's holder in this request. */
+static char *statement_for(const struct doctor_request *request, enum grant_id id,
+                           const char *database, const char *table,
+                           char *(*make)(enum grant_id, const struct grant_names *))
+{
+    struct grant_names names = doctor_account_names(request->coord, request->coord->caps.version);
+    char *inbox = inbox_database(names.scratch, doctor_user(request));
+    if (grant_rows[id].holder == GRANT_TO_WRITER)
+        names.user = doctor_user(request);
+    names.database = database;
+    names.table = table;
+    names.inbox = inbox;
+    char *statement = mem_made(make(id, &names));
+    free(inbox);
+    return statement;
+}
+
+void finding_grant_listed(json_t *finding, const struct doctor_request *request, enum grant_id id,
+                          const char *database)
+{
+    finding_take_grant(finding, statement_for(request, id, database, NULL, grant_statement));
+}
+
+void doctor_check_grant(const struct doctor_request *request, enum grant_id id,
+                        const struct ch_table *table, ch_answer_cb *done, void *arg)
+{
+    char *check = statement_for(request, id, table ? table->database : NULL,
+                                table ? table->table : NULL, grant_check);
+    struct buf sql = {0};
+    buf_puts(&sql, check);
+    free(check);
+    doctor_ask(request->coord, grant_rows[id].holder == GRANT_TO_WRITER ? request->caller : NULL,
+               &sql, done, arg);
 }
 
 static void grant_of_clickhouse(json_t *finding, const struct coord *coord, const char *message)
@@ -102,16 +138,16 @@ static void grant_of_clickhouse(json_t *finding, const struct coord *coord, cons
     if (!ch_denial_read(message, NULL, &what, &object))
         return;
     char *database = mem_strndup(object, strcspn(object, "."));
-    const char *version = coord->caps.version ? coord->caps.version : "";
+    const char *version = coord->caps.version;
     if (strcmp(database, coord->config->database) == 0)
-        finding_grant_need(finding, coord, NEED_SCRATCH, version);
+        finding_grant_need(finding, coord, GRANT_SCRATCH, version);
     else if (mirror_owns(coord->config->database, database) ||
              inbox_owns(coord->config->database, database))
-        finding_grant_need(finding, coord, NEED_MIRRORS, version);
+        finding_grant_need(finding, coord, GRANT_MIRRORS, version);
     else if (strcmp(what, "TABLE ENGINE") == 0)
-        finding_grant_need(finding, coord, NEED_ENGINES, version);
+        finding_grant_need(finding, coord, GRANT_ENGINES, version);
     else if (strcmp(database, "system") == 0)
-        finding_grant_need(finding, coord, NEED_SYSTEM, version);
+        finding_grant_need(finding, coord, GRANT_SYSTEM, version);
     else
         finding_grant(finding, "GRANT %s ON %s TO %i", what, object,
                       coord->config->clickhouse_user);

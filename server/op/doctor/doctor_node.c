@@ -28,22 +28,22 @@ struct inspection {
     json_t *checks, *tables;
     json_t *finding; /* of the current step; in `checks` */
     char *version;   /* NULL: ClickHouse does not answer */
-    enum doctor_need need;
+    size_t need;     /* in needs */
     struct ch_params settings;
 };
 
 typedef void inspection_step(struct inspection *inspection);
 static inspection_step check_node, check_clickhouse, check_grants, check_profile, check_caller,
-    check_inbox, check_store, check_disks, check_mutations, list_tables;
+    check_readers, check_inbox, check_store, check_disks, check_mutations, check_strict,
+    list_tables;
 
 static const struct {
     inspection_step *run;
     bool asks_clickhouse;
 } steps[] = {
-    {check_node, false},   {check_clickhouse, false}, {check_grants, true},
-    {check_profile, true}, {check_caller, true},      {check_inbox, true},
-    {check_store, false},  {check_disks, false},      {check_mutations, false},
-    {list_tables, true},
+    {check_node, false},  {check_clickhouse, false}, {check_grants, true},  {check_profile, true},
+    {check_caller, true}, {check_readers, true},     {check_inbox, true},   {check_store, false},
+    {check_disks, false}, {check_mutations, false},  {check_strict, false}, {list_tables, true},
 };
 #define N_STEPS (sizeof steps / sizeof steps[0])
 
@@ -137,6 +137,10 @@ static void check_clickhouse(struct inspection *inspection)
 
 /* ---- the grants of the node's account ---- */
 
+/* What the account needs whatever its tables are. */
+static const enum grant_id needs[] = {GRANT_SCRATCH, GRANT_MIRRORS, GRANT_SYSTEM, GRANT_ENGINES};
+#define N_NEEDS (sizeof needs / sizeof needs[0])
+
 static void ask_need(struct inspection *inspection);
 
 static bool is_denial(const char *message)
@@ -150,15 +154,15 @@ static void guess_needs(struct inspection *inspection)
 {
     const struct coord *coord = inspection->coord;
     if (is_denial(coord->not_ready)) {
-        finding_grant_need(inspection->finding, coord, NEED_SCRATCH, inspection->version);
-        finding_grant_need(inspection->finding, coord, NEED_SYSTEM, inspection->version);
+        finding_grant_need(inspection->finding, coord, GRANT_SCRATCH, inspection->version);
+        finding_grant_need(inspection->finding, coord, GRANT_SYSTEM, inspection->version);
     }
     const char *refusal =
         is_denial(coord->not_ready) ? coord->not_ready : coord->caps.views_trouble;
     if (is_denial(refusal)) {
-        finding_grant_need(inspection->finding, coord, NEED_MIRRORS, inspection->version);
+        finding_grant_need(inspection->finding, coord, GRANT_MIRRORS, inspection->version);
         if (strstr(refusal, "TABLE ENGINE"))
-            finding_grant_need(inspection->finding, coord, NEED_ENGINES, inspection->version);
+            finding_grant_need(inspection->finding, coord, GRANT_ENGINES, inspection->version);
     }
 }
 
@@ -186,9 +190,9 @@ static void need_told(void *arg, const struct ch_answer *answer)
     else if (answer->code)
         finding_fail(inspection->finding, inspection->coord, answer->error);
     else if (ch_denies(answer))
-        finding_grant_need(inspection->finding, inspection->coord, inspection->need,
+        finding_grant_need(inspection->finding, inspection->coord, needs[inspection->need],
                            inspection->version);
-    if (answer->code == 0 && ++inspection->need < NEED_COUNT)
+    if (answer->code == 0 && ++inspection->need < N_NEEDS)
         ask_need(inspection);
     else
         grants_known(inspection);
@@ -196,21 +200,7 @@ static void need_told(void *arg, const struct ch_answer *answer)
 
 static void ask_need(struct inspection *inspection)
 {
-    const char *database = inspection->coord->config->database;
-    struct buf sql = {0};
-    buf_puts(&sql, "CHECK GRANT ");
-    if (inspection->need == NEED_SCRATCH)
-        sql_put(&sql, "CREATE DATABASE, CREATE TABLE, DROP TABLE, SELECT, INSERT ON %i.*",
-                database);
-    else if (inspection->need == NEED_MIRRORS)
-        sql_put(&sql,
-                "CREATE DATABASE, DROP DATABASE, CREATE TABLE, CREATE VIEW, SELECT, INSERT "
-                "ON %s_s_0_0.*",
-                database);
-    else
-        buf_puts(&sql, inspection->need == NEED_SYSTEM ? "SELECT ON system.*"
-                                                       : "TABLE ENGINE ON MergeTree");
-    doctor_ask(inspection->coord, NULL, &sql, need_told, inspection);
+    doctor_check_grant(&inspection->request, needs[inspection->need], NULL, need_told, inspection);
 }
 
 static void check_grants(struct inspection *inspection)
@@ -280,7 +270,39 @@ static void check_caller(struct inspection *inspection)
         caller_known(inspection, 0, NULL, known);
 }
 
+/* ---- who reads scratch tables ---- */
+
+static void readers_checked(void *arg)
+{
+    inspection_next(arg);
+}
+
+/* Runs before check_inbox, because its REVOKEs would undo that GRANT. */
+static void check_readers(struct inspection *inspection)
+{
+    if (coord_trouble(inspection->coord) == NULL && inspection->coord->caps.has_parallel_quorum)
+        doctor_readers(&inspection->request, add_finding(inspection, "readers"), readers_checked,
+                       inspection);
+    else
+        inspection_next(inspection);
+}
+
 /* ---- the caller's inbox ---- */
+
+static void whole_inbox_told(void *arg, const struct ch_answer *answer)
+{
+    struct inspection *inspection = arg;
+    if (ch_denies(answer)) {
+        finding_set(inspection->finding, DOCTOR_WARNING,
+                    "%s may stage INSERT … SELECT, but an audit or a DELETE needs a grant",
+                    doctor_user(&inspection->request));
+        finding_grant_listed(inspection->finding, &inspection->request, GRANT_INBOX, NULL);
+    } else if (answer->code && answer->ch_code != CH_SYNTAX_ERROR) {
+        finding_set(inspection->finding, DOCTOR_WARNING, "not all grants were checked: %s",
+                    error_message(answer->error));
+    }
+    inspection_next(inspection);
+}
 
 static void inbox_told(void *arg, bool is_granted)
 {
@@ -288,21 +310,21 @@ static void inbox_told(void *arg, bool is_granted)
     const char *user = doctor_user(&inspection->request),
                *database = inspection->coord->config->database;
     char *own = inbox_database(database, user);
-    struct buf grant = {0};
-    inbox_put_grant(database, user, &grant);
     if (is_granted) {
         finding_set(inspection->finding, DOCTOR_OK, "%s may stage INSERT … SELECT", user);
     } else if (inspection->coord->caps.has_parallel_quorum) {
         finding_set(inspection->finding, DOCTOR_WARNING,
                     "%s may send rows, but no INSERT … SELECT, and no expressions in VALUES", user);
-        finding_grant(inspection->finding, "%s", buf_str(&grant));
+        finding_grant_listed(inspection->finding, &inspection->request, GRANT_INBOX, NULL);
     } else {
         finding_set(inspection->finding, DOCTOR_WARNING,
                     "for INSERT … SELECT, add %s to the allow_databases of %s", own, user);
     }
-    buf_clear(&grant);
     free(own);
-    inspection_next(inspection);
+    if (is_granted && !inspection->coord->halted)
+        doctor_check_grant(&inspection->request, GRANT_INBOX, NULL, whole_inbox_told, inspection);
+    else
+        inspection_next(inspection);
 }
 
 static void check_inbox(struct inspection *inspection)
@@ -390,6 +412,25 @@ static void check_mutations(struct inspection *inspection)
         if (txn->note && (txn->note_causes & CAUSE_MUTATION_AWAITED))
             finding_set(add_finding(inspection, "delete"), DOCTOR_WARNING,
                         "a commit is %s. See chxa show %s", txn->note, txn_xid(txn));
+    inspection_next(inspection);
+}
+
+/* Says whether strict_transactions would have changed anything. There is no finding if it is on. */
+static void check_strict(struct inspection *inspection)
+{
+    const struct coord *coord = inspection->coord;
+    const struct access_caller *caller = inspection->request.caller;
+    bool sees_tables = caller == NULL || caller->is_operator; /* check_readers has asked */
+    if (coord->n_lax)
+        finding_set(add_finding(inspection, "strict"), DOCTOR_WARNING,
+                    "strict_transactions is off, and would have refused or staged %s statement%s "
+                    "since this node started: see its log%s%s",
+                    human_count(HUMAN_ROOM, coord->n_lax), coord->n_lax == 1 ? "" : "s",
+                    sees_tables ? ". The last: " : "", sees_tables ? coord->last_lax : "");
+    else if (!coord->config->strict_transactions)
+        finding_set(add_finding(inspection, "strict"), DOCTOR_OK,
+                    "strict_transactions is off, and would have refused nothing since this node "
+                    "started. If all your jobs have run since then, turn it on");
     inspection_next(inspection);
 }
 

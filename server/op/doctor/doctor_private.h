@@ -7,6 +7,7 @@
 
 #include "op/doctor/doctor.h"
 #include "op/txn/txn.h"
+#include "proto/grants.h"
 #include "scratch/readers/policy_files.h"
 
 /* ---- findings (doctor_finding.c) ---- */
@@ -26,11 +27,30 @@ void finding_grant(json_t *finding, const char *format, ...);
  * are taken to be about the node's account. */
 void finding_fail(json_t *finding, const struct coord *coord, const struct error *error);
 
-/* What the node's account needs whatever its tables are. */
-enum doctor_need { NEED_SCRATCH, NEED_MIRRORS, NEED_SYSTEM, NEED_ENGINES, NEED_COUNT };
-/* Adds the GRANT that gives the node's account this need. version: ClickHouse's. */
-void finding_grant_need(json_t *finding, const struct coord *coord, enum doctor_need need,
+/* ---- the rows of grants.def (doctor_finding.c) ---- */
+
+/* Returns the names for a grant to the node's account. version: ClickHouse's, or NULL. */
+struct grant_names doctor_account_names(const struct coord *coord, const char *version);
+/* Adds a statement from grants.h, once, and frees it. */
+void finding_take_grant(json_t *finding, char *statement);
+/* Adds a GRANT that the node's account needs whatever its tables are. */
+void finding_grant_need(json_t *finding, const struct coord *coord, enum grant_id need,
                         const char *version);
+/* Adds a GRANT to its holder: the node's account, or the caller. database: NULL if it names none. */
+void finding_grant_listed(json_t *finding, const struct doctor_request *request, enum grant_id id,
+                          const char *database);
+/* Sends a grant's CHECK GRANT as its holder. table: NULL unless it is on a database. */
+void doctor_check_grant(const struct doctor_request *request, enum grant_id id,
+                        const struct ch_table *table, ch_answer_cb *done, void *arg);
+
+/* ---- access (doctor_rights.c, doctor_readers.c); arguments must live until the callback ---- */
+
+/* Adds to a table's finding what the caller needs to do in a transaction what they can do directly. */
+void doctor_rights(const struct doctor_request *request, const struct ch_table *table,
+                   json_t *finding, void (*done)(void *arg), void *arg);
+/* Says in the finding who can read hidden rows in scratch tables. The node must be ready. */
+void doctor_readers(const struct doctor_request *request, json_t *finding, void (*done)(void *arg),
+                    void *arg);
 
 /* ---- statements and transactions (doctor_trial.c) ---- */
 

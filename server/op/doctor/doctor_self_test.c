@@ -236,8 +236,7 @@ static void rows_written(void *arg, const struct error *error)
     struct self_test *test = arg;
     /* The node's account cannot see the table. */
     if (error && (error->code == CHXA_E_TARGET_NOT_FOUND || (error->causes & CAUSE_TABLE_UNSHOWN)))
-        finding_grant(test->finding, "GRANT SELECT, INSERT, dictGet ON %i.* TO %i",
-                      test->request.database, test->coord->config->clickhouse_user);
+        finding_grant_listed(test->finding, &test->request, GRANT_WRITE, test->request.database);
     step_ended(test, error);
 }
 

@@ -49,8 +49,8 @@ struct exam {
 
 typedef void exam_step(struct exam *exam);
 static exam_step check_seen, check_table, check_views, check_select, check_write, check_grant,
-    check_readers, check_replica, check_size, check_room, check_copies, check_route, check_secrets,
-    check_shards;
+    check_readers, check_replica, check_size, check_room, check_rights, check_copies, check_route,
+    check_secrets, check_shards;
 
 static const struct {
     exam_step *run;
@@ -67,6 +67,7 @@ static const struct {
     {check_replica, true, false},  /* the replica is not read-only */
     {check_size, true, false},     /* the table is not over a size limit */
     {check_room, true, false},     /* nor over a limit on parts */
+    {check_rights, true, true},    /* the grants for all else that the caller may do */
     {check_copies, false, false},  /* another node could hold a copy */
     {check_route, false, false},   /* the own shard may count as another server */
     {check_secrets, false, true},  /* as whom the shards read */
@@ -139,12 +140,9 @@ void doctor_table(const struct doctor_request *request)
 
 static void grant_database(struct exam *exam, const char *database)
 {
-    finding_grant(exam->finding, "GRANT SELECT, INSERT, dictGet ON %i.* TO %i", database,
-                  exam->coord->config->clickhouse_user);
-    finding_grant(exam->finding, "GRANT OPTIMIZE, SYSTEM MERGES ON %i.* TO %i", database,
-                  exam->coord->config->clickhouse_user);
-    finding_grant(exam->finding, "GRANT ALTER DELETE ON %i.* TO %i", database,
-                  exam->coord->config->clickhouse_user);
+    for (enum grant_id id = 0; id < GRANT_COUNT; id++)
+        if (grant_rows[id].scope == GRANT_ON_DATABASE)
+            finding_grant_listed(exam->finding, &exam->request, id, database);
 }
 
 /* ---- the table and its views ---- */
@@ -416,14 +414,20 @@ static void check_room(struct exam *exam)
         exam_next(exam, NULL);
 }
 
-static void copies_checked(void *arg)
+static void part_checked(void *arg)
 {
     exam_next(arg, NULL);
 }
 
+static void check_rights(struct exam *exam)
+{
+    doctor_rights(&exam->request, &exam->graph->tables[exam->filled], exam->finding, part_checked,
+                  exam);
+}
+
 static void check_copies(struct exam *exam)
 {
-    doctor_copies(exam->coord, exam->graph, exam->replicas, exam->finding, copies_checked, exam);
+    doctor_copies(exam->coord, exam->graph, exam->replicas, exam->finding, part_checked, exam);
 }
 
 /* ---- shards ---- */

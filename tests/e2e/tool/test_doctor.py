@@ -49,9 +49,11 @@ def test_the_verdict_is_that_of_a_write(engine, node, client, xid):
         engine.query(f"CREATE MATERIALIZED VIEW {view} TO {engine.table(target)} AS {select}")
 
     report = examine(node, engine.database, exit=7)
-    assert {check["status"] for check in report["checks"] if check["name"] != "disk"} == {"ok"}
+    assert {check["status"] for check in report["checks"] if check["name"] not in ("disk", "inbox")} == {"ok"}
+    assert set(report["grants"]) <= {"GRANT SELECT, INSERT, ALTER DELETE ON `chxa_s_by_default`.* TO `default`;"}
     of_a_user = {"inbox"} if engine.server.is_ordinary else set()
-    assert {"node", "clickhouse", "grants", "profile", "store", "disk", *of_a_user} == set(by_name(report["checks"]))
+    of_a_user |= set() if engine.is_old else {"readers"}
+    assert {"node", "clickhouse", "grants", "profile", "store", "disk", "strict", *of_a_user} == set(by_name(report["checks"]))
     assert "a tested version" in by_name(report["checks"])["clickhouse"]["message"]
     tables = {name.split(".", 1)[1]: check for name, check in by_name(report["tables"]).items()}
     assert len(tables) == 8
@@ -250,7 +252,7 @@ def test_grants_on_the_shards(start_shards, home):
     report = examine(cluster.nodes[0], "db_guest.t", "--user", "etl", "--password-file", home / "password", exit=7)
     cluster.query_all("DROP DATABASE db_guest")
     on_shards = [f"GRANT INSERT ON `db_guest`.`rows` TO `etl`; -- on shard {n}" for n in (1, 2)]
-    assert report["grants"] == ["GRANT INSERT ON chxa_s_by_etl.* TO etl;", *on_shards]
+    assert report["grants"] == ["GRANT SELECT, INSERT, ALTER DELETE ON `chxa_s_by_etl`.* TO `etl`;", *on_shards]
 
 
 # ---- grants ----

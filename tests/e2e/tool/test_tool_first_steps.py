@@ -77,8 +77,8 @@ def test_the_self_test_finds_a_database_with_the_documented_grants(home, start_n
     engines = "GRANT TABLE ENGINE ON MergeTree", "GRANT TABLE ENGINE ON ReplicatedMergeTree"
     server.users = (
         account("node", *documented, "GRANT SHOW TABLES ON *.*", "GRANT SELECT, INSERT ON web.*")
-        + account("loader", "GRANT INSERT ON shop.*", "GRANT INSERT ON chxa_s_by_loader.*", *engines)
-        + account("owner", "GRANT ALL ON web.*", "GRANT INSERT ON chxa_s_by_owner.*", *engines)
+        + account("loader", "GRANT INSERT ON shop.*", "GRANT ALL ON chxa_s_by_loader.*", *engines)
+        + account("owner", "GRANT ALL ON web.*", "GRANT ALL ON chxa_s_by_owner.*", *engines)
     )
     (home / "password").write_text("secret\n")
     server.start()

@@ -309,7 +309,9 @@ def test_without_the_grant(engine, start_node):
     table = f"dbshared.{engine.database}"
     engine.query(f"CREATE TABLE {table} (k UInt32) {PLAIN}")
     advice = (
-        "chxa_s_by_bob to the user's allow_databases" if engine.is_old else "GRANT INSERT ON chxa_s_by_bob.* TO bob"
+        "chxa_s_by_bob to the user's allow_databases"
+        if engine.is_old
+        else "GRANT SELECT, INSERT, ALTER DELETE ON `chxa_s_by_bob`.* TO `bob`"
     )
     refused(insert("writes", engine, node, f"INSERT INTO {table} SELECT 1", user="bob"), "ACCESS_DENIED", advice)
     values, long, asks = (
