@@ -90,7 +90,7 @@ def test_the_grants_allow_what_the_page_says(home, start_node):
         engine.create()
         engine.make("t", "n UInt64", "ENGINE = MergeTree ORDER BY n")
         grants = re.sub("--.*", "", "".join(blocks("security.md", "sql"))).replace("TO chxa;", "TO node;")
-        users = "CREATE USER node, loader, alice, bob IDENTIFIED BY 'secret'; GRANT SELECT ON *.* TO bob;"
+        users = "CREATE USER node, ann, alice, bob IDENTIFIED BY 'secret'; GRANT SELECT ON *.* TO bob;"
         for statement in filter(str.strip, (users + grants).split(";")):
             server.query(statement, settings={"user": "boss"})
         (home / "password").write_text("secret")
@@ -100,7 +100,7 @@ def test_the_grants_allow_what_the_page_says(home, start_node):
             return ask(node.url, path=f"/?user={user}&password=secret&session_id=s", body=statement.encode()).status
 
         for statement in "BEGIN TRANSACTION 'x'", "INSERT INTO shop.t SELECT 1", "PREPARE TRANSACTION 'x'":
-            assert sql("loader", statement) == 200
+            assert sql("ann", statement) == 200
         assert sql("bob", "SELECT * FROM shop.t") == 200
         assert sql("bob", "SELECT * FROM chxa.operators") >= 400
         assert sql("bob", "COMMIT PREPARED 'x'") == 403

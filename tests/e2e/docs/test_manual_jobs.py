@@ -242,6 +242,7 @@ def test_pitfalls(engine, ida, reader, cents, tmp_path):
     reader.sql(f"BEGIN TRANSACTION 'waits'; INSERT INTO {orders} VALUES (1, 0, 1); PREPARE TRANSACTION 'waits';")
     assert "waits" in reader.shell(prepared)
     assert int(engine.query(counted)) >= len(cents())  # with the rows that a DELETE has only masked
-    for line in (longer, shorter):
+    for line, hours in ((longer, 30 * 24), (shorter, 6)):
         (tmp_path / "chxad.conf").write_text(line)
-        assert f"\n{line.strip()} " in reader.shell("chxad --config chxad.conf --node a --check-config")
+        shown = reader.shell("chxad --config chxad.conf --node a --check-config")
+        assert f"\nretention_ms = {hours * 3600000} " in shown

@@ -53,7 +53,8 @@ def test_the_verdict_is_that_of_a_write(engine, node, client, xid):
     assert set(report["grants"]) <= {"GRANT SELECT, INSERT, ALTER DELETE ON `chxa_s_by_default`.* TO `default`;"}
     of_a_user = {"inbox"} if engine.server.is_ordinary else set()
     of_a_user |= set() if engine.is_old else {"readers"}
-    assert {"node", "clickhouse", "grants", "profile", "store", "disk", "strict", *of_a_user} == set(by_name(report["checks"]))
+    always = {"node", "clickhouse", "grants", "profile", "store", "disk", "strict"}
+    assert always | of_a_user == set(by_name(report["checks"]))
     assert "a tested version" in by_name(report["checks"])["clickhouse"]["message"]
     tables = {name.split(".", 1)[1]: check for name, check in by_name(report["tables"]).items()}
     assert len(tables) == 8
