@@ -15,7 +15,7 @@
 /* Takes the place of GRANT_MIRRORS, on *.*, where a name cannot have a wildcard. */
 #define WIDE_RIGHTS                                                                                \
     "CREATE DATABASE, DROP DATABASE, CREATE TABLE, DROP TABLE, CREATE VIEW, DROP VIEW, SELECT, "   \
-    "INSERT"
+    "INSERT, ALTER DELETE, ALTER UPDATE"
 
 const struct grant_row grant_rows[GRANT_COUNT] = {
 #define GRANT(name, holder, scope, rights, checked)                                                \
