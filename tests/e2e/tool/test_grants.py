@@ -5,6 +5,7 @@ import re
 
 import pytest
 
+import servers
 from granted import ida  # noqa: F401
 from inbox_users import engine  # noqa: F401
 from manual_pages import blocks
@@ -28,6 +29,9 @@ def test_the_manual_has_what_it_prints():
     printed = OFFLINE("grants", "--database", "shop", "--writer", "ann", "--reader", "bob").out
     printed = re.sub("--.*\n|`", "", printed)
     assert printed == "".join(blocks("security.md", "sql")[:3])
+    for page in (servers.ROOT / "deploy" / "docs").glob("*.md"):
+        for grant in re.findall("^GRANT .* chxa_s_by_.*;", page.read_text(), re.M):
+            assert grant in printed, page
 
 
 def test_other_names_and_old_servers():
