@@ -8,8 +8,10 @@
  */
 #include "api/api_private.h"
 
+#include "base/mem.h"
 #include "op/dedup/reused_id.h"
 #include "proto/member.h"
+#include "sql/sql.h"
 
 #include <string.h>
 
@@ -55,6 +57,51 @@ static void load_read(void *arg, const struct coord_reply *reply)
         reused_id_judge(call->api->coord, &question, judged, call);
 }
 
+static void access_told(void *arg, int code, struct error *error)
+{
+    struct api_call *call = arg;
+    if (code && chxa_error_retryable(code)) {
+        api_answer_error(call, code, "%s", error_message(error));
+        return;
+    }
+    if (code)
+        json_object_del(call->body, "same_bytes");
+    coord_get(call->api->coord, repeated_xid(call), load_read, call);
+}
+
+/* Appends a SELECT without rows that needs all columns of the tables that the load has written to. */
+static void put_select(const struct chxa_record *record, struct buf *sql)
+{
+    json_t *listed = mem_made(json_object());
+    for (size_t i = 0; i < record->n_writes; i++) {
+        const struct chxa_write *write = &record->writes[i];
+        struct buf name = {0};
+        sql_table(&name, write->target.database, write->target.table);
+        if (write->view == NULL && !member_true(listed, buf_str(&name))) {
+            json_object_set_new_nocheck(listed, buf_str(&name), json_true());
+            buf_printf(sql, "%s(SELECT toString(tuple(*)) FROM %s LIMIT 0)",
+                       sql->len ? " UNION ALL " : "", buf_str(&name));
+        }
+        buf_clear(&name);
+    }
+    json_decref(listed);
+}
+
+/* Believes same_bytes only if the caller may read the load's tables. Anybody else could stage a guess,
+ * and learn whether a table has that row. */
+static void check_reader(void *arg, const struct coord_reply *reply)
+{
+    struct api_call *call = arg;
+    struct buf sql = {0};
+    if (reply->code == 0 && member_true(call->body, "same_bytes"))
+        put_select(reply->record, &sql);
+    if (sql.len == 0)
+        json_object_del(call->body, "same_bytes");
+    if (sql.len == 0 || access_select(call->caller, buf_str(&sql), access_told, call))
+        load_read(call, reply);
+    buf_clear(&sql);
+}
+
 /* Checks that the repeating transaction is open at this node, and then reads the earlier load. */
 static void repeat_read(void *arg, const struct coord_reply *reply)
 {
@@ -67,7 +114,7 @@ static void repeat_read(void *arg, const struct coord_reply *reply)
     else if (strcmp(record->owner, call->api->config->node) != 0)
         api_answered(call, &(struct coord_reply){.code = CHXA_E_NOT_OWNER, .record = record});
     else
-        coord_get(call->api->coord, repeated_xid(call), load_read, call);
+        coord_get(call->api->coord, repeated_xid(call), check_reader, call);
 }
 
 /* Reads the transaction in the path, which is the load itself or, with `repeats`, its repeat. */

@@ -64,6 +64,7 @@ struct question {
     struct ch_params settings;
     bool operates; /* the table is ACCESS_OPERATORS */
     bool deletes;  /* it is a CHECK GRANT, and not an INSERT */
+    bool selects;  /* it has no `table`, and yet is no login check */
     bool made;     /* this check has tried to create that table */
     bool looked;   /* this check has asked whether its table exists */
     bool guesses;  /* the login succeeded; now trying a wrong password */
@@ -235,7 +236,8 @@ static struct yes *place_of(struct access *access, const struct question *questi
     char digits[8] = {0};
     memcpy(digits, question->key, sizeof digits - 1);
     size_t half = YES_MAX / 2, at = strtoul(digits, NULL, 16) % half;
-    return &access->yes[question->table && !question->operates ? half + at : at];
+    return &access->yes[question->selects || (question->table && !question->operates) ? half + at
+                                                                                      : at];
 }
 
 /* Returns the cached success, even if it has expired, or NULL. */
@@ -427,7 +429,8 @@ static bool needs_guess(struct access *access, const struct question *question)
 {
     const struct yes *yes = find_yes(access, question);
     bool known = yes && yes->guessed_ms && clock_monotonic_ms() - yes->guessed_ms < LONG_MS;
-    return question->table == NULL && !access->local && !question->guesses && !known;
+    return question->table == NULL && !question->selects && !access->local && !question->guesses &&
+           !known;
 }
 
 /* Evicts a success after a refusal, so that it cannot be used while ClickHouse is down. */
@@ -671,6 +674,16 @@ bool access_delete(struct access_caller *caller, const char *database, const cha
     question->database = mem_strdup(database);
     question->table = mem_strdup(table);
     question->deletes = true;
+    return ask(caller, question, done, arg);
+}
+
+bool access_select(struct access_caller *caller, const char *select, access_cb *done, void *arg)
+{
+    if (is_known(caller) || caller->is_node)
+        return true;
+    struct question *question = mem_alloc(sizeof *question);
+    question->sql = mem_strdup(select);
+    question->selects = true;
     return ask(caller, question, done, arg);
 }
 

@@ -124,6 +124,9 @@ bool access_insert(struct access_caller *caller, const struct access_insert *ins
 bool access_delete(struct access_caller *caller, const char *database, const char *table,
                    access_cb *done, void *arg);
 
+/* Checks that the caller may run this SELECT, which must give no rows. */
+bool access_select(struct access_caller *caller, const char *select, access_cb *done, void *arg);
+
 /* The same cache, for a check that is made elsewhere. `what` names it, and is no statement. */
 void access_remember(const struct access_caller *caller, const char *what);
 bool access_remembers(const struct access_caller *caller, const char *what);
