@@ -19,6 +19,7 @@
 
 #include "base/mem.h"
 #include "ch/ch_ask.h"
+#include "ch/ch_version.h"
 #include "op/txn/txn_writes.h"
 #include "proto/text.h"
 #include "record/record_branch.h"
@@ -26,12 +27,14 @@
 #include "record/record_overwrite.h"
 #include "scratch/readers/view_policies.h"
 #include "scratch/view_swaps.h"
+#include "sql/setting.h"
 #include "sql/sql.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 #define ALTER_BYTES_MAX 100000U /* well below max_query_size */
+#define ON_FLY          "apply_mutations_on_fly"
 #define TRUNCATE        "TRUNCATE TABLE "
 
 /* A staged part on its way into a preview. */
@@ -522,9 +525,25 @@ static void partitions_found(void *arg, const struct ch_answer *answer)
         op_goto(&write->op, write->retire ? write_preview_lend : write_insert);
 }
 
+/* Returns a condition in SQL that holds if the write's views may read with ON_FLY. */
+static const char *reads_on_fly(const struct coord_write *write)
+{
+    const struct write_insert insert = insert_of(write);
+    const char *value = write_setting(&insert, NULL, ON_FLY);
+    for (size_t i = 0; i < write->graph->n_views; i++)
+        if (view_text_has_name(write->graph->views[i].definition, ON_FLY) ||
+            view_text_has_name(write->graph->views[i].reached, ON_FLY))
+            return "1";
+    if (value)
+        return setting_is_off(value) ? "0" : "1";
+    return ch_version_compare(write->op.coord->caps.version, "24.10") < 0 ? "0"
+                                                                          : "getSetting('" ON_FLY
+                                                                            "')";
+}
+
 /* Appends the query for the i-th table's partitions, the rows in its preview, and any unfinished
- * RENAME or DROP COLUMN. A table applies those as it reads its parts, which a preview would not
- * do. */
+ * RENAME or DROP COLUMN; with ON_FLY, also UPDATE or DELETE. A table applies those as it reads its
+ * parts, which a preview would not do. */
 static void put_partitions_query(const struct coord_write *write, size_t i, struct buf *sql)
 {
     const struct ch_table *table = &write->previews->tables[i];
@@ -547,8 +566,9 @@ static void put_partitions_query(const struct coord_write *write, size_t i, stru
     if (write->op.coord->caps.has_mutations)
         sql_put(sql,
                 " UNION ALL SELECT %s, 'altered', '', 0, 0 FROM system.mutations WHERE NOT is_done"
-                " AND database = %q AND table = %q AND match(command, '(RENAME|DROP) COLUMN')",
-                number, table->database, table->table);
+                " AND database = %q AND table = %q AND (match(command, '(RENAME|DROP) COLUMN')"
+                " OR %s AND match(command, '^[(]?(UPDATE|DELETE) '))",
+                number, table->database, table->table, reads_on_fly(write));
 }
 
 /* Asks in one query what the tables and their previews hold. */
