@@ -459,7 +459,7 @@ paths:
               additionalProperties: false
               properties:
                 repeats: {type: string, description: The committed load. The path then names an open transaction with the same writes.}
-                same_bytes: {type: boolean, description: "With repeats: the client has checked that the writes have the same bytes."}
+                same_bytes: {type: boolean, description: "With repeats: the client has checked that the writes have the same bytes. Ignored unless the caller may read the tables."}
       responses:
         "200":
           description: PROTOCOL.md explains the responses, under "Deleted rows".
@@ -799,6 +799,7 @@ paths:
                   reads: {type: array, items: {type: object}, description: The tables that give rows there.}
                   further: {type: array, items: {type: object}, description: What that server reads at other servers.}
                   policies: {type: array, items: {type: array}, description: Missing if the account may not see them.}
+                  hides_policies: {type: boolean, description: "Instead of `policies`: whether one may cover what is read."}
                   roles: {type: array, items: {type: array}}
                   functions: {type: array, items: {type: array}}
                   views: {type: array, items: {type: array}}

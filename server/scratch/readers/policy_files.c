@@ -155,3 +155,14 @@ bool policy_files_has_secret(const struct policy_files *files, const char *clust
     free(line);
     return has;
 }
+
+bool policy_files_may_cover(const char *files, const struct view_read *read)
+{
+    if (files == NULL || *files == '\0')
+        return files == NULL;
+    const char *names[] = {read->database, strstr(files, ".*") ? NULL : read->table};
+    for (size_t i = 0; i < 2; i++)
+        if (names[i] && !strpbrk(names[i], "`\\\"'<>&\t\n") && !strstr(files, names[i]))
+            return false;
+    return true;
+}

@@ -5,7 +5,10 @@
 #ifndef CHXA_SCRATCH_READERS_POLICY_FILES_H
 #define CHXA_SCRATCH_READERS_POLICY_FILES_H
 
-#include <stdbool.h>
+#include "sql/view_reads.h"
+
+/* The server_path for policy_files_read, in SQL; "" if it is not known. */
+#define POLICY_FILES_PATH "ifNull((SELECT any(path) FROM system.disks WHERE name = 'default'), '')"
 
 struct policy_files {
     /* users_without_row_policies_can_read_rows is off: a table with a policy for somebody is empty
@@ -28,5 +31,10 @@ void policy_files_clear(struct policy_files *files);
 
 /* True if the files show that the cluster has a <secret>. False if they could not be read. */
 bool policy_files_has_secret(const struct policy_files *files, const char *cluster);
+
+/* True if the table may have a policy, judging by whether its names occur in `files`, the text of
+ * struct policy_files. If that is NULL, any table may. So may a name with special characters, which
+ * could be escaped there. */
+bool policy_files_may_cover(const char *files, const struct view_read *read);
 
 #endif

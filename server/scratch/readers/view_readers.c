@@ -8,6 +8,7 @@
 #include "ch/ch_version.h"
 #include "proto/member.h"
 #include "proto/text.h"
+#include "scratch/readers/policy_files.h"
 #include "scratch/readers/view_definer.h"
 #include "scratch/readers/view_policies.h"
 #include "sql/setting.h"
@@ -334,9 +335,9 @@ static struct obstacle plan_view(const struct view_writer *writer, const struct 
     return obstacle;
 }
 
-/* Sets MEMBER_UNAVAILABLE if the view reads from a shard whose policies no node has reported, in a
- * cluster with a secret. Such a shard reads as the caller, or in some versions as the view's
- * reader. So it is only safe if both are the node's account. */
+/* Sets MEMBER_UNAVAILABLE if the view reads from a shard whose policies no node has reported. Those
+ * of the caller or of the view's reader may apply there. So it is only safe if both are the node's
+ * account. */
 static void check_unknown_policies(const struct view_writer *writer, const struct view *view,
                                    const struct view_user *reader, struct error *error)
 {
@@ -351,6 +352,12 @@ static void check_unknown_policies(const struct view_writer *writer, const struc
                 "chxad's account other rows than a direct INSERT gets, and no node of this "
                 "release answers beside that shard. Start one there, or write with views=skip",
                 view->database, view->name, member_text(server, "untold"));
+        server = find_server_with(writer, view, read, "hidden");
+        if (server && view_read_gets_rows(read, writer->current))
+            error_set(error, CHXA_E_TARGET_HAS_VIEWS,
+                      "a row policy on %s may change the rows of the materialized view %s.%s, and "
+                      "chxad's account may not look at it. Run this there: " VIEW_RULES_GRANT "%s",
+                      member_text(server, "hidden"), view->database, view->name, writer->account);
     }
 }
 
@@ -581,20 +588,6 @@ static void check_caller_policies(const struct view_writer *writer, const struct
 
 /* ---- rules that the account may not see ---- */
 
-/* True if the table may have a policy, judging by whether its names occur in `files`, the text of
- * struct policy_files. If that is NULL, any table may. So may a name with special characters, which
- * could be escaped there. */
-static bool may_have_policy(const char *files, const struct view_read *read)
-{
-    if (files == NULL || *files == '\0')
-        return files == NULL;
-    const char *names[] = {read->database, strstr(files, ".*") ? NULL : read->table};
-    for (size_t i = 0; i < 2; i++)
-        if (names[i] && !strpbrk(names[i], "`\\\"'<>&\t\n") && !strstr(files, names[i]))
-            return false;
-    return true;
-}
-
 /* Refuses the view if it has a definer other than the writer, or reads a table that may have a
  * policy. This is for an account that may not read the access rules, so the error names the missing
  * grant. */
@@ -604,10 +597,14 @@ static void check_without_rules(const struct view_writer *writer, const struct v
     const char *files = json_string_value(json_array_get(writer->rules, RULES_FILES));
     bool may_differ = view->definer && *view->definer && !is_user(&writer->user, view->definer);
     for (size_t i = 0; i < view->reads.n; i++)
-        may_differ = may_differ || (view_read_gets_rows(&view->reads.items[i], writer->current) &&
-                                    may_have_policy(files, &view->reads.items[i]));
-    if (!may_differ)
+        may_differ =
+            may_differ || (view_read_gets_rows(&view->reads.items[i], writer->current) &&
+                           (policy_files_may_cover(files, &view->reads.items[i]) ||
+                            policy_elsewhere(writer, view, &view->reads.items[i], &writer->user)));
+    if (!may_differ) {
+        check_unknown_policies(writer, view, &writer->user, error);
         return;
+    }
     struct buf grant = {0};
     sql_put(&grant, VIEW_RULES_GRANT "%i", writer->account);
     error_set(error, CHXA_E_TARGET_HAS_VIEWS,

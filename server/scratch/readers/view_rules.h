@@ -36,7 +36,8 @@ enum view_rules_part {
      *   policies, roles, functions, views  the first four parts, of one server. With them come the
      *                 `reads` there, as objects with members of struct view_read, and the `definer`
      *                 of those that have none of their own, and `has_secret` and `user`
-     *   untold        the address of a server that reads as ours does, and whose rules are unknown
+     *   untold        the address of a server whose rules must be known, and are not
+     *   hidden        the same, because the account lacks VIEW_RULES_GRANT there
      *   asks_user     the address of a server where what is read has currentUser() or its like
      *   asks_roles    the same for roles and profiles, if they are those of our reader
      *   is_elsewhere  no address is our server's, so remote() reads as its own user

@@ -272,6 +272,8 @@ def test_a_policy_on_another_server(start_shards, cluster):
     warning = "whose row policies chxad cannot see"
     assert warning not in shards.nodes[0].log_tail(200)
     there.query(f"DROP ROW POLICY p ON {shards.table('cust_local')}", settings={"user": "boss"})
+    insert("writes", here, shards.nodes[0], f"INSERT INTO {table} FORMAT TSV", ROWS, user="ann").ok()
+    assert taken(here, seen) == [b"1", b"2"]
     shards.nodes[1].stop()
     insert("writes", here, shards.nodes[0], f"INSERT INTO {table} FORMAT TSV", ROWS, user="ann").ok()
     assert taken(here, seen) == [b"1", b"2"] and warning in shards.nodes[0].log_tail(200)

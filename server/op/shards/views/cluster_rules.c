@@ -20,6 +20,7 @@
 
 #define TIMEOUT_MS       10000U
 #define WARNING_PAUSE_MS 600000U
+#define LAST_TOLD_MAX    4096U
 #define HOPS_MAX         5 /* ClickHouse's max_distributed_depth; it also ends a circle */
 
 struct inquiry {
@@ -31,7 +32,8 @@ struct inquiry {
      * since, and `lacks_roles` after a cluster without a secret. */
     json_t *remote_reads;
     size_t n_running;
-    json_t *told; /* as keys: the shards for which we know a replica's policies */
+    json_t *told;   /* as keys of shard_key: the reads for which we know a replica's policies */
+    json_t *silent; /* the remote reads whose node has given no answer */
     json_t *found;
     view_rules_cb *done;
     void *arg;
@@ -40,6 +42,7 @@ struct inquiry {
 struct question {
     struct inquiry *inquiry;
     const json_t *remote_read;
+    bool is_too_old; /* the node's release does not know the question, so it counts as no node */
 };
 
 /* Passes the rules or the error to the callback, and frees the inquiry. */
@@ -50,6 +53,7 @@ static void inquiry_end(void *arg, int code, struct error *error, json_t *result
     view_graph_release(inquiry->graph);
     json_decref(inquiry->remote_reads);
     json_decref(inquiry->told);
+    json_decref(inquiry->silent);
     json_decref(inquiry->found);
     free(inquiry);
 }
@@ -89,8 +93,7 @@ static json_t *add_finding(struct inquiry *inquiry, const json_t *remote_read, c
     return entry;
 }
 
-/* Logs that a server's row policies could not be read, at most once in WARNING_PAUSE_MS. The write
- * goes on, or one dead replica would stop it. */
+/* Logs that a server's row policies could not be read, at most once in WARNING_PAUSE_MS. */
 static void warn_policies_unknown(const struct inquiry *inquiry, const json_t *remote_read,
                                   const char *why)
 {
@@ -104,10 +107,32 @@ static void warn_policies_unknown(const struct inquiry *inquiry, const json_t *r
              member_text(remote_read, "address"), why);
 }
 
+/* Returns a text (malloc'd) that is the same for this read at each replica of its shard. */
+static char *shard_key(const json_t *remote_read)
+{
+    json_t *shared = mem_made(json_deep_copy(remote_read));
+    json_object_del(shared, "address");
+    json_object_del(shared, "is_local");
+    json_object_del(shared, "user");
+    char *key = mem_made(json_dumps(shared, JSON_SORT_KEYS));
+    json_decref(shared);
+    return key;
+}
+
 /* Notes that we know the policies of one replica of this shard. */
 static void mark_shard_known(struct inquiry *inquiry, const json_t *remote_read)
 {
-    json_object_set_new(inquiry->told, member_text(remote_read, "shard"), json_true());
+    char *key = shard_key(remote_read);
+    json_object_set_new(inquiry->told, key, json_true());
+    free(key);
+}
+
+static bool is_shard_known(const struct inquiry *inquiry, const json_t *remote_read)
+{
+    char *key = shard_key(remote_read);
+    bool is_known = member_true(inquiry->told, key);
+    free(key);
+    return is_known;
 }
 
 /* Notes that the read goes to our own server, so that the local rules apply to it. */
@@ -119,22 +144,6 @@ static void note_own_server(struct inquiry *inquiry, const json_t *remote_read)
     json_t *entry = add_finding(inquiry, remote_read, "is_own");
     copy_login(entry, remote_read);
     json_object_set(entry, "is_local", json_object_get(remote_read, "is_local"));
-}
-
-/* Counts one question as answered. After the last, notes the shards that read as our user and whose
- * policies are still unknown, and loads this server's rules. */
-static void question_ended(struct inquiry *inquiry)
-{
-    const char *text;
-    const json_t *remote_read;
-    if (--inquiry->n_running)
-        return;
-    json_object_foreach (inquiry->remote_reads, text, remote_read)
-        if (has_our_reader(remote_read) &&
-            !member_true(inquiry->told, member_text(remote_read, "shard")))
-            add_finding(inquiry, remote_read, "untold");
-    view_rules_load(inquiry->coord->client, inquiry->graph, inquiry->found, inquiry->wants,
-                    &inquiry->coord->shards->rules, inquiry_end, inquiry);
 }
 
 /* ---- the answers ---- */
@@ -160,10 +169,12 @@ static void note_user_functions(struct inquiry *inquiry, const json_t *remote_re
 static void take_policies(struct inquiry *inquiry, const json_t *remote_read, json_t *answer)
 {
     const json_t *policies = json_object_get(answer, "policies");
-    if (policies == NULL)
+    if (policies == NULL && json_object_get(answer, "hides_policies") == NULL)
         warn_policies_unknown(inquiry, remote_read, "the account may not look at them");
     else
         mark_shard_known(inquiry, remote_read);
+    if (member_true(answer, "hides_policies"))
+        add_finding(inquiry, remote_read, "hidden");
     if (json_array_size(policies)) {
         copy_origin(answer, remote_read);
         copy_login(answer, remote_read);
@@ -186,18 +197,102 @@ static void follow_further_reads(struct inquiry *inquiry, const json_t *remote_r
     }
 }
 
-/* Handles one node's answer, and frees it. A node that fails causes only a warning here. */
+/* Adds an answer to the findings. That changes the answer, and may start further questions. */
+static void take_answer(struct inquiry *inquiry, const json_t *remote_read, json_t *answer)
+{
+    note_user_functions(inquiry, remote_read, json_object_get(answer, "asks"));
+    if (!member_true(remote_read, "is_call")) {
+        take_policies(inquiry, remote_read, answer);
+        follow_further_reads(inquiry, remote_read, json_object_get(answer, "further"));
+    }
+}
+
+/* ---- nodes that give no answer ---- */
+
+static char *answer_key(const json_t *remote_read)
+{
+    return mem_printf("%s %s", member_text(remote_read, "address"),
+                      member_text(remote_read, "reads"));
+}
+
+/* Keeps a copy as the server's last answer. If there are too many, the oldest one goes. */
+static void keep_answer(struct coord_shards *shards, const json_t *remote_read,
+                        const json_t *answer)
+{
+    char *key = answer_key(remote_read);
+    if (shards->last_told == NULL)
+        shards->last_told = mem_made(json_object());
+    json_object_del(shards->last_told, key);
+    if (json_object_size(shards->last_told) == LAST_TOLD_MAX)
+        json_object_del(shards->last_told,
+                        json_object_iter_key(json_object_iter(shards->last_told)));
+    json_object_set_new(shards->last_told, key, json_deep_copy(answer));
+    free(key);
+}
+
+static void note_silence(struct inquiry *inquiry, const json_t *remote_read)
+{
+    if (!member_true(remote_read, "is_call") && !has_our_reader(remote_read))
+        json_array_append_new(inquiry->silent, json_deep_copy(remote_read));
+}
+
+/* Takes the last answer of one silent node, for a shard of which no replica has answered. Returns
+ * false if there is none. */
+static bool recall_answer(struct inquiry *inquiry)
+{
+    for (size_t i = 0; i < json_array_size(inquiry->silent); i++) {
+        const json_t *remote_read = json_array_get(inquiry->silent, i);
+        char *key = answer_key(remote_read);
+        const json_t *last = json_object_get(inquiry->coord->shards->last_told, key);
+        free(key);
+        if (last == NULL || is_shard_known(inquiry, remote_read))
+            continue;
+        json_t *answer = mem_made(json_deep_copy(last));
+        mark_shard_known(inquiry, remote_read);
+        take_answer(inquiry, remote_read, answer);
+        json_decref(answer);
+        return true;
+    }
+    return false;
+}
+
+/* Counts one question as ended. After the last, notes the shards whose policies must be known and are
+ * not, and loads this server's rules. */
+static void question_ended(struct inquiry *inquiry)
+{
+    const char *text;
+    const json_t *remote_read;
+    size_t i;
+    for (bool has_recalled = true; has_recalled && inquiry->n_running == 1;)
+        has_recalled = recall_answer(inquiry);
+    if (--inquiry->n_running)
+        return;
+    json_object_foreach (inquiry->remote_reads, text, remote_read)
+        if (has_our_reader(remote_read) && !is_shard_known(inquiry, remote_read))
+            add_finding(inquiry, remote_read, "untold");
+    json_array_foreach (inquiry->silent, i, remote_read)
+        if (!is_shard_known(inquiry, remote_read))
+            add_finding(inquiry, remote_read, "untold");
+    view_rules_load(inquiry->coord->client, inquiry->graph, inquiry->found, inquiry->wants,
+                    &inquiry->coord->shards->rules, inquiry_end, inquiry);
+}
+
+/* ---- the questions ---- */
+
+/* Handles one node's answer or failure, and frees the answer. */
 static void told(void *arg, int code, struct error *error, json_t *answer)
 {
     struct question *question = arg;
     struct inquiry *inquiry = question->inquiry;
     const json_t *remote_read = question->remote_read;
-    if (code)
+    if (code) {
         warn_policies_unknown(inquiry, remote_read, error_message(error));
-    note_user_functions(inquiry, remote_read, json_object_get(answer, "asks"));
-    if (code == 0 && !member_true(remote_read, "is_call")) {
-        take_policies(inquiry, remote_read, answer);
-        follow_further_reads(inquiry, remote_read, json_object_get(answer, "further"));
+        if (!question->is_too_old)
+            note_silence(inquiry, remote_read);
+    } else {
+        if (!member_true(remote_read, "is_call"))
+            keep_answer(inquiry->coord->shards, remote_read, answer);
+        take_answer(inquiry, remote_read, answer);
     }
     json_decref(answer);
     free(question);
@@ -206,17 +301,17 @@ static void told(void *arg, int code, struct error *error, json_t *answer)
 
 static void node_answered(void *arg, const struct peer_answer *answer)
 {
-    told(arg, answer->code, answer->error, answer->code ? NULL : json_incref(answer->body));
+    struct question *question = arg;
+    question->is_too_old = answer->http_status == 404;
+    told(question, answer->code, answer->error, answer->code ? NULL : json_incref(answer->body));
 }
-
-/* ---- the questions ---- */
 
 /* Asks a node what the read involves on its server. If that is this node, it sends no request. */
 static void ask_node(struct inquiry *inquiry, const json_t *remote_read, const char *node)
 {
     struct coord *coord = inquiry->coord;
     struct question *question = mem_alloc(sizeof *question);
-    *question = (struct question){inquiry, remote_read};
+    *question = (struct question){.inquiry = inquiry, .remote_read = remote_read};
     inquiry->n_running++;
     if (strcmp(node, coord->config->node) == 0) {
         cluster_tell(coord, member_text(remote_read, "reads"), told, question);
@@ -251,6 +346,17 @@ static void ask_all_nodes(struct inquiry *inquiry, const json_t *remote_read)
             ask_node(inquiry, remote_read, nodes[i].name);
 }
 
+/* True if any node has published the address, even one that does not run. */
+static bool has_node(struct coord *coord, const char *address)
+{
+    size_t n;
+    const struct store_node *nodes = store_directory(coord->store, &n);
+    for (size_t i = 0; i < n; i++)
+        if (peers_stands_at(coord->peers, nodes[i].name, address))
+            return true;
+    return false;
+}
+
 /* Finds the node beside the server that is read, and asks it. If there is none, asks all nodes for
  * a remote(), and warns for a cluster. */
 static void ask_node_of_server(struct inquiry *inquiry, const json_t *remote_read)
@@ -267,6 +373,8 @@ static void ask_node_of_server(struct inquiry *inquiry, const json_t *remote_rea
         ask_all_nodes(inquiry, remote_read);
     else
         warn_policies_unknown(inquiry, remote_read, error_message(&error));
+    if (code && has_node(inquiry->coord, address))
+        note_silence(inquiry, remote_read);
     error_clear(&error);
     free(node);
 }
@@ -308,6 +416,7 @@ void cluster_rules_load(struct coord *coord, struct view_graph *graph,
                                 .wants = wants,
                                 .remote_reads = mem_made(json_object()),
                                 .told = mem_made(json_object()),
+                                .silent = mem_made(json_array()),
                                 .found = mem_made(json_array()),
                                 .done = done,
                                 .arg = arg};

@@ -2,9 +2,12 @@
  *
  * Loads the access rules for a graph's views (scratch/readers/view_rules.h). If a view joins a Distributed
  * table, the policies of that cluster's servers count too. Our account may not read those, so we ask
- * the node beside each server. If no node reports a server's policies, we log a warning. If that
- * holds for all replicas of a shard, and the cluster has a secret, the rules say so: that shard
- * reads as two different users.
+ * the node beside each server.
+ *
+ * No answer is not an empty answer. If a node gives none, that of another replica counts, or else its
+ * own last one. Without either, the rules say that the server is `untold`. In a cluster with a secret,
+ * whose shards read as two different users, only a new answer will do. In any other, a server that has
+ * no node at all only gets a warning.
  *
  * Each node also tells whether a plain view or an ALIAS column that is read there asks who the user is,
  * and from which further servers its server reads. cluster_tell.h is the answering side.

@@ -7,6 +7,7 @@
  *   further   the remote reads that these lead to, as through a second Distributed table
  *   asks      if anything read asks for the `user` or the `roles`; `alias`: a named table's column does
  *   policies  missing if the account may not see them; with any, also roles, functions and views
+ *   hides_policies  in their place: false if ClickHouse's files rule out any on what is read
  *
  * Threads: the loop's. The callback comes on a later turn, exactly once, and owns the answer.
  */

@@ -20,7 +20,6 @@ enum { NAMED, ADDRESS, CLUSTER, SHARD, IS_ELSEWHERE, USER, IS_LOCAL, SERVER_PATH
 #define EXPANDED                                                                                   \
     "arrayFold((text, m) -> replaceAll(text, concat('{', m.1, '}'), m.2),"                         \
     " (SELECT groupArray((macro, substitution)) FROM system.macros), named)"
-#define DATA_PATH "ifNull((SELECT any(path) FROM system.disks WHERE name = 'default'), '')"
 /* The lists are of strings. */
 #define SERVERS_OF_CLUSTERS                                                                        \
     "SELECT DISTINCT named, concat(host_name, ':', toString(port)) AS address, cluster,"           \
@@ -215,7 +214,7 @@ void remote_reads_list(struct ch_client *client, const struct view_graph *graph,
         buf_printf(&sql, "%s(" CALLS ")", sql.len ? " UNION ALL " : "", buf_str(&addresses));
     if (sql.len)
         ch_select_tables(client, CH_JSON_ROWS("tttttttt"), servers_listed, listing,
-                         "SELECT *, " DATA_PATH " FROM (%b)", &sql);
+                         "SELECT *, " POLICY_FILES_PATH " FROM (%b)", &sql);
     else
         listing_end(listing, &(struct error){0});
     buf_clear(&clusters);
