@@ -19,6 +19,7 @@
 #include "sql/sql.h"
 #include "sql/table_engine.h"
 #include "sql/table_text.h"
+#include "sql/view_calls.h"
 #include "sql/view_text.h"
 #include "tables/table_file.h"
 
@@ -108,6 +109,7 @@ void view_graph_release(struct view_graph *graph)
     }
     for (size_t i = 0; i < graph->n_lookups; i++) {
         free(graph->lookups[i].name);
+        free(graph->lookups[i].rule);
         view_reads_clear(&graph->lookups[i].reads);
     }
     free(graph->lookups);
@@ -285,16 +287,64 @@ static char *find_reached(struct graph_load *load, const struct view *view)
     return reached;
 }
 
-static bool asks_dictionary(const char *text)
+/* Adds what the ALIAS columns look up that run with the view. */
+static void add_alias_lookups(struct graph_load *load, struct view *view)
 {
-    return text && (strstr(text, "dictGet") || strstr(text, "dictHas") || strstr(text, "dictIsIn"));
+    if (!view_calls_need_grant(view->reached))
+        return;
+    struct buf text = {0};
+    buf_puts(&text, view->definition + view->select);
+    for (size_t i = 0; i < view->reads.n; i++) {
+        const struct view_read *read = &view->reads.items[i];
+        const char *list = read->definer || read->is_unread ? NULL : read->columns;
+        const char *end = list ? list + strlen(list) : NULL, *next;
+        for (const char *at = list; at && at < end && (next = table_text_element(at, end));
+             at = next + 1) {
+            char *line = mem_printf("\n%.*s\n", (int)(next - at), at);
+            if (strstr(view->reached, line) && view_calls_need_grant(line))
+                buf_puts(&text, line);
+            free(line);
+        }
+    }
+    view_reads_clear(&view->reads);
+    view->reads = find_reads(load, buf_str(&text), view->from_database, view->from_table);
+    buf_clear(&text);
 }
 
-/* An ALIAS is computed when it is read, unless another rule uses it. */
+/* True if a rule or a constraint of the table needs a grant. */
+static bool has_lookups(const struct ch_table *table)
+{
+    const char *list = table->structure ? table->structure : table->column_list, *name;
+    if (list)
+        return view_calls_need_grant(list);
+    json_t *schema = json_loads(table->schema, 0, NULL), *column;
+    bool has = false;
+    json_object_foreach (json_object_get(schema, "columns"), name, column)
+        has = has || view_calls_need_grant(member_at(column, 2)); /* of [type, stored, rule] */
+    json_decref(schema);
+    return has;
+}
+
+/* True if the column's rule is of this kind. The same word in its expression is a name. */
+static bool has_kind(const char *at, const char *next, const char *kind)
+{
+    static const char *const kinds[] = {"DEFAULT", "MATERIALIZED", "ALIAS", "EPHEMERAL",
+                                        "CONSTRAINT"};
+    const char *own = table_text_behind(at, next, kind);
+    for (size_t i = 0; own && i < sizeof kinds / sizeof *kinds; i++) {
+        const char *other = table_text_behind(at, next, kinds[i]);
+        if (other && other < own)
+            return false;
+    }
+    return own != NULL;
+}
+
+/* An INSERT computes an ALIAS or EPHEMERAL column only if another rule uses it. */
 static bool is_idle_alias(const char *list, const char *at, const char *next, const char *name)
 {
     char *others = mem_printf("%.*s%s", (int)(at - list), list, next);
-    bool is_idle = table_text_behind(at, next, "ALIAS") && !view_text_has_name(others, name);
+    bool is_idle = (has_kind(at, next, "ALIAS") || has_kind(at, next, "EPHEMERAL")) &&
+                   !view_text_has_name(others, name);
     free(others);
     return is_idle;
 }
@@ -304,18 +354,24 @@ static void add_lookups(struct graph_load *load, size_t table)
     struct view_graph *graph = load->graph;
     const char *create =
         find_or_want(load, graph->tables[table].database, graph->tables[table].table);
-    char *list = asks_dictionary(create) ? table_engine_columns_of(create) : NULL;
+    char *list = view_calls_need_grant(create) ? table_engine_columns_of(create) : NULL;
     const char *end = list ? list + strlen(list) : NULL, *next;
     for (const char *at = list; at && at < end && (next = table_text_element(at, end));
          at = next + 1) {
         char *rule = mem_strndup(at, (size_t)(next - at));
         struct insert_lexer lexer = {.text = rule, .len = strlen(rule)};
         struct token first = insert_lexer_next(&lexer);
-        char *name = asks_dictionary(rule) ? token_name(&lexer, &first) : NULL;
+        char *name = view_calls_need_grant(rule) ? token_name(&lexer, &first) : NULL;
         if (name && !is_idle_alias(list, at, next, name)) {
             graph->lookups = mem_grow(graph->lookups, graph->n_lookups, sizeof *graph->lookups);
-            graph->lookups[graph->n_lookups++] =
-                (struct lookup){table, mem_strdup(name), find_reads(load, rule, NULL, NULL)};
+            graph->lookups[graph->n_lookups++] = (struct lookup){
+                .table = table,
+                .name = mem_strdup(name),
+                .rule = mem_strdup(rule),
+                .is_column = !has_kind(at, next, "CONSTRAINT"),
+                .is_default = has_kind(at, next, "DEFAULT"),
+                .reads = find_reads(load, rule, NULL, NULL),
+            };
         }
         free(name);
         free(rule);
@@ -413,6 +469,7 @@ static int add_view(struct graph_load *load, const json_t *definition, const cha
     free(to_table);
     view->reads = find_reads(load, view->definition + select, from_database, from_table);
     view->reached = find_reached(load, view);
+    add_alias_lookups(load, view);
     view->definer = view_reads_definer(view->definition);
     return check_select(load, view);
 }
@@ -571,8 +628,7 @@ struct view_graph *view_graph_alone(struct ch_table *table)
     graph->holders = 1;
     graph->tables = mem_array(1, sizeof *graph->tables);
     graph->tables[graph->n_tables++] = *table;
-    graph->lacks_lookups = asks_dictionary(table->schema) || asks_dictionary(table->column_list) ||
-                           asks_dictionary(table->structure);
+    graph->lacks_lookups = has_lookups(table);
     *table = (struct ch_table){0};
     graph->shape = shape_of(graph);
     graph->stamp = stamp_of(graph);

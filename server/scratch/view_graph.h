@@ -33,10 +33,12 @@ struct view {
     json_t *types;  /* of the SELECT's columns, by name; or NULL: see view_types.h */
 };
 
-/* A column's rule, or a constraint, that asks a dictionary. */
+/* A column's rule, or a constraint, that needs a grant, as one with dictGet does. */
 struct lookup {
     size_t table; /* index into graph->tables */
-    char *name;
+    char *name, *rule;
+    bool is_column;  /* and no constraint */
+    bool is_default; /* it runs only for rows that lack the column */
     struct view_reads reads;
 };
 

@@ -7,8 +7,11 @@
 #include "base/mem.h"
 #include "ch/ch_ask.h"
 #include "proto/member.h"
+#include "proto/text.h"
 #include "scratch/clock_keys.h"
+#include "sql/view_columns.h"
 #include "sql/view_rows.h"
+#include "tables/schema/table_schema.h"
 
 #include <stdlib.h>
 
@@ -16,10 +19,41 @@ struct types_load {
     struct ch_client *client;
     struct view_graph *graph;
     size_t at; /* the view that is asked about */
-    bool for_clocks;
+    bool for_groups, for_clocks;
     view_graph_cb *done;
     void *arg;
 };
+
+static bool takes_null(const char *type)
+{
+    return chxa_has_prefix(type, "Nullable(") ||
+           chxa_has_prefix(type, "LowCardinality(Nullable(") || chxa_has_prefix(type, "Variant(") ||
+           chxa_has_prefix(type, "Dynamic");
+}
+
+bool view_types_spare(const struct view_graph *graph, const struct view *view,
+                      const struct lookup *lookup)
+{
+    const char *given = member_text(view->types, lookup->name);
+    const char *own =
+        table_schema_type(graph->tables[lookup->table].schema, lookup->name, &(size_t){0});
+    return lookup->is_default && *given && (!takes_null(given) || (own && takes_null(own)));
+}
+
+/* True if the view may fill a column whose DEFAULT needs a grant. */
+static bool may_spare_lookup(const struct view_graph *graph, const struct view *view)
+{
+    const struct view_read source = {.database = view->from_database, .table = view->from_table};
+    const char *select = view->definition + view->select;
+    for (size_t i = 0; i < graph->n_lookups; i++) {
+        const struct lookup *lookup = &graph->lookups[i];
+        if (lookup->table == view->target && lookup->is_default &&
+            (view_columns_reads_all(select, &source) ||
+             view_columns_names(select, &source, lookup->name)))
+            return true;
+    }
+    return false;
+}
 
 static void described(void *arg, const struct ch_answer *answer);
 
@@ -29,7 +63,8 @@ static bool ask_next(struct types_load *load)
     for (; load->at < load->graph->n_views; load->at++) {
         const struct view *view = &load->graph->views[load->at];
         const char *select = view->definition + view->select;
-        if (view_rows_of(select) == VIEW_ROWS_GROUPS ||
+        if (may_spare_lookup(load->graph, view) ||
+            (load->for_groups && view_rows_of(select) == VIEW_ROWS_GROUPS) ||
             (load->for_clocks && clock_keys_need_types(load->graph, view))) {
             ch_select(load->client, CH_JSON_ROWS("tt"), described, load, "DESCRIBE (%s)", select);
             return true;
@@ -63,11 +98,12 @@ static void described(void *arg, const struct ch_answer *answer)
     load_free(load);
 }
 
-bool view_types_load(struct ch_client *client, struct view_graph *graph, bool for_clocks,
-                     view_graph_cb *done, void *arg)
+bool view_types_load(struct ch_client *client, struct view_graph *graph, bool for_groups,
+                     bool for_clocks, view_graph_cb *done, void *arg)
 {
     struct types_load *load = mem_alloc(sizeof *load);
-    *load = (struct types_load){client, view_graph_hold(graph), 0, for_clocks, done, arg};
+    *load =
+        (struct types_load){client, view_graph_hold(graph), 0, for_groups, for_clocks, done, arg};
     bool asks = ask_next(load);
     if (!asks)
         load_free(load);

@@ -10,6 +10,7 @@
 #include "sql/sql.h"
 #include "sql/table_engine.h"
 #include "sql/user_functions.h"
+#include "sql/view_calls.h"
 
 #include <ctype.h>
 #include <regex.h>
@@ -27,22 +28,13 @@ static const struct proxy {
     {"Buffer", HERE, false},
     {"Alias", HERE, false},
     {"loop", HERE, false},
+    {"mergeTreeIndex", HERE, false},
+    {"mergeTreeProjection", HERE, false},
     {"remote", AT_ADDRESSES, false},
     {"remoteSecure", AT_TLS_ADDRESSES, false},
     {"cluster", IN_CLUSTER, false},
     {"clusterAllReplicas", IN_CLUSTER, false},
     {"Distributed", IN_CLUSTER, false},
-};
-
-/* Table functions that need a grant on a source, by the start of their names. */
-static const struct {
-    const char *prefix, *source;
-} sources[] = {
-    {"remote", "REMOTE"},     {"cluster", "REMOTE"}, {"url", "URL"},
-    {"file", "FILE"},         {"s3", "S3"},          {"gcs", "S3"},
-    {"hdfs", "HDFS"},         {"azure", "AZURE"},    {"mysql", "MYSQL"},
-    {"postgres", "POSTGRES"}, {"mongo", "MONGO"},    {"redis", "REDIS"},
-    {"sqlite", "SQLITE"},     {"odbc", "ODBC"},      {"jdbc", "JDBC"},
 };
 
 /* How a table is reached: see struct view_read. */
@@ -251,16 +243,78 @@ static bool add_proxied(struct search *search, const struct proxy *proxy,
     return is_read;
 }
 
+/* Takes the name of this function and its opening parenthesis, if they are next. */
+static bool take_call(struct insert_lexer *lexer, const char *function)
+{
+    struct insert_lexer ahead = *lexer;
+    const struct token token = insert_lexer_next(&ahead);
+    if (!token_is_word(&ahead, &token, function) || !take_char(&ahead, '('))
+        return false;
+    *lexer = ahead;
+    return true;
+}
+
+/* Returns the name in an argument that is a string, or concat() of strings (malloc'd); else NULL.
+ * concat(currentDatabase(), '.name') gives the bare name. */
+static char *peek_text(struct insert_lexer lexer)
+{
+    bool is_joined = take_call(&lexer, "concat");
+    bool is_current = is_joined && take_call(&lexer, "currentDatabase");
+    bool has_more = !is_current || (take_char(&lexer, ')') && take_char(&lexer, ','));
+    struct buf text = {0};
+    while (has_more && insert_lexer_peek(&lexer).kind == TOKEN_STRING) {
+        char *piece = take_name(&lexer);
+        buf_puts(&text, piece);
+        free(piece);
+        has_more = is_joined && take_char(&lexer, ',');
+    }
+    bool is_closed = !is_joined || take_char(&lexer, ')');
+    const struct token next = insert_lexer_next(&lexer);
+    bool is_whole = token_is_char(&lexer, &next, ',') || token_is_char(&lexer, &next, ')') ||
+                    token_is_word(&lexer, &next, "AS");
+    const char *value = buf_str(&text);
+    bool is_name = is_current ? strrchr(value, '.') == value : *value != '\0';
+    char *name = is_closed && is_whole && is_name ? mem_strdup(value + is_current) : NULL;
+    buf_clear(&text);
+    return name;
+}
+
+/* Takes the first argument of a call such as dictGet, and returns the name that it gives (malloc'd), or
+ * NULL. *ret_is_sure is false for a bare word, which may also be a column that holds any name. */
+static char *take_looked_up(struct insert_lexer *lexer, bool *ret_is_sure)
+{
+    struct insert_lexer ahead = *lexer;
+    struct token string;
+    char *text = peek_text(*lexer);
+    char *name = take_argument(lexer, &(bool){false});
+    insert_lexer_next(&ahead);
+    bool is_word = name && text == NULL && !take_char(&ahead, '.');
+    if (is_word && view_calls_constant(lexer->text, name, &string)) {
+        ahead.pos = string.begin;
+        text = peek_text(ahead);
+    }
+    *ret_is_sure = text || (name && !is_word);
+    if (text)
+        mem_replace(&name, text);
+    free(text);
+    return name;
+}
+
 /* Adds the dictionary or table that a call such as dictGet or joinGet names. The lexer stands at
  * the first argument. Returns false if that is no name. */
-static bool add_looked_up(struct search *search, struct insert_lexer *lexer, struct way way,
-                          enum view_right right)
+static bool add_looked_up(struct search *search, const struct token *called,
+                          struct insert_lexer *lexer, struct way way)
 {
-    char *name = take_argument(lexer, &(bool){false});
-    way.right = way.right ? right : VIEW_NO_RIGHT;
+    bool is_sure;
+    char *name = take_looked_up(lexer, &is_sure);
+    way.right = way.right ? view_calls_right(lexer, called) : VIEW_NO_RIGHT;
     way.is_unread = true;
+    way.is_direct = way.is_named = false;
     if (name)
         add_path(search, name, way);
+    if (way.right && !chxa_has_prefix(lexer->text + called->begin, "joinGet") &&
+        !(name && is_sure && strchr(name, '.')))
+        add_read(search, VIEW_NO_DATABASE, is_sure ? name : "", NULL, way);
     bool is_name = name != NULL;
     free(name);
     return is_name;
@@ -282,11 +336,7 @@ static void add_named(struct search *search, const char *text, struct way way)
             free(database);
             free(table);
         } else if (take_char(&ahead, '(')) {
-            enum view_right right = chxa_has_prefix(text + token.begin, "dict") ? VIEW_DICT_GET
-                                    : chxa_has_prefix(text + token.begin, "joinGet")
-                                        ? VIEW_SELECT
-                                        : VIEW_NO_RIGHT;
-            if (right && add_looked_up(search, &ahead, way, right))
+            if (view_calls_right(&lexer, &token) && add_looked_up(search, &token, &ahead, way))
                 lexer = ahead;
             for (size_t i = 0; i < sizeof proxies / sizeof *proxies; i++)
                 if (token_is_word(&lexer, &token, proxies[i].name) &&
@@ -301,21 +351,26 @@ struct calling {
     struct way way;
 };
 
-/* Adds what a call in a FROM needs: the view with parameters that it names, or the grant on a
- * source such as URL. */
+/* Adds the view with parameters that a call in a FROM names. */
 static void add_called(void *arg, const char *name, bool has_parameters)
 {
     const struct calling *calling = arg;
-    struct way way = calling->way;
-    if (has_parameters) {
-        add_path(calling->search, name, way);
-        return;
-    }
+    if (has_parameters)
+        add_path(calling->search, name, calling->way);
+}
+
+/* Adds the grants on sources, such as URL, that the text's calls need. */
+static void add_sources(struct search *search, const char *text, struct way way)
+{
+    struct insert_lexer lexer = select_lexer(text);
     way.right = VIEW_SOURCE;
     way.is_unread = true;
-    for (size_t i = 0; calling->way.right && i < sizeof sources / sizeof *sources; i++)
-        if (chxa_has_prefix(name, sources[i].prefix))
-            add_read(calling->search, NULL, sources[i].source, NULL, way);
+    for (struct token token = insert_lexer_next(&lexer);
+         token.kind != TOKEN_END && token.kind != TOKEN_ERROR; token = insert_lexer_next(&lexer)) {
+        const char *source = view_calls_source(&lexer, &token);
+        if (source)
+            add_read(search, NULL, source, NULL, way);
+    }
 }
 
 /* Adds all that a SELECT names or calls. */
@@ -323,6 +378,8 @@ static void add_select(struct search *search, const char *select, struct way way
 {
     add_named(search, select, way);
     view_text_calls(select, add_called, &(struct calling){search, way});
+    if (way.right)
+        add_sources(search, select, way);
 }
 
 /* Returns the value behind a key of a dictionary's SOURCE (malloc'd), or NULL. */
@@ -448,7 +505,10 @@ struct view_reads view_reads_find(const char *select, const char *from_database,
         read->is_source = read->is_direct && is_same(read->database, from_database) &&
                           is_same(read->table, from_table);
         read->is_looked_up = read->is_unread && has_engine(create, "Join");
-        if (*create == '\0' || has_engine(create, "Set")) /* IN takes a Set without a grant */
+        if (read->is_missing && read->is_unread &&
+            read->right) /* a dictionary that we cannot see */
+            read->right = VIEW_DICT_GET;
+        else if (*create == '\0' || has_engine(create, "Set")) /* IN takes a Set without a grant */
             read->right = VIEW_NO_RIGHT;
         if (!read->is_source && (!read->is_unread || read->is_dictionary))
             look_into(&search, i, create);

@@ -11,6 +11,10 @@
 /* Stands for the definer of a view with SQL SECURITY NONE. No row policy limits it. */
 #define VIEW_NOBODY ""
 
+/* As in ClickHouse's grants, the database of a dictionary in the server's configuration. We also give
+ * it to a dictionary whose name is computed. */
+#define VIEW_NO_DATABASE "<no_database>"
+
 /* What the reader needs on a table, or on a source such as URL. */
 enum view_right { VIEW_NO_RIGHT, VIEW_SELECT, VIEW_DICT_GET, VIEW_SOURCE, VIEW_INSERT };
 

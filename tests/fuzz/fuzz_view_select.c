@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "fuzz/target.h"
 #include "sql/user_functions.h"
+#include "sql/view_calls.h"
 #include "sql/view_columns.h"
 #include "sql/view_groups.h"
 #include "sql/view_rows.h"
@@ -38,10 +39,11 @@ static bool find_next(void *arg, const char *database, const char *pattern, size
 static void check_safe_answers(const char *select)
 {
     const struct view_read read = {.database = "d", .table = "j"};
-    char *longer = mem_printf("%s\n, [*], pay, currentRoles()", select);
+    char *longer = mem_printf("%s\n, [*], pay, currentRoles(), dictHas(d, k)", select);
     assert(view_columns_reads_all(longer, &read));
     assert(view_columns_names(longer, &read, "pay"));
     assert(user_functions_in(longer) & USER_ASKS_ROLES);
+    assert(view_calls_need_grant(longer));
     free(longer);
 }
 

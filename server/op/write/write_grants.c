@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Refuses a write if a definer lacks a grant for its view, or if the writer would get rows through a
- * view without the right to read them (scratch/readers/view_grants.h). A yes is kept for access_cache_ms.
+ * Refuses a write if a definer lacks a grant for its view, or if the writer would get values through a
+ * view or a default without the right to read them (scratch/readers/view_grants.h). A yes is kept for
+ * access_cache_ms.
  *
  * It looks only as far as it must:
  *   1. at system.grants and the roles;
@@ -30,6 +31,7 @@
 
 struct grant_check {
     struct coord_write *write;
+    write_grants_cb *done;
     struct view_needs needs;
     char key[HASH_HEX_BYTES + 1];
     struct view_grants grants;
@@ -52,23 +54,20 @@ static void cache_success(const struct grant_check *check)
     json_object_set_new(coord->writes->granted, check->key, json_integer((json_int_t)until_ms));
 }
 
-/* Frees the check, and lets the write go on or fail. `error` is NULL if all grants are there. */
+/* Frees the check, and reports its result. `error` is NULL if all grants are there. */
 static void check_end(struct grant_check *check, struct error *error)
 {
     struct coord_write *write = check->write;
+    write_grants_cb *done = check->done;
     if (error == NULL)
         cache_success(check);
     json_decref(check->grants.rows);
     json_decref(check->grants.rules);
     policy_files_clear(&check->files);
-    free(check->needs.items);
+    view_needs_clear(&check->needs);
     free(check);
-    if (write_gave_up(write))
-        return;
-    if (error)
-        op_next_or_end(&write->op, error->code, error);
-    else
-        write_find_reads(write);
+    if (!write_gave_up(write))
+        done(write, error);
 }
 
 /* Fails the write for a grant that is missing (is_sure), or that the node's account may not look
@@ -82,9 +81,10 @@ static void refuse(struct grant_check *check, const struct view_need *need, bool
     } else {
         view_need_put(need, &grant);
         error_set(&error, CHXA_E_TARGET_HAS_VIEWS,
-                  "a materialized view runs as user %s, who needs %s, and chxad's "
+                  "a %s runs as user %s, who needs %s, and chxad's "
                   "account may not look at that user's grants. ",
-                  need->user, buf_str(&grant));
+                  need->lookup ? "rule of a table" : "materialized view", need->user,
+                  buf_str(&grant));
         buf_clear(&grant);
         sql_put(&grant, VIEW_RULES_GRANT "%i", check->write->op.coord->config->clickhouse_user);
         error_advise_grant(&error, buf_str(&grant));
@@ -175,13 +175,13 @@ static void statements_shown(void *arg, const struct ch_answer *answer)
         check_end(check, NULL);
 }
 
-/* Removes the writer's needs, and keeps those of the definers. Without a secret, a direct INSERT
- * reaches another server as the cluster's user. */
+/* Removes the needs of whoever has sent the rows, and keeps those of this server's definers. Without
+ * a secret, a direct INSERT reaches another server as the cluster's user. */
 static void drop_writer_needs(struct view_needs *needs)
 {
     size_t n = 0;
     for (size_t i = 0; i < needs->n; i++)
-        if (!needs->items[i].is_writer)
+        if (!needs->items[i].is_writer && !needs->items[i].is_sender)
             needs->items[n++] = needs->items[i];
     needs->n = n;
 }
@@ -281,7 +281,12 @@ static void make_key(const struct coord_write *write, const struct view_needs *n
     hash_final(hash, ret_key);
 }
 
-void write_check_grants(struct coord_write *write, const char *user)
+static bool runs_lookup(const void *write, const struct lookup *lookup)
+{
+    return write_runs_lookup(write, lookup);
+}
+
+void write_check_grants(struct coord_write *write, const char *user, write_grants_cb *done)
 {
     struct coord *coord = write->op.coord;
     const char *account = coord->config->clickhouse_user;
@@ -289,9 +294,12 @@ void write_check_grants(struct coord_write *write, const char *user)
                                        .account = account,
                                        .user = {.name = user ? user : account},
                                        .current = write_current_database(write),
+                                       .definers = write->share.definers,
+                                       .runs = runs_lookup,
+                                       .arg = write,
                                        .checks_join_get =
                                            ch_version_compare(coord->caps.version, "26.7") >= 0};
-    struct grant_check check = {.write = write};
+    struct grant_check check = {.write = write, .done = done};
     if (coord->caps.has_parallel_quorum) /* as in view_rules_exist */
         check.needs = view_needs_list(&writer);
     if (check.needs.n)
@@ -299,8 +307,8 @@ void write_check_grants(struct coord_write *write, const char *user)
     if (check.needs.n == 0 ||
         (!write->is_trial &&
          (int64_t)clock_monotonic_ms() < member_number(coord->writes->granted, check.key))) {
-        free(check.needs.items);
-        write_find_reads(write);
+        view_needs_clear(&check.needs);
+        done(write, NULL);
         return;
     }
     struct buf sql = {0};

@@ -325,15 +325,16 @@ static void graph_loaded(void *arg, int code, struct error *error, struct view_g
     }
 }
 
-/* Loads the types of the views' columns if batching needs them, and goes on with graph_loaded. A
- * share needs them too, because its answer tells its owner whether later writes may be batched. */
+/* Loads the types of the views' columns if batching or grants need them, and goes on with
+ * graph_loaded. A share needs them too, because its answer tells its owner whether later writes
+ * may be batched. */
 static void views_found(void *arg, int code, struct error *error, struct view_graph *graph)
 {
     struct coord_write *write = arg;
     bool may_batch = write->op.txn->record.batch || write->share.may_merge;
-    bool needs_types = may_batch || write->share.hop;
-    if (code || !needs_types ||
-        !view_types_load(write->op.coord->client, graph, may_batch, graph_loaded, write))
+    bool for_groups = may_batch || write->share.hop;
+    if (code || !view_types_load(write->op.coord->client, graph, for_groups, may_batch,
+                                 graph_loaded, write))
         graph_loaded(write, code, error, graph);
 }
 
@@ -530,6 +531,14 @@ static char *check_batching(struct coord_write *write, const struct caller_profi
     return batch_rules_check(&joined, profile, config, &write->item.partitions_max);
 }
 
+static void grants_checked(struct coord_write *write, struct error *error)
+{
+    if (error)
+        op_next_or_end(&write->op, error->code, error);
+    else
+        write_find_reads(write);
+}
+
 /* Merges the profile into the write's settings, checks them, and decides whether the write may be
  * batched. profile: NULL if nothing needs it. */
 static void use_profile(struct coord_write *write, const struct caller_profile *profile)
@@ -561,7 +570,8 @@ static void use_profile(struct coord_write *write, const struct caller_profile *
     write->may_batch = profile && follows_batches(write);
     if (write->may_batch)
         write_keep_apart(write, check_batching(write, profile, user));
-    if (write->inbox && write->inbox->is_full) /* the caller's statement computes all rows */
+    /* The caller's statement computes all rows of a full inbox, unless a batch takes them. */
+    if (write->inbox && write->inbox->is_full && !write->may_batch)
         user = NULL;
     if (write->verb != HEAD_INSERT) /* it has no rows */
         user = NULL;
@@ -572,7 +582,7 @@ static void use_profile(struct coord_write *write, const struct caller_profile *
                           write->settings.items, write->settings.n, &op->error))
         op_end(op, op->error.code);
     else
-        write_check_grants(write, user);
+        write_check_grants(write, user, grants_checked);
 }
 
 static void profile_told(void *arg, int code, struct error *error,

@@ -164,7 +164,7 @@ static inline const char *write_current_database(const struct coord_write *write
 static inline bool write_runs_lookup(const struct coord_write *write, const struct lookup *lookup)
 {
     const struct write_insert insert = insert_of(write);
-    return lookup->table || !write_settings_sends(&insert, lookup->name);
+    return lookup->table || !lookup->is_column || !write_settings_sends(&insert, lookup->name);
 }
 
 /* True if the entry adds or removes rows. A view's entry is recorded only then. */
@@ -252,8 +252,10 @@ int write_check_written(struct coord_write *write, struct error *error);
 
 /* ---- write_grants.c ---- */
 
-/* Goes on with write_find_reads, unless a reader lacks a grant. user: NULL for the node's account. */
-void write_check_grants(struct coord_write *write, const char *user);
+/* `error` is NULL if no grant is missing. It may come at once, and does not if the write gives up. */
+typedef void write_grants_cb(struct coord_write *write, struct error *error);
+/* Checks the grants of those who read for the write. user: NULL for the node's account. */
+void write_check_grants(struct coord_write *write, const char *user, write_grants_cb *done);
 
 /* ---- write_unseen.c ---- */
 

@@ -34,6 +34,30 @@ static void use_none(struct coord_write *write)
     op_goto(&write->op, write_profile);
 }
 
+static void defaults_checked(struct coord_write *write, struct error *error)
+{
+    if (error)
+        use_inbox(write, NULL, true);
+    else
+        use_none(write);
+}
+
+/* Goes on without an inbox, unless the caller lacks the grant for a DEFAULT, such as one with dictGet.
+ * Only ClickHouse sees whether any row lacks that column, so the statement then runs as the caller. */
+static void judge_defaults(struct coord_write *write)
+{
+    const struct view_graph *graph = write->graph;
+    bool may_run = false;
+    for (size_t i = 0; i < graph->n_lookups; i++) {
+        const struct lookup *lookup = &graph->lookups[i];
+        may_run |= lookup->table == 0 && lookup->is_default && write_runs_lookup(write, lookup);
+    }
+    if (may_run && write->verb == HEAD_INSERT && write->share.hop == 0 && !write->is_trial)
+        write_check_grants(write, write->caller->user, defaults_checked);
+    else
+        use_none(write);
+}
+
 static bool asks_for_inbox(const struct coord_write *write)
 {
     const struct write_insert insert = insert_of(write);
@@ -48,7 +72,7 @@ static void judge_values(struct coord_write *write)
     const struct write_insert insert = insert_of(write);
     char *occasion = write_values_find(&insert, write->caller, &write->kept, write->body_ended);
     if (occasion == NULL && (write->body_ended || !asks_for_inbox(write)))
-        use_none(write);
+        judge_defaults(write);
     else
         use_inbox(write, occasion, occasion == NULL);
 }
@@ -78,8 +102,10 @@ void write_source(struct op *op)
         op_next_or_end(op, write->unwritable.code, &write->unwritable);
     else if (write->own.filler || (is_guest && (write->head.reads || write->own.reads)))
         use_inbox(write, NULL, false);
-    else if (!is_guest || !insert_head_has_values(&write->head) || caller->has_temporary_tables)
+    else if (!is_guest || caller->has_temporary_tables)
         use_none(write);
+    else if (!insert_head_has_values(&write->head))
+        judge_defaults(write);
     else if (write_collect(write))
         judge_values(write);
 }

@@ -10,6 +10,7 @@
 #include "proto/text.h"
 #include "sql/insert_lexer.h"
 #include "sql/sql.h"
+#include "tables/cluster.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -171,6 +172,14 @@ static bool may_select_any_column(const struct judging *judging, const char *dat
     return reads;
 }
 
+/* True if the user may read the table, or the one that gets its rows on the shards. */
+static bool may_read_table(const struct judging *judging, const struct ch_table *table)
+{
+    const struct cluster_route *route = table->route;
+    return may_select_any_column(judging, table->database, table->table, table) ||
+           (route && may_select_any_column(judging, route->database, route->table, table));
+}
+
 /* True if the user may read any view of the graph or its target, and so could see what it
  * joined. */
 static bool may_read_view_output(const struct judging *judging, const struct view_graph *graph)
@@ -178,7 +187,7 @@ static bool may_read_view_output(const struct judging *judging, const struct vie
     for (const struct view *view = graph->views; view < graph->views + graph->n_views; view++) {
         const struct ch_table *target = &graph->tables[view->target];
         if (may_select_any_column(judging, view->database, view->name, target) ||
-            may_select_any_column(judging, target->database, target->table, target))
+            may_read_table(judging, target))
             return true;
     }
     return false;
@@ -201,8 +210,7 @@ static json_t *roles_of(const struct view_grants *grants, const struct view_need
     return roles;
 }
 
-/* True if the user has the needed grant, or is a writer who cannot read the views' output
- * anyway. */
+/* True if the user has the needed grant, or is a writer who cannot read the result anyway. */
 static bool is_met(const struct view_grants *grants, const struct view_needs *needs,
                    const struct view_need *need, bool assumes_prefixes)
 {
@@ -211,7 +219,8 @@ static bool is_met(const struct view_grants *grants, const struct view_needs *ne
     other.right = VIEW_DICT_GET; /* which also allows to join a dictionary */
     bool has = has_right(&judging, needs, need) ||
                (need->read && need->read->is_dictionary && has_right(&judging, needs, &other)) ||
-               (need->is_writer && !may_read_view_output(&judging, needs->graph));
+               (need->is_writer && !may_read_view_output(&judging, needs->graph) &&
+                (need->view || !may_read_table(&judging, needs->graph->tables)));
     json_decref(judging.roles);
     return has;
 }

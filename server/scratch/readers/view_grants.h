@@ -3,7 +3,7 @@
  * Compares the needs of view_needs.h with the rows of system.grants.
  *
  * A writer who may read none of the views and their tables learns nothing from them, and so needs no
- * grant for them.
+ * grant for them. For a rule of the INSERT's own table, that table counts too.
  *
  * Pure.
  */

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The grants that a direct INSERT demands of those who read for its views. In a mirror,
- * ClickHouse demands them of the node's account only.
+ * The grants that a direct INSERT demands of those who read for its views, and for the rules of its
+ * tables. In a scratch table or a mirror, ClickHouse demands them of the node's account only.
  *
- * A definer needs them all. The writer needs only SELECT on the tables that a view joins: programs
- * rely on the account's grants for dictionaries and table functions.
+ * A definer needs them all. The writer needs none on the new rows themselves.
  *
  * Pure. The needs borrow from the graph, and from the writer's texts.
  */
@@ -19,19 +18,22 @@ struct view_need {
     enum view_right right;
     const char *database, *table; /* for a source: NULL, and its name */
     const struct view_read *read; /* NULL for an INSERT into the view's target */
-    const struct view *view;
-    const struct lookup *lookup; /* of the view's target; or NULL */
+    const struct view *view;      /* NULL for a lookup of the INSERT's own table */
+    const struct lookup *lookup;  /* or NULL */
+    bool is_sender; /* the user is the definer of a view that has sent the rows to this shard */
 };
 
 struct view_needs {
     const struct view_graph *graph;
-    struct view_need *items; /* for the caller to free */
+    struct view_need *items;
     size_t n;
+    char *senders; /* holds their names */
 };
 
 /* Lists the grants that the writer needs, and then those of the definers. The node's account is
  * left out, because ClickHouse checks that itself. */
 struct view_needs view_needs_list(const struct view_writer *writer);
+void view_needs_clear(struct view_needs *needs);
 
 /* Returns the name of the needed right, as it is written in a GRANT. */
 const char *view_need_right(const struct view_need *need);

@@ -47,6 +47,8 @@ struct view_writer {
     bool checks_join_get;     /* the server demands SELECT on the table of a joinGet */
     /* Returns the value that the write or its caller's profile gives a setting, or NULL. */
     const char *(*setting)(const void *arg, const char *name);
+    /* True if the write may run this lookup of its own table. Only for view_needs.h. */
+    bool (*runs)(const void *arg, const struct lookup *lookup);
     const void *arg;
 };
 

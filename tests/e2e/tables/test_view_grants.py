@@ -129,11 +129,12 @@ def test_a_table_function_that_needs_a_grant(tenants):
 
 
 @pytest.mark.slow
-def test_the_writer_needs_no_grant_on_a_dictionary(tenants):
+def test_a_writer_who_may_read_needs_the_grant_on_a_dictionary(tenants):
     tenants.run(DICTIONARY, "ALTER TABLE ev ADD COLUMN tenant String MATERIALIZED dictGet(d, 'tenant', k)")
     tenants.run(ASKS.replace("DEFINER = dora", ""))
-    tenants.write("writes").ok()
-    assert tenants.seen() == ALL
+    refused(tenants.write("writes"), "lacks the grant dictGet")
+    tenants.run("GRANT dictGet ON d TO ann")
+    tenants.gives(ALL)
 
 
 @pytest.mark.slow
