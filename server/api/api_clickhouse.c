@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * ClickHouse's own HTTP interface, at "/". An INSERT that names a transaction (or, with
+ * ClickHouse's own HTTP interface, at "/". An INSERT that names or asks for a transaction (or, with
  * implicit_transactions, any INSERT) is staged; everything else is proxied to ClickHouse. The start
  * of the statement decides. It may be in the URL or in the body, which may be compressed:
  *
@@ -96,6 +96,14 @@ static int check_names(const struct names *names, const struct http_field *field
     return 0;
 }
 
+int proxy_check_names(const struct proxy *proxy, struct error *error)
+{
+    const struct http_head *head = http_request_head(proxy->request);
+    bool staged = proxy_is_staged(proxy);
+    int code = check_names(&param_names, head->params, head->n_params, staged, error);
+    return code ? code : check_names(&header_names, head->headers, head->n_headers, staged, error);
+}
+
 static int read_names(struct proxy *proxy, struct error *error)
 {
     struct http_request *request = proxy->request;
@@ -107,8 +115,8 @@ static int read_names(struct proxy *proxy, struct error *error)
     if (xid)
         memcpy(proxy->xid, xid, strlen(xid) + 1);
     bool has_none = xid == NULL && !proxy->sql.is_bound;
-    proxy->implicit =
-        has_none && !options->txn_required && proxy->api->config->implicit_transactions;
+    proxy->implicit = has_none && !options->txn_required &&
+                      (proxy->api->config->implicit_transactions || options_remove_rows(options));
     proxy->needs_txn = has_none && !proxy->implicit && options_need_txn(options);
     if (write_id == NULL && query_id && !chxa_xid_valid(query_id)) {
         /* ClickHouse accepts any text as a query id; write ids are stricter. */
@@ -242,8 +250,7 @@ static void check_request(struct proxy *proxy)
     }
     int code = read_names(proxy, &error);
     bool staged = proxy_is_staged(proxy);
-    if (code || check_names(&param_names, head->params, head->n_params, staged, &error) ||
-        check_names(&header_names, head->headers, head->n_headers, staged, &error)) {
+    if (code || proxy_check_names(proxy, &error)) {
         if (!refuses_later(proxy, &error))
             proxy_answer_failure(proxy, &error);
         return;

@@ -71,7 +71,9 @@ static bool take_setting(void *arg, const struct insert_setting *setting)
                   row->setting, row->header);
     else if (row)
         options_set(reader->options, row, setting->value, reader->error);
-    return row != NULL;
+    /* ClickHouse would refuse that one when we check the caller's grants. */
+    return row != NULL || (strcmp(setting->name, INSERT_IMPLICIT) == 0 &&
+                           strcmp(setting_normal(setting->value), "1") == 0);
 }
 
 int request_options_take_insert(struct http_request *request, const char *own,

@@ -9,6 +9,7 @@
 #include "callers/session_apply.h"
 #include "sql/insert_lexer.h"
 #include "sql/no_effect.h"
+#include "sql/own_settings.h"
 #include "sql/sql.h"
 
 #include <stdlib.h>
@@ -60,15 +61,10 @@ static char *make_statement(const char *text, const struct insert_head *head, bo
             sql_identifier(&out, head->table);
         done = head->target_end;
     }
-    for (size_t i = 0; empties_token && i < head->n_settings; i++) {
-        const struct insert_setting *setting = &head->settings[i];
-        if (setting->begin < done || strcmp(setting->name, INSERT_TOKEN) != 0 || !*setting->value)
-            continue;
-        buf_append(&out, text + done, setting->begin - done);
-        buf_puts(&out, INSERT_TOKEN " = ''");
-        done = setting->end;
-    }
-    buf_puts(&out, text + done);
+    if (empties_token)
+        own_settings_empty_token(text, done, head, &out);
+    else
+        buf_puts(&out, text + done);
     return buf_take(&out);
 }
 
@@ -221,9 +217,7 @@ const char *write_params_login(struct api_call *call)
     return header_wins ? in_header : in_url;
 }
 
-/* True if a statement that runs with the caller's own login can run in its session. The look has
- * closed one with close_session, and that of a relayed request is on another server. */
-static bool keeps_session(const struct api_call *call)
+bool write_params_keep_session(const struct api_call *call)
 {
     return http_request_param(call->request, "session_id") &&
            !is_on(http_request_param(call->request, "close_session")) &&
@@ -236,7 +230,7 @@ static void guard_parameters(const struct write_params *params, struct api_call 
                              const char *statement)
 {
     session_guard_clear(&call->guard);
-    if (params->head.reads && !call->caller->is_node && keeps_session(call) &&
+    if (params->head.reads && !call->caller->is_node && write_params_keep_session(call) &&
         !memchr(statement, '{', params->head.target_end))
         return;
     const struct http_head *head = http_request_head(call->request);
@@ -248,7 +242,7 @@ static void guard_parameters(const struct write_params *params, struct api_call 
 }
 
 int write_params_read(struct write_params *params, struct api_call *call, const char *statement,
-                      const char *own, bool is_implicit, struct error *error)
+                      const char *own, bool takes_token, struct error *error)
 {
     const struct http_head *head = http_request_head(call->request);
     struct error ignored = {0};
@@ -258,7 +252,7 @@ int write_params_read(struct write_params *params, struct api_call *call, const 
     params->is_parsed = insert_head_parse_with(statement, strlen(statement), write_params_find,
                                                call->request, &params->head, &ignored) == 0;
     error_clear(&ignored);
-    params->statement = params->is_parsed ? make_statement(statement, &params->head, is_implicit)
+    params->statement = params->is_parsed ? make_statement(statement, &params->head, takes_token)
                                           : mem_strdup(statement);
     params->database = write_params_login(call);
     const char *set = insert_head_setting(&params->head, "database"); /* newer servers have it */
@@ -282,12 +276,6 @@ bool write_params_read_session(const struct insert_head *head, const char *datab
     if (call->session.database || head->table == NULL || !(name.id || needs_database))
         return true;
     return session_read(call->api->sessions, call->caller, &name, &call->session, done, arg);
-}
-
-bool write_params_is_temporary(const struct write_params *params, const struct api_call *call)
-{
-    return params->is_parsed && params->head.database == NULL &&
-           session_has_table(&call->session, params->head.table);
 }
 
 /* Refuses a statement that names a temporary table of the session, directly or through a query
@@ -333,7 +321,7 @@ static bool changes_compatibility(const struct write_params *params, const struc
 static void give_own_session(struct write_params *params, const struct api_call *call)
 {
     const struct session *session = &call->session;
-    if (keeps_session(call)) {
+    if (write_params_keep_session(call)) {
         ch_params_add(&params->own, "session_id", http_request_param(call->request, "session_id"));
         ch_params_add(&params->own, "session_timeout",
                       http_request_param(call->request, "session_timeout"));
@@ -391,9 +379,16 @@ int write_params_take_session(struct write_params *params, struct api_call *call
     if (params->database == NULL && session->database &&
         strcmp(session->database, coord_caps(call->api->coord)->default_database) != 0)
         params->database = session->database;
-    caller->has_temporary_tables = session->n_tables && (caller->is_node || !keeps_session(call));
-    if (caller->has_temporary_tables && params->head.reads && check_query(params, call, error))
-        return error->code;
+    caller->has_temporary_tables =
+        session->n_tables && (caller->is_node || !write_params_keep_session(call));
+    if (caller->has_temporary_tables && params->head.reads && check_query(params, call, error)) {
+        if (!write_params_keep_session(call) || caller->user == NULL)
+            return error->code;
+        /* The node's own account then runs it in the session, like any user. */
+        error_clear(error);
+        caller->has_temporary_tables = false;
+        params->reads = params->head.verb == HEAD_INSERT;
+    }
     give_own_session(params, call);
     ch_params_clear(&caller->settings);
     for (size_t i = 0; error->code == 0 && i < session->settings.n; i++) {

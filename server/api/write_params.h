@@ -33,18 +33,19 @@ void write_params_clear(struct write_params *params);
 insert_parameter write_params_find;
 
 /* Reads the URL and the headers. own: as for request_options_read.
- * is_implicit: the caller takes care of a deduplication token. Errors: INVALID_REQUEST,
+ * takes_token: the caller takes care of a deduplication token. Errors: INVALID_REQUEST,
  * ACCESS_DENIED. */
 int write_params_read(struct write_params *params, struct api_call *call, const char *statement,
-                      const char *own, bool is_implicit, struct error *error);
+                      const char *own, bool takes_token, struct error *error);
 /* Gives the caller the request's roles, and returns the request's database or NULL. */
 const char *write_params_login(struct api_call *call);
 
 /* Reads call->session, as session_read does. It is read only once for a call. */
 bool write_params_read_session(const struct insert_head *head, const char *database,
                                struct api_call *call, session_cb *done, void *arg);
-/* True if the INSERT goes into a temporary table of that session. */
-bool write_params_is_temporary(const struct write_params *params, const struct api_call *call);
+/* True if a statement with the caller's own login can still run in that session. The look has closed
+ * one with close_session, and that of a relayed request is on another server. */
+bool write_params_keep_session(const struct api_call *call);
 /* Applies that session, or refuses the write. */
 int write_params_take_session(struct write_params *params, struct api_call *call,
                               struct error *error);

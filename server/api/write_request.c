@@ -253,7 +253,7 @@ int write_request_name(struct write_request *in, const char *xid, const char *qu
     coord_write_take_options(&in->params, &in->options);
     in->taken.condition_has_braces = in->params.condition && strchr(in->params.condition, '{');
     if (code == 0)
-        code = write_params_read(&in->taken, in->call, rest ? rest : query, own, in->is_implicit,
+        code = write_params_read(&in->taken, in->call, rest ? rest : query, own, in->takes_token,
                                  error);
     free(rest);
     return code;

@@ -35,6 +35,7 @@ struct write_request {
     struct options options;    /* params may point into it */
     struct write_params taken; /* and to this */
     bool is_implicit;          /* set it before write_request_name */
+    bool takes_token;          /* likewise: the caller takes care of a deduplication token */
     struct coord_write *write;
     bool wanted; /* the coordinator is ready for rows */
     bool ended;  /* the write has ended or failed: feed no more rows */

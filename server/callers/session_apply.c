@@ -4,6 +4,7 @@
  */
 #include "callers/session_apply.h"
 
+#include "proto/text.h"
 #include "sql/no_effect.h"
 
 #include <string.h>
@@ -48,4 +49,15 @@ bool session_setting_applies(const char *name)
     return !insert_setting_refused(name) && !insert_setting_reads(name) &&
            !no_effect(NO_EFFECT_PROFILE, name) && strcmp(name, "database") != 0 &&
            strcmp(name, "readonly") != 0;
+}
+
+const char *session_find_parameter(void *arg, const char *name)
+{
+    static const char prefix[] = "param_";
+    const struct ch_params *params = arg;
+    for (size_t i = 0; i < params->n; i++)
+        if (chxa_has_prefix(params->items[i].name, prefix) &&
+            strcmp(params->items[i].name + strlen(prefix), name) == 0)
+            return params->items[i].value;
+    return NULL;
 }

@@ -20,4 +20,7 @@ int session_give_roles(const struct session *session, struct access_caller *call
 /* True if a write may have this setting of a session, whatever its caller and its rows. */
 bool session_setting_applies(const char *name);
 
+/* Finds param_<name> in arg, which is a struct ch_params. */
+insert_parameter session_find_parameter;
+
 #endif

@@ -41,7 +41,8 @@ static void set_state(struct connection *connection, enum connection_state state
         connection->inserts == GUARD_UNKNOWN ? connection->statements : connection->inserts;
     /* The client may be back before this connection is freed. */
     if (state >= NATIVE_ENDING && connection->state < NATIVE_ENDING &&
-        config_of(connection)->implicit_transactions && guard != GUARD_PRESENT)
+        (config_of(connection)->implicit_transactions || connection->removes_always) &&
+        guard != GUARD_PRESENT)
         sql_session_lose(connection->port->node.coord, connection->caller, connection->session_id);
     connection->state = state;
     connection->since_ms = clock_monotonic_ms();

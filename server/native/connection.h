@@ -76,6 +76,9 @@ struct connection {
     /* Whether a new connection of this client would refuse INSERTs. Those since the BEGIN show that
      * best. Without any, all its statements tell, except those that begin or end a transaction. */
     enum guard inserts, statements;
+    bool
+        removes_always; /* its BEGIN had chxa_overwrite or chxa_delete, so each INSERT may ask for a transaction */
+    bool has_temporary;  /* it has sent DDL for a temporary table */
     uint64_t n_disowned; /* for sql_orphans_check */
     bool is_cleared; /* of the orphans at other nodes: there were none, or it has disowned them */
     /* A read in a transaction keeps its turn, which holds off the idle time-out. We do not see its end,

@@ -110,6 +110,31 @@ void exchange_ask(struct native_statement *statement, const char *sql,
     start(statement, EXCHANGE_ASKING, &query, done);
 }
 
+void exchange_select(struct native_statement *statement, const struct coord_fill *select,
+                     void (*done)(struct native_statement *statement))
+{
+    struct client_query query = client_query_own(&statement->query, select->sql);
+    struct buf settings = {0};
+    wire_put_bytes(&settings, query.settings);
+    for (size_t i = 0; i < select->n_settings; i++)
+        client_setting_put(&settings, select->settings[i].name, select->settings[i].value);
+    query.settings = (struct wire_text){buf_str(&settings), settings.len};
+    query.parameters = statement->query.parameters;
+    start(statement, EXCHANGE_ASKING, &query, done);
+    buf_clear(&settings);
+}
+
+struct ch_answer exchange_answer(struct exchange *exchange)
+{
+    return (struct ch_answer){.code = exchange->error.code,
+                              .ch_code = exchange->ch_code,
+                              .body = buf_str(&exchange->answer),
+                              .body_bytes = exchange->answer.len,
+                              .summary = "",
+                              .reason = "",
+                              .error = &exchange->error};
+}
+
 void exchange_fill(struct native_statement *statement, const struct coord_fill *fill,
                    void (*done)(struct native_statement *statement))
 {
@@ -215,7 +240,8 @@ void exchange_note_rows(struct native_statement *statement, const char *data, si
     rows_tail_add(&exchange->tail, data, len);
     if (exchange->sent)
         hash_update(exchange->sent, data, len);
-    coord_write_data(statement->write, data, len);
+    if (statement->write) /* a temporary table has none */
+        coord_write_data(statement->write, data, len);
 }
 
 bool statement_takes_rows(struct native_statement *statement, const char *data, size_t len)

@@ -16,6 +16,8 @@
 #include "op/session/outcome.h"
 #include "proto/text.h"
 #include "sql/insert_head.h"
+#include "sql/job/temporary.h"
+#include "sql/own_settings.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -49,16 +51,28 @@ static void rolled_back(void *arg, const struct coord_reply *reply)
     if (reply->code || reply->pending) /* its time-out will end it */
         statement_end(statement);
     else
-        coord_forget(node_of(statement)->coord, statement->caller, statement->xid, forgotten,
-                     statement);
+        coord_forget_seen(node_of(statement)->coord, statement->caller, statement->xid,
+                          statement->created_ms, forgotten, statement);
 }
 
 static void undo_implicit(struct native_statement *statement, const struct error *error)
 {
     const struct native_node *node = node_of(statement);
     error_set(&statement->failure, error->code, "%s", error_message(error));
-    coord_finish(node->coord, statement->caller, statement->xid, TXN_ROLLBACK, NULL, NULL,
-                 node->config->wait_ms_default, rolled_back, statement);
+    if (error->code == CHXA_E_WRITE_ID_REUSED)
+        error_set(&statement->failure, error->code, IMPLICIT_TOKEN_REUSED, statement->xid);
+    if (error->code == CHXA_E_WRITE_ID_REUSED && statement->token.drops_any && statement->is_filled)
+        error_clear(&statement->failure);
+    if (statement->created_ms == 0)
+        statement_end(statement);
+    else
+        coord_finish(node->coord, statement->caller, statement->xid, TXN_ROLLBACK, NULL, NULL,
+                     node->config->wait_ms_default, rolled_back, statement);
+}
+
+static void token_noted(void *arg)
+{
+    statement_end(arg);
 }
 
 static void committed(void *arg, const struct coord_reply *reply)
@@ -77,7 +91,11 @@ static void committed(void *arg, const struct coord_reply *reply)
                   reply->code ? error_message(reply->error) : "It is still running");
     else
         outcome_check(reply->record, &statement->failure);
-    statement_end(statement);
+    if (*statement->token.xid && statement->failure.code == 0 && !reply->replay)
+        implicit_token_note(node_of(statement)->coord, statement->caller, &statement->token,
+                            reply->record, token_noted, statement);
+    else
+        statement_end(statement);
 }
 
 static void written(void *arg, const struct coord_reply *reply)
@@ -96,11 +114,8 @@ static void written(void *arg, const struct coord_reply *reply)
     } else if (error) {
         statement_fail(statement, error);
     } else if (statement->txn == TXN_IMPLICIT) {
-        const struct dedup_insert insert = {.caller = statement->caller,
-                                            .head = &statement->head,
-                                            .setting = setting_of,
-                                            .arg = statement,
-                                            .text = statement->options.insert};
+        struct dedup_insert insert = statement->dedup;
+        insert.text = statement->options.insert;
         struct hash *sent = statement->exchange.sent;
         statement->exchange.sent = NULL;
         retried_batch_commit(node->coord, &insert, sent, reply->record, committed, statement);
@@ -115,13 +130,7 @@ static void written(void *arg, const struct coord_reply *reply)
 
 static void filled(struct native_statement *statement)
 {
-    struct exchange *exchange = &statement->exchange;
-    const struct ch_answer answer = {.code = exchange->error.code,
-                                     .ch_code = exchange->ch_code,
-                                     .body = "",
-                                     .summary = "",
-                                     .reason = "",
-                                     .error = &exchange->error};
+    const struct ch_answer answer = exchange_answer(&statement->exchange);
     statement->is_filled = answer.code == 0;
     if (statement->is_filled) {
         statement_keep_alive(statement);
@@ -202,6 +211,8 @@ static void start_write(struct native_statement *statement)
     static const struct coord_filler filler = {fill, collect, stop_fill};
     struct coord_write_params params = {
         .xid = statement->xid,
+        .created_ms = sql_turn_created_ms(&statement->turn),
+        .dedup = &statement->dedup,
         .query = statement->options.insert,
         .database = statement->session.database,
         .own = {.params = statement->session.settings.items,
@@ -214,9 +225,12 @@ static void start_write(struct native_statement *statement)
     params.settings = parameters.items;
     params.n_settings = parameters.n;
     coord_write_take_options(&params, &statement->options.own);
-    /* A condition is frozen over HTTP, outside of the connection's session. */
-    if (statement->head.verb == HEAD_DELETE || params.condition)
-        statement->caller->has_temporary_tables = statement->session.n_tables > 0;
+    if (*statement->token.xid)
+        params.write_id = IMPLICIT_TOKEN_WRITE;
+    else if (statement->txn != TXN_IMPLICIT && params.write_id == NULL &&
+             statement->head.verb == HEAD_INSERT)
+        params.token = setting_of(statement, INSERT_TOKEN);
+    temporary_lend(statement, &parameters, &params);
     if (statement->head.verb != HEAD_INSERT)
         statement_keep_alive(statement);
     statement->write = coord_write_start(node_of(statement)->coord, &params, written, statement);
@@ -225,90 +239,122 @@ static void start_write(struct native_statement *statement)
         coord_write_fail(statement->write, statement->abort.code, error_message(&statement->abort));
 }
 
+/* ---- an implicit transaction ---- */
+
+static void begin_implicit(struct native_statement *statement);
+
+static void earlier_forgotten(void *arg, const struct coord_reply *reply)
+{
+    (void)reply; /* the begin shows whether the id is free */
+    begin_implicit(arg);
+}
+
+/* Starts the write. If an earlier try with its token has committed, that only compares the rows. */
 static void begun(void *arg, const struct coord_reply *reply)
 {
-    if (reply->code)
-        statement_fail(arg, reply->error);
-    else
-        start_write(arg);
+    struct native_statement *statement = arg;
+    enum chxa_state found =
+        reply->code == CHXA_E_WRONG_STATE && reply->record ? reply->record->state : CHXA_UNKNOWN;
+    if (reply->code == 0 && !reply->replay)
+        statement->created_ms = reply->record->created_ms;
+    if (reply->code == 0 || found == CHXA_COMMITTING || found == CHXA_COMMITTED) {
+        start_write(statement);
+    } else if (found == CHXA_ABORTED && !statement->has_forgotten) {
+        statement->has_forgotten = true;
+        coord_forget_seen(node_of(statement)->coord, statement->caller, statement->xid,
+                          reply->record->created_ms, earlier_forgotten, statement);
+    } else {
+        statement_fail(statement, reply->error);
+    }
 }
 
 static void begin_implicit(struct native_statement *statement)
 {
-    struct coord *coord = node_of(statement)->coord;
-    const struct coord_begin params = {.options = statement->options.own.begin,
-                                       .meta = retried_batch_meta(node_of(statement)->config),
-                                       .caller = statement->caller};
-    char *made = coord_op_id(coord);
-    snprintf(statement->xid, sizeof statement->xid, "insert:%s", made);
+    const struct native_node *node = node_of(statement);
+    const struct coord_begin params = {
+        .options = statement->options.own.begin,
+        .meta = *statement->token.xid ? NULL : retried_batch_meta(node->config),
+        .caller = statement->caller};
+    coord_begin(node->coord, statement->xid, &params, begun, statement);
+}
+
+/* Names the implicit transaction, after its token if that counts, and begins it. */
+static void token_found(void *arg, int code, struct error *error)
+{
+    struct native_statement *statement = arg;
+    if (code) {
+        statement_fail(statement, error);
+        return;
+    }
+    char *made = coord_op_id(node_of(statement)->coord);
+    if (*statement->token.xid)
+        memcpy(statement->xid, statement->token.xid, sizeof statement->xid);
+    else
+        snprintf(statement->xid, sizeof statement->xid, "insert:%s", made);
     free(made);
     statement->exchange.sent = retried_batch_hash_new(node_of(statement)->config);
-    coord_begin(coord, statement->xid, &params, begun, statement);
+    begin_implicit(statement);
 }
 
 /* ---- the session ---- */
 
-static int check_implicit(const struct native_statement *statement, struct error *error)
+int insert_refuse_bare(const struct native_statement *statement, struct error *error)
 {
-    const struct session *session = &statement->session;
-    bool has_token = false;
-    for (size_t i = 0; i < session->settings.n; i++)
-        has_token |= strcmp(session->settings.items[i].name, INSERT_TOKEN) == 0;
+    if (insert_head_removes(statement->query.sql.data, statement->query.sql.len))
+        return sql_refuse_removal(error);
+    return error_set(
+        error, CHXA_E_WRONG_STATE,
+        "this INSERT has no transaction, and nothing was inserted. Send BEGIN TRANSACTION "
+        "first. If you did, the client has lost that connection and its transaction");
+}
+
+static int check_transaction(const struct native_statement *statement, struct error *error)
+{
+    const char *token = setting_of(statement, INSERT_TOKEN);
+    if (statement->txn == TXN_NONE)
+        return insert_refuse_bare(statement, error);
     if (statement->txn != TXN_IMPLICIT)
         return 0;
-    if (!has_token && statement->options.own.write_id == NULL)
-        return sql_orphans_check(node_of(statement)->coord, statement->caller->login,
-                                 statement->caller->address, statement->connection->n_disowned,
-                                 error);
     /* A repeat would get another transaction, and store the rows again. */
-    return error_set(error, CHXA_E_SETTING_REFUSED,
-                     "on the native port, an implicit transaction takes no %s: name a transaction "
-                     "with chxa_txn, or use HTTP",
-                     has_token ? INSERT_TOKEN : "chxa_write_id");
+    if (statement->options.own.write_id)
+        return error_set(error, CHXA_E_SETTING_REFUSED,
+                         "on the native port, an implicit transaction takes no chxa_write_id: name "
+                         "a transaction with chxa_txn, or use HTTP");
+    if (token && *token && options_remove_rows(&statement->options.own))
+        return error_set(error, CHXA_E_SETTING_REFUSED,
+                         "an INSERT that removes rows takes no " INSERT_TOKEN ": leave it out");
+    return sql_orphans_check(node_of(statement)->coord, statement->caller->login,
+                             statement->caller->address, statement->connection->n_disowned, error);
 }
 
-static const char *find_parameter(void *arg, const char *name)
+static int read_head(struct native_statement *statement, struct ch_params *parameters,
+                     struct error *error)
 {
-    const struct ch_params *params = arg;
-    for (size_t i = 0; i < params->n; i++)
-        if (strcmp(params->items[i].name + strlen("param_"), name) == 0)
-            return params->items[i].value;
-    return NULL;
+    const char *text = statement->options.insert;
+    if (temporary_read(text, strlen(text), &statement->head))
+        return 0;
+    return insert_head_parse_with(text, strlen(text), session_find_parameter, parameters,
+                                  &statement->head, error);
 }
 
-static int check_target(const struct session *session, const struct insert_head *head,
-                        struct error *error)
+/* Gives the statement the form that the coordinator takes: without query parameters in its target,
+ * and without a token that we take care of. */
+static void settle_text(struct native_statement *statement)
 {
-    if (head->database || !session_has_table(session, head->table))
-        return session_check_target(session, head, error);
-    return error_set(
-        error, CHXA_E_TARGET_UNSUPPORTED,
-        "%.200s is a temporary table, and chxad's native port takes no INSERT into one: "
-        "fill it with CREATE TEMPORARY TABLE … AS SELECT, or use HTTP",
-        head->table);
-}
-
-/* Resolves a target with query parameters, and refuses a temporary one. */
-static int name_target(struct native_statement *statement, struct error *error)
-{
-    struct insert_head head = {0};
+    const struct insert_head *head = &statement->head;
+    char *sent = statement->options.insert;
     struct buf text = {0};
-    size_t len = strlen(statement->options.insert);
-    struct ch_params parameters = parameters_of(statement);
-    if (!insert_head_parse_with(statement->options.insert, len, find_parameter, &parameters, &head,
-                                error) &&
-        !check_target(&statement->session, &head, error) &&
-        memchr(statement->options.insert + head.target_begin, '{',
-               head.target_end - head.target_begin)) {
-        insert_head_rewrite(statement->options.insert, len, &head,
-                            head.database ? head.database : statement->session.database, head.table,
-                            &text);
-        free(statement->options.insert);
-        statement->options.insert = buf_take(&text);
-    }
-    statement->head = head;
-    ch_params_clear(&parameters);
-    return error->code;
+    if (memchr(sent + head->target_begin, '{', head->target_end - head->target_begin))
+        insert_head_rewrite(sent, strlen(sent), head,
+                            head->database ? head->database : statement->session.database,
+                            head->table, &text);
+    else if (statement->txn == TXN_IMPLICIT ||
+             (statement->options.own.write_id == NULL && sql_turn_takes_token(&statement->turn)))
+        own_settings_empty_token(sent, 0, head, &text);
+    else
+        return;
+    statement->options.insert = buf_take(&text);
+    free(sent);
 }
 
 /* Gives the caller the session's settings and roles, and refuses a read-only session. The checks,
@@ -358,18 +404,40 @@ static int check_ready(const struct native_statement *statement, struct error *e
     return not_ready ? error_set(error, CHXA_E_NOT_READY, "%s", not_ready) : 0;
 }
 
-static void session_known(struct native_statement *statement)
+/* Starts a statement on a lasting table. */
+static void start_lasting(struct native_statement *statement)
 {
     struct error error = {0};
-    if (check_ready(statement, &error) || name_target(statement, &error) ||
-        check_implicit(statement, &error) ||
+    settle_text(statement);
+    statement->dedup = (struct dedup_insert){.caller = statement->caller,
+                                             .head = &statement->head,
+                                             .setting = setting_of,
+                                             .arg = statement};
+    if (session_check_target(&statement->session, &statement->head, &error) ||
+        check_transaction(statement, &error) ||
         take_session(&statement->session, statement->caller, &error) ||
         name_query(statement, &error))
         statement_fail(statement, &error);
-    else if (statement->txn == TXN_IMPLICIT)
-        begin_implicit(statement);
-    else
+    else if (statement->txn != TXN_IMPLICIT)
         start_write(statement);
+    else if (implicit_token_find(node_of(statement)->coord, &statement->dedup,
+                                 statement->session.database, NULL, &statement->token, token_found,
+                                 statement))
+        token_found(statement, 0, NULL);
+    error_clear(&error);
+}
+
+static void session_known(struct native_statement *statement)
+{
+    struct error error = {0};
+    struct ch_params parameters = {0};
+    if (check_ready(statement, &error) == 0)
+        parameters = parameters_of(statement);
+    if (error.code || read_head(statement, &parameters, &error))
+        statement_fail(statement, &error);
+    else if (!temporary_start(statement, &parameters))
+        start_lasting(statement);
+    ch_params_clear(&parameters);
     error_clear(&error);
 }
 

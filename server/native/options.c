@@ -9,7 +9,9 @@
 #include "record/record.h"
 #include "record/record_overwrite.h"
 #include "sql/insert_lexer.h"
+#include "sql/job/temporary.h"
 #include "sql/own_settings.h"
+#include "sql/setting.h"
 #include "sql/txn_statement.h"
 
 #include <stdlib.h>
@@ -110,6 +112,13 @@ static bool is_ours(struct wire_text name)
            strncasecmp(name.data, OPTION_PREFIX, strlen(OPTION_PREFIX)) == 0;
 }
 
+static void take_implicit(struct native_options *options, struct wire_text value)
+{
+    char *text = bare_value(value);
+    options->asks_implicit = text && strcmp(setting_normal(text), "1") == 0;
+    free(text);
+}
+
 struct clause_reader {
     struct native_options *options;
     struct error *error;
@@ -122,7 +131,9 @@ static bool take_of_clause(void *arg, const struct insert_setting *setting)
                                          .value = {setting->value, strlen(setting->value)}};
     if (is_ours(entry.name) && reader->error->code == 0)
         take_option(reader->options, &entry, reader->error);
-    return is_ours(entry.name);
+    if (wire_is(entry.name, INSERT_IMPLICIT))
+        take_implicit(reader->options, entry.value);
+    return is_ours(entry.name) || wire_is(entry.name, INSERT_IMPLICIT);
 }
 
 /* Returns a dummy value for any query parameter, because the target does not matter yet. */
@@ -137,7 +148,7 @@ static int read_insert(struct wire_text sql, struct native_options *options, str
     struct clause_reader reader = {options, error};
     if (insert_head_kind(sql.data, sql.len, true) == INSERT_KIND_INSERT)
         options->insert = insert_text(sql);
-    else if (insert_head_removes(sql.data, sql.len))
+    else if (insert_head_removes(sql.data, sql.len) || temporary_read(sql.data, sql.len, NULL))
         options->insert = wire_copy(sql);
     char *left = options->insert
                      ? own_settings_take(options->insert, any_name, NULL, take_of_clause, &reader)
@@ -182,7 +193,10 @@ int native_options_read(const struct client_query *query, struct native_options 
 {
     struct client_setting setting;
     for (struct wire_text list = query->settings; client_setting_next(&list, &setting);) {
-        if (!is_ours(setting.name))
+        if (wire_is(setting.name, INSERT_IMPLICIT) &&
+            insert_head_kind(query->sql.data, query->sql.len, true) == INSERT_KIND_INSERT)
+            take_implicit(ret_options, setting.value);
+        else if (!is_ours(setting.name))
             wire_put_bytes(&ret_options->settings, setting.bytes);
         else if (!is_echo(setting.name) && take_option(ret_options, &setting, error))
             return error->code;
@@ -192,7 +206,8 @@ int native_options_read(const struct client_query *query, struct native_options 
             return error->code;
     if (read_insert(query->sql, ret_options, error) || check_set(query->sql, error))
         return error->code;
-    bool is_insert = ret_options->insert && !insert_head_removes(query->sql.data, query->sql.len);
+    bool is_insert = ret_options->insert &&
+                     insert_head_kind(query->sql.data, query->sql.len, true) == INSERT_KIND_INSERT;
     return is_insert ? options_check_insert(&ret_options->own, error) : 0;
 }
 

@@ -14,9 +14,10 @@ struct native_options {
     struct options own;  /* the chxa_… settings and parameters */
     struct buf settings; /* the list of all other settings */
     /* An INSERT as HTTP would have it: without these options and the name of the file that
-     * clickhouse-client reads, and with a format. Also set for a DELETE or TRUNCATE. NULL for any
+     * clickhouse-client reads, and with a format. Also set for any other statement of VERB_INSERT. NULL for any
      * other statement, and for one with a NUL. */
     char *insert;
+    bool asks_implicit; /* an INSERT has implicit_transaction = 1, which `settings` then lacks */
 };
 
 /* Reads the packet's settings and parameters, and an INSERT's SETTINGS clauses.

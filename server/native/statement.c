@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "base/metrics.h"
 #include "sql/insert_head.h"
+#include "sql/job/temporary.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -32,6 +33,7 @@ static void statement_free(struct native_statement *statement)
     error_clear(&statement->abort);
     error_clear(&statement->failure);
     error_clear(&statement->unlifted);
+    free(statement->token.meta);
     free(statement);
 }
 
@@ -67,7 +69,7 @@ void statement_end(struct native_statement *statement)
 {
     struct connection *connection = statement->connection;
     struct buf packet = {0};
-    if (statement->txn == TXN_IMPLICIT)
+    if (statement->txn == TXN_IMPLICIT && connection->port->node.config->implicit_transactions)
         options_advise_implicit(&statement->failure);
     if (statement->failure.code) {
         connection_send_error(connection, &statement->failure);
@@ -134,19 +136,33 @@ static bool is_implicit(const struct native_statement *statement)
            statement->options.own.txn == NULL && statement->options.own.txn_required == NULL;
 }
 
-/* Returns true if the statement may pass on. Otherwise it is an INSERT, or *error is set. */
+/* True if an INSERT gets a transaction of its own, because of the node or of its own settings. */
+static bool asks_for_transaction(const struct native_statement *statement)
+{
+    const struct native_options *options = &statement->options;
+    return is_implicit(statement) ||
+           (options->own.txn_required == NULL &&
+            (options->asks_implicit || options_remove_rows(&options->own)));
+}
+
+/* Returns true if the statement may pass on. Otherwise it is a write, or *error is set. */
 static bool may_pass(struct native_statement *statement, struct error *error)
 {
     struct wire_text sql = statement->query.sql;
     enum insert_kind kind = insert_head_kind(sql.data, sql.len, true);
     const struct connection *connection = statement->connection;
+    struct coord *coord = connection->port->node.coord;
+    enum sql_removal removal =
+        kind == INSERT_KIND_OTHER
+            ? sql_judge_removal(coord, sql.data, sql.len, &statement->options.own, error)
+            : REMOVAL_IS_WRITE;
     /* A driver may have reconnected between its BEGIN and this DELETE or TRUNCATE. */
-    if (kind == INSERT_KIND_OTHER && insert_head_removes(sql.data, sql.len))
-        return sql_orphans_check_removal(connection->port->node.coord, statement->caller->login,
+    if (removal == REMOVAL_RUNS && insert_head_removes(sql.data, sql.len))
+        return sql_orphans_check_removal(coord, statement->caller->login,
                                          statement->caller->address, connection->n_disowned,
                                          error) == 0;
-    if (kind == INSERT_KIND_OTHER)
-        return true;
+    if (removal != REMOVAL_IS_WRITE)
+        return removal == REMOVAL_RUNS;
     if (kind == INSERT_KIND_UNREADABLE) {
         const char *problem = insert_head_problem(sql.data, sql.len);
         error_set(error, CHXA_E_INVALID_QUERY,
@@ -156,14 +172,13 @@ static bool may_pass(struct native_statement *statement, struct error *error)
     } else if (statement->options.own.txn) {
         statement->txn = TXN_NAMED;
         memcpy(statement->xid, statement->options.own.txn, strlen(statement->options.own.txn) + 1);
-    } else if (is_implicit(statement)) {
+    } else if (asks_for_transaction(statement)) {
         statement->txn = TXN_IMPLICIT;
         options_make_implicit(&statement->options.own);
+    } else if (connection->has_temporary) {
+        statement->txn = TXN_NONE;
     } else {
-        error_set(
-            error, CHXA_E_WRONG_STATE,
-            "this INSERT has no transaction, and nothing was inserted. Send BEGIN TRANSACTION "
-            "first. If you did, the client has lost that connection and its transaction");
+        insert_refuse_bare(statement, error);
     }
     return false;
 }
@@ -305,11 +320,16 @@ static void note_guard(enum guard *guard, bool is_present)
 static void note_verb(const struct native_statement *statement, enum txn_verb verb)
 {
     struct connection *connection = statement->connection;
-    if (verb == VERB_BEGIN)
+    const struct options *own = &statement->options.own;
+    struct wire_text sql = statement->query.sql;
+    if (verb == VERB_BEGIN) {
         connection->inserts = GUARD_UNKNOWN;
-    else if (verb == VERB_INSERT &&
-             !insert_head_removes(statement->query.sql.data, statement->query.sql.len))
-        note_guard(&connection->inserts, !is_implicit(statement));
+        connection->removes_always = options_remove_rows(own);
+    } else if (verb == VERB_INSERT && temporary_read(sql.data, sql.len, NULL)) {
+        connection->has_temporary = true;
+    } else if (verb == VERB_INSERT && !insert_head_removes(sql.data, sql.len)) {
+        note_guard(&connection->inserts, own->txn || own->txn_required);
+    }
     if (!txn_verb_controls(verb))
         note_guard(&connection->statements, statement->options.own.txn_required != NULL);
 }

@@ -15,6 +15,7 @@
 #include "native/client_rows.h"
 #include "native/connection.h"
 #include "native/options.h"
+#include "op/dedup/implicit_token.h"
 #include "op/session/session.h"
 #include "sql/insert_head.h"
 
@@ -72,7 +73,12 @@ struct native_statement {
     uint64_t alive_ms;    /* when the waiting client gets the next sign of life; 0: it takes none */
     struct exchange exchange;
     /* an INSERT */
-    enum { TXN_BOUND, TXN_NAMED, TXN_IMPLICIT } txn;
+    enum {
+        TXN_BOUND,
+        TXN_NAMED,
+        TXN_IMPLICIT,
+        TXN_NONE
+    } txn; /* none will do only for a temporary table */
     char xid[CHXA_XID_BYTES_MAX + 1];
     bool lifts;            /* the look at the session lifts its limits */
     struct error unlifted; /* why the look without that has failed */
@@ -81,6 +87,13 @@ struct native_statement {
     struct insert_head head;  /* as it was sent */
     struct named_query named; /* its id is owned */
     struct coord_write *write;
+    struct dedup_insert dedup; /* for its token */
+    struct implicit_token token;
+    int64_t
+        created_ms; /* of its implicit transaction; 0: another try with its token has begun that */
+    bool has_forgotten;      /* … and was rolled back, so this one begins it anew */
+    ch_answer_cb *on_answer; /* for a subquery of its DELETE */
+    void *on_answer_arg;
     bool is_filled; /* we have all rows; staging them may take as long again */
 };
 
@@ -105,6 +118,17 @@ void statement_keep_alive(struct native_statement *statement);
 
 /* Starts the INSERT's write. statement->txn and xid say where the rows go. */
 void insert_start(struct native_statement *statement);
+/* Sets the error for a write with TXN_NONE. */
+int insert_refuse_bare(const struct native_statement *statement, struct error *error);
+
+/* ---- temporary_tables.c ---- */
+
+/* Returns true, and runs or refuses the statement, if it is about a temporary table. parameters: its
+ * query parameters, as in a URL. */
+bool temporary_start(struct native_statement *statement, struct ch_params *parameters);
+/* Lets the write's DELETE read the temporary tables that its condition names. */
+void temporary_lend(struct native_statement *statement, struct ch_params *parameters,
+                    struct coord_write_params *write);
 
 /* ---- look.c ---- */
 
@@ -138,6 +162,11 @@ void exchange_skip(struct native_statement *statement,
 /* Runs a SELECT of one string, with the client's settings. */
 void exchange_ask(struct native_statement *statement, const char *sql,
                   void (*done)(struct native_statement *statement));
+/* The same with the client's query parameters, and with these settings too. */
+void exchange_select(struct native_statement *statement, const struct coord_fill *select,
+                     void (*done)(struct native_statement *statement));
+/* Returns the result as the coordinator takes it. It points into the exchange. */
+struct ch_answer exchange_answer(struct exchange *exchange);
 /* Runs the INSERT. Without an error, its rows are whole. */
 void exchange_fill(struct native_statement *statement, const struct coord_fill *fill,
                    void (*done)(struct native_statement *statement));

@@ -85,12 +85,15 @@ static int check_after(const struct chxa_record *record, size_t n, const struct 
                              "a transaction cannot both delete from %s.%s and overwrite or "
                              "truncate it: use one of the two",
                              table->database, table->table);
-        if ((deletes || entry->truncates) && earlier->rows)
+        if ((deletes || entry->truncates) && earlier->rows &&
+            (entry->drops == NULL || overwrite_has_rows_in(earlier, entry->drops)))
             return error_set(error, CHXA_E_INVALID_REQUEST,
                              "the transaction has rows for %s.%s already, which this statement "
                              "would not remove: send %s first",
                              table->database, table->table,
-                             deletes ? "all DELETEs" : "the TRUNCATE");
+                             deletes        ? "all DELETEs"
+                             : entry->drops ? "the DROP PARTITION"
+                                            : "the TRUNCATE");
         bytes += earlier->condition_bytes;
     }
     return bytes > DELETE_BYTES_MAX ? delete_refuse_size(table, error) : 0;
@@ -102,6 +105,30 @@ int delete_check_entry(const struct chxa_record *record, const struct chxa_write
     return check_after(record, record->n_writes, entry, error);
 }
 
+/* Refuses a transaction that would only remove rows from the entry's table, because its query could
+ * not see those that were to replace them. */
+static int check_missed(const struct chxa_record *record, const struct chxa_write *entry,
+                        struct error *error)
+{
+    bool removes = false;
+    for (const struct chxa_write *other = record->writes; other < record->writes + record->n_writes;
+         other++) {
+        if (other->dropped || !is_same_table(&other->target, &entry->target))
+            continue;
+        if (other->rows)
+            return 0;
+        removes |= other->condition ||
+                   (other->overwrite && strcmp(other->overwrite, OVERWRITE_WRITTEN) != 0);
+    }
+    if (!removes)
+        return 0;
+    return error_set(
+        error, CHXA_E_INVALID_REQUEST,
+        "the commit would only remove rows from %s.%s: its INSERT gave no row, and has "
+        "missed what this transaction has written into %s. " MISSED_ADVICE,
+        entry->target.database, entry->target.table, entry->missed);
+}
+
 int delete_check(const struct chxa_record *record, struct error *error)
 {
     bool deletes = delete_in(record);
@@ -109,6 +136,9 @@ int delete_check(const struct chxa_record *record, struct error *error)
     for (size_t i = 0; code == 0 && i < record->n_writes; i++)
         if ((deletes || record->writes[i].truncates) && !record->writes[i].dropped)
             code = check_after(record, i, &record->writes[i], error);
+    for (size_t i = 0; code == 0 && i < record->n_writes; i++)
+        if (record->writes[i].missed && !record->writes[i].dropped)
+            code = check_missed(record, &record->writes[i], error);
     return code;
 }
 
@@ -116,7 +146,7 @@ int delete_check_kept(const struct chxa_record *record, const json_t *names, str
 {
     for (size_t i = 0; i < record->n_writes; i++) {
         const struct chxa_write *entry = &record->writes[i];
-        if (entry->condition && json_object_get(names, entry->write_id) == NULL)
+        if ((entry->condition || entry->drops) && json_object_get(names, entry->write_id) == NULL)
             return error_set(error, CHXA_E_INVALID_REQUEST,
                              "the list leaves out write %s, which deletes from %s.%s, so the old "
                              "rows would stay: list it too, or roll back",

@@ -47,4 +47,10 @@ int delete_check_kept(const struct chxa_record *record, const json_t *names, str
 int delete_refuse_size(const struct chxa_target *table, struct error *error);
 int delete_refuse_shards(struct error *error);
 
+/* For a query that cannot see what its transaction has written. */
+#define MISSED_ADVICE                                                                              \
+    "Keep such rows in a temporary table (CREATE TEMPORARY TABLE) and read that, or commit "       \
+    "first. If the committed rows are enough, give the statement SETTINGS chxa_committed_reads = " \
+    "1"
+
 #endif

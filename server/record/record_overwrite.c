@@ -6,6 +6,7 @@
 
 #include "base/buf.h"
 #include "base/mem.h"
+#include "proto/text.h"
 #include "record/record_branch.h"
 
 #include <stdlib.h>
@@ -165,35 +166,66 @@ json_t *overwrite_partitions(const struct chxa_record *record, const struct chxa
     return ids;
 }
 
+void overwrite_join_drops(struct chxa_record *record, struct chxa_write *entry)
+{
+    const struct chxa_write *first = entry->drops ? overwrite_find(record, &entry->target) : NULL;
+    if (first == NULL || first->drops == NULL)
+        return;
+    json_t *ids = mem_made(json_object());
+    overwrite_ids_add(ids, first->overwrite);
+    overwrite_ids_add(ids, entry->drops);
+    free(entry->overwrite);
+    entry->overwrite = overwrite_ids_text(ids);
+    json_decref(ids);
+    for (size_t i = 0; i < record->n_writes; i++)
+        if (record->writes[i].drops && is_same_table(&record->writes[i].target, &entry->target))
+            mem_replace(&record->writes[i].overwrite, entry->overwrite);
+}
+
+bool overwrite_has_rows_in(const struct chxa_write *entry, const char *list)
+{
+    json_t *ids = mem_made(json_object());
+    bool has = false;
+    add_parts(ids, entry, NULL);
+    for (void *at = json_object_iter(ids); at && !has; at = json_object_iter_next(ids, at))
+        has = chxa_has_word(list, json_object_iter_key(at), strncmp);
+    json_decref(ids);
+    return has;
+}
+
 /* ---- checks ---- */
 
 static int refuse_other_value(const struct chxa_write *first, const struct chxa_write *second,
                               struct error *error)
 {
     bool is_same = strcmp(first->overwrite, second->overwrite) == 0;
-    return error_set(error, CHXA_E_INVALID_REQUEST,
-                     "write %s overwrites %s.%s with \"%.200s\", and another write with "
-                     "\"%.200s\"%s: a transaction takes one value for a table",
-                     first->write_id, first->target.database, first->target.table, first->overwrite,
-                     second->overwrite, is_same ? " of another table" : "");
+    return error_set(
+        error, CHXA_E_INVALID_REQUEST,
+        "write %s overwrites %s.%s with \"%.200s\", and another write with "
+        "\"%.200s\"%s: a transaction takes one value for a table, so use one of the two",
+        first->write_id, first->target.database, first->target.table, first->overwrite,
+        second->overwrite, is_same ? " of another table" : "");
 }
 
 /* Fails with OUTSIDE_OVERWRITE unless the set `outside` is empty. Frees the set. */
-static int refuse_outside(json_t *outside, const struct chxa_write *entry, const char *value,
-                          struct error *error)
+static int refuse_outside(json_t *outside, const struct chxa_write *entry,
+                          const struct chxa_write *first, struct error *error)
 {
     int code = 0;
     if (json_object_size(outside)) {
         char *ids = overwrite_ids_text(outside);
-        code = error_set(error, CHXA_E_OUTSIDE_OVERWRITE,
-                         "%s.%s would get rows in partitions that overwrite=%.200s does not "
-                         "replace: %.1000s. %s",
-                         entry->target.database, entry->target.table, value, ids,
-                         entry->view ? "A view's table loses the same partition ids as its source: "
-                                       "if it has other partitions, use views=skip and overwrite "
-                                       "it with a write of its own"
-                                     : "Name them as in system.parts.partition_id, or leave those "
-                                       "rows out. A named partition loses all its old rows");
+        code =
+            error_set(error, CHXA_E_OUTSIDE_OVERWRITE,
+                      "%s.%s would get rows in partitions that overwrite=%.200s does not "
+                      "replace: %.1000s. %s",
+                      entry->target.database, entry->target.table, first->overwrite, ids,
+                      first->drops  ? "To keep the old rows of those partitions, use a DELETE in "
+                                      "place of the DROP PARTITION"
+                      : entry->view ? "A view's table loses the same partition ids as its source: "
+                                      "if it has other partitions, use views=skip and overwrite "
+                                      "it with a write of its own"
+                                    : "Name them as in system.parts.partition_id, or leave those "
+                                      "rows out. A named partition loses all its old rows");
         free(ids);
     }
     json_decref(outside);
@@ -211,6 +243,8 @@ int overwrite_check_entry(const struct chxa_record *record, const struct chxa_wr
             !chxa_is_share(record, earlier->write_id))
             first = earlier;
     }
+    if (first && first->drops && entry->drops) /* see overwrite_join_drops */
+        return 0;
     if (first && entry->overwrite && strcmp(first->overwrite, entry->overwrite) != 0)
         return refuse_other_value(first, entry, error);
     const char *value = first ? first->overwrite : entry->overwrite;
@@ -221,7 +255,7 @@ int overwrite_check_entry(const struct chxa_record *record, const struct chxa_wr
     overwrite_ids_add(named, value);
     add_parts(outside, entry, named);
     json_decref(named);
-    return refuse_outside(outside, entry, value, error);
+    return refuse_outside(outside, entry, first ? first : entry, error);
 }
 
 static bool replace_the_same(const struct chxa_record *record, const struct chxa_write *a,
@@ -249,7 +283,7 @@ static int check_table(const struct chxa_record *record, const struct chxa_write
     json_t *outside = mem_made(json_object());
     add_table(outside, record, &first->target, replaced);
     json_decref(replaced);
-    return refuse_outside(outside, first, first->overwrite, error);
+    return refuse_outside(outside, first, first, error);
 }
 
 int overwrite_check(const struct chxa_record *record, struct error *error)

@@ -52,4 +52,10 @@ int overwrite_check(const struct chxa_record *record, struct error *error);
 int overwrite_check_kept(const struct chxa_record *record, const json_t *names,
                          struct error *error);
 
+/* Gives the entry of a DROP PARTITION, and the earlier ones for its table, the ids of all of them.
+ * The journal keeps their own values, so after a restart the prepare refuses the transaction. */
+void overwrite_join_drops(struct chxa_record *record, struct chxa_write *entry);
+/* True if the entry has rows for a partition of the list. */
+bool overwrite_has_rows_in(const struct chxa_write *entry, const char *list);
+
 #endif

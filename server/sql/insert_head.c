@@ -335,7 +335,8 @@ static int check_left_out(struct parse *parse, const struct insert_setting *sett
 {
     const char *advice = NULL;
     if (strcmp(setting->name, INSERT_TOKEN) == 0 && *setting->value && !parse->takes_token)
-        advice = "chxad does not deduplicate rows. Leave it out, and give the write an id";
+        advice = "it would not stop a second run of the transaction. Use BEGIN TRANSACTION 'id', "
+                 "or leave it out and give the write an id";
     else if (clause == CLAUSE_UNSURE)
         advice = "give the first setting of this clause a value";
     else if (clause == CLAUSE_SUBQUERY && insert_setting_selects(setting->name))
@@ -582,15 +583,27 @@ static bool take_word(struct parse *parse, const char *word)
     return is_there;
 }
 
-/* Skips the condition of a DELETE, up to its SETTINGS clause or its end. */
-static int skip_condition(struct parse *parse)
+/* True at a FORMAT clause that ends the statement. */
+static bool at_last_format(const struct parse *parse)
+{
+    struct parse copy = *parse;
+    if (!take_word(&copy, "FORMAT") || copy.token.kind != TOKEN_WORD)
+        return false;
+    advance(&copy);
+    return copy.token.kind == TOKEN_END || at_char(&copy, ';');
+}
+
+/* Skips the condition of a DELETE, up to its SETTINGS clause or its end. In an ALTER, a comma ends
+ * it too, and so it does a partition. */
+static int skip_expression(struct parse *parse, bool is_command)
 {
     struct insert_head *head = parse->head;
-    head->source_begin = head->condition_end = parse->token.begin;
+    head->condition_end = parse->token.begin;
     while (parse->token.kind != TOKEN_END && parse->token.kind != TOKEN_ERROR &&
-           !at_char(parse, ';') && !(at_word(parse, "SETTINGS") && setting_follows(parse))) {
+           !at_char(parse, ';') && !(at_word(parse, "SETTINGS") && setting_follows(parse)) &&
+           !(is_command && (at_char(parse, ',') || at_last_format(parse)))) {
         head->condition_end = parse->token.end;
-        if (!at_char(parse, '('))
+        if (!at_char(parse, '(') && !at_char(parse, '['))
             advance(parse);
         else if (skip_brackets(parse, &head->condition_end))
             return parse->error->code;
@@ -610,7 +623,8 @@ static int parse_delete(struct parse *parse)
     if (!take_word(parse, "WHERE"))
         return syntax_error(parse, "WHERE (a transaction takes DELETE FROM table WHERE …, without "
                                    "ON CLUSTER or IN PARTITION)");
-    return skip_condition(parse);
+    parse->head->source_begin = parse->token.begin;
+    return skip_expression(parse, false);
 }
 
 /* Skips a FORMAT clause, which some drivers add to every statement. */
@@ -640,15 +654,45 @@ static int parse_truncate(struct parse *parse)
     return 0;
 }
 
-/* Parses a DELETE or a TRUNCATE. A NUL would cut off a part of the condition later. */
+#define ALTER_FORMS                                                                                \
+    "(in a transaction, an ALTER has one DELETE WHERE, or only DROP PARTITIONs, and neither ON "   \
+    "CLUSTER nor IN PARTITION)"
+
+/* Parses what follows the word ALTER. */
+static int parse_alter(struct parse *parse)
+{
+    struct insert_head *head = parse->head;
+    if (parse_target(parse))
+        return parse->error->code;
+    head->reads = take_word(parse, "DELETE");
+    head->verb = head->reads ? HEAD_DELETE : HEAD_DROP_PARTITION;
+    if (head->verb == HEAD_DELETE && !take_word(parse, "WHERE"))
+        return syntax_error(parse, "WHERE " ALTER_FORMS);
+    head->source_begin = parse->token.begin;
+    for (;; advance(parse)) {
+        if (head->verb != HEAD_DELETE &&
+            !(take_word(parse, "DROP") && take_word(parse, "PARTITION")))
+            return syntax_error(parse, "DELETE or DROP PARTITION " ALTER_FORMS);
+        if (skip_expression(parse, true))
+            return parse->error->code;
+        if (!at_char(parse, ','))
+            return 0;
+        if (head->verb == HEAD_DELETE)
+            return syntax_error(parse, "the end " ALTER_FORMS);
+    }
+}
+
+/* Parses a statement that removes rows. A NUL would cut off a part of the condition later. */
 static int parse_removal(struct parse *parse)
 {
-    bool deletes = at_word(parse, "DELETE");
+    bool deletes = at_word(parse, "DELETE"), alters = at_word(parse, "ALTER");
     if (memchr(parse->lexer.text, '\0', parse->lexer.len))
         return error_set(parse->error, CHXA_E_INVALID_QUERY,
                          "the statement has a NUL: write it as \\0");
     advance(parse);
-    if ((deletes ? parse_delete(parse) : parse_truncate(parse)) ||
+    if ((deletes  ? parse_delete(parse)
+         : alters ? parse_alter(parse)
+                  : parse_truncate(parse)) ||
         (at_word(parse, "SETTINGS") && parse_settings(parse)))
         return parse->error->code;
     if (!deletes)
@@ -660,17 +704,43 @@ static int parse_removal(struct parse *parse)
     return parse->token.kind == TOKEN_END ? 0 : syntax_error(parse, "the end of the statement");
 }
 
+/* Skips a name, a string or a query parameter. */
+static void skip_name(struct parse *parse)
+{
+    if (at_char(parse, '{'))
+        while (!at_char(parse, '}') && parse->token.kind != TOKEN_END &&
+               parse->token.kind != TOKEN_ERROR)
+            advance(parse);
+    advance(parse);
+}
+
+static bool at_removal(struct parse parse)
+{
+    if (!take_word(&parse, "ALTER"))
+        return at_word(&parse, "DELETE") || at_word(&parse, "TRUNCATE");
+    if (!take_word(&parse, "TABLE"))
+        return false;
+    skip_name(&parse);
+    if (at_char(&parse, '.')) {
+        advance(&parse);
+        skip_name(&parse);
+    }
+    if (take_word(&parse, "ON") && take_word(&parse, "CLUSTER"))
+        skip_name(&parse);
+    return at_word(&parse, "DELETE") || (take_word(&parse, "DROP") && at_word(&parse, "PARTITION"));
+}
+
 bool insert_head_removes(const char *text, size_t len)
 {
     struct parse parse = {.lexer = {.text = text, .len = len}};
     advance(&parse);
-    return at_word(&parse, "DELETE") || at_word(&parse, "TRUNCATE");
+    return at_removal(parse);
 }
 
 static int parse_insert(struct parse *parse)
 {
     advance(parse);
-    if (at_word(parse, "DELETE") || at_word(parse, "TRUNCATE"))
+    if (at_removal(*parse))
         return parse_removal(parse);
     if (at_word(parse, "WITH")) {
         int code = parse_leading_with(parse);

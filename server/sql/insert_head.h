@@ -9,9 +9,9 @@
  * heredocs, no space before a bracket. Text that ClickHouse versions read differently (nested
  * comments, odd escapes in a name) is refused.
  *
- * The two other statements that can be a write are parsed like an INSERT_SELECT:
- * DELETE FROM [db.]table WHERE … [SETTINGS …], and TRUNCATE [TABLE] [IF EXISTS] [db.]table [SYNC]
- * [SETTINGS …].
+ * The other statements that can be a write are parsed like an INSERT_SELECT, and may have SETTINGS:
+ *   DELETE FROM [db.]table WHERE …         TRUNCATE [TABLE] [IF EXISTS] [db.]table [SYNC]
+ *   ALTER TABLE [db.]table DELETE WHERE …  ALTER TABLE [db.]table DROP PARTITION …[, DROP PARTITION …]
  *
  * Everything after `FORMAT X` is data; a statement in the URL normally has none. If the text is
  * only the start of a body, a result is final only if data_begin < len. Otherwise read more first
@@ -27,7 +27,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#define INSERT_TOKEN "insert_deduplication_token"
+#define INSERT_TOKEN    "insert_deduplication_token"
+#define INSERT_IMPLICIT "implicit_transaction"
 
 enum insert_source {
     INSERT_FORMAT, /* FORMAT X, also SELECT … FROM input(…) FORMAT X; data follows in the body */
@@ -100,7 +101,7 @@ enum insert_kind {
 /* Classifies a statement by its start; never UNDECIDED if `whole`. The result is also INSERT if a
  * server might read a later INSERT INTO as a separate statement; insert_head_parse refuses that. */
 enum insert_kind insert_head_kind(const char *text, size_t len, bool whole);
-/* True if the first word is DELETE or TRUNCATE. */
+/* True if the text begins like one of those four statements. */
 bool insert_head_removes(const char *text, size_t len);
 /* Why the lexer cannot read a text of INSERT_KIND_UNREADABLE; NULL if it can. */
 const char *insert_head_problem(const char *text, size_t len);

@@ -5,6 +5,7 @@
 #include "sql/own_settings.h"
 
 #include "base/mem.h"
+#include "sql/options.h"
 
 #include <string.h>
 
@@ -16,7 +17,7 @@ char *own_settings_take(const char *statement, insert_parameter *parameter, void
     struct buf rest = {0};
     size_t from = 0;
     bool needs_word = false; /* the word SETTINGS has gone with the first of its clause */
-    bool is_parsed = strstr(statement, "chxa_") &&
+    bool is_parsed = (strstr(statement, "chxa_") || strstr(statement, INSERT_IMPLICIT)) &&
                      insert_head_parse_with(statement, strlen(statement), parameter, parameter_arg,
                                             &head, &ignored) == 0;
     for (size_t i = 0; is_parsed && i < head.n_settings; i++) {
@@ -35,4 +36,24 @@ char *own_settings_take(const char *statement, insert_parameter *parameter, void
     error_clear(&ignored);
     insert_head_clear(&head);
     return left;
+}
+
+void own_settings_empty_token(const char *statement, size_t from, const struct insert_head *head,
+                              struct buf *out)
+{
+    for (size_t i = 0; i < head->n_settings; i++) {
+        const struct insert_setting *setting = &head->settings[i];
+        if (setting->begin < from || strcmp(setting->name, INSERT_TOKEN) != 0 || !*setting->value)
+            continue;
+        buf_append(out, statement + from, setting->begin - from);
+        buf_puts(out, INSERT_TOKEN " = ''");
+        from = setting->end;
+    }
+    buf_puts(out, statement + from);
+}
+
+bool own_settings_remove_rows(const struct insert_head *head)
+{
+    return insert_head_setting(head, option_rows[OPTION_delete].setting) ||
+           insert_head_setting(head, option_rows[OPTION_overwrite].setting);
 }

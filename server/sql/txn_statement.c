@@ -6,6 +6,7 @@
 
 #include "sql/insert_head.h"
 #include "sql/insert_lexer.h"
+#include "sql/job/temporary.h"
 
 #include <string.h>
 #include <strings.h>
@@ -283,12 +284,14 @@ enum txn_verb txn_statement_sort(const char *text, size_t len, bool whole)
 {
     static const char *const reads[] = {"SELECT", "FROM",   "WITH",    "SHOW", "DESCRIBE",
                                         "DESC",   "EXISTS", "EXPLAIN", NULL};
+    static const char *const ddl[] = {"ALTER", "CREATE", "DROP", NULL};
     struct reader reader = reader_of(text, len);
     bool has_with = at_word(&reader, "WITH");
     enum txn_verb verb = VERB_OTHER;
-    if (!whole && is_cut(&reader))
+    if (!whole && (is_cut(&reader) || at_any(&reader, ddl)))
         return VERB_UNDECIDED;
     if (at_word(&reader, "INSERT") || insert_head_removes(text, len) ||
+        temporary_read(text, len, NULL) ||
         (has_with && insert_head_kind(text, len, whole) == INSERT_KIND_INSERT))
         return VERB_INSERT;
     if (at_any(&reader, reads) || reader.token.kind == TOKEN_END || take_char(&reader, '('))
@@ -305,4 +308,36 @@ enum txn_verb txn_statement_sort(const char *text, size_t len, bool whole)
         return VERB_OTHER;
     /* A server may read on where the lexer has failed. */
     return has_with && rest_has(&reader, "INTO") ? VERB_OTHER : verb;
+}
+
+bool txn_statement_is_single(const char *text, size_t len)
+{
+    struct reader reader = reader_of(text, len);
+    return !has_parallel(&reader);
+}
+
+/* True if a command of an ALTER that takes rows out of its table begins here. */
+static bool at_removing_command(struct reader reader)
+{
+    static const char *const verbs[] = {"DROP", "DETACH", "REPLACE", NULL};
+    static const char *const objects[] = {"PARTITION", "PART", NULL};
+    bool has_verb = at_any(&reader, verbs), has_to = at_word(&reader, "TO");
+    bool leads = token_is_char(&reader.lexer, &reader.token, ',') ||
+                 token_is_char(&reader.lexer, &reader.token, '(');
+    advance(&reader);
+    return (has_verb && at_any(&reader, objects)) || (has_to && at_word(&reader, "TABLE")) ||
+           (leads && take_word(&reader, "DELETE") &&
+            (at_word(&reader, "WHERE") || at_word(&reader, "IN")));
+}
+
+bool txn_statement_removes(const char *text, size_t len)
+{
+    struct reader reader = reader_of(text, len);
+    if (insert_head_removes(text, len))
+        return true;
+    if (!take_word(&reader, "ALTER") || !take_word(&reader, "TABLE"))
+        return false;
+    while (!at_end(&reader) && !at_removing_command(reader))
+        advance(&reader);
+    return !at_end(&reader);
 }

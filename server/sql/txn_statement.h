@@ -30,7 +30,7 @@ enum txn_verb {
     VERB_UNDECIDED, /* the text is too short to tell */
     VERB_READ,      /* changes nothing: SELECT, SHOW … */
     VERB_SET,       /* changes only the session: SET, USE */
-    VERB_INSERT,    /* a write: also DELETE and TRUNCATE */
+    VERB_INSERT,    /* a write, also one that removes rows; or DDL of sql/job/temporary.h */
     VERB_OTHER,
     VERB_BEGIN,
     VERB_COMMIT,
@@ -59,5 +59,9 @@ void txn_statement_read(const char *text, size_t len, bool whole,
                         struct txn_statement *ret_statement);
 /* Sorts a statement that txn_statement_read calls VERB_OTHER. What it is not sure of stays so. */
 enum txn_verb txn_statement_sort(const char *text, size_t len, bool whole);
+/* False if a server may find a second statement in the text, behind PARALLEL WITH. */
+bool txn_statement_is_single(const char *text, size_t len);
+/* True if the statement takes rows out of a table, whether or not a transaction can do that. */
+bool txn_statement_removes(const char *text, size_t len);
 
 #endif

@@ -33,6 +33,7 @@ class Script:
         self.xid = f"t{next(_numbers)}"
         self.table = engine.make(self.xid, COLUMNS, DEFINITION)
         self.session = Session(life.server)
+        self.session.run(f"BEGIN TRANSACTION '{self.xid}'", "ROLLBACK")  # so the script is a retry
         self.statements = [f"BEGIN TRANSACTION '{self.xid}'", insert(self.table, 1), insert(self.table, 2)]
         self.statements += [f"PREPARE TRANSACTION '{self.xid}'"] * is_prepared
         self.statements += [f"COMMIT PREPARED '{self.xid}'" if is_prepared else "COMMIT"]
@@ -112,9 +113,25 @@ def test_sample(life, engine):
     places = visits_of(life, Script(life, engine, False, None), "statement.")
     assert {name.split(":")[0] for name, _ in places} == {s for s in steps_in_code() if s.startswith("statement.")}
     faults = ["statement.reserve:after", "statement.begin:after", "statement.mark:sent", "write.record:after:crash:2"]
-    faults += ["statement.end:before", "commit.decide:after", "statement.mark:sent:crash:2"]
+    faults += ["statement.forget:after", "statement.end:before", "commit.decide:after", "statement.mark:sent:crash:2"]
     faults += ["statement.reserve:before:error", "statement.mark:before:error", "statement.mark:before:error:2"]
     tell_all(life, engine, False, faults)
+
+
+@pytest.mark.own_account
+def test_sample_of_a_job(life, engine):
+    """Only a job's writes have these steps."""
+    other = engine.make("other", COLUMNS, DEFINITION)
+    for step in ["", *(name for name in steps_in_code("FOR_SQL") if name.startswith("write."))]:
+        script = Script(life, engine, False, life.buried)
+        engine.query(f"ALTER TABLE {script.table} MODIFY SETTING non_replicated_deduplication_window = 9")
+        script.statements[1:2] = [
+            f"ALTER TABLE {script.table} DROP PARTITION tuple()",
+            *[f"INSERT INTO {script.table} SETTINGS insert_deduplication_token = 'a' VALUES (1)"] * 2,
+            f"DELETE FROM {other} WHERE 1",
+        ]
+        life.arm(step and f"{step}:before")
+        assert script.run() == (not step), step
 
 
 @pytest.mark.big

@@ -4,6 +4,7 @@
  */
 #include "fuzz/target.h"
 #include "sql/insert_head.h"
+#include "sql/job/query_tables.h"
 #include "sql/txn_statement.h"
 
 #define CUTS 16U
@@ -19,6 +20,12 @@ static enum txn_verb verb_of(const char *text, size_t len, bool whole)
     return statement.verb == VERB_OTHER ? txn_statement_sort(text, len, whole) : statement.verb;
 }
 
+static const char *any_name(void *arg, const char *name)
+{
+    (void)arg, (void)name;
+    return "any";
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const char *text = (const char *)data;
@@ -30,6 +37,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     assert(insert_head_parse(text, size, &head, &error) != 0 || verb == VERB_INSERT);
     insert_head_clear(&head);
     error_clear(&error);
+    assert(!txn_statement_removes(text, size) || verb == VERB_INSERT || verb == VERB_OTHER);
+    struct query_tables tables = {0};
+    query_tables_add(&tables, text, size, any_name, NULL);
+    query_tables_clear(&tables);
     /* The start of a text neither passes nor controls. Only a heredoc's end can undo an INSERT. */
     for (size_t len = 0; size < STATEMENT_BYTES_MAX && len <= size; len += size / CUTS + 1) {
         enum txn_verb early = verb_of(text, len, false);

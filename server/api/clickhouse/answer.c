@@ -71,7 +71,7 @@ void proxy_answer_error(struct api_call *call, const struct error *error)
     }
     struct error advised = {0};
     error_copy(&advised, error);
-    if (proxy->implicit)
+    if (proxy->implicit && proxy->api->config->implicit_transactions)
         options_advise_implicit(&advised);
     struct ch_exception exception =
         proxy->is_locked

@@ -52,9 +52,14 @@ static void answer_head(void *arg, int status, const struct ch_param *from, size
     struct http_field headers[HEADERS_MAX];
     size_t n = 0;
     session_turn_answered(&proxy->turn, status == 200);
-    for (size_t i = 0; (proxy->reads_only || proxy->may_begin) && i < n_from; i++)
+    long ch_code = 0;
+    for (size_t i = 0; i < n_from; i++)
         if (strcasecmp(from[i].name, "X-ClickHouse-Exception-Code") == 0)
-            proxy->is_stopped = is_ours_to_answer(proxy, strtol(from[i].value, NULL, 10));
+            ch_code = strtol(from[i].value, NULL, 10);
+    proxy->is_stopped =
+        (proxy->reads_only || proxy->may_begin) && is_ours_to_answer(proxy, ch_code);
+    if (proxy->is_temporary && (ch_code || status != 200))
+        sql_turn_abort(&proxy->sql);
     if (proxy->is_stopped)
         return;
     /* Without a last chunk to wait for, the client's next statement may come before answer_end. */
@@ -121,6 +126,8 @@ static void answer_end(void *arg, const struct ch_answer *end)
     http_request_on_gone(proxy->request, NULL, NULL);
     metrics_http(call->route->pattern, proxy->answer_status,
                  clock_monotonic_us() - call->started_us);
+    if (proxy->is_temporary && end->code)
+        sql_turn_abort(&proxy->sql);
     http_reply_end(proxy->request, end->code == 0);
     write_request_close(&proxy->in);
     proxy_free(proxy);

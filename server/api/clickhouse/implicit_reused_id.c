@@ -4,8 +4,8 @@
  */
 #include "api/clickhouse/implicit_reused_id.h"
 
-#include "api/clickhouse/implicit_token.h"
 #include "base/mem.h"
+#include "op/dedup/implicit_token.h"
 #include "op/dedup/reused_id.h"
 #include "proto/member.h"
 #include "record/record_branch.h"

@@ -17,6 +17,7 @@
 #include "op/dedup/retried_batch.h"
 #include "op/dedup/reused_id.h"
 #include "op/session/outcome.h"
+#include "sql/job/temporary.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -42,10 +43,7 @@ static void answer_reply_error(struct proxy *proxy, const struct coord_reply *re
                   "transaction %s is owned by node %s: write at %s" API_BALANCER_ADVICE, proxy->xid,
                   record->owner, record->owner_url);
     else if (reply->code == CHXA_E_WRITE_ID_REUSED && *proxy->token.xid)
-        error_set(&error, reply->code,
-                  "another INSERT had this " INSERT_TOKEN " (transaction %s); nothing of this one "
-                  "was inserted: give each INSERT a token of its own",
-                  proxy->xid);
+        error_set(&error, reply->code, IMPLICIT_TOKEN_REUSED, proxy->xid);
     else if (reply->code == CHXA_E_WRITE_ID_REUSED && proxy->implicit)
         error_set(&error, reply->code, IMPLICIT_ID_REUSED, proxy->write_id, proxy->xid);
     proxy_answer_error(proxy->call, error.code ? &error : reply->error);
@@ -138,7 +136,8 @@ static void answer_committed(struct proxy *proxy, const struct coord_reply *repl
     snprintf(proxy->xid, sizeof proxy->xid, "%s",
              reply->record->xid); /* of a repeat, the earlier */
     if (*proxy->token.xid && !reply->replay)
-        implicit_token_note(proxy->call, &proxy->token, reply->record, token_noted, proxy);
+        implicit_token_note(proxy->api->coord, proxy->call->caller, &proxy->token, reply->record,
+                            token_noted, proxy);
     else
         proxy_answer_rows(proxy, reply->replay, proxy->totals.rows, proxy->totals.bytes);
 }
@@ -169,10 +168,8 @@ static const char *setting_of(const void *arg, const char *name)
 /* Commits the implicit transaction, unless op/dedup/ finds that it repeats an earlier batch. */
 static void commit_implicit(struct proxy *proxy, const struct chxa_record *record)
 {
-    const struct write_params *params = &proxy->in.taken;
-    const struct dedup_insert insert = {
-        proxy->call->caller,    &params->head,      setting_of,       proxy,
-        params->settings.items, params->settings.n, params->statement};
+    struct dedup_insert insert = proxy->dedup;
+    insert.text = proxy->in.taken.statement;
     struct hash *sent = proxy->in.sent;
     proxy->in.sent = NULL;
     retried_batch_commit(proxy->api->coord, &insert, sent, record, committed, proxy);
@@ -352,7 +349,7 @@ static void name_implicit(struct proxy *proxy)
                                                      : "an INSERT with chxa_delete");
     else if (bytes >= (int)sizeof proxy->xid)
         api_answer_error(proxy->call, CHXA_E_INVALID_REQUEST, "the query id is too long");
-    else if (implicit_token_find(proxy->call, &proxy->in.taken,
+    else if (implicit_token_find(proxy->api->coord, &proxy->dedup, proxy->in.taken.database,
                                  *proxy->write_id ? proxy->xid : NULL, &proxy->token, token_found,
                                  proxy))
         begin_implicit(proxy);
@@ -389,12 +386,18 @@ static int name_query(struct proxy *proxy, struct error *error)
 
 /* ---- the start ---- */
 
-/* Validates the INSERT before anything is begun. */
-static int check_insert(struct proxy *proxy, const char *statement, struct error *error)
+static bool has_session(const struct proxy *proxy)
 {
-    const char *why = coord_not_ready(proxy->api->coord);
     const char *session_id = http_request_param(proxy->request, "session_id");
-    if (proxy->needs_txn && session_id && *session_id)
+    return session_id && *session_id;
+}
+
+/* Sets the error for a write that requires a transaction, and has none. */
+static int refuse_without_transaction(const struct proxy *proxy, struct error *error)
+{
+    if (insert_head_removes(proxy->insert, strlen(proxy->insert)))
+        return sql_refuse_removal(error);
+    if (has_session(proxy))
         return error_set(error, CHXA_E_INVALID_REQUEST,
                          "this INSERT requires a transaction, but its session has none at node %s; "
                          "nothing was inserted. The session has sent no BEGIN, its transaction has "
@@ -402,49 +405,141 @@ static int check_insert(struct proxy *proxy, const char *statement, struct error
                          "Send ROLLBACK and start again with BEGIN, or name a transaction with "
                          "chxa_txn",
                          proxy->api->config->node);
-    if (proxy->needs_txn)
-        return error_set(
-            error, CHXA_E_INVALID_REQUEST,
-            "this INSERT requires a transaction, but names none (chxa_txn); nothing was inserted");
+    return error_set(
+        error, CHXA_E_INVALID_REQUEST,
+        "this INSERT requires a transaction, but names none (chxa_txn); nothing was inserted");
+}
+
+/* Validates the INSERT before anything is begun. */
+static int check_insert(struct proxy *proxy, const char *statement, struct error *error)
+{
+    const char *why = coord_not_ready(proxy->api->coord);
+    struct write_params *taken = &proxy->in.taken;
+    if (proxy->needs_txn && (why || !has_session(proxy)))
+        return refuse_without_transaction(proxy, error);
     if (why)
         return error_set_caused(error, CHXA_E_NOT_READY, coord_not_ready_causes(proxy->api->coord),
                                 "%s", why);
     proxy->in.is_implicit = proxy->implicit;
+    proxy->in.takes_token = proxy->implicit || (proxy->in.options.write_id == NULL &&
+                                                sql_turn_takes_token(&proxy->sql));
     int code = write_request_name(&proxy->in, proxy->xid, statement, NULL, error);
     proxy->in.params.write_id = *proxy->write_id ? proxy->write_id : NULL;
+    proxy->in.params.created_ms = sql_turn_created_ms(&proxy->sql);
+    if (!taken->is_parsed)
+        temporary_read(statement, strlen(statement), &taken->head);
+    if (proxy->needs_txn && taken->head.database) /* else it may be a temporary table */
+        return refuse_without_transaction(proxy, error);
     return code;
 }
 
-/* Starts the INSERT once its session's state is known. An implicit one into a temporary table goes
- * to ClickHouse instead. */
+static void temporary_checked(void *arg, int code, struct error *error)
+{
+    struct proxy *proxy = arg;
+    proxy->is_temporary = true;
+    if (code)
+        proxy_answer_failure(proxy, error);
+    else
+        proxy_forward(proxy);
+}
+
+/* Returns true, and takes the request, if its statement is about a temporary table. */
+static bool passes_as_temporary(struct proxy *proxy)
+{
+    const struct write_params *taken = &proxy->in.taken;
+    const struct sql_write write = {
+        .text = insert_head_has_values(&taken->head) ? buf_str(&proxy->text) : proxy->insert,
+        .head = &taken->head,
+        .session = &proxy->call->session,
+        .options = &proxy->in.options,
+        .database = taken->database ? taken->database : proxy->call->session.database,
+        .xid = proxy->xid,
+        .parameter = write_params_find,
+        .parameter_arg = proxy->request,
+    };
+    if (write.database == NULL || !sql_write_is_temporary(&write) ||
+        !write_params_keep_session(proxy->call))
+        return false;
+    sql_temporary_check(proxy->api->coord, &write, temporary_checked, proxy);
+    return true;
+}
+
+static void start_write(struct proxy *proxy)
+{
+    const struct write_params *taken = &proxy->in.taken;
+    proxy->dedup =
+        (struct dedup_insert){proxy->call->caller,   &taken->head,      setting_of, proxy,
+                              taken->settings.items, taken->settings.n, NULL};
+    if (proxy->implicit) {
+        name_implicit(proxy);
+        return;
+    }
+    if (proxy->in.options.write_id == NULL && taken->head.verb == HEAD_INSERT) {
+        proxy->in.params.token = setting_of(proxy, INSERT_TOKEN);
+        proxy->in.params.dedup = &proxy->dedup;
+    }
+    write_request_start(&proxy->in, proxy_written, proxy);
+}
+
+/* Starts the INSERT once its session's state is known. */
 static void session_known(void *arg, int code, struct error *error)
 {
     struct proxy *proxy = arg;
-    /* A temporary table takes no transaction, and the client has asked for none. */
-    if (code == 0 && proxy->implicit && !options_remove_rows(&proxy->in.options) &&
-        write_params_is_temporary(&proxy->in.taken, proxy->call) &&
-        http_request_param(proxy->request, "close_session") == NULL &&
-        http_request_header(proxy->request, WRITE_RELAYED_SESSION) == NULL) {
-        proxy_forward(proxy);
+    if (code == 0 && proxy->in.taken.head.table && passes_as_temporary(proxy))
         return;
-    }
+    if (code == 0 && proxy->needs_txn)
+        code = refuse_without_transaction(proxy, error);
     proxy->state = PROXY_WRITING;
+    mem_replace(&proxy->insert, NULL);
     proxy_forget_beginning(proxy);
     if (code || write_request_take_session(&proxy->in, error) || name_query(proxy, error))
         proxy_answer_failure(proxy, error);
     else if (proxy->abort.code)
         proxy_answer_error(proxy->call, &proxy->abort);
-    else if (proxy->implicit)
-        name_implicit(proxy);
     else
-        write_request_start(&proxy->in, proxy_written, proxy);
+        start_write(proxy);
 }
 
 void proxy_start_insert(struct proxy *proxy)
 {
     struct error error = {0};
     int code = check_insert(proxy, proxy->insert, &error);
-    mem_replace(&proxy->insert, NULL);
     if (code || write_request_read_session(&proxy->in, session_known, proxy))
         session_known(proxy, code, &error);
+}
+
+/* ---- an INSERT whose statement asks for a transaction ---- */
+
+/* Makes the checks that a request for ClickHouse has not needed, and starts the INSERT. */
+static void asker_let_in(void *arg, int code, struct error *refusal)
+{
+    struct proxy *proxy = arg;
+    struct error error = {0};
+    proxy->implicit = true;
+    proxy->needs_txn = false;
+    if (code)
+        api_refuse(proxy->call, refusal);
+    else if (proxy_check_names(proxy, &error) || proxy_check_size(proxy, &error))
+        proxy_answer_failure(proxy, &error);
+    else
+        proxy_start_insert(proxy);
+}
+
+static void owner_found(void *arg, int code, struct error *error, bool is_clickhouses)
+{
+    struct proxy *proxy = arg;
+    if (code)
+        proxy_answer_failure(proxy, error);
+    else if (is_clickhouses)
+        proxy_forward(proxy);
+    else if (access_enter(proxy->call->caller, asker_let_in, proxy))
+        asker_let_in(proxy, 0, NULL);
+}
+
+void proxy_start_asking(struct proxy *proxy, bool may_be_clickhouses)
+{
+    if (may_be_clickhouses)
+        sql_find_clickhouses_own(proxy->api->coord, owner_found, proxy);
+    else
+        owner_found(proxy, 0, NULL, false);
 }

@@ -7,9 +7,9 @@
 #define CHXA_API_CLICKHOUSE_PROXY_H
 
 #include "api/clickhouse/implicit_reused_id.h"
-#include "api/clickhouse/implicit_token.h"
 #include "api/write_request.h"
 #include "callers/named_query.h"
+#include "op/dedup/implicit_token.h"
 #include "op/session/session.h"
 
 /* Applies to a proxied request and to its answer. */
@@ -53,6 +53,8 @@ struct proxy {
     size_t body_at;   /* offset of the body in text */
     size_t try_again; /* parse text again when it reaches this length */
 
+    uint64_t body_bytes; /* so far, as they were sent; in any state */
+
     /* WAITING */
     struct error abort; /* why the body has failed meanwhile; or a KILL QUERY, or a ROLLBACK */
 
@@ -60,6 +62,7 @@ struct proxy {
     LIST_ENTRY(proxy) try_link; /* in api->tries, if is_trying */
     bool is_trying;
     struct named_query query;
+    struct dedup_insert dedup; /* for its token */
     struct implicit_token token;
     struct implicit_reused_id rerun;
     struct chxa_totals totals; /* of the committed transaction, while its token is noted */
@@ -69,10 +72,16 @@ struct proxy {
     struct ch_request *forwarded;
     int answer_status; /* 0: no head yet */
     struct session_turn turn;
-    bool is_unread;  /* its statement has not been seen yet */
-    bool may_begin;  /* it may be a BEGIN that we could not take */
-    bool is_stopped; /* ClickHouse has refused it as such, or for our readonly */
+    bool is_temporary; /* it changes a temporary table, so its failure ends the transaction */
+    bool is_unread;    /* its statement has not been seen yet */
+    bool may_begin;    /* it may be a BEGIN that we could not take */
+    bool is_stopped;   /* ClickHouse has refused it as such, or for our readonly */
 };
+
+/* ---- api_clickhouse.c ---- */
+
+/* Refuses parameters and headers that are unknown to chxad, or that a staged INSERT has twice. */
+int proxy_check_names(const struct proxy *proxy, struct error *error);
 
 /* ---- proxy.c ---- */
 
@@ -126,6 +135,9 @@ void proxy_forward(struct proxy *proxy);
 void proxy_written(void *arg, const struct coord_reply *reply);
 /* Stages proxy->insert, and answers. */
 void proxy_start_insert(struct proxy *proxy);
+/* Gives proxy->insert, whose statement asks for it, a transaction of its own. may_be_clickhouses: it has
+ * only implicit_transaction, which a server with its own transactions gets instead. */
+void proxy_start_asking(struct proxy *proxy, bool may_be_clickhouses);
 
 /* ---- ruling.c ---- */
 
@@ -158,6 +170,8 @@ bool proxy_try_unbound(struct proxy *proxy, bool whole);
 void proxy_stop_sniffing(struct proxy *proxy, struct error *error);
 /* Returns true once the request is staged, forwarded or refused. The proxy may then be freed. */
 bool proxy_decide(struct proxy *proxy, bool whole);
+/* Applies body_bytes_max to a write whose body was at first read for ClickHouse, without a limit. */
+int proxy_check_size(const struct proxy *proxy, struct error *error);
 /* Starts or resumes the reading. */
 void proxy_read_body(struct proxy *proxy);
 

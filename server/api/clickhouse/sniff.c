@@ -7,6 +7,9 @@
 #include "base/mem.h"
 #include "sql/insert_head.h"
 #include "sql/insert_lexer.h"
+#include "sql/job/temporary.h"
+#include "sql/own_settings.h"
+#include "sql/setting.h"
 
 #include <string.h>
 
@@ -15,16 +18,40 @@
 /* Bytes to decode at a time. */
 #define SNIFF_BYTES ((size_t)16 * 1024)
 
-/* Stages the INSERT in text[0, len). The rows received so far start at offset `rows`. */
+/* True if the request leaves it to its statement to ask for a transaction. */
+static bool may_ask(const struct proxy *proxy)
+{
+    return !*proxy->xid && !proxy->sql.is_bound && !proxy->implicit &&
+           !proxy->in.options.txn_required;
+}
+
+static bool asks_for_transaction(const struct proxy *proxy, const struct insert_head *head)
+{
+    const char *value = insert_head_setting(head, INSERT_IMPLICIT);
+    if (value == NULL)
+        value = http_request_param(proxy->request, INSERT_IMPLICIT);
+    return may_ask(proxy) &&
+           (own_settings_remove_rows(head) || (value && strcmp(setting_normal(value), "1") == 0));
+}
+
+/* Stages the INSERT in text[0, len), or forwards one that has nothing to do with a transaction. The rows
+ * received so far start at offset `rows`. */
 static void stage(struct proxy *proxy, const struct insert_head *head, size_t len, size_t rows)
 {
     const char *text = buf_str(&proxy->text);
+    bool asks = asks_for_transaction(proxy, head);
+    if (!asks && !proxy_is_staged(proxy)) {
+        proxy_forward(proxy);
+        return;
+    }
     proxy->insert = mem_strndup(text, len < head->end ? len : head->end);
     if (rows < proxy->text.len)
         buf_append(&proxy->in.rows, text + rows, proxy->text.len - rows);
     proxy_begin_waiting(proxy); /* until the coordinator wants rows */
     if (proxy->sql.is_bound)
         proxy_ask_ruling(proxy->call);
+    else if (asks)
+        proxy_start_asking(proxy, !proxy->needs_txn && !own_settings_remove_rows(head));
     else
         proxy_start_insert(proxy);
 }
@@ -47,10 +74,15 @@ static bool try_insert(struct proxy *proxy, bool whole)
         return true;
     }
     error_clear(&error);
-    int code = insert_head_parse_with(text, len, write_params_find, proxy->request, &head, &error);
+    int code =
+        proxy->sql.is_bound && temporary_read(text, len, &head)
+            ? 0
+            : insert_head_parse_with(text, len, write_params_find, proxy->request, &head, &error);
     if (code == 0 && (whole || (head.source != INSERT_SELECT && head.data_begin < len)))
         stage(proxy, &head, head.data_begin,
               head.end == len ? insert_head_rows(text, len, &head) : len);
+    else if (!proxy_is_staged(proxy) && (whole || code == CHXA_E_TARGET_UNSUPPORTED))
+        proxy_forward(proxy);
     else if (whole)
         proxy_answer_failure(proxy, &error);
     else
@@ -81,6 +113,24 @@ enum txn_verb proxy_read_verb(struct proxy *proxy, const char *text, size_t len,
     return statement->verb;
 }
 
+/* Takes a statement that is no INSERT, of a request whose INSERT would be staged. */
+static void take_other(struct proxy *proxy)
+{
+    struct error error = {0};
+    switch (sql_judge_removal(proxy->api->coord, buf_str(&proxy->text), proxy->text.len,
+                              &proxy->in.options, &error)) {
+    case REMOVAL_RUNS:
+        proxy_forward(proxy);
+        break;
+    case REMOVAL_IS_WRITE:
+        try_insert(proxy, true);
+        break;
+    case REMOVAL_REFUSED:
+        proxy_answer_failure(proxy, &error);
+        break;
+    }
+}
+
 bool proxy_try_unbound(struct proxy *proxy, bool whole)
 {
     bool has_all = whole || (proxy->text.len < SNIFF_BYTES &&
@@ -98,13 +148,14 @@ bool proxy_try_unbound(struct proxy *proxy, bool whole)
         proxy_answer(proxy, 200, NULL, 0, "");
         return true;
     }
-    if (!proxy_is_staged(proxy)) {
+    enum insert_kind kind = insert_head_kind(buf_str(&proxy->text), proxy->text.len, whole);
+    if (!proxy_is_staged(proxy) && (kind != INSERT_KIND_INSERT || proxy->cause.code)) {
         proxy_forward(proxy);
         return true;
     }
-    switch (insert_head_kind(buf_str(&proxy->text), proxy->text.len, whole)) {
+    switch (kind) {
     case INSERT_KIND_OTHER:
-        proxy_forward(proxy);
+        take_other(proxy);
         return true;
     case INSERT_KIND_INSERT:
         if (proxy->bound_at == NULL)
@@ -219,6 +270,19 @@ static void sniff(struct proxy *proxy, bool whole)
         proxy_decide(proxy, true);
 }
 
+/* True if the text has an INSERT up to its rows, and that asks for no transaction. */
+static bool is_plain_insert(const struct proxy *proxy, const char *text, size_t len)
+{
+    struct insert_head head = {0};
+    struct error error = {0};
+    bool is_plain =
+        insert_head_parse_with(text, len, write_params_find, proxy->request, &head, &error) == 0 &&
+        head.data_begin < len && !asks_for_transaction(proxy, &head);
+    insert_head_clear(&head);
+    error_clear(&error);
+    return is_plain;
+}
+
 /* Dispatches a request by the first piece of its uncompressed body, if it has nothing to do with a
  * transaction. Returns true if it has. So most proxied requests need no memory budget for
  * decoding. */
@@ -227,7 +291,11 @@ static bool passes_at_once(struct proxy *proxy, const char *data, size_t len)
     if (proxy_is_staged(proxy) || proxy->cause.code || !proxy->in.clear || proxy->text.len ||
         proxy_read_verb(proxy, data, len, false) != VERB_OTHER)
         return false;
-    buf_append(&proxy->text, data, len < SNIFF_BYTES ? len : SNIFF_BYTES);
+    size_t n = len < SNIFF_BYTES ? len : SNIFF_BYTES;
+    bool inserts = insert_head_kind(data, n, false) == INSERT_KIND_INSERT;
+    if (inserts && !is_plain_insert(proxy, data, n))
+        return false;
+    buf_append(&proxy->text, data, n);
     return proxy_try_unbound(proxy, false);
 }
 
@@ -248,10 +316,20 @@ static void sniff_more(struct proxy *proxy, const char *data, size_t len)
 
 /* ---- the body ---- */
 
+int proxy_check_size(const struct proxy *proxy, struct error *error)
+{
+    const struct config *config = proxy->api->config;
+    if (config->body_bytes_max && proxy->body_bytes > config->body_bytes_max)
+        write_request_abort_error(config, CHXA_E_BODY_TOO_LARGE, error);
+    return error->code;
+}
+
 /* Passes a piece of the body to whoever reads it now: the classifier, the write, or ClickHouse. */
 static void body_data(struct http_request *request, void *arg, const char *data, size_t len)
 {
     struct proxy *proxy = arg;
+    struct error error = {0};
+    proxy->body_bytes += len;
     switch (proxy->state) {
     case PROXY_SNIFFING:
         sniff_more(proxy, data, len);
@@ -259,7 +337,11 @@ static void body_data(struct http_request *request, void *arg, const char *data,
     case PROXY_WAITING: /* the body is paused */
         break;
     case PROXY_WRITING:
-        write_request_body.on_data(request, &proxy->in, data, len);
+        if (proxy_check_size(proxy, &error))
+            write_request_body.on_abort(request, &proxy->in, error.code);
+        else
+            write_request_body.on_data(request, &proxy->in, data, len);
+        error_clear(&error);
         break;
     case PROXY_FORWARDING:
         if (proxy->is_unread)

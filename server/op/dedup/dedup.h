@@ -23,7 +23,7 @@
  * To *drop* is to store nothing and report success, as ClickHouse does. To *refuse* is to store
  * nothing and say why.
  *
- * A query id or a token gives the transaction its name, so api/clickhouse/ finds the earlier one by
+ * A query id or a token gives the transaction its name, so its port finds the earlier one by
  * that name. The rest happens when the rows are staged: start reading at the table of steps in
  * retried_batch.c. Without a token, it runs only if implicit_deduplication is on. partial_repeat.h
  * asks the last two questions for each table and shard.

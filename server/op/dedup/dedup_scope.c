@@ -6,8 +6,10 @@
 
 #include "base/mem.h"
 #include "op/txn/coordinator.h"
+#include "op/txn/upward.h"
 #include "op/write/write_settings.h"
 #include "sql/insert_lexer.h"
+#include "tables/table_window.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -104,4 +106,38 @@ void dedup_find_scope(struct coord *coord, const struct dedup_insert *insert, de
         caller_profile_get(coord->profiles, &key, profile_loaded, scoping);
     if (profile)
         profile_loaded(scoping, 0, NULL, profile);
+}
+
+struct windowing {
+    struct coord *coord;
+    const char *database, *table;
+    dedup_window_cb *done;
+    void *arg;
+};
+
+static void window_read(void *arg, int code, struct error *error, const struct table_window *window)
+{
+    struct windowing *windowing = arg;
+    windowing->done(windowing->arg, code, error, code == 0 && window ? window->blocks : 0);
+    free(windowing);
+}
+
+static void scope_found(void *arg, int code, struct error *error, enum dedup_scope scope,
+                        bool is_async)
+{
+    const struct windowing *windowing = arg;
+    (void)is_async;
+    if (scope == DEDUP_NOWHERE)
+        window_read(arg, code, error, NULL);
+    else
+        table_window_load(windowing->coord->client, &windowing->coord->caps, windowing->database,
+                          windowing->table, NULL, 0, window_read, arg);
+}
+
+void dedup_find_window(struct coord *coord, const struct dedup_insert *insert,
+                       const struct chxa_target *table, dedup_window_cb *done, void *arg)
+{
+    struct windowing *windowing = mem_alloc(sizeof *windowing);
+    *windowing = (struct windowing){coord, table->database, table->table, done, arg};
+    dedup_find_scope(coord, insert, scope_found, windowing);
 }

@@ -229,7 +229,8 @@ static void answer_read(struct waiter *waiter)
     struct txn *txn = waiter->txn;
     if (is_being_forgotten(waiter))
         return;
-    bool is_another = waiter->n_pauses && txn->record.created_ms != waiter->begin.created_ms;
+    bool is_another =
+        waiter->begin.created_ms && txn->record.created_ms != waiter->begin.created_ms;
     if (txn->record.state == CHXA_UNKNOWN || is_another)
         waiter_answer_error(waiter, CHXA_E_TXN_NOT_FOUND, "transaction %s does not exist",
                             txn_xid(txn));

@@ -261,6 +261,25 @@ void sql_turn_leave(struct sql_turn *turn)
     *turn = (struct sql_turn){.coord = turn->coord};
 }
 
+int64_t sql_turn_created_ms(const struct sql_turn *turn)
+{
+    return turn->binding && turn->binding->xid ? turn->binding->created_ms : 0;
+}
+
+bool sql_turn_takes_token(const struct sql_turn *turn)
+{
+    return sql_turn_created_ms(turn) && !chxa_has_prefix(turn->binding->xid, SQL_XID_PREFIX);
+}
+
+void sql_turn_abort(struct sql_turn *turn)
+{
+    if (!turn->has_lock || turn->binding->state != SQL_OPEN)
+        return;
+    binding_set_state(turn->coord, turn->binding, SQL_FAILED);
+    binding_abort(turn->coord, turn->binding,
+                  "a statement on a temporary table of its session failed");
+}
+
 bool sql_turn_batches(const struct sql_turn *turn)
 {
     const struct txn *txn = turn->binding ? binding_txn(turn->coord, turn->binding) : NULL;

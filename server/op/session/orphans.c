@@ -37,7 +37,8 @@ void sql_session_lose(struct coord *coord, const struct access_caller *caller,
     /* After its COMMIT, the client believes in no transaction. */
     if (turn.binding && sql_state_is_bound(turn.binding->state) &&
         turn.binding->state != SQL_ENDING) {
-        turn.binding->was_removing = removes_rows(binding_txn(coord, turn.binding));
+        turn.binding->was_removing =
+            coord->config->implicit_transactions && removes_rows(binding_txn(coord, turn.binding));
         orphan_set(coord->sessions, turn.binding, true);
     }
     sql_turn_leave(&turn);

@@ -19,7 +19,9 @@
 #include "base/hash.h"
 #include "op/coord.h"
 #include "op/session/sql_rules.h"
+#include "sql/insert_head.h"
 
+struct session;
 struct session_markers;
 
 /* Asks a statement to end soon, with this error. It must not leave its turn during the call. */
@@ -89,6 +91,47 @@ void sql_turn_staged(struct sql_turn *turn, bool overwrites);
 /* Fails the session's transaction, because a request that was not a read has failed. The turn must
  * have been taken. The reply has that error. */
 void sql_turn_fail(struct sql_turn *turn, const struct error *error, sql_cb *done, void *arg);
+
+/* Returns the created_ms of the session's transaction, or 0 if it has none. */
+int64_t sql_turn_created_ms(const struct sql_turn *turn);
+/* True if a statement may have a deduplication token in its SETTINGS. A token protects only within its
+ * transaction, so the job must have chosen an id, which keeps it from running twice. */
+bool sql_turn_takes_token(const struct sql_turn *turn);
+/* Fails the session's transaction without a reply, because ClickHouse has refused a statement on a
+ * temporary table. */
+void sql_turn_abort(struct sql_turn *turn);
+
+/* Finds out whether ClickHouse has transactions of its own. done may be called at once. */
+typedef void sql_own_cb(void *arg, int code, struct error *error, bool has_own);
+void sql_find_clickhouses_own(struct coord *coord, sql_own_cb *done, void *arg);
+
+/* ---- statements that run at once (at_once.c) ---- */
+
+/* A statement of VERB_INSERT, once its session is known. */
+struct sql_write {
+    const char *text; /* with as many of its VALUES as have come */
+    const struct insert_head *head;
+    const struct session *session;
+    const struct options *options;
+    const char *database; /* the current one */
+    const char *xid;      /* of its transaction; "": it has none */
+    insert_parameter *parameter;
+    void *parameter_arg;
+};
+/* True if it is no write after all, because its table is, or would have to be, a temporary one. */
+bool sql_write_is_temporary(const struct sql_write *write);
+/* Checks that such a statement may run at once: it changes only its session, and misses nothing of its
+ * transaction. done may be called at once, and may move the error out. */
+void sql_temporary_check(struct coord *coord, const struct sql_write *write, access_cb *done,
+                         void *arg);
+
+enum sql_removal { REMOVAL_RUNS, REMOVAL_IS_WRITE, REMOVAL_REFUSED };
+/* Applies strict_transactions to a whole statement of a free session that is no INSERT. Without that
+ * setting it runs, perhaps with a warning. Sets the error if it is refused. */
+enum sql_removal sql_judge_removal(struct coord *coord, const char *text, size_t len,
+                                   const struct options *options, struct error *error);
+/* Sets the error for a REMOVAL_IS_WRITE that has no transaction. */
+int sql_refuse_removal(struct error *error);
 
 /* ---- native connections ----
  *

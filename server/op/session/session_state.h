@@ -59,6 +59,15 @@ struct coord_sessions {
     enum { OWN_UNKNOWN, OWN_OFF, OWN_ON } clickhouses_own; /* its experimental transactions */
 };
 
+/* Of the id for a BEGIN that has none. */
+#define SQL_XID_PREFIX "sql:"
+
+#define SQL_IRREVERSIBLE_TEXT                                                                      \
+    "a rollback could not undo this statement, so it was not run. A transaction allows only "      \
+    "INSERT, DELETE FROM, TRUNCATE TABLE, ALTER TABLE with DELETE or DROP PARTITION, reads, SET, " \
+    "USE, and statements on temporary tables. Send other DDL before the BEGIN or after the "       \
+    "COMMIT. In place of an UPDATE, delete the rows and insert them again: see load-again.md"
+
 /* ---- binding.c ---- */
 
 struct binding *binding_find(const struct coord_sessions *sessions, const char *key);

@@ -99,7 +99,7 @@ static struct sql_ruling decide_named(enum sql_state state, const struct sql_fac
         return refuse(state, SQL_CAUSE);
     if (facts->verb == VERB_AUDIT)
         return act(state, SQL_AUDIT);
-    if (facts->verb == VERB_ROLLBACK_PREPARED && facts->record != CHXA_UNKNOWN)
+    if (facts->verb == VERB_ROLLBACK_PREPARED && facts->record != CHXA_UNKNOWN && !facts->is_rerun)
         return act(state, SQL_ROLLBACK);
     if (facts->record == CHXA_UNKNOWN || facts->record == CHXA_INITIALIZED)
         return refuse(state, SQL_NOT_PREPARED);

@@ -12,7 +12,7 @@
  *     └──BEGIN fails────────────────────────> REFUSED ──┘
  *
  * Invariants
- *   - A bound session passes only reads, SET and USE on to ClickHouse.
+ *   - A bound session passes only reads, SET, USE and statements on temporary tables on to ClickHouse.
  *   - It commits or prepares an Initialized transaction only if every INSERT since its BEGIN was
  *     staged.
  *   - Only ROLLBACK and ROLLBACK PREPARED roll back a transaction that is not Initialized.
@@ -52,6 +52,7 @@ struct sql_facts {
     bool is_clickhouses; /* ClickHouse's own transactions are on, and the statement may be theirs */
     bool has_changed;    /* the session has, unseen, so an INSERT may have meant something else */
     bool only_appends;   /* its BEGIN had chxa_overwrite, but none of its INSERTs */
+    bool is_rerun;       /* the subject is open, and has taken the id of a rolled-back attempt */
     /* The state of the transaction that sql_rules_subject names. UNKNOWN: there is none. */
     enum chxa_state record;
     bool is_unread; /* the node cannot tell that state now, or cannot change it */

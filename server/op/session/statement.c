@@ -5,6 +5,7 @@
  * After a crash                  the session is
  *   before "reserve"             as it was.
  *   before "mark" of a BEGIN     bound to no transaction. An empty one may be left, and times out.
+ *                                The record of a rolled-back attempt may be gone.
  *   later, until it is freed     bound. Recovery rolls back an Initialized transaction, unless its
  *                                commit goes on. COMMIT then reports the outcome.
  *   after "mark" has freed it    free. COMMIT finds no transaction, and says so.
@@ -42,13 +43,14 @@ struct statement {
     struct session_marker marker;
     bool binds; /* it makes a new binding, which "mark" must sync */
     bool replay;
+    int64_t earlier_ms;     /* the created_ms of a rolled-back attempt with the BEGIN's id, or 0 */
     struct statement *next; /* in binding->waiting */
     sql_cb *done;
     void *arg;
 };
 
 static op_step_run statement_ask, statement_tell, statement_read, statement_reserve,
-    statement_begin, statement_end, statement_mark;
+    statement_begin, statement_forget, statement_end, statement_mark;
 
 static const struct op_step statement_steps[] = {
     /* once: find out if ClickHouse has transactions of its own */
@@ -61,6 +63,8 @@ static const struct op_step statement_steps[] = {
     {"reserve", statement_reserve, STEP_SENDS, FOR_SQL},
     /* BEGIN: begin the transaction */
     {"begin", statement_begin, STEP_LEADS, FOR_SQL},
+    /* BEGIN: remove the record of a rolled-back attempt with this id; back to begin */
+    {"forget", statement_forget, STEP_LEADS, FOR_SQL},
     /* prepare, audit, commit or roll it back */
     {"end", statement_end, STEP_LEADS, FOR_SQL},
     /* sync the marker of a BEGIN, or remove that of a free session */
@@ -236,26 +240,53 @@ static bool may_be_clickhouses(const struct statement *statement)
            !txn_options_ask(request->options) && !sql_state_is_bound(state_of(statement->turn));
 }
 
-static void asked(void *arg, const struct ch_answer *answer)
+struct asking {
+    struct coord_sessions *sessions;
+    sql_own_cb *done;
+    void *arg;
+};
+
+static void own_answered(void *arg, const struct ch_answer *answer)
 {
-    struct op *op = arg;
-    struct coord_sessions *sessions = op->coord->sessions;
+    struct asking *asking = arg;
+    struct error error = {0};
     if (answer->code == 0)
-        sessions->clickhouses_own = OWN_ON;
+        asking->sessions->clickhouses_own = OWN_ON;
     else if (answer->ch_code == CH_NOT_IMPLEMENTED || answer->ch_code == CH_UNKNOWN_FUNCTION)
-        sessions->clickhouses_own = OWN_OFF;
+        asking->sessions->clickhouses_own = OWN_OFF;
     else
-        error_set(&op->error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
+        error_set(&error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
                   "cannot find out if ClickHouse has transactions of its own: %s",
                   error_message(answer->error));
+    asking->done(asking->arg, error.code, &error, answer->code == 0);
+    error_clear(&error);
+    free(asking);
+}
+
+void sql_find_clickhouses_own(struct coord *coord, sql_own_cb *done, void *arg)
+{
+    if (coord->sessions->clickhouses_own != OWN_UNKNOWN) {
+        done(arg, 0, NULL, coord->sessions->clickhouses_own == OWN_ON);
+        return;
+    }
+    struct asking *asking = mem_alloc(sizeof *asking);
+    *asking = (struct asking){coord->sessions, done, arg};
+    ch_run(coord->client, NULL, own_answered, asking, ASK_OWN);
+}
+
+static void asked(void *arg, int code, struct error *error, bool has_own)
+{
+    struct op *op = arg;
+    (void)has_own;
+    if (code)
+        error_move(&op->error, error);
     op_next(op);
 }
 
 static void statement_ask(struct op *op)
 {
-    if (may_be_clickhouses((struct statement *)op) &&
-        op->coord->sessions->clickhouses_own == OWN_UNKNOWN)
-        ch_run(op->coord->client, NULL, asked, op, ASK_OWN);
+    if (may_be_clickhouses((struct statement *)op))
+        sql_find_clickhouses_own(op->coord, asked, op);
     else
         op_next(op);
 }
@@ -366,6 +397,9 @@ static void record_read(void *arg, const struct coord_reply *reply)
     if (statement->facts.is_unread && !statement->facts.has_failed)
         error_set(&statement->op.error, reply->code, "%s", error_message(reply->error));
     statement->facts.record = take_record(statement, reply->code ? NULL : reply->record);
+    const struct txn *txn = txn_find(statement->op.coord, statement->xid);
+    statement->facts.is_rerun = statement->facts.record == CHXA_INITIALIZED && txn &&
+                                txn->rerun_ms == reply->record->created_ms;
     decide(statement);
 }
 
@@ -447,17 +481,34 @@ static void statement_reserve(struct op *op)
     op_sent(op);
 }
 
+/* True if the record is of the same user's earlier attempt, and proves that it has stored nothing. */
+static bool has_failed_before(const struct statement *statement, const struct chxa_record *record)
+{
+    const char *user = statement->request.caller->signature;
+    return (record->state == CHXA_ABORTED || record->state == CHXA_ABORTING) &&
+           !record->heuristic && record->sink == NULL && record->parent == NULL &&
+           strcmp(record->user ? record->user : "", user ? user : "") == 0;
+}
+
 static void begun(void *arg, const struct coord_reply *reply)
 {
     struct statement *statement = arg;
     struct binding *binding = statement->turn->binding;
     enum chxa_state record = take_record(statement, reply->record);
     bool exists = reply->code ? record && !chxa_error_retryable(reply->code) : reply->replay;
+    if (exists && statement->earlier_ms == 0 && has_failed_before(statement, reply->record)) {
+        statement->earlier_ms = reply->record->created_ms;
+        op_next(&statement->op);
+        return;
+    }
     if (exists) {
         error_set(&statement->op.error, CHXA_E_WRONG_STATE,
                   "transaction %s exists already, and is %s. Joining it could double its rows: use "
-                  "a new id for new rows",
-                  statement->xid, statement->state_text);
+                  "a new id for new rows%s",
+                  statement->xid, statement->state_text,
+                  record == CHXA_INITIALIZED || record == CHXA_PREPARED
+                      ? ". If its job has failed, end it with chxa rollback, and begin it again"
+                      : "");
     } else if (reply->code) {
         error_set(&statement->op.error, reply->code, "%s", error_message(reply->error));
     } else {
@@ -466,6 +517,8 @@ static void begun(void *arg, const struct coord_reply *reply)
         binding->n_writes = 0;
         binding->owes_overwrite = statement->request.overwrites;
         binding->has_unnamed = binding->has_moved = false;
+        if (statement->earlier_ms)
+            txn_ensure(statement->op.coord, statement->xid)->rerun_ms = binding->created_ms;
     }
     conclude(statement, statement->op.error.code ? SQL_NOT_DONE : SQL_DONE, record);
 }
@@ -494,10 +547,31 @@ static void statement_begin(struct op *op)
     memcpy(statement->xid, statement->request.statement.xid, sizeof statement->xid);
     if (*statement->xid == '\0') {
         char *made = coord_op_id(op->coord);
-        snprintf(statement->xid, sizeof statement->xid, "sql:%s", made);
+        snprintf(statement->xid, sizeof statement->xid, SQL_XID_PREFIX "%s", made);
         free(made);
     }
     coord_begin(op->coord, statement->xid, &params, begun, statement);
+}
+
+static void forgotten(void *arg, const struct coord_reply *reply)
+{
+    struct statement *statement = arg;
+    if (reply->code == 0 || reply->code == CHXA_E_TXN_NOT_FOUND) {
+        mem_replace(&statement->state_text, NULL);
+        op_goto(&statement->op, statement_begin);
+        return;
+    }
+    error_set(&statement->op.error, CHXA_E_BUSY,
+              "the earlier attempt has not ended yet: try again. %s", error_message(reply->error));
+    conclude(statement, SQL_NOT_DONE, CHXA_UNKNOWN);
+}
+
+static void statement_forget(struct op *op)
+{
+    struct statement *statement = (struct statement *)op;
+    if (!is_held_up(statement))
+        coord_forget_seen(op->coord, statement->request.caller, statement->xid,
+                          statement->earlier_ms, forgotten, statement);
 }
 
 /* ---- end ---- */
@@ -530,6 +604,8 @@ static char *rollback_reason(const struct statement *statement)
 {
     if (statement->ruling.refusal == SQL_ACCEPTED)
         return NULL;
+    if (statement->ruling.refusal == SQL_LOCKED)
+        return mem_strdup("its session got two statements at once");
     if (statement->ruling.refusal != SQL_CAUSE)
         return mem_strdup("a statement of its session was refused");
     return mem_printf("a statement of its session failed with %s",
@@ -613,7 +689,8 @@ static const struct {
     const char *text;
 } refusals[] = {
     [SQL_LOCKED] = {CHXA_E_WRONG_STATE,
-                    "the session is locked by another statement: send one at a time"},
+                    "the session is locked by another statement: send one at a time. For INSERTs "
+                    "side by side, leave out the session, and name the transaction with chxa_txn"},
     [SQL_MALFORMED] = {CHXA_E_INVALID_QUERY, NULL},
     [SQL_NO_SESSION] = {CHXA_E_INVALID_REQUEST,
                         "BEGIN needs a session: put the same session_id into the URL of each "
@@ -633,12 +710,7 @@ static const struct {
          "lost, that one may have succeeded: a transaction that is begun with "
          "BEGIN TRANSACTION 'id' can be looked up"},
     [SQL_NESTED] = {CHXA_E_WRONG_STATE, "the session has a transaction already"},
-    [SQL_IRREVERSIBLE] =
-        {CHXA_E_WRONG_STATE,
-         "a rollback could not undo this statement, so it was not run. A transaction allows only "
-         "INSERT, DELETE FROM, TRUNCATE TABLE, SELECT, WITH, SHOW, DESCRIBE, EXISTS, EXPLAIN, SET "
-         "and USE. In place of ALTER … DELETE, send DELETE FROM table WHERE …. In place of an "
-         "UPDATE, delete the rows and insert them again: see load-again.md"},
+    [SQL_IRREVERSIBLE] = {CHXA_E_WRONG_STATE, SQL_IRREVERSIBLE_TEXT},
     [SQL_NOT_OPEN] = {CHXA_E_WRONG_STATE, "the session's transaction cannot take this statement"},
     [SQL_OTHER_ID] = {CHXA_E_WRONG_STATE, "the session's transaction has another id, and an id is "
                                           "fixed at the begin: use BEGIN TRANSACTION 'id'"},

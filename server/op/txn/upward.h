@@ -26,4 +26,12 @@ void recover_again(struct coord *coord);
 /* Fails the write like coord_write_fail. If it has shares, it does so even after the body's end. */
 void write_cancel(struct coord_write *write, int code, const char *message);
 
+/* ---- from write/ to dedup/ ---- */
+
+/* Finds for how many blocks the table would remember this INSERT; 0: it would not. The INSERT and the
+ * names must live until the callback, which may come at once. */
+typedef void dedup_window_cb(void *arg, int code, struct error *error, uint64_t blocks);
+void dedup_find_window(struct coord *coord, const struct dedup_insert *insert,
+                       const struct chxa_target *table, dedup_window_cb *done, void *arg);
+
 #endif

@@ -333,6 +333,13 @@ void coord_get(struct coord *coord, const char *xid, coord_cb *done, void *arg)
 void coord_forget(struct coord *coord, struct access_caller *caller, const char *xid,
                   coord_cb *done, void *arg)
 {
+    coord_forget_seen(coord, caller, xid, 0, done, arg);
+}
+
+void coord_forget_seen(struct coord *coord, struct access_caller *caller, const char *xid,
+                       int64_t created_ms, coord_cb *done, void *arg)
+{
     struct waiter *waiter = waiter_add(coord, caller, xid, TXN_BEGIN, done, arg);
     waiter->read_only = waiter->forget = true;
+    waiter->begin.created_ms = created_ms;
 }

@@ -62,6 +62,8 @@ static const struct op_step write_steps[] = {
     {"target", write_target, STEP_READS | STEP_CACHED, FOR_ALL},
     /* load its materialized views, their targets and policies */
     {"views", write_views, STEP_READS, FOR_SOME},
+    /* DROP PARTITION: find the ids */
+    {"drops", write_drops, STEP_READS, FOR_SQL},
     /* per table that loses rows: check it, and the caller */
     {"overwrite", write_overwrite, STEP_LEADS, FOR_OVERWRITE},
     /* check its database */
@@ -74,6 +76,10 @@ static const struct op_step write_steps[] = {
     {"account", write_account, STEP_READS, FOR_OVERWRITE},
     /* read its partition key, and check the ids */
     {"key", write_key, STEP_READS, FOR_OVERWRITE},
+    /* after other writes: check that a DELETE's subqueries miss none of them */
+    {"condition", write_condition, STEP_READS, FOR_SQL},
+    /* likewise for a query, or for VALUES */
+    {"query", write_query, STEP_READS, FOR_SQL},
     /* decide whether the statement needs an inbox */
     {"source", write_source, STEP_LEADS, FOR_ALL},
     /* inbox: check that the caller may fill one */
@@ -116,6 +122,8 @@ static const struct op_step write_steps[] = {
     {"insert", write_insert, STEP_SENDS, FOR_ALL},
     /* hard-link the new parts into the staging area */
     {"link", write_link, STEP_SENDS, FOR_ALL},
+    /* it has the token and the rows of another: end here if ClickHouse would drop it */
+    {"repeat", write_repeat, STEP_READS, FOR_SQL},
     /* outbox: send each shard its rows */
     {"forward", write_forward, STEP_LEADS, FOR_SHARDS},
     /* append a line to the journal: now the write exists */
@@ -181,6 +189,7 @@ struct coord_write *coord_write_start(struct coord *coord, const struct coord_wr
     write->body_bytes_told = params->body_bytes;
     write->skip_views = params->skip_views;
     write->committed_reads = params->committed_reads || coord->config->committed_reads;
+    write->asks_committed = params->committed_reads;
     write->needs = params->needs;
     write->overwrite.views = params->overwrite.views;
     if (params->overwrite.value)
@@ -200,6 +209,12 @@ struct coord_write *coord_write_start(struct coord *coord, const struct coord_wr
     ch_params_add_all(&write->own.params, params->own.params, params->own.n_params);
     write->own.reads = params->own.reads;
     write->own.filler = params->own.filler;
+    write->own.ask = params->own.ask;
+    write->created_ms = params->created_ms;
+    if (params->token && *params->token) {
+        write->token = (struct write_token){.insert = params->dedup, .hash = hash_new()};
+        hash_text(write->token.hash, params->token);
+    }
     write->rows_sent = WRITE_COUNT_UNKNOWN;
     write->hash = hash_new_fingerprint(NULL);
     write->op.xid = mem_strdup(params->xid);
@@ -376,11 +391,13 @@ static void write_finished(struct op *op, int code)
         if (!write->replaying && !write->batched) {
             write_constraints_warn(write);
             count_write(write);
+            overwrite_join_drops(&txn->record, &write->write);
             txn_add_write(txn, &write->write);
             for (size_t i = 1; i < n_filled(write); i++)
                 if (changes_table(&write->views[i - 1]))
                     txn_add_write(txn, &write->views[i - 1]);
         }
+        write_token_remember(write);
         reply_what(write, &shown, &reply);
     }
     write->done(write->arg, &reply);
@@ -421,6 +438,8 @@ static void write_release(struct op *op)
     insert_head_clear(&write->head);
     hash_free(write->hash);
     hash_free(write->as_sent);
+    hash_free(write->token.hash);
+    free(write->drops);
     error_clear(&write->abort);
     error_clear(&write->unwritable);
     free(write->query);

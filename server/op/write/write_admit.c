@@ -190,6 +190,22 @@ static void stood_in(void *arg, const struct coord_reply *reply)
         op_retry(&write->op, NULL, 0); /* with the record as it is now, which the answer shows */
 }
 
+/* Refuses a client's write that may belong to an earlier attempt under the transaction's id. */
+static int check_attempt(const struct coord_write *write, const struct txn *txn,
+                         struct error *error)
+{
+    int64_t created_ms = txn->record.created_ms;
+    if (write->created_ms == created_ms || write->caller == NULL || write->share.hop ||
+        txn->record.state != CHXA_INITIALIZED ||
+        (write->created_ms == 0 && txn->rerun_ms != created_ms))
+        return 0;
+    return error_set(error, CHXA_E_WRONG_STATE,
+                     "transaction %s was rolled back and begun again, so it takes writes only from "
+                     "the session of that BEGIN. To write from elsewhere, stop the earlier "
+                     "attempt, and free the id with chxa forget before the BEGIN",
+                     txn_xid(txn));
+}
+
 /* Admits the write, or fails it with the reason. The transaction must be in memory and loaded. */
 static void admit(struct coord_write *write, struct txn *txn)
 {
@@ -201,7 +217,8 @@ static void admit(struct coord_write *write, struct txn *txn)
     bool is_share = write->share.hop > 0; /* it belongs to a write that was admitted */
     if (coord->stopping && !is_share) {
         op_fail(op, CHXA_E_NOT_READY, "the node is stopping");
-    } else if (share_admit(txn, write->caller, write->write_id, &write->share, &op->error)) {
+    } else if (share_admit(txn, write->caller, write->write_id, &write->share, &op->error) ||
+               check_attempt(write, txn, &op->error)) {
         op_end(op, op->error.code);
     } else if (!is_share && !access_owns(write->caller, user)) {
         op_fail(op, CHXA_E_ACCESS_DENIED, TXN_OTHER_USER, op->xid, user, write->caller->user);

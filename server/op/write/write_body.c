@@ -109,6 +109,8 @@ void coord_write_data(struct coord_write *write, const void *data, size_t len)
         return;
     }
     hash_update(write->hash, data, len);
+    if (write->token.hash)
+        hash_update(write->token.hash, data, len);
     write->write.body_bytes += len;
     if (write->collects || (write->kept.len && write->upload == NULL)) {
         if (!write_keep(write, data, len) && write->collects) {
@@ -248,6 +250,8 @@ static char *check_collected(struct coord_write *write)
                                           &write->kept, &write->item.header);
     if (reason == NULL && write_limits_are_near(op->txn, write->target, batch_count(op->txn)))
         return mem_strdup("the transaction is near a limit on its parts");
+    if (reason == NULL && write_token_repeats(write))
+        return mem_strdup("an earlier write had its " INSERT_TOKEN " and its rows");
     return reason;
 }
 

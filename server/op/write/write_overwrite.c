@@ -149,7 +149,7 @@ void write_overwrite(struct op *op)
         if (write->keys && check_keys(write))
             op_end(op, op->error.code);
         else
-            op_goto(op, write_source);
+            op_goto(op, write_first_check(write));
         return;
     }
     const struct ch_table *table = &write->graph->tables[*at];

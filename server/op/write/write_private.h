@@ -19,6 +19,14 @@
 #include "scratch/readers/view_readers.h"
 #include "sql/insert_head.h"
 
+/* See job/write_token.c. */
+struct write_token {
+    const struct dedup_insert *insert; /* NULL: the write has no token */
+    struct hash *hash;                 /* of the token and the body, until it gives the digest */
+    char digest[HASH_HEX_BYTES + 1];
+    bool is_first; /* no equal write came before */
+};
+
 struct coord_write {
     struct op op;
     TAILQ_ENTRY(coord_write) link; /* in txn->write->writes while it counts as in flight */
@@ -30,20 +38,25 @@ struct coord_write {
     /* what the client asked for */
     char *query, *write_id, *client_database;
     struct txn_options needs;
+    int64_t created_ms; /* as in struct coord_write_params */
+    struct write_token token;
     bool names_epoch; /* the client gave an epoch: the next two fields apply */
     char *sink;       /* or NULL: the transaction's */
     uint64_t epoch;
     uint64_t body_bytes_told; /* declared by the client; 0: unknown */
     bool skip_views, committed_reads, is_trial;
+    bool asks_committed; /* committed_reads is its own option, so it may even read removed rows */
     struct coord_overwrite overwrite; /* its value is owned, and as overwrite_parse returns it */
     struct ch_params settings;        /* after "profile", also those of the caller's profile */
     struct {
         struct ch_params params;
         bool reads;
         const struct coord_filler *filler;
+        void (*ask)(void *arg, const struct coord_fill *select, ch_answer_cb *done, void *done_arg);
     } own;               /* as struct coord_own */
     enum head_verb verb; /* of the statement as it was sent: see delete/write_delete.h */
     char *condition;     /* of its DELETE, or NULL; after "freeze", the frozen one */
+    char *drops; /* the commands of its DROP PARTITION, until their ids are known; or NULL */
     struct insert_head head;
     struct access_caller *caller; /* a counted reference; NULL: the node itself */
     struct coord_share share;     /* its view is owned */
@@ -215,6 +228,16 @@ bool write_is_parameter(const char *name);
 /* Returns the URL's parameters for a statement with the caller's login. The caller clears them. */
 struct ch_params write_caller_params(const struct coord_write *write, const char *database);
 
+/* ---- job/ ---- */
+
+op_step_run write_condition, write_query, write_repeat;
+/* Returns the first of "condition", "query" and "source" that the write needs. */
+op_step_run *write_first_check(const struct coord_write *write);
+/* True if the write, whose body has ended, has the token and the rows of another. */
+bool write_token_repeats(struct coord_write *write);
+/* Notes the token of a write that has succeeded. */
+void write_token_remember(struct coord_write *write);
+
 /* ---- write_blocks.c ---- */
 
 /* True if the client sends blocks that are the rows of named columns, and nothing else. */
@@ -316,5 +339,7 @@ void write_keep_apart(struct coord_write *write, char *reason);
 
 op_step_run write_journal, write_announce, write_turn, write_scratch, write_link, write_forward,
     write_record;
+/* Removes the parts that the write has linked, and ends it with op.error, which may be none. */
+void write_unstage(struct coord_write *write);
 
 #endif

@@ -97,10 +97,10 @@ void write_source(struct op *op)
     if (write_gave_up(write) || meets_unfit_table(write))
         return;
     bool is_guest = caller && !caller->is_node;
-    write->is_long = is_guest || write->own.filler;
+    write->is_long = is_guest || write->own.filler || write->own.reads;
     if (write->unwritable.code)
         op_next_or_end(op, write->unwritable.code, &write->unwritable);
-    else if (write->own.filler || (is_guest && (write->head.reads || write->own.reads)))
+    else if (write->own.filler || write->own.reads || (is_guest && write->head.reads))
         use_inbox(write, NULL, false);
     else if (!is_guest || caller->has_temporary_tables)
         use_none(write);

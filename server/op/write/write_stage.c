@@ -272,10 +272,10 @@ static void write_linked(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
     write->retire = op->work_code != 0; /* possibly tampered with */
-    if (op->work_code || write->forward)
+    if (op->work_code || write_token_repeats(write))
         op_worked(op);
     else
-        op_goto(op, write_record);
+        op_goto(op, write->forward ? write_forward : write_record);
 }
 
 void write_link(struct op *op)
@@ -299,6 +299,11 @@ static void unlinked(struct op *op)
         op_end(op, op->error.code);
 }
 
+void write_unstage(struct coord_write *write)
+{
+    op_blocking(&write->op, unlink_work, unlinked);
+}
+
 static void forwarded(void *arg, struct error *error, bool spoiled, const json_t *shares)
 {
     struct coord_write *write = arg;
@@ -310,7 +315,7 @@ static void forwarded(void *arg, struct error *error, bool spoiled, const json_t
     else
         write->write.shares = mem_made(json_dumps(shares, JSON_COMPACT));
     if (code || write_check_unseen_on_shards(write))
-        op_blocking(op, unlink_work, unlinked);
+        write_unstage(write);
     else
         op_next(op);
 }
@@ -319,7 +324,7 @@ void write_forward(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
     if (write->abort.code)
-        op_blocking(op, unlink_work, unlinked);
+        write_unstage(write);
     else if (forward_start(write->forward, forwarded, write))
         op_sent(op);
     else
@@ -355,7 +360,7 @@ static void write_recorded(struct op *op)
         if (op->work_code == CHXA_E_ROLLBACK_ONLY && op->txn->lost == NULL)
             op->txn->lost = mem_strdup(error_message(&op->work_error));
         error_move(&op->error, &op->work_error);
-        op_blocking(op, unlink_work, unlinked);
+        write_unstage((struct coord_write *)op);
     }
 }
 
@@ -407,7 +412,7 @@ void write_record(struct op *op)
     struct coord_write *write = (struct coord_write *)op;
     struct txn *txn = op->txn;
     if (write_check_overwrites(write) || write_check_deletes(write) || check_limits(write)) {
-        op_blocking(op, unlink_work, unlinked);
+        write_unstage(write);
         return;
     }
     /* The views' entries share the INSERT's write_id and hashes. */
@@ -423,6 +428,8 @@ void write_record(struct op *op)
     for (size_t i = 0; i < n_filled(write); i++) {
         struct filled filled = filled_at(write, i);
         struct chxa_write *entry = filled.entry;
+        if (entry->rows)
+            mem_replace(&own->missed, NULL);
         char *schema = table_schema_add_replicas(filled.scratch->schema, write->share.n_replicas);
         table_drop_limit_add(&schema, entry->overwrite ? write->drop_bytes_max : 0);
         if (!is_described(txn, entry, false, schema))

@@ -79,12 +79,25 @@ bool condition_find_subquery(const char *text, size_t *ret_begin, size_t *ret_en
 
 /* Appends a query that returns the subquery's distinct rows as one array. If groupUniqArray cuts
  * that off, it has bytes_max rows, so the answer is too long to be used. */
-void condition_put_keep(struct buf *sql, const char *subquery, size_t bytes_max)
+static void put_keys(struct buf *sql, const char *subquery, size_t bytes_max)
 {
     buf_printf(sql,
                "SELECT groupUniqArray(%zu)(tuple(*)) AS chxa_keys FROM (%s\n)"
-               " HAVING NOT throwIf(byteSize(chxa_keys) > %zu) FORMAT " KEPT_FORMAT,
+               " HAVING NOT throwIf(byteSize(chxa_keys) > %zu)",
                bytes_max, subquery, bytes_max * MEMORY_FACTOR);
+}
+
+void condition_put_keep(struct buf *sql, const char *subquery, size_t bytes_max)
+{
+    put_keys(sql, subquery, bytes_max);
+    buf_puts(sql, " FORMAT " KEPT_FORMAT);
+}
+
+void condition_put_keep_as_text(struct buf *sql, const char *subquery, size_t bytes_max)
+{
+    buf_puts(sql, "SELECT formatRow('" KEPT_FORMAT "', chxa_keys) FROM (");
+    put_keys(sql, subquery, bytes_max);
+    buf_puts(sql, ")");
 }
 
 void condition_put_kept(struct buf *sql, const char *answer, size_t len)

@@ -21,6 +21,8 @@ int condition_check(const char *text, struct error *error);
 bool condition_find_subquery(const char *text, size_t *ret_begin, size_t *ret_end);
 /* Appends a query for the distinct rows of a subquery. Far above bytes_max, it fails with throwIf. */
 void condition_put_keep(struct buf *sql, const char *subquery, size_t bytes_max);
+/* The same for the native protocol: that answer is the query's only value. */
+void condition_put_keep_as_text(struct buf *sql, const char *subquery, size_t bytes_max);
 /* Appends a subquery that gives those rows again, from that query's answer. */
 void condition_put_kept(struct buf *sql, const char *answer, size_t len);
 

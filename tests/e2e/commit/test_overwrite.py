@@ -161,8 +161,8 @@ def test_clickhouses_interface(engine, store_name, start_node):
 
     node = start_node(engine, store_name)
     client = deleter(node.url)
-    assert send(rows(1, 1), chxa_overwrite="1") == "INVALID_REQUEST"
-    assert send(rows(1, 1), {"X-Chxa-Overwrite": "1"}) == "INVALID_REQUEST"
+    assert send(rows(1, 1), chxa_overwrite="1", chxa_txn_required=1) == "INVALID_REQUEST"
+    assert send(rows(1, 1), {"X-Chxa-Overwrite": "1"}, chxa_txn_required=1) == "INVALID_REQUEST"
     xid = begin(client)
     assert send(rows(1, 1), {"X-Chxa-Overwrite": "1"}, chxa_txn=xid) == 200
     node.stop()
@@ -209,7 +209,7 @@ def test_a_session_names_it_in_sql(engine, node):
     def statement(settings, day):
         return f"INSERT INTO {table} SETTINGS {settings} VALUES ({day}, 1, 0)"
 
-    assert session.send(statement("chxa_overwrite = 'all'", 1)).status >= 400  # no transaction
+    assert session.send(statement("chxa_overwrite = 'all'", 1), chxa_txn_required=1).status >= 400  # no transaction
     session.begin().run(statement("chxa_overwrite = 'all'", 1), "ROLLBACK")
     assert session.begin().send(statement("chxa_overwrite = '1'", 1), chxa_overwrite="2").status >= 400
     session.run("ROLLBACK")

@@ -111,7 +111,7 @@ def test_forms_tables_and_settings(engine, eraser, node, client):
     xid = reload(client, table)
     refused(client, xid, days.insert(spread), "TARGET_UNSUPPORTED", "shards")
     assert "old rows would stay" in client.prepare(xid, writes=["insert"]).fails("INVALID_REQUEST").error["message"]
-    Session(node, user=eraser.name).begin().fails(f"ALTER TABLE {table} DELETE WHERE 1", "DELETE FROM table")
+    Session(node, user=eraser.name).begin().fails(f"ALTER TABLE {table} UPDATE run = 1 WHERE 1", "insert them again")
     assert b"NUL" in Session(node, user=eraser.name).begin().send(f"{delete} -- \0\nAND k = 0").body
     assert held(engine, table) == old(1, 2, 3)
 

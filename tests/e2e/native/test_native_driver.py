@@ -70,7 +70,7 @@ def test_the_rest_of_a_failed_script_stores_nothing(engine, node, table):
         ((INSERT, rows(*range(50_000))), 469),
         (("INSERT INTO t SELECT throwIf(number = 3) FROM numbers(9)",), 395),
         (("INSERT INTO missing VALUES (1)",), None),
-        (("ALTER TABLE t DELETE WHERE 1",), 649),
+        (("ALTER TABLE t UPDATE k = 1 WHERE 1",), 649),
         (("INSERT INTO FUNCTION null('k UInt8') VALUES (1)",), None),
     ]
     for arguments, code in failing:
@@ -282,7 +282,7 @@ def test_implicit_transactions(engine, start_native, table):
     session = driver(port_of(node), engine, settings={"insert_block_size": 1, "min_insert_block_size_rows": 1})
     session.execute(INSERT, rows(1, 2))
     assert refusal(session, INSERT, rows(3, 4, 13)).code == 469
-    assert "takes no" in refusal(session, INSERT, rows(5), settings={"insert_deduplication_token": "a"}).message
+    assert "takes no" in refusal(session, INSERT, rows(5), settings={"chxa_write_id": "a"}).message
     assert "chxa_txn_required" in refusal(session, "BEGIN TRANSACTION").message
     careful = driver(port_of(node), engine, settings={"chxa_txn_required": 1})
     assert "has no transaction" in refusal(careful, INSERT, rows(6)).message

@@ -110,10 +110,3 @@ def test_or_until_the_time_out_also_after_a_restart(engine, node, table, ending)
     until(lambda: Client(node.url).metrics("bound_sessions") == [0])
     session.execute(INSERT, [(1,)])
     assert keys(engine, table) == [1]
-
-
-def test_the_way_out_of_a_temporary_table(engine, node):
-    session = driver(port_of(node), engine, user="admin")
-    session.execute("CREATE TEMPORARY TABLE few AS SELECT 1 AS k")
-    assert session.execute("SELECT k FROM few") == [(1,)]
-    assert "CREATE TEMPORARY TABLE … AS SELECT" in refusal(session, "INSERT INTO few VALUES", [(2,)]).message

@@ -74,8 +74,7 @@ def test_query_ids_and_temporary_tables(engine, node, table):
     session.fails("COMMIT")
     session.run("CREATE TEMPORARY TABLE t AS SELECT 5 AS k", BEGIN, insert(table, 4))
     session.run(f"INSERT INTO {table} (k) SELECT k FROM t", "COMMIT", BEGIN, insert(table, 6))
-    assert b"temporary table" in session.send(insert("t", 7)).body
-    session.fails("COMMIT")
+    assert session.run(insert("t", 7), "ROLLBACK", "SELECT sum(k) FROM t").body == b"12\n"
     assert keys(engine, table) == [1, 1, 4, 5]
 
 

@@ -121,9 +121,9 @@ def test_a_failed_statement_rolls_back_at_once(engine, node, client, table):
     failures += [lambda s: s.send(f"TRUNCATE TABLE {table}"), lambda s: s.send(f"DELETE FROM {table} WHERE 1")]
     irreversible = [
         f"UPDATE {table} SET k = 1 WHERE 1",
-        f"ALTER TABLE {table} DELETE WHERE 1",
+        f"ALTER TABLE {table} UPDATE k = 1 WHERE 1",
         f"DROP TABLE {table}",
-        "CREATE TEMPORARY TABLE x (k UInt8)",
+        "CREATE TABLE x (k UInt8)",
         "SET DEFAULT ROLE NONE TO default",
         f"SET max_threads = 1 PARALLEL WITH {insert(table, 5)}",
         f"/* /* */ */ {insert(table, 5)}",

@@ -148,7 +148,8 @@ def test_a_native_connection(engine, start_native, table, request):  # noqa: F81
     node.skip(601)
     assert looks("BEGIN", row, row, "COMMIT") == 1
     looks("CREATE TEMPORARY TABLE t (k UInt8)", "BEGIN")
-    assert "temporary table" in refusal(session, row).message
-    looks("BEGIN", row, "USE default")  # the driver has made a new connection
+    looks(row, "COMMIT")
+    assert session.execute("SELECT count() FROM t") == [(1,)]
+    looks("BEGIN", "DROP TABLE t", row, "USE default")
     assert "default.t" in refusal(session, row).message
     assert keys(engine, table) == [1] * 11

@@ -255,7 +255,8 @@ def test_transactions_of_clickhouse_still_pass(engine_of_its_own, start_node):
     assert session.begin("ours").run(insert(table, 3), count).body == b"1\n"
     session.run("COMMIT", "COMMIT")
     Session(node, chxa_txn_required=1).begin().run(insert(table, 4), "COMMIT")
-    assert keys(engine, table) == [2, 3, 4]
+    assert "X-Chxa-Transaction" not in session.send(insert(table, 5), implicit_transaction=1).ok().headers
+    assert keys(engine, table) == [2, 3, 4, 5]
 
 
 CONNECT = """

@@ -79,11 +79,12 @@ def test_temporary_tables(engine, node):
     table = engine.make("t", "k UInt8", PLAIN)
     made = ("CREATE TEMPORARY TABLE t (k UInt8)", "CREATE TEMPORARY TABLE alone (k UInt8)")
     parameters = session(node.url, f"USE {engine.database}", *made, user="default")
-    for way in ("clickhouse", "writes", "batch"):
-        for name in ("t", "alone"):
-            reply = insert(way, engine, node, f"INSERT INTO {name} VALUES", b"(1)", **parameters)
-            refused(reply, "cannot write into a temporary table")
-    refused(insert("writes", engine, node, f"INSERT INTO {table} SELECT * FROM t", **parameters), "temporary table")
+    for name in ("t", "alone"):
+        reply = insert("writes", engine, node, f"INSERT INTO {name} VALUES", b"(1)", **parameters)
+        refused(reply, "cannot write into a temporary table")
+    insert("clickhouse", engine, node, "INSERT INTO alone VALUES", b"(1)", **parameters).ok()
+    insert("writes", engine, node, f"INSERT INTO {table} SELECT * FROM alone", **parameters).ok()
+    assert taken(engine, table) == [b"1"]
     reply = insert("writes", engine, node, f"INSERT INTO {table} VALUES", b"((SELECT count() FROM t))", **parameters)
     refused(reply, "temporary tables")
     insert("implicit", engine, node, "INSERT INTO t VALUES", b"(2)", **parameters).ok()

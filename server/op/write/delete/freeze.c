@@ -25,8 +25,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define USUAL_QUERY_BYTES 262144U /* ClickHouse's default for max_query_size */
-
 struct freeze {
     struct op op;
     struct coord_write *write;
@@ -37,12 +35,7 @@ struct freeze {
     char *database;   /* of the inbox */
     struct scratch *inbox;
     json_t *rules; /* from "policies"; or NULL */
-    /* the statement that runs with the caller's login */
-    struct buf sql;
-    struct ch_shape shape;
-    struct ch_params params;
-    struct session_turn turn;
-    ch_answer_cb *answered;
+    struct as_caller asked;
     freeze_cb *done;
 };
 
@@ -116,64 +109,9 @@ static bool has_failed(struct freeze *freeze, const struct ch_answer *answer)
     return true;
 }
 
-/* ---- statements with the caller's login ---- */
-
-static bool has_session(const struct coord_write *write)
-{
-    return ch_params_find(write->own.params.items, write->own.params.n, "session_id") != NULL;
-}
-
-/* Releases the caller's session, and passes the answer to the step that asked. */
-static void caller_answered(void *arg, const struct ch_answer *answer)
-{
-    struct freeze *freeze = arg;
-    freeze->write->freezing = NULL;
-    session_turn_leave(&freeze->turn);
-    freeze->answered(freeze, answer);
-}
-
-/* Sends freeze->sql with the caller's login. The caller's session, if any, is free by now. */
-static void send_as_caller(void *arg)
-{
-    struct freeze *freeze = arg;
-    struct ch_param account[ACCESS_ACCOUNT_HEADERS];
-    if (session_turn_expects(&freeze->turn))
-        ch_params_add(&freeze->params, "session_check", "1");
-    const struct ch_statement statement = {
-        .sql = buf_str(&freeze->sql),
-        .params = freeze->params.items,
-        .n_params = freeze->params.n,
-        .account = account,
-        .n_account = access_account(freeze->write->caller, account),
-        .shape = freeze->shape,
-    };
-    freeze->write->freezing =
-        ch_query(freeze->op.coord->client, &statement, caller_answered, freeze);
-    buf_clear(&freeze->sql);
-    ch_params_clear(&freeze->params);
-    freeze->shape = CH_UNREAD;
-}
-
-/* Runs freeze->sql with the caller's roles, session and settings. As in a mutation, a bare name is one
- * of the table's database. */
 static void ask_as_caller(struct freeze *freeze, ch_answer_cb *answered)
 {
-    static const struct ch_param whole[] = {{"limit", "0"},
-                                            {"offset", "0"},
-                                            {"extremes", "0"},
-                                            {"use_query_cache", "0"},
-                                            {"additional_result_filter", ""}};
-    const struct coord_write *write = freeze->write;
-    const struct ch_params *deleting = &freeze->op.coord->caps.delete_params;
-    freeze->params = write_caller_params(write, freeze->table->database);
-    ch_params_add_all(&freeze->params, whole, sizeof whole / sizeof *whole);
-    if (freeze->sql.len >= USUAL_QUERY_BYTES)
-        ch_params_add(&freeze->params, "max_query_size",
-                      ch_params_find(deleting->items, deleting->n, "max_query_size"));
-    freeze->answered = answered;
-    freeze->turn = (struct session_turn){.go = send_as_caller, .arg = freeze};
-    if (!has_session(write) || session_turn_take(write->caller, &freeze->turn))
-        send_as_caller(freeze);
+    as_caller_ask(&freeze->asked, freeze->write, answered, freeze);
 }
 
 /* ---- allow, database, account, zone ---- */
@@ -245,7 +183,7 @@ static void freeze_zone(struct op *op)
 {
     struct freeze *freeze = (struct freeze *)op;
     const char *zone = insert_head_setting(&freeze->write->head, "session_timezone");
-    sql_put(&freeze->sql,
+    sql_put(&freeze->asked.sql,
             "SELECT toUInt8(uniqExact(replaceOne(zone, 'Etc/', '')) = 1) FROM (SELECT "
             "arrayJoin([timezone(), serverTimezone(), %q]) AS zone) WHERE zone != '' FORMAT TSV",
             zone ? zone : "");
@@ -276,14 +214,17 @@ static void subquery_answered(void *arg, const struct ch_answer *answer)
 static void keep_subquery(struct freeze *freeze, const char *subquery)
 {
     struct coord_write *write = freeze->write;
-    if (write->caller->has_temporary_tables && !has_session(write)) {
+    if (write->caller->has_temporary_tables && !as_caller_has_session(write)) {
         op_fail(&freeze->op, CHXA_E_INVALID_QUERY,
                 "the session has temporary tables, which a subquery of this DELETE could not see: "
-                "use ordinary tables, and drop the temporary ones");
+                "name each ordinary table with its database, or use no temporary ones");
     } else if (write_check_subquery(write, subquery)) {
         op_next_or_end(&freeze->op, write->op.error.code, &write->op.error);
+    } else if (write->own.ask) {
+        condition_put_keep_as_text(&freeze->asked.sql, subquery, DELETE_BYTES_MAX);
+        as_caller_ask_connection(&freeze->asked, write, subquery_answered, freeze);
     } else {
-        condition_put_keep(&freeze->sql, subquery, DELETE_BYTES_MAX);
+        condition_put_keep(&freeze->asked.sql, subquery, DELETE_BYTES_MAX);
         ask_as_caller(freeze, subquery_answered);
     }
 }
@@ -356,8 +297,8 @@ static void filters_known(void *arg, const struct ch_answer *answer)
 static void freeze_hidden(struct op *op)
 {
     struct freeze *freeze = (struct freeze *)op;
-    hidden_rows_put_query(&freeze->sql, freeze->rules);
-    freeze->shape = HIDDEN_ROWS_SHAPE;
+    hidden_rows_put_query(&freeze->asked.sql, freeze->rules);
+    freeze->asked.shape = HIDDEN_ROWS_SHAPE;
     ask_as_caller(freeze, filters_known);
 }
 
@@ -415,7 +356,7 @@ static void rehearsed(void *arg, const struct ch_answer *answer)
 static void freeze_rehearse(struct op *op)
 {
     struct freeze *freeze = (struct freeze *)op;
-    sql_put(&freeze->sql,
+    sql_put(&freeze->asked.sql,
             "ALTER TABLE %t DELETE WHERE (%s%s\n) SETTINGS mutations_sync = 0,"
             " mutations_execute_nondeterministic_on_initiator = 1,"
             " mutations_execute_subqueries_on_initiator = 0",

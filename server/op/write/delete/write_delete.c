@@ -34,13 +34,13 @@ static int take_settings(struct coord_write *write)
     return 0;
 }
 
-/* Puts an INSERT without rows in the statement's place. That of a TRUNCATE keeps the settings. */
+/* Puts an INSERT without rows in the statement's place. That of an overwrite keeps the settings. */
 static int become_insert(struct coord_write *write)
 {
     const struct insert_head *head = &write->head;
     struct buf sql = {0};
     sql_put(&sql, "INSERT INTO %t ", write->write.target.database, write->write.target.table);
-    if (write->verb == HEAD_TRUNCATE && head->n_settings)
+    if (write->verb != HEAD_DELETE && head->n_settings)
         buf_append(&sql, write->query + head->settings[0].lead,
                    head->settings[head->n_settings - 1].end - head->settings[0].lead);
     buf_puts(&sql, " FORMAT Native");
@@ -63,7 +63,7 @@ int write_take_removal(struct coord_write *write)
                          "a write removes rows in one way only: use one of DELETE, TRUNCATE, "
                          "chxa_delete and chxa_overwrite");
     /* A native client's query parameters are not among those of its own statement yet. */
-    if (write->own.filler && (write->condition || head->verb == HEAD_DELETE))
+    if (write->own.filler && (write->condition || head->verb != HEAD_INSERT))
         ch_params_append(&write->own.params, &write->settings);
     if (head->verb == HEAD_DELETE) {
         write->condition = mem_strndup(write->query + head->source_begin,
@@ -74,6 +74,12 @@ int write_take_removal(struct coord_write *write)
     } else if (head->verb == HEAD_TRUNCATE) {
         write->overwrite.value = value ? value : mem_strdup(OVERWRITE_ALL);
         write->write.truncates = true;
+    } else if (head->verb == HEAD_DROP_PARTITION) {
+        write->drops = mem_strndup(write->query + head->source_begin,
+                                   head->condition_end - head->source_begin);
+        write->write.truncates = true;
+        if (write->overwrite.views == COORD_VIEWS_UNSAID) /* as in ClickHouse */
+            write->overwrite.views = COORD_VIEWS_KEEP;
     }
     if (write->condition && condition_check(write->condition, error))
         return error->code;
@@ -106,8 +112,11 @@ static bool names_table(const struct coord_write *write, const char *text, size_
 static const char *advice_for(const struct coord_write *write, const struct chxa_write *entry)
 {
     if (!target_equal(&entry->target, &write->write.target))
-        return "To read the new rows, commit first, or select from their source. To read the old "
-               "ones, send this INSERT first";
+        return "To read the new rows, commit first, or select from their source, such as a "
+               "temporary table. To read the old ones, send this INSERT first";
+    if (entry->drops)
+        return "If it is meant to see them, give the INSERT the setting chxa_overwrite in place of "
+               "the DROP PARTITION";
     return entry->condition ? "If it is meant to see them, give the INSERT the setting chxa_delete "
                               "in place of the DELETE"
                             : "If it is meant to see them, give the INSERT the setting "
@@ -120,7 +129,7 @@ static int check_query(struct coord_write *write)
     const struct chxa_record *record = &write->op.txn->record;
     const struct insert_head *head = &write->head;
     const char *current = write_current_database(write);
-    for (size_t i = 0; head->reads && i < record->n_writes; i++) {
+    for (size_t i = 0; head->reads && !write->asks_committed && i < record->n_writes; i++) {
         const struct chxa_write *entry = &record->writes[i];
         if ((entry->condition || entry->truncates) &&
             (names_table(write, write->query, head->target_begin, current, &entry->target) ||
@@ -138,15 +147,16 @@ static int check_query(struct coord_write *write)
 int write_check_subquery(struct coord_write *write, const char *subquery)
 {
     const struct chxa_record *record = &write->op.txn->record;
-    for (size_t i = 0; i < record->n_writes; i++) {
+    for (size_t i = 0; !write->asks_committed && i < record->n_writes; i++) {
         const struct chxa_target *table = &record->writes[i].target;
         if (changes_table(&record->writes[i]) &&
             names_table(write, subquery, strlen(subquery), write->write.target.database, table))
-            return error_set(&write->op.error, CHXA_E_INVALID_QUERY,
-                             "a subquery of the DELETE names %s.%s, and would miss what this "
-                             "transaction has changed there: "
-                             "commit that first, or send this DELETE before it",
-                             table->database, table->table);
+            return error_set(
+                &write->op.error, CHXA_E_INVALID_QUERY,
+                "a subquery of the DELETE names %s.%s, and would miss what this "
+                "transaction has changed there: "
+                "commit that first, or keep those rows in a temporary table and read that",
+                table->database, table->table);
     }
     return 0;
 }

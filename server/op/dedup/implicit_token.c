@@ -2,12 +2,12 @@
  *
  * See implicit_token.h.
  */
-#include "api/clickhouse/implicit_token.h"
+#include "op/dedup/implicit_token.h"
 
 #include "base/log.h"
 #include "base/mem.h"
-#include "op/dedup/dedup.h"
 #include "op/dedup/reused_id.h"
+#include "op/txn/coordinator.h"
 #include "proto/member.h"
 #include "record/record_branch.h"
 #include "tables/table_window.h"
@@ -30,7 +30,8 @@ static const char *note_xid(const struct chxa_record *record, char xid[CHXA_XID_
 
 struct noting {
     uint64_t n_views;
-    struct api_call *call;
+    struct coord *coord;
+    struct access_caller *caller;
     char xid[CHXA_XID_BYTES_MAX + 1];
     void (*done)(void *arg);
     void *arg;
@@ -56,12 +57,11 @@ static void note_committed(void *arg, const struct coord_reply *reply)
 static void note_begun(void *arg, const struct coord_reply *reply)
 {
     struct noting *noting = arg;
-    const struct api_call *call = noting->call;
     if (reply->code)
         noting_end(noting, reply->code, reply->error);
     else
-        coord_finish(call->api->coord, call->caller, noting->xid, TXN_COMMIT, NULL, NULL,
-                     call->api->config->wait_ms_default, note_committed, noting);
+        coord_finish(noting->coord, noting->caller, noting->xid, TXN_COMMIT, NULL, NULL,
+                     noting->coord->config->wait_ms_default, note_committed, noting);
 }
 
 /* Begins an empty transaction with the note as its meta, unless there is nothing to note. */
@@ -74,27 +74,29 @@ static void note_made(void *arg, int code, struct error *error, json_t *note)
     }
     json_object_set_new(note, OWN_VIEWS, json_integer((json_int_t)noting->n_views));
     char *meta = mem_made(json_dumps(note, JSON_COMPACT));
-    coord_begin(
-        noting->call->api->coord, noting->xid,
-        &(struct coord_begin){.caller = noting->call->caller, .meta = meta, .options.copies = 1},
-        note_begun, noting);
+    coord_begin(noting->coord, noting->xid,
+                &(struct coord_begin){.caller = noting->caller, .meta = meta, .options.copies = 1},
+                note_begun, noting);
     free(meta);
 }
 
-void implicit_token_note(struct api_call *call, const struct implicit_token *token,
-                         const struct chxa_record *record, void (*done)(void *arg), void *arg)
+void implicit_token_note(struct coord *coord, struct access_caller *caller,
+                         const struct implicit_token *token, const struct chxa_record *record,
+                         void (*done)(void *arg), void *arg)
 {
     struct noting *noting = mem_alloc(sizeof *noting);
-    *noting = (struct noting){.call = call, .n_views = token->n_views, .done = done, .arg = arg};
+    *noting = (struct noting){
+        .coord = coord, .caller = caller, .n_views = token->n_views, .done = done, .arg = arg};
     note_xid(record, noting->xid);
-    dedup_note(call->api->coord, record, note_made, noting);
+    dedup_note(coord, record, note_made, noting);
 }
 
 /* ---- the search ---- */
 
 struct search {
-    struct api_call *call;
-    const struct write_params *params;
+    struct coord *coord;
+    const struct dedup_insert *insert;
+    const char *database; /* of the target */
     struct implicit_token *token;
     const char *query_xid;
     enum dedup_scope scope;
@@ -133,7 +135,7 @@ static void take_second_name(struct search *search)
     chxa_record_clear(&search->record);
     json_decref(search->note);
     search->note = NULL;
-    coord_get(search->call->api->coord, search->token->xid, earlier_read, search);
+    coord_get(search->coord, search->token->xid, earlier_read, search);
 }
 
 /* Ends the search with the reply's code. A transaction that does not exist is no error. */
@@ -148,7 +150,7 @@ static void read_again(void *arg, const struct coord_reply *reply)
 {
     struct search *search = arg;
     if (reply->code == 0 && reply->record->created_ms == search->record.created_ms)
-        coord_forget(search->call->api->coord, NULL, search->token->xid, forgotten, search);
+        coord_forget(search->coord, NULL, search->token->xid, forgotten, search);
     else
         forgotten(search, reply);
 }
@@ -164,7 +166,7 @@ static void act_on_verdict(struct search *search, enum dedup_verdict verdict)
         if (search->path && search->note == NULL) /* it may be another shard's */
             take_second_name(search);
         else
-            coord_get(search->call->api->coord, search->token->xid, read_again, search);
+            coord_get(search->coord, search->token->xid, read_again, search);
         return;
     case DEDUP_DROPS:
         break;
@@ -205,7 +207,7 @@ static void root_read(void *arg, const struct coord_reply *reply)
     if (reply->code || reply->record->created_ms != search->record.created_ms)
         forgotten(search, reply);
     else
-        reused_id_judge(search->call->api->coord, &question, shards_judged, search);
+        reused_id_judge(search->coord, &question, shards_judged, search);
 }
 
 /* Takes the verdict for this node's tables, and checks the shards too if the earlier INSERT had
@@ -225,7 +227,7 @@ static void judged(void *arg, int code, struct error *cause, enum dedup_verdict 
         search_end(search, code, cause);
     else if (has_window && chxa_record_is_root(&search->record) &&
              (verdict == DEDUP_DROPS || verdict == DEDUP_STORES))
-        coord_get(search->call->api->coord, search->token->xid, root_read, search);
+        coord_get(search->coord, search->token->xid, root_read, search);
     else
         act_on_verdict(search, verdict);
 }
@@ -237,7 +239,7 @@ static void retry_judged(void *arg, int code, struct error *cause, enum reused_i
     struct search *search = arg;
     struct error error = {0};
     if (code == 0 && verdict == REUSED_NEW)
-        coord_get(search->call->api->coord, search->token->xid, read_again, search);
+        coord_get(search->coord, search->token->xid, read_again, search);
     else if (code == 0 && verdict == REUSED_SPLIT)
         search_end(search, reused_id_refuse(search->record.xid, &error), &error);
     else /* after a DELETE, ClickHouse still knows the token */
@@ -256,9 +258,9 @@ static void writes_read(void *arg, const struct coord_reply *reply)
     if (reply->code || reply->record->created_ms != search->record.created_ms)
         forgotten(search, reply);
     else if (search->is_retry)
-        reused_id_judge(search->call->api->coord, &retry, retry_judged, search);
+        reused_id_judge(search->coord, &retry, retry_judged, search);
     else
-        dedup_judge(search->call->api->coord, &question, judged, search);
+        dedup_judge(search->coord, &question, judged, search);
 }
 
 /* True if there is a note, and none of its tables has our target's path in ZooKeeper. */
@@ -286,7 +288,7 @@ static void note_read(void *arg, const struct coord_reply *reply)
     if (search->path && is_of_another_shard(search))
         take_second_name(search);
     else
-        coord_get(search->call->api->coord, search->token->xid, writes_read, search);
+        coord_get(search->coord, search->token->xid, writes_read, search);
 }
 
 /* Keeps the token's earlier transaction, and reads its note. Ends the search if none is
@@ -303,18 +305,7 @@ static void earlier_read(void *arg, const struct coord_reply *reply)
     }
     search->is_retry = meta && record->meta && strcmp(meta, record->meta) == 0;
     chxa_record_copy(record, &search->record);
-    coord_get(search->call->api->coord, note_xid(record, xid), note_read, search);
-}
-
-/* Returns the target's database: from the statement, else from the request, else the server's
- * default. */
-static const char *database_of(const struct search *search)
-{
-    const struct write_params *params = search->params;
-    if (params->head.database)
-        return params->head.database;
-    return params->database ? params->database
-                            : coord_caps(search->call->api->coord)->default_database;
+    coord_get(search->coord, note_xid(record, xid), note_read, search);
 }
 
 /* Derives a transaction id from the token and its table. `place` is the node's name, the table's
@@ -325,9 +316,9 @@ static void name_token(const struct search *search, const char *place,
     char digest[HASH_HEX_BYTES + 1];
     struct hash *hash = hash_new();
     hash_text(hash, place);
-    hash_text(hash, database_of(search));
-    hash_text(hash, search->params->head.table);
-    hash_text(hash, write_params_setting(search->params, search->call, INSERT_TOKEN));
+    hash_text(hash, search->database);
+    hash_text(hash, search->insert->head->table);
+    hash_text(hash, search->insert->setting(search->insert->arg, INSERT_TOKEN));
     hash_final(hash, digest);
     snprintf(ret_xid, CHXA_XID_BYTES_MAX + 1, IMPLICIT_TOKEN_PREFIX "%s", digest);
 }
@@ -337,7 +328,7 @@ static void second_name_read(void *arg, const struct coord_reply *reply)
 {
     struct search *search = arg;
     if (reply->code == CHXA_E_TXN_NOT_FOUND)
-        coord_get(search->call->api->coord, search->token->xid, earlier_read, search);
+        coord_get(search->coord, search->token->xid, earlier_read, search);
     else
         take_second_name(search);
 }
@@ -347,7 +338,6 @@ static void second_name_read(void *arg, const struct coord_reply *reply)
 static void target_read(void *arg, int code, struct error *error, const struct table_window *window)
 {
     struct search *search = arg;
-    const struct api_call *call = search->call;
     search->token->n_views = window->n_views;
     search->is_plain = window->engine && strstr(window->engine, "MergeTree");
     if (code || window->engine == NULL ||
@@ -357,23 +347,22 @@ static void target_read(void *arg, int code, struct error *error, const struct t
     }
     bool is_shared = chxa_has_prefix(window->engine, "Replicated") ||
                      strcmp(window->engine, TABLE_DISTRIBUTED) == 0;
-    name_token(search, is_shared ? "" : call->api->config->node, search->token->xid);
+    name_token(search, is_shared ? "" : search->coord->config->node, search->token->xid);
     if (search->query_xid)
         search->token->meta = mem_printf("\"%s\"", search->query_xid);
     if (*window->path == '\0') {
-        coord_get(call->api->coord, search->token->xid, earlier_read, search);
+        coord_get(search->coord, search->token->xid, earlier_read, search);
         return;
     }
     search->path = mem_strdup(window->path);
     name_token(search, window->path, search->shard_xid);
-    coord_get(call->api->coord, search->shard_xid, second_name_read, search);
+    coord_get(search->coord, search->shard_xid, second_name_read, search);
 }
 
 static void read_target(struct search *search)
 {
-    const struct api *api = search->call->api;
-    table_window_load(api->clickhouse, coord_caps(api->coord), database_of(search),
-                      search->params->head.table, NULL, 0, target_read, search);
+    table_window_load(search->coord->client, &search->coord->caps, search->database,
+                      search->insert->head->table, NULL, 0, target_read, search);
 }
 
 /* Goes on with the token only if the query id is new. One that names a transaction decides
@@ -384,12 +373,6 @@ static void query_id_read(void *arg, const struct coord_reply *reply)
         read_target(arg);
     else
         search_end(arg, reply->code, reply->error);
-}
-
-static const char *setting_of(const void *arg, const char *name)
-{
-    const struct search *search = arg;
-    return write_params_setting(search->params, search->call, name);
 }
 
 /* Ends the search if the INSERT's settings turn deduplication off. Otherwise looks up its query id,
@@ -403,28 +386,28 @@ static void scope_found(void *arg, int code, struct error *error, enum dedup_sco
     if (scope == DEDUP_NOWHERE)
         search_end(search, code, error);
     else if (search->query_xid)
-        coord_get(search->call->api->coord, search->query_xid, query_id_read, search);
+        coord_get(search->coord, search->query_xid, query_id_read, search);
     else
         read_target(search);
 }
 
-bool implicit_token_find(struct api_call *call, const struct write_params *params,
-                         const char *query_xid, struct implicit_token *ret_token, access_cb *done,
-                         void *arg)
+bool implicit_token_find(struct coord *coord, const struct dedup_insert *insert,
+                         const char *database, const char *query_xid,
+                         struct implicit_token *ret_token, access_cb *done, void *arg)
 {
-    const char *token = write_params_setting(params, call, INSERT_TOKEN);
-    if (!params->is_parsed || token == NULL || *token == '\0')
+    const char *token = insert->setting(insert->arg, INSERT_TOKEN);
+    if (insert->head->table == NULL || token == NULL || *token == '\0')
         return true;
+    if (insert->head->database)
+        database = insert->head->database;
     struct search *search = mem_alloc(sizeof *search);
-    *search = (struct search){.call = call,
-                              .params = params,
+    *search = (struct search){.coord = coord,
+                              .insert = insert,
+                              .database = database ? database : coord->caps.default_database,
                               .token = ret_token,
                               .query_xid = query_xid,
                               .done = done,
                               .arg = arg};
-    const struct dedup_insert insert = {call->caller, &params->head,          setting_of,
-                                        search,       params->settings.items, params->settings.n,
-                                        NULL};
-    dedup_find_scope(call->api->coord, &insert, scope_found, search);
+    dedup_find_scope(coord, insert, scope_found, search);
     return false;
 }

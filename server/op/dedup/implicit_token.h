@@ -11,14 +11,19 @@
  *
  * Threads: the loop's.
  */
-#ifndef CHXA_API_CLICKHOUSE_IMPLICIT_TOKEN_H
-#define CHXA_API_CLICKHOUSE_IMPLICIT_TOKEN_H
+#ifndef CHXA_OP_DEDUP_IMPLICIT_TOKEN_H
+#define CHXA_OP_DEDUP_IMPLICIT_TOKEN_H
 
-#include "api/write_params.h"
+#include "op/dedup/dedup.h"
 
 #define IMPLICIT_TOKEN_PREFIX "token:"
 /* The write id in a token's transaction. */
 #define IMPLICIT_TOKEN_WRITE "token"
+
+/* For an INSERT that differs from the one that had its token. Argument: the xid. */
+#define IMPLICIT_TOKEN_REUSED                                                                      \
+    "another INSERT had this " INSERT_TOKEN                                                        \
+    " (transaction %s); nothing of this one was inserted: give each INSERT a token of its own"
 
 /* The caller owns it, and starts with it zeroed. */
 struct implicit_token {
@@ -31,13 +36,15 @@ struct implicit_token {
 /* Looks up the transaction that the INSERT's token names, and fills *ret_token. Returns true,
  * without calling done, if the INSERT has no token. Otherwise done is called, maybe at once, and
  * the arguments must live until then. query_xid: the transaction that the query id names, or NULL.
+ * database: the current one, or NULL.
  * WRITE_ID_REUSED: it is a repeat, and we cannot tell whether ClickHouse would drop it. */
-bool implicit_token_find(struct api_call *call, const struct write_params *params,
-                         const char *query_xid, struct implicit_token *ret_token, access_cb *done,
-                         void *arg);
+bool implicit_token_find(struct coord *coord, const struct dedup_insert *insert,
+                         const char *database, const char *query_xid,
+                         struct implicit_token *ret_token, access_cb *done, void *arg);
 
 /* Makes the note for a transaction that has just been committed. A failure is only logged. */
-void implicit_token_note(struct api_call *call, const struct implicit_token *token,
-                         const struct chxa_record *record, void (*done)(void *arg), void *arg);
+void implicit_token_note(struct coord *coord, struct access_caller *caller,
+                         const struct implicit_token *token, const struct chxa_record *record,
+                         void (*done)(void *arg), void *arg);
 
 #endif

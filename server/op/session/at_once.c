@@ -1,0 +1,110 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The rules for statements that take effect at once, although their client has a transaction in mind:
+ * those on temporary tables, and those that remove rows outside BEGIN … COMMIT. See session.h.
+ */
+#include "op/session/session_state.h"
+
+#include "base/mem.h"
+#include "callers/session_apply.h"
+#include "op/write/job/missed_rows.h"
+#include "sql/job/temporary.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+/* ---- temporary tables ---- */
+
+static bool has_table(const struct sql_write *write)
+{
+    const struct insert_head *head = write->head;
+    return head->table && head->database == NULL && session_has_table(write->session, head->table);
+}
+
+bool sql_write_is_temporary(const struct sql_write *write)
+{
+    return write->head->verb >= HEAD_TEMPORARY ||
+           (has_table(write) && !options_remove_rows(write->options));
+}
+
+struct check {
+    access_cb *done;
+    void *arg;
+};
+
+static void checked(void *arg, int code, struct error *error, const char *table, bool has_rows)
+{
+    struct check *check = arg;
+    (void)has_rows;
+    if (table)
+        code =
+            error_set(error, CHXA_E_INVALID_QUERY,
+                      "the statement reads %s, and would miss what this transaction has changed "
+                      "there. Keep the new rows in a temporary table too and read that, or commit "
+                      "first. To read the old rows, send this statement before that change",
+                      table);
+    check->done(check->arg, code, error);
+    free(check);
+}
+
+void sql_temporary_check(struct coord *coord, const struct sql_write *write, access_cb *done,
+                         void *arg)
+{
+    const struct txn *txn = txn_find(coord, write->xid);
+    const char *option = write->options->committed_reads;
+    bool may_miss = coord->config->committed_reads || (option && strcmp(option, "1") == 0);
+    struct query_tables tables = {0};
+    const struct missed_question question = {&tables, write->database, NULL};
+    struct error error = {0};
+    struct check *check = mem_alloc(sizeof *check);
+    *check = (struct check){done, arg};
+    /* On 18.16, DROP TEMPORARY TABLE also finds a lasting table. */
+    if (!has_table(write) && (write->head->verb == HEAD_DDL || !coord->caps.has_parallel_quorum))
+        error_set(
+            &error, CHXA_E_WRONG_STATE,
+            SQL_IRREVERSIBLE_TEXT
+            ". For a temporary table that may not exist, write DROP TEMPORARY TABLE IF EXISTS");
+    query_tables_add(&tables, write->text, strlen(write->text), write->parameter,
+                     write->parameter_arg);
+    for (size_t i = 0; i < write->session->n_tables; i++)
+        json_object_del(tables.bare, write->session->tables[i]);
+    if (error.code || txn == NULL || may_miss || missed_rows_find(txn, &question, checked, check))
+        checked(check, error.code, &error, NULL, false);
+    query_tables_clear(&tables);
+    error_clear(&error);
+}
+
+/* ---- removals ---- */
+
+#define AT_ONCE_ADVICE                                                                             \
+    "To run it at once, send it without chxa_txn, chxa_txn_required and their headers, or to "     \
+    "ClickHouse's own port"
+
+enum sql_removal sql_judge_removal(struct coord *coord, const char *text, size_t len,
+                                   const struct options *options, struct error *error)
+{
+    bool is_write = insert_head_removes(text, len);
+    if (!(options->txn || options->txn_required) || !txn_statement_removes(text, len) ||
+        (is_write && temporary_read(text, len, NULL)))
+        return REMOVAL_RUNS;
+    if (!coord->config->strict_transactions) {
+        coord_note_lax(
+            coord, "removal", options->txn,
+            "a request that names or requires a transaction removes rows outside of one");
+        return REMOVAL_RUNS;
+    }
+    if (is_write)
+        return REMOVAL_IS_WRITE;
+    error_set(
+        error, CHXA_E_INVALID_REQUEST,
+        "this request names or requires a transaction, but a rollback could not undo its ALTER, so "
+        "no row was removed. Use DELETE, TRUNCATE or DROP PARTITION. " AT_ONCE_ADVICE);
+    return REMOVAL_REFUSED;
+}
+
+int sql_refuse_removal(struct error *error)
+{
+    return error_set(error, CHXA_E_INVALID_REQUEST,
+                     "this statement requires a transaction, but has none, so no row was removed: "
+                     "send BEGIN first. " AT_ONCE_ADVICE);
+}

@@ -1,0 +1,85 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Runs the statements that have a caller's own text, for a write that removes rows. See
+ * write_delete.h.
+ */
+#include "op/write/delete/write_delete.h"
+
+#define USUAL_QUERY_BYTES 262144U /* ClickHouse's default for max_query_size */
+
+/* With these, the answer has all rows, and no others. */
+static const struct ch_param whole[] = {{"limit", "0"},
+                                        {"offset", "0"},
+                                        {"extremes", "0"},
+                                        {"use_query_cache", "0"},
+                                        {"additional_result_filter", ""}};
+
+bool as_caller_has_session(const struct coord_write *write)
+{
+    return ch_params_find(write->own.params.items, write->own.params.n, "session_id") != NULL;
+}
+
+/* Releases the caller's session, and passes the answer on. */
+static void answered(void *arg, const struct ch_answer *answer)
+{
+    struct as_caller *statement = arg;
+    statement->write->freezing = NULL;
+    session_turn_leave(&statement->turn);
+    statement->done(statement->arg, answer);
+}
+
+/* Sends the statement. The caller's session, if any, is free by now. */
+static void send_now(void *arg)
+{
+    struct as_caller *statement = arg;
+    struct coord_write *write = statement->write;
+    struct ch_param account[ACCESS_ACCOUNT_HEADERS];
+    if (session_turn_expects(&statement->turn))
+        ch_params_add(&statement->params, "session_check", "1");
+    const struct ch_statement query = {
+        .sql = buf_str(&statement->sql),
+        .params = statement->params.items,
+        .n_params = statement->params.n,
+        .account = account,
+        .n_account = access_account(write->caller, account),
+        .shape = statement->shape,
+    };
+    write->freezing = ch_query(write->op.coord->client, &query, answered, statement);
+    buf_clear(&statement->sql);
+    ch_params_clear(&statement->params);
+    statement->shape = CH_UNREAD;
+}
+
+void as_caller_ask(struct as_caller *statement, struct coord_write *write, ch_answer_cb *done,
+                   void *arg)
+{
+    const struct ch_params *deleting = &write->op.coord->caps.delete_params;
+    *statement = (struct as_caller){
+        .sql = statement->sql,
+        .shape = statement->shape,
+        .params = write_caller_params(write, write->write.target.database),
+        .turn = {.go = send_now, .arg = statement},
+        .write = write,
+        .done = done,
+        .arg = arg,
+    };
+    ch_params_add_all(&statement->params, whole, sizeof whole / sizeof *whole);
+    if (statement->sql.len >= USUAL_QUERY_BYTES)
+        ch_params_add(&statement->params, "max_query_size",
+                      ch_params_find(deleting->items, deleting->n, "max_query_size"));
+    if (!as_caller_has_session(write) || session_turn_take(write->caller, &statement->turn))
+        send_now(statement);
+}
+
+void as_caller_ask_connection(struct as_caller *statement, struct coord_write *write,
+                              ch_answer_cb *done, void *arg)
+{
+    struct ch_params settings = {0};
+    ch_params_append(&settings, &write->op.coord->caps.fill_params);
+    ch_params_add_all(&settings, whole, sizeof whole / sizeof *whole);
+    const struct coord_fill select = {
+        .sql = buf_str(&statement->sql), .settings = settings.items, .n_settings = settings.n};
+    write->own.ask(write->arg, &select, done, arg);
+    ch_params_clear(&settings);
+    buf_clear(&statement->sql);
+}

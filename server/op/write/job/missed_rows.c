@@ -1,0 +1,132 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See missed_rows.h.
+ */
+#include "op/write/job/missed_rows.h"
+
+#include "base/mem.h"
+#include "op/txn/txn_writes.h"
+#include "op/write/batch.h"
+#include "proto/member.h"
+#include "record/record_branch.h"
+#include "sql/sql.h"
+
+#include <stdlib.h>
+
+struct search {
+    json_t *changed; /* {"database.table": whether it has got rows} */
+    char *database;
+    missed_cb *done;
+    void *arg;
+};
+
+/* ---- what the transaction has changed ---- */
+
+static void add_path(json_t *changed, const char *path, bool has_rows)
+{
+    json_object_set_new(changed, path, json_boolean(has_rows || member_true(changed, path)));
+}
+
+static void add_table(json_t *changed, const struct chxa_target *table, bool has_rows)
+{
+    char *path = mem_printf("%s.%s", table->database, table->table);
+    add_path(changed, path, has_rows);
+    free(path);
+}
+
+/* Adds the tables that a write has filled on the shards. is_own: only those of their views. */
+static void add_shares(json_t *changed, const char *text, bool is_own)
+{
+    json_t *shares = text ? json_loads(text, 0, NULL) : NULL;
+    for (size_t i = 0; i < json_array_size(shares); i++) {
+        const json_t *share = json_array_get(shares, i);
+        json_t *views = json_object_get(share, "views");
+        if (!is_own)
+            add_path(changed, member_text(share, "table"), true);
+        for (void *at = json_object_iter(views); at; at = json_object_iter_next(views, at))
+            add_path(changed, json_object_iter_key(at), true);
+    }
+    json_decref(shares);
+}
+
+/* Adds the tables of the batches that are not recorded yet. */
+static void add_batches(json_t *changed, const struct txn *txn, const struct chxa_target *own)
+{
+    const struct txn_target *target = NULL;
+    TAILQ_FOREACH (target, &txn->targets, link) {
+        const struct view_graph *graph = target->graph ? target->graph : target->alone;
+        for (size_t i = 0; i < graph->n_tables; i++) {
+            const struct chxa_target table = {.database = graph->tables[i].database,
+                                              .table = graph->tables[i].table};
+            if (batch_filled(txn, table.table) && !(own && target_equal(&table, own)))
+                add_table(changed, &table, true);
+        }
+    }
+}
+
+static json_t *list_changed(const struct txn *txn, const struct chxa_target *own)
+{
+    const struct chxa_record *record = &txn->record;
+    json_t *changed = mem_made(json_object());
+    for (size_t i = 0; i < record->n_writes; i++) {
+        const struct chxa_write *entry = &record->writes[i];
+        bool is_own = own && target_equal(&entry->target, own);
+        if (chxa_is_share(record, entry->write_id))
+            continue;
+        if (entry->condition || entry->truncates || (!is_own && (entry->rows || entry->overwrite)))
+            add_table(changed, &entry->target, entry->rows && !is_own);
+        add_shares(changed, entry->shares, is_own);
+    }
+    add_batches(changed, txn, own);
+    return changed;
+}
+
+/* ---- what the query reads ---- */
+
+static void traced(void *arg, int code, struct error *error, struct view_graph *graph)
+{
+    struct search *search = arg;
+    char *missed = NULL;
+    bool has_rows = false;
+    for (size_t i = 0; code == 0 && !has_rows && i < graph->views->reads.n; i++) {
+        const struct view_read *read = &graph->views->reads.items[i];
+        if (read->table == NULL || !view_read_gets_rows(read, search->database))
+            continue;
+        char *path =
+            mem_printf("%s.%s", read->database ? read->database : search->database, read->table);
+        has_rows = member_true(search->changed, path);
+        if (json_object_get(search->changed, path))
+            mem_replace(&missed, path);
+        free(path);
+    }
+    search->done(search->arg, code, error, missed, has_rows);
+    free(missed);
+    json_decref(search->changed);
+    free(search->database);
+    free(search);
+}
+
+bool missed_rows_find(const struct txn *txn, const struct missed_question *question,
+                      missed_cb *done, void *arg)
+{
+    json_t *bare = question->tables->bare;
+    json_t *others = question->tables->others;
+    json_t *changed = json_object_size(bare) || json_object_size(others)
+                          ? list_changed(txn, question->own)
+                          : NULL;
+    if (json_object_size(changed) == 0) {
+        json_decref(changed);
+        return true;
+    }
+    struct buf select = {0};
+    buf_puts(&select, "SELECT 1");
+    for (void *at = json_object_iter(bare); at; at = json_object_iter_next(bare, at))
+        sql_put(&select, ", %t", question->database, json_object_iter_key(at));
+    for (void *at = json_object_iter(others); at; at = json_object_iter_next(others, at))
+        sql_put(&select, ", %s", json_object_iter_key(at));
+    struct search *search = mem_alloc(sizeof *search);
+    *search = (struct search){changed, mem_strdup(question->database), done, arg};
+    view_graph_trace(txn->coord->client, &txn->coord->caps, buf_str(&select), traced, search);
+    buf_clear(&select);
+    return false;
+}

@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Finds out whether a query reads a table that its transaction has changed. It would then see only
+ * the committed rows. Reads through views, and through engines such as Merge, count too.
+ *
+ * Threads: the loop's.
+ */
+#ifndef CHXA_OP_WRITE_JOB_MISSED_ROWS_H
+#define CHXA_OP_WRITE_JOB_MISSED_ROWS_H
+
+#include "op/txn/txn.h"
+#include "sql/job/query_tables.h"
+
+struct missed_question {
+    const struct query_tables *tables;
+    const char *database; /* for their bare names */
+    /* Or NULL. An INSERT may read the old rows of its own table, unless a statement has removed some. */
+    const struct chxa_target *own;
+};
+
+/* table: "database.table", or NULL if the query misses nothing. has_rows: it has got new ones. */
+typedef void missed_cb(void *arg, int code, struct error *error, const char *table, bool has_rows);
+/* Returns true, without calling done or asking ClickHouse, if there is nothing to miss. Neither the
+ * question nor the transaction must outlive the call. */
+bool missed_rows_find(const struct txn *txn, const struct missed_question *question,
+                      missed_cb *done, void *arg);
+
+#endif

@@ -1,0 +1,110 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The steps for a write whose own statement would miss what its transaction has changed
+ * (missed_rows.h). With strict_transactions it is refused. Otherwise it runs with a warning, and
+ * delete_check refuses the one result that no job can want.
+ */
+#include "op/write/write_private.h"
+
+#include "base/mem.h"
+#include "callers/session_apply.h"
+#include "op/write/job/missed_rows.h"
+#include "record/record_delete.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+static void take_result(struct coord_write *write, int code, struct error *error, const char *table)
+{
+    struct op *op = &write->op;
+    bool is_strict = op->coord->config->strict_transactions;
+    if (write_gave_up(write))
+        return;
+    if (table && is_strict) {
+        op_fail(op, CHXA_E_INVALID_QUERY,
+                "the statement reads %s, and would miss what this transaction has changed "
+                "there. " MISSED_ADVICE,
+                table);
+        return;
+    }
+    if (table) {
+        char *what = mem_printf("a write into %s.%s misses what its transaction has changed in %s",
+                                write->write.target.database, write->write.target.table, table);
+        coord_note_lax(op->coord, "read", op->xid, what);
+        free(what);
+    }
+    op_next_or_end(op, is_strict ? code : 0, error);
+}
+
+static bool may_miss(const struct coord_write *write)
+{
+    const struct txn *txn = write->op.txn;
+    return write->caller && write->share.hop == 0 && !write->committed_reads && !write->replaying &&
+           (txn->record.n_writes || batch_count(txn));
+}
+
+/* True if the rows of VALUES may have a subquery. This only spares most of them the lexer. */
+static bool may_select(const struct buf *rows)
+{
+    return strlen(buf_str(rows)) < rows->len || strcasestr(buf_str(rows), "select");
+}
+
+op_step_run *write_first_check(const struct coord_write *write)
+{
+    if (!may_miss(write))
+        return write_source;
+    if (write->condition)
+        return write_condition;
+    return write->head.reads || insert_head_has_values(&write->head) ? write_query : write_source;
+}
+
+/* ---- condition ---- */
+
+static void condition_checked(void *arg, int code, struct error *error, const char *table,
+                              bool has_rows)
+{
+    (void)has_rows;
+    take_result(arg, code, error, table);
+}
+
+void write_condition(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    struct query_tables tables = {0};
+    const struct missed_question question = {&tables, write->write.target.database, NULL};
+    query_tables_add(&tables, write->condition, strlen(write->condition), session_find_parameter,
+                     &write->settings);
+    if (missed_rows_find(op->txn, &question, condition_checked, write))
+        op_next(op);
+    query_tables_clear(&tables);
+}
+
+/* ---- query ---- */
+
+static void query_checked(void *arg, int code, struct error *error, const char *table,
+                          bool has_rows)
+{
+    struct coord_write *write = arg;
+    mem_replace(&write->write.missed, has_rows ? table : NULL);
+    take_result(write, code, error, table);
+}
+
+void write_query(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    bool has_values = insert_head_has_values(&write->head);
+    if (write_gave_up(write) || (has_values && write->own.filler == NULL && !write_collect(write)))
+        return;
+    struct query_tables tables = {0};
+    const struct missed_question question = {&tables, write_current_database(write),
+                                             &write->write.target};
+    query_tables_add(&tables, write->query,
+                     has_values ? strlen(write->query) : write->head.data_begin,
+                     session_find_parameter, &write->settings);
+    if (may_select(&write->kept))
+        query_tables_add(&tables, write->kept.data, write->kept.len, session_find_parameter,
+                         &write->settings);
+    if (missed_rows_find(op->txn, &question, query_checked, write))
+        op_next(op);
+    query_tables_clear(&tables);
+}

@@ -1,0 +1,89 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See temporary.h.
+ */
+#include "sql/job/temporary.h"
+
+#include "sql/insert_lexer.h"
+#include "sql/txn_statement.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+static bool take_word(struct insert_lexer *lexer, const char *word)
+{
+    struct token token = insert_lexer_peek(lexer);
+    if (!token_is_word(lexer, &token, word))
+        return false;
+    insert_lexer_next(lexer);
+    return true;
+}
+
+/* True if the text behind the name gives it a database or a cluster, or lists another table. */
+static bool names_more(struct insert_lexer lexer)
+{
+    struct token token = insert_lexer_next(&lexer);
+    return token_is_char(&lexer, &token, '.') || token_is_char(&lexer, &token, ',') ||
+           token_is_word(&lexer, &token, "ON");
+}
+
+/* Reads up to the table's name. Returns HEAD_INSERT if it is no such statement. */
+static enum head_verb read_verb(struct insert_lexer *lexer)
+{
+    bool creates = take_word(lexer, "CREATE");
+    bool truncates = !creates && take_word(lexer, "TRUNCATE");
+    bool drops = !creates && !truncates && take_word(lexer, "DROP");
+    if (!creates && !truncates && !drops && !take_word(lexer, "ALTER"))
+        return HEAD_INSERT;
+    if (creates && take_word(lexer, "OR"))
+        take_word(lexer, "REPLACE");
+    bool is_temporary = take_word(lexer, "TEMPORARY");
+    /* A plain TRUNCATE is a write, like a DELETE. */
+    if (!take_word(lexer, "TABLE") || ((creates || truncates) && !is_temporary))
+        return HEAD_INSERT;
+    if (take_word(lexer, "IF")) {
+        take_word(lexer, "NOT");
+        if (!take_word(lexer, "EXISTS"))
+            return HEAD_INSERT;
+    }
+    /* An ALTER finds a lasting table even with that word. */
+    return is_temporary && (creates || truncates || drops) ? HEAD_TEMPORARY : HEAD_DDL;
+}
+
+/* True if an ALTER moves a partition to another table. */
+static bool moves_rows(struct insert_lexer lexer)
+{
+    for (struct token token = insert_lexer_next(&lexer); token.kind != TOKEN_END;
+         token = insert_lexer_next(&lexer))
+        if (token.kind == TOKEN_ERROR ||
+            (token_is_word(&lexer, &token, "TO") && take_word(&lexer, "TABLE")))
+            return true;
+    return false;
+}
+
+bool temporary_read(const char *text, size_t len, struct insert_head *ret_head)
+{
+    struct insert_lexer lexer = {.text = text, .len = len};
+    enum head_verb verb = read_verb(&lexer);
+    struct token name = insert_lexer_next(&lexer);
+    if (verb == HEAD_INSERT || names_more(lexer) || moves_rows(lexer) || memchr(text, '\0', len) ||
+        !txn_statement_is_single(text, len) || (verb == HEAD_DDL && insert_head_removes(text, len)))
+        return false;
+    char *table = token_name(&lexer, &name);
+    if (table == NULL)
+        return false;
+    if (ret_head == NULL) {
+        free(table);
+        return true;
+    }
+    *ret_head = (struct insert_head){.table = table,
+                                     .verb = verb,
+                                     .reads = true,
+                                     .source = INSERT_SELECT,
+                                     .target_begin = name.begin,
+                                     .target_end = name.end,
+                                     .source_begin = name.end,
+                                     .data_begin = len,
+                                     .end = len};
+    return true;
+}
