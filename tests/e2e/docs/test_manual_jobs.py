@@ -86,7 +86,7 @@ def orders(engine):
 
 def test_sql(engine, ida, reader):
     engine.make("orders", "id UInt64, cents UInt64", f"ENGINE = MergeTree ORDER BY id {NO_MERGES}")
-    phases, batched, failing, freeing = reader.blocks("sql.md", "Two phases")
+    phases, staging, batched, failing, freeing = reader.blocks("sql.md", "Two phases")
     assert reader.shell(phases.replace("/?", f"/?user={ida.name}&database={engine.database}&")) == "0\n1\n"
     reader.sql(batched)
     assert reader.column("uniqExact(_part)") == ["2"]
@@ -94,6 +94,9 @@ def test_sql(engine, ida, reader):
     assert [response.status == 200 for response in responses] == [True, False, False, True]
     assert responses[2].exception == 649
     assert reader.column("id") == ["200007", "300001", "300002"]
+    ida.grant(f"ALTER DELETE ON {ida.database}.*, CREATE TEMPORARY TABLE ON *.*, TABLE ENGINE ON Memory")
+    reader.sql(staging)
+    assert reader.column("cents") == ["250", "300", "990"]
     reader.session.begin("crashed")
     Client(reader.node.url, headers=ida.headers).rollback("crashed").ok()
     assert "crashed" in reader.shell(freeing, user="admin")
@@ -216,7 +219,7 @@ def test_the_test_of_a_job(engine, ida, reader):
 
 def test_pitfalls(engine, ida, reader, cents, tmp_path):
     blocks = reader.blocks("pitfalls.md", "Pitfalls")
-    commit, rollback, require, delete, reload, named, longer, shorter, batch, grant, prepared, monitor = blocks
+    commit, rollback, require, reload, named, longer, shorter, batch, grant, prepared, monitor = blocks
     orders = engine.table("orders")
     client = connect(reader.node.url, engine, username=ida.name)
     for ending in (rollback, commit):
@@ -230,7 +233,7 @@ def test_pitfalls(engine, ida, reader, cents, tmp_path):
 
     ida.manage(grant)
     engine.query(f"CREATE VIEW {engine.table('new_orders')} AS SELECT 7, toDate('2026-12-25'), 5")
-    reader.sql(delete)
+    reader.sql(reader.blocks("load-again.md", "Load a day again")[1])
     (tmp_path / "day.csv").write_text("")
     assert "--min-rows" in reader.shell(f"! {reload}")
     assert cents() == [1, 2, 5, 9]
