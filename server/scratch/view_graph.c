@@ -15,11 +15,11 @@
 #include "proto/member.h"
 #include "scratch/clock_keys.h"
 #include "scratch/view_swaps.h"
+#include "sql/grants/view_calls.h"
 #include "sql/insert_lexer.h"
 #include "sql/sql.h"
 #include "sql/table_engine.h"
 #include "sql/table_text.h"
-#include "sql/view_calls.h"
 #include "sql/view_text.h"
 #include "tables/table_file.h"
 

@@ -9,7 +9,7 @@
 #include "proto/member.h"
 #include "proto/text.h"
 #include "scratch/clock_keys.h"
-#include "sql/view_columns.h"
+#include "sql/grants/view_columns.h"
 #include "sql/view_rows.h"
 #include "tables/schema/table_schema.h"
 

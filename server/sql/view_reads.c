@@ -6,11 +6,11 @@
 
 #include "base/mem.h"
 #include "proto/text.h"
+#include "sql/grants/view_calls.h"
 #include "sql/select_text.h"
 #include "sql/sql.h"
 #include "sql/table_engine.h"
 #include "sql/user_functions.h"
-#include "sql/view_calls.h"
 
 #include <ctype.h>
 #include <regex.h>

@@ -5,9 +5,9 @@
  */
 #include "base/mem.h"
 #include "fuzz/target.h"
+#include "sql/grants/view_calls.h"
+#include "sql/grants/view_columns.h"
 #include "sql/user_functions.h"
-#include "sql/view_calls.h"
-#include "sql/view_columns.h"
 #include "sql/view_groups.h"
 #include "sql/view_rows.h"
 

@@ -7,10 +7,10 @@
 #include "base/mem.h"
 #include "proto/text.h"
 #include "scratch/view_types.h"
+#include "sql/grants/view_columns.h"
 #include "sql/insert_lexer.h"
 #include "sql/sql.h"
 #include "sql/table_text.h"
-#include "sql/view_columns.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -3,7 +3,7 @@
  * Which columns of the table d.j a SELECT may read.
  */
 #include "lib/suite.h"
-#include "sql/view_columns.h"
+#include "sql/grants/view_columns.h"
 
 static const struct {
     const char *select;

@@ -3,7 +3,7 @@
  * Which names the pattern of a Merge table may cover, and which grants a text needs.
  */
 #include "lib/suite.h"
-#include "sql/view_calls.h"
+#include "sql/grants/view_calls.h"
 #include "sql/view_reads.h"
 
 static const struct {

@@ -7,9 +7,9 @@
 #include "base/mem.h"
 #include "ch/ch_ask.h"
 #include "scratch/readers/policy_files.h"
+#include "sql/grants/view_columns.h"
 #include "sql/insert_lexer.h"
 #include "sql/sql.h"
-#include "sql/view_columns.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -2,7 +2,7 @@
  *
  * See view_columns.h.
  */
-#include "sql/view_columns.h"
+#include "sql/grants/view_columns.h"
 
 #include "base/mem.h"
 #include "proto/text.h"

@@ -2,7 +2,7 @@
  *
  * See view_calls.h.
  */
-#include "sql/view_calls.h"
+#include "sql/grants/view_calls.h"
 
 #include "base/mem.h"
 #include "proto/text.h"

@@ -3,8 +3,8 @@
  * Knows the functions that need a grant: those that look into a dictionary or a Join table, and those
  * that read a source such as URL. The texts are as ClickHouse prints them. Pure; any thread.
  */
-#ifndef CHXA_SQL_VIEW_CALLS_H
-#define CHXA_SQL_VIEW_CALLS_H
+#ifndef CHXA_SQL_GRANTS_VIEW_CALLS_H
+#define CHXA_SQL_GRANTS_VIEW_CALLS_H
 
 #include "sql/insert_lexer.h"
 #include "sql/view_reads.h"

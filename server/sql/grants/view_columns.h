@@ -3,8 +3,8 @@
  * Tells which columns a SELECT may read, as ClickHouse prints it. Grants depend on the answers, so a
  * text that is not understood reads all columns. Pure; any thread.
  */
-#ifndef CHXA_SQL_VIEW_COLUMNS_H
-#define CHXA_SQL_VIEW_COLUMNS_H
+#ifndef CHXA_SQL_GRANTS_VIEW_COLUMNS_H
+#define CHXA_SQL_GRANTS_VIEW_COLUMNS_H
 
 #include "sql/view_reads.h"
 
