@@ -127,11 +127,6 @@ def story_load(life, engine):
 
 
 STORIES = (story_batch, story_direct, story_token, story_views, story_truncated, story_query_id, story_load)
-# The retry resumes the open transaction, but the hashes of its parts died with the process that staged them.
-FAILS_AFTER_A_CRASH = {
-    story_token: "the repeat is committed unchecked, so its rows are doubled",
-    story_query_id: "the rows are not compared, so the new run is refused",
-}
 
 
 def assert_reached(visits, steps):
@@ -151,6 +146,13 @@ def test_every_step_of_one_node_is_visited(life, engine):
     ask(engine.server.url, body=ROW, query=INSERT.format(replicas.here)).ok()
     ship(life, replicas.there, "('2024-01-01', 3)")
     assert_reached(life.visits(), set(STEPS) - SHARD_STEPS)
+
+
+@pytest.mark.parametrize("story", [story_token, story_query_id])
+def test_a_retry_is_compared_although_a_crash_has_taken_its_hashes(life, engine, story):
+    life.arm("rows_left.table:before:crash")
+    story(life, engine)
+    assert life.deaths == 1
 
 
 def test_every_step_of_shards_is_visited(start_shards, home, monkeypatch):
@@ -203,9 +205,7 @@ def test_a_token_is_known_after_a_slow_commit_and_a_rename(life, engine):
 @pytest.mark.big
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize("story", STORIES)
-def test_matrix(life, engine, story, kind, request):
-    if kind == "crash" and story in FAILS_AFTER_A_CRASH:
-        request.applymarker(pytest.mark.xfail(reason=FAILS_AFTER_A_CRASH[story], raises=AssertionError))
+def test_matrix(life, engine, story, kind):
     story(life, engine)
     for fault in faults_of(life.visits(), kind):
         if fault.split(":")[0] in STEPS and fault.endswith(":1"):
