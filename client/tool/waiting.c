@@ -13,39 +13,56 @@
 #include <unistd.h>
 
 #define PATIENCE_S 2u
+#define EXPLAIN_S  5u
 
 static char *line; /* NULL: print nothing */
 static size_t volatile line_bytes;
+static const char *volatile explanation; /* replaces the line for one call */
 
 static void on_alarm(int number)
 {
     int kept = errno;
     (void)number;
-    (void)!write(STDERR_FILENO, line, line_bytes);
+    if (explanation)
+        (void)!write(STDERR_FILENO, explanation, strlen(explanation));
+    else
+        (void)!write(STDERR_FILENO, line, line_bytes);
     line_bytes = 0; /* print it only once */
     errno = kept;
 }
 
-void waiting_prepare(const char *whom, unsigned deadline_ms)
+static void catch_alarm(void)
 {
     struct sigaction action = {.sa_handler = on_alarm, .sa_flags = SA_RESTART};
+    sigemptyset(&action.sa_mask);
+    sigaction(SIGALRM, &action, NULL);
+}
+
+void waiting_prepare(const char *whom, unsigned deadline_ms)
+{
     if (!isatty(STDERR_FILENO))
         return;
     line = tool_printf("chxa: no answer yet from %s; waiting for %s at most (Ctrl-C ends it)\n",
                        text_safe(whom), text_duration(deadline_ms));
     line_bytes = strlen(line);
-    sigemptyset(&action.sa_mask);
-    sigaction(SIGALRM, &action, NULL);
+    catch_alarm();
+}
+
+void waiting_explain(const char *text)
+{
+    explanation = tool_printf("chxa: %s\n", text_safe(text));
+    catch_alarm();
 }
 
 void waiting_begin(void)
 {
-    if (line)
-        alarm(PATIENCE_S);
+    if (line || explanation)
+        alarm(explanation ? EXPLAIN_S : PATIENCE_S);
 }
 
 void waiting_end(void)
 {
-    if (line)
+    if (line || explanation)
         alarm(0);
+    explanation = NULL;
 }

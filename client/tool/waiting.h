@@ -11,6 +11,9 @@
 /* whom: the nodes' URLs. deadline_ms: the longest wait. Silent unless stderr is a terminal. */
 void waiting_prepare(const char *whom, unsigned deadline_ms);
 
+/* Has the next call print this instead, after five seconds, and even without a terminal. */
+void waiting_explain(const char *text);
+
 /* Put these around a slow call; do not nest them. They print nothing before waiting_prepare. */
 void waiting_begin(void);
 void waiting_end(void);

@@ -8,6 +8,7 @@
  */
 #include "client/tool/ask.h"
 #include "client/tool/text.h"
+#include "client/tool/waiting.h"
 #include "load.h"
 #include "proto/text.h"
 
@@ -23,6 +24,10 @@ static int ask_rows(struct load *load, const struct load *repeat, const char **r
     json_t *answer = NULL;
     json_t *body = tool_keep_json(
         repeat ? json_pack("{s:s, s:b}", "repeats", load->xid, "same_bytes", true) : json_object());
+    waiting_explain(
+        tool_printf("still checking whether the rows of %s are in their table. This "
+                    "waits for any running DELETE that may take them: see system.mutations. %s",
+                    load->xid, hint));
     int rc =
         ask(load->tool, repeat ? repeat->owner_url : NULL, "POST",
             ask_txn_path(repeat ? repeat->xid : load->xid, "/check-rows"), body, &answer, &error);

@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "ch/ch_ask.h"
+#include "ch/ch_version.h"
 #include "op/commit/commit_note.h"
 #include "op/dedup/filled_tables.h"
 #include "op/dedup/part_fate.h"
@@ -45,10 +46,12 @@ struct reused_id_check {
     json_t *parts; /* the earlier ones, as in part_fate.h */
     struct fate_question question;
     enum reach reach;
-    bool is_another; /* it was created again, maybe with the same rows */
-    bool is_altered; /* a load's table has other columns now */
-    bool is_behind;  /* this replica has not read all of its log */
-    bool fetches;    /* this replica may yet fetch the parts */
+    bool is_another;   /* it was created again, maybe with the same rows */
+    bool is_altered;   /* a load's table has other columns now */
+    bool is_behind;    /* this replica has not read all of its log */
+    bool fetches;      /* this replica may yet fetch the parts */
+    uint64_t rows_now; /* within reach, if a DELETE is running; else 0 */
+    bool loses_rows;   /* that DELETE takes some of them */
     reused_id_cb *done;
     void *arg;
 };
@@ -173,6 +176,8 @@ static bool has_failed(struct reused_id_check *check, int code, const struct err
 static void goto_count(struct reused_id_check *check, enum reach reach)
 {
     check->reach = reach;
+    check->rows_now = 0;
+    check->loses_rows = false;
     op_goto(&check->op, count_rows);
 }
 
@@ -365,47 +370,85 @@ static void find_fate(struct op *op)
 
 /* ---- the rows ---- */
 
+static void wait_for_delete(struct reused_id_check *check)
+{
+    char *cause =
+        mem_printf("A DELETE is running in %s.%s, and may take them: see system.mutations",
+                   current(check)->database, current(check)->table);
+    end_busy(check, cause);
+    free(cause);
+}
+
+static void goto_compare(struct reused_id_check *check)
+{
+    if (check->repeat)
+        op_next(&check->op);
+    else
+        table_judged(check, REUSED_UNSTAGED);
+}
+
 static void rows_counted(void *arg, const struct ch_answer *answer)
 {
     struct reused_id_check *check = arg;
     if (has_failed(check, answer->code, answer->error, REUSED_SPLIT))
         return;
-    if (ch_number(answer->rows, 0, 0) == 0)
+    if (ch_number(answer->rows, 0, 0) == 0) {
         table_judged(check, REUSED_NEW);
-    else if (ch_number(answer->rows, 0, 1))
-        end_busy(check, "A DELETE is running");
-    else if (check->repeat == NULL)
-        table_judged(check, REUSED_UNSTAGED);
+    } else if (ch_number(answer->rows, 0, 1) == 0) {
+        goto_compare(check);
+    } else if (ch_version_compare(check->op.coord->caps.version, ROWS_AHEAD_SINCE) < 0) {
+        wait_for_delete(check);
+    } else {
+        check->rows_now = ch_number(answer->rows, 0, 0);
+        op_goto(&check->op, count_rows);
+    }
+}
+
+/* Waits if the DELETE leaves no row, or if ClickHouse cannot tell, as for one with a subquery. */
+static void rows_counted_ahead(void *arg, const struct ch_answer *answer)
+{
+    struct reused_id_check *check = arg;
+    uint64_t rows = answer->code ? 0 : ch_number(answer->rows, 0, 0);
+    check->loses_rows = rows != check->rows_now;
+    if (rows == 0)
+        wait_for_delete(check);
     else
-        op_next(&check->op);
+        goto_compare(check);
 }
 
 /* Counts the rows within reach, and the running DELETEs. A row policy counts as a row, because it
- * may hide some from us. */
+ * may hide some from us. If a DELETE is running, a second run counts the rows that it will leave. */
 static void count_rows(struct op *op)
 {
     struct reused_id_check *check = (struct reused_id_check *)op;
     const struct filled *filled = current(check);
-    struct buf sql = {0};
-    sql_put(&sql,
+    struct buf rows = {0};
+    sql_put(&rows, "%t WHERE ", filled->database, filled->table);
+    put_reach(check, check->reach, "_partition_id", "_part", &rows);
+    if (check->rows_now)
+        ch_select_tables(op->coord->client, CH_ROW("n"), rows_counted_ahead, check,
+                         "SELECT count() FROM %b" ROWS_AHEAD, &rows);
+    else
+        ch_select_tables(
+            op->coord->client, CH_ROW("nn"), rows_counted, check,
             "SELECT count() + (SELECT count() FROM system.row_policies WHERE database = %q"
             " AND table IN (%q, '')), (SELECT count() FROM system.mutations WHERE database = %q"
-            " AND table = %q AND NOT is_done AND match(command, " PART_FATE_DELETES ")) FROM %t"
-            " WHERE ",
-            filled->database, filled->table, filled->database, filled->table, filled->database,
-            filled->table);
-    put_reach(check, check->reach, "_partition_id", "_part", &sql);
-    ch_select_tables(check->op.coord->client, CH_ROW("nn"), rows_counted, check, "%b", &sql);
+            " AND table = %q AND NOT is_done AND match(command, " PART_FATE_DELETES ")) FROM %b",
+            filled->database, filled->table, filled->database, filled->table, &rows);
 }
 
+/* Rows that a running DELETE would take are not gone yet, because it may still be killed. */
 static void rows_found(void *arg, int code, struct error *error, enum rows_left left)
 {
+    struct reused_id_check *check = arg;
     if (code)
-        end_busy(arg, error_message(error));
-    else if (left == LEFT_SOME)
-        table_judged(arg, REUSED_SPLIT);
+        end_busy(check, error_message(error));
+    else if (left == LEFT_ALL)
+        table_judged(check, REUSED_RETRY);
+    else if (check->loses_rows)
+        wait_for_delete(check);
     else
-        table_judged(arg, left == LEFT_ALL ? REUSED_RETRY : REUSED_NEW);
+        table_judged(check, left == LEFT_SOME ? REUSED_SPLIT : REUSED_NEW);
 }
 
 /* True if the repeat has staged exactly the earlier rows. With now() or a SELECT, an equal INSERT
@@ -427,11 +470,12 @@ static void compare_rows(struct op *op)
     const struct rows_leeway leeway = {
         .is_remade = is_load(check) && (check->is_another || check->is_altered),
         .has_defaults = !has_same_rows(check),
+        .looks_ahead = check->rows_now != 0,
         .partitions = filled->partitions,
         .n_partitions = filled->n_partitions,
     };
     if (leeway.has_defaults && (!check->has_same_data || filled->by_view))
-        table_judged(check, REUSED_SPLIT);
+        rows_found(check, 0, NULL, LEFT_SOME);
     else
         rows_left_find_like(check->op.coord, check->repeat, filled->database, filled->table,
                             &leeway, rows_found, check);

@@ -179,18 +179,21 @@ static void make_query(struct search *search, const struct ch_table *table)
     char *batch = buf_take(&name), *key = key_of(search, table, schema);
     char *row = row_of(search, schema);
     put_doubts(sql, table, search->leeway.is_remade);
-    buf_printf(sql,
-               " SELECT multiIf(_chxa_hides > 0 OR (SELECT count() FROM %s) != %llu, 'some',"
-               " countIf(_chxa_equal OR _chxa_changes > 0) = 0, 'none',"
-               " _chxa_mutates = 0 AND countIf(_chxa_equal) >= %llu AND uniqExactIf(_chxa_row, "
-               "_chxa_equal) = (SELECT uniqExact(%s) FROM %s), '%s', 'some')",
-               batch, rows, rows, row, batch, has_keys ? "all" : "some");
+    buf_printf(
+        sql,
+        " SELECT multiIf(_chxa_hides > 0 OR (SELECT count() FROM %s) != %llu, 'some',"
+        " countIf(_chxa_equal OR _chxa_changes > 0) = 0, 'none',"
+        " (%d OR _chxa_mutates = 0) AND countIf(_chxa_equal) >= %llu AND uniqExactIf(_chxa_row, "
+        "_chxa_equal) = (SELECT uniqExact(%s) FROM %s), '%s', 'some')",
+        batch, rows, search->leeway.looks_ahead, rows, row, batch, has_keys ? "all" : "some");
     sql_put(sql,
             " FROM (SELECT %s AS _chxa_row, _chxa_row IN (SELECT %s FROM %s) AS _chxa_equal"
             " FROM %t WHERE ",
             row, row, batch, table->database, table->table);
     put_partitions(search, schema, batch);
     buf_printf(sql, " AND %s IN (SELECT %s FROM %s))", key, key, batch);
+    if (search->leeway.looks_ahead)
+        buf_puts(sql, ROWS_AHEAD);
     json_decref(schema);
     free(row);
     free(key);

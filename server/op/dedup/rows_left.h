@@ -14,6 +14,11 @@
 
 #include "op/coord.h"
 
+/* Ends a query that shows a table as its running mutations will leave it. Older servers may accept
+ * the setting, and ignore it. */
+#define ROWS_AHEAD       " SETTINGS apply_mutations_on_fly = 1"
+#define ROWS_AHEAD_SINCE "25.8"
+
 enum rows_left { LEFT_NONE, LEFT_ALL, LEFT_SOME /* or unknown */ };
 
 /* After an error, a later try may succeed. */
@@ -26,6 +31,7 @@ void rows_left_find(struct coord *coord, const char *xid, const char *database, 
 struct rows_leeway {
     bool is_remade;    /* in all but their keys: the table was created again, or altered */
     bool has_defaults; /* in each column with a default, such as now() */
+    bool looks_ahead;  /* they are read with ROWS_AHEAD */
     /* With has_defaults: the partitions that the earlier rows went to */
     char *const *partitions;
     size_t n_partitions;

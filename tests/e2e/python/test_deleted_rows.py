@@ -117,12 +117,49 @@ def test_what_stays_a_success(engine, node, client):
     check("open", b'{"repeats": "lost-answer"}').fails("TXN_NOT_FOUND")
 
 
-@pytest.mark.slow
-def test_a_delete_that_still_runs(job, engine, node):
-    daily = job("python").then("SYSTEM STOP MERGES {t}")
-    engine.query(f"ALTER TABLE {daily.table} DELETE WHERE id > 0", timeout=20, settings={"mutations_sync": 0})
-    with pytest.raises(chxa.errors.Busy, match="A DELETE is running"):
-        chxa.transaction(chxa.Node(node.url, retry_seconds=0), daily.name).commit()
+DELETES = pytest.mark.parametrize("delete", ["ALTER TABLE {} DELETE WHERE {}", "DELETE FROM {} WHERE {}"])
+
+
+def hold_up(daily, delete, condition):
+    daily.then("SYSTEM STOP MERGES {t}")
+    daily.engine.query(delete.format(daily.table, condition), settings={"lightweight_deletes_sync": 0})
+    running = f"SELECT count() FROM system.mutations WHERE database = '{daily.engine.database}' AND NOT is_done"
+    until(lambda: daily.engine.value(running) == "1")
+    return daily
+
+
+@DELETES
+@pytest.mark.parametrize(("way", "definition"), [("file", PLAIN), ("python", REPLICATED)], ids=["plain", "replicated"])
+@pytest.mark.parametrize("condition", ["id = 777", "id = 10"])
+@pytest.mark.sample(2)
+def test_a_running_delete_of_other_rows(job, way, definition, delete, condition, caplog):
+    daily = hold_up(job(way, definition).then(OTHER_DAY, MERGE), delete, condition)
+    assert "may have been deleted" not in daily.stores() + caplog.text
+
+
+def test_the_tool_says_why_it_waits(job):
+    daily = hold_up(job("file"), "DELETE FROM {} WHERE {}", "id > 0")
+    words = ["load", "-t", daily.table.replace("`", ""), "--format", "CSVWithNames", "--txn", daily.name]
+    said = daily.tool(*words, "--deadline", "10s", daily.file, exit=6)
+    assert "waits for any running DELETE" in said.err
+
+
+@DELETES
+@pytest.mark.parametrize("definition", [PLAIN, REPLICATED], ids=["plain", "replicated"])
+@pytest.mark.parametrize("condition", ["id > 0", "id < 10"])
+@pytest.mark.sample(2)
+def test_a_delete_that_still_runs(job, definition, delete, condition):
+    assert_waits(hold_up(job("python", definition).then(OTHER_DAY, MERGE), delete, condition))
+
+
+def test_a_running_delete_with_a_subquery(job):
+    assert_waits(hold_up(job("python"), "DELETE FROM {} WHERE {}", "id IN (SELECT number FROM numbers(5))"))
+
+
+def assert_waits(daily):
+    busy = pytest.raises(chxa.errors.Busy, match="A DELETE is running")
+    with busy, chxa.transaction(chxa.Node(daily.node.url, retry_seconds=0), daily.name) as txn:
+        txn.raw_insert(daily.table, ["day", "id"], daily.rows, fmt="CSVWithNames")
     daily.then("SYSTEM START MERGES {t}").fails_until_freed()
 
 
