@@ -22,6 +22,8 @@
 #include "callers/access.h"
 #include "tables/table.h"
 
+#define INSERT_THREADS "max_insert_threads"
+
 struct caller_profile {
     /* What to add to an INSERT of the node's account. */
     struct ch_params differences;
@@ -32,6 +34,7 @@ struct caller_profile {
     uint64_t drop_bytes_max;  /* TABLE_DROP_LIMIT, if the caller's is set; else 0 */
     uint64_t partitions_max;  /* max_partitions_per_insert_block; 0: no limit */
     bool may_lift_partitions; /* the node's account may set that limit to 0 */
+    bool may_drop_threads;    /* the caller has several INSERT_THREADS, and may choose one */
 };
 
 /* Whose profile is wanted. */

@@ -115,6 +115,7 @@ static const struct ch_param sign_settings[] = {
 /* Starting threads costs a small INSERT more time than they save. */
 static const struct ch_param one_thread_settings[] = {
     {"input_format_parallel_parsing", "0"},
+    {"max_insert_threads", "1"}, /* also for a large INSERT that must keep its order */
     {"max_threads", "1"},
 };
 

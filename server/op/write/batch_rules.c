@@ -45,6 +45,14 @@ static bool ignores_order(const struct ch_table *table)
     return strcmp(table->engine, "MergeTree") == 0 || strcmp(table->engine, TABLE_NULL) == 0;
 }
 
+bool batch_rules_need_order(const struct view_graph *graph)
+{
+    for (size_t i = 0; i < graph->n_tables; i++)
+        if (graph->tables[i].route || !ignores_order(&graph->tables[i]))
+            return true;
+    return false;
+}
+
 static bool is_named(const struct ch_table *table, const char *database, const char *name)
 {
     return strcmp(table->database, database) == 0 && strcmp(table->table, name) == 0;
@@ -282,6 +290,16 @@ static bool defaults_join(const struct write_insert *insert, const struct ch_cap
            ch_version_compare(caps->version, "26.7") >= 0;
 }
 
+/* False if a batch's blocks could overtake each other where that matters: the statement's own
+ * clause, or a constraint on the node's account, leaves it several threads. */
+static bool blocks_keep_order(const struct write_insert *insert, const struct ch_caps *caps)
+{
+    const char *own = insert_head_setting(insert->head, INSERT_THREADS);
+    if (ch_version_compare(caps->version, "26.8") < 0 || !batch_rules_need_order(insert->graph))
+        return true;
+    return own ? strcmp(own, "1") == 0 : write_settings_may_order(caps);
+}
+
 static char *check_rows(const struct batch_body *body, json_t *clock_defaults,
                         struct batch_header *ret_header)
 {
@@ -308,6 +326,8 @@ char *batch_rules_check_body(const struct write_insert *insert, const struct ch_
 {
     if (!defaults_join(insert, caps))
         return mem_strdup("a default reads a column that has a default itself");
+    if (!blocks_keep_order(insert, caps))
+        return mem_strdup("the setting " INSERT_THREADS " would change the order of a batch");
     const struct insert_head *head = insert->head;
     const struct ch_table *table = &insert->graph->tables[0];
     bool needs_types = is_values(head) || batch_format_needs_types(head->format);

@@ -35,4 +35,7 @@ bool batch_rules_share_joins(const struct write_insert *share, json_t *clock_def
 /* True if the order of two writes, with these graphs, could matter. */
 bool batch_rules_meet(const struct view_graph *a, const struct view_graph *b);
 
+/* True if the order of rows may matter to one of the tables, or to those on its shards. */
+bool batch_rules_need_order(const struct view_graph *graph);
+
 #endif

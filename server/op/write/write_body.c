@@ -390,6 +390,14 @@ static bool needs_one_thread(const struct coord_write *write)
            write->head.source != INSERT_SELECT && !write->inbox;
 }
 
+/* True if the INSERT's blocks must become parts in their order. A client's SELECT has no order to
+ * keep, but that of a conversion has. */
+static bool needs_order(const struct coord_write *write)
+{
+    bool selects = write->caller && insert_of(write).head->source == INSERT_SELECT;
+    return write->batches || (!selects && batch_rules_need_order(write->graph));
+}
+
 /* False for a setting of the write that the node replaces, or applies by itself. */
 static bool is_for_insert(const struct coord_write *write, const char *name, bool is_unlimited)
 {
@@ -426,6 +434,8 @@ void write_insert(struct op *op)
     for (size_t i = 0; i < write->settings.n; i++)
         if (is_for_insert(write, write->settings.items[i].name, is_unlimited))
             ch_params_add_item(&params, write->settings.items[i]);
+    if (needs_order(write) && write_settings_may_order(caps))
+        write_settings_order(&params);
     if (write->is_uncombined)
         ch_params_add(&params, WRITE_COMBINES, "0");
     if (is_unlimited)

@@ -82,6 +82,20 @@ void write_settings_merge(const struct caller_profile *profile, struct ch_params
     *settings = all;
 }
 
+void write_settings_order(struct ch_params *params)
+{
+    for (size_t i = params->n; i-- > 0;)
+        if (strcmp(params->items[i].name, INSERT_THREADS) == 0)
+            ch_params_remove(params, i);
+    ch_params_add(params, INSERT_THREADS, "1");
+}
+
+bool write_settings_may_order(const struct ch_caps *caps)
+{
+    const struct ch_params *allowed = &caps->one_thread_params;
+    return ch_params_find(allowed->items, allowed->n, INSERT_THREADS) != NULL;
+}
+
 /* ---- functions that tell who runs the INSERT ---- */
 
 /* True if every row has a value for the column, so that its default is never computed. */

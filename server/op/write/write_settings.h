@@ -71,4 +71,11 @@ void write_settings_explain(int ch_code, struct error *error);
 /* True if every row has the column, so that its default never runs. Call it after the merge. */
 bool write_settings_sends(const struct write_insert *insert, const char *column);
 
+/* Gives an INSERT one thread for its blocks. With more, which is the default since 26.8, a later
+ * block can overtake an earlier one. Every body may hold several writes, because sinks and streams
+ * join theirs before they send them. */
+void write_settings_order(struct ch_params *params);
+/* True if the server has that setting, and the node's account may send it. */
+bool write_settings_may_order(const struct ch_caps *caps);
+
 #endif

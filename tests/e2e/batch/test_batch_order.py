@@ -1,0 +1,102 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Writes that chxad or a client joins into one INSERT keep their order, although it has several blocks.
+
+Since 26.8, ClickHouse writes those blocks side by side, so a small last one overtakes the first.
+"""
+
+import pytest
+
+from callers import user
+from sql_session import Session
+from tool import Tool
+
+PROFILES = "<fixed><constraints><max_insert_threads><const/></max_insert_threads></constraints></fixed>"
+GRANTS = ["SELECT, INSERT ON *.*"]
+USERS = user("free", GRANTS) + user("fixed", GRANTS).replace("profile>default", "profile>fixed")
+N_UPDATES = 1000
+COMPUTED = "((SELECT 0), 1)"
+
+parallel = pytest.mark.versions(since="26.8")
+
+
+@pytest.fixture
+def shards(start_shards):
+    """All rows of t go to the second shard."""
+    shards = start_shards(users=USERS, profiles=PROFILES, batch_idle_ms=20_000, batch_age_ms=60_000)
+    shards.make("t", "k UInt64, v UInt8", key="k * 2 + 1", engine="ReplicatedReplacingMergeTree")
+    return shards
+
+
+@pytest.fixture(scope="module")
+def bodies():
+    """New rows for a little more than one block, and then updates of early ones."""
+    new = ["".join(f"{k},1\n" for k in range(first, 1_300_000, 13)) for first in range(13)]
+    return [*new, "".join(f"{13 * k + 1},2\n" for k in range(N_UPDATES))]
+
+
+def assert_updated(shards):
+    assert shards.engines[0].value(f"SELECT countIf(v = 2) FROM {shards.table('t')} FINAL") == str(N_UPDATES)
+
+
+@parallel
+@pytest.mark.parametrize(
+    ("name", "login", "clause"),
+    [
+        ("t_local", "free", ""),
+        ("t_local", "fixed", ""),
+        ("t", "free", ""),
+        ("t_local", "free", "SETTINGS max_insert_threads = 2"),
+    ],
+)
+def test_a_batch(shards, bodies, name, login, clause):
+    session = Session(shards.nodes[0], user=login)
+    session.run("BEGIN TRANSACTION SETTINGS chxa_batch = 1")
+    for body in bodies:
+        reply = session.send(body, query=f"INSERT INTO {shards.table(name)} {clause} FORMAT CSV").ok()
+    assert (reply.headers.get("X-Chxa-Batched") == "true") == (not clause), reply
+    session.run("COMMIT")
+    assert_updated(shards)
+
+
+@parallel
+@pytest.mark.parametrize("name", ["t_local", "t"])
+def test_a_body_that_a_client_has_joined(shards, bodies, name):
+    session = Session(shards.nodes[0], user="fixed").begin()
+    session.send("".join(bodies), query=f"INSERT INTO {shards.table(name)} FORMAT CSV").ok()
+    session.run("COMMIT")
+    assert_updated(shards)
+
+
+@parallel
+@pytest.mark.parametrize("name", ["t_local", "t"])
+def test_values_that_run_with_the_users_login(shards, bodies, name):
+    rows = "".join(bodies).strip().replace("\n", "),(")
+    session = Session(shards.nodes[0], user="free").begin()
+    session.run(f"INSERT INTO {shards.table(name)} VALUES {COMPUTED}, ({rows})", "COMMIT")
+    assert_updated(shards)
+
+
+@parallel
+def test_a_constraint_does_not_fail_such_values(shards):
+    session = Session(shards.nodes[0], user="fixed").begin()
+    session.run(f"INSERT INTO {shards.table('t_local')} VALUES {COMPUTED}", "COMMIT")
+    assert shards.counts("t_local") == [1, 0]
+
+
+@parallel
+def test_a_load_that_is_converted(shards, bodies):
+    tool, table = Tool(shards.nodes[0].url), f"{shards.database}.t_local"
+    tool("load", "-t", table, "--format", "CSV", "--txn", "x", "--prepare-only", input="".join(bodies).encode())
+    shards.engines[0].query(f"ALTER TABLE {table} MODIFY COLUMN v UInt16")
+    shards.client.commit("x").fails("BLOCKED")
+    tool("resolve", "x", "--convert")
+    assert_updated(shards)
+
+
+@pytest.mark.usefixtures("only_26")
+@pytest.mark.parametrize(("family", "threads"), [("Replacing", "1"), ("", "4")])
+def test_one_thread_only_where_the_order_matters(engine, node, family, threads):
+    columns = "k UInt8, threads UInt8 MATERIALIZED getSetting('max_insert_threads')"
+    table = engine.make("t", columns, f"ENGINE = {family}MergeTree ORDER BY k")
+    Session(node, max_insert_threads=4).begin().run(f"INSERT INTO {table} VALUES (1)", "COMMIT")
+    assert engine.value(f"SELECT threads FROM {table}") == threads
