@@ -316,7 +316,7 @@ void api_handle(struct http_request *request, void *arg)
         else
             buf_printf(&allowed, "%s%s", allowed.len ? ", " : "", routes[i].method);
     }
-    progress_start(request);
+    progress_start(request, call->api->config);
     const char *addressee = http_request_header(request, PEERS_ADDRESSEE);
     if (addressee && strcmp(addressee, call->api->config->node) != 0) {
         api_answer_error(

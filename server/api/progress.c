@@ -9,8 +9,10 @@
 #include "sql/setting.h"
 
 #include <string.h>
+#include <strings.h>
 
-#define INTERVAL_MS_MIN 1000U
+#define INTERVAL_MS_MIN     1000U
+#define PYTHON_INTERIMS_MAX 99U /* its http.client fails at the next one */
 
 /* True if the client is known to skip interim answers that it has not asked for. Others may fail a
  * request that succeeds: Node's fetch at the first one, and older versions of Go at the sixth. */
@@ -29,7 +31,34 @@ static bool takes_interim_answers(const struct http_request *request)
            (strstr(agent, "clickhouse-js/") && strstr(agent, "lv:nodejs/"));
 }
 
-void progress_start(struct http_request *request)
+static bool is_python(const struct http_request *request)
+{
+    const char *agent = http_request_header(request, "User-Agent");
+    return strncasecmp(agent, "python-", strlen("python-")) == 0 ||
+           strstr(agent, "clickhouse-connect/");
+}
+
+/* True if the request has passed a proxy other than HAProxy. Such a proxy may fail it for an interim
+ * answer: nginx does with HTTP/2, and Caddy at the sixth.
+ *
+ * HAProxy writes all names in lower case, even `host`, and repeats X-Forwarded-For if there is a
+ * proxy before it. Envoy has lower case too, and drops the interim answers after the first. */
+static bool has_doubtful_proxy(const struct http_request *request)
+{
+    const struct http_head *head = http_request_head(request);
+    bool has_proxy = false, is_lower_case = false;
+    size_t n_hops = 0;
+    for (size_t i = 0; i < head->n_headers; i++) {
+        const char *name = head->headers[i].name;
+        has_proxy |= chxa_has_word("Forwarded X-Real-IP", name, strncasecmp) ||
+                     strncasecmp(name, "X-Forwarded-", strlen("X-Forwarded-")) == 0;
+        is_lower_case |= strcmp(name, "host") == 0;
+        n_hops += strcasecmp(name, "X-Forwarded-For") == 0;
+    }
+    return http_request_header(request, "Via") || n_hops > 1 || (has_proxy && !is_lower_case);
+}
+
+void progress_start(struct http_request *request, const struct config *config)
 {
     const char *wanted = http_request_param(request, "send_progress_in_http_headers");
     const char *interval = http_request_param(request, "http_headers_progress_interval_ms");
@@ -39,6 +68,10 @@ void progress_start(struct http_request *request)
     /* A node that relays a request keeps its client waiting by itself. */
     if (!is_wanted || !takes_interim_answers(request) || http_request_header(request, RELAY_MARK))
         return;
+    if (!config->progress_always && has_doubtful_proxy(request))
+        return;
+    if (!config->progress_always && is_python(request))
+        http_request_limit_interims(request, PYTHON_INTERIMS_MAX);
     if (interval == NULL || !chxa_number(interval, INTERVAL_MS_MIN, UINT32_MAX, &interval_ms))
         interval_ms = INTERVAL_MS_MIN;
     http_request_keep_waiting(request, interval_ms);

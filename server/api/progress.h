@@ -10,8 +10,8 @@
 
 #include "http/http.h"
 
-/* Starts sending 100 Continue at intervals, if the URL asks for progress and the client tolerates
- * that. */
-void progress_start(struct http_request *request);
+/* Starts sending 100 Continue at intervals, if the URL asks for progress and the client and its
+ * proxies tolerate that. */
+void progress_start(struct http_request *request, const struct config *config);
 
 #endif

@@ -795,7 +795,8 @@ static void conn_interim_expired(struct http_conn *conn)
         return;
     /* While we wait for its body, the client does not wait for us. */
     if (conn->writes == 0 && (conn->state == CONN_WAIT || request->paused)) {
-        request->has_interim = true;
+        if (++request->n_interims == request->interims_max)
+            request->interim_ms = 0;
         conn_write(conn, HTTP_CONTINUE, strlen(HTTP_CONTINUE), NULL, 0);
     }
     conn_await_interim(conn);

@@ -134,5 +134,7 @@ void http_request_probe(struct http_request *request);
 /* Sends 100 Continue in each interval while the client waits for its answer, so that its read
  * time-out does not expire. HTTP/1.0 gets nothing. */
 void http_request_keep_waiting(struct http_request *request, uint64_t interval_ms);
+/* Ends that after so many of them. */
+void http_request_limit_interims(struct http_request *request, uint64_t n_max);
 
 #endif

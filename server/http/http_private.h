@@ -128,8 +128,9 @@ struct http_request {
     void *reader_arg;
     void (*gone)(struct http_request *request, void *arg);
     void *gone_arg;
-    uint64_t interim_ms;   /* see http_request_keep_waiting; 0: it was not called */
-    bool has_interim;      /* so a 100 Continue was sent that the client did not expect */
+    uint64_t interim_ms;   /* see http_request_keep_waiting; 0: no more are sent */
+    uint64_t n_interims;   /* each was a 100 Continue that the client did not expect */
+    uint64_t interims_max; /* 0: no limit */
     unsigned n_probes;     /* calls of http_request_probe since the client has shut its side */
     struct budget *budget; /* the server's, which a request may outlive */
     size_t held;           /* budget reserved for the head and the collected body */

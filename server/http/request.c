@@ -241,7 +241,7 @@ static void reply_head(struct http_request *request, struct http_reply *reply, s
         conn->close_after = true;
     /* nginx takes an interim answer for the final one, and passes on all that follows until we
      * close. */
-    conn->close_after |= request->has_interim;
+    conn->close_after |= request->n_interims != 0;
     reply->keep_alive = !conn->close_after;
     reply->keep_alive_ms = conn->server->config->http_keep_alive_ms;
     http_reply_head(out, reply);
@@ -400,6 +400,11 @@ void http_request_keep_waiting(struct http_request *request, uint64_t interval_m
         return;
     request->interim_ms = interval_ms;
     conn_await_interim(request->conn);
+}
+
+void http_request_limit_interims(struct http_request *request, uint64_t n_max)
+{
+    request->interims_max = n_max;
 }
 
 void http_request_on_gone(struct http_request *request,

@@ -25,6 +25,7 @@ TAKERS = [
     "python-requests/2.32.0",
 ]
 OTHERS = [None, "node", "clickhouse-js/1.23.1", "Go-http-client/1.1", "Java-http-client/11.0.2", "not-curl/1"]
+OF_PROXIES = ["Via", "Forwarded", "X-Forwarded-For", "x-forwarded-for", "X-Forwarded-Proto", "X-Real-IP"]
 
 pytestmark = pytest.mark.parametrize("engine_name", ["25.8"])
 
@@ -55,7 +56,9 @@ def said(command, folder=None):
 
 def test_real_clients(engine, start_node, start_balancer, table):
     node = start_node(engine, "sqlite", implicit_transactions="true")
-    haproxy, nginx = (start_balancer(kind, [node], ("1h", f"{TIMEOUT_SECONDS}s")) for kind in (HAProxy, Nginx))
+    impatient = "1h", f"{TIMEOUT_SECONDS}s"
+    haproxy = start_balancer(HAProxy, [node], impatient, ("mode http", "mode http\n    option forwardfor"))
+    nginx = start_balancer(Nginx, [node], impatient, (".*X-Forwarded-For.*", ""))
     python, modules = python_client() / "venv" / "bin" / "python", node_client()
 
     def connect(url, statement, *around):
@@ -78,11 +81,12 @@ def test_real_clients(engine, start_node, start_balancer, table):
     assert keys(engine, table) == [100 * place + n for place in range(len(ways)) for n in range(STATEMENT_SECONDS)]
 
 
-def answer(node, statement, agent="curl/8.5.0", version="1.1", **parameters):
+def answer(node, statement, agent="curl/8.5.0", version="1.1", headers=(), **parameters):
     """All bytes that come back."""
     target = urllib.parse.urlencode({"query": statement, **parameters})
     with Client(node.url).raw() as connection, connection.makefile("rb") as file:
         head = "Host: x\r\nContent-Length: 0\r\nConnection: close\r\n" + (f"User-Agent: {agent}\r\n" if agent else "")
+        head += "".join(f"{name}: proxy\r\n" for name in headers)
         connection.sendall(f"POST /?{target} HTTP/{version}\r\n{head}\r\n".encode())
         return file.read()
 
@@ -100,12 +104,36 @@ def test_who_gets_interim_answers(engine, start_node, table):
         (False, {**PROGRESS, "version": "1.0"}),
         *((True, {**PROGRESS, "agent": agent}) for agent in TAKERS),
         *((False, {**PROGRESS, "agent": agent}) for agent in OTHERS),
+        *((False, {**PROGRESS, "headers": [name]}) for name in OF_PROXIES),
     ]
     answers = at_once(len(cases), lambda place: answer(node, statement, **cases[place][1]))
     for (gets, case), text in zip(cases, answers, strict=True):
         assert text.startswith(b"HTTP/1.1 100 " if gets else b"HTTP/1.1 200 "), (case, text)
         assert text.replace(b"HTTP/1.1 100 Continue\r\n\r\n", b"").startswith(b"HTTP/1.1 200 "), (case, text)
     assert engine.count(table) == 3 * len(cases)
+
+
+def test_http_2_at_the_manuals_nginx(engine, start_node, start_balancer, table):
+    node = start_node(engine, "sqlite", implicit_transactions="true")
+    nginx = start_balancer(Nginx, [node], ("(listen .*);", r"\1 http2;"))
+    url = f"{nginx.url}/?{urllib.parse.urlencode(PROGRESS)}"
+    said(["curl", "-sS", "--fail", "--http2-prior-knowledge", url, "-d", f"INSERT INTO {table} {slow_rows(0, 3)}"])
+    assert keys(engine, table) == [0, 1, 2]
+
+
+def test_an_operator_may_send_progress_through_any_proxy(engine, start_node, table):
+    node = start_node(engine, "sqlite", progress_always="true")
+    text = answer(node, f"INSERT INTO {table} {slow_rows(0, 3)}", headers=OF_PROXIES, **PROGRESS)
+    assert text.startswith(b"HTTP/1.1 100 ")
+
+
+@pytest.mark.slow
+def test_python_gets_99_interim_answers(engine, start_node, table):
+    node = start_node(engine, "sqlite", implicit_transactions="true")
+    statement = f"INSERT INTO {table} {slow_rows(0, 110)}"
+    answers = at_once(len(TAKERS), lambda place: answer(node, statement, TAKERS[place], **PROGRESS))
+    assert [min(text.count(b" 100 Continue"), 100) for text in answers] == [99, 100, 100, 99, 99, 99]
+    assert engine.count(table) == 110 * len(TAKERS)
 
 
 FETCH = """
