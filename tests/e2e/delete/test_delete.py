@@ -42,7 +42,6 @@ def test_in_a_session(engine, eraser, node):
     assert (held(engine, table), held(engine, other)) == ({(1, 1): 1, (2, 0): 1, **old(3)}, {(21, 1): 1})
 
 
-@pytest.mark.slow
 def test_on_the_native_port(engine, eraser, start_native, home):
     table, other, port = month(engine), month(engine, "other"), port_of(start_native())
     script = """
@@ -69,7 +68,6 @@ def test_on_the_native_port(engine, eraser, start_native, home):
     assert held(engine, table) == {(2, 1): 3, (3, 2): 1}
 
 
-@pytest.mark.slow
 def test_a_driver_that_has_reconnected_deletes_nothing(engine, start_native):
     table, node = month(engine), start_native(implicit_transactions="true")
     native = driver(port_of(node), engine, user="admin")
@@ -88,7 +86,6 @@ def test_a_driver_that_has_reconnected_deletes_nothing(engine, start_native):
     assert held(engine, table) == {}
 
 
-@pytest.mark.slow
 def test_a_job_that_deletes_before_its_begin_can_run_again(engine, start_native):
     table, node = month(engine), start_native(implicit_transactions="true")
     native = driver(port_of(node), engine, user="admin")
@@ -100,7 +97,6 @@ def test_a_job_that_deletes_before_its_begin_can_run_again(engine, start_native)
     assert held(engine, table) == {}
 
 
-@pytest.mark.slow
 def test_an_implicit_insert_is_never_taken_for_a_repeat(engine, eraser, node):
     table = month(engine)
     options = {"user": eraser.name, "query": days.insert(table), "chxa_delete": "day = {d:UInt8}", "param_d": 1}
@@ -114,7 +110,6 @@ def test_an_implicit_insert_is_never_taken_for_a_repeat(engine, eraser, node):
     assert (held(engine, table), mutations(engine)) == (reloaded(3), 4)
 
 
-@pytest.mark.slow
 def test_views_get_the_insert_but_not_the_delete(engine, client):
     table, kept, cleared = (month(engine, name) for name in ("t", "kept", "cleared"))
     for number, behind in enumerate((kept, cleared)):
@@ -133,7 +128,7 @@ def test_views_get_the_insert_but_not_the_delete(engine, client):
     assert (held(engine, table), held(engine, kept)) == ({}, {(1, 1): 3, **old(1, 2, 3)})
 
 
-@pytest.mark.slow
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("kind", [PLAIN, REPLICATED])
 def test_as_many_keys_as_fit(engine, client, kind):
     table, xid = month(engine, kind=kind), days.begin(client)

@@ -212,7 +212,6 @@ def test_a_superseded_run_commits_only_while_its_client_waits(replicas, client_d
         assert held(replicas.pair.engines[0], other) == {(1, 2): 3}
 
 
-@pytest.mark.slow
 def test_a_blocked_run_stays_behind_across_a_restart(engine, start_node):
     node, table, other = start_node(engine, "sqlite"), month(engine, kind="MergeTree"), month(engine, "u", "MergeTree")
     client = days.deleter(node.url)

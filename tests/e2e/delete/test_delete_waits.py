@@ -27,7 +27,7 @@ def waiting(engine, client, table):
     return xid
 
 
-@pytest.mark.slow
+@pytest.mark.sample(1)
 @kinds
 def test_operators_see_the_wait_and_appends_go_on(engine, node, client, kind):
     table, chxa = month(engine, kind=kind), Tool(node.url)
@@ -59,7 +59,7 @@ def test_a_killed_mutation_is_a_hazard(engine, node, client, kind):
     assert held(engine, table) == reloaded()
 
 
-@pytest.mark.slow
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("kind,returns", [(REPLICATED, True), (PLAIN, False)])
 def test_a_detached_table_proves_nothing(engine, node, client, kind, returns):
     table = month(engine, kind=kind)
@@ -101,7 +101,6 @@ def test_a_late_delete_takes_no_new_row(engine, eraser, start_node, kind):
     assert (held(engine, table), mutations(engine)) == (reloaded(), 1)
 
 
-@pytest.mark.slow
 def test_two_nodes_beside_a_direct_writer(start_shards, only_26):
     pair, stop, written = start_shards(1, 2), threading.Event(), []
     table, clients = pair.table("t"), [days.deleter(one.url) for one in pair.nodes]

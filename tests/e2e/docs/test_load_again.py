@@ -15,8 +15,6 @@ from reloading import BAD, COLUMNS, OLD, cents, example, examples  # noqa: F401
 from sql_session import Session
 from tool import Tool
 
-pytestmark = pytest.mark.slow
-
 
 def run_sql(node, ida, script):
     """Goes on after an error, as a careless script does. Returns whether each statement has succeeded."""

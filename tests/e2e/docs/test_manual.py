@@ -13,8 +13,6 @@ from rest import Client, until
 from tables import Engine
 from whole_cluster import BOSS
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture
 def engine_name():

@@ -11,8 +11,6 @@ import pytest
 import servers
 from python_package import PACKAGE, environment
 
-pytestmark = pytest.mark.slow
-
 CLIENT = servers.ROOT / "client"
 URL = "http://127.0.0.1:8124"
 

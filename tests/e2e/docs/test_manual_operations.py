@@ -14,7 +14,7 @@ from replicas import INSERT, ROW, TwoReplicas, waits
 from rest import until
 from tool import Tool
 
-pytestmark = [pytest.mark.slow, pytest.mark.own_account]
+pytestmark = pytest.mark.own_account
 
 COLUMNS = "id UInt64, cents UInt64"
 

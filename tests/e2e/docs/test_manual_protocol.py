@@ -12,7 +12,7 @@ import pytest
 import servers
 from rest import Client
 
-pytestmark = [pytest.mark.slow, pytest.mark.own_account]
+pytestmark = pytest.mark.own_account
 
 
 @pytest.fixture

@@ -18,8 +18,6 @@ from shards import cluster_xml
 from whole_cluster import BOSS, cluster, rows
 
 __all__ = ["cluster", "start_balancer"]
-pytestmark = pytest.mark.slow
-
 BACK_UP, RESTORE, ADD_PASSWORD, DROP_PASSWORD, REPLICATE, MOVE_ROWS = blocks("maintenance.md", "sql")
 
 

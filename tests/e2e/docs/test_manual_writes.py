@@ -15,8 +15,6 @@ from sql_session import Session
 from tiered_tables import Tiered
 from tool import Tool
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture
 def engine_name():
