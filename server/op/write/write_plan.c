@@ -560,6 +560,9 @@ static void use_profile(struct coord_write *write, const struct caller_profile *
     if (profile)
         write_settings_merge(profile, &write->settings);
     pass_on_preference(write, profile);
+    if (write->inbox && !write->own.filler && profile && profile->may_drop_threads &&
+        write->head.source != INSERT_SELECT && batch_rules_need_order(write->graph))
+        write_settings_order(&write->own.params);
     if (write->overwrite.value && write_take_drop_limit(write, profile)) {
         op_end(op, op->error.code);
         return;
