@@ -89,7 +89,6 @@ def test_an_order_that_would_give_other_rows(engine, client):
     assert [held(engine, one) for one in (table, emptied, filled)] == [old(2, 3), {}, {(1, 1): 3, **old(1, 2, 3)}]
 
 
-@pytest.mark.slow
 def test_forms_tables_and_settings(engine, eraser, node, client):
     table, xid = month(engine), days.begin(client)
     spread = engine.make("spread", days.COLUMNS, f"ENGINE = Distributed(test, {engine.database}, t)")
@@ -116,7 +115,6 @@ def test_forms_tables_and_settings(engine, eraser, node, client):
     assert held(engine, table) == old(1, 2, 3)
 
 
-@pytest.mark.slow
 def test_a_view_that_would_read_the_deleted_rows(engine, client):
     table, source, behind = (month(engine, name, PLAIN) for name in ("t", "source", "behind"))
     select = f"SELECT * FROM {source} WHERE day IN (SELECT day FROM {table})"
@@ -124,7 +122,6 @@ def test_a_view_that_would_read_the_deleted_rows(engine, client):
     refused(client, reload(client, table), days.insert(source), "TARGET_HAS_VIEWS", "the DELETE", days.rows(1, 1))
 
 
-@pytest.mark.slow
 def test_a_mutation_that_would_fail_is_never_queued(engine, client):
     table, projected = month(engine), month(engine, "projected")
     engine.query(f"ALTER TABLE {projected} ADD PROJECTION p (SELECT * ORDER BY run)")
@@ -142,7 +139,6 @@ def test_a_mutation_that_would_fail_is_never_queued(engine, client):
     assert mutations(engine) == 0
 
 
-@pytest.mark.slow
 def test_the_advice_for_views_and_roll_ups_works(engine, node, eraser):
     table, sums, view = month(engine), month(engine, "sums", PLAIN), engine.table("v")
     engine.query(f"CREATE MATERIALIZED VIEW {view} ENGINE = {PLAIN} {LAYOUT} POPULATE AS SELECT * FROM {table}")

@@ -20,7 +20,7 @@ from rest import Client, until
 from sql_session import Session
 from tool import Tool
 
-pytestmark = [pytest.mark.slow, pytest.mark.parametrize("engine_name", ["25.8"])]
+pytestmark = pytest.mark.parametrize("engine_name", ["25.8"])
 
 COLUMNS = "id UInt64, day Date, cents UInt64"
 DAILY = "ENGINE = MergeTree PARTITION BY day ORDER BY day"
