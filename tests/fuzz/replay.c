@@ -13,7 +13,11 @@
 #include <stdlib.h>
 
 #define FILE_BYTES_MAX 65536u
-#define COPIES         3000u
+#if defined(__SANITIZE_ADDRESS__) && !defined(__OPTIMIZE__)
+#define COPIES 300u /* each takes ten times as long */
+#else
+#define COPIES 3000u
+#endif
 
 static struct dirent **files;
 static const char *folder;
