@@ -299,5 +299,7 @@ int main(int argc, char *argv[])
 
 failed:
     fprintf(stderr, "chxad: %s\n", error_message(&error));
-    return error.code == CHXA_E_INVALID_REQUEST ? 2 : 1;
+    int status = error.code == CHXA_E_INVALID_REQUEST ? 2 : 1;
+    error_clear(&error);
+    return status;
 }
