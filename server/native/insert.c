@@ -249,15 +249,27 @@ static void earlier_forgotten(void *arg, const struct coord_reply *reply)
     begin_implicit(arg);
 }
 
+static void earlier_rolled_back(void *arg, const struct coord_reply *reply)
+{
+    if (reply->code)
+        statement_fail(arg, reply->error);
+    else
+        begin_implicit(arg);
+}
+
 /* Starts the write. If an earlier try with its token has committed, that only compares the rows. */
 static void begun(void *arg, const struct coord_reply *reply)
 {
     struct native_statement *statement = arg;
+    const struct native_node *node = node_of(statement);
     enum chxa_state found =
         reply->code == CHXA_E_WRONG_STATE && reply->record ? reply->record->state : CHXA_UNKNOWN;
     if (reply->code == 0 && !reply->replay)
         statement->created_ms = reply->record->created_ms;
-    if (reply->code == 0 || found == CHXA_COMMITTING || found == CHXA_COMMITTED) {
+    if (retried_batch_lacks_hashes(node->coord, statement->caller, reply)) {
+        coord_finish(node->coord, statement->caller, statement->xid, TXN_ROLLBACK, NULL, NULL,
+                     node->config->wait_ms_default, earlier_rolled_back, statement);
+    } else if (reply->code == 0 || found == CHXA_COMMITTING || found == CHXA_COMMITTED) {
         start_write(statement);
     } else if (found == CHXA_ABORTED && !statement->has_forgotten) {
         statement->has_forgotten = true;

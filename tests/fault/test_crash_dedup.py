@@ -15,6 +15,7 @@ from clickhouse_http import ask
 from crash_matrix import KINDS, assert_visited, faults_of
 from fixtures import renew_time_limit
 from life import Chxad, Life
+from native_clients import driver, port_of
 from replicas import INSERT, ROW, TwoReplicas
 from rest import until
 from sql_session import keys
@@ -153,6 +154,26 @@ def test_a_retry_is_compared_although_a_crash_has_taken_its_hashes(life, engine,
     life.arm("rows_left.table:before:crash")
     story(life, engine)
     assert life.deaths == 1
+
+
+def test_such_a_retry_on_the_native_port(engine, home):
+    ports = {"native_listen": "127.0.0.1:0", "clickhouse_native": f"127.0.0.1:{engine.server.tcp_port}"}
+    life = Life(home, f"sqlite:{home}/chxa.db", engine, **ports, **OPTIONS)
+    table, token = engine.make("t", "k UInt32", REPLICATED), {"insert_deduplication_token": "a"}
+
+    def send():
+        driver(port_of(life.server), engine).execute(f"INSERT INTO {table} VALUES", [(1,)], settings=token)
+
+    try:
+        engine.query(f"INSERT INTO {table} VALUES (1)", settings=token)
+        life.arm("rows_left.table:before:crash")
+        with pytest.raises((EOFError, OSError)):
+            send()
+        life.buried()
+        send()
+        assert keys(engine, table) == [1]
+    finally:
+        life.stop()
 
 
 def test_every_step_of_shards_is_visited(start_shards, home, monkeypatch):

@@ -271,20 +271,6 @@ static bool is_named(const struct proxy *proxy)
     return *proxy->write_id && *proxy->token.xid == '\0';
 }
 
-/* True if an earlier process has staged the open transaction. The hashes of its rows have died with
- * that process, so nothing could tell whether they repeat others. */
-static bool has_lost_hashes(const struct proxy *proxy, const struct chxa_record *record)
-{
-    if (record->state != CHXA_INITIALIZED || has_other_try(proxy) ||
-        strcmp(record->owner, proxy->api->config->node) != 0 ||
-        !access_owns(proxy->call->caller, record->user))
-        return false;
-    for (size_t i = 0; i < record->n_writes; i++)
-        if (record->writes[i].n_parts)
-            return record->writes[i].parts[0].content == 0;
-    return false;
-}
-
 /* Starts the write once its implicit transaction has begun. The xid derives from the query id. If
  * that transaction already committed, we compare its INSERT with this one and replay the answer. If
  * it rolled back (on timeout, say) or has lost its hashes, we start over. */
@@ -297,7 +283,8 @@ static void begun(void *arg, const struct coord_reply *reply)
         implicit_reused_id_find(&proxy->rerun, reply->record, run_found, proxy))
         return;
     bool is_aborted = is_there && (state == CHXA_ABORTED || state == CHXA_ABORTING);
-    bool is_stale = reply->code == 0 && reply->record && has_lost_hashes(proxy, reply->record);
+    bool is_stale = retried_batch_lacks_hashes(proxy->api->coord, proxy->call->caller, reply) &&
+                    !has_other_try(proxy);
     if ((is_aborted || is_stale) && !proxy->begun_anew) {
         proxy->begun_anew = true;
         remove_implicit(proxy);

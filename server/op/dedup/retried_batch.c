@@ -116,6 +116,19 @@ static void commit(struct coord *coord, struct access_caller *caller, const char
                         arg);
 }
 
+bool retried_batch_lacks_hashes(const struct coord *coord, struct access_caller *caller,
+                                const struct coord_reply *begun)
+{
+    const struct chxa_record *record = begun->record;
+    if (begun->code || record == NULL || record->state != CHXA_INITIALIZED ||
+        strcmp(record->owner, coord->config->node) != 0 || !access_owns(caller, record->user))
+        return false;
+    for (size_t i = 0; i < record->n_writes; i++)
+        if (record->writes[i].n_parts)
+            return record->writes[i].parts[0].content == 0;
+    return false;
+}
+
 void retried_batch_commit(struct coord *coord, const struct dedup_insert *insert, struct hash *sent,
                           const struct chxa_record *record, coord_cb *done, void *arg)
 {

@@ -42,4 +42,9 @@ const char *retried_batch_meta(const struct config *config);
 void retried_batch_commit(struct coord *coord, const struct dedup_insert *insert, struct hash *sent,
                           const struct chxa_record *record, coord_cb *done, void *arg);
 
+/* True if a begin has found the caller's open transaction, as an earlier process has staged it. The
+ * hashes of its rows have died with that process, so nothing could tell whether they repeat others. */
+bool retried_batch_lacks_hashes(const struct coord *coord, struct access_caller *caller,
+                                const struct coord_reply *begun);
+
 #endif
