@@ -63,7 +63,7 @@ def test_six_commands_lead_to_a_delete_and_an_insert(server, home, start_node):
     def ids():
         return server.query("SELECT id FROM shop.orders ORDER BY id", settings=ADMIN).split()
 
-    for command in configure:
+    for command in configure * 2:  # as after a mistake in a later one
         run(command)
     assert "strict_transactions = true" in run("chxad --config /etc/chxa/chxad.conf --check-config")
     node = start_node(server, "sqlite", config=home / "etc/chxad.conf")
