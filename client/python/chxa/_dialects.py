@@ -4,8 +4,9 @@
 Each function gives a DB-API connection a session of its own, in which chxad refuses an INSERT outside a transaction.
 """
 
+import contextlib
 import uuid
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple
 
 
@@ -14,6 +15,18 @@ class Link(NamedTuple):
     # Of each request; None on the native port. Each option goes into both, because proxies may drop either.
     parameters: dict[str, str] | None = None
     headers: dict[str, str] | None = None
+    settings: dict[str, Any] | None = None  # of each statement on the native port
+
+    @contextlib.contextmanager
+    def unguarded(self) -> Iterator[None]:
+        """For a statement that is meant to run at once. With the guard, a strict node would let it remove no row."""
+        places = (self.parameters or self.settings, "chxa_txn_required"), (self.headers, "X-Chxa-Transaction-Required")
+        guards = [(place, name, place.pop(name)) for place, name in places if place and name in place]
+        try:
+            yield
+        finally:
+            for place, name, value in guards:
+                place[name] = value
 
 
 def _http_link(send: Callable[[str], object], parameters: dict[str, str], headers: dict[str, str]) -> Link:
@@ -50,7 +63,7 @@ def _adopt_native(connection: Any) -> Link:
 
     client.settings["chxa_txn_required"] = 1
     connection.cursor, connection.close = cursor, client.disconnect
-    return Link(send)
+    return Link(send, settings=client.settings)
 
 
 ADOPTERS = {

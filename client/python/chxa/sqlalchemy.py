@@ -26,6 +26,7 @@ __all__ = ["enable"]
 
 _FIRST_WORDS = re.compile(r"(?:[\s(]|(?:--|#)[^\n]*|/\*.*?\*/)*(\w*)\s*(\w*)", re.DOTALL)
 _READS = {"SELECT", "FROM", "WITH", "SHOW", "DESCRIBE", "DESC", "EXISTS", "EXPLAIN", "SET", "USE"}
+_TABLE_LOSES_ROWS = re.compile(r'\s+(?:[\w.]|`[^`]*`|"[^"]*")+\s+(?:DELETE\s+WHERE|DROP\s+PARTITION)\b', re.IGNORECASE)
 _LAST_SETTINGS = re.compile(r"\bSETTINGS\s+\w+\s*=[^()]*$", re.IGNORECASE)
 
 
@@ -47,6 +48,10 @@ def _kind_of(statement: str) -> _Kind:
         return _Kind.INSERT
     if first in _READS:
         return _Kind.READ
+    if match and first == "ALTER" and _TABLE_LOSES_ROWS.match(statement, match.end()):
+        return _Kind.REMOVAL
+    if (first, second) == ("DROP", "TEMPORARY"):
+        return _Kind.CREATE
     return {
         "INSERT": _Kind.INSERT,
         "DELETE": _Kind.REMOVAL,
@@ -83,7 +88,7 @@ class _Session:
     """
 
     def __init__(self, link: Link) -> None:
-        self.send = link.send
+        self.send, self._unguarded = link.send, link.unguarded
         self._parameters, self._headers = link.parameters, link.headers
         self._is_named = False
         self.pid = os.getpid()
@@ -148,7 +153,9 @@ class _Session:
         try:
             if begins:
                 self._begin()
-            yield statement
+            is_at_once = kind in (_Kind.REMOVAL, _Kind.IRREVERSIBLE) and not self.is_open
+            with self._unguarded() if is_at_once else contextlib.nullcontext():
+                yield statement
             if begins and self.autocommits:
                 self.commit()
             elif kind in (_Kind.COMMIT, _Kind.ROLLBACK):
@@ -287,7 +294,7 @@ class _Hooks:
 def enable(engine: Engine) -> Engine:
     """Makes the engine's begin, commit and rollback real, and its pool safe. Returns the engine.
 
-    Call it before the engine is used. A statement that could not be rolled back, such as UPDATE, DROP or ALTER, then
+    Call it before the engine is used. A statement that could not be rolled back, such as UPDATE or DROP TABLE, then
     needs isolation_level="AUTOCOMMIT". A CREATE may stand before the first write, and is not undone.
     """
     dialect: Any = engine.dialect

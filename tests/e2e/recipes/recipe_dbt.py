@@ -56,7 +56,7 @@ select day, id, cents from shop.raw_orders
 
 @pytest.mark.parametrize("driver", ["http", "native"])
 def test_delete_and_insert_with_the_macro(start_kitchen, tmp_path, driver):
-    kitchen = start_kitchen("implicit_transactions")
+    kitchen = start_kitchen()
     engine, columns = kitchen.engine, "day UInt8, id UInt32, cents Int64"
     source = engine.make("raw_orders", columns, "ENGINE = Log")
     replicated = f"ENGINE = ReplicatedMergeTree('/dbt/{engine.database}', 'r1') ORDER BY id"
@@ -87,4 +87,4 @@ def test_delete_and_insert_with_the_macro(start_kitchen, tmp_path, driver):
     assert dbt(has_bad_row=False) == {"1": "501", "2": "1000"}
     if driver == "http":
         tmp_path.joinpath("macros", "chxa.sql").unlink()
-        assert dbt(has_bad_row=True) == {"1": "501", "2": "1"}, "without the macro, the deleted rows are lost"
+        assert dbt(has_bad_row=True) == {"1": "501", "2": "801"}, "without the macro, deleted rows are lost"

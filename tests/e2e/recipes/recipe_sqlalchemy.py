@@ -22,10 +22,15 @@ ORDERS = sqlalchemy.Table(
 )
 
 
+@pytest.fixture
+def strict():
+    return "false"
+
+
 @pytest.fixture(params=["clickhousedb", "clickhouse+http", "clickhouse+native"])
-def shop(request, start_kitchen):
+def shop(request, start_kitchen, strict):
     """With implicit transactions, an INSERT that strays from its transaction would be stored."""
-    shop = start_kitchen("implicit_transactions")
+    shop = start_kitchen("implicit_transactions", strict_transactions=strict)
     shop.dialect = request.param
     shop.port = shop.native if "native" in shop.dialect else shop.http
     for name in "orders", "lines":
@@ -219,6 +224,7 @@ def test_a_lost_answer_to_the_commit(shop):
     relay.close()
 
 
+@pytest.mark.parametrize("strict", ["false", "true"])
 def test_autocommit(shop):
     engine = connect(shop)
     for hasty in engine.execution_options(isolation_level="AUTOCOMMIT"), connect(shop, isolation_level="AUTOCOMMIT"):
@@ -232,13 +238,14 @@ def test_autocommit(shop):
     with engine.begin() as connection:
         connection.exec_driver_sql("CREATE TABLE more AS orders")
         with pytest.raises(sqlalchemy.exc.InvalidRequestError, match="AUTOCOMMIT"):
-            connection.exec_driver_sql("ALTER TABLE orders DELETE WHERE 1")
+            connection.exec_driver_sql("ALTER TABLE orders UPDATE id = 1 WHERE 1")
     assert (shop.column("orders"), shop.column("more")) == ([2], [])
 
 
 REMOVALS = {
     "DELETE FROM orders WHERE id < :n -- old": [1, 5],
     "delete from orders where id < :n settings max_threads = 1;": [1, 5],
+    "ALTER TABLE orders DROP PARTITION tuple()": [1],
     "TRUNCATE TABLE orders;": [1],
 }
 
@@ -268,9 +275,8 @@ def test_a_removal_that_the_dialect_compiles(shop):
     removal = ORDERS.delete().where(ORDERS.c.id == sqlalchemy.bindparam("n"))
     with connect(shop).begin() as connection:
         if shop.dialect != "clickhousedb":
-            with pytest.raises(sqlalchemy.exc.InvalidRequestError, match="can use DELETE FROM"):
-                connection.execute(removal, {"n": 1})
-            connection.exec_driver_sql("DELETE FROM orders WHERE id < 3")  # their executemany only inserts
+            for n in 1, 2:  # their executemany only inserts
+                connection.execute(removal, {"n": n})
         else:
             connection.execute(removal, [{"n": 1}, {"n": 2}])
         assert shop.column("orders") == [1, 2, 3]

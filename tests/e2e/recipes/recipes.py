@@ -112,8 +112,8 @@ def start_kitchen(lab, home, start_node):
         server.with_own = lambda text: with_own(text).replace(profile, profile + blocks)
         return server
 
-    def start(*keys):
-        options = {key: re.search(rf"(?m)^{key} = (.*)", PAGE)[1] for key in keys}
+    def start(*keys, **options):
+        options |= {key: re.search(rf"(?m)^{key} = (.*)", PAGE)[1] for key in keys}
         options |= {"native_listen": "127.0.0.1:0", "clickhouse_native": f"127.0.0.1:{engine.server.tcp_port}"}
         return Kitchen(engine, start_node(engine, "sqlite", **options))
 
