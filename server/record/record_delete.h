@@ -49,8 +49,8 @@ int delete_refuse_shards(struct error *error);
 
 /* For a query that cannot see what its transaction has written. */
 #define MISSED_ADVICE                                                                              \
-    "Keep such rows in a temporary table (CREATE TEMPORARY TABLE) and read that, or commit "       \
-    "first. If the committed rows are enough, give the statement SETTINGS chxa_committed_reads = " \
-    "1"
+    "Either commit first, or run the job between BEGIN and COMMIT in SQL, and keep such rows in "  \
+    "a temporary table. If the committed rows are enough, give the statement SETTINGS "            \
+    "chxa_committed_reads = 1"
 
 #endif

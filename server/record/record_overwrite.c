@@ -214,18 +214,18 @@ static int refuse_outside(json_t *outside, const struct chxa_write *entry,
     int code = 0;
     if (json_object_size(outside)) {
         char *ids = overwrite_ids_text(outside);
-        code =
-            error_set(error, CHXA_E_OUTSIDE_OVERWRITE,
-                      "%s.%s would get rows in partitions that overwrite=%.200s does not "
-                      "replace: %.1000s. %s",
-                      entry->target.database, entry->target.table, first->overwrite, ids,
-                      first->drops  ? "To keep the old rows of those partitions, use a DELETE in "
-                                      "place of the DROP PARTITION"
-                      : entry->view ? "A view's table loses the same partition ids as its source: "
-                                      "if it has other partitions, use views=skip and overwrite "
-                                      "it with a write of its own"
-                                    : "Name them as in system.parts.partition_id, or leave those "
-                                      "rows out. A named partition loses all its old rows");
+        code = error_set(
+            error, CHXA_E_OUTSIDE_OVERWRITE,
+            "%s.%s would get rows in partitions that overwrite=%.200s does not "
+            "replace: %.1000s. %s",
+            entry->target.database, entry->target.table, first->overwrite, ids,
+            first->drops ? "To keep the old rows of those partitions, use a DELETE in place of the "
+                           "DROP PARTITION, or drop it in a transaction of its own"
+            : entry->view ? "A view's table loses the same partition ids as its source: "
+                            "if it has other partitions, use views=skip and overwrite "
+                            "it with a write of its own"
+                          : "Name them as in system.parts.partition_id, or leave those "
+                            "rows out. A named partition loses all its old rows");
         free(ids);
     }
     json_decref(outside);

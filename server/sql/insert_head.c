@@ -655,8 +655,8 @@ static int parse_truncate(struct parse *parse)
 }
 
 #define ALTER_FORMS                                                                                \
-    "(in a transaction, an ALTER has one DELETE WHERE, or only DROP PARTITIONs, and neither ON "   \
-    "CLUSTER nor IN PARTITION)"
+    "(in a transaction, an ALTER has one DELETE WHERE, or only DROP PARTITIONs; in place of IN "   \
+    "PARTITION, use the condition)"
 
 /* Parses what follows the word ALTER. */
 static int parse_alter(struct parse *parse)
@@ -664,6 +664,11 @@ static int parse_alter(struct parse *parse)
     struct insert_head *head = parse->head;
     if (parse_target(parse))
         return parse->error->code;
+    if (at_word(parse, "ON"))
+        return error_set(parse->error, CHXA_E_INVALID_QUERY,
+                         "a transaction takes no ON CLUSTER. With one shard, leave it out: the "
+                         "replicas of a replicated table follow. With several, give the INSERT "
+                         "into the Distributed table the setting chxa_overwrite");
     head->reads = take_word(parse, "DELETE");
     head->verb = head->reads ? HEAD_DELETE : HEAD_DROP_PARTITION;
     if (head->verb == HEAD_DELETE && !take_word(parse, "WHERE"))

@@ -9,6 +9,7 @@
 #include "ch/ch_codes.h"
 #include "http/reply.h"
 #include "sql/insert_head.h"
+#include "sql/setting.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -144,7 +145,7 @@ static void client_gone(struct http_request *request, void *arg)
 
 /* Returns the path and query string for ClickHouse (malloc'd): without the chxa_ parameters, and
  * with readonly=2 if reads_only is set. */
-static char *make_target(const struct http_head *head, bool reads_only)
+static char *make_target(const struct http_head *head, bool reads_only, bool drops_implicit)
 {
     const char *target = head->target;
     size_t path = strcspn(target, "?"), n = 0;
@@ -155,7 +156,8 @@ static char *make_target(const struct http_head *head, bool reads_only)
     for (const char *pair = target + path; *pair;) {
         size_t len = strcspn(++pair, "&");
         const char *name = len ? head->params[n++].name : ""; /* decoded */
-        if (strncmp(name, "chxa_", 5) != 0 && !(reads_only && strcmp(name, "readonly") == 0)) {
+        if (strncmp(name, "chxa_", 5) != 0 && !(reads_only && strcmp(name, "readonly") == 0) &&
+            !(drops_implicit && strcmp(name, INSERT_IMPLICIT) == 0)) {
             buf_puts(&out, out.len == path ? "?" : "&");
             buf_append(&out, pair, len);
         }
@@ -166,7 +168,7 @@ static char *make_target(const struct http_head *head, bool reads_only)
 
 bool proxy_is_ping(const struct http_request *request)
 {
-    char *target = make_target(http_request_head(request), false);
+    char *target = make_target(http_request_head(request), false, false);
     bool plain = strcmp(target, "/ping") == 0 || strcmp(target, "/") == 0;
     free(target);
     return plain && proxy_is_get(request) && http_request_body_bytes(request) == 0;
@@ -272,7 +274,7 @@ static void forward_now(void *arg)
     bool reads_only =
         (proxy->api->config->proxy == API_PROXY_READS || proxy->reads_only || from_anywhere) &&
         strcmp(head->method, "GET") != 0 && !proxy_is_ping(request);
-    char *target = make_target(head, reads_only);
+    char *target = make_target(head, reads_only, proxy->implicit_setting == IMPLICIT_DROPPED);
     struct ch_proxy_request to = {
         .method = head->method,
         .target = target,
@@ -308,11 +310,33 @@ static void session_confirmed(void *arg, int code, struct error *error)
         proxy_begin_waiting(proxy);
 }
 
+/* True for a read with implicit_transaction = 1. Drivers send an INSERT's settings with their DESCRIBE
+ * too, which a server without transactions would refuse. */
+static bool reads_implicitly(const struct proxy *proxy, const char *text, size_t len)
+{
+    const char *value = http_request_param(proxy->request, INSERT_IMPLICIT);
+    return value && strcmp(setting_normal(value), "1") == 0 && !proxy_has_form(proxy->request) &&
+           insert_head_kind(text, len, false) == INSERT_KIND_OTHER;
+}
+
+static void own_known(void *arg, int code, struct error *error, bool has_own)
+{
+    struct proxy *proxy = arg;
+    (void)error; /* ClickHouse will say what is wrong */
+    proxy->implicit_setting = code || has_own ? IMPLICIT_PASSED : IMPLICIT_DROPPED;
+    proxy_forward(proxy);
+}
+
 void proxy_forward(struct proxy *proxy)
 {
     const char *query = http_request_param(proxy->request, "query");
     const char *text = proxy->text.len || query == NULL ? buf_str(&proxy->text) : query;
     size_t len = proxy->text.len ? proxy->text.len : strlen(text);
+    if (proxy->implicit_setting == IMPLICIT_UNJUDGED && reads_implicitly(proxy, text, len)) {
+        proxy_begin_waiting(proxy);
+        sql_find_clickhouses_own(proxy->api->coord, own_known, proxy);
+        return;
+    }
     proxy->is_unread = len == 0;
     note_begin(proxy, text, len);
     proxy->turn = (struct session_turn){

@@ -72,6 +72,7 @@ struct proxy {
     struct ch_request *forwarded;
     int answer_status; /* 0: no head yet */
     struct session_turn turn;
+    enum { IMPLICIT_UNJUDGED, IMPLICIT_PASSED, IMPLICIT_DROPPED } implicit_setting; /* of a read */
     bool is_temporary; /* it changes a temporary table, so its failure ends the transaction */
     bool is_unread;    /* its statement has not been seen yet */
     bool may_begin;    /* it may be a BEGIN that we could not take */

@@ -28,6 +28,9 @@
 #define ASK_OWN "SELECT transactionLatestSnapshot() FORMAT TabSeparated"
 /* So much of a session_id is kept, for operators. */
 #define SHOWN_ID_BYTES_MAX 100U
+/* A BEGIN waits so long for the rollback of an earlier attempt. */
+#define EARLIER_PAUSE_MS  50U
+#define EARLIER_TRIES_MAX 200U
 
 struct statement {
     struct op op; /* its error is the cause of SQL_CAUSE */
@@ -490,6 +493,16 @@ static bool has_failed_before(const struct statement *statement, const struct ch
            strcmp(record->user ? record->user : "", user ? user : "") == 0;
 }
 
+/* Returns what to do about an id that is taken. */
+static const char *advice_for(enum chxa_state state)
+{
+    if (state == CHXA_INITIALIZED)
+        return "if its job has died, end it with chxa rollback or wait for its idle_timeout_ms, "
+               "and then begin it again";
+    return state == CHXA_PREPARED ? "commit it, or roll it back and begin it again"
+                                  : "use a new id for new rows";
+}
+
 static void begun(void *arg, const struct coord_reply *reply)
 {
     struct statement *statement = arg;
@@ -503,12 +516,8 @@ static void begun(void *arg, const struct coord_reply *reply)
     }
     if (exists) {
         error_set(&statement->op.error, CHXA_E_WRONG_STATE,
-                  "transaction %s exists already, and is %s. Joining it could double its rows: use "
-                  "a new id for new rows%s",
-                  statement->xid, statement->state_text,
-                  record == CHXA_INITIALIZED || record == CHXA_PREPARED
-                      ? ". If its job has failed, end it with chxa rollback, and begin it again"
-                      : "");
+                  "transaction %s exists already, and is %s. Joining it could double its rows: %s",
+                  statement->xid, statement->state_text, advice_for(record));
     } else if (reply->code) {
         error_set(&statement->op.error, reply->code, "%s", error_message(reply->error));
     } else {
@@ -559,6 +568,11 @@ static void forgotten(void *arg, const struct coord_reply *reply)
     if (reply->code == 0 || reply->code == CHXA_E_TXN_NOT_FOUND) {
         mem_replace(&statement->state_text, NULL);
         op_goto(&statement->op, statement_begin);
+        return;
+    }
+    if (reply->code == CHXA_E_WRONG_STATE && reply->record &&
+        reply->record->state == CHXA_ABORTING && statement->op.tries < EARLIER_TRIES_MAX) {
+        op_retry(&statement->op, NULL, EARLIER_PAUSE_MS);
         return;
     }
     error_set(&statement->op.error, CHXA_E_BUSY,

@@ -95,7 +95,7 @@ def test_sql(engine, ida, reader):
     assert responses[2].exception == 649
     assert reader.column("id") == ["200007", "300001", "300002"]
     ida.grant(f"ALTER DELETE ON {ida.database}.*, CREATE TEMPORARY TABLE ON *.*, TABLE ENGINE ON Memory")
-    reader.sql(staging)
+    reader.sql(staging * 2)
     assert reader.column("cents") == ["250", "300", "990"]
     reader.session.begin("crashed")
     Client(reader.node.url, headers=ida.headers).rollback("crashed").ok()

@@ -196,6 +196,15 @@ def test_alter_delete_and_drop_partition(shop, port):
     assert (shop.ids(), shop.ids("stage")) == ([5, 7], [5, 7])
 
 
+def test_the_advice_for_a_watermark_works(strict):
+    start = ("BEGIN", "ALTER TABLE orders DROP PARTITION 3")
+    insert = "INSERT INTO orders SELECT 3 AS new, 9 WHERE new > (SELECT max(day) FROM orders {})"
+    job = strict.job().run(*start).fails(insert.format(""), "exclude them")
+    job.run("BEGIN").fails("ALTER TABLE orders ON CLUSTER c DROP PARTITION 3", "With one shard, leave it out")
+    job.run(*start, insert.format("WHERE day != 3") + " SETTINGS chxa_committed_reads = 1", "COMMIT")
+    assert strict.ids() == [1, 2, 9]
+
+
 PARTITIONS = {
     "tuple()": "tuple()",
     "id": "ALL",
@@ -268,6 +277,13 @@ def test_another_node_removes_them_with_a_warning(shop, port):
 
 
 # ---- retries ----
+
+
+def test_a_retry_waits_for_the_rollback_of_a_closed_connection(shop):
+    for _ in range(10):
+        shop.job("native").run("BEGIN TRANSACTION 'x'", STAGE).close()
+    shop.job("native").run("BEGIN TRANSACTION 'x'", STAGE, "COMMIT")
+    assert shop.ids("stage") == [5, 6]
 
 
 @pytest.mark.slow
@@ -352,5 +368,7 @@ def test_one_insert_asks_for_its_transaction(shop, port):
 def test_other_inserts_still_pass_and_limits_still_hold(engine, start_native):
     node, table = start_native(body_bytes_max=1000), engine.make("t", "k UInt8", "ENGINE = MergeTree ORDER BY k")
     assert "X-Chxa-Transaction" not in Session(node).run(f"INSERT INTO {table} SELECT 1 -- chxa_delete = '1'").headers
+    assert ask(node.url, body=f"DESCRIBE {table}", implicit_transaction=1).ok().body.startswith(b"k")
+    assert ask(node.url, body=f"TRUNCATE {table}", implicit_transaction=1, user="keeper").status >= 400
     reply = ask(node.url, body=f"INSERT INTO {table} SETTINGS chxa_overwrite = 'all' VALUES {'(1)' * 1000}")
     assert (reply.status, engine.count(table)) == (413, 1)

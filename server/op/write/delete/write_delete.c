@@ -108,6 +108,10 @@ static bool names_table(const struct coord_write *write, const char *text, size_
     return is_named;
 }
 
+#define OWN_ADVICE                                                                                 \
+    "If it must not see them, as for a max() or a NOT IN, exclude them in its WHERE, and give it " \
+    "SETTINGS chxa_committed_reads = 1. If it is meant to see them, give the INSERT the setting "
+
 /* Returns the way out for an INSERT that reads the table from which `entry` removes rows. */
 static const char *advice_for(const struct coord_write *write, const struct chxa_write *entry)
 {
@@ -115,12 +119,9 @@ static const char *advice_for(const struct coord_write *write, const struct chxa
         return "To read the new rows, commit first, or select from their source, such as a "
                "temporary table. To read the old ones, send this INSERT first";
     if (entry->drops)
-        return "If it is meant to see them, give the INSERT the setting chxa_overwrite in place of "
-               "the DROP PARTITION";
-    return entry->condition ? "If it is meant to see them, give the INSERT the setting chxa_delete "
-                              "in place of the DELETE"
-                            : "If it is meant to see them, give the INSERT the setting "
-                              "chxa_overwrite = 'all' in place of the TRUNCATE";
+        return OWN_ADVICE "chxa_overwrite in place of the DROP PARTITION";
+    return entry->condition ? OWN_ADVICE "chxa_delete in place of the DELETE"
+                            : OWN_ADVICE "chxa_overwrite = 'all' in place of the TRUNCATE";
 }
 
 /* Refuses an INSERT whose query would see rows that an earlier statement has removed. */
