@@ -2,8 +2,8 @@
 # Installs the manual, which messages refer to, and the examples that it links to. Each file keeps its path in the repository,
 # so that the links work.
 file(GLOB manual RELATIVE ${PROJECT_SOURCE_DIR} CONFIGURE_DEPENDS
-  README.md CHANGELOG.md LICENSE proto/*.md proto/*.yaml
-  client/*.md client/*/README.md client/java/*/README.md client/include/chxa/*.h client/examples/*.*
+  README.md CHANGELOG.md LICENSE .github/*.md server/README.md tests/README.md proto/*.md proto/*.yaml proto/*.def
+  client/*.md client/*/README.md client/java/*/README.md client/java/examples/*/README.md client/include/chxa/*.h client/examples/*.*
   deploy/docs/*.* deploy/docs/measured/* deploy/*.conf deploy/*.json deploy/*.yml
   deploy/container/*.xml deploy/container/*.yaml deploy/container/*/*.yaml)
 foreach(file ${manual})
