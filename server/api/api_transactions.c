@@ -193,7 +193,10 @@ static void got(void *arg, json_t *json, const struct coord_reply *reply)
 
 void api_get(struct api_call *call)
 {
-    coord_note_poll(call->api->coord, call->caller, call->xid);
+    /* Our own clients repeat their commit, so a look of theirs is one like `chxa show`. */
+    const char *agent = http_request_header(call->request, "User-Agent");
+    if (agent == NULL || strstr(agent, "chxa") == NULL)
+        coord_note_poll(call->api->coord, call->caller, call->xid);
     checked_get(call, call->xid, got, call);
 }
 

@@ -57,10 +57,15 @@ void patience_note_pending(const struct waiter *waiter)
         waiter->txn->heard_ms = patience_now_ms(waiter->txn->coord);
 }
 
+static bool is_polled(const struct txn *txn)
+{
+    return txn->heard_ms + PATIENCE_SILENT_MS > clock_wall_ms();
+}
+
 void coord_note_poll(struct coord *coord, const struct access_caller *caller, const char *xid)
 {
     struct txn *txn = txn_find(coord, xid);
-    if (txn == NULL || txn->heard_ms == 0)
+    if (txn == NULL || !is_polled(txn)) /* after a silence, this may be an operator */
         return;
     const char *user = txn->record.user;
     if (user == NULL || (caller->user && strcmp(caller->user, user) == 0))
@@ -73,5 +78,5 @@ bool patience_is_awaited(const struct txn *txn, int64_t after_ms)
     TAILQ_FOREACH (waiter, &txn->waiters, link)
         if (wants_commit(waiter))
             return true;
-    return txn->heard_ms > after_ms && txn->heard_ms + PATIENCE_SILENT_MS > clock_wall_ms();
+    return txn->heard_ms > after_ms && is_polled(txn);
 }

@@ -2,6 +2,7 @@
 """How long a job waits for its commit, and what becomes of a run whose client has given up."""
 
 import concurrent.futures
+import re
 import urllib.parse
 
 import pytest
@@ -181,7 +182,8 @@ def test_a_promised_run_does_not_return_after_a_later_one(replicas, is_prepared)
         replicas.end_with(2)
 
 
-@pytest.mark.parametrize("client_does", ["hang up", "wait", pytest.param("poll", marks=pytest.mark.slow)])
+@pytest.mark.sample(2)
+@pytest.mark.parametrize("client_does", ["hang up", "wait", "poll", "show"])
 def test_a_superseded_run_commits_only_while_its_client_waits(replicas, client_does):
     """The earlier run also reloads another table, where it waits for a rival."""
     (first, second), table = replicas.clients, replicas.table
@@ -191,19 +193,25 @@ def test_a_superseded_run_commits_only_while_its_client_waits(replicas, client_d
     slow = replicas.slow_reload(quorum=2)
     session = Session(replicas.nodes[0], user="admin").begin()
     session.run(*statements(other, 2), *statements(table, 2))
+    later, has_given_up = reload(second, other, 3), client_does in ("hang up", "show")
     with first.raw() as line:
-        if client_does == "poll":
+        if client_does in ("poll", "show"):
             first.commit(session.xid, wait_ms=0).ok(202)
         else:
             send_commit(line, session)
         reason_has(first, session.xid, slow)
         if client_does == "hang up":
             line.close()
-        second.commit(reload(second, other, 3)).ok()
+        second.commit(later).ok()
+        if client_does == "poll":  # that commit may have been slow
+            first.commit(session.xid, wait_ms=0).ok(202)
         replicas.mutate()
-        ends_as(first, session.xid, "Aborted" if client_does == "hang up" else "Committed")
+        if client_does == "show":
+            chxa = Tool(replicas.nodes[0].url)
+            until(lambda: re.search("Aborted|Committed", chxa("show", session.xid, "--user", "admin").out), pause=1)
+        ends_as(first, session.xid, "Aborted" if has_given_up else "Committed")
         assert client_does != "wait" or read_response(line).status == 200
-    if client_does == "hang up":
+    if has_given_up:
         assert first.get(session.xid)["causes"] == ["superseded"]
         replicas.end_with(0)
         assert held(replicas.pair.engines[1], other) == {(1, 3): 3}
