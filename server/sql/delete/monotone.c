@@ -8,6 +8,7 @@
 #include "proto/text.h"
 #include "sql/select_text.h"
 #include "sql/view_rows.h"
+#include "sql/view_text.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -170,4 +171,71 @@ bool monotone_place(const char *condition, size_t begin)
         if (inside.token.end == begin)
             return true;
     return false;
+}
+
+/* ---- a filter that changes nothing ---- */
+
+#define BEHIND_WHERE "GROUP HAVING ORDER LIMIT"
+
+static bool is_same_token(const struct cursor *a, const struct cursor *b)
+{
+    size_t len = a->token.end - a->token.begin;
+    return len == b->token.end - b->token.begin &&
+           memcmp(a->lexer.text + a->token.begin, b->lexer.text + b->token.begin, len) == 0;
+}
+
+/* True if the filter's tokens follow the cursor, as a whole operand of AND. */
+static bool is_followed_by(struct cursor at, const char *filter)
+{
+    for (struct cursor wanted = {.lexer = select_lexer(filter)}; advance(&wanted);)
+        if (!advance(&at) || !is_same_token(&at, &wanted))
+            return false;
+    return !advance(&at) || is_word_of(&at, "AND " BEHIND_WHERE);
+}
+
+/* True if the token may be an alias for a name in the filter. */
+static bool hides_name(struct cursor at, const struct cursor *before, const char *filter)
+{
+    bool may_be_alias = is_char_of(before, ")]}") ||
+                        (before->token.kind != TOKEN_CHAR && before->token.kind != TOKEN_END &&
+                         !is_word_of(before, "SELECT DISTINCT WHERE AND BY"));
+    char *name =
+        may_be_alias && !is_word_of(&at, "IN AND") ? token_name(&at.lexer, &at.token) : NULL;
+    bool hides = name && view_text_has_name(filter, name);
+    free(name);
+    return hides;
+}
+
+/* True if the query has no second read, and leaves the filter's names their meaning. */
+static bool is_single_read(const char *query, const char *filter)
+{
+    struct cursor before = {.lexer = select_lexer(query)};
+    size_t n_reads = 0;
+    for (struct cursor at = before; advance(&at); before = at) {
+        n_reads += is_word_of(&at, "FROM JOIN FINAL SETTINGS " IN_CALLS) ||
+                   (is_word_of(&at, "IN") && !has_constants(at));
+        if (hides_name(at, &before, filter))
+            return false;
+    }
+    return n_reads == 1;
+}
+
+bool monotone_repeats(const char *query, const char *filter)
+{
+    enum { IN_COLUMNS, IN_FROM, IN_WHERE } clause = IN_COLUMNS;
+    bool is_between = false;
+    bool repeats = false;
+    for (struct cursor at = {.lexer = select_lexer(query)};
+         advance(&at) && !is_word_of(&at, BEHIND_WHERE); skip_group(&at)) {
+        if ((clause == IN_FROM && is_char_of(&at, ",(")) ||
+            (clause == IN_WHERE && (is_char_of(&at, "?") || is_word_of(&at, "OR CASE"))))
+            return false;
+        if (is_word_of(&at, "FROM WHERE"))
+            clause = is_word_of(&at, "FROM") ? IN_FROM : IN_WHERE;
+        if (clause == IN_WHERE && is_word_of(&at, "WHERE AND") && !is_between)
+            repeats = repeats || is_followed_by(at, filter);
+        if (is_word_of(&at, "BETWEEN AND"))
+            is_between = is_word_of(&at, "BETWEEN");
+    }
+    return repeats && is_single_read(query, filter);
 }

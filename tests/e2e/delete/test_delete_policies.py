@@ -79,6 +79,10 @@ def test_a_roles_policy_on_the_whole_database(engine, node, table, ida):
     try:
         ida.manage(f"CREATE ROW POLICY own ON {db}.* USING k = 1 TO {db}")
         assert "the row policy own" in refusal(client, table, condition)
+        xid, own = days.begin(client), condition.replace("GROUP", "WHERE k = 1 GROUP")
+        client.write(xid, f"DELETE FROM {table} WHERE k = 1 AND {own}").ok()
+        client.commit(xid).ok()
+        assert left(engine, table) == "[10,12,20,22,30,31,32]"
         ida.manage(f"CREATE ROW POLICY whole ON {db}.* USING 1 TO ALL")
         xid = days.begin(client)
         client.write(xid, f"DELETE FROM {table} WHERE {condition}").ok()

@@ -57,6 +57,27 @@ static const struct row queries[] = {
     {"SELECT 'k", false},
 };
 
+/* The policy is tenant = 1. */
+static const struct row repeats[] = {
+    {"SELECT tenant, k, max(v) FROM d.t WHERE tenant=1 GROUP BY tenant, k", true},
+    {"select min(k) from t where day between 1 and 2 and tenant = 1 and (a or b)", true},
+    {"SELECT k FROM t WHERE tenant = 10", false},
+    {"SELECT k FROM t WHERE tenant = 1 + 1", false},
+    {"SELECT k FROM t WHERE NOT tenant = 1", false},
+    {"SELECT k FROM t WHERE a OR b AND tenant = 1", false},
+    {"SELECT k FROM t WHERE k BETWEEN 0 AND tenant = 1", false},
+    {"SELECT k, 1 tenant FROM t WHERE tenant = 1", false},
+    {"SELECT k FROM t, u WHERE tenant = 1", false},
+    {"SELECT k FROM t FINAL WHERE tenant = 1", false},
+    {"SELECT k FROM t WHERE tenant = 1 AND k > " S, false},
+    {"SELECT k FROM t WHERE tenant = 1 GROUP BY k UNION ALL " S, false},
+};
+
+START_TEST(finds_a_repeated_filter)
+{
+    ck_assert_int_eq(monotone_repeats(repeats[_i].text, "tenant = 1"), repeats[_i].is_safe);
+}
+
 START_TEST(judges_the_place)
 {
     size_t begin = 0;
@@ -73,5 +94,5 @@ START_TEST(judges_the_query)
 int main(void)
 {
     return suite_main(0, NULL, NULL, {judges_the_place, ROWS(places)},
-                      {judges_the_query, ROWS(queries)});
+                      {finds_a_repeated_filter, ROWS(repeats)}, {judges_the_query, ROWS(queries)});
 }

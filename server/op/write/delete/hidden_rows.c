@@ -26,6 +26,7 @@ struct reach {
     json_t *names;  /* as keys; true for those that stand where a table or a database can */
     bool reads_any; /* through a Merge table, or a name that we do not know */
     bool is_monotone;
+    const char *query; /* the subquery; NULL if it reads through a view or the like */
 };
 
 static bool has_policies(const json_t *rules)
@@ -131,6 +132,7 @@ static void add_definitions(struct reach *reach, const struct hidden_rows *facts
             if (is_named && !is_added[i]) {
                 add_text(reach, ch_text(facts->rows, i, ROW_TEXT), facts->params);
                 is_added[i] = has_grown = true;
+                reach->query = NULL;
             }
         }
     }
@@ -150,11 +152,23 @@ static int refuse(const char *kind, const char *name, struct error *error)
         kind, name);
 }
 
+/* Returns a copy of the rules, in which the filters that the subquery repeats hide nothing. */
+static json_t *rules_in_effect(const struct reach *reach, const json_t *rules)
+{
+    json_t *copy = mem_made(json_deep_copy(rules));
+    const json_t *policies = json_array_get(copy, RULES_POLICIES);
+    for (size_t i = 0; reach->query && i < json_array_size(policies); i++)
+        if (monotone_repeats(reach->query, member_at(json_array_get(policies, i), POLICY_FILTER)))
+            json_array_set_new(json_array_get(policies, i), POLICY_FILTER, json_string("1"));
+    return copy;
+}
+
 static int check_policies(const struct reach *reach, const struct hidden_rows *facts,
                           struct error *error)
 {
     static const struct view_user nobody = {.name = VIEW_NOBODY};
-    const json_t *policies = json_array_get(facts->rules, RULES_POLICIES);
+    json_t *rules = rules_in_effect(reach, facts->rules);
+    const json_t *policies = json_array_get(rules, RULES_POLICIES);
     const char *found = NULL;
     for (size_t i = 0; found == NULL && i < json_array_size(policies); i++) {
         const char *database = member_at(json_array_get(policies, i), POLICY_DATABASE);
@@ -163,11 +177,13 @@ static int check_policies(const struct reach *reach, const struct hidden_rows *f
             continue;
         struct view_read read = {.database = mem_strdup(database), .table = mem_strdup(table)};
         found = view_policies_differ(&(struct view_sight){
-            .rules = facts->rules, .read = &read, .direct = &nobody, .staged = &facts->caller});
+            .rules = rules, .read = &read, .direct = &nobody, .staged = &facts->caller});
         free(read.database);
         free(read.table);
     }
-    return found ? refuse("the row policy", found, error) : 0;
+    int code = found ? refuse("the row policy", found, error) : 0;
+    json_decref(rules);
+    return code;
 }
 
 /* Without its grant, the account knows only the text of ClickHouse's files, if that. */
@@ -233,6 +249,7 @@ int hidden_rows_check(const struct hidden_rows *facts, struct error *error)
          at += end) {
         char *subquery = mem_strndup(facts->condition + at + begin, end - begin);
         struct reach reach = {.names = mem_made(json_object()),
+                              .query = subquery,
                               .is_monotone = monotone_place(facts->condition, at + begin)};
         add_name(&reach, facts->database, true);
         add_text(&reach, subquery, facts->params);
