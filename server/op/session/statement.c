@@ -20,6 +20,7 @@
 #include "ch/ch_codes.h"
 #include "op/commit/commit.h"
 #include "op/session/outcome.h"
+#include "op/txn/patience.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -143,7 +144,16 @@ static void ask_for_place(struct statement *statement, const struct sql_request 
         place_set(coord->sessions, binding, true);
 }
 
-/* Makes a ROLLBACK the next statement of a session that was in use when it came. */
+/* Returns true for a COMMIT that repeats one whose client has hung up, and ends the wait of that one. */
+static bool takes_over_commit(const struct statement *statement)
+{
+    const struct binding *binding = statement->turn->binding;
+    const struct txn *txn =
+        statement->facts.verb == VERB_COMMIT ? binding_txn(statement->turn->coord, binding) : NULL;
+    return txn && binding->state == SQL_ENDING && patience_end_deserted(txn);
+}
+
+/* Makes a ROLLBACK or such a COMMIT the next statement of a session that was in use when it came. */
 static void wait_for_lock(struct statement *statement)
 {
     struct binding *binding = statement->turn->binding;
@@ -188,7 +198,8 @@ bool sql_turn_run(struct sql_turn *turn, const struct sql_request *asked, sql_cb
         ask_for_place(statement, request);
     if (request->cause)
         error_set(&statement->op.error, request->cause->code, "%s", error_message(request->cause));
-    if (turn->is_second && sql_rules_interrupts(&facts) && !turn->coord->not_ready)
+    if (turn->is_second && !turn->coord->not_ready &&
+        (sql_rules_interrupts(&facts) || takes_over_commit(statement)))
         wait_for_lock(statement);
     else
         op_start(&statement->op, &statement_kind, turn->coord, NULL, NULL);

@@ -43,6 +43,18 @@ bool patience_lasts(const struct waiter *waiter)
            (removal_in(&txn->record) && !config_is_set(config, "wait_ms_max"));
 }
 
+bool patience_end_deserted(const struct txn *txn)
+{
+    struct waiter *waiter = NULL;
+    TAILQ_FOREACH (waiter, &txn->waiters, link)
+        if (waiter->event == TXN_COMMIT && !waiter->told && is_statement(waiter) &&
+            !wants_commit(waiter)) {
+            txn_hurry(waiter);
+            return true;
+        }
+    return false;
+}
+
 int64_t patience_now_ms(struct coord *coord)
 {
     int64_t now_ms = clock_wall_ms();

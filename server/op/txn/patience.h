@@ -12,6 +12,8 @@
 
 /* True if the request is a commit in SQL that waits on, although its wait_ms is over. */
 bool patience_lasts(const struct waiter *waiter);
+/* Ends the wait of a statement whose client has hung up. False: there is none. */
+bool patience_end_deserted(const struct txn *txn);
 
 /* A client that polls may be silent for so long. */
 #define PATIENCE_SILENT_MS 10000

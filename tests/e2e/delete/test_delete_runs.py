@@ -3,6 +3,7 @@
 
 import concurrent.futures
 import re
+import socket
 import urllib.parse
 
 import pytest
@@ -14,7 +15,7 @@ from days import held
 from deleting import LAYOUT, REPLICATED, month, reload, reloaded
 from native_clients import driver, port_of
 from rest import read_response, until
-from sql_session import Session
+from sql_session import SESSION_IS_LOCKED, Session
 from tool import Tool
 
 pytestmark = [pytest.mark.versions, pytest.mark.usefixtures("only_26")]
@@ -94,6 +95,23 @@ def test_a_statement_waits_for_its_mutation(engine, start_node):
         assert [job.result() for job in jobs] == [None] * 4
     assert [held(engine, table) for table in tables[:4]] == [reloaded()] * 4
     until(lambda: not client.list(unfinished=1)["transactions"])
+
+
+def test_a_commit_is_sent_again_after_its_client_has_timed_out(engine, start_node):
+    node, table = start_node(engine, "sqlite"), month(engine)
+    client, session = days.deleter(node.url), Session(node, user="admin").begin()
+    session.run(*statements(table, 1))
+    engine.query(f"SYSTEM STOP MERGES {table}")
+    with client.raw() as first, client.raw() as second:
+        send_commit(first, session)
+        reason_has(client, session.xid, "waiting for the mutation")
+        session.fails("COMMIT", number=SESSION_IS_LOCKED)
+        first.shutdown(socket.SHUT_WR)
+        send_commit(second, session)
+        assert b"still running" in read_response(first).body
+        engine.query(f"SYSTEM START MERGES {table}")
+        assert read_response(second).status == 200
+    assert held(engine, table) == reloaded()
 
 
 # ---- the order ----
