@@ -283,7 +283,8 @@ static void copy_look_obey(struct op *op)
         answer_as_it_is(look);
         return;
     }
-    guard_end(look, &txn->record);
+    if (look->is_only_look) /* else it only waits for an end that is decided */
+        guard_end(look, &txn->record);
     if (look->sets_aside)
         branch_set_orphaned(txn);
     txn->copies->spent = txn->copies->spent || look->is_spent;
