@@ -134,6 +134,25 @@ def test_sample_of_a_job(life, engine):
         assert script.run() == (not step), step
 
 
+def test_sample_of_a_token(life, engine):
+    """A job without an id fails, dies at a step of its token's claim, and is then run twice more."""
+    life.server.options["strict_transactions"] = "true"
+    life.restart()
+    table = engine.make("t", COLUMNS, f"{DEFINITION} SETTINGS non_replicated_deduplication_window = 9")
+    steps = [name for name in steps_in_code("FOR_SQL") if name.startswith("token_claim.")]
+    faults = [*(f"{step}:after" for step in steps), "token_claim.begin:after:crash:2", "write.repeat:after"]
+    for key, fault in enumerate(faults):
+        first, dying, retry, repeat = (Session(life.server, insert_deduplication_token="a") for _ in range(4))
+        first.run("BEGIN", insert(table, key), "ROLLBACK")
+        life.arm(fault)
+        with pytest.raises((OSError, http.client.HTTPException)):
+            dying.run("BEGIN", insert(table, key))
+        life.buried()
+        retry.run("BEGIN", insert(table, key), "COMMIT")
+        repeat.begin().fails(insert(table, key), "has run already", number=452)
+    assert keys(engine, table) == list(range(len(faults)))
+
+
 @pytest.mark.big
 @pytest.mark.parametrize("is_prepared", [False, True])
 def test_matrix(life, engine, is_prepared):

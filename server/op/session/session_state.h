@@ -7,6 +7,7 @@
 
 #include "op/session/session.h"
 #include "op/txn/txn.h"
+#include "op/write/job/token_claim.h"
 #include "staging/session_marker.h"
 
 /* A session that is bound, in use, or SQL_COMMITTED. */
@@ -58,9 +59,6 @@ struct coord_sessions {
     } markers;
     enum { OWN_UNKNOWN, OWN_OFF, OWN_ON } clickhouses_own; /* its experimental transactions */
 };
-
-/* Of the id for a BEGIN that has none. */
-#define SQL_XID_PREFIX "sql:"
 
 #define SQL_IRREVERSIBLE_TEXT                                                                      \
     "a rollback could not undo this statement, so it was not run. A transaction allows only "      \

@@ -122,7 +122,7 @@ static const struct op_step write_steps[] = {
     {"insert", write_insert, STEP_SENDS, FOR_ALL},
     /* hard-link the new parts into the staging area */
     {"link", write_link, STEP_SENDS, FOR_ALL},
-    /* it has the token and the rows of another: end here if ClickHouse would drop it */
+    /* with the token and the rows of another: end here if ClickHouse would drop it */
     {"repeat", write_repeat, STEP_READS, FOR_SQL},
     /* outbox: send each shard its rows */
     {"forward", write_forward, STEP_LEADS, FOR_SHARDS},

@@ -250,8 +250,8 @@ static char *check_collected(struct coord_write *write)
                                           &write->kept, &write->item.header);
     if (reason == NULL && write_limits_are_near(op->txn, write->target, batch_count(op->txn)))
         return mem_strdup("the transaction is near a limit on its parts");
-    if (reason == NULL && write_token_repeats(write))
-        return mem_strdup("an earlier write had its " INSERT_TOKEN " and its rows");
+    if (reason == NULL && write_token_may_repeat(write))
+        return mem_strdup("an earlier write may have had its " INSERT_TOKEN " and its rows");
     return reason;
 }
 

@@ -233,8 +233,8 @@ struct ch_params write_caller_params(const struct coord_write *write, const char
 op_step_run write_condition, write_query, write_repeat;
 /* Returns the first of "condition", "query" and "source" that the write needs. */
 op_step_run *write_first_check(const struct coord_write *write);
-/* True if the write, whose body has ended, has the token and the rows of another. */
-bool write_token_repeats(struct coord_write *write);
+/* True if the write, whose body has ended, may have the token and the rows of another. */
+bool write_token_may_repeat(struct coord_write *write);
 /* Notes the token of a write that has succeeded. */
 void write_token_remember(struct coord_write *write);
 

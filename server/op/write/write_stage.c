@@ -272,7 +272,7 @@ static void write_linked(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
     write->retire = op->work_code != 0; /* possibly tampered with */
-    if (op->work_code || write_token_repeats(write))
+    if (op->work_code || write_token_may_repeat(write))
         op_worked(op);
     else
         op_goto(op, write->forward ? write_forward : write_record);

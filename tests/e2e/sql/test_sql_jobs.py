@@ -329,6 +329,21 @@ def test_a_token_with_the_same_rows_is_a_retry(shop, port, batch):
     assert (shop.ids(), shop.ids("stage")) == ([*OLD, 4, 5, 6, 7, 7], [4, 4])
 
 
+@ports
+def test_a_job_that_relies_on_its_token_runs_once(strict, port):
+    job, insert = strict.job(port, insert_deduplication_token="a"), "INSERT INTO orders VALUES"
+    other = strict.job(port, insert_deduplication_token="a").run("BEGIN").run(insert, rows=[(4, 4)])
+    job.run("BEGIN").fails(insert, "chxa rollback", rows=[(4, 4)])
+    other.run("ROLLBACK")
+    for begin, row in ("BEGIN", (4, 4)), ("BEGIN TRANSACTION SETTINGS chxa_batch = 1", (5, 5)):
+        job.run(begin).run(insert, insert, rows=[row]).run("COMMIT")
+        job.run(begin).fails(insert, "has run already", rows=[row])
+    for _ in range(2):  # a reload doubles nothing, and a table without a window drops nothing
+        job.run("BEGIN", "DELETE FROM orders WHERE id = 4").run(insert, "INSERT INTO stage VALUES", rows=[(4, 4)])
+        job.run("COMMIT")
+    assert (strict.ids(), strict.ids("stage")) == ([*OLD, 4, 5], [4, 4])
+
+
 def test_a_token_of_an_implicit_transaction_on_the_native_port(shop):
     job = shop.job("native")
 

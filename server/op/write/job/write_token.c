@@ -4,14 +4,20 @@
  * insert_deduplication_token, statement and rows, into a table that would drop it. Its client gets
  * the response of a replay. Only such a repeat costs a query.
  *
+ * A strict node also looks beyond a transaction that has no id of its client's: see token_claim.h.
+ *
  * The tokens are in memory. A restart rolls back a session's transaction anyway.
  */
 #include "op/write/write_private.h"
 
+#include "base/log.h"
 #include "base/mem.h"
 #include "op/txn/upward.h"
+#include "op/write/job/token_claim.h"
 #include "op/write/write_state.h"
 #include "proto/member.h"
+#include "record/record_delete.h"
+#include "record/record_overwrite.h"
 #include "tables/cluster.h"
 
 #include <string.h>
@@ -53,13 +59,23 @@ static bool has_twin(struct coord_write *write)
     return false;
 }
 
-bool write_token_repeats(struct coord_write *write)
+/* True if nothing but the token keeps a second run of the job from doubling these rows. */
+static bool relies_on_token(const struct coord_write *write)
+{
+    const struct chxa_record *record = &write->op.txn->record;
+    return chxa_has_prefix(record->xid, SQL_XID_PREFIX) && write->condition == NULL &&
+           write->overwrite.value == NULL && !delete_find(record, &write->write.target) &&
+           !overwrite_find(record, &write->write.target);
+}
+
+bool write_token_may_repeat(struct coord_write *write)
 {
     /* Only the shards would know which partitions a query has filled. */
     if (write->token.insert == NULL || (write->head.reads && write->graph->tables[0].route))
         return false;
     write->token.is_first = !has_twin(write) && find_earlier(write) == NULL;
-    return !write->token.is_first;
+    return !write->token.is_first ||
+           (write->op.coord->config->strict_transactions && relies_on_token(write));
 }
 
 void write_token_remember(struct coord_write *write)
@@ -67,6 +83,11 @@ void write_token_remember(struct coord_write *write)
     struct txn *txn = write->op.txn;
     if (*write->token.digest == '\0' || write->replaying)
         return;
+    if (txn->write->tokens == NULL && !txn->coord->config->strict_transactions &&
+        relies_on_token(write))
+        log_warn("a token does not keep a second run from doubling rows: use BEGIN TRANSACTION "
+                 "'id', or strict_transactions",
+                 "xid=%s", txn_xid(txn));
     if (txn->write->tokens == NULL)
         txn->write->tokens = mem_made(json_object());
     json_object_set_new(txn->write->tokens, digest_of(write),
@@ -80,14 +101,26 @@ static void go_on(struct coord_write *write)
     op_goto(&write->op, write->forward ? write_forward : write_record);
 }
 
+static void go_on_or_fail(void *arg, int code, struct error *error)
+{
+    struct coord_write *write = arg;
+    if (code == 0) {
+        go_on(write);
+        return;
+    }
+    error_move(&write->op.error, error);
+    write_unstage(write);
+}
+
 static void window_known(void *arg, int code, struct error *error, uint64_t blocks)
 {
     struct coord_write *write = arg;
     const struct txn *txn = write->op.txn;
     const json_t *earlier = find_earlier(write);
-    if (code) {
-        error_move(&write->op.error, error);
-        write_unstage(write);
+    if (code || blocks == 0) {
+        go_on_or_fail(write, code, error);
+    } else if (earlier == NULL) {
+        token_claim(txn, write->caller, digest_of(write), go_on_or_fail, write);
     } else if (txn->n_parts - (size_t)member_number(earlier, "parts") < blocks) {
         mem_replace(&write->write_id, member_text(earlier, "write_id"));
         write->replaying = true;
@@ -107,7 +140,7 @@ void write_repeat(struct op *op)
               : write->write.target;
     if (has_twin(write))
         op_retry(op, NULL, TWIN_POLL_MS);
-    else if (write_token_repeats(write))
+    else if (write_token_may_repeat(write))
         dedup_find_window(op->coord, write->token.insert, &table, window_known, write);
     else
         go_on(write);
