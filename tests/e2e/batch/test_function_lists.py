@@ -50,7 +50,7 @@ BY_A_LOOKUP = r"""
     catboostEvaluate dictGet\w* dictHas dictIsIn file joinGet joinGetOrNull naiveBayesClassifier\w* regionHierarchy
     regionIn regionTo\w+
 """
-BY_THE_ROW_ALONE = r"arrayJoin financialNetPresentValueExtended ipcrypt\w+ unnest"
+BY_THE_ROW_ALONE = r"arrayJoin demangle financialNetPresentValueExtended ipcrypt\w+ unnest"
 
 
 def texts_of(name):
