@@ -81,8 +81,10 @@ def test_only_commits_into_its_partitions_wait(engine, client):
         waits(client, both, first)
         waits(client, everything, first)
         client.commit(appended(client, table, rows(3, 2))).ok()
-        client.commit(staged(client, table, "written", rows(4, 4))).ok()
+        beside = staged(client, table, "written", rows(4, 4))
+        waits(client, beside, everything)  # which would otherwise replace this later run
         client.rollback(everything).ok()
+        client.commit(beside).ok()
         assert any(folder.exists() for folder in read)
     client.commit(first).ok()
     client.commit(both).ok()
