@@ -55,6 +55,9 @@ def test_only_one_of_two_at_once_is_decided(start, n_shards):
         life.server.bury()
         life.arm("")
         life.start()
+    if later == 0:  # the other run has superseded it, so its client must ask again
+        client, xid = runs[0]
+        until(lambda: client.commit(xid).status == 200, shown)
     until(lambda: all(txn["state"] == "Committed" for txn in shown()), shown)
     want = [{(day, later): 2 // n_shards for day in (1, 2)}] * 2
     until(lambda: held_by(shards, "t") == want, lambda: held_by(shards, "t"))
