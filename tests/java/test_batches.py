@@ -39,7 +39,7 @@ def test_early_times(program, engine, node):
     call(program, node.url, [engine], "earlyTimes")
 
 
-@pytest.mark.parametrize("engine_name", ["18.16"])
+@pytest.mark.parametrize("engine_name", ["18.16", "25.8"])
 def test_old_server(program, engine, node):
     call(program, node.url, [engine], "floats")
 

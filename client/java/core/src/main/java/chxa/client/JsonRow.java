@@ -11,9 +11,11 @@ import java.util.Arrays;
 import java.util.Collection;
 import java.util.Collections;
 import java.util.HashMap;
+import java.util.HashSet;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 
 /**
  * Java values as a row of the format JSONEachRow, for {@link Insert#json}. ClickHouse parses and checks them.
@@ -41,6 +43,7 @@ public final class JsonRow {
     private final Literals literals;
     private final boolean tuplesAsObjects;
     private final EarlyTimes earlyTimes; // null: the server reads them right
+    private final Set<String> inferring = new HashSet<>(); // the columns in which it would misread them
     private byte[] bytes = new byte[256];
     private int length;
 
@@ -69,6 +72,9 @@ public final class JsonRow {
         columns.keySet().forEach(name -> keys.put(name, (Json.quote(name) + ":").getBytes(StandardCharsets.UTF_8)));
         literals = new Literals(table);
         earlyTimes = table.hasTimes() && !table.parsesEarlyTimesExactly() ? new EarlyTimes(table) : null;
+        if (earlyTimes != null) {
+            columns.keySet().stream().filter(name -> infersTimes(columns.get(name))).forEach(inferring::add);
+        }
         tuplesAsObjects = table.isServerAtLeast(22, 5);
     }
 
@@ -106,7 +112,7 @@ public final class JsonRow {
                 }
                 int start = length;
                 value(value, type == null ? ANY : type, 0);
-                if (earlyTimes != null && type != null && infersTimes(type)) {
+                if (inferring.contains(name)) {
                     earlyTimes.refuseIn(new String(bytes, start, length - start, StandardCharsets.ISO_8859_1));
                 }
             }

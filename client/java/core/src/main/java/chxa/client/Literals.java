@@ -29,6 +29,11 @@ import java.util.UUID;
 final class Literals {
     /** With this many digits, and no exponent, the fast parser of older servers finds the right float too. */
     private static final MathContext EXACT = new MathContext(40);
+    /** It reads no more of a fraction, apart from leading zeros. */
+    private static final int FRACTION_DIGITS = 19;
+    /** Ten times such a fraction fits into 64 bits. */
+    private static final int FRACTION_BITS_MAX = 60;
+    private static final int MANTISSA_BITS = 52;
     /** The powers of ten that are normal doubles. */
     private static final int POWER_MIN = -307;
     private static final int POWER_MAX = 308;
@@ -135,7 +140,21 @@ final class Literals {
     }
 
     private static String digits(double number) {
-        return new BigDecimal(number).round(EXACT).toPlainString();
+        int shift = MANTISSA_BITS - Math.getExponent(number); // so many bits are behind the point
+        if (shift < 0 || shift > FRACTION_BITS_MAX) {
+            return new BigDecimal(number).round(EXACT).toPlainString();
+        }
+        long bits = (long) Math.scalb(Math.abs(number), shift);
+        long mask = (1L << shift) - 1;
+        StringBuilder text = new StringBuilder(40).append(number < 0 ? "-" : "").append(bits >>> shift);
+        text.append((bits & mask) == 0 ? "" : ".");
+        int significant = 0;
+        while ((bits & mask) != 0 && significant < FRACTION_DIGITS) {
+            bits = (bits & mask) * 10;
+            text.append((char) ('0' + (bits >>> shift)));
+            significant += significant > 0 || bits >>> shift != 0 ? 1 : 0;
+        }
+        return text.toString();
     }
 
     /** From the digits of these, the fast parser may get 0, a neighbour, or infinity. */
