@@ -150,7 +150,10 @@ static int stage(struct load *load)
     struct chxa_error error;
     (void)!chxa_end(load->txn, &error);
     progress_say(&load->progress, "preparing");
-    if (chxa_prepare(load->tool->client, load->xid, load->owner_url, NULL, 0, &error) != CHXA_OK) {
+    int code = chxa_prepare(load->tool->client, load->xid, load->owner_url, NULL, 0, &error);
+    /* With copies, a load that removes rows cannot be prepared. The commit repeats any other refusal. */
+    load->is_unprepared = code == CHXA_ERR_TARGET_UNSUPPORTED && !load->tool->options->prepare_only;
+    if (code != CHXA_OK && !load->is_unprepared) {
         progress_end(&load->progress);
         load->is_over_limit = error.code == CHXA_ERR_TOO_MANY_PARTS;
         return ask_failed(load->tool, load->xid, &error);
@@ -159,11 +162,13 @@ static int stage(struct load *load)
     return load_interrupted ? TOOL_INTERRUPTED : TOOL_OK;
 }
 
+static void end_failed(struct load *load, int rc);
+
 static int publish(struct load *load)
 {
     struct chxa_error error;
     progress_say(&load->progress, "committing");
-    (void)!chxa_commit_quorum(load->tool->client, load->xid, load->owner_url, false,
+    (void)!chxa_commit_quorum(load->tool->client, load->xid, load->owner_url, load->is_unprepared,
                               (unsigned)load->tool->options->quorum.value, 0, &error);
     progress_end(&load->progress);
     if (error.code == CHXA_OK) {
@@ -174,11 +179,13 @@ static int publish(struct load *load)
     int rc = ask_failed(load->tool, load->xid, &error);
     if (error.state == CHXA_STATE_ABORTING || error.state == CHXA_STATE_ABORTED)
         tool_complain("%s was rolled back: load the files again, under another id", load->xid);
+    else if (error.state == CHXA_STATE_INITIALIZED && error.code != CHXA_ERR_PENDING)
+        end_failed(load, rc);
     else if (error.code != CHXA_ERR_HEURISTIC && error.code != CHXA_ERR_ROLLED_BACK)
-        tool_complain(
-            "%s is prepared, and its commit has begun. Do not load the files again: run the "
-            "same command with --txn %s, or chxa commit %s%s",
-            load->xid, load->xid, chxa_dashes(load->xid), load->xid);
+        tool_complain("%s is %s, and its commit has begun. Do not load the files again: run the "
+                      "same command with --txn %s, or chxa commit %s%s",
+                      load->xid, load->is_unprepared ? "staged" : "prepared", load->xid,
+                      chxa_dashes(load->xid), load->xid);
     return rc;
 }
 

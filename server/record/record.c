@@ -572,11 +572,11 @@ static bool needs_causes(const struct chxa_record *record)
 /* Takes the oldest format that loses nothing, so that a node can go back to an older release. */
 int chxa_record_encode(const struct chxa_record *record, char **ret_text)
 {
-    unsigned format = record->placed                   ? CHXA_RECORD_FORMAT_PLACED
-                      : record->deletes                ? CHXA_RECORD_FORMAT_DELETE
-                      : needs_causes(record)           ? CHXA_RECORD_FORMAT_CAUSES
-                      : chxa_record_needs_full(record) ? CHXA_RECORD_FORMAT_FULL
-                                                       : CHXA_RECORD_FORMAT_PLAIN;
+    unsigned format = record->placed || removal_forgoes_copy(record) ? CHXA_RECORD_FORMAT_PLACED
+                      : record->deletes                              ? CHXA_RECORD_FORMAT_DELETE
+                      : needs_causes(record)                         ? CHXA_RECORD_FORMAT_CAUSES
+                      : chxa_record_needs_full(record)               ? CHXA_RECORD_FORMAT_FULL
+                                                                     : CHXA_RECORD_FORMAT_PLAIN;
     return chxa_record_encode_as(record, format, ret_text);
 }
 

@@ -38,6 +38,11 @@ bool removal_in(const struct chxa_record *record)
     return overwrite_in(record) || delete_in(record);
 }
 
+bool removal_forgoes_copy(const struct chxa_record *record)
+{
+    return record->copies && removal_in(record);
+}
+
 bool delete_is_for(const struct chxa_write *entry, const struct chxa_target *table)
 {
     return entry->condition && is_same_table(&entry->target, table);
@@ -60,6 +65,14 @@ int delete_refuse_size(const struct chxa_target *table, struct error *error)
         "which is about 32000 keys of 8 bytes, or 16000 UUIDs. Delete by a range such as the day, "
         "or use a ReplacingMergeTree or an overwrite: see load-again.md",
         table->database, table->table, DELETE_BYTES_MAX / 1024);
+}
+
+bool delete_meets_shards(const struct chxa_record *record)
+{
+    bool any = chxa_record_is_root(record) && !record->copies;
+    for (size_t i = 0; !any && i < record->n_writes; i++)
+        any = record->writes[i].shares != NULL;
+    return any;
 }
 
 int delete_refuse_shards(struct error *error)
@@ -132,7 +145,7 @@ static int check_missed(const struct chxa_record *record, const struct chxa_writ
 int delete_check(const struct chxa_record *record, struct error *error)
 {
     bool deletes = delete_in(record);
-    int code = deletes && chxa_record_is_root(record) ? delete_refuse_shards(error) : 0;
+    int code = deletes && delete_meets_shards(record) ? delete_refuse_shards(error) : 0;
     for (size_t i = 0; code == 0 && i < record->n_writes; i++)
         if ((deletes || record->writes[i].truncates) && !record->writes[i].dropped)
             code = check_after(record, i, &record->writes[i], error);

@@ -611,6 +611,26 @@ static int skip_expression(struct parse *parse, bool is_command)
     return 0;
 }
 
+/* Parses a DELETE's IN PARTITION, if it has one, up to its WHERE. */
+static int parse_in_partition(struct parse *parse)
+{
+    struct insert_head *head = parse->head;
+    if (!take_word(parse, "IN"))
+        return 0;
+    if (!take_word(parse, "PARTITION") || at_word(parse, "WHERE") || at_word(parse, "ALL"))
+        return syntax_error(parse, "PARTITION and one partition");
+    head->partition_begin = parse->token.begin;
+    while (parse->token.kind != TOKEN_END && parse->token.kind != TOKEN_ERROR &&
+           !at_char(parse, ';') && !at_char(parse, ',') && !at_word(parse, "WHERE")) {
+        head->partition_end = parse->token.end;
+        if (!at_char(parse, '(') && !at_char(parse, '['))
+            advance(parse);
+        else if (skip_brackets(parse, &head->partition_end))
+            return parse->error->code;
+    }
+    return 0;
+}
+
 /* Parses what follows the word DELETE. */
 static int parse_delete(struct parse *parse)
 {
@@ -618,11 +638,11 @@ static int parse_delete(struct parse *parse)
     parse->head->reads = true;
     if (!take_word(parse, "FROM"))
         return syntax_error(parse, "FROM");
-    if (parse_target(parse))
+    if (parse_target(parse) || parse_in_partition(parse))
         return parse->error->code;
     if (!take_word(parse, "WHERE"))
         return syntax_error(parse, "WHERE (a transaction takes DELETE FROM table WHERE …, without "
-                                   "ON CLUSTER or IN PARTITION)");
+                                   "ON CLUSTER)");
     parse->head->source_begin = parse->token.begin;
     return skip_expression(parse, false);
 }
@@ -654,9 +674,7 @@ static int parse_truncate(struct parse *parse)
     return 0;
 }
 
-#define ALTER_FORMS                                                                                \
-    "(in a transaction, an ALTER has one DELETE WHERE, or only DROP PARTITIONs; in place of IN "   \
-    "PARTITION, use the condition)"
+#define ALTER_FORMS "(in a transaction, an ALTER has one DELETE, or only DROP PARTITIONs)"
 
 /* Parses what follows the word ALTER. */
 static int parse_alter(struct parse *parse)
@@ -671,6 +689,8 @@ static int parse_alter(struct parse *parse)
                          "into the Distributed table the setting chxa_overwrite");
     head->reads = take_word(parse, "DELETE");
     head->verb = head->reads ? HEAD_DELETE : HEAD_DROP_PARTITION;
+    if (head->verb == HEAD_DELETE && parse_in_partition(parse))
+        return parse->error->code;
     if (head->verb == HEAD_DELETE && !take_word(parse, "WHERE"))
         return syntax_error(parse, "WHERE " ALTER_FORMS);
     head->source_begin = parse->token.begin;

@@ -67,6 +67,7 @@ struct insert_head {
     size_t n_settings;
     enum head_verb verb;
     size_t condition_end; /* of a DELETE's condition or the DROP PARTITIONs, from source_begin on */
+    size_t partition_begin, partition_end; /* of what follows a DELETE's IN PARTITION; or both 0 */
     enum insert_source source;
     char *format; /* for INSERT_FORMAT, as written; else NULL */
     /* Offset right after FORMAT X or VALUES, before any whitespace; len for INSERT_SELECT. */

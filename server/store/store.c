@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/metrics.h"
+#include "record/record_delete.h"
 #include "record/record_summary.h"
 
 #include <assert.h>
@@ -332,7 +333,7 @@ static unsigned format_for(const struct store_op *op, const struct chxa_record *
     bool summarizes = op->writes && chxa_summary_is(op->writes);
     bool has_listed =
         record->format >= CHXA_RECORD_FORMAT_FULL && !store_state_unfinished(record->state);
-    if (record->placed && store_state_unfinished(record->state))
+    if ((record->placed || removal_forgoes_copy(record)) && store_state_unfinished(record->state))
         return CHXA_RECORD_FORMAT_PLACED;
     if (record->deletes)
         return CHXA_RECORD_FORMAT_DELETE;

@@ -53,7 +53,7 @@ bool insert_quorum_is_none(const struct insert_quorum *insert)
         if (insert->tables[i].replicated && !insert->tables[i].account_has_no_quorum)
             return false;
     return insert->quorum == NULL && insert->parallel == NULL && insert->at_least < 2 &&
-           insert->listed < 2 && insert->copies < 2;
+           insert->listed < 2 && insert->copies < 2 && !insert->all_active;
 }
 
 static void asking_end(struct asking *asking, struct error *error)
@@ -73,6 +73,10 @@ static void counted(void *arg, int code, struct error *error, struct replica_cou
     const struct ch_table *table = &asking->insert.tables[asking->at];
     uint64_t majority = asking->majority ? count.total / 2 + 1 : 0;
     uint64_t quorum = asking->number > majority ? asking->number : majority;
+    if (asking->insert.all_active && count.active > quorum)
+        quorum = count.active;
+    if (asking->insert.removes && asking->insert.copies > quorum)
+        quorum = asking->insert.copies;
     if (code == 0 && count.total < asking->insert.listed)
         code = error_set_caused(
             error, CHXA_E_TARGET_UNSUPPORTED, CAUSE_REPLICAS_LACKING,
@@ -109,7 +113,8 @@ static void count_next(struct asking *asking)
     while (asking->at < insert->n_tables && !insert->tables[asking->at].replicated)
         asking->at++;
     if (asking->at < insert->n_tables &&
-        (asking->number > 1 || asking->majority || insert->listed > 1 || insert->copies > 1))
+        (asking->number > 1 || asking->majority || insert->listed > 1 || insert->copies > 1 ||
+         insert->all_active))
         replica_count_load(asking->client, &insert->tables[asking->at], counted, asking);
     else
         asking_end(asking, &(struct error){0});

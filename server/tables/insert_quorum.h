@@ -25,6 +25,8 @@ struct insert_quorum {
     uint64_t at_least; /* the transaction's own quorum */
     uint64_t listed;   /* a share: so many servers must get its rows through replication */
     uint64_t copies;   /* the transaction's copies_min */
+    bool removes;      /* it removes rows, so `copies` is a quorum */
+    bool all_active;   /* it waits for all replicas that are active now */
     const char *quorum,
         *parallel; /* the INSERT's insert_quorum and insert_quorum_parallel, or NULL */
 };

@@ -72,6 +72,7 @@ void replica_count_load(struct ch_client *client, const struct ch_table *table,
 struct span {
     char *partition;
     uint64_t first, last;
+    uint64_t version; /* it has the result of all mutations up to this block */
     /* Of a wanted part */
     uint64_t copies; /* how many replicas list it */
     bool missing;    /* on this replica, at the last look */
@@ -105,8 +106,12 @@ static bool spans_add_part(struct spans *spans, const char *name, bool old_synta
     if (!part_name_parse(name, old_syntax, &part))
         return false;
     char *partition = mem_strndup(name, old_syntax ? MONTH_BYTES : part.partition_len);
-    spans_add(spans, (struct span){
-                         .partition = partition, .first = part.min_block, .last = part.max_block});
+    spans_add(spans,
+              (struct span){.partition = partition,
+                            .first = part.min_block,
+                            .last = part.max_block,
+                            .version = part.mutated ? strtoull(strrchr(name, '_') + 1, NULL, 10)
+                                                    : part.min_block});
     return true;
 }
 
@@ -119,7 +124,9 @@ static int by_position(const void *left, const void *right)
         return order;
     if (a->first != b->first)
         return a->first < b->first ? -1 : 1;
-    return (a->last < b->last) - (a->last > b->last);
+    if (a->last != b->last)
+        return a->last > b->last ? -1 : 1;
+    return (a->version < b->version) - (a->version > b->version);
 }
 
 /* Compares a key with a part, and returns 0 if the part covers it. Parts are nested or disjoint, so
@@ -171,9 +178,12 @@ struct replica_watch {
     bool old_syntax;
     json_t *partitions; /* {id: true if a part's name in it is not known}; empty: all */
     struct spans wanted;
-    bool looked;   /* `wanted` is complete */
-    bool gone;     /* a wanted part is, or nothing was there to stand in for one */
-    json_t *place; /* a row of enum place_cell */
+    bool looked;        /* `wanted` is complete */
+    bool gone;          /* a wanted part is, or nothing was there to stand in for one */
+    json_t *place;      /* a row of enum place_cell */
+    char *tag;          /* of a mutation; or NULL */
+    json_t *blocks;     /* {partition id: that mutation's block}; NULL: not loaded yet */
+    uint64_t n_mutated; /* the replicas that had finished it at the last look */
     /* Monotonic. A list from before first_ms may lack the parts, and is no news before seen_ms. */
     uint64_t first_ms, seen_ms;
     struct replica_listing *listing; /* or NULL */
@@ -252,6 +262,8 @@ static void look_end(struct replica_watch *watch, struct error *error, uint64_t 
     error_clear(&watch->failure);
     if (error->code)
         error_set(&watch->failure, error->code, "%s", error_message(error));
+    if (watch->tag && watch->n_mutated < copies)
+        copies = watch->n_mutated;
     watch->copies = copies;
     watch->done(watch->arg, error->code, error, copies);
 }
@@ -264,6 +276,8 @@ void replica_watch_free(struct replica_watch *watch)
     error_clear(&watch->failure);
     free(watch->database);
     free(watch->table);
+    free(watch->tag);
+    json_decref(watch->blocks);
     json_decref(watch->partitions);
     json_decref(watch->place);
     json_decref(watch->replicas);
@@ -276,6 +290,28 @@ void replica_watch_add(struct replica_watch *watch, const char *partition_id, co
     bool unknown = name == NULL || !spans_add_part(&watch->wanted, name, watch->old_syntax);
     if (!member_true(watch->partitions, partition_id))
         json_object_set_new(watch->partitions, partition_id, json_boolean(unknown));
+}
+
+void replica_watch_add_mutation(struct replica_watch *watch, char *tag)
+{
+    watch->tag = tag;
+}
+
+bool replica_watch_has_mutation(const struct replica_watch *watch)
+{
+    return watch->tag != NULL;
+}
+
+/* True if none of a replica's parts is from before the mutation. They must be reduced, because
+ * ZooKeeper lists outdated parts too. Its mutation_pointer is no proof: a later mutation of other
+ * partitions moves that. */
+static bool has_mutated(const struct replica_watch *watch, const struct spans *parts)
+{
+    for (size_t i = 0; i < parts->n; i++)
+        if (parts->items[i].version <
+            (uint64_t)member_number(watch->blocks, parts->items[i].partition))
+            return false;
+    return true;
 }
 
 static void want_own_parts(struct replica_watch *watch, const struct spans *own)
@@ -445,11 +481,17 @@ static void take_parts(struct replica_watch *watch, const json_t *rows, struct e
         if (replica < n)
             spans_add_part(&listed[replica], ch_text(rows, i, 1), watch->old_syntax);
     }
+    watch->n_mutated = 0;
     for (size_t i = 0; rows && i < n; i++) {
-        const char *name = ch_text(watch->replicas, i, 0);
+        bool is_own =
+            strcmp(ch_text(watch->replicas, i, 0), member_at(watch->place, PLACE_REPLICA)) == 0;
         spans_reduce(&listed[i]);
-        if (!watch->looked && strcmp(name, member_at(watch->place, PLACE_REPLICA)) == 0)
+        if (is_own && !watch->looked)
             want_own_parts(watch, &listed[i]);
+        if (is_own || has_mutated(watch, &listed[i]))
+            watch->n_mutated++;
+        else
+            spans_clear(&listed[i]);
     }
     if (rows && !watch->looked)
         error_set(error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
@@ -515,7 +557,7 @@ static void replicas_listed(void *arg, const struct ch_answer *answer)
         from_zookeeper(watch, ch_text(watch->replicas, i, 0), &sql);
     }
     buf_puts(&sql, ")");
-    if (!watch->renews)
+    if (!watch->renews && watch->tag == NULL)
         in_partitions(watch, &sql);
     ch_select(watch->client, CH_JSON_ROWS("nt"), parts_listed, watch, "%b", &sql);
 }
@@ -555,6 +597,40 @@ static void look_at_place(struct replica_watch *watch, struct error *error)
     }
 }
 
+/* Rows: [a partition, the mutation's block in it], and ['', 0] if the replica has loaded its
+ * mutations. ClickHouse forgets one only after all replicas have finished it. */
+static void blocks_known(void *arg, const struct ch_answer *answer)
+{
+    struct replica_watch *watch = arg;
+    const json_t *rows = rows_of(answer);
+    if (rows && ch_row_count(rows) == 0)
+        error_set(answer->error, CHXA_E_CLICKHOUSE_UNAVAILABLE, "this replica is read-only now");
+    if (answer->error->code) {
+        look_end(watch, answer->error, 0);
+        return;
+    }
+    watch->blocks = mem_made(json_object());
+    for (size_t i = 0; i < ch_row_count(rows); i++)
+        json_object_set_new(watch->blocks, ch_text(rows, i, 0),
+                            json_integer((json_int_t)ch_number(rows, i, 1)));
+    look_at_place(watch, answer->error);
+}
+
+static void load_blocks(struct replica_watch *watch)
+{
+    const char *database = member_at(watch->place, PLACE_DATABASE);
+    const char *table = member_at(watch->place, PLACE_TABLE);
+    ch_select_tables(
+        watch->client, CH_ROWS("tn"), blocks_known, watch,
+        "SELECT id, max(block) FROM (SELECT block_numbers.partition_id AS ids, "
+        "block_numbers.number AS blocks"
+        " FROM system.mutations WHERE database = %q AND table = %q AND position(command, %q) > 0)"
+        " ARRAY JOIN ids AS id, blocks AS block GROUP BY id"
+        " UNION ALL SELECT '', 0 FROM system.replicas WHERE database = %q AND table = %q AND NOT "
+        "is_readonly",
+        database, table, watch->tag, database, table);
+}
+
 static void place_known(void *arg, const struct ch_answer *answer)
 {
     struct replica_watch *watch = arg;
@@ -567,7 +643,9 @@ static void place_known(void *arg, const struct ch_answer *answer)
         error_set(answer->error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
                   "ClickHouse has no such replicated table now: it may be dropped or detached");
     }
-    if (place)
+    if (place && watch->tag && watch->blocks == NULL)
+        load_blocks(watch);
+    else if (place)
         look_at_place(watch, answer->error);
     else
         look_end(watch, answer->error, 0);

@@ -43,6 +43,10 @@ void replica_watch_free(struct replica_watch *watch);
  * that is not known (NULL), all parts that this replica has in the partition at the first look
  * stand in for it. */
 void replica_watch_add(struct replica_watch *watch, const char *partition_id, const char *name);
+/* Counts only the replicas that have finished the mutations whose commands have this text. This
+ * replica must have. Takes the text. Call it before the first look. */
+void replica_watch_add_mutation(struct replica_watch *watch, char *tag);
+bool replica_watch_has_mutation(const struct replica_watch *watch);
 
 /* copies: how many replicas have the rarest part. It is an error if this replica has lost an added
  * part, unless a REPLACE PARTITION has removed that. A watch of all parts

@@ -44,18 +44,47 @@ int table_replace_check(const struct ch_caps *caps, const struct ch_table *table
                : 0;
 }
 
-/* Accepts only Atomic and Ordinary databases without lazy loading. A Replicated database may run
- * the ALTER on servers that have no carrier. */
+/* A Replicated database sends a statement through its queue, to servers that have no carrier or
+ * fence, unless the table is replicated and the database's cluster has one shard. */
+static void put_queued(const struct ch_table *table, struct buf *sql)
+{
+    if (table->route) /* it gets no statement */
+        buf_puts(sql, "''");
+    else if (!table->replicated)
+        sql_string(sql, "it is not replicated, so its Replicated database would repeat the "
+                        "statement on other servers. Make it a Replicated…MergeTree");
+    else
+        sql_put(sql,
+                "(SELECT [%q, '', %q][least(uniqExact(shard_num), 2) + 1] FROM system.clusters"
+                " WHERE cluster = %q AND database_shard_name != '')",
+                "system.clusters does not list the shards of its Replicated database. Try again "
+                "when that has its ZooKeeper",
+                "its Replicated database has several shards. Keep the table in an Atomic database, "
+                "or use a ReplacingMergeTree and only insert",
+                table->database);
+}
+
+void table_replace_put_why(const struct ch_caps *caps, const struct ch_table *table,
+                           struct buf *sql)
+{
+    buf_puts(sql, "(SELECT assumeNotNull(multiIf(");
+    if (caps->has_lazy_tables)
+        buf_puts(sql, "match(engine_full, 'lazy_load_tables = (1|true)'), 'its database has "
+                      "lazy_load_tables = 1', ");
+    buf_puts(sql, "engine IN ('Atomic', 'Ordinary'), '', engine = 'Replicated', ");
+    put_queued(table, sql);
+    sql_put(sql,
+            ", concat('its database has the engine ', engine))) AS why FROM system.databases WHERE "
+            "name = %q AND why != '')",
+            table->database);
+}
+
 void table_replace_ask(struct ch_client *client, const struct ch_caps *caps,
                        const struct ch_table *table, ch_answer_cb *done, void *arg)
 {
-    ch_select_tables(
-        client, CH_ROWS("t"), done, arg,
-        "SELECT if(engine IN ('Atomic', 'Ordinary'), 'its database has lazy_load_tables = 1', "
-        "concat('its database has the engine ', engine)) FROM system.databases WHERE name = %q "
-        "AND (engine NOT IN ('Atomic', 'Ordinary')%s)",
-        table->database,
-        caps->has_lazy_tables ? " OR match(engine_full, 'lazy_load_tables = (1|true)')" : "");
+    struct buf why = {0};
+    table_replace_put_why(caps, table, &why);
+    ch_select_tables(client, CH_ROWS("t"), done, arg, "SELECT why FROM %b", &why);
 }
 
 /* ---- the caller's limit ---- */
@@ -108,8 +137,9 @@ uint64_t table_drop_limit_of(const struct chxa_record *record, const struct chxa
 
 /* ---- the partitions ---- */
 
-void table_partitions_ask(struct ch_client *client, const struct ch_table *table,
-                          const struct replica *replica, ch_answer_cb *done, void *arg)
+void table_partitions_ask(struct ch_client *client, const struct ch_caps *caps,
+                          const struct ch_table *table, const struct replica *replica,
+                          ch_answer_cb *done, void *arg)
 {
     struct buf sql = {0};
     sql_put(&sql,
@@ -126,8 +156,18 @@ void table_partitions_ask(struct ch_client *client, const struct ch_table *table
         buf_puts(&sql, " UNION ALL SELECT 'partition', name, '0'");
         replica_put_from(replica->zookeeper, path, &sql);
         free(path);
+        buf_puts(&sql, " UNION ALL SELECT 'obstacle', why, '0' FROM ");
+        table_replace_put_why(caps, table, &sql);
     }
     ch_select_tables(client, CH_ROWS("ttn"), done, arg, "%b", &sql);
+}
+
+const char *table_partitions_obstacle(const json_t *rows)
+{
+    for (size_t i = 0; i < ch_row_count(rows); i++)
+        if (strcmp(ch_text(rows, i, 0), "obstacle") == 0)
+            return ch_text(rows, i, 1);
+    return NULL;
 }
 
 static void add_partition(json_t *bytes, const char *id, size_t len, uint64_t more,

@@ -19,6 +19,10 @@ int table_replace_check(const struct ch_caps *caps, const struct ch_table *table
  * why. */
 void table_replace_ask(struct ch_client *client, const struct ch_caps *caps,
                        const struct ch_table *table, ch_answer_cb *done, void *arg);
+/* Appends the same as a subquery with the column `why`. Ask again before the decision, because a
+ * Replicated database can get another shard. */
+void table_replace_put_why(const struct ch_caps *caps, const struct ch_table *table,
+                           struct buf *sql);
 
 /* ---- the caller's limit ---- */
 
@@ -43,8 +47,11 @@ struct table_partitions {
 
 /* Asks for the table's partitions, their sizes and the limit on dropping one. replica: NULL for a
  * plain table. A replica also lists partitions that it has not fetched yet. */
-void table_partitions_ask(struct ch_client *client, const struct ch_table *table,
-                          const struct replica *replica, ch_answer_cb *done, void *arg);
+void table_partitions_ask(struct ch_client *client, const struct ch_caps *caps,
+                          const struct ch_table *table, const struct replica *replica,
+                          ch_answer_cb *done, void *arg);
+/* Returns from those rows what table_replace_ask would say of a replicated table now, or NULL. */
+const char *table_partitions_obstacle(const json_t *rows);
 /* Adds those rows, and the partitions of the table's folders, which also show a table that
  * ClickHouse has not loaded. Keeps only the wanted ones; NULL: all. The caller releases `bytes`. */
 struct table_partitions table_partitions_read(const json_t *rows, const struct part_list *folders,

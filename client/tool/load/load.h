@@ -41,6 +41,7 @@ struct load {
     json_t *headers;        /* for load_siblings.h */
     bool is_over_limit;     /* of parts: the same files would fail again */
     bool must_start_over;   /* the tool has refused it: roll it back, and free its id */
+    bool is_unprepared;     /* it commits in one phase */
     bool is_left;           /* its node has rolled it back, and another one may take the files */
     /* totals */
     uint64_t rows, bytes, parts, body_bytes;

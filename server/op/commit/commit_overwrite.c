@@ -247,6 +247,13 @@ static void listed(void *arg, const struct ch_answer *answer)
     struct commit_overwrite *overwrite = table->overwrite;
     if (has_failed(commit, answer->code, answer->error))
         return;
+    const char *why = table_partitions_obstacle(answer->rows);
+    if (why) {
+        error_set(&commit->op.error, CHXA_E_TARGET_UNSUPPORTED, "%s.%s cannot be overwritten: %s",
+                  table->target->database, table->target->table, why);
+        commit_cannot_overwrite(commit, &commit->op.error);
+        return;
+    }
     json_decref(overwrite->found.bytes);
     overwrite->found = table_partitions_read(answer->rows, &overwrite->folders, overwrite->wanted);
     if (!commit_is_decided(commit) && check_sizes(commit, &commit->op.error)) {
@@ -262,7 +269,7 @@ static void listed(void *arg, const struct ch_answer *answer)
 static void list_partitions(struct op *op)
 {
     const struct commit_table *table = commit_table((struct commit *)op);
-    table_partitions_ask(op->coord->client, &table->now,
+    table_partitions_ask(op->coord->client, &op->coord->caps, &table->now,
                          table->now.replicated ? table->replica : NULL, listed, op);
 }
 

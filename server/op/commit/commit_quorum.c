@@ -8,6 +8,7 @@
  */
 #include "op/commit/commit_private.h"
 #include "op/commit/commit_state.h"
+#include "op/commit/delete/commit_delete.h"
 #include "op/commit/quorum.h"
 
 #include "base/log.h"
@@ -16,31 +17,47 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* True if the commit has changed the table. One that was never found has only parts that were given
+ * up. */
+static bool has_changed(const struct commit_table *table)
+{
+    if (table->overwrite)
+        return !table->given_up;
+    bool any = table->deletion && table->deletion->note.gone;
+    for (size_t i = 0; i < table->n_parts; i++)
+        any = any || table->parts[i].fate != FATE_GIVEN_UP;
+    return any && table->now.table;
+}
+
+static void watch_changes(struct replica_watch *watch, const char *xid,
+                          const struct commit_table *table)
+{
+    for (size_t i = 0; i < table->n_parts; i++) {
+        const struct commit_part *part = &table->parts[i];
+        if (part->fate != FATE_GIVEN_UP)
+            replica_watch_add(watch, part->part.partition_id,
+                              part->place.active ? part->place.active : part->place.note.seen);
+    }
+    if (table->deletion && table->deletion->note.gone)
+        replica_watch_add_mutation(watch, commit_delete_tag_of(xid));
+}
+
 /* Returns a new wait for the tables that have a quorum, or NULL if none has. */
 static struct quorum_wait *tables_to_await(const struct commit *commit)
 {
+    const struct chxa_record *record = &commit->op.txn->record;
     struct quorum_wait *wait = NULL;
     for (size_t i = 0; i < commit->n_tables; i++) {
         const struct commit_table *table = &commit->tables[i];
-        uint64_t quorum = quorum_of(&commit->op.txn->record, table->target);
-        struct replica_watch *watch = NULL;
-        if (table->overwrite) {
-            if (quorum > 1 && !table->given_up) {
-                wait = wait ? wait : quorum_wait_new();
-                quorum_wait_add_log(wait, &table->now, quorum);
-            }
+        uint64_t quorum = quorum_of(record, table->target);
+        if (quorum < 2 || !has_changed(table))
             continue;
-        }
-        /* A table that was never found has only parts that were given up. */
-        for (size_t j = 0; quorum > 1 && table->now.table && j < table->n_parts; j++) {
-            const struct commit_part *part = &table->parts[j];
-            if (part->fate == FATE_GIVEN_UP)
-                continue;
-            wait = wait ? wait : quorum_wait_new();
-            watch = watch ? watch : quorum_wait_add(wait, &table->now, quorum);
-            replica_watch_add(watch, part->part.partition_id,
-                              part->place.active ? part->place.active : part->place.note.seen);
-        }
+        wait = wait ? wait : quorum_wait_new();
+        if (table->overwrite)
+            quorum_wait_add_log(wait, &table->now, quorum);
+        else
+            watch_changes(quorum_wait_add(wait, &table->now, quorum), record->xid, table);
+        quorum_wait_relax(wait, quorum_least_of(record, table->target));
     }
     return wait;
 }

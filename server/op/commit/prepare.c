@@ -160,11 +160,23 @@ static void find_merge(struct prepare *prepare)
         prepare->at = 0;
 }
 
+/* Refuses a client's prepare that would promise a second disk for rows that get no copy. */
+static int check_copies(const struct prepare *prepare, struct error *error)
+{
+    const struct chxa_record *record = &prepare->op.txn->record;
+    if (prepare->one_phase || record->parent || record->copies_min < 2 || !removal_in(record))
+        return 0;
+    return error_set(
+        error, CHXA_E_TARGET_UNSUPPORTED,
+        "a transaction that removes rows makes no copy, so it cannot be prepared with "
+        "copies_min = 2: commit it without a prepare, or begin it with copies_min = 1");
+}
+
 static void start_targets(struct prepare *prepare)
 {
     struct op *op = &prepare->op;
     if (overwrite_check(&op->txn->record, &op->error) ||
-        delete_check(&op->txn->record, &op->error)) {
+        delete_check(&op->txn->record, &op->error) || check_copies(prepare, &op->error)) {
         op_end(op, op->error.code);
         return;
     }
@@ -669,7 +681,7 @@ static void sync_work(struct op *op)
                 "the staged part %llu of %s.%s is %s: roll back and write the rows again",
                 (unsigned long long)prepare->parts[i].number, target->database, target->table,
                 places[i].copy ? "a copy from before the prepare" : "missing on disk");
-    bool seals = record->copies || record->copy_of;
+    bool seals = (record->copies && !removal_in(record)) || record->copy_of;
     for (size_t i = 0; op->work_code == 0 && seals && i < prepare->n_parts; i++)
         op->work_code = staged_seal(target->roots[prepare->parts[i].disk], op->xid,
                                     &prepare->parts[i], &op->work_error);
@@ -706,7 +718,7 @@ static void prepare_synced(struct op *op)
         return;
     }
     prepare->counting = COUNT_LATER;
-    if (op->txn->record.copies && prepare->n_parts) {
+    if (op->txn->record.copies && prepare->n_parts && !removal_in(&op->txn->record)) {
         prepare->copied = prepare->copied ? prepare->copied : mem_made(json_array());
         copy_make_add(prepare->copied, &prepare->table);
     }

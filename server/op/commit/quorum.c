@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "op/commit/commit_state.h"
 #include "op/txn/txn_writes.h"
+#include "record/record_delete.h"
 #include "tables/replica_log.h"
 
 #include <stdlib.h>
@@ -16,8 +17,8 @@
 #define PAUSE_MAX_MS   1000u
 
 struct awaited {
-    char *name; /* db.table */
-    uint64_t quorum;
+    struct ch_table names;
+    uint64_t quorum, least;
     struct replica_watch *watch; /* or */
     struct replica_log *log;
 };
@@ -29,9 +30,10 @@ struct quorum_wait {
     struct coord *coord;
     quorum_wait_cb *done;
     void *arg;
+    char *why;
 };
 
-uint64_t quorum_of(const struct chxa_record *record, const struct chxa_target *target)
+uint64_t quorum_least_of(const struct chxa_record *record, const struct chxa_target *target)
 {
     uint64_t quorum = record->quorum;
     if (record->copy == NULL && record->copies_min > quorum)
@@ -40,6 +42,12 @@ uint64_t quorum_of(const struct chxa_record *record, const struct chxa_target *t
         if (record->writes[i].quorum > quorum && target_equal(&record->writes[i].target, target))
             quorum = record->writes[i].quorum;
     return quorum;
+}
+
+uint64_t quorum_of(const struct chxa_record *record, const struct chxa_target *target)
+{
+    uint64_t least = quorum_least_of(record, target);
+    return record->copies > least && removal_forgoes_copy(record) ? record->copies : least;
 }
 
 uint64_t quorum_pause_ms(unsigned tries)
@@ -57,7 +65,7 @@ void quorum_wait_free(struct quorum_wait *wait)
     if (wait == NULL)
         return;
     for (size_t i = 0; i < wait->n_tables; i++) {
-        free(wait->tables[i].name);
+        ch_table_clear(&wait->tables[i].names);
         replica_watch_free(wait->tables[i].watch);
         replica_log_free(wait->tables[i].log);
     }
@@ -69,7 +77,9 @@ static struct awaited *add(struct quorum_wait *wait, const struct ch_table *tabl
 {
     wait->tables = mem_grow(wait->tables, wait->n_tables, sizeof *wait->tables);
     wait->tables[wait->n_tables] = (struct awaited){
-        .name = mem_printf("%s.%s", table->database, table->table), .quorum = quorum};
+        .names = {.database = mem_strdup(table->database), .table = mem_strdup(table->table)},
+        .quorum = quorum,
+        .least = quorum};
     return &wait->tables[wait->n_tables++];
 }
 
@@ -86,22 +96,49 @@ void quorum_wait_add_log(struct quorum_wait *wait, const struct ch_table *table,
     add(wait, table, quorum)->log = replica_log_new(table);
 }
 
+void quorum_wait_relax(struct quorum_wait *wait, uint64_t least)
+{
+    wait->tables[wait->n_tables - 1].least = least;
+}
+
+/* Goes on to the next table, or ends the look. */
+static void conclude(struct quorum_wait *wait, bool is_reached)
+{
+    char *why = wait->why;
+    wait->why = NULL;
+    wait->n_reached += is_reached;
+    if (is_reached)
+        quorum_wait_look(wait, wait->coord, wait->done, wait->arg);
+    else
+        wait->done(wait->arg, why);
+    free(why);
+}
+
+static void counted(void *arg, int code, struct error *error, struct replica_count count)
+{
+    struct quorum_wait *wait = arg;
+    (void)error;
+    conclude(wait, code == 0 && count.active < wait->tables[wait->n_reached].quorum);
+}
+
 static void looked(void *arg, int code, struct error *error, uint64_t copies)
 {
     struct quorum_wait *wait = arg;
     const struct awaited *table = &wait->tables[wait->n_reached];
-    if (code == 0 && copies >= table->quorum) {
-        wait->n_reached++;
-        quorum_wait_look(wait, wait->coord, wait->done, wait->arg);
-        return;
-    }
-    char *why =
-        code ? mem_printf("waiting for a quorum of %s: %s", table->name, error_message(error))
-             : mem_printf("waiting for a quorum of %s: the rows are on %llu of %llu replicas",
-                          table->name, (unsigned long long)copies,
-                          (unsigned long long)table->quorum);
-    wait->done(wait->arg, why);
-    free(why);
+    const struct ch_table *names = &table->names;
+    wait->why =
+        code ? mem_printf("waiting for a quorum of %s.%s: %s", names->database, names->table,
+                          error_message(error))
+             : mem_printf("waiting for a quorum of %s.%s: the rows are on %llu of %llu replicas%s",
+                          names->database, names->table, (unsigned long long)copies,
+                          (unsigned long long)table->quorum,
+                          table->watch && replica_watch_has_mutation(table->watch)
+                              ? ", counting only those that have finished the DELETE"
+                              : "");
+    if (code == 0 && copies >= table->least && copies < table->quorum)
+        replica_count_load(wait->coord->client, names, counted, wait);
+    else
+        conclude(wait, code == 0 && copies >= table->quorum);
 }
 
 void quorum_wait_look(struct quorum_wait *wait, struct coord *coord, quorum_wait_cb *done,

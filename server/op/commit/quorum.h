@@ -6,6 +6,9 @@
  * its writes (insert_quorum). A holder that has lost its copy also needs copies_min. The commit waits for it before it records Committed. So Committed
  * implies the quorum for everybody who reads the record or its sink's last commit, and whatever
  * resumes a Committing transaction also resumes the wait.
+ *
+ * A transaction that removes rows makes no copy. So it needs copies_min, and `copies` while that many
+ * replicas are active. A replica counts only when it has also removed the old rows.
  */
 #ifndef CHXA_OP_QUORUM_H
 #define CHXA_OP_QUORUM_H
@@ -16,6 +19,8 @@
 /* Returns the table's quorum in this transaction; below 2: none. The record must have its
  * writes. */
 uint64_t quorum_of(const struct chxa_record *record, const struct chxa_target *target);
+/* The same without what it needs only of active replicas. */
+uint64_t quorum_least_of(const struct chxa_record *record, const struct chxa_target *target);
 
 /* The commit's step (commit_quorum.c). */
 op_step_run commit_quorum;
@@ -31,6 +36,8 @@ struct replica_watch *quorum_wait_add(struct quorum_wait *wait, const struct ch_
                                       uint64_t quorum);
 /* Adds a table whose partitions were replaced (tables/replica_log.h). */
 void quorum_wait_add_log(struct quorum_wait *wait, const struct ch_table *table, uint64_t quorum);
+/* Lets the table that was added last do with `least`, while too few replicas are active. */
+void quorum_wait_relax(struct quorum_wait *wait, uint64_t least);
 /* Looks at the tables that have not reached their quorum. why: what is missing, or NULL if all
  * have; valid during the call. If none is left, done is called at once. */
 typedef void quorum_wait_cb(void *arg, const char *why);

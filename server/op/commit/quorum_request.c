@@ -19,6 +19,7 @@
 
 #include "base/clock.h"
 #include "base/mem.h"
+#include "op/commit/delete/commit_delete.h"
 #include "op/shards/branch_round.h"
 #include "op/txn/txn_writes.h"
 #include "tables/insert_quorum.h"
@@ -145,12 +146,12 @@ static void take_record(struct quorum_request *request, const struct chxa_record
     chxa_record_clear(&request->seen);
     chxa_record_copy(record, &request->seen);
     request->at = 0;
-    /* A finished record does not say which of its tables were overwritten. */
-    bool takes_all = record->overwrites && record->state == CHXA_COMMITTED;
+    /* A finished record does not say which of its tables have lost rows. */
+    bool takes_all = chxa_record_removes(record) && record->state == CHXA_COMMITTED;
     for (size_t i = 0; i < record->n_writes; i++) {
         const struct chxa_write *write = &record->writes[i];
         if (chxa_write_part_count(write) || /* a Distributed table has none */
-            (write->overwrite && !write->dropped) || takes_all)
+            ((write->overwrite || write->condition) && !write->dropped) || takes_all)
             add_target(request, &write->target);
     }
     if (txn && txn->writes_in_flight)
@@ -197,8 +198,12 @@ static void table_counted(void *arg, int code, struct error *error, struct repli
     }
     if (request->wait && request->table.replicated && request->seen.overwrites)
         quorum_wait_add_log(request->wait, &request->table, request->quorum);
-    if (request->wait && request->table.replicated)
-        quorum_wait_add(request->wait, &request->table, request->quorum);
+    if (request->wait && request->table.replicated) {
+        struct replica_watch *watch =
+            quorum_wait_add(request->wait, &request->table, request->quorum);
+        if (request->seen.deletes)
+            replica_watch_add_mutation(watch, commit_delete_tag_of(request->op.xid));
+    }
     request->at++;
     op_goto(&request->op, quorum_request_check);
 }

@@ -16,6 +16,7 @@
  *
  * Invariants
  *   - No record changes its owner.
+ *   - A transaction that removes rows has no copy, because that would only append.
  *   - Owner and copy never both attach. The copy is picked only with the decision, or once the
  *     owner's replica is dropped: nothing else stops an ATTACH that is under way.
  *   - The owner attaches only the copied bytes, and only to the replica that the record notes.

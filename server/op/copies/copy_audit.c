@@ -227,7 +227,8 @@ static void files_known(struct op *op)
         op_worked(op);
         return;
     }
-    audit->lacks_copy = audit->record.copies && chxa_record_totals(&audit->record).parts;
+    audit->lacks_copy = audit->record.copies && !chxa_record_removes(&audit->record) &&
+                        chxa_record_totals(&audit->record).parts;
     act_on_findings(audit, false);
 }
 

@@ -566,7 +566,8 @@ static void convert_write(struct op *op)
     sql_put(&sql, "INSERT INTO %t (%s) SELECT %s FROM %t", target->database, target->table,
             convert->columns, convert->columns, op->coord->config->database, convert->name);
     char *write_id = mem_printf("target-%zu-%zu", convert->at, convert->first);
-    uint64_t replicas = quorum_of(&op->txn->record, target), copies = op->txn->record.copies_min;
+    uint64_t replicas = quorum_least_of(&op->txn->record, target),
+             copies = op->txn->record.copies_min;
     char *quorum = mem_printf("%llu", (unsigned long long)(copies > replicas ? copies : replicas));
     const struct ch_param settings[] = {{"insert_quorum", quorum},
                                         {"insert_allow_materialized_columns", "1"},

@@ -62,7 +62,7 @@ static const struct op_step write_steps[] = {
     {"target", write_target, STEP_READS | STEP_CACHED, FOR_ALL},
     /* load its materialized views, their targets and policies */
     {"views", write_views, STEP_READS, FOR_SOME},
-    /* DROP PARTITION: find the ids */
+    /* DROP PARTITION, IN PARTITION: find the ids */
     {"drops", write_drops, STEP_READS, FOR_SQL},
     /* per table that loses rows: check it, and the caller */
     {"overwrite", write_overwrite, STEP_LEADS, FOR_OVERWRITE},
@@ -440,6 +440,7 @@ static void write_release(struct op *op)
     hash_free(write->as_sent);
     hash_free(write->token.hash);
     free(write->drops);
+    free(write->partition);
     error_clear(&write->abort);
     error_clear(&write->unwritable);
     free(write->query);

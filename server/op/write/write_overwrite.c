@@ -39,10 +39,6 @@ static int check_source(const struct coord_write *write, struct error *error)
         return error_set(error, CHXA_E_NOT_READY,
                          "an overwrite must wait until the store is upgraded: stop or upgrade the "
                          "nodes of older releases, see upgrade.md");
-    if (write->op.txn->record.copies)
-        return error_set(error, CHXA_E_TARGET_UNSUPPORTED,
-                         "an overwrite cannot have copies: begin the transaction with copies = 1, "
-                         "and with quorum = 2 if its commit is to wait for a second replica");
     if (table->n_views && write->overwrite.views == COORD_VIEWS_UNSAID)
         return error_set(error, CHXA_E_TARGET_HAS_VIEWS,
                          "%s.%s has materialized views, so an overwrite must say what happens to "

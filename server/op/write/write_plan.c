@@ -634,6 +634,8 @@ static struct insert_quorum quorum_asked(const struct coord_write *write)
         .at_least = write->op.txn->record.quorum,
         .listed = write->share.n_replicas,
         .copies = write->op.txn->record.copies_min,
+        .removes = write_removes(write),
+        .all_active = write_awaits_replicas(write),
         .quorum = write_setting(&insert, NULL, "insert_quorum"),
         .parallel = write_setting(&insert, NULL, "insert_quorum_parallel"),
     };
@@ -643,8 +645,8 @@ static struct insert_quorum quorum_asked(const struct coord_write *write)
  * same quorums. */
 static char *quorum_key(const struct insert_quorum *asked)
 {
-    return mem_printf("%zu %llu\n%s\n%s", asked->n_tables, (unsigned long long)asked->listed,
-                      asked->quorum ? asked->quorum : "\n",
+    return mem_printf("%zu %llu %d %d\n%s\n%s", asked->n_tables, (unsigned long long)asked->listed,
+                      asked->removes, asked->all_active, asked->quorum ? asked->quorum : "\n",
                       asked->parallel ? asked->parallel : "\n");
 }
 

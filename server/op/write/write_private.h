@@ -56,7 +56,9 @@ struct coord_write {
     } own;               /* as struct coord_own */
     enum head_verb verb; /* of the statement as it was sent: see delete/write_delete.h */
     char *condition;     /* of its DELETE, or NULL; after "freeze", the frozen one */
-    char *drops; /* the commands of its DROP PARTITION, until their ids are known; or NULL */
+    char *drops; /* its DROP PARTITIONs or its IN PARTITION, until their ids are known; or NULL */
+    char
+        *partition; /* the id for its IN PARTITION, which "freeze" adds to the condition; or NULL */
     struct insert_head head;
     struct access_caller *caller; /* a counted reference; NULL: the node itself */
     struct coord_share share;     /* its view is owned */

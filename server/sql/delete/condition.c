@@ -14,9 +14,11 @@
 #include <string.h>
 #include <strings.h>
 
-#define KEPT_FORMAT "RowBinaryWithNamesAndTypes"
-#define KEPT_HEAD   "SELECT untuple(chxa_keys) FROM format(" KEPT_FORMAT ", unhex('"
-#define KEPT_TAIL   "')) ARRAY JOIN chxa_keys"
+#define KEPT_FORMAT    "RowBinaryWithNamesAndTypes"
+#define KEPT_HEAD      "SELECT untuple(chxa_keys) FROM format(" KEPT_FORMAT ", unhex('"
+#define KEPT_TAIL      "')) ARRAY JOIN chxa_keys"
+#define PARTITION_HEAD "_partition_id = '"
+#define PARTITION_TAIL "' AND ("
 /* A value in ClickHouse's memory is at most so many times larger than in hex. */
 #define MEMORY_FACTOR 4U
 
@@ -127,6 +129,28 @@ char *condition_of_command(const char *hex)
         condition = mem_strndup(command + margin + strlen(verb), len - strlen(verb) - 2 * margin);
     free(command);
     return condition;
+}
+
+char *condition_in_partition(const char *frozen, const char *id)
+{
+    struct buf sql = {0};
+    sql_put(&sql, "_partition_id = %q AND (%s)", id, frozen);
+    return buf_take(&sql);
+}
+
+char *condition_partition(const char *frozen)
+{
+    if (!chxa_has_prefix(frozen, PARTITION_HEAD))
+        return NULL;
+    const char *id = frozen + strlen(PARTITION_HEAD);
+    size_t len = strcspn(id, "'\\");
+    if (!chxa_has_prefix(id + len, PARTITION_TAIL))
+        return NULL;
+    struct insert_lexer lexer = select_lexer(id + len + strlen(PARTITION_TAIL));
+    struct token token = insert_lexer_next(&lexer);
+    for (long depth = 1; depth && !is_last(&token); token = insert_lexer_next(&lexer))
+        depth += nesting_of(&lexer, &token);
+    return token.kind == TOKEN_END ? mem_strndup(id, len) : NULL;
 }
 
 int condition_refuse(const char *what, struct error *error)

@@ -30,6 +30,12 @@ void condition_put_kept(struct buf *sql, const char *answer, size_t len);
  * is another command. */
 char *condition_of_command(const char *hex);
 
+/* Limits a frozen condition to one partition, as IN PARTITION does; malloc'd. The result is a frozen
+ * condition too, so whoever stores, sends or runs it needs to know nothing of partitions. */
+char *condition_in_partition(const char *frozen, const char *id);
+/* Returns that id from such a text; malloc'd. NULL: it is another condition. */
+char *condition_partition(const char *frozen);
+
 /* Names in lower case, each as a constant of SQL with a comma behind it. The caller clears them. */
 struct condition_calls {
     struct buf all;       /* none of these may be a function that is not deterministic */

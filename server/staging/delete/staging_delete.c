@@ -6,6 +6,7 @@
 
 #include "base/mem.h"
 #include "record/record_delete.h"
+#include "sql/delete/condition.h"
 #include "staging/part_dirs.h"
 #include "staging/part_replaced.h"
 
@@ -62,7 +63,7 @@ int staged_delete_begin(const char *xid, const struct chxa_write *entry, const c
 }
 
 int staged_delete_condition(const struct chxa_record *record, const struct chxa_target *table,
-                            struct buf *sql, struct error *error)
+                            struct buf *sql, char **partition, struct error *error)
 {
     const char *joint = "";
     int code = 0;
@@ -80,6 +81,10 @@ int staged_delete_condition(const struct chxa_record *record, const struct chxa_
                 "hazard: the condition of the DELETE for %s.%s is gone or damaged: it was in the "
                 "file " CONDITION_FILE "-%" PRIu64 " of the transaction's folder under %s/chxa",
                 table->database, table->table, entry->condition_number, entry->target.roots[0]);
+        char *id = condition_partition(buf_str(&text));
+        bool agrees = *joint == '\0' || (id && *partition && strcmp(id, *partition) == 0);
+        mem_replace(partition, agrees ? id : NULL);
+        free(id);
         buf_printf(sql, "%s(%s)", joint, buf_str(&text));
         buf_clear(&text);
         joint = " OR ";

@@ -22,9 +22,10 @@
 /* Writes the condition's file, and journals "link". */
 int staged_delete_begin(const char *xid, const struct chxa_write *entry, const char *condition,
                         bool durable, struct error *error);
-/* Appends the table's conditions, joined by OR. PARTS_LOST: a file is gone or damaged. */
+/* Appends the table's conditions, joined by OR. Replaces *partition with the id to which all of
+ * them are limited, or with NULL. PARTS_LOST: a file is gone or damaged. */
 int staged_delete_condition(const struct chxa_record *record, const struct chxa_target *table,
-                            struct buf *sql, struct error *error);
+                            struct buf *sql, char **partition, struct error *error);
 
 /* Keeps the name of a new fence, and journals "sent". */
 int staged_delete_fence(const char *xid, const struct chxa_write *entry, const char *fence,

@@ -6,6 +6,7 @@
 
 #include "base/mem.h"
 #include "ch/ch_ask.h"
+#include "ch/ch_version.h"
 #include "sql/sql.h"
 #include "staging/part_dirs.h"
 
@@ -17,14 +18,18 @@
 
 /* A larger file is not one of ours, even with every byte of its condition escaped. */
 #define FILE_BYTES_MAX (2U << 20)
+/* The oldest tested version whose DELETE takes IN PARTITION. */
+#define PARTITION_VERSION "25.8"
 
 void table_delete_send(struct ch_client *client, const struct ch_caps *caps,
                        const struct table_delete *what, ch_answer_cb *done, void *arg)
 {
     struct buf sql = {0};
-    sql_put(&sql, "DELETE FROM %t WHERE %q != '' AND hasColumnInTable(%q, %q, 'n') >= 0 AND (%s)",
-            what->database, what->table, what->tag, what->fence_database, what->fence,
-            what->condition);
+    sql_put(&sql, "DELETE FROM %t", what->database, what->table);
+    if (what->partition && ch_version_compare(caps->version, PARTITION_VERSION) >= 0)
+        sql_put(&sql, " IN PARTITION ID %q", what->partition);
+    sql_put(&sql, " WHERE %q != '' AND hasColumnInTable(%q, %q, 'n') >= 0 AND (%s)", what->tag,
+            what->fence_database, what->fence, what->condition);
     const struct ch_statement statement = {
         .sql = buf_str(&sql),
         .query_id = what->query_id,

@@ -2,22 +2,18 @@
 """How many requests a streaming job's checkpoint sends to ClickHouse. A check that adds one must show here."""
 
 import itertools
-import re
 import time
 import types
-import urllib.parse
 
 import pytest
 
 from clickhouse_http import ask
-from proxies import Relay
+from recorder import Recorder
 from rest import Client, until
 from skipping import Skipping
 
 pytestmark = pytest.mark.parametrize("engine_name", ["25.8"])
 
-# What a node sends by its clock: health checks, its addresses, and the wake of a plain table's merges.
-BY_THE_CLOCK = re.compile(r"SELECT version\(\)|SELECT DISTINCT match\(version\(\)|OPTIMIZE TABLE ")
 REPLICATED = {"replicated": True}
 # The table, and its requests in a steady stream and after a pause.
 TABLES = {
@@ -27,31 +23,6 @@ TABLES = {
     "a definer": ({**REPLICATED, "views": 1, "security": "DEFINER = admin SQL SECURITY DEFINER"}, 11, 18),
     "ten views": ({**REPLICATED, "views": 10}, 20, 24),
 }
-
-
-class Recorder(Relay):
-    """Keeps what chxad sends."""
-
-    def __init__(self, port):
-        self.requests, self.last = [], {}
-        super().__init__(("127.0.0.1", port))
-
-    def passed(self, way, data, source, to):
-        if way == "up":
-            if data.startswith((b"POST /", b"GET /")):
-                self.last[source] = bytearray(data)
-                self.requests.append(self.last[source])
-            else:
-                self.last[source] += data
-        return super().passed(way, data, source, to)
-
-    def take(self):
-        """Returns the statements since the last call."""
-        statements = []
-        while self.requests:
-            head, _, body = self.requests.pop(0).decode(errors="replace").partition("\r\n\r\n")
-            statements += urllib.parse.parse_qs(urllib.parse.urlsplit(head.split()[1]).query).get("query", [body])
-        return [statement for statement in statements if not BY_THE_CLOCK.match(statement)]
 
 
 class Job:

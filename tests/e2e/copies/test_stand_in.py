@@ -72,7 +72,6 @@ def test_what_copies_do_not_combine_with_is_refused(pair):  # noqa: F811
     engine.query(f"ALTER TABLE {alone} ADD PROJECTION `a/b` (SELECT * ORDER BY v)")
     assert "a slash in its name" in refusal(alone)
     engine.query(f"ALTER TABLE {alone} DROP PROJECTION `a/b`")
-    assert "an overwrite cannot have copies" in refusal(pair.table, overwrite="1", views="skip")
     engine.query(f"CREATE MATERIALIZED VIEW {engine.table('into_plain')} TO {plain} AS SELECT * FROM {pair.table}")
     assert "plain cannot have copies" in refusal(pair.table)
     assert client.commit("x").ok()["rows"] == 0

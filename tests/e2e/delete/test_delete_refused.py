@@ -93,7 +93,7 @@ def test_forms_tables_and_settings(engine, eraser, node, client):
     table, xid = month(engine), days.begin(client)
     spread = engine.make("spread", days.COLUMNS, f"ENGINE = Distributed(test, {engine.database}, t)")
     delete = f"DELETE FROM {table} WHERE day = 1"
-    for clause in "ON CLUSTER test", "IN PARTITION 0":
+    for clause in "ON CLUSTER test", "IN PARTITION 0, 1":
         refused(client, xid, f"DELETE FROM {table} {clause} WHERE 1", "INVALID_QUERY", "DELETE FROM table WHERE")
     for statement in f"TRUNCATE {table} ON CLUSTER test", f"TRUNCATE DATABASE {engine.database}", f"{delete}; {delete}":
         refused(client, xid, statement, "INVALID_QUERY")

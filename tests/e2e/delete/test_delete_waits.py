@@ -131,6 +131,3 @@ def test_two_nodes_beside_a_direct_writer(start_shards, only_26):
         session = Session(pair.nodes[0], user="admin", **more).begin()
         Session(pair.nodes[1], **session.parameters).fails(f"DELETE FROM {table} WHERE 1", "BEGIN went to node")
     until(lambda: seen(2) == [{0: len(written)}] * 2, lambda: seen(2))
-    xid = days.begin(clients[0], copies=2)
-    answer = clients[0].write(xid, f"DELETE FROM {table} WHERE 1").fails("TARGET_UNSUPPORTED")
-    assert "copies" in answer.error["message"]

@@ -19,6 +19,7 @@
 #include "ch/ch_ask.h"
 #include "op/commit/commit_overwrite.h"
 #include "op/commit/quorum.h"
+#include "sql/sql.h"
 #include "staging/delete/staging_delete.h"
 #include "tables/delete/table_delete.h"
 
@@ -32,7 +33,14 @@
 /* Each new reason is a line in the log, so the first second gets none. */
 #define QUIET_TRIES 20U
 
-enum { COLUMN_IS_DONE, COLUMN_ID, COLUMN_PARTS, COLUMN_FIRST_PART, COLUMN_FAILURE };
+enum {
+    COLUMN_IS_DONE,
+    COLUMN_ID,
+    COLUMN_PARTS,
+    COLUMN_FIRST_PART,
+    COLUMN_FAILURE,
+    COLUMN_OLD_PART
+};
 
 bool commit_find_awaited(struct commit *commit)
 {
@@ -176,10 +184,11 @@ static void progress_known(void *arg, const struct ch_answer *answer)
     struct op *op = &commit->op;
     if (has_failed(commit, answer))
         return;
-    if (ch_row_count(answer->rows) == 0) {
+    if (*ch_text(answer->rows, 0, COLUMN_ID) == '\0') {
         commit_search_mutation(commit, searched);
     } else if (ch_number(answer->rows, 0, COLUMN_IS_DONE)) {
-        txn_note(op->txn, NULL);
+        const char *old_part = ch_text(answer->rows, 0, COLUMN_OLD_PART);
+        mem_replace(&commit_table(commit)->deletion->old_part, *old_part ? old_part : NULL);
         op_next(op);
     } else {
         if (op->tries > QUIET_TRIES)
@@ -188,67 +197,78 @@ static void progress_known(void *arg, const struct ch_answer *answer)
     }
 }
 
-/* Asks system.mutations how far the current table's DELETE has got. */
+/* Asks system.mutations how far the current table's DELETE has got, and then a replica for an
+ * active part that is older. Each read of system.mutations pays for all finished ones, so there is
+ * only one. */
 void commit_await(struct op *op)
 {
     const struct commit *commit = (struct commit *)op;
     const struct chxa_target *target = commit_table(commit)->target;
     char *tag = commit_delete_tag(commit);
-    ch_select_tables(
-        op->coord->client, CH_ROWS("ntitt"), progress_known, op,
-        "SELECT is_done, mutation_id, parts_to_do, parts_to_do_names[1],"
-        " if(latest_fail_reason = '', '', errorCodeToName(toInt32OrZero("
-        "extract(latest_fail_reason, 'Code: ([0-9]+)'))))"
-        " FROM system.mutations WHERE database = %q AND table = %q"
-        " AND position(command, %q) > 0 AND NOT is_killed ORDER BY is_done DESC LIMIT 1",
-        target->database, target->table, tag);
+    struct buf old_part = {0};
+    if (commit_table(commit)->now.replicated)
+        sql_put(&old_part,
+                "minIf(name, data_version < (ours.6)[partition_id]) FROM system.parts"
+                " WHERE ours.1 AND database = %q AND table = %q AND active AND rows > 0",
+                target->database, target->table);
+    else
+        sql_string(&old_part, "");
+    ch_select_tables(op->coord->client, CH_ROW("ntittt"), progress_known, op,
+                     "WITH (SELECT argMax((is_done, mutation_id, parts_to_do, parts_to_do_names[1],"
+                     " if(latest_fail_reason = '', '', errorCodeToName(toInt32OrZero("
+                     "extract(latest_fail_reason, 'Code: ([0-9]+)')))),"
+                     " mapFromArrays(block_numbers.partition_id, block_numbers.number)), is_done)"
+                     " FROM system.mutations WHERE database = %q AND table = %q"
+                     " AND position(command, %q) > 0 AND NOT is_killed) AS ours"
+                     " SELECT ours.1, ours.2, ours.3, ours.4, ours.5, %b",
+                     target->database, target->table, tag, &old_part);
     free(tag);
 }
 
 /* ---- review ---- */
 
-/* Blocks the commit if the replica still serves a part from before the DELETE. */
+/* Blocks the commit if the replica has lost the old part's successor, and else waits for that. */
 static void reviewed(void *arg, const struct ch_answer *answer)
 {
     struct commit *commit = arg;
     struct op *op = &commit->op;
     const struct chxa_target *target = commit_table(commit)->target;
+    const char *old_part = commit_table(commit)->deletion->old_part;
     if (has_failed(commit, answer))
         return;
-    if (ch_number(answer->rows, 0, 0) == 0) { /* the table is not loaded any more */
+    if (ch_number(answer->rows, 0, 0) == 0) {
+        txn_note_caused(op->txn, CAUSE_MUTATION_AWAITED,
+                        "waiting for the mutation that deletes the old rows of %s.%s: ClickHouse "
+                        "calls it done, but the part %s is left. See system.replication_queue",
+                        target->database, target->table, old_part);
         op_retry(op, commit_await, PAUSE_MAX_MS);
-    } else if (*ch_text(answer->rows, 0, 1) == '\0') {
-        op_next(op);
     } else {
         error_set(&op->error, CHXA_E_BLOCKED,
                   "the DELETE for %s.%s has finished, but this replica has lost its result, as "
                   "after a power cut, and serves the old part %s. It must fetch the new one from "
                   "another replica: see system.replication_queue",
-                  target->database, target->table, ch_text(answer->rows, 0, 1));
+                  target->database, target->table, old_part);
         block(commit, &op->error);
     }
 }
 
-/* Asks whether a replicated table has an active part that is older than the mutation. A replica's
- * `is_done` comes from ZooKeeper, which outlasts the parts that ClickHouse has not synced. */
+/* A replica's `is_done` comes from a pointer in ZooKeeper. That outlasts the parts that ClickHouse
+ * has not synced, and a later mutation of other partitions moves it too. Only in the first case is
+ * the replica trying to fetch a mutated part, whose name has five fields. */
 void commit_review(struct op *op)
 {
-    const struct commit *commit = (struct commit *)op;
-    const struct chxa_target *target = commit_table(commit)->target;
-    if (!commit_table(commit)->now.replicated) {
+    const struct commit_table *table = commit_table((struct commit *)op);
+    if (table->deletion->old_part == NULL) {
+        txn_note(op->txn, NULL);
         op_next(op);
         return;
     }
-    char *tag = commit_delete_tag(commit);
     ch_select_tables(
-        op->coord->client, CH_ROW("nt"), reviewed, op,
-        "WITH (SELECT (count(), minMap(mapFromArrays(block_numbers.partition_id,"
-        " block_numbers.number))) FROM system.mutations"
-        " WHERE database = %q AND table = %q AND position(command, %q) > 0) AS mutation"
-        " SELECT mutation.1, minIf(name, data_version < (mutation.2)[partition_id])"
-        " FROM system.parts WHERE database = %q AND table = %q AND active AND rows > 0",
-        target->database, target->table, tag, target->database, target->table);
-    free(tag);
+        op->coord->client, CH_ROW("n"), reviewed, op,
+        "WITH splitByChar('_', new_part_name) AS fields SELECT count()"
+        " FROM system.replication_queue WHERE database = %q AND table = %q"
+        " AND type = 'GET_PART' AND length(fields) = 5 AND fields[1] = splitByChar('_', %q)[1]",
+        table->target->database, table->target->table, table->deletion->old_part);
 }
 
 /* ---- persist ---- */

@@ -33,11 +33,13 @@
 #include "record/record_delete.h"
 #include "staging/delete/staging_delete.h"
 #include "tables/delete/table_delete.h"
+#include "tables/table_replace.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
+#define TAG_HEAD      "chxa %s "
 #define HUSH_FIRST_MS 2U
 #define HUSH_MAX_MS   250U
 
@@ -59,6 +61,8 @@ void commit_delete_free(struct commit_delete *deletion)
     buf_clear(&deletion->condition);
     free(deletion->fence);
     free(deletion->tried);
+    free(deletion->partition);
+    free(deletion->old_part);
     free(deletion);
 }
 
@@ -116,7 +120,30 @@ static void refuse_without_journal(struct commit *commit)
     fail(commit, &commit->op.error);
 }
 
+/* Ends the step and returns true unless the answer to table_replace_ask allows the DELETE. */
+static bool database_refuses(struct commit *commit, const struct ch_answer *answer)
+{
+    if (ch_row_count(answer->rows) == 0)
+        return has_failed(commit, answer);
+    delete_refuse_table(commit_table(commit)->target, ch_text(answer->rows, 0, 0),
+                        &commit->op.error);
+    fail(commit, &commit->op.error);
+    return true;
+}
+
+static void ask_database(struct commit *commit, ch_answer_cb *done)
+{
+    const struct coord *coord = commit->op.coord;
+    table_replace_ask(coord->client, &coord->caps, &commit_table(commit)->now, done, commit);
+}
+
 /* ---- try ---- */
+
+static void database_tried(void *arg, const struct ch_answer *answer)
+{
+    if (!database_refuses(arg, answer))
+        commit_next_table(arg);
+}
 
 /* Remembers the table's shape if the dry run has passed, and goes on to the next table. */
 static void tried(void *arg, int code, struct error *error)
@@ -131,7 +158,7 @@ static void tried(void *arg, int code, struct error *error)
 }
 
 /* Runs a dry run of the DELETE, unless one has passed with the same definition. Repeating it after
- * a wait for another commit would let the next one slip in. */
+ * a wait for another commit would let the next one slip in, so only its database is checked. */
 void commit_try(struct op *op)
 {
     struct commit *commit = (struct commit *)op;
@@ -140,7 +167,7 @@ void commit_try(struct op *op)
     if (!deletion->note.linked)
         refuse_without_journal(commit);
     else if (deletion->tried && strcmp(deletion->tried, table->now.shape) == 0 && !commit->blocks)
-        commit_next_table(commit);
+        ask_database(commit, database_tried);
     else
         dry_run_start(op, table->target, &table->now, tried, commit);
 }
@@ -212,11 +239,16 @@ void commit_hush(struct op *op)
 
 /* ---- find ---- */
 
+char *commit_delete_tag_of(const char *xid)
+{
+    return mem_printf(TAG_HEAD, xid);
+}
+
 char *commit_delete_tag(const struct commit *commit)
 {
     const struct commit_delete *deletion = deletion_of(&commit->op);
     const char *fence = deletion->fence;
-    return mem_printf("chxa %s %" PRId64 "-%" PRIu64 " %s%s", commit->op.xid,
+    return mem_printf(TAG_HEAD "%" PRId64 "-%" PRIu64 " %s%s", commit->op.xid,
                       deletion->entry->time_ms, deletion->entry->condition_number,
                       fence ? fence : "", fence ? "." : "");
 }
@@ -256,6 +288,12 @@ void commit_search_mutation(struct commit *commit, op_step_run *searched)
     free(tag);
 }
 
+static void database_known(void *arg, const struct ch_answer *answer)
+{
+    if (!database_refuses(arg, answer))
+        op_next(arg);
+}
+
 /* Goes to "enter" if the table has our mutation, and else on to sending it. Fails if the result
  * contradicts the journal, or ClickHouse's confirmation. */
 static void mutation_searched(struct op *op)
@@ -274,19 +312,31 @@ static void mutation_searched(struct op *op)
                   "ClickHouse accepted the DELETE, but %s.%s lacks its mutation", target->database,
                   target->table);
         fail(commit, &op->error);
-    } else {
-        op_next(op);
+    } else { /* the dry run may be long ago */
+        ask_database(commit, database_known);
     }
 }
 
-/* Finds out whether the table has our mutation. The search is skipped if a replica has just
- * confirmed it: a replica answers only after ZooKeeper has it, and readers are waiting for the
- * rows. */
+/* True if memory alone shows that no DELETE was sent: this process has begun the transaction, and
+ * this operation has decided it. The disk and the store may both have been restored. */
+static bool is_first_attempt(const struct commit *commit)
+{
+    const struct txn *txn = commit->op.txn;
+    const struct commit_table *table = commit_table(commit);
+    return txn->begun_ms == txn->record.created_ms && table->unsent &&
+           !table->deletion->was_armed && table->deletion->fence == NULL;
+}
+
+/* Finds out whether the table has our mutation. The search reads all its mutations, also the
+ * finished ones. So it is skipped before the first attempt, and if a replica has just confirmed
+ * ours: a replica answers only after ZooKeeper has it. */
 void commit_find(struct op *op)
 {
     struct commit *commit = (struct commit *)op;
     if (commit_table(commit)->now.replicated && deletion_of(op)->is_confirmed)
         op_goto(op, commit_enter);
+    else if (is_first_attempt(commit))
+        op_next(op);
     else
         commit_search_mutation(commit, mutation_searched);
 }
@@ -301,7 +351,7 @@ static void arm_work(struct op *op)
     struct commit_delete *deletion = table->deletion;
     buf_clear(&deletion->condition);
     op->work_code = staged_delete_condition(&op->txn->record, table->target, &deletion->condition,
-                                            &op->work_error);
+                                            &deletion->partition, &op->work_error);
     if (op->work_code == 0)
         op->work_code = staged_delete_fence(op->xid, deletion->entry, deletion->fence,
                                             op->coord->config->fsync, &op->work_error);
@@ -331,6 +381,7 @@ void commit_arm(struct op *op)
         return;
     }
     table->looked = false;
+    table->deletion->was_armed = true;
     free(table->deletion->fence);
     table->deletion->fence = scratch_pool_name(op->coord->pool);
     op_blocking(op, arm_work, armed);
@@ -380,6 +431,7 @@ void commit_queue(struct op *op)
         .database = table->target->database,
         .table = table->target->table,
         .condition = buf_str(&table->deletion->condition),
+        .partition = table->deletion->partition,
         .fence_database = op->coord->config->database,
         .fence = table->deletion->fence,
         .tag = tag,

@@ -13,10 +13,13 @@ struct commit_delete {
     struct staged_note note;        /* what the journal says: see staging/delete/staging_delete.h */
     char *fence;                    /* the name of the last one; or NULL */
     struct buf condition;           /* only from "arm" to "queue" */
+    char *partition;                /* the id to which that is limited; or NULL */
     char *tried;                    /* the table's shape at its last dry run; or NULL */
+    bool was_armed;                 /* this operation has named a fence */
     bool is_confirmed;              /* ClickHouse has just accepted the statement with that fence */
     bool is_found;                  /* by commit_search_mutation */
     bool is_abandoned;              /* nobody will learn whether the mutation has finished */
+    char *old_part;                 /* for "review": it is from before the mutation */
     op_step_run *searched;
 };
 
@@ -41,6 +44,8 @@ bool commit_must_place(const struct commit *commit);
 /* Returns the text that only the current table's mutation has; malloc'd. Without a fence, all mutations
  * that any attempt of this commit has queued have it. */
 char *commit_delete_tag(const struct commit *commit);
+/* Returns how that text begins for all tables of a transaction; malloc'd. */
+char *commit_delete_tag_of(const char *xid);
 /* Looks for that text where ClickHouse stores its mutations, and calls `searched`. That reads is_found,
  * or else op->work_code and op->work_error. */
 void commit_search_mutation(struct commit *commit, op_step_run *searched);

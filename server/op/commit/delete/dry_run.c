@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "ch/ch_ask.h"
 #include "op/commit/commit_private.h"
+#include "sql/table_engine.h"
 #include "staging/delete/staging_delete.h"
 #include "tables/delete/table_delete.h"
 #include "tables/table_replace.h"
@@ -20,6 +21,7 @@ struct dry_run {
     const struct chxa_target *target;
     struct ch_table table;
     struct buf condition;
+    char *partition;
     char *carrier;
     carrier_cb *done;
     void *arg;
@@ -39,7 +41,7 @@ static const struct op_step dry_run_steps[] = {
     {"create", dry_run_create, STEP_SENDS, FOR_DELETE},
     /* send it the commit's statement */
     {"send", dry_run_send, STEP_SENDS, FOR_DELETE},
-    /* check that mutation, and the table's earlier ones */
+    /* check that mutation, the table's earlier ones, and its database */
     {"look", dry_run_look, STEP_READS, FOR_DELETE},
     /* drop the carrier, also after an error */
     {"drop", dry_run_drop, STEP_SENDS, FOR_DELETE},
@@ -80,6 +82,12 @@ int delete_explain(const struct txn *txn, const struct chxa_target *target,
                      target->database, target->table, answer->ch_code, txn->coord->config->node);
 }
 
+int delete_refuse_table(const struct chxa_target *target, const char *why, struct error *error)
+{
+    return error_set(error, CHXA_E_TARGET_UNSUPPORTED, "cannot delete from %s.%s: %s",
+                     target->database, target->table, why);
+}
+
 /* Goes to the next step. After an error it ends the dry run, but drops the carrier first if there
  * is one. */
 static void go_on(struct dry_run *run)
@@ -103,8 +111,8 @@ static void answered(void *arg, const struct ch_answer *answer)
 static void read_work(struct op *op)
 {
     struct dry_run *run = (struct dry_run *)op;
-    op->work_code =
-        staged_delete_condition(&run->txn->record, run->target, &run->condition, &op->work_error);
+    op->work_code = staged_delete_condition(&run->txn->record, run->target, &run->condition,
+                                            &run->partition, &op->work_error);
 }
 
 /* Checks that the table allows a DELETE, and reads the staged conditions on a worker thread. */
@@ -113,8 +121,7 @@ static void dry_run_read(struct op *op)
     const struct ch_table *table = &((struct dry_run *)op)->table;
     const char *why = table_replace_obstacle(&op->coord->caps, table);
     if (why)
-        op_fail(op, CHXA_E_TARGET_UNSUPPORTED, "cannot delete from %s.%s: %s", table->database,
-                table->table, why);
+        op_end(op, delete_refuse_table(((struct dry_run *)op)->target, why, &op->error));
     else
         op_blocking(op, read_work, op_worked);
 }
@@ -170,6 +177,7 @@ static void dry_run_send(struct op *op)
         .database = op->coord->config->database,
         .table = run->carrier,
         .condition = buf_str(&run->condition),
+        .partition = run->partition,
         .fence_database = op->coord->config->database,
         .fence = run->carrier,
         .tag = "chxa",
@@ -178,36 +186,64 @@ static void dry_run_send(struct op *op)
     op_sent(op);
 }
 
-/* Fails if ClickHouse has not made the expected mutation, or if the table has one that keeps
- * failing. */
+#define MUTATIONS_MAX "number_of_mutations_to_throw"
+
+enum { COLUMN_MADE, COLUMN_FAILING, COLUMN_UNFINISHED, COLUMN_LIMIT, COLUMN_OBSTACLE };
+
+/* Sets the error if ClickHouse has not made the expected mutation, or if the table could not take
+ * or finish one. */
+static void judge_mutations(const struct dry_run *run, const json_t *rows, struct error *error)
+{
+    const struct chxa_target *target = run->target;
+    uint64_t limit = ch_number(rows, 0, COLUMN_LIMIT);
+    table_engine_number(run->table.engine_plain, MUTATIONS_MAX, &limit);
+    if (*ch_text(rows, 0, COLUMN_OBSTACLE))
+        delete_refuse_table(target, ch_text(rows, 0, COLUMN_OBSTACLE), error);
+    else if (ch_number(rows, 0, COLUMN_MADE) == 0)
+        delete_refuse_table(target,
+                            "this ClickHouse does not make the expected mutation of the "
+                            "statement. Roll back, and use an overwrite",
+                            error);
+    else if (*ch_text(rows, 0, COLUMN_FAILING))
+        error_set(
+            error, CHXA_E_CLICKHOUSE_REJECTED,
+            "cannot delete from %s.%s: the DELETE would wait for the mutation %s, which fails. "
+            "Mend what system.mutations says of that one, or end it with KILL MUTATION",
+            target->database, target->table, ch_text(rows, 0, COLUMN_FAILING));
+    else if (limit && ch_number(rows, 0, COLUMN_UNFINISHED) >= limit)
+        error_set(error, CHXA_E_CLICKHOUSE_REJECTED,
+                  "cannot delete from %s.%s: its unfinished mutations have reached " MUTATIONS_MAX
+                  " = %llu. Try again when system.mutations has fewer",
+                  target->database, target->table, (unsigned long long)limit);
+}
+
 static void looked(void *arg, const struct ch_answer *answer)
 {
     struct dry_run *run = arg;
-    const struct chxa_target *target = run->target;
-    if (answer->code == 0 && ch_number(answer->rows, 0, 0) == 0)
-        error_set(&run->op.error, CHXA_E_TARGET_UNSUPPORTED,
-                  "cannot delete from %s.%s: this ClickHouse does not make the expected mutation "
-                  "of the statement. Roll back, and use an overwrite",
-                  target->database, target->table);
-    else if (answer->code == 0 && *ch_text(answer->rows, 0, 1))
-        error_set(
-            &run->op.error, CHXA_E_CLICKHOUSE_REJECTED,
-            "cannot delete from %s.%s: the DELETE would wait for the mutation %s, which fails. "
-            "Mend what system.mutations says of that one, or end it with KILL MUTATION",
-            target->database, target->table, ch_text(answer->rows, 0, 1));
+    if (answer->code == 0)
+        judge_mutations(run, answer->rows, &run->op.error);
     answered(run, answer);
 }
 
-/* Asks whether the carrier's mutation is free of its fence's name, and whether the real table has a
- * failing mutation. One that still named its fence would fail as soon as that is dropped. */
+/* Asks whether the carrier's mutation is free of its fence's name, and for the real table's
+ * unfinished ones. One that still named its fence would fail as soon as that is dropped. */
 static void dry_run_look(struct op *op)
 {
     const struct dry_run *run = (struct dry_run *)op;
-    ch_select_tables(op->coord->client, CH_ROW("nt"), looked, op,
-                     "SELECT countIf(table = %q AND position(command, table) = 0),"
-                     " minIf(mutation_id, table = %q AND NOT is_done AND latest_fail_reason != '')"
+    struct buf why = {0};
+    table_replace_put_why(&op->coord->caps, &run->table, &why);
+    ch_select_tables(op->coord->client, CH_ROW("ntnnt"), looked, op,
+                     "WITH table = %q AND NOT is_done AS unfinished"
+                     " SELECT countIf(table = %q AND position(command, table) = 0),"
+                     " minIf(mutation_id, unfinished AND latest_fail_reason != ''),"
+                     " uniqExactIf(mutation_id, unfinished),"
+                     " (SELECT toUInt64OrZero(any(value)) FROM system.%s WHERE name = %q),"
+                     " (SELECT any(why) FROM %b)"
                      " FROM system.mutations WHERE (database, table) IN ((%q, %q), (%q, %q))",
-                     run->carrier, run->target->table, op->coord->config->database, run->carrier,
+                     run->target->table, run->carrier,
+                     run->table.replicated ? "replicated_merge_tree_settings"
+                                           : "merge_tree_settings",
+                     MUTATIONS_MAX, &why, op->coord->config->database, run->carrier,
                      run->target->database, run->target->table);
 }
 
@@ -244,6 +280,7 @@ static void dry_run_release(struct op *op)
     struct dry_run *run = (struct dry_run *)op;
     ch_table_clear(&run->table);
     buf_clear(&run->condition);
+    free(run->partition);
     free(run->carrier);
     free(run);
 }

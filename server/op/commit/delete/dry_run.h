@@ -22,5 +22,7 @@ void dry_run_start(const struct op *user, const struct chxa_target *target,
  * condition or a row. So once it can become a reason, which every user sees, only the log gets it. */
 int delete_explain(const struct txn *txn, const struct chxa_target *target,
                    const struct ch_answer *answer, struct error *error);
+/* Sets TARGET_UNSUPPORTED with a reason from tables/table_replace.h. */
+int delete_refuse_table(const struct chxa_target *target, const char *why, struct error *error);
 
 #endif

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Finds the ids of the partitions that an ALTER drops, and makes the write their overwrite.
+ * Finds the ids of the partitions that an ALTER drops, and makes the write their overwrite. Also
+ * finds the id for the IN PARTITION of a DELETE.
  *
  * ClickHouse computes them, with the caller's login. values() converts a constant to the key's types
- * as DROP PARTITION does. The caller may delete any row of the table, or "overwrite" refuses the write.
+ * as DROP PARTITION does. The caller may delete any row of the table, or a later step refuses the write.
  */
 #include "op/write/delete/write_delete.h"
 
@@ -34,13 +35,17 @@ static void finish(struct dropping *dropping, const char *ids)
     char *value = ids ? overwrite_parse(ids) : NULL;
     bool is_all = value && strcmp(value, OVERWRITE_ALL) == 0;
     bool may_be_all = dropping->drops_all || dropping->key.n == 0;
-    write->overwrite.value = value;
-    write->write.drops = is_all ? NULL : mem_strdup(value);
+    if (write->condition) {
+        write->partition = value;
+    } else {
+        write->overwrite.value = value;
+        write->write.drops = is_all ? NULL : mem_strdup(value);
+    }
     if (ids && (value == NULL || is_all != may_be_all || strcmp(value, OVERWRITE_WRITTEN) == 0))
         error_set(&op->error, CHXA_E_INVALID_QUERY,
-                  "the DROP PARTITION does not fit PARTITION BY %.200s: give a value of that key, "
+                  "the %s PARTITION does not fit PARTITION BY %.200s: give a value of that key, "
                   "or ID and a partition_id of system.parts",
-                  dropping->key.text);
+                  write->condition ? "IN" : "DROP", dropping->key.text);
     mem_replace(&write->drops, NULL);
     partition_key_clear(&dropping->key);
     buf_clear(&dropping->statement.sql);
@@ -50,7 +55,7 @@ static void finish(struct dropping *dropping, const char *ids)
     if (op->error.code || write_check_deletes(write))
         op_end(op, op->error.code);
     else
-        op_next(op);
+        op_goto(op, write->condition ? write_first_check(write) : write_overwrite);
 }
 
 static void fail(struct dropping *dropping, const struct ch_answer *answer)
@@ -84,10 +89,9 @@ static void put_id_of(const struct partition_key *key, const char *value, struct
     }
     sql_put(sql, "(SELECT partitionId(*) FROM values(%q, %s)", buf_str(&columns), value);
     if (needs_zone)
-        sql_put(
-            sql,
-            " WHERE NOT throwIf(timezone() != %s, 'with session_timezone, use DROP PARTITION ID')",
-            key->zone);
+        sql_put(sql,
+                " WHERE NOT throwIf(timezone() != %s, 'with session_timezone, use PARTITION ID')",
+                key->zone);
     buf_puts(sql, ")");
     buf_clear(&columns);
 }
@@ -105,7 +109,7 @@ static bool is_empty_tuple(struct insert_lexer lexer)
 static void put_id(struct dropping *dropping, const char *command, struct buf *sql)
 {
     struct insert_lexer lexer = select_lexer(command);
-    insert_lexer_next(&lexer); /* DROP */
+    insert_lexer_next(&lexer); /* DROP, or IN */
     insert_lexer_next(&lexer); /* PARTITION */
     struct token first = insert_lexer_next(&lexer);
     bool is_tuple = token_is_word(&lexer, &first, "tuple");
@@ -158,7 +162,7 @@ static int check(const struct coord_write *write, struct error *error)
     if (condition_check(write->drops, error) ||
         condition_find_subquery(write->drops, &(size_t){0}, &(size_t){0}))
         return error_set(error, CHXA_E_INVALID_QUERY,
-                         "DROP PARTITION takes a constant, without a subquery");
+                         "PARTITION takes a constant, without a subquery");
     return table_replace_check(&write->op.coord->caps, table, error);
 }
 

@@ -34,6 +34,39 @@ static int take_settings(struct coord_write *write)
     return 0;
 }
 
+static const char *const sync_settings[] = {"lightweight_deletes_sync", "mutations_sync",
+                                            "alter_sync", "replication_alter_partitions_sync",
+                                            NULL};
+
+/* Makes those settings of the statement and its session the write's own, which its shares get too.
+ * The profile would not show a SET that repeats ClickHouse's default. */
+static void take_sync_settings(struct coord_write *write)
+{
+    const struct ch_params *set = write->caller ? &write->caller->settings : &write->settings;
+    for (const char *const *name = sync_settings; *name; name++) {
+        const char *value = insert_head_setting(&write->head, *name);
+        if (value == NULL &&
+            ch_params_find(write->settings.items, write->settings.n, *name) == NULL)
+            value = ch_params_find(set->items, set->n, *name);
+        ch_params_add(&write->settings, *name, value);
+    }
+}
+
+bool write_removes(const struct coord_write *write)
+{
+    return write->condition || write->overwrite.value || write->drops;
+}
+
+bool write_awaits_replicas(const struct coord_write *write)
+{
+    for (const char *const *name = sync_settings; write_removes(write) && *name; name++) {
+        const char *value = ch_params_find(write->settings.items, write->settings.n, *name);
+        if (value && strtoull(value, NULL, 10) >= 2)
+            return true;
+    }
+    return false;
+}
+
 /* Puts an INSERT without rows in the statement's place. That of an overwrite keeps the settings. */
 static int become_insert(struct coord_write *write)
 {
@@ -69,6 +102,10 @@ int write_take_removal(struct coord_write *write)
         write->condition = mem_strndup(write->query + head->source_begin,
                                        head->condition_end - head->source_begin);
         write->skip_views = true;
+        if (head->partition_end)
+            write->drops =
+                mem_printf("IN PARTITION %.*s", (int)(head->partition_end - head->partition_begin),
+                           write->query + head->partition_begin);
         if (take_settings(write))
             return error->code;
     } else if (head->verb == HEAD_TRUNCATE) {
@@ -85,6 +122,8 @@ int write_take_removal(struct coord_write *write)
         return error->code;
     if (write->condition)
         write->write.condition_number = coord_number(write->op.coord);
+    if (write_removes(write))
+        take_sync_settings(write);
     return head->verb == HEAD_INSERT ? 0 : become_insert(write);
 }
 
@@ -164,7 +203,7 @@ int write_check_subquery(struct coord_write *write, const char *subquery)
 
 /* ---- the table and the transaction ---- */
 
-/* Refuses a DELETE that chxa does not support: with copies or shards, on an unsuitable table, or
+/* Refuses a DELETE that chxa does not support: with shards, on an unsuitable table, or
  * while older nodes share the store. */
 static int check_deleting(const struct coord_write *write, struct error *error)
 {
@@ -173,12 +212,8 @@ static int check_deleting(const struct coord_write *write, struct error *error)
     const struct ch_table *table = &write->graph->tables[0];
     const char *why = table->n_disks ? table_replace_obstacle(&coord->caps, table)
                                      : "it keeps no rows itself. Name the table that does";
-    if (record->copies)
-        return error_set(error, CHXA_E_TARGET_UNSUPPORTED,
-                         "a transaction with a DELETE cannot have copies: begin it with copies = "
-                         "1, and with quorum = 2 if its commit is to wait for a second replica");
     if (outbox_in(write->graph) || write->share.hop || record->parent ||
-        chxa_record_is_root(record))
+        delete_meets_shards(record))
         return delete_refuse_shards(error);
     if (why)
         return error_set(error, CHXA_E_TARGET_UNSUPPORTED,
@@ -195,6 +230,11 @@ int write_check_deletes(struct coord_write *write)
 {
     const struct chxa_record *record = &write->op.txn->record;
     struct error *error = &write->op.error;
+    if (record->copies && write_removes(write) &&
+        !store_writes_record_format(write->op.coord->store, CHXA_RECORD_FORMAT_PLACED))
+        return error_set(error, CHXA_E_TARGET_UNSUPPORTED,
+                         "beside nodes of older releases, a transaction that removes rows cannot "
+                         "have copies: begin it with copies = 1 and quorum = 2, or upgrade them");
     int code = 0;
     if (write->condition)
         code = check_deleting(write, error);
@@ -217,6 +257,11 @@ static void condition_frozen(struct coord_write *write, int code, struct error *
 {
     if (write_gave_up(write))
         return;
+    if (code == 0 && write->partition) {
+        char *whole = write->condition;
+        write->condition = condition_in_partition(whole, write->partition);
+        free(whole);
+    }
     if (code == 0) {
         char hash[HASH_HEX_BYTES + 1];
         write->write.condition_bytes =

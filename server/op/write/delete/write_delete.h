@@ -23,6 +23,11 @@ int write_check_deletes(struct coord_write *write);
 /* Refuses a subquery of the condition that would miss what the transaction has changed. */
 int write_check_subquery(struct coord_write *write, const char *subquery);
 
+/* True for a DELETE, a TRUNCATE, a DROP PARTITION or an overwrite. */
+bool write_removes(const struct coord_write *write);
+/* True if such a write has a setting like mutations_sync = 2. */
+bool write_awaits_replicas(const struct coord_write *write);
+
 /* A statement with the login, roles, session and settings of a write's caller. Start with it zeroed,
  * and fill `sql`. */
 struct as_caller {

@@ -1,0 +1,206 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Reloads that wait for replicas, at nodes with copies, and in a Replicated database."""
+
+import concurrent.futures
+import contextlib
+
+import pytest
+
+import days
+from days import held, old
+from deleting import LAYOUT, PLAIN, REPLICATED, mutations, reload, reloaded
+from operator_calls import post
+from rest import until
+from sql_session import Session
+from tool import Tool
+
+pytestmark = pytest.mark.usefixtures("only_26")
+whole = pytest.mark.parametrize("engine_name", ["25.8"])
+WAITS = "waiting for a quorum"
+
+
+class Pair:
+    """Two replicas. What the first node writes to `far` becomes a branch at the second."""
+
+    def __init__(self, shards):
+        self.shards, self.node, self.table = shards, shards.nodes[0], shards.table("t_local")
+        self.client = days.deleter(self.node.url)
+        self.far = shards.make("t", days.COLUMNS, LAYOUT, cluster="last", engine=REPLICATED)
+        shards.engines[0].query(f"{days.insert(self.table)}\n{days.rows(0, 1, 2, 3).decode()}")
+        shards.query_all(f"SYSTEM SYNC REPLICA {self.table}")
+
+    def both_hold(self, rows):
+        assert [held(engine, self.table) for engine in self.shards.engines] == [rows] * 2
+
+    @contextlib.contextmanager
+    def stopped(self, what, place=1):
+        self.shards.engines[place].query(f"SYSTEM STOP {what} {self.table}")
+        yield
+        self.shards.engines[place].query(f"SYSTEM START {what} {self.table}")
+
+    def ask(self, xid, **parameters):
+        return self.client.request("POST", self.client.path(xid, "commit", **parameters))
+
+    def commit(self, xid, **more):
+        assert self.ask(xid, wait_ms=120000, **more).ok()["heuristic"] is None
+
+
+@pytest.fixture
+def pair(start_shards):
+    return Pair(start_shards(1, 2))
+
+
+# ---- a request to wait ----
+
+
+@pytest.mark.versions
+def test_a_quorum_covers_the_delete(pair):
+    with pair.stopped("MERGES"):
+        xid = reload(pair.client, pair.table, quorum=2)
+        days.waits(pair.client, xid, WAITS)
+        until(lambda: (1, 1) in held(pair.shards.engines[1], pair.table))
+        pair.node.bury()
+        pair.node.start()
+        pair.client.commit(xid, wait_ms=1500).ok(202)
+    pair.commit(xid)
+    pair.both_hold(reloaded())
+
+
+@whole
+@pytest.mark.sample(2)
+@pytest.mark.parametrize(
+    "lines,left",
+    [
+        (["DELETE FROM t_local WHERE 1 SETTINGS lightweight_deletes_sync = 2"], {}),
+        (["SET mutations_sync = 2", "DELETE FROM t_local IN PARTITION 0 WHERE day = 1"], old(2, 3)),
+        (["ALTER TABLE t_local DELETE WHERE day = 1 SETTINGS mutations_sync = 2"], old(2, 3)),
+        (["INSERT INTO t_local SETTINGS chxa_delete = '1', mutations_sync = 2 VALUES (11, 1, 0)"], {(11, 1): 1}),
+        (["TRUNCATE TABLE t_local SETTINGS alter_sync = 2"], {}),
+        (["ALTER TABLE t_local DROP PARTITION 0 SETTINGS alter_sync = 2"], {}),
+    ],
+)
+def test_a_setting_asks_to_wait(pair, lines, left):
+    session = Session(pair.node, user="admin", database=pair.shards.database).begin()
+    session.run(*lines)
+    lag = "REPLICATION QUEUES" if "alter_sync" in lines[0] else "MERGES"
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        with pair.stopped(lag):
+            commit = pool.submit(session.run, "COMMIT")
+            until(lambda: commit.done() or WAITS in (pair.client.get(session.xid)["reason"] or ""))
+            assert not concurrent.futures.wait([commit], 0.5).done
+        commit.result()
+    pair.both_hold(left)
+
+
+@whole
+def test_nobody_waits_unasked_or_for_an_inactive_replica(pair):
+    client, delete = pair.client, f"DELETE FROM {pair.table} WHERE day = "
+    with pair.stopped("MERGES"):
+        first, second, third = (days.begin(client) for _ in range(3))
+        client.write(first, f"{delete} 1").ok()
+        pair.commit(first)
+        assert "finished the DELETE" in pair.ask(first, quorum=2, wait_ms=500).ok(202)["reason"]
+        client.write(second, f"{delete} 2", mutations_sync=2).ok()
+        days.waits(client, second, WAITS)
+        post(client, second, "resolve", {"action": "waive_quorum", "reason": "test"}).ok()
+    pair.commit(first, quorum=2)
+    pair.shards.engines[1].query(f"DETACH TABLE {pair.table} SYNC")
+    client.write(third, f"{delete} 3", mutations_sync=2).ok()
+    pair.commit(third)
+    pair.shards.engines[1].query(f"ATTACH TABLE {pair.table}")
+
+
+@whole
+@pytest.mark.sample(1)
+@pytest.mark.parametrize(
+    "fields,settings", [({"copies": 2}, {}), ({"copies": 2, "copies_min": 1}, {}), ({}, {"alter_sync": 2})]
+)
+def test_a_branch_waits(pair, fields, settings):
+    xid = days.begin(pair.client, **fields)
+    pair.client.write(xid, days.insert(pair.far), days.rows(1, 11), overwrite="all", **settings).ok()
+    with pair.stopped("REPLICATION QUEUES", 0):
+        days.waits(pair.client, xid, WAITS)
+    pair.commit(xid)
+    pair.both_hold({(11, 1): 3})
+
+
+# ---- copies ----
+
+
+@whole
+def test_a_quorum_takes_the_place_of_the_copy(start_shards):
+    pair = Pair(start_shards(1, 2, copies=2))
+    xid = reload(pair.client, pair.table)
+    assert "without a prepare" in pair.client.prepare(xid).fails("TARGET_UNSUPPORTED").error["message"]
+    with pair.stopped("MERGES"):
+        days.waits(pair.client, xid, WAITS)
+        assert (pair.client.get(xid)["copy"], pair.shards.engines[1].staged()) == (None, [])
+    pair.commit(xid)
+    pair.both_hold(reloaded())
+
+    chxa, load = Tool(pair.node.url), ("load", "--user", "admin", "-t", pair.table, "--format", "TSV")
+    chxa(*load, "--delete", "day = 1", "-", input=days.rows(2, 1))
+    pair.both_hold(reloaded(2))
+    chxa(*load, "--overwrite", "all", "-", input=days.rows(3, 1))
+    pair.both_hold({(1, 3): 3})
+
+    pair.shards.engines[1].query(f"DETACH TABLE {pair.table} SYNC")
+    pair.client.write(days.begin(pair.client), f"TRUNCATE {pair.table}").fails("BUSY")
+    pair.shards.engines[1].query(f"ATTACH TABLE {pair.table}")
+
+
+@whole
+def test_one_copy_will_do_while_a_replica_is_down(pair):
+    xid = reload(pair.client, pair.table, copies=2, copies_min=1)
+    assert pair.client.prepare(xid).ok()["copy"] is None
+    pair.node.bury()
+    assert days.deleter(pair.shards.nodes[1].url).commit(xid, wait_ms=0).status >= 300  # nobody stands in
+    pair.both_hold(old(1, 2, 3))
+    pair.node.start()
+    pair.shards.engines[1].query(f"SYSTEM STOP MERGES {pair.table}")
+    days.waits(pair.client, xid, WAITS)
+    assert pair.client.commit(xid, wait_ms=500).ok(202)["copy"] is None
+    pair.shards.engines[1].query(f"DETACH TABLE {pair.table} SYNC")
+    pair.commit(xid)
+    pair.shards.engines[1].query(f"ATTACH TABLE {pair.table}")
+    until(lambda: held(pair.shards.engines[1], pair.table) == reloaded())
+
+
+# ---- a Replicated database ----
+
+
+@pytest.mark.versions
+def test_a_replicated_database(start_shards):
+    shards = start_shards(1, 2)
+    first, second = shards.engines
+    db, table, client = shards.database, shards.table("t"), days.deleter(shards.nodes[0].url)
+    create = f"CREATE DATABASE {db} ENGINE = Replicated('/reloads/{db}', '{{shard}}', '{{replica}}')"
+    shards.query_all("DROP DATABASE {db} SYNC")
+    shards.query_all(create)
+    for name, kind in ("t", REPLICATED), ("plain", PLAIN):
+        first.make(name, days.COLUMNS, f"ENGINE = {kind} {LAYOUT}")
+    first.query(f"{days.insert(table)}\n{days.rows(0, 11).decode()}")
+    entries = f"SELECT count() FROM system.zookeeper WHERE path = '/reloads/{db}/log'"
+    before = first.value(entries)
+
+    delete = f"DELETE FROM {table} IN PARTITION 0 WHERE day = 1"
+    for removal, rows in (f"TRUNCATE {table}", days.rows(0, 1, 2, 3)), (delete, days.rows(1, 1)):
+        xid = days.begin(client, quorum=2)
+        client.write(xid, removal).ok()
+        client.write(xid, days.insert(table), rows).ok()
+        client.commit(xid).ok()
+    assert (held(first, table), held(second, table), first.value(entries)) == (reloaded(), reloaded(), before)
+
+    def refusal(statement):
+        return client.write(days.begin(client), statement).fails("TARGET_UNSUPPORTED").error["message"]
+
+    assert "Make it a Replicated" in refusal(f"DELETE FROM {db}.plain WHERE 1")
+    xids = reload(client, table, 2), days.staged(client, table, "all")
+    second.query(f"DROP DATABASE {db} SYNC")
+    second.query(create.replace("{shard}", "other"))
+    until(lambda: first.value(f"SELECT uniqExact(shard_num) FROM system.clusters WHERE cluster = '{db}'") == "2")
+    assert "several shards" in refusal(f"TRUNCATE {table}")
+    for xid in xids:
+        assert "several shards" in client.commit(xid).error["message"]
+        client.rollback(xid).ok()
+    assert (held(first, table), mutations(first)) == (reloaded(), 1)
