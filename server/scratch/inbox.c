@@ -88,14 +88,14 @@ static void columns_add(struct inbox_columns *columns, const char *name)
 
 void inbox_columns_copy(const struct inbox_columns *columns, struct inbox_columns *ret_copy)
 {
-    *ret_copy = (struct inbox_columns){0};
+    *ret_copy = (struct inbox_columns){.is_trial = columns->is_trial};
     for (size_t i = 0; i < columns->n; i++)
         columns_add(ret_copy, columns->names[i]);
 }
 
 bool inbox_columns_equal(const struct inbox_columns *a, const struct inbox_columns *b)
 {
-    bool is_equal = a->n == b->n;
+    bool is_equal = a->n == b->n && a->is_trial == b->is_trial;
     for (size_t i = 0; is_equal && i < a->n; i++)
         is_equal = strcmp(a->names[i], b->names[i]) == 0;
     return is_equal;

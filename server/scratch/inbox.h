@@ -32,6 +32,9 @@ void inbox_put_grant(const char *database, const char *user, struct buf *sql);
 struct inbox_columns {
     char **names;
     size_t n;
+    /* It fills none: the inbox only serves to try a statement, and must then be retired. So it is not
+     * compared with its original, and has no paths. */
+    bool is_trial;
 };
 /* Finds the columns that the INSERT fills. INVALID_QUERY: its list has expressions, which may stand
  * for a column that is not ordinary. */

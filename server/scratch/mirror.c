@@ -750,6 +750,8 @@ static void answered(void *arg, const struct ch_answer *answer)
         return;
     if (rejected)
         load_again(making);
+    else if (params->is_trial && making->at > 0) /* its CREATE TABLE has succeeded */
+        making_end(making, 0, answer->error, NULL);
     else if (++making->at < making->n_statements)
         run_statement(making);
     else

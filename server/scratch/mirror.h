@@ -41,6 +41,7 @@ struct mirror_params {
     /* Or NULL. The graph has no views then, and the copy is a plain inbox for these columns. */
     const struct inbox_columns *listed;
     bool is_inbox; /* of either kind */
+    bool is_trial; /* as in struct inbox_columns */
     bool fsync;
     struct ch_request **running; /* set while a statement runs, for ch_request_cancel */
     /* Each statement gets a new id, because ClickHouse may still list the previous one as running.

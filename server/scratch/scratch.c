@@ -377,6 +377,7 @@ static void entry_make(struct entry *entry, mirror_cb *done)
         .graph = entry->graph,
         .database = entry->home ? entry->home : pool->database,
         .listed = entry->listed.n ? &entry->listed : NULL,
+        .is_trial = entry->listed.is_trial,
         .is_inbox = entry->home != NULL,
         .name = entry->name,
         .fsync = pool->config.fsync,

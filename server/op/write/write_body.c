@@ -112,6 +112,12 @@ void coord_write_data(struct coord_write *write, const void *data, size_t len)
     if (write->token.hash)
         hash_update(write->token.hash, data, len);
     write->write.body_bytes += len;
+    if (write->verb != HEAD_INSERT) {
+        coord_write_fail(
+            write, CHXA_E_INVALID_REQUEST,
+            "a DELETE or TRUNCATE takes no body: put the whole statement into `query`");
+        return;
+    }
     if (write->collects || (write->kept.len && write->upload == NULL)) {
         if (!write_keep(write, data, len) && write->collects) {
             write->collects = false;
@@ -123,12 +129,6 @@ void coord_write_data(struct coord_write *write, const void *data, size_t len)
     }
     if (write->replaying || write->upload == NULL)
         return;
-    if (write->verb != HEAD_INSERT) {
-        coord_write_fail(
-            write, CHXA_E_INVALID_REQUEST,
-            "a DELETE or TRUNCATE takes no body: put the whole statement into `query`");
-        return;
-    }
     if (write->head.source == INSERT_SELECT) {
         coord_write_fail(write, CHXA_E_INVALID_REQUEST, "an INSERT … SELECT takes no body");
         return;
@@ -412,6 +412,12 @@ void write_insert(struct op *op)
     struct coord_write *write = (struct coord_write *)op;
     if (write_gave_up(write))
         return;
+    if (write->verb == HEAD_DELETE && write->forward == NULL) {
+        write->rows_written = 0; /* it has no rows, and "freeze" has tried its settings */
+        if (write_collect(write))
+            op_next(op);
+        return;
+    }
     const struct write_insert insert = insert_of(write);
     struct buf sql = {0};
     write->values = write_values_new(&insert, write->caller);

@@ -314,10 +314,10 @@ static void inbox_lent(void *arg, int code, struct error *error, struct scratch 
 /* Borrows an empty inbox with the table's definition, on which the DELETE can be tried. */
 static void freeze_inbox(struct op *op)
 {
-    static const struct inbox_columns all = {0};
+    static const struct inbox_columns none = {.is_trial = true};
     struct freeze *freeze = (struct freeze *)op;
     struct view_graph *alone = table_alone(freeze);
-    scratch_acquire_inbox(op->coord->pool, alone, freeze->database, &all, inbox_lent, op);
+    scratch_acquire_inbox(op->coord->pool, alone, freeze->database, &none, inbox_lent, op);
     view_graph_release(alone);
 }
 
