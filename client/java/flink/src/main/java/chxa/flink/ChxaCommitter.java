@@ -58,6 +58,7 @@ final class ChxaCommitter implements Committer<Committable> {
                 request.signalFailedWithUnknownReason(e.code() == ErrorCode.WRONG_STATE ? rolledBack(committable, e) : e);
             }
             commitMillis = (System.nanoTime() - started) / 1_000_000;
+            Pacer.blockedSince(started);
         }
     }
 

@@ -25,6 +25,7 @@ import org.apache.flink.api.connector.sink2.WriterInitContext;
 import org.apache.flink.core.io.SimpleVersionedSerializer;
 import org.apache.flink.streaming.api.connector.sink2.SupportsPreWriteTopology;
 import org.apache.flink.streaming.api.datastream.DataStream;
+import org.apache.flink.streaming.api.environment.CheckpointConfig;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
@@ -44,6 +45,9 @@ public final class ChxaSink<T>
     final Builder<T> options;
     /** Tells the checkpoints of a job that starts without state from those of earlier ones. The state hands it on. */
     final String lineage = UUID.randomUUID().toString().substring(0, 8);
+    /** Those of the job that the sink is put into. The interval is not positive if it makes no checkpoints. */
+    long checkpointIntervalMs;
+    long checkpointTimeoutMs;
 
     private ChxaSink(Builder<T> options) {
         this.options = options;
@@ -57,7 +61,10 @@ public final class ChxaSink<T>
     @Override
     public DataStream<T> addPreWriteTopology(DataStream<T> rows) {
         SinkNames.requireUnique(this, rows.getExecutionEnvironment());
-        if (options.exactlyOnce && !rows.getExecutionEnvironment().getCheckpointConfig().isCheckpointingEnabled()) {
+        CheckpointConfig checkpoints = rows.getExecutionEnvironment().getCheckpointConfig();
+        checkpointIntervalMs = checkpoints.getCheckpointInterval();
+        checkpointTimeoutMs = checkpoints.getCheckpointTimeout();
+        if (options.exactlyOnce && !checkpoints.isCheckpointingEnabled()) {
             LOG.warn("{}: this job makes no checkpoints, so its rows appear only when it ends. Set execution.checkpointing.interval",
                 options.sinkName);
         }

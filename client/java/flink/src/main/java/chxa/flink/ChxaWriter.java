@@ -65,6 +65,7 @@ final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSi
     private final String lineage;
     private final BatchWriter writer;
     private final RowBuffer<T> buffer;
+    private final Pacer pacer;
     private final List<Committable> prepared = new ArrayList<>(); // and not yet handed to Flink
     private boolean quiet; // no row since the last look
     private long batches; // how many were sent
@@ -116,6 +117,7 @@ final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSi
         } catch (ChxaException e) {
             throw failed(e);
         }
+        pacer = new Pacer(sink);
         every(options.writeIdle.toMillis(), this::sendIfQuiet);
         every(KEEP_ALIVE_MS, writer::tick);
     }
@@ -191,6 +193,7 @@ final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSi
 
     @Override
     public void write(T record, Context context) throws IOException {
+        pacer.beginRow(context);
         try {
             if (buffer.isEmpty()) {
                 beginBatch();
@@ -210,6 +213,8 @@ final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSi
             }
         } catch (ChxaException e) {
             throw failed(e);
+        } finally {
+            pacer.endWork();
         }
     }
 
@@ -281,12 +286,15 @@ final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSi
 
     private void later(long delayMs, Step step) {
         time.registerTimer(time.getCurrentProcessingTime() + delayMs, now -> {
+            pacer.beginWork();
             try {
                 if (!closed) {
                     step.run();
                 }
             } catch (ChxaException e) {
                 throw failed(e);
+            } finally {
+                pacer.endWork();
             }
         });
     }
@@ -306,21 +314,28 @@ final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSi
 
     @Override
     public void flush(boolean endOfInput) throws IOException {
+        if (endOfInput) {
+            pacer.end();
+        }
+        long started = System.nanoTime();
         try {
             send();
         } catch (ChxaException e) {
             throw failed(e);
         }
+        Pacer.blockedSince(started);
     }
 
     @Override
     public Collection<Committable> prepareCommit() throws IOException {
+        long started = System.nanoTime();
         try {
             send();
             prepare();
         } catch (ChxaException e) {
             throw failed(e);
         }
+        Pacer.blockedSince(started);
         List<Committable> handed = List.copyOf(prepared);
         prepared.clear();
         return handed;
@@ -339,6 +354,7 @@ final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSi
     @Override
     public List<String> snapshotState(long checkpointId) {
         after = checkpointId;
+        pacer.checkpoint();
         return Collections.singletonList(lineage);
     }
 
@@ -346,6 +362,7 @@ final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSi
     @Override
     public void close() {
         closed = true;
+        pacer.end();
         writer.close();
         for (Committable unclaimed : prepared) {
             try {
