@@ -4,6 +4,7 @@ import socket
 import ssl
 import struct
 import threading
+import time
 
 
 class Relay:
@@ -54,6 +55,19 @@ class Relay:
     def close(self):
         self.listener.shutdown(socket.SHUT_RDWR)
         self.listener.close()
+
+
+class SlowProxy(Relay):
+    """In front of ClickHouse: holds each query back, as a busy server would."""
+
+    def __init__(self, url, seconds):
+        self.seconds = seconds
+        super().__init__(("127.0.0.1", int(url.rsplit(":", 1)[1])))
+
+    def passed(self, way, data, source, to):
+        if way == "up" and data.startswith((b"POST /", b"GET /?")):
+            time.sleep(self.seconds)
+        return super().passed(way, data, source, to)
 
 
 class CuttingProxy(Relay):

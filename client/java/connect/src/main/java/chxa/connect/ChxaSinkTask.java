@@ -39,6 +39,10 @@ public final class ChxaSinkTask extends SinkTask {
     private static final Duration DEADLINE = Duration.ofSeconds(5);
     /** The longest that open and preCommit wait for jobs. Those that take longer go on. */
     private static final long PATIENCE_MS = 4_000;
+    /** In the long run, the task reads this many times as long as it waits in preCommit. */
+    private static final long READING_PER_WAIT = 4;
+    /** Records wait as they are until they fill this part of the buffer. So a quiet topic is never read twice. */
+    private static final int SHRINK_AT_PART = 8;
     private static final long BUSY_POLL_MS = 20;
     private static final long IDLE_POLL_MS = 500;
     private static final long STOP_MS = 2_000;
@@ -51,6 +55,8 @@ public final class ChxaSinkTask extends SinkTask {
     private Loader loader;
     private ExecutorService threads;
     private long commitAtMs;
+    private long patienceLeftMs = PATIENCE_MS; // for preCommit, as of waitedAtMs
+    private long waitedAtMs;
 
     @Override
     public String version() {
@@ -101,7 +107,7 @@ public final class ChxaSinkTask extends SinkTask {
             opened.add(partition);
             partition.retry();
         }
-        awaitJobs(opened);
+        awaitJobs(opened, PATIENCE_MS);
         opened.forEach(partition -> partition.steer(context, false));
     }
 
@@ -125,6 +131,9 @@ public final class ChxaSinkTask extends SinkTask {
         if (Clock.nowMs() >= commitAtMs) {
             context.requestCommit();
         }
+        if (bytes() > options.bufferBytes / SHRINK_AT_PART) {
+            partitions.values().forEach(Partition::shrink);
+        }
         flushLargest();
         await(IDLE_POLL_MS, () -> bytes() <= options.bufferBytes);
         steer();
@@ -134,7 +143,7 @@ public final class ChxaSinkTask extends SinkTask {
     @Override
     public Map<TopicPartition, OffsetAndMetadata> preCommit(Map<TopicPartition, OffsetAndMetadata> offsets) {
         partitions.values().forEach(Partition::flush);
-        awaitJobs(partitions.values());
+        awaitCommits();
         commitAtMs = Clock.nowMs() + options.commitIntervalMs;
         Map<TopicPartition, OffsetAndMetadata> committed = new HashMap<>();
         offsets.forEach((id, consumer) -> {
@@ -227,8 +236,17 @@ public final class ChxaSinkTask extends SinkTask {
         return partitions.values().stream().mapToLong(Partition::bytes).sum();
     }
 
-    private void awaitJobs(Collection<Partition> awaited) {
-        await(PATIENCE_MS, () -> awaited.stream().noneMatch(partition -> partition.finishesSoon(PATIENCE_MS)));
+    /** No record arrives meanwhile. So slow commits go on in the background, and the next ones become larger. */
+    private void awaitCommits() {
+        long startMs = Clock.nowMs();
+        long allowedMs = Math.min(PATIENCE_MS, patienceLeftMs + (startMs - waitedAtMs) / READING_PER_WAIT);
+        awaitJobs(partitions.values(), allowedMs);
+        waitedAtMs = Clock.nowMs();
+        patienceLeftMs = Math.max(0, allowedMs - (waitedAtMs - startMs));
+    }
+
+    private void awaitJobs(Collection<Partition> awaited, long timeoutMs) {
+        await(timeoutMs, () -> awaited.stream().noneMatch(partition -> partition.finishesSoon(PATIENCE_MS)));
     }
 
     /** Waits until jobs have made the condition true, or the time is over. */

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package chxa.connect;
 
+import chxa.client.Batch;
 import java.nio.ByteBuffer;
 import java.util.Collection;
 import java.util.Map;
@@ -13,6 +14,10 @@ import org.apache.kafka.connect.sink.SinkRecord;
  * Kafka, which the worker keeps for the dead letter queue, as objects, and as a row.
  */
 final class HeapSize {
+    /** With its stack trace. */
+    static final int EXCEPTION = 2000;
+    /** An entry of {@link LiveRows}. */
+    static final int LIVE_ROW = 400;
     private static final int RECORD = 400;
     private static final int OBJECT = 40;
     /** JSON with a schema spells the schema out in every record. */
@@ -24,6 +29,11 @@ final class HeapSize {
 
     static long of(SinkRecord record) {
         return RECORD + ofValue(record.key()) + ofValue(record.value());
+    }
+
+    /** A batch grows by half, so on average it has a quarter to spare. */
+    static long of(Batch<?> batch) {
+        return batch.bytes() * 5L / 4 + (long) batch.rows() * Long.BYTES;
     }
 
     private static long ofValue(Object value) {

@@ -14,6 +14,10 @@ final class LiveRows {
     private final Map<Object, List<Object>> keys = new HashMap<>(); // by the record's key
     private final Map<List<Object>, BigInteger> versions = new HashMap<>(); // by sorting key
 
+    int size() {
+        return keys.size();
+    }
+
     /** Returns false if the event inserts a row under the sorting key of another one. */
     boolean add(ChangeEvent event, List<Object> key) {
         versions.remove(keys.remove(event.key()));

@@ -6,19 +6,13 @@ import chxa.client.BatchWriter;
 import chxa.client.ChxaClient;
 import chxa.client.ChxaException;
 import chxa.client.ErrorCode;
-import chxa.client.Insert;
-import chxa.client.JsonRow;
 import chxa.client.Transaction;
 import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.util.ArrayList;
-import java.util.HashMap;
-import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
-import java.util.SortedMap;
-import java.util.TreeMap;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
 import java.util.concurrent.atomic.AtomicLong;
@@ -36,23 +30,43 @@ final class Loader {
     private static final long UNDECIDED_MS_MAX = 300_000;
     private static final long CLUSTER_CHECK_MS = 10_000;
 
+    final Tables tables;
     private final Options options;
     private final ChxaClient client;
     private final ErrantRecordReporter reporter; // null: no dead letter queue
     private final Metrics metrics;
-    private final Tables tables;
     private final AtomicLong clusterCheckAtMs = new AtomicLong();
 
     /** A record does not fit, and may not be left out. Nothing was committed. */
     static final class BadRecord extends DataException {
         private static final long serialVersionUID = 1;
 
-        /** Its place among the records. */
-        final int index;
+        final long offset;
 
-        BadRecord(int index, SinkRecord record, Exception reason) {
+        BadRecord(SinkRecord record, Exception reason) {
             super(place(record) + ": " + reason.getMessage(), reason);
-            this.index = index;
+            offset = record.originalKafkaOffset();
+        }
+    }
+
+    /** Rows without their records cannot be committed as they are. Nothing was committed. */
+    static final class NeedsRecords extends IOException {
+        private static final long serialVersionUID = 1;
+
+        NeedsRecords(Exception reason) {
+            super(reason.getMessage(), reason);
+        }
+    }
+
+    /** The result of a transaction. */
+    static final class Committed {
+        final Position position;
+        /** Whether ClickHouse has refused a row. */
+        final boolean hadRefusals;
+
+        Committed(Position position, boolean hadRefusals) {
+            this.position = position;
+            this.hadRefusals = hadRefusals;
         }
     }
 
@@ -84,20 +98,22 @@ final class Loader {
     }
 
     /**
-     * Returns the position that was committed.
-     *
+     * @param early the rows of the records before these; null: there are none
      * @param reported offsets of the dead letters that earlier attempts have sent; new ones are added
      * @throws IOException the records may or may not be committed
      */
-    Position commit(Sink sink, List<SinkRecord> records, Set<Long> reported) throws IOException {
+    Committed commit(Sink sink, Rows early, List<SinkRecord> records, Set<Long> reported) throws IOException {
         for (int attempts = 1;; attempts++) {
-            Attempt attempt = new Attempt(records, reported);
+            Rows rows = early == null ? new Rows(true) : early;
             try (BatchWriter writer = sink.writer().quorum(options.quorum).gzip(options.gzip)) {
-                return attempt.run(writer);
+                return new Attempt(rows, reported).run(records, writer);
             } catch (ChxaException e) {
                 boolean hasChanged = e.code() == ErrorCode.SCHEMA_CHANGED || e.code() == ErrorCode.TARGET_NOT_FOUND;
                 if (hasChanged) {
-                    attempt.encoders.keySet().forEach(tables::forget);
+                    rows.usedTables().forEach(tables::forget);
+                }
+                if (!rows.hasRecords && e.isOutcomeKnown() && (hasChanged || e.mayBeAboutRows())) {
+                    throw new NeedsRecords(e);
                 }
                 if (!hasChanged || !e.isOutcomeKnown() || attempts == ATTEMPTS_MAX) {
                     throw e;
@@ -113,88 +129,74 @@ final class Loader {
 
     /** One transaction. */
     private final class Attempt {
-        private final List<SinkRecord> records;
+        private final Rows rows;
         private final Set<Long> reported;
         private final boolean goesOn = reporter != null || options.skipsBadRecords; // after a bad record
-        private final Map<String, Table> byTopic = new HashMap<>();
-        private final Map<Table, JsonRow> encoders = new HashMap<>();
-        private final Map<String, LiveRows> live = new HashMap<>(); // by topic
-        private final Map<Insert, Batch<Integer>> batches = new LinkedHashMap<>(); // a row's tag is its record's index
-        private final SortedMap<Integer, Exception> bad = new TreeMap<>(); // by index
-        private int skipped;
+        private final Map<SinkRecord, Exception> bad;
+        private boolean hadRefusals;
         private long bytes;
 
-        Attempt(List<SinkRecord> records, Set<Long> reported) {
-            this.records = records;
+        Attempt(Rows rows, Set<Long> reported) {
+            this.rows = rows;
             this.reported = reported;
+            bad = rows.bad;
         }
 
-        Position run(BatchWriter writer) throws IOException {
+        Committed run(List<SinkRecord> records, BatchWriter writer) throws IOException {
             long startMs = Clock.nowMs();
             for (int i = 0; i < records.size() && (goesOn || bad.isEmpty()); i++) {
-                encode(i);
+                encode(records.get(i));
+            }
+            if (!rows.hasRecords && !bad.isEmpty() && !(goesOn && options.toleratesErrors)) {
+                throw new NeedsRecords(bad.values().iterator().next()); // to commit those before the bad one
             }
             stage(writer);
             reportDeadLetters();
-            Position position = Position.after(records.get(records.size() - 1));
-            publish(writer.end(), position);
-            metrics.inserted.add(records.size() - bad.size() - skipped);
+            publish(writer.end(), rows.end());
+            metrics.inserted.add(rows.records() - bad.size() - rows.skipped());
             metrics.insertedBytes.add(bytes);
             metrics.failed.add(bad.size());
-            metrics.skipped.add(skipped);
+            metrics.skipped.add(rows.skipped());
             metrics.commits.increment();
             metrics.commitMs.add(Clock.nowMs() - startMs);
-            return position;
+            return new Committed(rows.end(), hadRefusals);
         }
 
-        private void encode(int index) throws ChxaException {
-            SinkRecord record = records.get(index);
-            Table table = record.value() == null ? null : table(tables.topic(record));
-            if (table == null) {
-                skipped++;
-                return;
+        private void encode(SinkRecord record) throws ChxaException {
+            String topic = tables.topic(record);
+            if (rows.lacksTable(record, topic)) {
+                rows.tables.put(topic, tables.of(topic));
             }
-            JsonRow json = encoders.computeIfAbsent(table, key -> new JsonRow(key.schema));
-            Batch<Integer> batch = batches.computeIfAbsent(table.insert(record), Batch::new);
-            try {
-                byte[] row = table.row(record, json, live.computeIfAbsent(record.topic(), topic -> new LiveRows()));
-                if (row == null) {
-                    skipped++;
-                } else {
-                    batch.add(row, index);
-                    bytes += row.length;
+            rows.add(record, topic);
+        }
+
+        private void write(Batch<SinkRecord> batch, BatchWriter writer, String label) throws ChxaException {
+            if (!rows.hasRecords) {
+                writer.write(batch, label);
+            } else if (goesOn || bad.isEmpty()) {
+                for (Batch.Refusal<SinkRecord> row : writer.writeSkipping(batch, label, goesOn ? batch.rows() : 0)) {
+                    bad.put(row.tag(), new DataException(row.error().getMessage(), row.error()));
+                    bytes -= row.row().length;
+                    hadRefusals = true;
                 }
-            } catch (DataException e) {
-                bad.put(index, e);
             }
-        }
-
-        private Table table(String topic) throws ChxaException {
-            if (!byTopic.containsKey(topic)) {
-                byTopic.put(topic, tables.of(topic));
-            }
-            return byTopic.get(topic);
+            bytes += batch.bytes();
         }
 
         /** Afterwards, both the rows and the verdicts on bad records are known to be for the tables as they are. */
         private void stage(BatchWriter writer) throws IOException {
-            String label = Long.toString(records.get(0).originalKafkaOffset());
-            for (Batch<Integer> batch : batches.values()) {
-                if (goesOn || bad.isEmpty()) {
-                    for (Batch.Refusal<Integer> row : writer.writeSkipping(batch, label, goesOn ? batch.rows() : 0)) {
-                        bad.put(row.tag(), new DataException(row.error().getMessage(), row.error()));
-                        bytes -= row.row().length;
-                    }
-                }
+            String label = Long.toString(rows.firstOffset());
+            for (Batch<SinkRecord> batch : rows.batches.values()) {
+                write(batch, writer, label);
             }
             writer.begin(label); // the position moves even without a row
-            for (Table table : encoders.keySet()) {
+            for (Table table : rows.usedTables()) {
                 if (options.skipsUnknownFields || !bad.isEmpty()) {
                     writer.checkReplicas(table.wholeTable);
                 }
                 writer.checkTable(table.wholeTable);
             }
-            for (Map.Entry<String, Table> used : byTopic.entrySet()) {
+            for (Map.Entry<String, Table> used : rows.tables.entrySet()) {
                 if (options.debezium && used.getValue() != null) {
                     tables.checkLayout(used.getKey(), used.getValue(), writer);
                 }
@@ -204,15 +206,14 @@ final class Loader {
         /** They are in their topic before the commit moves on from them. */
         private void reportDeadLetters() throws InterruptedIOException {
             List<Future<Void>> sent = new ArrayList<>();
-            bad.forEach((index, reason) -> {
-                SinkRecord record = records.get(index);
+            bad.forEach((record, reason) -> {
                 if (!goesOn) {
-                    throw new BadRecord(index, record, reason);
+                    throw new BadRecord(record, reason);
                 }
                 if (reporter == null) {
                     LOG.warn("{}: skipping {}: {}", options.name, place(record), reason.getMessage());
                 } else if (!reported.contains(record.originalKafkaOffset())) {
-                    sent.add(report(index, reason));
+                    sent.add(report(record, reason));
                 }
             });
             try {
@@ -225,14 +226,14 @@ final class Loader {
                 Thread.currentThread().interrupt();
                 throw new InterruptedIOException("interrupted");
             }
-            bad.keySet().forEach(index -> reported.add(records.get(index).originalKafkaOffset()));
+            bad.keySet().forEach(record -> reported.add(record.originalKafkaOffset()));
         }
 
-        private Future<Void> report(int index, Exception reason) {
+        private Future<Void> report(SinkRecord record, Exception reason) {
             try {
-                return reporter.report(records.get(index), reason);
+                return reporter.report(record, reason);
             } catch (ConnectException e) {
-                throw new BadRecord(index, records.get(index), reason); // errors.tolerance=none
+                throw new BadRecord(record, reason); // errors.tolerance=none
             }
         }
 

@@ -38,6 +38,7 @@ final class Options {
     final String databaseSeparator; // null: a topic's name has no database
     final boolean skipsMissingTables;
     final boolean skipsUnknownFields;
+    final boolean toleratesErrors;
     final boolean skipsBadRecords; // even if there is no dead letter queue
     final boolean debezium;
     final TextFormat textFormat;
@@ -71,7 +72,8 @@ final class Options {
         hasTransforms = !given.getOrDefault("transforms", "").isBlank();
         databaseSeparator = config.getBoolean("enableDbTopicSplit") ? config.getString("dbTopicSplitChar") : null;
         skipsMissingTables = config.getBoolean("suppressTableExistenceException");
-        skipsBadRecords = official && given.getOrDefault("errors.tolerance", "").trim().equalsIgnoreCase("all");
+        toleratesErrors = given.getOrDefault("errors.tolerance", "").trim().equalsIgnoreCase("all");
+        skipsBadRecords = official && toleratesErrors;
         debezium = config.getString("sink.envelope").equals("debezium");
         textFormat = TextFormat.valueOf(config.getString("sink.string.format").toUpperCase(Locale.ROOT));
         exactNumbers = config.getBoolean("sink.exact.numbers");

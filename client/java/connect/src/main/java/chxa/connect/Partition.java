@@ -4,7 +4,8 @@ package chxa.connect;
 import chxa.client.ChxaException;
 import chxa.client.ErrorCode;
 import java.io.IOException;
-import java.util.ArrayList;
+import java.util.ArrayDeque;
+import java.util.Deque;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Set;
@@ -19,7 +20,7 @@ import org.slf4j.LoggerFactory;
 /**
  * One assigned partition: its uncommitted records, and where its consumer must be.
  *
- * <p>The invariant: {@link #records} are all records that follow {@link #stored}, in order and without a gap. A
+ * <p>The invariant: {@link #stretches} have all records that follow {@link #stored}, in order and without a gap. A
  * transaction takes some from the front, and commits the position after the last one that it took. Whatever fails,
  * all of them are dropped, chxad is asked for the position, and the consumer goes back there.
  *
@@ -34,6 +35,8 @@ final class Partition {
     /** A worker that has lost a partition closes it long before. If it has not, the partition is ours after all. */
     private static final long TAKEN_OVER_MS = 30_000;
     private static final int MEMORY_LIMIT_EXCEEDED = 241;
+    /** After ClickHouse has refused rows, so many records are kept. Otherwise each stretch might be read twice. */
+    private static final int WARY_RECORDS = 100_000;
 
     private enum State {
         /** Paused; a job asks chxad for the position, now or at retryAtMs. */
@@ -54,7 +57,7 @@ final class Partition {
     private final Executor jobs;
     private final Metrics metrics;
     private final Set<Long> reported = new HashSet<>(); // dead letters after the stored position; for jobs only
-    private int batchMax = Integer.MAX_VALUE; // records in a transaction; for jobs only
+    private int batchMax = Integer.MAX_VALUE; // records in a transaction
 
     private State state = State.RECOVERING;
     private Position stored = Position.NONE;
@@ -64,9 +67,10 @@ final class Partition {
     private boolean recognized; // the topic is the one that the stored position belongs to
     private Boolean paused; // as the consumer has it; null: a pause may have outlived a rebalance
 
-    private List<SinkRecord> records = new ArrayList<>();
-    private long bytes; // of these records
-    private int due; // so many of them are to be committed now
+    private final Deque<Stretch> stretches = new ArrayDeque<>(); // none is empty; only the first may be sealed
+    private int due; // so many of their records are to be committed now
+    private long keepsUntil; // records are kept until the stored position reaches this offset
+    private long flushAt = Long.MAX_VALUE; // the end of what is being read again
 
     private boolean busy; // a job is queued or runs
     private long runsSinceMs = -1; // -1: no job runs
@@ -103,10 +107,27 @@ final class Partition {
         expected = offset + 1;
         recognized = true;
         if (offset >= stored.next) {
-            records.add(record);
-            bytes += HeapSize.of(record);
+            add(record);
         } else if (record.timestamp() != null && !record.timestamp().equals(stored.timestamp)) {
             endAtOtherTopic("the record at offset " + offset + " is not the one that was committed last");
+        }
+    }
+
+    private void add(SinkRecord record) {
+        if (stretches.isEmpty() || stretches.getLast().isSealed()) {
+            stretches.add(new Stretch());
+        }
+        stretches.getLast().add(record, loader.tables, batchMax);
+        if (expected >= flushAt) {
+            flushAt = Long.MAX_VALUE;
+            flush();
+        }
+    }
+
+    /** Lets the records wait as their rows, unless they are likely to be needed. */
+    synchronized void shrink() {
+        if (!stretches.isEmpty() && Math.max(0, stored.next) >= keepsUntil) {
+            stretches.getLast().shrink(loader.tables, batchMax);
         }
     }
 
@@ -173,7 +194,7 @@ final class Partition {
 
     /** Has all records committed that are here now. */
     synchronized void flush() {
-        due = records.size();
+        due = size();
         if (due > 0 && !busy) {
             start(this::load);
         }
@@ -186,16 +207,29 @@ final class Partition {
     }
 
     synchronized long bytes() {
+        long bytes = 0;
+        for (Stretch stretch : stretches) {
+            bytes += stretch.bytes();
+        }
         return bytes;
+    }
+
+    private int size() {
+        int size = 0;
+        for (Stretch stretch : stretches) {
+            size += stretch.size();
+        }
+        return size;
     }
 
     /** The share of {@link #bytes} that no commit was asked for. */
     synchronized long waitingBytes() {
-        return records.isEmpty() ? 0 : bytes * waitingRecords() / records.size();
+        Stretch last = stretches.peekLast();
+        return last == null ? 0 : last.bytes() * waitingRecords() / last.size();
     }
 
     synchronized int waitingRecords() {
-        return records.size() - due;
+        return size() - due;
     }
 
     synchronized boolean isBusy() {
@@ -228,18 +262,22 @@ final class Partition {
         return state == State.READING && highest == stored.next - 1 ? consumer : stored.next;
     }
 
-    /** Keeps only so many records. */
+    /** Keeps only so many records. Unless that is none, they are those of a running job that has no early rows. */
     private void keep(int count) {
-        records = new ArrayList<>(records.subList(0, count));
-        bytes = records.stream().mapToLong(HeapSize::of).sum();
-        due = count;
+        Stretch front = stretches.peekFirst();
+        stretches.clear();
+        if (front != null && count > 0) {
+            front.keep(count);
+            stretches.add(front);
+        }
+        due = size();
     }
 
     private void end(ConnectException reason, int goodRecords) {
         if (state != State.CLOSED) {
             state = State.ENDING;
             fatal = reason;
-            keep(Math.min(goodRecords, records.size()));
+            keep(goodRecords);
         }
     }
 
@@ -292,51 +330,84 @@ final class Partition {
     }
 
     private void load() throws IOException {
-        List<SinkRecord> batch = batch();
-        if (batch.isEmpty()) {
-            return;
+        Rows early;
+        List<SinkRecord> records;
+        synchronized (this) {
+            if (stretches.isEmpty()) {
+                return;
+            }
+            // Also takes what has arrived while the job was queued: fewer and larger commits.
+            Stretch front = stretches.getFirst();
+            due = Math.max(due, front.size());
+            records = front.seal(batchMax);
+            early = front.rows();
         }
+        int count = records.size() + (early == null ? 0 : early.records());
+        long next = (records.isEmpty() ? early.end() : Position.after(records.get(records.size() - 1))).next;
         try {
-            committed(batch, loader.commit(sink, batch, reported));
+            committed(loader.commit(sink, early, records, reported), count, records.size());
+        } catch (Loader.NeedsRecords e) {
+            readAgain(next, e);
         } catch (Loader.BadRecord e) {
-            synchronized (this) {
-                end(e, e.index);
+            if (early == null) {
+                endAt(e, records);
+            } else {
+                readAgain(next, e);
             }
         } catch (ChxaException e) {
             boolean isTooLarge = e.isOutcomeKnown()
                 && (e.code() == ErrorCode.TOO_MANY_PARTS || e.code() == ErrorCode.BODY_TOO_LARGE);
             if (isTooLarge || e.clickHouseCode() == MEMORY_LIMIT_EXCEEDED) {
-                batchMax = Math.max(1, batch.size() / 2);
+                halve(count, next);
             }
             // A transaction that was too large has failed for certain. The next job takes fewer records.
-            if (!isTooLarge || batch.size() == 1) {
+            if (!isTooLarge || count == 1) {
                 throw e;
             }
+            if (early != null) {
+                readAgain(next, e);
+            }
         }
     }
 
-    /** Also takes what has arrived while the job was queued: fewer and larger commits. */
-    private synchronized List<SinkRecord> batch() {
-        due = records.size();
-        return new ArrayList<>(records.subList(0, Math.min(due, batchMax)));
+    private synchronized void endAt(Loader.BadRecord bad, List<SinkRecord> records) {
+        end(bad, (int) records.stream().filter(record -> record.originalKafkaOffset() < bad.offset).count());
     }
 
-    private void committed(List<SinkRecord> batch, Position position) {
-        reported.removeIf(offset -> offset < position.next);
-        long freed = batch.stream().mapToLong(HeapSize::of).sum();
-        synchronized (this) {
-            stored = position;
-            if (!records.isEmpty()) {
-                records.subList(0, batch.size()).clear();
-                bytes -= freed;
-                due -= batch.size();
-            }
-            if (failures > 0) {
-                LOG.info("{}: continues at offset {}", sink.name, position.next);
-            }
-            failures = 0;
-            batchMax = (int) Math.min(Integer.MAX_VALUE, batchMax + batchMax / 4L + 1);
+    private synchronized void halve(int count, long next) {
+        batchMax = Math.max(1, count / 2);
+        keepsUntil = Math.max(keepsUntil, next + WARY_RECORDS);
+    }
+
+    /** Nothing was committed, so the stored position holds. This time the records before that offset are kept. */
+    private synchronized void readAgain(long next, Exception reason) {
+        if (state == State.READING) {
+            LOG.info("{}: reading the records since the last commit again. Reason: {}", sink.name, reason.getMessage());
+            state = State.RECOVERED;
+            keep(0);
+            keepsUntil = Math.max(keepsUntil, next);
+            flushAt = next;
+            metrics.retries.increment();
         }
+    }
+
+    /** @param kept how many of the transaction's records had not been replaced with their rows */
+    private synchronized void committed(Loader.Committed result, int count, int kept) {
+        stored = result.position;
+        reported.removeIf(offset -> offset < stored.next);
+        if (!stretches.isEmpty()) {
+            stretches.getFirst().dropFirst(kept);
+            stretches.removeIf(stretch -> stretch.size() == 0);
+            due -= count;
+        }
+        if (result.hadRefusals) {
+            keepsUntil = Math.max(keepsUntil, stored.next + WARY_RECORDS);
+        }
+        if (failures > 0) {
+            LOG.info("{}: continues at offset {}", sink.name, stored.next);
+        }
+        failures = 0;
+        batchMax = (int) Math.min(Integer.MAX_VALUE, batchMax + batchMax / 4L + 1);
     }
 
     private synchronized void crashed(Throwable e) {

@@ -37,6 +37,11 @@ final class Tables {
         return options.routesByTransformedTopic ? record.topic() : record.originalTopic();
     }
 
+    /** Sends no request. Null: it has yet to be read. */
+    Table ifKnown(String topic) {
+        return known.get(name(topic));
+    }
+
     /** Null: it does not exist, and its records are to be skipped. */
     Table of(String topic) throws ChxaException {
         List<String> name = name(topic);

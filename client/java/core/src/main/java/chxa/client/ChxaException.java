@@ -122,7 +122,7 @@ public final class ChxaException extends IOException {
     }
 
     /** ClickHouse has refused an INSERT, and might take the same one with other rows. */
-    boolean mayBeAboutRows() {
+    public boolean mayBeAboutRows() {
         return code == ErrorCode.CLICKHOUSE_REJECTED && !isRetryable() && !NOT_ABOUT_ROWS.contains(clickHouseCode());
     }
 

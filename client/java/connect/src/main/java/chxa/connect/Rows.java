@@ -1,0 +1,103 @@
+// SPDX-License-Identifier: Apache-2.0
+package chxa.connect;
+
+import chxa.client.Batch;
+import chxa.client.Insert;
+import chxa.client.JsonRow;
+import java.util.Comparator;
+import java.util.HashMap;
+import java.util.LinkedHashMap;
+import java.util.Map;
+import java.util.SortedMap;
+import java.util.TreeMap;
+import org.apache.kafka.connect.errors.DataException;
+import org.apache.kafka.connect.sink.SinkRecord;
+
+/** The rows of one transaction, and the tables that they were made for. Use by one thread at a time. */
+final class Rows {
+    /** Whether a row has its record as its tag. A record that the connector itself refuses is always kept. */
+    final boolean hasRecords;
+    /** By the topic that names them. A table is null if it is missing, and its records are skipped. */
+    final Map<String, Table> tables = new HashMap<>();
+    final Map<Insert, Batch<SinkRecord>> batches = new LinkedHashMap<>();
+    final SortedMap<SinkRecord, Exception> bad = new TreeMap<>(
+        Comparator.comparingLong(SinkRecord::originalKafkaOffset));
+    private final Map<Table, JsonRow> encoders = new HashMap<>();
+    private final Map<String, LiveRows> live = new HashMap<>(); // by topic
+    private long firstOffset;
+    private Position end;
+    private int records;
+    private int skipped;
+    private long badBytes;
+
+    Rows(boolean hasRecords) {
+        this.hasRecords = hasRecords;
+    }
+
+    /** Takes the partition's next record. Unless it is a tombstone, {@link #tables} must have the topic. */
+    void add(SinkRecord record, String topic) {
+        Table table = record.value() == null ? null : tables.get(topic);
+        try {
+            if (table == null || !encode(record, table)) {
+                skipped++;
+            }
+        } catch (DataException e) {
+            bad.put(record, e);
+            badBytes += HeapSize.of(record) + HeapSize.EXCEPTION;
+        }
+        if (records++ == 0) {
+            firstOffset = record.originalKafkaOffset();
+        }
+        end = Position.after(record);
+    }
+
+    /** False: the record has no row. */
+    private boolean encode(SinkRecord record, Table table) {
+        JsonRow json = encoders.computeIfAbsent(table, key -> new JsonRow(key.schema));
+        Batch<SinkRecord> batch = batches.computeIfAbsent(table.insert(record), Batch::new);
+        byte[] row = table.row(record, json, live.computeIfAbsent(record.topic(), topic -> new LiveRows()));
+        if (row != null) {
+            batch.add(row, hasRecords ? record : null);
+        }
+        return row != null;
+    }
+
+    /** Whether the record needs a table that {@link #tables} lacks. */
+    boolean lacksTable(SinkRecord record, String topic) {
+        return record.value() != null && !tables.containsKey(topic);
+    }
+
+    /** Each table that has got a record, once. */
+    Iterable<Table> usedTables() {
+        return encoders.keySet();
+    }
+
+    long firstOffset() {
+        return firstOffset;
+    }
+
+    Position end() {
+        return end;
+    }
+
+    /** Also those that are bad or skipped. */
+    int records() {
+        return records;
+    }
+
+    int skipped() {
+        return skipped;
+    }
+
+    /** An estimate, without the records that are tags. */
+    long heapBytes() {
+        long bytes = badBytes;
+        for (Batch<SinkRecord> batch : batches.values()) {
+            bytes += HeapSize.of(batch);
+        }
+        for (LiveRows keys : live.values()) {
+            bytes += (long) keys.size() * HeapSize.LIVE_ROW;
+        }
+        return bytes;
+    }
+}
