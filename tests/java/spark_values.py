@@ -25,7 +25,7 @@ def spark_type(kind):
 
 
 def is_binary(kind):
-    return not re.search(r"UUID|IPv|Enum|JSON|Variant|Dynamic|BFloat|NTZ", kind.column + spark_type(kind))
+    return not re.search(r"JSON|Variant|Dynamic|BFloat", kind.column)
 
 
 def all_kinds(rng):

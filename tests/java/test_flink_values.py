@@ -7,12 +7,14 @@ Both store the same row, or both refuse it. CHXA_SEED chooses other types and va
 import contextlib
 import json
 import random
+import re
 
 import pytest
 
 import servers
 from conftest import NEWEST, OLDEST, options, with_options
 from flink_kinds import NESTED_COLUMNS, ROWS, SEED, Kind, nested, scalars, whole_columns
+from spark_fixtures import Wire
 
 
 def in_array(kind):
@@ -22,12 +24,16 @@ def in_array(kind):
 
 
 @pytest.mark.parametrize("version", [pytest.param(OLDEST, marks=pytest.mark.slow), NEWEST])
+@pytest.mark.parametrize("way", ["JSONEachRow", "RowBinary"])
 @pytest.mark.versions(since="26.7")  # 25.8 reads no Time beside a DateTime
-def test_same_as_direct(engine, node, sql, tmp_path, version):
+def test_same_as_direct(engine, store_name, start_node, sql, tmp_path, version, way):
+    """Half way through the job, a column gets another type."""
     rng = random.Random(SEED)
     kinds = scalars() + whole_columns()
     kinds += [in_array(kind) for kind in kinds if kind.odd]
     kinds += [nested(rng, rng.randint(1, 3)) for _ in range(NESTED_COLUMNS)]
+    if way == "RowBinary":
+        kinds = [kind for kind in kinds if not re.search(r"JSON|Variant|Dynamic|BFloat|\bTime", kind.column)]
     kinds = {f"c{i}": kind for i, kind in enumerate(kinds)}
     odd = [{name: (value, value)} for name, kind in kinds.items() for value in kind.odd]
     rows = [{"n": (n, n), **{name: kind.draw(rng) for name, kind in kinds.items()}, **special}
@@ -47,12 +53,18 @@ def test_same_as_direct(engine, node, sql, tmp_path, version):
     source = tmp_path / "rows.json"
     source.write_text("".join(lines[0]))
     fields = "n INT, " + ", ".join(f"{name} {kind.field}" for name, kind in kinds.items())
+    wire = Wire(start_node(engine, store_name, forward="true"))
+    given = {"sink.nulls": "default", "sink.bad-rows": "skip", "sink.batch-rows": ROWS}
+    alter = f"'{engine.server.url}/?user=admin', 'ALTER TABLE {engine.table('t')} MODIFY COLUMN c1 Int32'"
     status, output = sql([
         f"CREATE TABLE s ({fields}) {with_options({'connector': 'filesystem', 'path': source, 'format': 'json'})}",
-        f"CREATE TABLE t ({fields}) {options(engine, node, 't', **{'sink.nulls': 'default', 'sink.bad-rows': 'skip'})}",
-        "INSERT INTO t SELECT * FROM s",
-    ], version)
-    assert status == 0, output[-6000:]
+        f"CREATE TABLE t ({fields}) {options(engine, wire, 't', **given)}",
+        "CREATE TEMPORARY SYSTEM FUNCTION change AS 'Alter'",
+        f"INSERT INTO t SELECT * FROM s WHERE change(COALESCE(n, 0), {ROWS // 2}, {alter}) >= 0",
+    ], version, mode="batch", restart="fixed-delay")
+    wire.close()
+    assert status == 0 and "was Int8, and is Int32 now" in output, output[-6000:]
+    assert any(f"FORMAT+{way}" in head for head in wire.heads)
 
     def stored(table):
         lines = engine.query(f"SELECT * FROM {engine.table(table)} ORDER BY n FORMAT TSV").split("\n")[:-1]

@@ -11,14 +11,21 @@ import java.util.List;
 /**
  * Whole rows in memory, for one INSERT of a {@link BatchWriter}. Use by one thread at a time.
  *
+ * <p>A batch of {@link TypedRows} may begin with binary rows and go on with JSON. It then takes two INSERTs.
+ *
  * @param <R> what tells the caller which row ClickHouse has refused, such as the record that it was made of
  */
 public final class Batch<R> {
+    /** Up to this size, it costs less to turn binary rows into JSON than to give them an INSERT of their own. */
+    private static final int CONVERTED_BYTES_MAX = 1 << 20;
+    private static final int NEVER = Integer.MAX_VALUE;
+
     private final Insert insert;
     private final ArrayList<R> tags = new ArrayList<>(); // up to the last one that is not null
     private byte[] bytes = new byte[256];
     private int[] ends = new int[8];
     private int rows;
+    private int jsonFrom = NEVER; // the first row of JSON in a binary batch
     private R nextTag;
     /** Each write is a row. */
     private final OutputStream asRow = new OutputStream() {
@@ -62,6 +69,7 @@ public final class Batch<R> {
             return tag;
         }
 
+        /** A row of {@link TypedRows} is shown as JSON. */
         public byte[] row() {
             return row.clone();
         }
@@ -82,7 +90,48 @@ public final class Batch<R> {
 
     /** Copies one row. A row of text ends with its newline. The tag may be null. */
     public void add(byte[] row, R tag) {
+        if (takesTypedBinary()) {
+            goOnAsJson();
+        }
         add(row, 0, row.length, tag);
+    }
+
+    boolean takesTypedBinary() {
+        return insert.mayBecomeJson() && jsonFrom == NEVER;
+    }
+
+    private void goOnAsJson() {
+        jsonFrom = rows;
+        if (rows > 0 && bytes() <= CONVERTED_BYTES_MAX) {
+            Batch<R> converted = asJson(0, rows);
+            bytes = converted.bytes;
+            ends = converted.ends;
+            jsonFrom = 0;
+        }
+    }
+
+    /** These rows of {@link TypedRows}, without their tags. */
+    Batch<R> asJson(int from, int to) {
+        Batch<R> json = new Batch<>(insert.asJson());
+        for (int row = from; row < to; row++) {
+            json.add(copyOf(row), null);
+        }
+        return json;
+    }
+
+    private byte[] copyOf(int row) {
+        return insert.mayBecomeJson() && row < jsonFrom ? insert.toJson(body(row, row + 1))
+            : Arrays.copyOfRange(bytes, start(row), ends[row]);
+    }
+
+    /** For this row and those up to {@link #endOfFormat}. */
+    Insert insertAt(int row) {
+        return row < jsonFrom ? insert : insert.asJson();
+    }
+
+    /** How far one INSERT can go from the first of these rows. */
+    int endOfFormat(int from, int to) {
+        return from < jsonFrom ? Math.min(to, jsonFrom) : to;
     }
 
     /** Takes the row that was encoded, and leaves the encoder empty. An encoder that is empty adds no row. */
@@ -120,6 +169,7 @@ public final class Batch<R> {
     /** Drops the rows, and keeps their memory for the next ones. */
     public void clear() {
         rows = 0;
+        jsonFrom = NEVER;
         tags.clear();
     }
 
@@ -133,8 +183,7 @@ public final class Batch<R> {
     }
 
     Refusal<R> refusal(int row, ChxaException error) {
-        return new Refusal<>(row, row < tags.size() ? tags.get(row) : null,
-            Arrays.copyOfRange(bytes, start(row), ends[row]), error);
+        return new Refusal<>(row, row < tags.size() ? tags.get(row) : null, copyOf(row), error);
     }
 
     /** The other rows, without their tags. The refusals are in the order of the rows. */
@@ -142,6 +191,9 @@ public final class Batch<R> {
         Batch<R> rest = new Batch<>(insert);
         int next = 0;
         for (int row = 0; row < rows; row++) {
+            if (row == jsonFrom) {
+                rest.jsonFrom = rest.rows;
+            }
             if (next < refusals.size() && refusals.get(next).index == row) {
                 next++;
             } else {

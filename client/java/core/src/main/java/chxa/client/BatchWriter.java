@@ -109,7 +109,8 @@ public final class BatchWriter implements Closeable {
         try {
             stage(batch, 0, batch.rows());
         } catch (ChxaException e) {
-            if (e.code() == ErrorCode.CLICKHOUSE_REJECTED && !e.isRetryable()) {
+            // Rows that ClickHouse has misread can be in any number of partitions.
+            if (e.code() == ErrorCode.CLICKHOUSE_REJECTED && !e.isRetryable() || e.code() == ErrorCode.TOO_MANY_PARTS) {
                 checkTable(batch.insert());
             }
             throw e;
@@ -180,6 +181,12 @@ public final class BatchWriter implements Closeable {
     /** Rows that are too much for one INSERT go in halves. */
     private void stage(Batch<?> batch, int from, int to) throws ChxaException {
         if (from == to) {
+            return;
+        }
+        int end = batch.endOfFormat(from, to);
+        if (end < to) {
+            stage(batch, from, end);
+            stage(batch, end, to);
             return;
         }
         try {

@@ -22,11 +22,11 @@ final class EarlyTimes {
     private static final Pattern STRING = Pattern.compile('"' + ISO + '"');
     private static final Pattern OTHER_TEXT = Pattern.compile("(?=.*(?<![.\\d])19[0-6]\\d\\b).*:\\d\\d[.]0*[1-9].*");
 
-    private final EarlyZones zones;
+    private final ServerZones zones;
     private final String serverZone;
 
     EarlyTimes(TableSchema table) {
-        zones = table.earlyZones();
+        zones = table.zones();
         serverZone = table.timeZone();
     }
 
@@ -74,7 +74,7 @@ final class EarlyTimes {
 
     /** The time that is meant; null if the server reads its text right. */
     private Instant misread(LocalDateTime clock, String zone) {
-        Instant time = clock.getNano() != 0 && EarlyZones.covers(clock) ? zones.instant(clock, zone) : null;
+        Instant time = clock.getNano() != 0 && ServerZones.isEarly(clock) ? zones.instant(clock, zone) : null;
         return time != null && time.isBefore(Instant.EPOCH) ? time : null;
     }
 

@@ -4,11 +4,14 @@ package chxa.client;
 import java.io.ByteArrayOutputStream;
 import java.io.IOException;
 import java.io.UncheckedIOException;
+import java.nio.ByteBuffer;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.stream.Collectors;
 
 /**
@@ -21,14 +24,22 @@ public final class Insert {
     private final String statement;
     private final Map<String, String> parameters;
     private final byte[] header;
+    private final BinaryReader reader; // null: its rows cannot become JSON
+    private final Set<String> checkedNodes = ConcurrentHashMap.newKeySet();
 
     private Insert(TableSchema table, List<String> columns, String statement, Map<String, String> parameters,
         byte[] header) {
+        this(table, columns, statement, parameters, header, null);
+    }
+
+    private Insert(TableSchema table, List<String> columns, String statement, Map<String, String> parameters,
+        byte[] header, BinaryReader reader) {
         this.table = table;
         this.columns = List.copyOf(columns);
         this.statement = statement;
         this.parameters = Collections.unmodifiableMap(new LinkedHashMap<>(parameters));
         this.header = header;
+        this.reader = reader;
     }
 
     /**
@@ -85,6 +96,30 @@ public final class Insert {
                 bytesOf(header));
     }
 
+    /** This binary INSERT for {@link TypedRows}, whose batches may go on as JSON. */
+    Insert orJson(boolean withDefaults) {
+        // The settings are those of the JSON, because expressions of defaults and views see them too.
+        return new Insert(table, columns, withDefaults ? statement(table, columns, "RowBinaryWithDefaults") : statement,
+            asJson().parameters, withDefaults ? new byte[0] : header, new BinaryReader(table, columns, withDefaults));
+    }
+
+    boolean mayBecomeJson() {
+        return reader != null;
+    }
+
+    Insert asJson() {
+        return json(table, columns, parameters);
+    }
+
+    byte[] toJson(ByteBuffer row) {
+        return reader.toJson(row);
+    }
+
+    /** That format has no header, so ClickHouse does not notice if the rows were made for other types. */
+    private boolean isWithDefaults() {
+        return mayBecomeJson() && header.length == 0;
+    }
+
     private static byte[] bytesOf(RowBinary encoded) {
         ByteArrayOutputStream bytes = new ByteArrayOutputStream();
         try {
@@ -119,6 +154,9 @@ public final class Insert {
                 return "the column " + name + " of " + table.name() + " was " + (was == null ? "not there" : was)
                     + ", and is " + (is == null ? "gone" : is) + " now";
             }
+            if (isWithDefaults() && table.lacksBinaryDefault(name) != now.lacksBinaryDefault(name)) {
+                return "the default of the column " + name + " of " + table.name() + " has changed";
+            }
         }
         return columns.isEmpty() ? "the columns of " + table.name() + " have changed" : null;
     }
@@ -127,6 +165,17 @@ public final class Insert {
     void requireUnchanged(ChxaClient client, String node) throws ChxaException {
         if (table != null) {
             requireSameIn(table.readAgain(client, node));
+        }
+    }
+
+    /**
+     * Before a write. A replica that lags could misread the rows, and catch up before the check that follows them. So
+     * each node is asked once whether it has got the types.
+     */
+    void requireReadable(ChxaClient client, String node) throws ChxaException {
+        if (isWithDefaults() && !checkedNodes.contains(node)) {
+            requireUnchanged(client, node);
+            checkedNodes.add(node);
         }
     }
 
@@ -162,9 +211,9 @@ public final class Insert {
         return of(table, columns, "RowBinary", parameters);
     }
 
-    /** Nothing marks the end of such a row. */
+    /** Nothing marks the end of such a row, and its caller's encoder may be wrong. */
     boolean isBinary() {
-        return statement.matches("(?s).*\\bRowBinary\\w*");
+        return !mayBecomeJson() && statement.matches("(?s).*\\bRowBinary\\w*");
     }
 
     /** The statement. */

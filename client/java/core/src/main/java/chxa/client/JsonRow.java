@@ -16,6 +16,7 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import java.util.function.BiConsumer;
 
 /**
  * Java values as a row of the format JSONEachRow, for {@link Insert#json}. ClickHouse parses and checks them.
@@ -100,9 +101,8 @@ public final class JsonRow {
     public JsonRow put(String name, Object value) {
         ClickHouseType type = columns.get(name);
         try {
-            if (type == null && table.nested(name) != null
-                && (value == null || asList(value) != null || value instanceof Map)) {
-                flatten(name, value);
+            if (type == null && table.nested(name) != null && fillsNested(value)) {
+                flatten(name, value, this::put);
             } else if (value != null || type == null || isNullable(type)) {
                 comma(1);
                 if (type == null) {
@@ -138,11 +138,15 @@ public final class JsonRow {
         return type.name().equals("Nullable") || type.name().equals("Variant") || type.name().equals("Dynamic");
     }
 
+    static boolean fillsNested(Object value) {
+        return value == null || asList(value) != null || value instanceof Map;
+    }
+
     /** A list of records, or a record of lists. A field that no record has gets its column's DEFAULT. */
-    private void flatten(String name, Object value) {
+    void flatten(String name, Object value, BiConsumer<String, Object> put) {
         for (String field : table.nested(name).keySet()) {
             if (value instanceof Map) {
-                put(name + "." + field, ((Map<?, ?>) value).get(field));
+                put.accept(name + "." + field, ((Map<?, ?>) value).get(field));
             } else if (value != null) {
                 List<Object> column = new ArrayList<>();
                 boolean isGiven = false;
@@ -155,7 +159,7 @@ public final class JsonRow {
                     isGiven |= ((Map<?, ?>) element).containsKey(field);
                 }
                 if (isGiven || column.isEmpty() || !table.hasDefault(name + "." + field)) {
-                    put(name + "." + field, column);
+                    put.accept(name + "." + field, column);
                 }
             }
         }
@@ -203,7 +207,7 @@ public final class JsonRow {
         }
     }
 
-    private static boolean hasEnum(ClickHouseType type) {
+    static boolean hasEnum(ClickHouseType type) {
         return type.contains("Enum8") || type.contains("Enum16");
     }
 
@@ -220,7 +224,7 @@ public final class JsonRow {
         }
     }
 
-    private static boolean hasSurrogate(String text) {
+    static boolean hasSurrogate(String text) {
         for (int i = 0; i < text.length(); i++) {
             if (Character.isSurrogate(text.charAt(i))) {
                 return true;
@@ -317,12 +321,12 @@ public final class JsonRow {
         map(fields, type, depth);
     }
 
-    private static boolean isNamed(ClickHouseType tuple) {
+    static boolean isNamed(ClickHouseType tuple) {
         return !tuple.fieldNames().isEmpty() && tuple.fieldNames().get(0) != null;
     }
 
     /** Null: it is no collection, and no array. */
-    private static Collection<?> asList(Object value) {
+    static Collection<?> asList(Object value) {
         if (value instanceof Collection) {
             return (Collection<?>) value;
         }
@@ -336,7 +340,7 @@ public final class JsonRow {
         return list;
     }
 
-    private static byte[] remaining(ByteBuffer buffer) {
+    static byte[] remaining(ByteBuffer buffer) {
         byte[] raw = new byte[buffer.remaining()];
         buffer.duplicate().get(raw);
         return raw;

@@ -27,6 +27,7 @@ import java.util.UUID;
  * refused here.
  */
 final class Literals {
+    static final Map<String, Integer> INTEGER_BITS = new HashMap<>();
     /** With this many digits, and no exponent, the fast parser of older servers finds the right float too. */
     private static final MathContext EXACT = new MathContext(40);
     /** It reads no more of a fraction, apart from leading zeros. */
@@ -39,7 +40,6 @@ final class Literals {
     private static final int POWER_MAX = 308;
     /** The fast parser has a neighbour of this one. */
     private static final int POWER_INEXACT = 126;
-    private static final Map<String, Integer> INTEGER_BITS = new HashMap<>();
     private static final long DATE_DAYS_MAX = 0xffff;
     private static final long DATETIME_SECONDS_MAX = 0xffffffffL;
     private static final int EXPONENT_MAX = 400;

@@ -39,7 +39,11 @@ public final class NamedWrites {
      * @throws ChxaException SCHEMA_CHANGED if the table no longer has the columns that the rows were made for
      */
     public void write(Batch<?> batch) throws ChxaException {
-        stage(batch, 0, batch.rows(), 0);
+        int end = batch.endOfFormat(0, batch.rows());
+        stage(batch, 0, end, 0);
+        if (end < batch.rows()) {
+            stage(batch, end, batch.rows(), 0);
+        }
         batch.insert().requireUnchanged(client.within(transaction), transaction.ownerUrl());
     }
 

@@ -51,7 +51,7 @@ final class RowSearch<R> implements AutoCloseable {
         int size = narrow(error, batch.rows() - first);
         int lastRefused = first - 1;
         while (at < batch.rows() && found.size() < max) {
-            int end = (int) Math.min(batch.rows(), (long) at + size);
+            int end = batch.endOfFormat(at, (int) Math.min(batch.rows(), (long) at + size));
             ChxaException refused = attempt(at, end);
             if (refused == null) {
                 at = end;

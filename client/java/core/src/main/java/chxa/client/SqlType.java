@@ -13,7 +13,7 @@ import java.util.stream.IntStream;
 
 /**
  * A type of an SQL engine such as Flink or Spark: which columns it fits into, and how the engine's values become those
- * that {@link JsonRow} takes. It parses nothing: ClickHouse does. Immutable.
+ * that {@link TypedRows} takes. It parses nothing. Immutable.
  *
  * <p>A connector describes each type with the functions that read the engine's own form of a value. They are never
  * called with null.

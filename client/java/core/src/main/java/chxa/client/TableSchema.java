@@ -25,12 +25,12 @@ public final class TableSchema {
     private final Set<String> computed = new HashSet<>();
     private final Map<String, String> expressions = new HashMap<>();
     private final Json about; // the server, and the table's engine
-    private final EarlyZones earlyZones;
+    private final ServerZones zones;
 
-    private TableSchema(String name, List<Json> described, Json about, EarlyZones earlyZones) {
+    private TableSchema(String name, List<Json> described, Json about, ServerZones zones) {
         this.name = name;
         this.about = about;
-        this.earlyZones = earlyZones;
+        this.zones = zones;
         for (Json column : described) {
             String columnName = column.text("name");
             if (!column.text("default_type").isEmpty()) {
@@ -62,6 +62,7 @@ public final class TableSchema {
         HttpExchange.Answer described = describe(client, null, name);
         String statement = "SELECT timezone() AS zone, version() AS version, engine, engine_full, sorting_key, "
             + "database, name, "
+            + "(SELECT count() FROM system.settings WHERE " + TypedRows.unusualSettings() + ") AS unusual, "
             + "(SELECT count() FROM system.settings WHERE name = 'precise_float_parsing' AND value = '1') AS precise "
             + "FROM system.tables WHERE database = " + literal(database) + " AND name = " + literal(table);
         // First at the same node: another one may not have the table yet.
@@ -84,7 +85,7 @@ public final class TableSchema {
                     + ". Write into a table of the MergeTree family, a Distributed one, or a Null table with views",
                 null, null);
         }
-        return new TableSchema(name, rowsOf(described), about.get(0), new EarlyZones(client));
+        return new TableSchema(name, rowsOf(described), about.get(0), new ServerZones(client));
     }
 
     private static List<Json> rowsOf(HttpExchange.Answer answer) {
@@ -119,7 +120,7 @@ public final class TableSchema {
 
     /** At this node; null: at any. */
     TableSchema readAgain(ChxaClient client, String node) throws ChxaException {
-        return new TableSchema(name, rowsOf(describe(client, node, name)), about, earlyZones);
+        return new TableSchema(name, rowsOf(describe(client, node, name)), about, zones);
     }
 
     /**
@@ -274,13 +275,24 @@ public final class TableSchema {
         return isServerAtLeast(26, 7) && "1".equals(about.text("precise"));
     }
 
+    /** Whether the user's profile differs from what {@link TypedRows} assumes. */
+    boolean hasUnusualSettings() {
+        return !"0".equals(about.text("unusual"));
+    }
+
+    /** Without an expression, RowBinaryWithDefaults gives an enum the number 0, also if it has no such value. */
+    boolean lacksBinaryDefault(String column) {
+        ClickHouseType type = columns.get(column);
+        return !expressions.containsKey(column) && type.name().matches("Enum.*|Tuple") && JsonRow.hasEnum(type);
+    }
+
     /** See {@link EarlyTimes}. */
     boolean parsesEarlyTimesExactly() {
         return isServerAtLeast(26, 3);
     }
 
-    EarlyZones earlyZones() {
-        return earlyZones;
+    ServerZones zones() {
+        return zones;
     }
 
     /** Then {@link Insert#json} asks for {@code best_effort}, which holds for all columns. */

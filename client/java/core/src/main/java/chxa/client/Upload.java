@@ -27,13 +27,13 @@ final class Upload {
     private List<ByteBuffer> body;
     private int replays;
 
-    /** The rows from one index to before the other. */
+    /** The rows from one index to before the other. They have one format. */
     Upload(Batch<?> batch, int from, int to, boolean gzip) {
         this.batch = batch;
         this.from = from;
         this.to = to;
         this.gzip = gzip;
-        encodeFor(batch.insert());
+        encodeFor(batch.insertAt(from), batch.body(from, to));
     }
 
     /** Instead of a random id. */
@@ -42,8 +42,8 @@ final class Upload {
         return this;
     }
 
-    private void encodeFor(Insert chosen) {
-        List<ByteBuffer> parts = List.of(ByteBuffer.wrap(chosen.header()), batch.body(from, to));
+    private void encodeFor(Insert chosen, ByteBuffer rows) {
+        List<ByteBuffer> parts = List.of(ByteBuffer.wrap(chosen.header()), rows);
         insert = chosen;
         body = gzip ? List.of(compress(parts)) : parts;
     }
@@ -69,14 +69,19 @@ final class Upload {
 
     /** Stages the rows, and returns {@code WriteOutcome} of proto/openapi.yaml. */
     Json send(ChxaClient client, Transaction transaction, Map<String, String> more) throws ChxaException {
+        insert.requireReadable(client.within(transaction), transaction.ownerUrl());
         try {
             return sendOnce(client, transaction, more);
         } catch (ChxaException e) {
-            if (e.clickHouseCode() != UNKNOWN_FORMAT || insert.header().length == 0) {
+            if (e.clickHouseCode() != UNKNOWN_FORMAT || insert.header().length == 0 && !insert.mayBecomeJson()) {
                 throw e;
             }
             // This node's ClickHouse is older than the one that described the table.
-            encodeFor(insert.withoutHeader());
+            if (insert.mayBecomeJson()) {
+                encodeFor(insert.asJson(), batch.asJson(from, to).body(0, to - from));
+            } else {
+                encodeFor(insert.withoutHeader(), batch.body(from, to));
+            }
             return sendOnce(client, transaction, more);
         }
     }

@@ -3,11 +3,10 @@ package chxa.flink;
 
 import chxa.client.Batch;
 import chxa.client.Insert;
-import chxa.client.JsonRow;
 import chxa.client.TableSchema;
+import chxa.client.TypedRows;
 import java.util.HashSet;
 import java.util.LinkedHashMap;
-import java.util.List;
 import java.util.Map;
 import java.util.Set;
 
@@ -28,10 +27,9 @@ final class ByName<T> implements TableEncoder<T> {
     @Override
     public Bound<T> bind(TableSchema table, ChxaSink.Builder<T> options) {
         // With names, a column that is added later changes nothing for rows that are on their way.
-        Insert insert = Insert.json(table, List.copyOf(table.columns().keySet()), options.parameters);
+        TypedRows rows = TypedRows.ofMaps(table, options.parameters);
         boolean skipsUnknown =
             options.parameters.getOrDefault("input_format_skip_unknown_fields", "0").matches("1|(?i)true");
-        JsonRow json = new JsonRow(table);
         Map<String, Object> fields = new LinkedHashMap<>();
         return new Bound<>() {
             private Set<String> skipped = new HashSet<>();
@@ -45,7 +43,7 @@ final class ByName<T> implements TableEncoder<T> {
 
             @Override
             public Insert insert() {
-                return insert;
+                return rows.insert();
             }
 
             @Override
@@ -65,7 +63,7 @@ final class ByName<T> implements TableEncoder<T> {
                 if (options.versionColumn != null) {
                     fields.put(options.versionColumn, version);
                 }
-                batch.add(json.encode(fields), tag);
+                rows.add(fields, batch, tag);
             }
         };
     }

@@ -190,7 +190,7 @@ final class RowBuffer<T> {
 
     /** The row for a message, if it is text. */
     private String shown(byte[] row) {
-        return batch.insert().toString().contains("FORMAT RowBinary") ? ""
+        return options.rows instanceof ByPosition && options.format.startsWith("RowBinary") ? ""
             : ". The row: " + new String(row, 0, Math.min(row.length, SHOWN_BYTES_MAX), StandardCharsets.UTF_8).strip();
     }
 }

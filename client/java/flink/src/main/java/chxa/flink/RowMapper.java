@@ -6,7 +6,7 @@ import java.util.Map;
 
 /**
  * Gives the values of a record by the names of their columns: {@code (event, row) -> row.put("id", event.id)}.
- * ClickHouse parses and checks them.
+ * A column gets what a direct INSERT of that value as JSON would store.
  *
  * @param <T> the records of the stream
  */

@@ -4,11 +4,12 @@ package chxa.flink;
 import chxa.client.Batch;
 import chxa.client.ClickHouseType;
 import chxa.client.Insert;
-import chxa.client.JsonRow;
 import chxa.client.SqlType;
 import chxa.client.TableSchema;
+import chxa.client.TypedRows;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.function.BiConsumer;
 import java.util.function.UnaryOperator;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
@@ -61,27 +62,30 @@ final class SqlRows implements TableEncoder<RowData> {
         List<String> columns = new ArrayList<>();
         written.forEach(field -> columns.addAll(SqlType.columnNames(table, field.name)));
         columns.addAll(own);
-        Insert insert = Insert.json(table, columns, options.parameters);
-        JsonRow json = new JsonRow(table);
+        TypedRows rows = new TypedRows(table, columns, options.parameters,
+            nullIsDefault ? TypedRows.Mode.WITH_DEFAULTS : TypedRows.Mode.COMPLETE);
         return new Bound<>() {
             @Override
             public Insert insert() {
-                return insert;
+                return rows.insert();
             }
 
             @Override
             public void add(RowData record, long version, Batch<RowData> batch, RowData tag) {
-                json.open();
+                rows.add(put -> read(record, version, put), batch, tag);
+            }
+
+            private void read(RowData record, long version, BiConsumer<String, Object> put) {
                 for (Field field : written) {
-                    json.put(field.name, field.of(record));
+                    put.accept(field.name, field.of(record));
                 }
                 if (deletedColumn != null) {
                     // Behind a filter, an update that no longer passes it comes as UPDATE_BEFORE alone.
                     boolean isGone = record.getRowKind() == RowKind.DELETE
                         || record.getRowKind() == RowKind.UPDATE_BEFORE;
-                    json.put(deletedColumn, isGone ? 1 : 0).put(options.versionColumn, version);
+                    put.accept(deletedColumn, isGone ? 1 : 0);
+                    put.accept(options.versionColumn, version);
                 }
-                batch.add(json.end(), tag);
             }
         };
     }

@@ -23,7 +23,7 @@ final class Conversion {
         convert = fitted(from, column).into(column, false);
     }
 
-    /** Whether it makes a time without a zone, which ClickHouse must read from a text. */
+    /** Whether it makes a time without a zone, whose meaning depends on ClickHouse's rules. */
     boolean hasWallClock() {
         return hasWallClock;
     }

@@ -4,11 +4,9 @@ package chxa.spark;
 import chxa.client.Batch;
 import chxa.client.ClickHouseType;
 import chxa.client.Insert;
-import chxa.client.JsonRow;
-import chxa.client.RowBinary;
 import chxa.client.SqlType;
 import chxa.client.TableSchema;
-import java.io.IOException;
+import chxa.client.TypedRows;
 import java.time.DateTimeException;
 import java.util.ArrayList;
 import java.util.HashSet;
@@ -24,22 +22,23 @@ import org.apache.spark.sql.types.StructType;
 /**
  * Rows of a DataFrame for a table. Each field goes into the column of its name.
  *
- * <p>They travel as RowBinary if {@link BinaryValues} knows all their columns. Otherwise they travel as JSONEachRow,
- * like those of Flink's SQL, and ClickHouse parses them. Use by one thread.
+ * <p>Use by one thread.
  */
 final class Rows {
+    /** The types whose bytes follow from a value alone. ClickHouse never has to parse a row that has only these. */
+    private static final String PLAIN_TYPES =
+        "Nullable|Array|Map|Tuple|Bool|U?Int[0-9]+|Float[0-9]+|Decimal|(Fixed)?String|Date(32|Time|Time64)?";
+
     private final TableSchema table;
     private final List<Field> fields = new ArrayList<>();
     private final List<String> columns = new ArrayList<>();
-    private final boolean isBinary;
-    private final RowBinary binary = new RowBinary();
-    private final JsonRow json;
+    private TypedRows encoder; // null before newBatch
 
     private static final class Field {
         private final String column;
         private final SparkValues.Getter getter;
         private final UnaryOperator<Object> convert;
-        private final BinaryValues.Encoder encoder; // null: it has none
+        private final boolean isPlain;
 
         Field(String column, DataType from, TableSchema table, Casts casts) {
             ClickHouseType type = SqlType.column(table, column);
@@ -47,17 +46,17 @@ final class Rows {
             getter = SparkValues.getter(from);
             Conversion conversion = new Conversion(from, type, casts);
             convert = conversion.convert;
-            encoder = table.nested(column) != null || conversion.hasWallClock() ? null : BinaryValues.of(type);
+            isPlain = table.nested(column) == null && !conversion.hasWallClock() && isPlain(type);
         }
 
-        /** Returns the value, and encodes it unless {@code into} is null. */
-        Object read(InternalRow row, int i, RowBinary into) {
+        private static boolean isPlain(ClickHouseType type) {
+            return type.name().matches(PLAIN_TYPES) && type.types().stream().allMatch(Field::isPlain)
+                && !(type.name().equals("Tuple") && type.types().isEmpty());
+        }
+
+        Object read(InternalRow row, int i) {
             try {
-                Object value = convert.apply(getter.get(row, i));
-                if (into != null) {
-                    encoder.encode(value, into);
-                }
-                return value;
+                return convert.apply(getter.get(row, i));
             } catch (IllegalArgumentException | ArithmeticException | DateTimeException e) {
                 throw new IllegalArgumentException("column " + column + ": " + e.getMessage(), e);
             }
@@ -81,8 +80,6 @@ final class Rows {
             }
         }
         requireNone(problems, table);
-        isBinary = fields.stream().allMatch(field -> field.encoder != null);
-        json = new JsonRow(table);
     }
 
     /** The column of each field: in the same case if it is there so, or else in any. */
@@ -114,8 +111,11 @@ final class Rows {
             + String.join("\n    ", problems) + "\nIts columns are " + String.join(", ", table.columns().keySet()));
     }
 
-    Insert insert(Map<String, String> parameters) {
-        return isBinary ? Insert.binary(table, columns, parameters) : Insert.json(table, columns, parameters);
+    /** The batch for {@link #add}. */
+    Batch<Void> newBatch(Map<String, String> parameters) {
+        encoder = new TypedRows(table, columns, parameters,
+            fields.stream().allMatch(field -> field.isPlain) ? TypedRows.Mode.BINARY_ONLY : TypedRows.Mode.COMPLETE);
+        return new Batch<>(encoder.insert());
     }
 
     /** For a write that has no rows. */
@@ -124,18 +124,11 @@ final class Rows {
     }
 
     /** @throws IllegalArgumentException if a value does not fit its column */
-    void add(InternalRow row, Batch<Void> batch) throws IOException {
-        if (isBinary) {
+    void add(InternalRow row, Batch<Void> batch) {
+        encoder.add(put -> {
             for (int i = 0; i < fields.size(); i++) {
-                fields.get(i).read(row, i, binary);
+                put.accept(fields.get(i).column, fields.get(i).read(row, i));
             }
-            batch.add(binary, null);
-        } else {
-            json.open();
-            for (int i = 0; i < fields.size(); i++) {
-                json.put(fields.get(i).column, fields.get(i).read(row, i, null));
-            }
-            batch.add(json.end(), null);
-        }
+        }, batch, null);
     }
 }

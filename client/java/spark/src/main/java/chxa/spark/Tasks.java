@@ -107,7 +107,7 @@ final class Tasks implements DataWriterFactory, StreamingDataWriterFactory {
             }
             if (rows == null) {
                 rows = new Rows(schema, options.readTable(), casts);
-                batch = new Batch<>(rows.insert(parameters));
+                batch = rows.newBatch(parameters);
             }
             rows.add(row, batch);
             if (batch.bytes() >= options.writeBytes || batch.rows() >= WRITE_ROWS_MAX) {
