@@ -24,7 +24,7 @@ def in_array(kind):
 
 
 @pytest.mark.parametrize("version", [pytest.param(OLDEST, marks=pytest.mark.slow), NEWEST])
-@pytest.mark.parametrize("way", ["JSONEachRow", "RowBinary"])
+@pytest.mark.parametrize("way", ["JSONEachRow", pytest.param("RowBinary", marks=pytest.mark.slow)])
 @pytest.mark.versions(since="26.7")  # 25.8 reads no Time beside a DateTime
 def test_same_as_direct(engine, store_name, start_node, sql, tmp_path, version, way):
     """Half way through the job, a column gets another type."""
