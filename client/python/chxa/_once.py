@@ -10,6 +10,8 @@ digest of the writes, with which a later run compares its own.
 from __future__ import annotations
 
 import hashlib
+import uuid
+from types import EllipsisType
 from typing import TYPE_CHECKING, Any
 
 from . import _rows, errors
@@ -38,6 +40,16 @@ class _Attempt(Transaction):
 
     def _meta(self) -> Any:
         return {"sha256": _sha256(self._writes), **self._shown}
+
+
+class _Unnamed(Transaction):
+    """No later run can ask for it, so it has no sink."""
+
+    def __init__(self, node: Node, quorum: int) -> None:
+        super().__init__(node, f"python:{uuid.uuid4()}", "", 0, quorum)
+
+    def _meta(self) -> Any:
+        return None
 
 
 class _Replay(Transaction):
@@ -72,7 +84,7 @@ class _Replay(Transaction):
                 f"truncated since, and nothing of this run was loaded. To load again, remove what is left of that "
                 f"run in other tables, free the name with `chxa retire {self._sink}`, and run again. To leave the "
                 f"rows deleted, pass accept_deleted=True. A daily job should replace its day with txn.delete or "
-                f"txn.overwrite, under a new name for each run"
+                f"txn.overwrite, in a transaction without a name"
             )
         if self._compare and self._writes and not is_same:
             raise errors.WriteIdReused(self._explain(earlier == _sha256(set())))
@@ -116,7 +128,7 @@ class _Replay(Transaction):
 
 def transaction(
     client: Client | Node,
-    name: str,
+    name: str | EllipsisType = ...,
     *,
     compare: bool = True,
     accept_deleted: bool = False,
@@ -132,8 +144,14 @@ def transaction(
     If an earlier run has prepared or committed it, `replay` is true and the inserts send nothing.
     The end of the block then raises WriteIdReused if this run's rows differ, unless `compare` is false.
     It also does if the committed rows were deleted since, unless `accept_deleted` is true.
+
+    Without a name, each run commits its rows. None is refused, because it may be a name that went missing.
     """
     node = as_node(client)
+    if isinstance(name, EllipsisType):
+        unnamed = _Unnamed(node, quorum)
+        unnamed._begin(None, batch, compact, timeout_seconds, (copies, copies_min), {})
+        return unnamed
     xid = as_id("the name", name, NAME_LENGTH_MAX)
     sink = f"once:{xid}"
     entry = node.get(f"sinks/{sink}")

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """A transaction: its writes, its prepare and its end.
 
-A transaction always belongs to a sink, which fences older runs and remembers the last commit. The
-subclasses in _once.py and _sink.py say what its meta is.
+A transaction belongs to a sink, which fences older runs and remembers the last commit; one without
+a name has the sink "" and the epoch 0. The subclasses in _once.py and _sink.py say what its meta is.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ def commit_record(node: Node, xid: str, sink: str, body: Json, quorum: int, writ
             f"transactions/{xid}/commit", body, decided=True, writes=writes, leaves=xid, quorum=quorum or None
         )
     except errors.TxnNotFound:
-        if (node.get(f"sinks/{sink}")["checkpoint"] or {}).get("xid") == xid:
+        if sink and (node.get(f"sinks/{sink}")["checkpoint"] or {}).get("xid") == xid:
             return None
         raise
     if record["heuristic"]:
@@ -95,8 +95,10 @@ class Transaction(Writer):
         copies: tuple[int, int],
         headers: Mapping[str, str],
     ) -> None:
-        body: Json = {"sink": self._sink, "epoch": self._epoch, "meta": json.loads(json.dumps(meta))}
+        body: Json = {"meta": json.loads(json.dumps(meta))}
         optional = {
+            "sink": self._sink,
+            "epoch": self._epoch,
             "batch": batch,
             "compact": bool(compact),
             "quorum": self._quorum,

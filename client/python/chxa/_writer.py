@@ -243,8 +243,9 @@ class Writer:
 
     def _stage(self, write_id: str, rows: _rows.Rows, settings: Settings) -> None:
         if not self.replay:
-            ours = {"chxa_write_id": write_id, "chxa_txn": self.xid, "chxa_epoch": self._epoch}
-            self._node.write(rows, {**(settings or {}), **ours})
+            ours = {"chxa_write_id": write_id, "chxa_txn": self.xid}
+            fence = {"chxa_epoch": self._epoch} if self._epoch else {}
+            self._node.write(rows, {**(settings or {}), **ours, **fence})
         elif self._compare:
             for _ in rows.read():
                 pass

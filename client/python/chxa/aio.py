@@ -19,7 +19,7 @@ import functools
 import inspect
 import threading
 from collections.abc import Awaitable, Callable, Coroutine, Generator
-from types import TracebackType
+from types import EllipsisType, TracebackType
 from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, TypeVar
 
 from . import _once, _sink, _transaction, _worker
@@ -192,7 +192,7 @@ class Sink:
 
 def transaction(
     client: Client | Node,
-    name: str,
+    name: str | EllipsisType = ...,
     *,
     compare: bool = True,
     accept_deleted: bool = False,

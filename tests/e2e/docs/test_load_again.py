@@ -3,7 +3,6 @@
 
 import datetime
 import subprocess
-import uuid
 
 import pytest
 
@@ -70,7 +69,7 @@ def test_airflow(engine, ida, node, cents):
             yield pandas.DataFrame({"tenant": [7], "day": [datetime.date.fromisoformat(ds)], "cents": [amount]})
 
     dag = {"task": lambda **_: lambda function: function, "orders_of": orders_of}
-    dag |= {"chxa": chxa, "uuid": uuid, "clickhouse_connect": library("clickhouse_connect")}
+    dag |= {"chxa": chxa, "clickhouse_connect": library("clickhouse_connect")}
     address = node.url.replace("//", f"//{ida.name}@")
     exec(example(engine, "Airflow").replace("http://ann@127.0.0.1:8124", address), dag)
     with pytest.raises(chxa.errors.ClickhouseRejected, match="paid"):
