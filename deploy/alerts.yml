@@ -64,9 +64,9 @@ groups:
         labels: {severity: ticket}
         annotations: {summary: "the TLS certificate of {{ $labels.instance }} expires in less than 7 days; clients then refuse it"}
       - alert: ChxaStoreLarge
-        expr: chxa_store_records{store="zookeeper"} > 200000
+        expr: chxa_store_forecast_bytes > chxa_store_budget_bytes or chxa_store_bytes > ignoring(store) chxa_store_budget_bytes
         labels: {severity: ticket}
-        annotations: {summary: "{{ $labels.instance }} counts over 200 000 records in ZooKeeper's memory; lower retention_ms"}
+        annotations: {summary: "{{ $labels.instance }} finds that the store is outgrowing its budget; see chxa doctor"}
       - alert: ChxadFault
         expr: rate(chxa_errors_total{code="INTERNAL"}[5m]) > 0
         labels: {severity: ticket}

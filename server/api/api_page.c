@@ -428,6 +428,7 @@ static struct visit *visit_new(struct api_call *call)
         .cluster = call->api->config->cluster,
         .now_ms = clock_wall_ms(),
         .trouble = why ? mem_printf("This node is not ready: %s", why) : NULL,
+        .warning = coord_store_warning(call->api->coord),
         .show = "",
         .xid = call->xid,
     };

@@ -63,6 +63,8 @@ bool coord_find_stand_in(struct coord *coord, const char *xid, struct chxa_recor
 /* Like coord_not_ready, but also reports a store that rejects changes, and a ClickHouse that is away or loading.
  * Requests run into those anyway; this shows them on an idle node. Valid until the next turn. */
 const char *coord_trouble(const struct coord *coord);
+/* Says that the store is or will be too large, and what to do; malloc'd. NULL: it is not. */
+char *coord_store_warning(const struct coord *coord);
 /* ready: called once, after the first recovery. outdated: the process should exit at once and be
  * restarted. Either ClickHouse was upgraded, or another process took the node's lock in the store
  * while this one holds the staging areas, which is a deadlock. */

@@ -27,6 +27,7 @@
 void page_clear(struct page *page)
 {
     free(page->trouble);
+    free(page->warning);
     free(page->next);
     json_decref(page->nodes);
     json_decref(page->live);
@@ -58,6 +59,8 @@ static void put_top(struct buf *out, const struct page *page)
              page->node, page->cluster, TIME(page->now_ms));
     if (page->trouble)
         html_put(out, "<p class=\"alarm\">%s</p>\n", page->trouble);
+    if (page->warning)
+        html_put(out, "<p class=\"alarm\">Warning: %s</p>\n", page->warning);
 }
 
 static void put_foot(struct buf *out)

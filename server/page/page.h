@@ -15,6 +15,7 @@
 struct page {
     const char *node, *cluster;
     int64_t now_ms;
+    char *warning;            /* about the store's size, or NULL; owned */
     char *trouble;            /* why the node does not serve, or what could not be read; owned */
     json_t *nodes;            /* from GET /v1/nodes; `why` a peer is not ready, or null */
     json_t *live;             /* names of the running nodes */

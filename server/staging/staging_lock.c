@@ -112,6 +112,20 @@ void staging_lock_note_commit(const char *root, const char *xid, int64_t created
     free(path);
 }
 
+int staging_lock_last_commit(const char *root, struct staging_commit *ret_commit,
+                             struct error *error)
+{
+    char *path = mem_printf("%s/chxa/owner", root);
+    struct owner_line line = {.epoch = 0};
+    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
+    int code = fd >= 0 && read_line(fd, &line) == 0 ? 0 : failed(error, path);
+    if (code == 0)
+        *ret_commit = line.last;
+    dirs_close(&fd);
+    free(path);
+    return code;
+}
+
 static int refuse_store(const struct owner_line *before, const char *root, const char *path,
                         const struct staging_owner *owner, struct error *error)
 {

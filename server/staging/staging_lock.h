@@ -65,6 +65,9 @@ int staging_lock_note(int fd, const struct staging_owner *owner, struct error *e
 /* Notes the last commit. Best effort. Use the same root for all commits. */
 void staging_lock_note_commit(const char *root, const char *xid, int64_t created_ms,
                               int64_t committed_ms);
+/* Reads that note. 0 or IO_FAILED. */
+int staging_lock_last_commit(const char *root, struct staging_commit *ret_commit,
+                             struct error *error);
 
 /* Finds out whether <root>/chxa has anything besides its owner file and empty folders. An area that
  * is missing or closed to us has nothing. 0 or IO_FAILED. */

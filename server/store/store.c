@@ -228,6 +228,13 @@ static void op_free(struct store_op *op)
     free(op);
 }
 
+/* A finished record has a znode, an entry in an index, and perhaps one for its writes. */
+static uint64_t room_for(const struct store_op *op)
+{
+    uint64_t n_znodes = is_sqlite(op->store->config) ? 0 : op->writes ? 3 : 2;
+    return op->text_bytes + op->writes_bytes + n_znodes * STORE_ZNODE_BYTES;
+}
+
 static void op_deliver(struct store_mail *mail)
 {
     static const char *const kinds[] = {
@@ -256,6 +263,8 @@ static void op_deliver(struct store_mail *mail)
         ret->version = (int64_t)op->ret_sink.epoch;
     if (op->kind == STORE_OP_UPGRADE_END && ret->code == 0 && store_upgrade_due(op->store))
         op->store->upgraded = true;
+    if (op->kind == STORE_OP_CAS && ret->code == 0 && op->finished_age_ms && !op->checkpointed)
+        op->store->finished_bytes += room_for(op);
     if (ret->record)
         ret->record->version = ret->version;
     ret->sink = ret->code ? NULL : &op->ret_sink;
@@ -485,6 +494,11 @@ void store_count(struct store *store, store_result_cb *done, void *arg)
     op_start(op_new(store, STORE_OP_COUNT, done, arg), 0);
 }
 
+uint64_t store_finished_bytes(const struct store *store)
+{
+    return store->finished_bytes;
+}
+
 /* ---- formats ---- */
 
 bool store_is_upgraded(const struct store *store)
@@ -635,6 +649,17 @@ void store_sinks(struct store *store, const char *prefix, const char *after, siz
     op_start(op, after == NULL || chxa_xid_valid(after) ? 0 : CHXA_E_INVALID_REQUEST);
 }
 
+void store_sinks_forgotten(struct store *store, uint64_t before_age_ms, const char *after,
+                           size_t limit, store_result_cb *done, void *arg)
+{
+    assert(before_age_ms > 0);
+    struct store_op *op = op_new(store, STORE_OP_SINKS, done, arg);
+    op_take_filter(op, &(struct store_filter){.finished_before_age_ms = before_age_ms,
+                                              .after = after,
+                                              .limit = limit});
+    op_start(op, 0);
+}
+
 void store_list(struct store *store, const struct store_filter *filter, store_result_cb *done,
                 void *arg)
 {
@@ -683,7 +708,7 @@ static bool sink_matches(const char *pattern, const char *name)
 
 bool store_filter_matches(const struct store_filter *filter, const struct chxa_record *record)
 {
-    if (!store_has_prefix(record->xid, filter->prefix))
+    if (!store_filter_wants(filter, record->xid))
         return false;
     if (filter->states && !(filter->states & (1u << record->state)))
         return false;
@@ -701,6 +726,7 @@ bool store_filter_matches(const struct store_filter *filter, const struct chxa_r
         return false;
     if (filter->finished_before_age_ms &&
         (store_state_unfinished(record->state) ||
+         record->finished_age_ms < filter->finished_since_age_ms ||
          record->finished_age_ms >= filter->finished_before_age_ms))
         return false;
     return !filter->unfinished || store_state_unfinished(record->state);

@@ -90,6 +90,19 @@ const char *store_kind(const struct store *store);
 /* Identifies the store for its whole life, even if its address changes. "" before READY. */
 const char *store_id(const struct store *store);
 
+/* The recent past, by which the store's growth is measured. */
+#define STORE_RECENT_MS 3600000u
+
+/* The room that the store takes. For ZooKeeper, these are estimates of its heap. SQLite has only
+ * `bytes`: the pages in use. */
+struct store_size {
+    uint64_t bytes;
+    uint64_t name_bytes; /* of those, the sinks and loads' names */
+    uint64_t
+        checkpointed_bytes; /* … the `checkpointed` records that finished within STORE_RECENT_MS */
+    uint64_t recent_bytes;  /* … the other records that did */
+};
+
 /*
  * A request's result. The store owns it, and it is valid during the callback. To keep a record or a
  * sink, move the struct out: `mine = *record; *record = (struct chxa_record){0};`.
@@ -108,7 +121,8 @@ struct store_result {
     size_t n_sinks;
     struct store_node *nodes;
     size_t n_nodes;
-    char *next;     /* list, sinks: the next page's `after`; NULL: this is the last one */
+    struct store_size size; /* count */
+    char *next;             /* list, sinks: the next page's `after`; NULL: this is the last one */
     char *removals; /* list, with_serial: those of the change that took the last serial; or NULL */
 };
 typedef void store_result_cb(void *arg, const struct store_result *result);
@@ -156,8 +170,10 @@ void store_get_ours(struct store *store, const char *xid, store_result_cb *done,
 void store_remove(struct store *store, const char *xid, int64_t version, store_result_cb *done,
                   void *arg);
 
-/* Returns the number of records in result->version. */
+/* Returns the number of records in result->version, and result->size. */
 void store_count(struct store *store, store_result_cb *done, void *arg);
+/* The room for all records that this process has finished, except `checkpointed` ones. */
+uint64_t store_finished_bytes(const struct store *store);
 
 /* ---- formats ---- */
 
@@ -230,6 +246,11 @@ struct store_sink_entry {
  * after: the previous page's `next`, or NULL. limit: 1-1000. */
 void store_sinks(struct store *store, const char *prefix, const char *after, size_t limit,
                  store_result_cb *done, void *arg);
+/* Lists the sinks that were forgotten before this age of the store, which is above 0, without
+ * reading the others. It may list some others all the same, and a page may be empty although `next`
+ * is set. Only one such list may run at a time. */
+void store_sinks_forgotten(struct store *store, uint64_t before_age_ms, const char *after,
+                           size_t limit, store_result_cb *done, void *arg);
 
 /* ---- history ---- */
 
@@ -263,6 +284,9 @@ struct store_filter {
     /* Only records that finished before this store age; 0: any. An upgraded store does not scan the
      * others, nor the unfinished records of other sinks than the one named. */
     uint64_t finished_before_age_ms;
+    uint64_t finished_since_age_ms; /* with that age: and not before this one */
+    bool (*wants)(
+        const char *xid); /* only records for which it is true, on any thread; NULL: all */
     bool checkpointed;    /* with that age and an owner: only records with this flag */
     bool blocked;         /* only blocked commits */
     bool unfinished;      /* only unfinished records (indexed, fast) */

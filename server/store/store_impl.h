@@ -23,6 +23,8 @@
 #define STORE_ID_BYTES_MAX 40u
 /* A list page scans at most this many records, so that it cannot hold up other requests. */
 #define STORE_LIST_SCAN_MAX 5000u
+/* The heap that ZooKeeper needs for a znode, besides its data. */
+#define STORE_ZNODE_BYTES UINT64_C(390)
 
 /* A task for the loop's thread. Embed it; it belongs to the store until it has run. */
 struct store_mail {
@@ -35,7 +37,7 @@ enum store_op_kind {
     STORE_OP_LIST,
     STORE_OP_NODES,
     STORE_OP_SINK_GET,
-    STORE_OP_SINKS,
+    STORE_OP_SINKS, /* with filter.finished_before_age_ms: store_sinks_forgotten */
     STORE_OP_COUNT,
     STORE_OP_CREATE, /* this and the following kinds are changes */
     STORE_OP_CAS,
@@ -137,6 +139,7 @@ struct store {
     bool upgraded;
     uint64_t age_ms; /* at age_since_ms, which is monotonic */
     uint64_t age_since_ms;
+    uint64_t finished_bytes;      /* see store_finished_bytes */
     struct store_node *directory; /* see store_directory */
     size_t n_directory;
     size_t n_ops;
@@ -185,6 +188,10 @@ void store_op_add_record(struct store_op *op, struct chxa_record *record);
 static inline bool store_has_prefix(const char *name, const char *prefix)
 {
     return prefix == NULL || strncmp(name, prefix, strlen(prefix)) == 0;
+}
+static inline bool store_filter_wants(const struct store_filter *filter, const char *xid)
+{
+    return store_has_prefix(xid, filter->prefix) && (filter->wants == NULL || filter->wants(xid));
 }
 /* Returns the lower bound of a page in name order. The caller skips a name equal to `after`. */
 static inline const char *store_page_begin(const struct store_filter *filter)

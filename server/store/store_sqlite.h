@@ -36,6 +36,16 @@
     " WHERE NOT unfinished AND " SQLITE_CHECKPOINTED ";"                                           \
     "CREATE INDEX txns_open_sink ON txns (" SQLITE_SINK ", xid) WHERE unfinished;"
 
+/* A sink's forgotten_age_ms, from the first line of its entry. Its index is no part of the schema's
+ * version: every release keeps it up to date, and works without it. */
+#define SQLITE_SINK_HEAD "substr(entry, 1, instr(entry, char(10)))"
+#define SQLITE_FORGOTTEN                                                                           \
+    "(CASE WHEN json_valid(" SQLITE_SINK_HEAD ") THEN json_extract(" SQLITE_SINK_HEAD              \
+    ", '$.forgotten_age_ms') END)"
+#define SQLITE_FORGOTTEN_INDEX                                                                     \
+    "CREATE INDEX IF NOT EXISTS sinks_forgotten ON sinks (" SQLITE_FORGOTTEN                       \
+    ") WHERE " SQLITE_FORGOTTEN " > 0"
+
 #define SQLITE_SCHEMA_VERSION 6
 /* Returned by the writer thread's functions if SQLite failed. No chxa code is positive. */
 #define SQL_FAILED 1

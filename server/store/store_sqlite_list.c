@@ -22,6 +22,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#define COUNTED_MAX 30000 /* records that a count reads, on average */
+
 enum list_stmt_id {
     LIST_ALL,
     LIST_OPEN,
@@ -31,6 +33,7 @@ enum list_stmt_id {
     LIST_LATEST,
     LIST_CHECKPOINTED,
     LIST_SINKS,
+    LIST_FORGOTTEN,
     LIST_COUNT,
     LIST_STMTS
 };
@@ -56,7 +59,12 @@ static const char *const list_sql[LIST_STMTS] = {
         "INDEXED BY txns_checkpointed WHERE NOT unfinished AND " SQLITE_CHECKPOINTED
         " AND owner = ?3 AND " SQLITE_FINISHED_AGE " >= ?1 "
         "AND " SQLITE_FINISHED_AGE " < ?2 ORDER BY " SQLITE_FINISHED_AGE ", xid",
-    [LIST_COUNT] = "SELECT count(*) FROM txns",
+    [LIST_COUNT] = "SELECT coalesce(?1, (SELECT count(*) FROM txns)), "
+                   "(page_count - freelist_count) * page_size "
+                   "FROM pragma_page_count, pragma_freelist_count, pragma_page_size",
+    /* The + keeps SQLite from walking all names. */
+    [LIST_FORGOTTEN] = "SELECT sink, entry FROM sinks WHERE +sink >= ?1 AND " SQLITE_FORGOTTEN
+                       " > 0 AND " SQLITE_FORGOTTEN " < ?2 ORDER BY +sink",
     [LIST_SINKS] = "SELECT sink, entry FROM sinks WHERE sink >= ?1 ORDER BY sink",
 };
 
@@ -67,7 +75,8 @@ struct sqlite_lister {
     const char *path; /* owned by the store */
     sqlite3 *db;
     sqlite3_stmt *stmts[LIST_STMTS];
-    int said; /* see sqlite_read_failed */
+    int64_t n_records, n_repeats; /* the last count, and how often it was given since */
+    int said;                     /* see sqlite_read_failed */
 };
 
 /* ---- a page ---- */
@@ -102,7 +111,7 @@ static sqlite3_stmt *list_stmt(struct sqlite_lister *lister, const struct store_
     enum list_stmt_id id = list_stmt_id(filter);
     sqlite3_stmt *stmt = lister->stmts[id];
     if (filter->finished_before_age_ms) {
-        *ret_after_ms = INT64_MIN;
+        *ret_after_ms = (int64_t)filter->finished_since_age_ms;
         if (filter->after && !token_read(filter->after, ret_after_ms, ret_after_xid))
             return NULL;
         sqlite3_bind_int64(stmt, 1, *ret_after_ms);
@@ -178,17 +187,23 @@ static int list_page(struct sqlite_lister *lister, struct store_op *op)
         n_seen++;
         mem_replace(&last, xid);
         last_ms = ms;
-        code = row_take(op, stmt);
+        code = store_filter_wants(&op->filter, xid) ? row_take(op, stmt) : 0;
     }
     free(last);
     return page_end(lister, stmt, code, rc);
 }
 
+/* Counting reads a whole index, so a large store repeats its last number for a while. */
 static int count_all(struct sqlite_lister *lister, struct store_op *op)
 {
     sqlite3_stmt *stmt = lister->stmts[LIST_COUNT];
+    if (++lister->n_repeats <= lister->n_records / COUNTED_MAX)
+        sqlite3_bind_int64(stmt, 1, lister->n_records);
+    else
+        lister->n_repeats = 0;
     int rc = sqlite3_step(stmt);
-    op->ret.version = rc == SQLITE_ROW ? sqlite3_column_int64(stmt, 0) : 0;
+    op->ret.version = lister->n_records = rc == SQLITE_ROW ? sqlite3_column_int64(stmt, 0) : 0;
+    op->ret.size.bytes = rc == SQLITE_ROW ? (uint64_t)sqlite3_column_int64(stmt, 1) : 0;
     return page_end(lister, stmt, 0, rc);
 }
 
@@ -209,10 +224,13 @@ static int sink_take(struct store_op *op, const char *name, sqlite3_stmt *stmt)
 
 static int sinks_page(struct sqlite_lister *lister, struct store_op *op)
 {
-    sqlite3_stmt *stmt = lister->stmts[LIST_SINKS];
     const struct store_filter *filter = &op->filter;
+    sqlite3_stmt *stmt =
+        lister->stmts[filter->finished_before_age_ms ? LIST_FORGOTTEN : LIST_SINKS];
     int code = 0, rc;
     sqlite_bind(stmt, 1, store_page_begin(filter));
+    if (filter->finished_before_age_ms)
+        sqlite3_bind_int64(stmt, 2, (int64_t)filter->finished_before_age_ms);
     while (code == 0 && (rc = sqlite3_step(stmt)) == SQLITE_ROW) {
         const char *name = (const char *)sqlite3_column_text(stmt, 0);
         if (!store_has_prefix(name, filter->prefix)) {

@@ -153,5 +153,7 @@ int sqlite_schema_prepare(sqlite3 *db, const char *path, const char *cluster, st
         code = schema_check_cluster(db, path, cluster, error);
     if (code == 0 && sqlite3_exec(db, "COMMIT", NULL, NULL, NULL) != SQLITE_OK)
         code = sqlite_fail(db, path, error);
+    if (code == 0) /* a full disk must not stop the start */
+        (void)sqlite3_exec(db, SQLITE_FORGOTTEN_INDEX, NULL, NULL, NULL);
     return code;
 }

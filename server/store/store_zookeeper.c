@@ -679,6 +679,8 @@ static void zk_destroy(struct store *base)
     struct zk_store *zk = (struct zk_store *)base;
     store_base_clear(base);
     zk_sinks_free(zk);
+    zk_folders_drop(zk, true);
+    zk_spans_free(zk);
     zk_survey_free(zk->survey);
     free(zk->done_folders[0]);
     free(zk->done_folders[1]);

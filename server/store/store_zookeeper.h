@@ -11,7 +11,10 @@
  *   store_zookeeper_multi.c   multis, and bundles (several changes in one multi)
  *   store_zookeeper_change.c  create, cas, abandon, remove, sink_raise, sink_forget
  *   store_zookeeper_index.c   the entries that a change adds to the indexes, or drops
- *   store_zookeeper_read.c    get, list, count, nodes
+ *   store_zookeeper_read.c    get, list, nodes
+ *   store_zookeeper_folder.c  the names in large folders, kept from page to page
+ *   store_zookeeper_size.c    count, with the estimate of the store's size
+ *   store_zookeeper_retired.c the index of forgotten sinks
  *   store_zookeeper_sink.c    the sink cache, sink_get, sinks
  *   store_zookeeper_sweep.c   removes znodes that are no longer needed
  *   store_zookeeper_formats.c which formats the other nodes read; the directory
@@ -34,6 +37,8 @@
  *   done/<span>/<age>:<xid>  index of finished records, by the store's age at their end, in hex.
  *                            The span of a `checkpointed` record is followed by ".<owner>"
  *   sinks/<sink>             epoch and last committed checkpoint (store_sink.h)
+ *   retired/<span>/<age>:<sink>  index of forgotten sinks. The data of `retired` is the number of
+ *                            this index's format, once it is complete
  *
  * Threads: the loop's. The library's completions and watcher (store_zookeeper_call.c, handle_watch)
  * may run inside any call to it. So they only copy their arguments, and post them.
@@ -59,6 +64,10 @@
 #define ZK_WRITES       "writes" /* the record's child znode for its writes */
 #define ZK_PIECES       "pieces:"
 #define ZK_FORMAT       "format"
+
+#define ZK_SPAN_SHIFT 18u /* a folder of done/ spans 4.4 minutes: 2300 folders in 7 days */
+#define ZK_SPAN_MS    (UINT64_C(1) << ZK_SPAN_SHIFT)
+#define ZK_BUCKETS    256u /* folders of txns/ */
 
 #define ZK_TREE_FORMAT      2u /* 1: a tree of an older release, whose indexes are not complete */
 #define ZK_TREE_FORMAT_TEXT "2"
@@ -96,6 +105,28 @@ struct zk_sync {
     uv_timer_t full_timer;           /* active while Keeper lacks memory */
 };
 
+/* The sorted names in a folder, as it was last listed. */
+struct zk_folder {
+    char *path; /* NULL: none are kept */
+    char **names;
+    size_t n_names;
+    uint64_t generation;
+    int64_t children_zxid;
+    int32_t children_version;
+    bool was_used; /* since the last zk_folders_drop */
+};
+/* One folder of each kind is kept: sinks/, done/, and a span of an index. */
+enum zk_folder_kind { ZK_FOLDER_SINKS, ZK_FOLDER_DONE, ZK_FOLDER_SPAN, ZK_FOLDER_KINDS };
+/* The folder is valid during the call. */
+typedef void zk_folder_cb(struct zk_run *run, const struct zk_folder *folder);
+
+/* The nodes of releases that forget sinks without an entry in retired/. */
+struct zk_unindexed {
+    bool runs;
+    int64_t zxid;         /* the last start of one, as far as this process has seen */
+    int64_t scanned_zxid; /* that value when the running scan began */
+};
+
 struct zk_store {
     struct store base;
     char *hosts;
@@ -125,6 +156,12 @@ struct zk_store {
     uint64_t older_seen_ms;   /* monotonic: our start, or when an older node last ran */
     uint64_t reader_seen_ms[CHXA_RECORD_FORMAT + 1]; /* … one that cannot read this format */
     char *done_folders[2];                           /* the last ones used, by `checkpointed` */
+
+    struct zk_folder folders[ZK_FOLDER_KINDS];
+    struct zk_unindexed unindexed;
+    struct zk_span *spans; /* see store_zookeeper_size.c */
+    size_t n_spans;
+    uint64_t n_counts;
 
     uv_timer_t retry_timer; /* open or lock again */
     uv_timer_t run_timer;   /* the first run's deadline */
@@ -177,7 +214,8 @@ struct zk_call {
     int64_t ephemeral_owner;
     int64_t made_zxid, made_ms; /* get: when the znode was created */
     int64_t changed_zxid;
-    int32_t n_children;
+    int32_t n_children, children_version;
+    int64_t children_zxid;
     char **names;
     size_t n_names;
     int decoded;               /* result of decoding for `want`: 0 or an error */
@@ -301,6 +339,11 @@ struct zk_run {
     void (*sink_then)(struct zk_run *run);
     TAILQ_ENTRY(zk_run) sink_link; /* while it waits for a sink */
 
+    enum zk_folder_kind folder_kind;
+    zk_folder_cb *folder_then;
+    void (*sinks_then)(struct zk_run *run); /* see zk_sinks_read */
+    uint64_t count;                         /* count: its number in zk->n_counts */
+
     struct zk_get *get;
     struct zk_list *list;
     struct zk_old_writes *old_writes;
@@ -355,10 +398,37 @@ bool zk_index_refused(struct zk_run *run, const struct zk_call *call,
 /* For the folders of done/: it may have records that the filter wants; it gets no new entries. */
 bool zk_done_folder_is_due(const char *folder, const struct store_filter *filter);
 bool zk_done_folder_is_past(const struct zk_store *zk, const char *folder);
+/* Returns the store's age at which a folder of done/ begins. */
+uint64_t zk_done_folder_starts_ms(const char *folder);
 /* Returns the xid within an entry's name, or NULL. */
 const char *zk_done_entry_xid(const char *name, uint64_t *ret_age_ms);
 
+/* ---- store_zookeeper_folder.c ---- */
+
+/* Calls `then` with a folder's names, maybe at once, or fails the run. A missing span has none.
+ * Takes ownership of path. resumes: the previous page has read this folder, and those names will do. */
+void zk_folder_read(struct zk_run *run, enum zk_folder_kind kind, char *path, bool resumes,
+                    zk_folder_cb *then);
+/* Returns the index of the first name that is not below `name`. */
+size_t zk_folder_find(const struct zk_folder *folder, const char *name);
+/* Frees the folders that were not used since the last call, or all. */
+void zk_folders_drop(struct zk_store *zk, bool all);
+
+/* ---- store_zookeeper_size.c ---- */
+
+void zk_spans_free(struct zk_store *zk);
+
+/* ---- store_zookeeper_retired.c ---- */
+
+void zk_sink_forget(struct zk_run *run);
+void zk_sinks_forgotten(struct zk_run *run);
+/* Updates zk->unindexed with a node of a survey. */
+void zk_retired_note_node(struct zk_store *zk, const struct store_node *node, int64_t started_zxid);
+
 /* ---- store_zookeeper_sweep.c ---- */
+
+/* Deletes a load's folder in by-sink/ if it is empty. A stream keeps its own. sink may be NULL. */
+void zk_sweep_load(struct zk_store *zk, const char *sink);
 
 /* Deletes a znode if it has no children. Takes ownership of path. */
 void zk_sweep_one(struct zk_store *zk, char *path);
@@ -402,6 +472,10 @@ void zk_sink_add(struct zk_run *run, struct zk_call *call, struct zk_multi *mult
 /* If the multi failed at the sink's operation, retries or fails the run, and returns true. */
 bool zk_sink_refused(struct zk_run *run, const struct zk_call *call);
 void zk_sink_arrived(struct zk_call *call);
+/* Puts the names of the page that the op asks for into its result. */
+void zk_sinks_name(struct store_op *op, const struct zk_folder *folder);
+/* Reads the sinks that the op's result names. Then calls `then`, maybe at once, or fails the run. */
+void zk_sinks_read(struct zk_run *run, void (*then)(struct zk_run *run));
 /* Invalidates the sink cache, for a new session. */
 void zk_sinks_forget(struct zk_store *zk);
 void zk_sinks_free(struct zk_store *zk);

@@ -103,6 +103,8 @@ static void call_stat(struct zk_call *call, const struct Stat *stat)
         call->made_ms = stat->ctime;
         call->changed_zxid = stat->mzxid;
         call->n_children = stat->numChildren;
+        call->children_version = stat->cversion;
+        call->children_zxid = stat->pzxid;
     }
 }
 
@@ -387,7 +389,7 @@ static void (*const run_table[])(struct zk_run *) = {
     [STORE_OP_GET] = zk_get,           [STORE_OP_REMOVE] = zk_remove,
     [STORE_OP_LIST] = zk_list,         [STORE_OP_NODES] = zk_nodes,
     [STORE_OP_SINK_GET] = zk_sink_get, [STORE_OP_SINK_RAISE] = zk_sink_change,
-    [STORE_OP_ABANDON] = zk_abandon,   [STORE_OP_SINK_FORGET] = zk_sink_change,
+    [STORE_OP_ABANDON] = zk_abandon,   [STORE_OP_SINK_FORGET] = zk_sink_forget,
     [STORE_OP_SINKS] = zk_sinks,       [STORE_OP_COUNT] = zk_count,
     [STORE_OP_UPGRADE] = zk_cas,       [STORE_OP_UPGRADE_END] = zk_upgrade_end,
     [STORE_OP_PUBLISH] = zk_publish,   [STORE_OP_RETIRE] = zk_retire,

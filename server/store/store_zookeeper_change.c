@@ -141,6 +141,8 @@ static void cas_done(struct zk_run *run)
         run->zk->written_zxid = run->stat.mzxid;
     if (op->old_writes || replaced_pieces)
         zk_sweep(run->zk, op->xid, version_of(op->ret.version), run->piece > 0);
+    if (!store_state_unfinished(op->state))
+        zk_sweep_load(run->zk, op->sink);
     zk_run_finish(run, 0);
 }
 

@@ -190,13 +190,14 @@ static bool judge_nodes(struct zk_store *zk, int64_t since_zxid)
     const struct zk_survey *survey = zk->survey;
     const char *running = NULL, *stopped = NULL;
     bool any = false;
-    zk->has_about = false;
+    zk->has_about = zk->unindexed.runs = false;
     for (size_t i = 0; i < survey->n_nodes; i++) {
         const struct surveyed_node *node = &survey->nodes[i];
         const char *name = zk->base.directory[i].name;
         bool is_us = strcmp(name, zk->base.config->node) == 0;
         bool is_live = zk->base.directory[i].live;
         zk->has_about = zk->has_about || (is_us && node->about_zxid);
+        zk_retired_note_node(zk, &zk->base.directory[i], node->epoch_zxid);
         if (node->epoch_zxid <= node->about_zxid || (!is_live && node->epoch_zxid <= since_zxid))
             continue;
         any = true;

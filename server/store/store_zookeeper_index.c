@@ -18,12 +18,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define BUCKET_SHIFT 18 /* 4.4 minutes: 2300 folders in 7 days */
-
 static char *done_path(const struct zk_store *zk, const struct store_op *op)
 {
     return mem_printf("%s/done/%08" PRIx64 "%s%s/%012" PRIx64 ":%s", zk->base_path,
-                      op->finished_age_ms >> BUCKET_SHIFT, op->checkpointed ? "." : "",
+                      op->finished_age_ms >> ZK_SPAN_SHIFT, op->checkpointed ? "." : "",
                       op->checkpointed ? op->owner : "", op->finished_age_ms, op->xid);
 }
 
@@ -115,17 +113,23 @@ bool zk_index_refused(struct zk_run *run, const struct zk_call *call,
 
 /* ---- reading done/ ---- */
 
+uint64_t zk_done_folder_starts_ms(const char *folder)
+{
+    return strtoull(folder, NULL, 16) << ZK_SPAN_SHIFT;
+}
+
 bool zk_done_folder_is_due(const char *folder, const struct store_filter *filter)
 {
-    char *owner;
-    uint64_t starts_ms = strtoull(folder, &owner, 16) << BUCKET_SHIFT;
+    const char *owner = strchr(folder, '.');
+    uint64_t starts_ms = zk_done_folder_starts_ms(folder);
     return starts_ms < filter->finished_before_age_ms &&
-           (!filter->checkpointed || (*owner == '.' && strcmp(owner + 1, filter->owner) == 0));
+           starts_ms + ZK_SPAN_MS > filter->finished_since_age_ms &&
+           (!filter->checkpointed || (owner && strcmp(owner + 1, filter->owner) == 0));
 }
 
 bool zk_done_folder_is_past(const struct zk_store *zk, const char *folder)
 {
-    return strtoull(folder, NULL, 16) < store_age_ms(&zk->base) >> BUCKET_SHIFT;
+    return strtoull(folder, NULL, 16) < store_age_ms(&zk->base) >> ZK_SPAN_SHIFT;
 }
 
 const char *zk_done_entry_xid(const char *name, uint64_t *ret_age_ms)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads in ZooKeeper: get, list, count, nodes.
+ * Reads in ZooKeeper: get, list, nodes.
  *
  * A server may lag behind the leader, so every read follows a sync, and sees all acknowledged
  * changes. Our own unfinished records need no sync, unless a change was lost. Nobody else changes them
@@ -16,8 +16,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#define BUCKETS 256u
 
 /* ---- get ----
  * Reads the record, then its writes, then any pieces. Starts over if a znode is removed
@@ -254,9 +252,10 @@ static const char *name_xid(const struct zk_run *run, const char *name)
     const struct store_filter *filter = &run->op->filter;
     uint64_t age_ms;
     const char *xid = run->list->walk == WALK_DONE ? zk_done_entry_xid(name, &age_ms) : name;
-    if (run->list->walk == WALK_DONE && age_ms >= filter->finished_before_age_ms)
+    if (run->list->walk == WALK_DONE &&
+        (age_ms >= filter->finished_before_age_ms || age_ms < filter->finished_since_age_ms))
         return NULL;
-    return xid && chxa_xid_valid(xid) && store_has_prefix(xid, filter->prefix) ? xid : NULL;
+    return xid && chxa_xid_valid(xid) && store_filter_wants(filter, xid) ? xid : NULL;
 }
 
 /* ---- a window of records ---- */
@@ -344,31 +343,38 @@ static void window_fetch(struct zk_run *run)
 
 /* ---- a folder's names ---- */
 
-static void folder_got(struct zk_call *call)
+/* True if the previous page has ended in the next folder. */
+static bool resumes_folder(const struct zk_list *list)
 {
-    struct zk_run *run = call->run;
+    return list->after_folder && strcmp(list->folders[list->next_folder], list->after_folder) == 0;
+}
+
+static void folder_take(struct zk_run *run, const struct zk_folder *listed)
+{
     struct zk_list *list = run->list;
-    if (call->rc != ZOK && call->rc != ZNONODE) {
-        zk_run_finish(run, CHXA_E_STORE_UNAVAILABLE);
-        return;
-    }
+    const char *after = resumes_folder(list) ? list->after_xid : "";
     const char *folder = list->folders[list->next_folder++];
-    bool first = list->after_folder && strcmp(folder, list->after_folder) == 0;
     mem_free_texts(list->names, list->n_names);
-    list->names = mem_array(call->n_names, sizeof *list->names);
+    list->names = mem_array(listed->n_names, sizeof *list->names);
     list->n_names = list->next = 0;
-    for (size_t i = 0; i < call->n_names; i++) {
-        char *name = call->names[i];
-        if ((first && strcmp(name, list->after_xid) <= 0) || name_xid(run, name) == NULL)
-            continue;
-        list->names[list->n_names++] = name;
-        call->names[i] = NULL;
-    }
-    if (list->walk == WALK_DONE && call->n_names == 0 && zk_done_folder_is_past(run->zk, folder))
+    /* A page never gets beyond so many names. */
+    for (size_t i = zk_folder_find(listed, after);
+         i < listed->n_names && list->n_names <= ZK_LIST_SCAN + ZK_WINDOW; i++)
+        if (strcmp(listed->names[i], after) != 0 && name_xid(run, listed->names[i]))
+            list->names[list->n_names++] = mem_strdup(listed->names[i]);
+    if (list->walk == WALK_DONE && listed->n_names == 0 && zk_done_folder_is_past(run->zk, folder))
         zk_sweep_one(run->zk, zk_path(run->zk, "done", folder));
     if (list->n_names == 0) /* a page may end here, too */
         list_seen(list, folder, FOLDER_END);
     list_step(run);
+}
+
+static void folder_got(struct zk_call *call)
+{
+    if (call->rc == ZOK || call->rc == ZNONODE)
+        folder_take(call->run, &(struct zk_folder){.names = call->names, .n_names = call->n_names});
+    else
+        zk_run_finish(call->run, CHXA_E_STORE_UNAVAILABLE);
 }
 
 /* ---- the latest records ----
@@ -442,6 +448,10 @@ static void list_step(struct zk_run *run)
         zk_run_finish(run, 0);
     } else if (left) {
         window_fetch(run);
+    } else if (list->walk == WALK_DONE) {
+        zk_folder_read(run, ZK_FOLDER_SPAN,
+                       zk_path(run->zk, "done", list->folders[list->next_folder]),
+                       resumes_folder(list), folder_take);
     } else {
         const char *folder =
             list->walk == WALK_SINK ? run->op->filter.sink : list->folders[list->next_folder];
@@ -457,18 +467,13 @@ static void list_skip_folders(struct zk_list *list)
         list->next_folder++;
 }
 
-static void folders_got(struct zk_call *call)
+static void folders_take(struct zk_run *run, const struct zk_folder *root)
 {
-    struct zk_run *run = call->run;
     struct zk_list *list = run->list;
-    if (call->rc != ZOK) {
-        zk_run_finish(run, CHXA_E_STORE_UNAVAILABLE);
-        return;
-    }
-    list->folders = mem_array(call->n_names, sizeof *list->folders);
-    for (size_t i = 0; i < call->n_names; i++)
-        if (list->walk != WALK_DONE || zk_done_folder_is_due(call->names[i], &run->op->filter))
-            list->folders[list->n_folders++] = mem_strdup(call->names[i]);
+    list->folders = mem_array(root->n_names, sizeof *list->folders);
+    for (size_t i = 0; i < root->n_names; i++)
+        if (list->walk != WALK_DONE || zk_done_folder_is_due(root->names[i], &run->op->filter))
+            list->folders[list->n_folders++] = mem_strdup(root->names[i]);
     if (run->op->filter.latest_first) {
         qsort(list->folders, list->n_folders, sizeof *list->folders, later_first);
         latest_gather(run);
@@ -476,6 +481,15 @@ static void folders_got(struct zk_call *call)
     }
     list_skip_folders(list);
     list_step(run);
+}
+
+static void folders_got(struct zk_call *call)
+{
+    if (call->rc == ZOK)
+        folders_take(call->run,
+                     &(struct zk_folder){.names = call->names, .n_names = call->n_names});
+    else
+        zk_run_finish(call->run, CHXA_E_STORE_UNAVAILABLE);
 }
 
 static bool token_parse(struct zk_list *list, const char *token)
@@ -522,38 +536,25 @@ void zk_list(struct zk_run *run)
     zk_run_sync(run);
     if (filter->with_serial) /* it is answered before the reads below */
         zk_call_get(zk_call_new(run->zk, run, serial_got), zk_path_top(run->zk, "open"));
-    if (list->walk == WALK_DONE || (list->walk == WALK_OPEN && filter->owner == NULL)) {
+    if (list->walk == WALK_DONE) {
+        zk_folder_read(run, ZK_FOLDER_DONE, zk_path_top(run->zk, "done"), filter->after != NULL,
+                       folders_take);
+        return;
+    }
+    if (list->walk == WALK_OPEN && filter->owner == NULL) {
         zk_call_children(zk_call_new(run->zk, run, folders_got),
                          zk_path_top(run->zk, walk_roots[list->walk]));
         return;
     }
-    list->n_folders = list->walk == WALK_ALL ? BUCKETS : 1;
+    list->n_folders = list->walk == WALK_ALL ? ZK_BUCKETS : 1;
     list->folders = mem_array(list->n_folders, sizeof *list->folders);
     if (list->walk != WALK_ALL)
         list->folders[0] = mem_strdup(list->walk == WALK_SINK ? SINK_FOLDER : filter->owner);
     else
-        for (unsigned i = 0; i < BUCKETS; i++)
+        for (unsigned i = 0; i < ZK_BUCKETS; i++)
             list->folders[i] = mem_printf("%02x", i);
     list_skip_folders(list);
     list_step(run);
-}
-
-/* ---- count ---- */
-
-static void bucket_got(struct zk_call *call)
-{
-    struct zk_run *run = call->run;
-    run->op->ret.version += call->n_children;
-    if (call->rc != ZOK || ++run->piece == BUCKETS)
-        zk_run_finish(run, call->rc == ZOK ? 0 : CHXA_E_STORE_UNAVAILABLE);
-}
-
-void zk_count(struct zk_run *run)
-{
-    zk_run_sync(run);
-    for (unsigned i = 0; i < BUCKETS; i++)
-        zk_call_get(zk_call_new(run->zk, run, bucket_got),
-                    mem_printf("%s/txns/%02x", run->zk->base_path, i));
 }
 
 /* ---- nodes ----

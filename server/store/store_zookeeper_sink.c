@@ -306,41 +306,59 @@ static void entry_got(struct zk_call *call)
         code = store_sink_decode(call->data, call->data_bytes, &op->ret.sinks[call->index].sink);
     else if (call->rc != ZNONODE)
         code = CHXA_E_STORE_UNAVAILABLE;
-    if (code || ++run->piece == op->ret.n_sinks)
+    if (code)
         zk_run_finish(run, code);
+    else if (++run->piece == op->ret.n_sinks)
+        run->sinks_then(run);
 }
 
-static void entries_named(struct zk_call *call)
+void zk_sinks_read(struct zk_run *run, void (*then)(struct zk_run *run))
 {
-    struct zk_run *run = call->run;
-    struct store_op *op = run->op;
+    const struct store_result *ret = &run->op->ret;
+    run->sinks_then = then;
+    for (size_t i = 0; i < ret->n_sinks; i++) {
+        struct zk_call *get = zk_call_new(run->zk, run, entry_got);
+        get->index = i;
+        zk_call_get(get, zk_path(run->zk, "sinks", ret->sinks[i].name));
+    }
+    if (ret->n_sinks == 0)
+        then(run);
+}
+
+void zk_sinks_name(struct store_op *op, const struct zk_folder *folder)
+{
     const struct store_filter *filter = &op->filter;
-    if (call->rc == ZOK)
-        op->ret.sinks = mem_array(filter->limit, sizeof *op->ret.sinks);
-    for (size_t i = 0; i < call->n_names && op->ret.next == NULL; i++) { /* the names are sorted */
-        const char *name = call->names[i];
-        if (!store_has_prefix(name, filter->prefix) || !chxa_xid_valid(name) ||
-            (filter->after && strcmp(name, filter->after) <= 0))
+    op->ret.sinks = mem_array(filter->limit, sizeof *op->ret.sinks);
+    for (size_t i = zk_folder_find(folder, store_page_begin(filter));
+         i < folder->n_names && op->ret.next == NULL &&
+         store_has_prefix(folder->names[i], filter->prefix);
+         i++) {
+        const char *name = folder->names[i];
+        if (!chxa_xid_valid(name) || (filter->after && strcmp(name, filter->after) == 0))
             continue;
         if (op->ret.n_sinks == filter->limit)
             op->ret.next = mem_strdup(op->ret.sinks[op->ret.n_sinks - 1].name);
         else
             op->ret.sinks[op->ret.n_sinks++].name = mem_strdup(name);
     }
-    if (call->rc != ZOK || op->ret.n_sinks == 0) {
-        zk_run_finish(run, call->rc == ZOK ? 0 : CHXA_E_STORE_UNAVAILABLE);
-        return;
-    }
-    for (size_t i = 0; i < op->ret.n_sinks; i++) {
-        struct zk_call *get = zk_call_new(run->zk, run, entry_got);
-        get->index = i;
-        zk_call_get(get, zk_path(run->zk, "sinks", op->ret.sinks[i].name));
-    }
+}
+
+static void entries_read(struct zk_run *run)
+{
+    zk_run_finish(run, 0);
+}
+
+static void entries_named(struct zk_run *run, const struct zk_folder *folder)
+{
+    zk_sinks_name(run->op, folder);
+    zk_sinks_read(run, entries_read);
 }
 
 void zk_sinks(struct zk_run *run)
 {
     zk_run_sync(run);
-    zk_call_children(zk_call_new(run->zk, run, entries_named),
-                     mem_printf("%s/sinks", run->zk->base_path));
+    if (run->op->filter.finished_before_age_ms)
+        zk_sinks_forgotten(run);
+    else
+        zk_folder_read(run, ZK_FOLDER_SINKS, zk_path_top(run->zk, "sinks"), false, entries_named);
 }

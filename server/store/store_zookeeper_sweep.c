@@ -7,6 +7,7 @@
 #include "store/store_zookeeper.h"
 
 #include "base/mem.h"
+#include "proto/advice.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -18,6 +19,12 @@ void zk_sweep_one(struct zk_store *zk, char *path)
     struct zk_multi *multi = zk_multi_new();
     zk_multi_delete(multi, path, -1);
     zk_call_multi(zk_call_new(zk, NULL, NULL), multi);
+}
+
+void zk_sweep_load(struct zk_store *zk, const char *sink)
+{
+    if (sink && store_has_prefix(sink, ADVICE_LOAD_PREFIX))
+        zk_sweep_one(zk, zk_path(zk, "by-sink", sink));
 }
 
 /* True if the record still needs this child. Today's pieces are p-<i>; those of 8f42924 have more

@@ -129,15 +129,22 @@ tests:
             exp_annotations: {summary: "chxad on n1 refuses requests: a configured limit is reached"}
   - interval: 1m
     input_series:
-      - {series: 'chxa_store_records{instance="n1", store="zookeeper"}', values: "190000 210000"}
-      - {series: 'chxa_store_records{instance="n2", store="sqlite"}', values: "900000 900000"}
+      - {series: 'chxa_store_budget_bytes{instance="n1"}', values: "250 250 250"}
+      - {series: 'chxa_store_forecast_bytes{instance="n1"}', values: "240 260 0"}
+      - {series: 'chxa_store_bytes{instance="n1", store="zookeeper"}', values: "10 10 260"}
+      - {series: 'chxa_store_bytes{instance="n2", store="sqlite"}', values: "900 900 900"}
     alert_rule_test:
       - {eval_time: 0m, alertname: ChxaStoreLarge}
       - eval_time: 1m
         alertname: ChxaStoreLarge
         exp_alerts:
-          - exp_labels: {severity: ticket, instance: n1, store: zookeeper}
-            exp_annotations: {summary: "n1 counts over 200 000 records in ZooKeeper's memory; lower retention_ms"}
+          - exp_labels: {severity: ticket, instance: n1}
+            exp_annotations: {summary: "n1 finds that the store is outgrowing its budget; see chxa doctor"}
+      - eval_time: 2m
+        alertname: ChxaStoreLarge
+        exp_alerts:
+          - exp_labels: {severity: ticket, instance: n1}
+            exp_annotations: {summary: "n1 finds that the store is outgrowing its budget; see chxa doctor"}
   - interval: 1m
     input_series:
       - {series: 'chxa_roots_waiting{instance="n1", node="n2"}', values: "0 3 3 0x20"}

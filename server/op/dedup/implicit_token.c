@@ -20,8 +20,8 @@
 /* Beside the tables that have got rows, of which a Null table is none. */
 #define OWN_VIEWS "views"
 
-/* Writes and returns the id of the empty transaction whose meta holds the record's note. */
-static const char *note_xid(const struct chxa_record *record, char xid[CHXA_XID_BYTES_MAX + 1])
+const char *implicit_token_note_xid(const struct chxa_record *record,
+                                    char xid[CHXA_XID_BYTES_MAX + 1])
 {
     snprintf(xid, CHXA_XID_BYTES_MAX + 1, "%.200s:%lld", record->xid,
              (long long)record->created_ms);
@@ -87,7 +87,7 @@ void implicit_token_note(struct coord *coord, struct access_caller *caller,
     struct noting *noting = mem_alloc(sizeof *noting);
     *noting = (struct noting){
         .coord = coord, .caller = caller, .n_views = token->n_views, .done = done, .arg = arg};
-    note_xid(record, noting->xid);
+    implicit_token_note_xid(record, noting->xid);
     dedup_note(coord, record, note_made, noting);
 }
 
@@ -305,7 +305,7 @@ static void earlier_read(void *arg, const struct coord_reply *reply)
     }
     search->is_retry = meta && record->meta && strcmp(meta, record->meta) == 0;
     chxa_record_copy(record, &search->record);
-    coord_get(search->coord, note_xid(record, xid), note_read, search);
+    coord_get(search->coord, implicit_token_note_xid(record, xid), note_read, search);
 }
 
 /* Derives a transaction id from the token and its table. `place` is the node's name, the table's

@@ -42,6 +42,10 @@ bool implicit_token_find(struct coord *coord, const struct dedup_insert *insert,
                          const char *database, const char *query_xid,
                          struct implicit_token *ret_token, access_cb *done, void *arg);
 
+/* Writes and returns the id of the empty transaction whose meta holds the record's note. */
+const char *implicit_token_note_xid(const struct chxa_record *record,
+                                    char xid[CHXA_XID_BYTES_MAX + 1]);
+
 /* Makes the note for a transaction that has just been committed. A failure is only logged. */
 void implicit_token_note(struct coord *coord, struct access_caller *caller,
                          const struct implicit_token *token, const struct chxa_record *record,

@@ -352,16 +352,20 @@ static void nodes_listed(void *arg, const struct store_result *result)
         n_live += result->nodes[i].live;
         n_nodes += !result->nodes[i].retired;
     }
+    char *warning = coord_store_warning(coord);
     if (result->code || coord->store_trouble)
         finding_set(inspection->finding, DOCTOR_FAILED, "%s: %s", uri,
                     coord->store_trouble ? coord->store_trouble : chxa_error_text(result->code));
     else if (n_live < n_nodes)
         finding_set(inspection->finding, DOCTOR_WARNING,
-                    "%s, %zu of %zu nodes are down: see chxa nodes", uri, n_nodes - n_live,
-                    n_nodes);
+                    "%s, %zu of %zu nodes are down: see chxa nodes%s%s", uri, n_nodes - n_live,
+                    n_nodes, warning ? ". Besides, " : "", warning ? warning : "");
+    else if (warning)
+        finding_set(inspection->finding, DOCTOR_WARNING, "%s: %s", uri, warning);
     else
         finding_set(inspection->finding, DOCTOR_OK, "%s, %zu node%s", uri, n_live,
                     n_live == 1 ? "" : "s");
+    free(warning);
     inspection_next(inspection);
 }
 

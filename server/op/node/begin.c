@@ -4,6 +4,7 @@
  * A crash after it leaves an empty Initialized transaction, which times out.
  */
 #include "op/copies/copies.h"
+#include "op/node/growth/growth.h"
 #include "op/node/node.h"
 #include "op/shards/branch.h"
 #include "op/shards/shards.h"
@@ -102,6 +103,20 @@ static int check_formats(const struct begin *begin, struct error *error)
     return begin->record.parent ? branch_gate(coord, error) : 0;
 }
 
+/* A full store refuses only new ids, so that a repeat still learns its outcome. */
+static void read_while_full(void *arg, const struct store_result *result)
+{
+    struct op *op = arg;
+    if (result->code) {
+        op->txn->loaded = false;
+        op_end(op, op->error.code);
+        return;
+    }
+    error_clear(&op->error);
+    begin_recorded(op,
+                   &(struct store_result){.code = CHXA_E_STORE_CONFLICT, .record = result->record});
+}
+
 static void begin_record(struct op *op)
 {
     struct begin *begin = (struct begin *)op;
@@ -109,6 +124,10 @@ static void begin_record(struct op *op)
     if (copies_begin(coord, &begin->record, &op->error) || check_formats(begin, &op->error)) {
         op->txn->loaded = false; /* the record was never read */
         op_end(op, op->error.code);
+        return;
+    }
+    if (store_budget_check(coord, &begin->record, &op->error)) {
+        store_get(coord->store, op->xid, read_while_full, op);
         return;
     }
     store_settle_create(coord->store, &begin->record,

@@ -8,7 +8,24 @@
 #include "op/txn/txn.h"
 #include "op/txn/upward.h"
 
+/* See growth/store_budget.c. */
+struct store_budget {
+    struct store_size size;  /* at the last count */
+    uint64_t finished_bytes; /* store_finished_bytes then */
+    uint64_t quiet_until_ms; /* monotonic: the log has had its warning */
+    bool was_full;           /* at that warning */
+};
+
+/* See growth/early_removal.c. */
+struct early_removal_state {
+    bool runs;
+    uint64_t age_ms; /* of the store, when the last complete pass began; 0: there was none */
+    json_t *claimed; /* {xid that a job's claim names: that claim's finished_age_ms}; or NULL */
+};
+
 struct coord_node {
+    struct store_budget budget;
+    struct early_removal_state early;
     uint64_t setbacks;         /* store_setbacks, as recovery last saw it */
     uint64_t losses;           /* store_losses, likewise */
     uv_timer_t sweep_timer;    /* time-outs of batches and of Initialized transactions */

@@ -161,7 +161,8 @@ static void forgotten(void *arg, const struct store_result *result)
     struct waiter *waiter = arg;
     struct txn *txn = waiter->txn;
     if (result->code == 0) {
-        log_info("transaction forgotten", "xid=%s", txn_xid(txn));
+        if (waiter->caller) /* the node itself forgets many */
+            log_info("transaction forgotten", "xid=%s", txn_xid(txn));
         waiter_answer_record(waiter, false, false);
     } else {
         waiter_answer_error(waiter, result->code, "%s", chxa_error_text(result->code));

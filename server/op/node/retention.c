@@ -20,6 +20,7 @@
  * Time is measured by the store's age (store.h), which only grows while a node is running. So no
  * change to a wall clock can expire a record early.
  */
+#include "op/node/growth/growth.h"
 #include "op/node/node.h"
 #include "op/node/node_state.h"
 #include "op/node/upgrade.h"
@@ -38,12 +39,14 @@
 #define PAGE            100u
 #define INTERVAL_MIN_MS 1000u
 #define INTERVAL_MAX_MS 3600000u
+#define INDEXED_MAX_MS  180000u /* the count must be recent, for store_bytes_max */
 
 struct retention {
     struct op op;
     char **running; /* names of the running nodes */
     size_t n_running;
     bool first_pass;
+    bool counts_first;       /* store_bytes_max needs a size, and the first round may be long */
     uint64_t page_ms;        /* monotonic: when the page was asked for */
     struct chxa_record *old; /* this page's records to remove */
     size_t n_old;
@@ -71,7 +74,7 @@ static const struct op_step retention_steps[] = {
     {"remove", retention_remove, STEP_CHANGES, FOR_RETENTION},
     /* remove the expired entries of forgotten sinks */
     {"sinks", retention_sinks, STEP_CHANGES, FOR_RETENTION},
-    /* count the records that are left, for the metric */
+    /* count the records that are left, and compare their size with the budget (growth/growth.h) */
     {"count", retention_count, STEP_READS, FOR_RETENTION},
 };
 
@@ -93,9 +96,12 @@ void retention_start(struct coord *coord)
         interval_ms = INTERVAL_MIN_MS;
     if (interval_ms > INTERVAL_MAX_MS)
         interval_ms = INTERVAL_MAX_MS;
+    if (is_upgraded && interval_ms > INDEXED_MAX_MS)
+        interval_ms = INDEXED_MAX_MS;
     coord->node->retention_due_ms = now_ms + interval_ms;
     struct retention *retention = mem_alloc(sizeof *retention);
     retention->first_pass = first_pass;
+    retention->counts_first = config->store_bytes_max && coord->node->budget.size.bytes == 0;
     coord->node->retention = &retention->op;
     op_start(&retention->op, &retention_kind, coord, NULL, NULL);
 }
@@ -107,7 +113,7 @@ static void age_kept(void *arg, const struct store_result *result)
     if (result->code)
         op_end(arg, 0);
     else
-        op_next(arg);
+        op_goto(arg, ((struct retention *)arg)->counts_first ? retention_count : retention_nodes);
 }
 
 static void retention_age(struct op *op)
@@ -313,10 +319,15 @@ static void retention_remove(struct op *op)
 
 /* ---- sinks ---- */
 
+static uint64_t sinks_kept_ms(const struct config *config)
+{
+    return config->retention_ms > STORE_SINK_KEPT_MS ? config->retention_ms : STORE_SINK_KEPT_MS;
+}
+
 static void sinks_done(struct retention *retention)
 {
     if (retention->next)
-        op_goto(&retention->op, retention_sinks);
+        op_retry(&retention->op, retention_sinks, clock_monotonic_ms() - retention->page_ms);
     else
         op_next(&retention->op);
 }
@@ -333,9 +344,7 @@ static void sinks_listed(void *arg, const struct store_result *result)
 {
     struct retention *retention = arg;
     struct store *store = retention->op.coord->store;
-    uint64_t kept_ms = retention->op.coord->config->retention_ms, age_ms = store_age_ms(store);
-    if (kept_ms < STORE_SINK_KEPT_MS)
-        kept_ms = STORE_SINK_KEPT_MS;
+    uint64_t kept_ms = sinks_kept_ms(retention->op.coord->config), age_ms = store_age_ms(store);
     mem_replace(&retention->next, result->next);
     for (size_t i = 0; i < result->n_sinks; i++) {
         const struct store_sink_entry *entry = &result->sinks[i];
@@ -352,17 +361,31 @@ static void sinks_listed(void *arg, const struct store_result *result)
 static void retention_sinks(struct op *op)
 {
     struct retention *retention = (struct retention *)op;
-    store_sinks(op->coord->store, NULL, retention->next, PAGE, sinks_listed, retention);
+    uint64_t kept_ms = sinks_kept_ms(op->coord->config), age_ms = store_age_ms(op->coord->store);
+    retention->page_ms = clock_monotonic_ms();
+    if (age_ms > kept_ms)
+        store_sinks_forgotten(op->coord->store, age_ms - kept_ms, retention->next, PAGE,
+                              sinks_listed, retention);
+    else
+        op_next(op);
 }
 
 /* ---- count ---- */
 
 static void counted(void *arg, const struct store_result *result)
 {
-    struct op *op = arg;
-    if (result->code == 0)
+    struct retention *retention = arg;
+    struct op *op = &retention->op;
+    bool was_first = retention->counts_first;
+    retention->counts_first = false;
+    if (result->code == 0) {
         metrics_set(METRIC_store_records, (double)result->version, store_kind(op->coord->store));
-    op_next(op);
+        store_budget_counted(op->coord, &result->size);
+    }
+    if (was_first)
+        op_goto(op, retention_nodes);
+    else
+        op_next(op);
 }
 
 static void retention_count(struct op *op)

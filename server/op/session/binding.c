@@ -193,6 +193,16 @@ void binding_interrupt(struct coord *coord, struct binding *binding, struct acce
     error_clear(&why);
 }
 
+json_t *bindings_xids(const struct coord *coord)
+{
+    json_t *xids = mem_made(json_object());
+    const struct binding *binding;
+    TAILQ_FOREACH (binding, &coord->sessions->active, link)
+        if (binding->xid)
+            json_object_set_new(xids, binding->xid, json_true());
+    return xids;
+}
+
 /* ---- turns ---- */
 
 void sql_turn_open(struct sql_turn *turn, struct coord *coord, const struct access_caller *caller,

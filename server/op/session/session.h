@@ -252,5 +252,7 @@ void bindings_restore(struct coord *coord, const struct session_markers *markers
 size_t bindings_abort_open(struct coord *coord);
 /* Keeps the transactions of running statements alive, and frees the sessions that have expired. */
 void bindings_sweep(struct coord *coord, uint64_t now_ms);
+/* Returns the set of the xids whose records a session may still read (a new object). */
+json_t *bindings_xids(const struct coord *coord);
 
 #endif

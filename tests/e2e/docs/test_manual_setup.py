@@ -78,7 +78,7 @@ def test_tuning_and_metrics(engine, start_node):
 
 
 def test_the_shorter_retention_is_six_hours(home):
-    (home / "chxad.conf").write_text(blocks("tuning.md", "ini")[0])
+    (home / "chxad.conf").write_text(blocks("store-size.md", "ini")[0])
     check = [servers.BUILD / "chxad", "--config", home / "chxad.conf", "--node", "n1", "--check-config"]
     assert re.search(rf"(?m)^retention_ms += {6 * 3600 * 1000}\b", subprocess.check_output(check, text=True))
 

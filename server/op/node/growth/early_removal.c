@@ -1,0 +1,356 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Removes this node's records that no repeat can need, after sink_retention_ms. See growth.h. They
+ * have ended normally, and have an id that chxad made:
+ *
+ *   the record of            goes
+ *   a BEGIN                  unless its session is still bound, or a claim names it
+ *   an INSERT                if it is not deduplicated, or has left its tables' windows
+ *   an INSERT's claim        if that INSERT has left them, or stored nothing
+ *   a job's claim            never: it counts for retention_ms (op/write/job/token_claim.h)
+ *   a note, branch or copy   after the transaction that it belongs to
+ *
+ * The node's last commit stays, because recovery would take its absence for a restored store. So does
+ * a root that a branch needs (coord_forget_seen). The start of history does not move.
+ *
+ * A pass does not read again all that the last one has kept. It looks at a record when that is 1, 2,
+ * 4, 8, … times sink_retention_ms old, so it lists one short range of ages for each of these delays.
+ * The first pass of a process lists everything. A job's claim ends before its transaction does, so we
+ * always meet the claim first.
+ *
+ * Each removal is right by itself, so a pass may stop at any point. The next one repeats its ranges.
+ */
+#include "op/node/growth/growth.h"
+
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/mem.h"
+#include "op/dedup/implicit_token.h"
+#include "op/dedup/left_window.h"
+#include "op/node/node_state.h"
+#include "op/session/session.h"
+#include "proto/member.h"
+#include "record/record_summary.h"
+
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define PAGE 96U
+
+struct early_removal {
+    struct op op;
+    uint64_t age_ms; /* of the store, at the start */
+    struct staging_commit last_commit;
+    json_t *bound; /* from bindings_xids */
+    struct left_window *windows;
+    size_t n_removed;
+    /* The range */
+    uint64_t delay_ms, since_ms, before_ms;
+    /* The page */
+    uint64_t page_ms; /* monotonic: when it was asked for */
+    char *next;
+    struct chxa_record *records;
+    size_t n_records, at;
+    size_t in_flight; /* removals */
+    op_step_run *after_removals;
+    /* The transaction on which the current record depends; it may be that one itself */
+    struct chxa_record subject; /* only xid and created_ms, which is 0 for a root */
+    char *token_note;
+};
+
+static op_step_run read_last_commit, choose_range, list_page, judge_record, read_note, read_subject,
+    remove_record, end_page;
+
+static const struct op_step early_removal_steps[] = {
+    /* read which commit recovery would look for */
+    {"last", read_last_commit, STEP_READS, FOR_RETENTION},
+    /* go to the next range of ages, or end */
+    {"range", choose_range, STEP_LEADS, FOR_RETENTION},
+    /* list a page of it */
+    {"list", list_page, STEP_READS, FOR_RETENTION},
+    /* for each record: keep it, go on at "remove", or name the transaction on which it depends */
+    {"judge", judge_record, STEP_LEADS, FOR_RETENTION},
+    /* if that has a token: read its note */
+    {"note", read_note, STEP_READS, FOR_RETENTION},
+    /* check that it is gone, or has left its windows */
+    {"subject", read_subject, STEP_READS, FOR_RETENTION},
+    /* start to remove the record; back to "judge" */
+    {"remove", remove_record, STEP_CHANGES, FOR_RETENTION},
+    /* pause for as long as the page took; back to "list" or "range" */
+    {"pause", end_page, STEP_LEADS, FOR_RETENTION},
+};
+
+OP_KIND(early_removal);
+
+void early_removal_start(struct coord *coord)
+{
+    struct early_removal_state *state = &coord->node->early;
+    if (state->runs || !store_is_upgraded(coord->store)) /* only the index lists in order of age */
+        return;
+    struct early_removal *pass = mem_alloc(sizeof *pass);
+    pass->age_ms = pass->since_ms = store_age_ms(coord->store);
+    pass->bound = bindings_xids(coord);
+    pass->windows = left_window_new(coord);
+    state->runs = true;
+    if (state->claimed == NULL)
+        state->claimed = mem_made(json_object());
+    op_start(&pass->op, &early_removal_kind, coord, NULL, NULL);
+}
+
+static void last_commit_work(struct op *op)
+{
+    op->work_code = staging_lock_last_commit(
+        op->coord->roots[0], &((struct early_removal *)op)->last_commit, &op->work_error);
+}
+
+static void read_last_commit(struct op *op)
+{
+    op_blocking(op, last_commit_work, op_worked);
+}
+
+/* ---- ranges and pages ---- */
+
+static uint64_t earlier_by(uint64_t age_ms, uint64_t delay_ms)
+{
+    return age_ms > delay_ms ? age_ms - delay_ms : 0;
+}
+
+static void choose_range(struct op *op)
+{
+    struct early_removal *pass = (struct early_removal *)op;
+    const struct config *config = op->coord->config;
+    struct early_removal_state *state = &op->coord->node->early;
+    pass->delay_ms = pass->delay_ms ? 2 * pass->delay_ms : config->sink_retention_ms;
+    /* A record gets its age before it is stored, so the last pass may have missed the latest ones. */
+    uint64_t stored_ms = 2 * config->store_timeout_ms;
+    uint64_t due_ms = earlier_by(pass->age_ms, pass->delay_ms);
+    pass->before_ms = due_ms < pass->since_ms ? due_ms : pass->since_ms;
+    pass->since_ms =
+        earlier_by(state->age_ms, pass->delay_ms > stored_ms ? pass->delay_ms : stored_ms);
+    if (pass->before_ms && pass->delay_ms < config->retention_ms) {
+        op_goto(op, pass->since_ms < pass->before_ms ? list_page : choose_range);
+        return;
+    }
+    state->age_ms = pass->age_ms;
+    op_end(op, 0);
+}
+
+static bool has_own_form(const char *xid)
+{
+    return own_id_kind(xid) != OWN_NONE;
+}
+
+static void listed(void *arg, const struct store_result *result)
+{
+    struct early_removal *pass = arg;
+    if (result->code || pass->op.coord->stopping || !store_is_upgraded(pass->op.coord->store)) {
+        op_end(&pass->op, 0);
+        return;
+    }
+    mem_replace(&pass->next, result->next);
+    pass->records = mem_array(result->n_records, sizeof *pass->records);
+    pass->n_records = result->n_records;
+    pass->at = 0;
+    for (size_t i = 0; i < result->n_records; i++)
+        chxa_record_copy(&result->records[i], &pass->records[i]);
+    op_next(&pass->op);
+}
+
+static void list_page(struct op *op)
+{
+    struct early_removal *pass = (struct early_removal *)op;
+    const struct store_filter filter = {.finished_since_age_ms = pass->since_ms,
+                                        .finished_before_age_ms = pass->before_ms,
+                                        .owner = op->coord->config->node,
+                                        .wants = has_own_form,
+                                        .skip_unreadable = true,
+                                        .after = pass->next,
+                                        .limit = PAGE};
+    pass->page_ms = clock_monotonic_ms();
+    store_list(op->coord->store, &filter, listed, pass);
+}
+
+static void end_page(struct op *op)
+{
+    struct early_removal *pass = (struct early_removal *)op;
+    for (size_t i = 0; i < pass->n_records; i++)
+        chxa_record_clear(&pass->records[i]);
+    free(pass->records);
+    pass->records = NULL;
+    op_retry(op, pass->next ? list_page : choose_range, clock_monotonic_ms() - pass->page_ms);
+}
+
+/* ---- one record ---- */
+
+static const struct chxa_record *current(const struct early_removal *pass)
+{
+    return &pass->records[pass->at];
+}
+
+static void decide(void *arg, bool goes)
+{
+    struct early_removal *pass = arg;
+    pass->at += !goes;
+    op_goto(&pass->op, goes ? remove_record : judge_record);
+}
+
+/* Goes on with a step once no removal is in flight. */
+static void await_removals(struct early_removal *pass, op_step_run *step)
+{
+    pass->after_removals = pass->in_flight ? step : NULL;
+    if (pass->in_flight == 0)
+        op_goto(&pass->op, step);
+}
+
+static void set_subject(struct early_removal *pass, const char *xid, int64_t created_ms)
+{
+    mem_replace(&pass->subject.xid, xid);
+    mem_replace(&pass->token_note, NULL);
+    pass->subject.created_ms = created_ms;
+}
+
+/* Makes the claimant the subject, and returns true, if the claim is an INSERT's. That of a job has no
+ * created_ms: its claimant is remembered instead. */
+static bool read_claim(struct early_removal *pass, const struct chxa_record *claim)
+{
+    json_t *meta = json_loads(claim->meta, 0, NULL);
+    set_subject(pass, member_text(meta, "xid"), member_number(meta, "created_ms"));
+    json_decref(meta);
+    if (pass->subject.created_ms == 0)
+        json_object_set_new(pass->op.coord->node->early.claimed, pass->subject.xid,
+                            json_integer((json_int_t)claim->finished_age_ms));
+    return pass->subject.created_ms != 0;
+}
+
+/* True if the record must stay, whatever has become of other transactions and of the tables. */
+static bool is_held(const struct early_removal *pass, const struct chxa_record *record)
+{
+    return own_id_of(record) == OWN_NONE || !chxa_record_ended_normally(record) ||
+           strcmp(record->xid, pass->last_commit.xid) == 0 ||
+           json_object_get(pass->bound, record->xid) ||
+           json_object_get(pass->op.coord->node->early.claimed, record->xid) ||
+           (record->parent && !has_own_form(record->parent));
+}
+
+static void judge_record(struct op *op)
+{
+    struct early_removal *pass = (struct early_removal *)op;
+    if (pass->at == pass->n_records) {
+        await_removals(pass, end_page);
+        return;
+    }
+    const struct chxa_record *record = current(pass);
+    enum own_id kind = own_id_of(record);
+    /* See retried_batch_meta. Older releases have made claims without it. */
+    bool may_have_claims = record->meta || op->coord->config->implicit_deduplication;
+    set_subject(pass, record->xid, record->created_ms);
+    if ((kind == OWN_CLAIM && !read_claim(pass, record)) || is_held(pass, record)) {
+        decide(pass, false);
+    } else if (kind == OWN_SQL || (kind == OWN_INSERT && !may_have_claims)) {
+        decide(pass, true);
+    } else if (kind == OWN_BRANCH) {
+        set_subject(pass, record->parent, 0);
+        op_goto(op, read_subject);
+    } else if (kind == OWN_NOTE) {
+        char *colon = strrchr(pass->subject.xid, ':');
+        pass->subject.created_ms = strtoll(colon + 1, NULL, 10);
+        *colon = '\0';
+        await_removals(pass, read_subject); /* one of them is probably its token's */
+    } else {
+        op_goto(op, own_id_kind(pass->subject.xid) == OWN_TOKEN ? read_note : read_subject);
+    }
+}
+
+static void note_read(void *arg, const struct store_result *result)
+{
+    struct early_removal *pass = arg;
+    mem_replace(&pass->token_note, result->code ? NULL : result->record->meta);
+    op_next(&pass->op);
+}
+
+static void read_note(struct op *op)
+{
+    char xid[CHXA_XID_BYTES_MAX + 1];
+    store_get(op->coord->store,
+              implicit_token_note_xid(&((struct early_removal *)op)->subject, xid), note_read, op);
+}
+
+static void subject_read(void *arg, const struct store_result *result)
+{
+    struct early_removal *pass = arg;
+    const struct chxa_record *subject = result->record;
+    enum own_id kind = own_id_of(current(pass));
+    if (result->code) {
+        decide(pass, result->code == CHXA_E_TXN_NOT_FOUND);
+        return;
+    }
+    bool is_another = kind != OWN_BRANCH && subject->created_ms != pass->subject.created_ms;
+    if (is_another || kind == OWN_BRANCH || kind == OWN_NOTE ||
+        !chxa_record_ended_normally(subject))
+        decide(pass, is_another);
+    else if (kind == OWN_TOKEN && pass->token_note == NULL) /* a client may have chosen this id */
+        decide(pass, false);
+    else if (subject->state == CHXA_ABORTED)
+        decide(pass, true);
+    else
+        left_window_check(pass->windows, subject, pass->token_note, decide, pass);
+}
+
+static void read_subject(struct op *op)
+{
+    store_get(op->coord->store, ((struct early_removal *)op)->subject.xid, subject_read, op);
+}
+
+/* After a failure, the record gets its next look when it is twice as old. */
+static void removed(void *arg, const struct coord_reply *reply)
+{
+    struct early_removal *pass = arg;
+    pass->n_removed += reply->code == 0;
+    if (--pass->in_flight == 0 && pass->after_removals)
+        await_removals(pass, pass->after_removals);
+}
+
+/* Removes the record by its created_ms, because a repeat may have taken its id since the list. */
+static void remove_record(struct op *op)
+{
+    struct early_removal *pass = (struct early_removal *)op;
+    const struct chxa_record *record = &pass->records[pass->at++];
+    assert(!is_held(pass, record));
+    pass->in_flight++;
+    coord_forget_seen(op->coord, NULL, record->xid, record->created_ms, removed, pass);
+    op_goto(op, judge_record);
+}
+
+/* ---- the end ---- */
+
+/* Forgets the claims of jobs that have expired. */
+static void early_removal_finished(struct op *op, int code)
+{
+    const struct early_removal *pass = (struct early_removal *)op;
+    struct early_removal_state *state = &op->coord->node->early;
+    const char *xid = NULL;
+    json_t *age_ms = NULL;
+    void *next = NULL;
+    json_object_foreach_safe(state->claimed, next, xid, age_ms)
+    {
+        if ((uint64_t)json_integer_value(age_ms) + op->coord->config->retention_ms < pass->age_ms)
+            json_object_del(state->claimed, xid);
+    }
+    state->runs = false;
+    if (code)
+        log_warn("cannot remove records early", "error=\"%s\"", error_message(&op->error));
+    if (pass->n_removed)
+        log_info("records that no retry can need removed early", "count=%zu", pass->n_removed);
+}
+
+static void early_removal_release(struct op *op)
+{
+    struct early_removal *pass = (struct early_removal *)op;
+    left_window_free(pass->windows);
+    json_decref(pass->bound);
+    chxa_record_clear(&pass->subject);
+    free(pass->token_note);
+    free(pass->next);
+    free(pass);
+}

@@ -1,0 +1,183 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A store that outgrows its budget warns, lets go of what nobody can need, and at last refuses new ids."""
+
+import collections
+import re
+
+import pytest
+
+import stored
+from clickhouse_http import ask
+from old_data import listed
+from old_store import HOUR_MS, await_rounds, set_age
+from rest import Client, until
+from sql_session import Session, insert, keys
+from tool import Tool
+
+pytestmark = pytest.mark.parametrize("engine_name", ["25.8"])
+both_stores = pytest.mark.parametrize("store_name", ["zookeeper", "sqlite"])
+EAGER = {"store_bytes_budget": 1, "sink_retention_ms": 1000, "implicit_transactions": "true"}
+
+
+@pytest.fixture
+def table(engine):
+    family = f"ReplicatedMergeTree('/{engine.database}/t', 'a')"
+    return engine.make("t", "k UInt64", f"ENGINE = {family} ORDER BY k SETTINGS replicated_deduplication_window = 5")
+
+
+def committed(node, *statements, xid=None):
+    session = Session(node).begin(xid)
+    session.run(*statements, "COMMIT")
+    return session
+
+
+def pass_hours(node, hours):
+    """Makes the store so old, which gives each record another look."""
+    with stored.opened(node.store) as store:
+        set_age(store, hours * HOUR_MS)
+    await_rounds(node, 3)
+
+
+def kinds(client):
+    return collections.Counter(xid.partition(":")[0] for xid in listed(client))
+
+
+def test_the_warning_comes_early_and_names_a_retention_that_fits(engine, table, start_node):
+    node = start_node(engine, "zookeeper", store_bytes_budget="2MB", sink_retention_ms=1000)
+    client = Client(node.url)
+    assert b"budget" not in ask(node.url, "GET", "/ui/").body
+    for key in range(12):
+        committed(node, insert(table, key))
+    await_rounds(node, 3)
+    assert client.metrics("store_bytes")[0] < 40_000
+    assert kinds(client) == {"sql": 12}
+    fits = r"retention_ms = (\d+)h would fit"
+    assert re.search(fits, node.log_tail(1000))
+    assert re.search(fits, ask(node.url, "GET", "/ui/").body.decode())
+    hours = int(re.search(fits, " ".join(Tool(node.url)("doctor").out.split()))[1])
+    for retention, warns in ((hours, False), (hours + 5, True)):
+        node.stop()
+        node.options["retention_ms"] = f"{retention}h"
+        node.start()
+        await_rounds(node, 1)
+        assert (b"budget" in ask(node.url, "GET", "/ui/").body) == warns
+
+
+@both_stores
+def test_only_ids_that_nobody_can_ask_for_go_early(engine, table, store_name, start_node):
+    node = start_node(engine, store_name, **EAGER)
+    client = Client(node.url)
+    history = client.get("x").json["history_starts_ms"]
+    plain = committed(node, insert(table, 1))
+    Session(node).begin().run(insert(table, 0), "ROLLBACK")
+    ask(node.url, body=insert(table, 2)).ok()
+    alike = "n1-1-0123456789abcdef-7"
+    ask(node.url, body=insert(table, 3), query_id=alike).ok()
+    kept = {f"insert:{alike}"}
+    for xid in ("mine", f"sql:{alike}", "copy.mine", *(f"{kind}:{'a' * 64}" for kind in ("rows", "token"))):
+        kept.add(committed(node, xid=xid).xid)
+    prepared = Session(node).begin()
+    prepared.run(insert(table, 4))
+    client.prepare(prepared.xid).ok()
+    prepared.run("COMMIT")
+    bound = Session(node).begin()
+    client.rollback(bound.xid).ok()
+    kept |= {prepared.xid, committed(node, insert(table, 5)).xid}  # the last commit
+
+    pass_hours(node, 1)
+    until(lambda: set(listed(client)) == kept | {bound.xid}, client.list)
+    plain.run("COMMIT")
+    bound.run("ROLLBACK")
+    pass_hours(node, 4)
+    until(lambda: set(listed(client)) == kept, client.list)
+    node.stop()
+    node.start()
+    assert client.get("x").json["history_starts_ms"] == history
+    ask(node.url, body=insert(table, 3), query_id=alike).ok()
+    assert keys(engine, table) == [1, 2, 3, 4, 5]
+
+
+@both_stores
+def test_a_record_outlasts_the_claim_of_its_job(engine, table, store_name, start_node):
+    node = start_node(engine, store_name, strict_transactions="true", **EAGER)
+    client = Client(node.url)
+    job = Session(node).begin()
+    job.send(insert(table, 1), insert_deduplication_token="a").ok()
+    job.run("COMMIT")
+    for hours in (1, 4):
+        other = committed(node, insert(table, 2))
+        committed(node, insert(table, 3))
+        node.stop()
+        node.start()
+        pass_hours(node, hours)
+        until(lambda xid=other.xid: client.get(xid).status == 404)
+    again = Session(node).begin()
+    again.fails(insert(table, 1), job.xid, "has run already", number=452, insert_deduplication_token="a")
+    again.run("ROLLBACK")
+
+
+@pytest.mark.parametrize("token", [False, True])
+def test_a_batch_is_remembered_while_it_is_in_the_window(engine, table, start_node, token):
+    node = start_node(engine, "zookeeper", implicit_deduplication="true", **EAGER)
+    client = Client(node.url)
+
+    def ship(key, **more):
+        ask(node.url, body=insert(table, key), **more, **({"insert_deduplication_token": key} if token else {})).ok()
+
+    ship(1)
+    ship(2, query_id="mine")
+    committed(node, insert(table, 3), xid="last")
+    before = kinds(client)
+    engine.query(f"RENAME TABLE {table} TO {engine.table('away')}")
+    engine.make("t", "k UInt64", "ENGINE = MergeTree ORDER BY k")
+    pass_hours(node, 1)
+    engine.query(f"DROP TABLE {table} SYNC")
+    engine.query(f"RENAME TABLE {engine.table('away')} TO {table}")
+    pass_hours(node, 4)
+    assert kinds(client) == before
+    ship(1)
+    assert keys(engine, table) == [1, 2, 3]
+
+    for key in range(4, 10):
+        engine.query(insert(table, key))
+    pass_hours(node, 16)
+    until(lambda: kinds(client) == {"last": 1, **({"token": 2} if token else {"insert": 1})}, lambda: kinds(client))
+    ship(2, query_id="mine")
+    assert keys(engine, table) == list(range(1, 10))
+
+
+@both_stores
+def test_a_full_store_refuses_only_new_ids(engine, table, store_name, start_node):
+    node = start_node(engine, store_name, store_bytes_max="200kB", sink_retention_ms=1000, implicit_transactions="true")
+    client = Client(node.url)
+    client.written("open", table, b"1\n")
+    ask(node.url, body=insert(table, 2), query_id="early").ok()
+    count = 0
+    while (answer := client.begin(f"fill-{count}", meta="x" * 10_000)).status == 201:
+        client.commit(f"fill-{count}").ok()
+        count += 1
+        assert count < 25
+    assert count > 5
+    assert b"store_bytes_max" in answer.fails("BUSY").body
+    node.stop()
+    node.options["store_bytes_max"] = "150kB"
+    node.start()
+    until(lambda: client.metrics("store_bytes"))
+    client.begin("after-a-restart").fails("BUSY")
+    refused = ask(node.url, body=insert(table, 0), query_id="late")
+    assert (refused.status, b"store_bytes_max" in refused.body) == (503, True)
+
+    client.begin("open").ok(200)
+    client.begin("receipts.1", meta={"receipts_of": "open"}).ok(201)
+    client.commit("open").ok()
+    client.begin("open").fails("WRONG_STATE")
+    ask(node.url, body=insert(table, 2), query_id="early").ok()
+    committed(node, insert(table, 3))
+    ask(node.url, body=insert(table, 4)).ok()
+    client.request("PUT", client.path("s"), b'{"sink": "s", "epoch": 1}', {"X-Chxa-Retention": "checkpoint"}).ok(201)
+    client.commit("s").ok()
+    assert keys(engine, table) == [1, 2, 3, 4]
+    assert "new ids are refused" in " ".join(Tool(node.url)("doctor").out.split())
+
+    pass_hours(node, 8 * 24)
+    client.begin("at-last").ok(201)
