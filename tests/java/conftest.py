@@ -172,7 +172,7 @@ def converse(command, engines, steps=None):
                     steps[wish]()
                 else:
                     for engine in engines:
-                        engine.query(wish, settings={} if engine.is_old else {"enable_time_time64_type": 1})
+                        engine.query(wish, settings={"enable_time_time64_type": 1} if " Time" in wish else {})
                 print(file=java.stdin, flush=True)
             assert java.wait() == 0, "\n".join(line for line in output.splitlines() if not line.startswith("\tat org."))[-6000:]
         finally:

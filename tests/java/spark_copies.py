@@ -6,9 +6,10 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from request_wire import Wire
 from rest import until
 from spark_faults import waiting_for
-from spark_fixtures import Wire, fails, spark  # noqa: F401
+from spark_fixtures import fails, spark  # noqa: F401
 from spark_session import numbers, troubled
 from takeover import FAULTS, engine_name, pair  # noqa: F401
 

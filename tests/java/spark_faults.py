@@ -15,8 +15,9 @@ import pytest
 import servers
 import spark_session
 import spark_victim
+from request_wire import Wire
 from rest import until
-from spark_fixtures import Target, Wire, add_file, engine, fails, forwarding, spark, target  # noqa: F401
+from spark_fixtures import Target, add_file, engine, fails, forwarding, spark, target  # noqa: F401
 from spark_session import numbers, troubled
 
 SECONDS = 400  # for what needs JVMs to start

@@ -14,7 +14,8 @@ import pytest
 import servers
 import spark_session
 from flink_kinds import NESTED_COLUMNS, ROWS, SEED, Kind, nested, same, scalars, timestamp, whole_columns
-from spark_fixtures import Target, Wire, engine, fails, forwarding, spark  # noqa: F401
+from request_wire import Wire
+from spark_fixtures import Target, engine, fails, forwarding, spark  # noqa: F401
 
 IN_SPARK = {"ROW<": "STRUCT<", "BYTES": "BINARY", "TIMESTAMP(6)": "TIMESTAMP_NTZ", "TIMESTAMP_LTZ(6)": "TIMESTAMP"}
 ZERO_UUID = "00000000-0000-0000-0000-000000000000"

@@ -14,7 +14,7 @@ import pytest
 import servers
 from conftest import NEWEST, OLDEST, options, with_options
 from flink_kinds import NESTED_COLUMNS, ROWS, SEED, Kind, nested, scalars, whole_columns
-from spark_fixtures import Wire
+from request_wire import Wire
 
 
 def in_array(kind):

@@ -8,11 +8,17 @@ from conftest import compile_programs, converse
 from flink_kinds import SEED
 from tables import Engine
 
+pytestmark = pytest.mark.usefixtures("only_26")
+
 
 @pytest.fixture(scope="session")
-def both_ways(jars):
+def program(jars):
+    return [f"-Dseed={SEED}", "-cp", compile_programs("typed_rows", jars["core"]), "chxa.client.BothWays"]
+
+
+@pytest.fixture
+def both_ways(program):
     """both_ways(engine, node, methods…): runs methods of BothWays.java."""
-    program = [f"-Dseed={SEED}", "-cp", compile_programs("typed_rows", jars["core"]), "chxa.client.BothWays"]
     return lambda engine, node, *methods: converse([*program, node.url, engine.database, *methods], [engine])
 
 
@@ -30,6 +36,17 @@ def test_batches(both_ways, engine, node):
 @pytest.mark.slow
 def test_changed_types(both_ways, engine, node):
     both_ways(engine, node, "changedTypes")
+
+
+@pytest.mark.slow
+def test_older_node(program, engine, node, lab, start_node):
+    old = Engine(lab.clickhouse("18.16"), engine.database)
+    old.clean_staged()
+    old.create()
+    other = start_node(old, "sqlite", group=1)
+    converse([f"-Dother={other.url}", *program, node.url, engine.database, "olderNode"], [engine, old])
+    assert old.rows(f"SELECT * FROM {old.table('t')} ORDER BY n") == [["0", "a"]] * 3 + [["1", "a"]] * 3
+    old.drop()
 
 
 @pytest.mark.slow

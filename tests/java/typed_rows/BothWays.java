@@ -122,7 +122,9 @@ public final class BothWays {
     }
 
     static void withDefaults() throws IOException {
-        compare(samples.columns(), TypedRows.Mode.WITH_DEFAULTS);
+        List<String> columns = samples.columns();
+        columns.removeAll(table("c Int8").isServerAtLeast(25, 3) ? List.of() : Samples.NEWER);
+        compare(columns, TypedRows.Mode.WITH_DEFAULTS);
     }
 
     static void complete() throws IOException {
@@ -267,6 +269,17 @@ public final class BothWays {
             expect(more.isEmpty(), batch.takesTypedBinary());
             expect(stored(json(table, settings, rows.size(), rows::get)), stored(batch));
         }
+    }
+
+    /** The table was read at the first node. The other one has 18.16, which knows neither binary format. */
+    static void olderNode() throws IOException {
+        TableSchema table = table("s String");
+        chxa = ChxaClient.connect(System.getProperty("other"));
+        writer = new BatchWriter(chxa, "job", chxa.fence("job"));
+        for (TypedRows.Mode mode : TypedRows.Mode.values()) {
+            writer.write(typed(encoder(table, mode), 2, n -> Map.of("n", n, "s", "a")), "a");
+        }
+        writer.end().commit();
     }
 
     /** The user's profile has input_format_json_empty_as_default. */

@@ -28,6 +28,7 @@ import java.util.UUID;
 final class Samples {
     static final String ENUM = "Enum8('a' = 1, 'it\\'s\\n' = -2, 'MONDAY' = 127, '1' = 2)";
     static final List<String> ONLY_JSON = List.of("JSON", "Dynamic", "Variant(Int64, String)", "Tuple()");
+    static final List<String> NEWER = ONLY_JSON.subList(0, 3); // experimental before 25.3
     private static final List<String> ZONES =
         List.of("Europe/Berlin", "America/Sao_Paulo", "America/St_Johns", "Australia/Lord_Howe", "Africa/Monrovia");
     private static final String[] TEXTS = ("|a|b|it's\n|1|-1|01|+1|1e3|1.50|-0.129|007.5|.5|5.|true|null|\\N|nan|"
@@ -35,7 +36,8 @@ final class Samples {
         + "61F0C404-5CB3-11E7-907B-A6006AD3DBA0|61f0c4045cb311e7907ba6006ad3dba0|61f0c404-5cb3-11e7-907b-a6006ad3dbaz|"
         + "0.0.0.0|255.255.255.255|256.0.0.1|010.0.0.1|1.2.3|::|:::|::1|1::|A:b::0c|1::2::3|1:2:3:4:5:6::|"
         + "1:2:3:4:5:6:7::|1:2:3|::ffff:1.2.3.4|::1.2.3.4|fe80::1%1|2023-02-29|0000-00-00|2024-01-01 24:00:00|"
-        + "2016-12-31T23:59:60Z|2024-01-01T00:00:00-00:30|2024-01-01 00:00:00+18:00|13/11/2024|::3:4:5:6:7:8").split("[|]");
+        + "2016-12-31T23:59:60Z|2024-01-01T00:00:00-00:30|2024-01-01 00:00:00+18:00|13/11/2024|"
+        + "::3:4:5:6:7:8").split("[|]");
     private static final String[] DAYS = ("0001-01-01 1900-01-01 1900-01-04 1970-01-01 1970-01-02 2106-02-07 "
         + "2106-02-08 2149-06-07 2262-04-11 2262-04-12 2299-12-29 2300-01-01 9999-12-31").split(" ");
 
