@@ -166,6 +166,22 @@ def test_one_copy_will_do_while_a_replica_is_down(pair):
     until(lambda: held(pair.shards.engines[1], pair.table) == reloaded())
 
 
+@whole
+@pytest.mark.sample(1)
+@pytest.mark.parametrize("removal", ["DELETE FROM {} WHERE 1", "TRUNCATE {}"])
+def test_a_copy_whose_rows_are_removed_before_their_fetch(pair, removal):
+    with pair.stopped("REPLICATION QUEUES"):
+        appends, removes = (days.begin(pair.client, copies=2) for _ in range(2))
+        pair.client.write(appends, days.insert(pair.table), days.rows(1, 11)).ok()
+        pair.commit(appends)
+        pair.client.write(removes, removal.format(pair.table)).ok()
+        days.waits(pair.client, removes, WAITS)
+    pair.commit(removes)
+    pair.both_hold({})
+    until(lambda: not pair.shards.staged(), pair.shards.staged)
+    pair.both_hold({})
+
+
 # ---- a Replicated database ----
 
 

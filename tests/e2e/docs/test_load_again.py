@@ -39,6 +39,15 @@ def test_sql(engine, ida, node, cents, page, heading):
         assert (run_sql(node, ida, script), cents()) == ([True] * 4, [1, 2, 10, 11])
 
 
+def test_a_backfill(engine, ida, node, cents):
+    script = example(engine, "Backfill many days")
+    engine.query(f"INSERT INTO {engine.table('orders')} VALUES (7, '2027-01-01', 5)")
+    supply(engine, 10, BAD)
+    assert (run_sql(node, ida, script), cents()) == ([True, True, False, False], [*OLD, 5])
+    supply(engine, 10, 11)
+    assert (run_sql(node, ida, script), cents()) == ([True] * 4, [2, 5, 10, 11])
+
+
 def test_undo(engine, ida, node, cents):
     load, undo = examples(engine, "Undo a DELETE", "undo-overwrite.md")
     engine.make("orders_kept", COLUMNS, "ENGINE = MergeTree ORDER BY day")
