@@ -82,6 +82,24 @@ def test_matrix(world, heads, kind):
     tell_all(world, "delete", [fault for fault in faults if fault.startswith(heads)])
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("fault", ["before:error", "after:lost", "before:crash"])
+def test_a_mutation_that_is_called_done_too_early(engine, life, fault):
+    """Only then does "review" send its query."""
+    table, xid = month(engine), days.begin(life.client)
+    engine.query(f"SYSTEM STOP MERGES {table}")
+    life.client.write(xid, f"DELETE FROM {table} IN PARTITION 0 WHERE day = 1").ok()
+    life.client.write(xid, days.insert(table), days.rows(1, 1)).ok()
+    days.waits(life.client, xid, "waiting for the mutation")
+    life.arm(f"commit.review:{fault}:1")
+    engine.query(f"DELETE FROM {table} IN PARTITION 9 WHERE 1")
+    until(life.fired)
+    life.settle()
+    days.waits(life.client, xid, "calls it done")
+    engine.query(f"SYSTEM START MERGES {table}")
+    assert_finishes(engine, life, table, xid)
+
+
 # ---- the machine or ClickHouse dies ----
 
 

@@ -186,7 +186,7 @@ static const struct op_step commit_steps[] = {
     /* wait until a mutation has finished */
     {"await", commit_await, STEP_READS, FOR_DELETE},
     /* replicated: if a part from before it is still active, find out why */
-    {"review", commit_review, STEP_READS, FOR_DELETE},
+    {"review", commit_review, STEP_LEADS | STEP_READS, FOR_DELETE},
     /* sync its parts, and journal that the old rows are gone */
     {"persist", commit_persist, STEP_SENDS, FOR_DELETE},
     /* with a copy: let that attach the parts */
