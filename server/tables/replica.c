@@ -85,8 +85,8 @@ void replica_put_from(const char *zookeeper, const char *path, struct buf *sql)
     if (zookeeper)
         sql_put(
             sql,
-            " FROM (SELECT name, value, czxid, mzxid, pzxid, ctime, mtime, cversion, numChildren"
-            " FROM system.zookeeper WHERE path = %q AND zookeeperName = %q"
+            " FROM (SELECT name, value, czxid, mzxid, pzxid, ctime, mtime, cversion, numChildren,"
+            " version FROM system.zookeeper WHERE path = %q AND zookeeperName = %q"
             " LIMIT 1000000000000) WHERE 1",
             path, zookeeper);
     else

@@ -47,11 +47,14 @@
 
 #define ENTRIES_MAX 4096u /* cache size; the oldest entry is evicted */
 #define NEXT_MAX    64u   /* tables in a query of signs; more would be too old by their turn */
+/* A plain table's RENAME COLUMN replaces the file first, and lists its mutation within this time. */
+#define RENAME_MS 2000
 
 struct known {
     TAILQ_ENTRY(known) link;
     struct ch_table table;
     uint64_t loaded_ms;
+    bool expires;          /* after TABLE_CACHE_MS, whatever its signs say */
     bool may_have_renames; /* see table_mutations.h */
     bool sure;             /* the definition matches the file that table.stamp describes */
     struct table_signs signs;
@@ -71,6 +74,7 @@ struct loading {
     ch_table_cb *done;
     void *arg;
     bool views_only; /* everything else is cached */
+    bool is_counted; /* a plain table: its signs give the number of its views */
     struct table_freshness fresh;
     uint64_t moment; /* before its first query */
     struct table_signs signs;
@@ -98,6 +102,7 @@ struct together {
     uv_work_t work;
     enum table_ask ask;
     json_t *next;     /* as in table_request */
+    bool has_next;    /* the request itself has named them */
     char *fault_step; /* the calling step, for fault injection */
     struct loading **loadings;
     size_t n;
@@ -572,11 +577,16 @@ static bool has_ephemeral(const json_t *rows)
     return false;
 }
 
-/* Notes the signs of a writable replica. Any other one has none, and is described anew each time. */
+/* Notes the signs of a plain table or a writable replica. Any other replica has none, and is described
+ * anew each time. */
 static void read_signs(struct loading *loading, const json_t *rows, const json_t *texts)
 {
-    if (strcmp(member_at(texts, TABLE_REPLICA), "1") != 0 || loading->table.metadata_version < 0 ||
-        loading->table.is_hidden || loading->in_hex || !loading->caps->has_mutations) {
+    const struct ch_table *table = &loading->table;
+    bool has_signs =
+        table->replicated
+            ? strcmp(member_at(texts, TABLE_REPLICA), "1") == 0 && table->metadata_version >= 0
+            : loading->caps->has_metadata_version && !is_distributed(table);
+    if (!has_signs || table->is_hidden || loading->in_hex || !loading->caps->has_mutations) {
         table_signs_clear(&loading->signs);
         return;
     }
@@ -812,12 +822,18 @@ const json_t *table_cache_related(const struct table_cache *cache, const struct 
     return known ? known->related : NULL;
 }
 
-/* True if the entry is too old to trust. Signs show a new configuration, but not which of a tiered
- * table's disks has the most room. */
+/* True if the signs prove all of a new description. They show a new configuration, but not which of a
+ * tiered table's disks has the most room, nor a plain table's renames. */
+static bool signs_suffice(const struct loading *loading)
+{
+    const struct ch_table *table = &loading->table;
+    return loading->signs.expected && !(table->tiered && table->n_disks > 1) &&
+           (table->replicated || table_stamp_settled(&table->stamp, loading->began_ms - RENAME_MS));
+}
+
 static bool has_expired(const struct known *known)
 {
-    return (!known->table.replicated || known->table.tiered) &&
-           clock_monotonic_ms() - known->loaded_ms >= TABLE_CACHE_MS;
+    return known->expires && clock_monotonic_ms() - known->loaded_ms >= TABLE_CACHE_MS;
 }
 
 /* Returns the cache entry if it is valid and its files are unchanged. Returns NULL if it is not the
@@ -841,7 +857,8 @@ static void take_known(struct loading *loading, const struct known *known)
     ch_table_copy(&known->table, &loading->table);
     loading->table.stamp.subfolders = loading->before.subfolders;
     loading->table.is_settled = true;
-    loading->table.is_recalled = !loading->views_only && !known->table.replicated;
+    loading->table.is_recalled =
+        !loading->views_only && !loading->is_counted && !known->table.replicated;
     loading_end(loading);
 }
 
@@ -853,6 +870,8 @@ static void loaded(struct loading *loading)
     struct known *before = find(cache, table->database, table->table);
     loading->table.is_settled = table_stamp_settled(&table->stamp, loading->began_ms);
     json_t *related = before ? json_incref(before->related) : NULL;
+    loading->signs.lags =
+        before && before->signs.lags && before->table.metadata_version == table->metadata_version;
     if (before && loading->code == CHXA_E_TARGET_NOT_FOUND)
         before->sure = false; /* keep the UUID, so that later loads also report a rename */
     else
@@ -862,6 +881,7 @@ static void loaded(struct loading *loading)
         ch_table_copy(table, &known->table);
         mem_replace(&known->table.moved_to, NULL); /* applies to this caller only */
         known->loaded_ms = clock_monotonic_ms();
+        known->expires = !signs_suffice(loading);
         known->may_have_renames = loading->may_have_renames;
         known->related = json_incref(related);
         known->signs = loading->signs;
@@ -1146,7 +1166,8 @@ static void views_answered(void *arg, const struct ch_answer *answer)
                 strcmp(known->table.route->shards_text, member_at(row, 1)) != 0)) {
         load_alone(loading); /* the full query shows what happened to the table */
     } else {
-        known->table.n_views = json_array_size(json_array_get(row, 0));
+        if (known->signs.seen[SIGN_DEFINITION].moment < loading->moment) /* answers may overtake */
+            known->table.n_views = json_array_size(json_array_get(row, 0));
         take_known(loading, known);
     }
 }
@@ -1166,17 +1187,25 @@ static void load_views(struct loading *loading)
                      &sql);
 }
 
-/* ---- confirming replicated tables ---- */
+/* ---- confirming tables by their signs ---- */
 
 /* Loads that wait for one query of signs. */
 struct confirming {
     struct table_cache *cache;
     struct loading **loadings;
     size_t n;
-    json_t *names; /* of their tables, and of those that are loaded next */
+    json_t *names;   /* of their tables, and of those that are loaded next */
+    bool of_kind[2]; /* it has loads of plain tables, and of replicated ones */
     unsigned asked;
     uint64_t moment;
 };
+
+/* True if the signs are as new as the load needs them. */
+static bool is_confirmed(const struct known *known, const struct loading *loading)
+{
+    unsigned unseen = table_signs_unseen(&known->signs, &loading->fresh);
+    return !(known->table.replicated ? unseen : unseen & 1U << SIGN_DEFINITION);
+}
 
 static void signs_answered(void *arg, const struct ch_answer *answer)
 {
@@ -1187,17 +1216,21 @@ static void signs_answered(void *arg, const struct ch_answer *answer)
         struct known *known = find(confirming->cache, member_at(name, 0), member_at(name, 1));
         if (known &&
             (answer->code || !table_signs_confirm(&known->signs, confirming->asked,
-                                                  confirming->moment, parsed, &known->table)))
+                                                  confirming->moment, name, parsed, &known->table)))
             known->sure = false;
     }
+    /* A description needs no ZooKeeper, and shows a replica that has lost it. */
+    bool has_failed =
+        answer->code &&
+        !(answer->http_status && table_signs_need_zookeeper(confirming->asked, confirming->names));
     for (i = 0; i < confirming->n; i++) {
         struct loading *loading = confirming->loadings[i];
         const struct known *known = find_same(loading);
-        if (answer->code) {
+        if (has_failed) {
             loading->code =
                 error_set(&loading->error, answer->code, "%s", error_message(answer->error));
             loading_end(loading);
-        } else if (known && !table_signs_unseen(&known->signs, &loading->fresh)) {
+        } else if (known && is_confirmed(known, loading)) {
             take_known(loading, known);
         } else {
             load_alone(loading);
@@ -1213,8 +1246,9 @@ static void signs_answered(void *arg, const struct ch_answer *answer)
 static void add_name(struct confirming *confirming, const char *database, const char *table)
 {
     const struct known *known = find(confirming->cache, database, table);
-    if (known && known->sure && known->table.replicated)
-        json_array_append_new(confirming->names, json_pack("[s, s]", database, table));
+    if (known && known->sure && known->signs.expected &&
+        confirming->of_kind[known->table.replicated])
+        json_array_append_new(confirming->names, table_signs_name(&known->signs, &known->table));
 }
 
 /* Sends the query for the loads that `due` has collected, and takes them over. */
@@ -1248,6 +1282,25 @@ static void look(uv_work_t *work)
     }
 }
 
+/* Returns the signs that a plain table's load must ask for, and sets is_counted. They renew an old entry.
+ * And they count the views of many tables at once, while load_views is cheaper for one or two. */
+static unsigned plain_signs_due(const struct together *together, struct loading *loading,
+                                const struct known *known)
+{
+    const struct table_freshness count = {.since[SIGN_DEFINITION] =
+                                              loading->fresh.since[SIGN_DEFINITION]};
+    if (known->signs.expected == NULL)
+        return 0;
+    if (clock_monotonic_ms() - known->signs.seen[SIGN_COLUMNS].answered_ms >= TABLE_CACHE_MS) {
+        loading->is_counted = true;
+        return SIGNS_OF_PLAIN;
+    }
+    unsigned due = table_signs_due(&known->signs, &count);
+    loading->is_counted = together->ask == TABLE_VIEWS && together->has_next &&
+                          (due == 0 || json_array_size(together->next) >= 2);
+    return loading->is_counted ? due : 0;
+}
+
 static void looked(uv_work_t *work, int status)
 {
     struct together *together = work->data;
@@ -1258,13 +1311,16 @@ static void looked(uv_work_t *work, int status)
         struct loading *loading = loadings[i];
         const struct known *known =
             status == 0 && together->ask != TABLE_ANEW ? find_same(loading) : NULL;
-        bool has_signs = known && known->table.replicated;
-        unsigned signs = has_signs ? table_signs_due(&known->signs, &loading->fresh) : 0;
+        bool is_replica = known && known->table.replicated;
+        unsigned signs = is_replica ? table_signs_due(&known->signs, &loading->fresh)
+                         : known    ? plain_signs_due(together, loading, known)
+                                    : 0;
         if (signs) {
             due.asked |= signs;
+            due.of_kind[is_replica] = true;
             due.loadings = mem_grow(due.loadings, due.n, sizeof(struct loading *));
             due.loadings[due.n++] = loading;
-        } else if (has_signs ||
+        } else if (is_replica || loading->is_counted ||
                    (known && together->ask == TABLE_KNOWN && known->table.route == NULL)) {
             take_known(loading, known);
         } else {
@@ -1334,6 +1390,7 @@ void table_cache_request(struct table_cache *cache, const struct ch_caps *caps,
     const struct known *first =
         request->ask == TABLE_VIEWS ? find(cache, wanted->database, wanted->table) : NULL;
     together->ask = request->ask;
+    together->has_next = request->next != NULL;
     together->next = json_incref(request->next || first == NULL ? request->next : first->related);
     together->n = n;
     together->loadings = mem_array(n, sizeof(struct loading *));

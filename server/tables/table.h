@@ -90,7 +90,7 @@ struct ch_disk {      /* where staged parts of tables on this disk live */
 /* The engine that hands its rows to another table. It has no disks, and its copy is a Null. */
 #define TABLE_ALIAS "Alias"
 
-/* What shows that a replicated table has not changed: see table_signs.h. */
+/* What shows that a table has not changed: see table_signs.h. */
 enum table_sign { SIGN_DEFINITION, SIGN_COLUMNS, SIGN_REPLICA, SIGN_RENAMES, TABLE_SIGNS };
 
 /* The moment after which each sign must have been read; 0: the caller does not depend on it. */
@@ -180,9 +180,9 @@ void ch_caps_probe(struct ch_client *client, ch_caps_cb *done, void *arg);
  *
  * Invariant: a cached answer equals what ClickHouse would have answered when the definition file
  * was checked, except for the views (see TABLE_VIEWS). An entry is used only if the file was
- * settled (table_stamp.h) and is unchanged since before the query. It expires after TABLE_CACHE_MS,
- * to catch changes that no file shows, such as a restart with another configuration. A replicated
- * table's entry needs its signs instead (table_signs.h), which also count its views. The shards of a
+ * settled (table_stamp.h) and is unchanged since before the query. After TABLE_CACHE_MS it needs its
+ * signs (table_signs.h), or expires if it has none. That catches changes that no file shows, such as a
+ * new configuration. A replicated table always needs them, and they count its views. The shards of a
  * Distributed table are always checked, because the configuration is reloaded without a restart.
  */
 #define TABLE_CACHE_MS 10000u

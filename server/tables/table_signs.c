@@ -11,9 +11,17 @@
 #include "ch/ch_shared.h"
 #include "proto/member.h"
 #include "sql/sql.h"
+#include "tables/replica.h"
 
 #include <string.h>
 
+/* A hundred shorter commands cost less than a read of ZooKeeper. */
+#define IS_LONG "length(command) > 2000"
+/* In the place of a sign: the row has the version in ZooKeeper. */
+#define SHARED_VERSION TABLE_SIGNS
+
+/* An entry of `names`. It has the last two only if ZooKeeper is asked for its renames. */
+enum { NAME_DATABASE, NAME_TABLE, NAME_REPLICATED, NAME_PATH, NAME_ZOOKEEPER };
 enum { SIGN, DATABASE, TABLE, VALUES };
 enum { DEFINITION_VIEWS = VALUES + 4, DEFINITION_QUORUM };
 enum { REPLICA_PATH = VALUES + 1, REPLICA_OWN_PATH, REPLICA_ZOOKEEPER };
@@ -27,7 +35,8 @@ static const struct source {
                          ""},
     [SIGN_COLUMNS] = {"columns", "table", "", " AND position = 1"},
     [SIGN_REPLICA] = {"replicas", "table", ", is_readonly, zookeeper_path, replica_path", ""},
-    [SIGN_RENAMES] = {"mutations", "table", ", " SIGNS_RENAME, " AND " SIGNS_IS_RENAME},
+    [SIGN_RENAMES] = {"mutations", "table", ", if(" SIGNS_IS_RENAME ", " SIGNS_RENAME ", '')",
+                      " AND (" SIGNS_IS_RENAME " OR " IS_LONG ")"},
 };
 
 static void note_seen(struct table_signs *signs, unsigned sign, uint64_t moment)
@@ -41,10 +50,11 @@ void table_signs_set(struct table_signs *signs, const struct table_signs_told *t
                      uint64_t moment)
 {
     json_decref(signs->expected);
-    signs->expected =
-        json_pack("[[[I, s, s, o]], [[]], [[i, s]], o]", (json_int_t)told->metadata_version,
-                  told->engine, told->engine_full, json_deep_copy(told->data_paths), 0,
-                  told->zookeeper_path, json_deep_copy(told->renames));
+    json_t *version =
+        told->metadata_version < 0 ? json_null() : json_integer(told->metadata_version);
+    signs->expected = json_pack("[[[o, s, s, o]], [[]], [[i, s]], o]", version, told->engine,
+                                told->engine_full, json_deep_copy(told->data_paths), 0,
+                                told->zookeeper_path, json_deep_copy(told->renames));
     for (unsigned sign = 0; sign < TABLE_SIGNS; sign++)
         note_seen(signs, sign, moment);
 }
@@ -79,6 +89,35 @@ unsigned table_signs_due(const struct table_signs *signs, const struct table_fre
 
 /* ---- the query ---- */
 
+json_t *table_signs_name(const struct table_signs *signs, const struct ch_table *table)
+{
+    bool by_version = signs->has_long_mutations && !signs->lags;
+    return json_pack("[s, s, b, s*, s*]", table->database, table->table, table->replicated,
+                     by_version ? table->zookeeper_path : NULL,
+                     by_version ? table->zookeeper_name : NULL);
+}
+
+static bool asks_version(unsigned asked, const json_t *name)
+{
+    return asked & 1U << SIGN_RENAMES && json_array_size(name) > NAME_ZOOKEEPER;
+}
+
+bool table_signs_need_zookeeper(unsigned asked, const json_t *names)
+{
+    for (size_t i = 0; i < json_array_size(names); i++)
+        if (asks_version(asked, json_array_get(names, i)))
+            return true;
+    return false;
+}
+
+/* True if the query reads this sign of the entry from its source. */
+static bool asks_source(unsigned asked, unsigned sign, const json_t *name)
+{
+    if (!json_is_true(json_array_get(name, NAME_REPLICATED)))
+        asked &= SIGNS_OF_PLAIN;
+    return asked & 1U << sign && !asks_version(1U << sign, name);
+}
+
 /* Appends a condition: the column is that element of one of the names. */
 static void put_any_of(struct buf *sql, const char *column, const json_t *names, size_t element)
 {
@@ -95,24 +134,50 @@ static void put_any_of(struct buf *sql, const char *column, const json_t *names,
     json_decref(distinct);
 }
 
+static void put_source(struct buf *sql, const struct ch_caps *caps, unsigned sign,
+                       const json_t *names)
+{
+    const struct source *source = &sources[sign];
+    buf_printf(sql, "%sSELECT toJSONString((%u, database, %s%s", sql->len ? " UNION ALL " : "",
+               sign, source->name_column, source->values);
+    if (sign == SIGN_REPLICA)
+        buf_puts(sql, caps->has_zookeeper_names ? ", zookeeper_name" : ", 'default'");
+    buf_printf(sql, ")) FROM system.%s WHERE ", source->table);
+    put_any_of(sql, "database", names, NAME_DATABASE);
+    buf_puts(sql, " AND ");
+    put_any_of(sql, source->name_column, names, NAME_TABLE);
+    buf_puts(sql, source->condition);
+}
+
+static void put_version(struct buf *sql, const json_t *name)
+{
+    const char *zookeeper = member_at(name, NAME_ZOOKEEPER);
+    buf_printf(sql, "%sSELECT toJSONString((%d", sql->len ? " UNION ALL " : "", SHARED_VERSION);
+    sql_put(sql, ", %q, %q, version))", member_at(name, NAME_DATABASE),
+            member_at(name, NAME_TABLE));
+    replica_put_from(strcmp(zookeeper, "default") == 0 ? NULL : zookeeper,
+                     member_at(name, NAME_PATH), sql);
+    buf_puts(sql, " AND name = 'metadata'");
+}
+
 void table_signs_ask(struct ch_client *client, const struct ch_caps *caps, unsigned asked,
                      const json_t *names, ch_answer_cb *done, void *arg)
 {
     struct buf sql = {0};
+    json_t *name;
+    size_t at;
     for (unsigned sign = 0; sign < TABLE_SIGNS; sign++) {
-        const struct source *source = &sources[sign];
-        if (!(asked & 1U << sign))
-            continue;
-        buf_printf(&sql, "%sSELECT toJSONString((%u, database, %s%s", sql.len ? " UNION ALL " : "",
-                   sign, source->name_column, source->values);
-        if (sign == SIGN_REPLICA)
-            buf_puts(&sql, caps->has_zookeeper_names ? ", zookeeper_name" : ", 'default'");
-        buf_printf(&sql, ")) FROM system.%s WHERE ", source->table);
-        put_any_of(&sql, "database", names, 0);
-        buf_puts(&sql, " AND ");
-        put_any_of(&sql, source->name_column, names, 1);
-        buf_puts(&sql, source->condition);
+        json_t *some = mem_made(json_array());
+        json_array_foreach (names, at, name)
+            if (asks_source(asked, sign, name))
+                json_array_append(some, name);
+        if (json_array_size(some))
+            put_source(&sql, caps, sign, some);
+        json_decref(some);
     }
+    json_array_foreach (names, at, name)
+        if (asks_version(asked, name))
+            put_version(&sql, name);
     for (size_t i = 0; i < caps->sign_params.n; i++)
         buf_printf(&sql, "%s%s = %s", i ? ", " : " SETTINGS ", caps->sign_params.items[i].name,
                    caps->sign_params.items[i].value);
@@ -143,11 +208,13 @@ static bool is_about(const json_t *row, unsigned sign, const struct ch_table *ta
            strcmp(member_at(row, DATABASE), table->database) == 0;
 }
 
-/* True if the row's values begin with the expected ones. False if expected is NULL. */
+/* True if the row's values begin with the expected ones, where null stands for any. False if
+ * expected is NULL. */
 static bool matches(const json_t *row, const json_t *expected)
 {
     for (size_t i = 0; i < json_array_size(expected); i++)
-        if (!json_equal(json_array_get(row, VALUES + i), json_array_get(expected, i)))
+        if (!json_is_null(json_array_get(expected, i)) &&
+            !json_equal(json_array_get(row, VALUES + i), json_array_get(expected, i)))
             return false;
     return expected != NULL;
 }
@@ -158,7 +225,8 @@ static void take_extras(const json_t *row, unsigned sign, struct ch_table *table
     if (sign == SIGN_DEFINITION) {
         const json_t *quorum = json_array_get(row, DEFINITION_QUORUM);
         table->n_views = json_array_size(json_array_get(row, DEFINITION_VIEWS));
-        table->account_has_no_quorum = json_is_integer(quorum) && json_integer_value(quorum) == 0;
+        table->account_has_no_quorum =
+            table->replicated && json_is_integer(quorum) && json_integer_value(quorum) == 0;
     } else if (sign == SIGN_REPLICA) {
         mem_replace(&table->zookeeper_name, member_at(row, REPLICA_ZOOKEEPER));
         mem_replace(&table->zookeeper_path, member_at(row, REPLICA_PATH));
@@ -166,24 +234,52 @@ static void take_extras(const json_t *row, unsigned sign, struct ch_table *table
     }
 }
 
+/* True if the answer has exactly the expected rows for this sign. */
+static bool source_agrees(struct table_signs *signs, unsigned sign, const json_t *parsed,
+                          struct ch_table *table)
+{
+    const json_t *expected = json_array_get(signs->expected, sign), *row;
+    size_t i, n = 0;
+    json_array_foreach (parsed, i, row) {
+        if (!is_about(row, sign, table))
+            continue;
+        if (sign == SIGN_RENAMES && *member_at(row, VALUES) == '\0')
+            signs->has_long_mutations = true;
+        else if (!matches(row, json_array_get(expected, n++)))
+            return false;
+        take_extras(row, sign, table);
+    }
+    return n == json_array_size(expected);
+}
+
+/* True if the replica has applied all ALTERs. It loads an ALTER's mutation before it applies that, so its
+ * description then has all renames. */
+static bool version_agrees(struct table_signs *signs, const json_t *parsed,
+                           const struct ch_table *table)
+{
+    const json_t *row, *version = NULL;
+    size_t i;
+    json_array_foreach (parsed, i, row)
+        if (is_about(row, SHARED_VERSION, table))
+            version = json_array_get(row, VALUES);
+    if (!json_is_integer(version))
+        return false;
+    signs->lags = json_integer_value(version) > table->metadata_version;
+    return json_integer_value(version) == table->metadata_version;
+}
+
 bool table_signs_confirm(struct table_signs *signs, unsigned asked, uint64_t moment,
-                         const json_t *parsed, struct ch_table *table)
+                         const json_t *name, const json_t *parsed, struct ch_table *table)
 {
     if (parsed == NULL || signs->expected == NULL)
         return false;
     for (unsigned sign = 0; sign < TABLE_SIGNS; sign++) {
-        if (!(asked & 1U << sign) || signs->seen[sign].moment > moment) /* answers may overtake */
+        bool by_version = asks_version(asked & 1U << sign, name);
+        if (!(by_version || asks_source(asked, sign, name)) ||
+            signs->seen[sign].moment > moment) /* answers may overtake */
             continue;
-        const json_t *expected = json_array_get(signs->expected, sign), *row;
-        size_t i, n = 0;
-        json_array_foreach (parsed, i, row) {
-            if (!is_about(row, sign, table))
-                continue;
-            if (!matches(row, json_array_get(expected, n++)))
-                return false;
-            take_extras(row, sign, table);
-        }
-        if (n != json_array_size(expected))
+        if (by_version ? !version_agrees(signs, parsed, table)
+                       : !source_agrees(signs, sign, parsed, table))
             return false;
         note_seen(signs, sign, moment);
     }

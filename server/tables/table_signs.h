@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Proves that the kept description of a replicated table is current.
+ * Proves that the kept description of a table is current.
  *
  * Whichever replica got an ALTER, this one replaces its definition file when it applies it. So the
  * file's stamp (table_stamp.h) proves the columns, keys and settings, as for a plain table. All else
@@ -16,6 +16,12 @@
  * A description is current if its stamp holds and its signs are as they were. One query reads any of
  * the signs for any number of tables. It interprets no change: the table is then described anew.
  *
+ * Each read of system.mutations pays for all of the table's commands, and ClickHouse keeps the last
+ * hundred. So once it has shown a long one, "renames" reads the version of the table's `metadata` in
+ * ZooKeeper instead. If that is the replica's own, no ALTER is pending. For other tables that costs more.
+ *
+ * A plain table has only the first two signs, and needs them only after TABLE_CACHE_MS.
+ *
  * A request must notice whatever happened before it arrived. So it takes a *moment* when it starts
  * (struct table_freshness), and accepts only signs that were asked for after that. Its steps thus
  * share one answer, but for no longer than SIGNS_KEPT_MS, in case one of them has had to wait.
@@ -27,7 +33,8 @@
 
 #include "tables/table.h"
 
-#define SIGNS_KEPT_MS 500U
+#define SIGNS_KEPT_MS  500U
+#define SIGNS_OF_PLAIN (1U << SIGN_DEFINITION | 1U << SIGN_COLUMNS)
 
 /* What "renames" and the full description select from system.mutations. */
 #define SIGNS_RENAME    "concat(command, ', ', mutation_id)"
@@ -40,11 +47,13 @@ struct table_signs {
         uint64_t moment;      /* of the last query that found it as expected */
         uint64_t answered_ms; /* monotonic */
     } seen[TABLE_SIGNS];
+    bool has_long_mutations;
+    bool lags; /* ZooKeeper has a later version, so only system.mutations can tell */
 };
 
-/* What the full description of a writable replica has said. */
+/* What the full description of a plain table or a writable replica has said. */
 struct table_signs_told {
-    int64_t metadata_version;
+    int64_t metadata_version; /* or TABLE_VERSION_NONE */
     const char *engine, *engine_full, *zookeeper_path;
     const json_t *data_paths;
     const json_t *renames; /* [[text], …] */
@@ -60,7 +69,11 @@ unsigned table_signs_unseen(const struct table_signs *signs, const struct table_
  * ago. */
 unsigned table_signs_due(const struct table_signs *signs, const struct table_freshness *fresh);
 
-/* Asks for these signs of `names`, which is [[database, table], …]. Errors as in ch_ask.h. */
+/* Returns the table's entry for table_signs_ask. It is an array that begins with database and table. */
+json_t *table_signs_name(const struct table_signs *signs, const struct ch_table *table);
+/* True if the query for these signs and entries needs ZooKeeper. */
+bool table_signs_need_zookeeper(unsigned asked, const json_t *names);
+/* Asks for these signs of the entries in `names`. Errors as in ch_ask.h. */
 void table_signs_ask(struct ch_client *client, const struct ch_caps *caps, unsigned asked,
                      const json_t *names, ch_answer_cb *done, void *arg);
 /* Parses the rows of that answer for table_signs_confirm. The caller owns the result. NULL: a row
@@ -69,6 +82,6 @@ json_t *table_signs_parse(const json_t *rows);
 /* Returns false if one of the signs differs. Otherwise notes them as seen at `moment`, and gives the
  * table what came with them: n_views, account_has_no_quorum and its place in ZooKeeper. */
 bool table_signs_confirm(struct table_signs *signs, unsigned asked, uint64_t moment,
-                         const json_t *parsed, struct ch_table *table);
+                         const json_t *name, const json_t *parsed, struct ch_table *table);
 
 #endif

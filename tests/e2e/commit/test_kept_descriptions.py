@@ -16,9 +16,9 @@ WARM = 3
 class Kept:
     """Two replicas on one server. The node has written into `here` so often that it keeps its description."""
 
-    def __init__(self, engine, node):
+    def __init__(self, engine, node, zookeeper=""):
         self.engine, self.client = engine, Client(node.url)
-        self.path = f"/kept/{engine.server.folder.name}/{engine.database}"
+        self.path = f"{zookeeper}/kept/{engine.server.folder.name}/{engine.database}"
         self.here, self.there = (
             engine.make(name, "k UInt32, v UInt32", f"ENGINE = ReplicatedMergeTree('{self.path}', '{name}') ORDER BY k")
             for name in ("here", "there")
@@ -31,6 +31,13 @@ class Kept:
         self.client.begin(xid).ok(201)
         return self.client.write(xid, f"INSERT INTO {self.here} FORMAT TSV", row)
 
+    def delete_many_keys(self):
+        """From now on, the node asks ZooKeeper for renames."""
+        keys = tuple(range(9, 999))
+        self.engine.query(f"ALTER TABLE {self.here} DELETE WHERE k IN {keys} SETTINGS mutations_sync = 2")
+        self.client.prepared("after-delete", self.here, ROW)
+        self.client.commit("after-delete").ok()
+
     def alter_there(self):
         self.engine.query(f"ALTER TABLE {self.there} MODIFY COLUMN v String SETTINGS alter_sync = 2")
 
@@ -38,7 +45,7 @@ class Kept:
         self.engine.query(f"SYSTEM STOP REPLICATION QUEUES {self.here}")
         self.engine.query(f"ALTER TABLE {self.there} RENAME COLUMN v TO w SETTINGS alter_sync = 0")
         listed = f"SELECT count() FROM system.mutations WHERE database = '{self.engine.database}' AND table = 'here'"
-        until(lambda: self.engine.value(listed) == "1")
+        until(lambda: self.engine.value(f"{listed} AND command LIKE '%RENAME%'") == "1")
 
     def detach(self):
         self.engine.query(f"DETACH TABLE {self.here}")
@@ -74,6 +81,28 @@ def test_a_rename_between_the_two_passes_of_a_commit(engine, start_node, xid):
     proxy.hook = kept.rename_while_it_lags
     assert "RENAME COLUMN" in kept.client.commit(xid).fails("BLOCKED").error["message"]
     assert engine.count(kept.here) == WARM
+
+
+@pytest.mark.sample(2)
+@pytest.mark.parametrize("zookeeper", ["", "second:"])
+@pytest.mark.parametrize("before", ["prepare", "attach"])
+def test_a_rename_after_long_mutations(engine, start_node, xid, zookeeper, before):
+    engine.make("root", "k UInt8", f"ENGINE = ReplicatedMergeTree('/second/{engine.database}', 'r') ORDER BY k")
+    proxy = Proxy(engine.server.http_port, b"system.mutations", None)
+    kept = Kept(engine, start_node(engine, "sqlite", clickhouse=proxy.url), zookeeper)
+    kept.delete_many_keys()
+    proxy.hook = lambda: None
+    kept.client.prepared(xid, kept.here, ROW)
+    assert proxy.hook, "it has read system.mutations"
+    if before == "prepare":
+        kept.write("open").ok()
+        kept.rename_while_it_lags()
+        refused = kept.client.prepare("open").fails("SCHEMA_CHANGED")
+    else:
+        proxy.words, proxy.hook = b"SELECT name, cversion", kept.rename_while_it_lags
+        refused = kept.client.commit(xid).fails("BLOCKED")
+    assert "RENAME COLUMN" in refused.error["message"]
+    assert engine.count(kept.here) == WARM + 1
 
 
 def test_the_next_write_has_a_new_column_and_a_new_view(kept, engine):

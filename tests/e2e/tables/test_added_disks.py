@@ -57,6 +57,7 @@ def test_another_disk(engine, start_node, xid):
     table, fed = (engine.make(name, "key UInt64", f"ENGINE = ReplacingMergeTree {ON_DISKS}") for name in ("t", "fed"))
     source = engine.make("source", "key UInt64", "ENGINE = Null")
     engine.query(f"CREATE MATERIALIZED VIEW {engine.table('v')} TO {fed} AS SELECT key FROM {source}")
+    time.sleep(2.1)  # so that their signs must show it: the description of a younger table expires
     client = Client(start_node(engine, "sqlite", scratch_rows_idle_ms=0).url)  # it keeps the old copies
     open_ones = {f"{xid}.{i}": into for i, into in enumerate((table, source))}
     for open_one, into in open_ones.items():
