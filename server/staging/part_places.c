@@ -6,6 +6,7 @@
 #include "staging/part_files.h"
 
 #include "base/mem.h"
+#include "staging/arrivals/arrivals.h"
 #include "staging/part_dirs.h"
 #include "staging/staging_journal.h"
 
@@ -47,6 +48,7 @@ static bool is_same_content(int folder, const char *name, const struct chxa_part
 struct disk_view {
     int staged; /* -1: no folder */
     struct staging_journal journal;
+    const char *table_path;
     int table;               /* the table's folder */
     int detached;            /* -1: none */
     struct looked **outside; /* parts that left the staging area, sorted by inode */
@@ -65,7 +67,7 @@ static void disk_view_close(struct disk_view *view)
 static int disk_view_open(const char *xid, const char *table_path, const char *root,
                           struct disk_view *ret_view, struct error *error)
 {
-    struct disk_view view = {.staged = -1, .table = -1, .detached = -1};
+    struct disk_view view = {.staged = -1, .table_path = table_path, .table = -1, .detached = -1};
     int result = dirs_open_staged(root, xid, false, &view.staged, error);
     if (result != 0)
         return result;
@@ -112,23 +114,23 @@ static int inode_compare(const void *left, const void *right)
     return (a > b) - (a < b);
 }
 
-/* Finds parts in a folder by inode. The listing gives many inodes per call, so ten thousand parts
- * cost little more than ten. With `sure` we stat each entry instead, because a stacked filesystem
- * may list different inodes. */
+/* Finds parts in a folder by inode. The listing gives many inodes per call.
+ * With `sure` we stat each entry instead, because a stacked filesystem may list different inodes. */
 struct scan {
     const struct disk_view *view;
     bool in_table, sure;
+    size_t n_found;
 };
 
-static int scan_visit(void *arg, int dir, const struct dirent64 *entry)
+/* Notes the entry if it is one of the parts. Returns 1 once the table has shown all of them, else 0 or
+ * a negative errno. */
+static int scan_entry(struct scan *scan, int dir, const char *name, uint64_t listed_inode)
 {
-    const struct scan *scan = arg;
-    const char *name = entry->d_name;
     struct looked **end = scan->view->outside + scan->view->n_outside;
     struct part_name parsed;
     int failure = 0;
     struct part_place place = {.inode =
-                                   scan->sure ? dirs_inode(dir, name, &failure) : entry->d_ino};
+                                   scan->sure ? dirs_inode(dir, name, &failure) : listed_inode};
     struct looked *key = &(struct looked){.place = &place};
     struct looked **found =
         bsearch(&key, scan->view->outside, scan->view->n_outside, sizeof key, inode_compare);
@@ -139,18 +141,41 @@ static int scan_visit(void *arg, int dir, const struct dirent64 *entry)
     /* Several parts match if an inode number was reused. */
     while (found > scan->view->outside && found[-1]->place->inode == place.inode)
         found--;
-    for (; found < end && (*found)->place->inode == place.inode; found++)
-        mem_replace(scan->in_table ? &(*found)->in_table : &(*found)->in_detached, name);
-    return 0;
+    for (; found < end && (*found)->place->inode == place.inode; found++) {
+        char **noted = scan->in_table ? &(*found)->in_table : &(*found)->in_detached;
+        scan->n_found += *noted == NULL;
+        mem_replace(noted, name);
+    }
+    return scan->in_table && scan->n_found == scan->view->n_outside;
+}
+
+static int scan_visit(void *scan, int dir, const struct dirent64 *entry)
+{
+    return scan_entry(scan, dir, entry->d_name, entry->d_ino);
+}
+
+/* Looks at the table's newest parts, among which ours are right after their ATTACH. */
+static int scan_latest(struct scan *scan)
+{
+    size_t n;
+    char **names = arrivals_latest(scan->view->table_path, &n);
+    int result = 0;
+    for (size_t i = 0; result == 0 && i < n; i++)
+        result = scan_entry(scan, scan->view->table, names[i], 0);
+    mem_free_texts(names, n);
+    return result;
 }
 
 static int scan_folder(const struct disk_view *view, int folder, bool sure)
 {
-    struct scan scan = {view, folder == view->table, sure};
-    int again = folder < 0 ? 0 : openat(folder, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (folder < 0 || again < 0)
-        return again < 0 ? -errno : 0;
-    return dirs_each(again, scan_visit, &scan);
+    struct scan scan = {.view = view, .in_table = folder == view->table, .sure = true};
+    int result = scan.in_table && !sure ? scan_latest(&scan) : 0;
+    scan.sure = sure;
+    if (result == 0 && folder >= 0) {
+        int again = openat(folder, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+        result = again < 0 ? -errno : dirs_each(again, scan_visit, &scan);
+    }
+    return result < 0 ? result : 0;
 }
 
 /* Scans the table first, then detached/, so that a moving part is not missed. While none of our

@@ -5,10 +5,13 @@
 #include "tables/table_room.h"
 
 #include "base/clock.h"
+#include "base/fault.h"
 #include "base/mem.h"
 #include "ch/ch_ask.h"
+#include "ch/ch_shared.h"
 #include "sql/sql.h"
 #include "sql/table_engine.h"
+#include "staging/arrivals/arrivals.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -18,7 +21,7 @@
 /* Other writers are not expected to add ROOM_MIN parts within ROOM_KEPT_MS. */
 #define ROOM_KEPT_MS 1000u
 #define ROOM_MIN     50u
-#define ROOMS        256u
+#define ROOMS        4096u
 
 /* The settings, and then what the table has. 0: the server lacks the setting, or it is off. */
 enum figure {
@@ -57,7 +60,10 @@ struct figures {
 
 struct room {
     char *shape; /* of the table */
-    uint64_t parts, until_ms;
+    uint64_t answered_ms;
+    uint64_t parts;           /* that we may still add within ROOM_KEPT_MS */
+    struct arrivals arrivals; /* before the query */
+    uint64_t arrivals_max;    /* with fewer new ones, no limit applies */
 };
 
 struct table_rooms {
@@ -139,15 +145,20 @@ static int judge(const struct ch_table *table, const uint64_t *of, uint64_t *del
 
 struct asking {
     struct table_rooms *rooms;
+    struct ch_client *client;
+    const struct ch_caps *caps;
     const struct ch_table *table;
     size_t n_parts;
+    uv_work_t work;
+    struct arrivals arrivals;
+    char *fault_step;
     table_room_cb *done;
     void *arg;
 };
 
 static struct room *room_of(struct table_rooms *rooms, const struct ch_table *table)
 {
-    const char digits[] = {table->shape[0], table->shape[1], '\0'};
+    const char digits[] = {table->shape[0], table->shape[1], table->shape[2], '\0'};
     return &rooms->rooms[strtoul(digits, NULL, 16) % ROOMS];
 }
 
@@ -177,8 +188,11 @@ static void answered(void *arg, const struct ch_answer *answer)
         uint64_t left = room_left(figures.of);
         mem_replace(&room->shape, table->shape);
         room->parts = left > asking->n_parts ? left - asking->n_parts : 0;
-        room->until_ms = now_ms + ROOM_KEPT_MS;
+        room->answered_ms = now_ms;
         code = judge(table, figures.of, &delay_ms, answer->error);
+        figures.of[INACTIVE] += figures.of[FULLEST]; /* one merge or DROP may outdate them all */
+        room->arrivals = asking->arrivals;
+        room->arrivals_max = room_left(figures.of);
     }
     asking->done(asking->arg, code, answer->error, delay_ms);
     free(asking);
@@ -222,11 +236,52 @@ static bool takes_known_room(struct table_rooms *rooms, const struct ch_table *t
                              size_t n_parts)
 {
     struct room *room = room_of(rooms, table);
-    if (room->parts < ROOM_MIN || clock_monotonic_ms() >= room->until_ms ||
+    if (room->parts < ROOM_MIN || clock_monotonic_ms() >= room->answered_ms + ROOM_KEPT_MS ||
         strcmp(room->shape, table->shape) != 0)
         return false;
     room->parts = room->parts > n_parts ? room->parts - n_parts : 0;
     return true;
+}
+
+/* Counts the arrivals on all of the table's disks, on a worker thread. */
+static void count_arrivals(uv_work_t *work)
+{
+    struct asking *asking = work->data;
+    const struct ch_table *table = asking->table;
+    size_t n = table->hides_parts ? 0 : table->n_disks + table->n_cold;
+    char **paths = mem_array(n, sizeof *paths);
+    for (size_t i = 0; i < n; i++)
+        paths[i] =
+            i < table->n_disks ? table->disks[i].table_path : table->cold_paths[i - table->n_disks];
+    asking->arrivals = arrivals_count(paths, n);
+    free(paths);
+}
+
+/* True if too few parts have arrived to fill the room that the last query found. It leaves ROOM_MIN for
+ * parts that were in the folder then, but not yet active. */
+static bool has_few_arrivals(const struct asking *asking)
+{
+    const struct room *room = room_of(asking->rooms, asking->table);
+    return room->arrivals_max > ROOM_MIN && strcmp(room->shape, asking->table->shape) == 0 &&
+           clock_monotonic_ms() < room->answered_ms + SETTINGS_KEPT_MS &&
+           arrivals_between(room->arrivals, asking->arrivals) < room->arrivals_max - ROOM_MIN;
+}
+
+static void arrivals_counted(uv_work_t *work, int status)
+{
+    struct asking *asking = work->data;
+    (void)status; /* nobody cancels it */
+    if (has_few_arrivals(asking)) {
+        asking->done(asking->arg, 0, &(struct error){0}, 0);
+        free(asking->fault_step);
+        free(asking);
+        return;
+    }
+    char *sql = figures_sql(asking->caps, asking->table);
+    fault_step_resume(asking->fault_step);
+    ch_select_shared(asking->client, CH_ROWS("tn"), answered, asking, "%s", sql);
+    fault_step(NULL, NULL);
+    free(sql);
 }
 
 bool table_room_check(struct table_rooms *rooms, struct ch_client *client,
@@ -236,9 +291,15 @@ bool table_room_check(struct table_rooms *rooms, struct ch_client *client,
     if (takes_known_room(rooms, table, n_parts) || has_few_folders(rooms, table))
         return true;
     struct asking *asking = mem_alloc(sizeof *asking);
-    *asking = (struct asking){rooms, table, n_parts, done, arg};
-    char *sql = figures_sql(caps, table);
-    ch_select_tables(client, CH_ROWS("tn"), answered, asking, "%s", sql);
-    free(sql);
+    *asking = (struct asking){.rooms = rooms,
+                              .client = client,
+                              .caps = caps,
+                              .table = table,
+                              .n_parts = n_parts,
+                              .work.data = asking,
+                              .fault_step = fault_step_take(),
+                              .done = done,
+                              .arg = arg};
+    uv_queue_work(ch_client_loop(client), &asking->work, count_arrivals, arrivals_counted);
     return false;
 }

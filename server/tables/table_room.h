@@ -7,8 +7,8 @@
  * max_parts_in_total and their relatives. As for an INSERT, only the parts that the table already
  * has count.
  *
- * Most checks need no query: the table's folder has too few subfolders to reach a limit, or a
- * recent query found plenty of room.
+ * Most checks need no query: the table's folder has too few subfolders to reach a limit, or the last
+ * query found more room than parts have arrived since (arrivals.h). Checks that overlap share a query.
  *
  * Threads: the loop's.
  */

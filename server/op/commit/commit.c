@@ -92,6 +92,7 @@
 #include "op/txn/txn_writes.h"
 #include "sql/sql.h"
 #include "sql/table_engine.h"
+#include "staging/arrivals/arrivals.h"
 #include "staging/part_attached.h"
 #include "staging/part_mark.h"
 
@@ -883,7 +884,7 @@ static void send_work(struct op *op)
     char **paths = commit_all_paths(table, &n_paths);
     if (!table->now.replicated)
         op->work_code =
-            table_highest_block(paths, n_paths, table->now.old_syntax, &above, &op->work_error);
+            arrivals_highest_block(paths, n_paths, table->now.old_syntax, &above, &op->work_error);
     free(paths);
     for (size_t disk = 0; op->work_code == 0 && disk < table->target->n_roots; disk++) {
         size_t n;
@@ -1160,7 +1161,7 @@ static void recalled(struct op *op)
 {
     struct commit *commit = (struct commit *)op;
     if (!commit->forgotten) {
-        commit_identify_tables(commit);
+        commit_sift_tables(commit);
         return;
     }
     log_warn("the disk has forgotten attached parts: the commit starts over", "xid=%s", op->xid);

@@ -11,21 +11,27 @@
  * lost any part since: such a part counts only if it is still there (op/copies/replica_proof.h). A
  * transaction with a copy leaves that to the copy.
  *
- * Apart from that, ClickHouse is only asked about a table whose files have changed. Nothing here
+ * Most slow commits have only met a busy machine. So a plain table is asked about only if its files have
+ * changed, and two queries first sift out the replicas to which nothing has happened. Nothing here
  * changes the disk, so recovery comes to the same result.
  */
 #include "op/commit/commit_private.h"
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "ch/ch_ask.h"
+#include "ch/ch_shared.h"
 #include "op/commit/commit_state.h"
 #include "op/copies/replica_view.h"
 #include "op/txn/saved.h"
+#include "sql/sql.h"
 #include "tables/schema/table_schema.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #define NS_PER_S 1000000000u
+#define AT_ONCE  64u /* their names must fit into a query */
 
 bool commit_saw_other_table(const struct commit *commit)
 {
@@ -79,9 +85,8 @@ void commit_suspect_tables(struct commit *commit)
         struct commit_table *table = &commit->tables[i];
         table->unproven = table->replica && table->overwrite == NULL &&
                           commit->op.txn->record.copy == NULL && has_from_before(table, UINT64_MAX);
-        table->suspect =
-            table->unproven || (has_attached(table) && may_have_changed(commit, table));
-        any = any || table->suspect;
+        table->suspect = has_attached(table) && may_have_changed(commit, table);
+        any = any || table->suspect || table->unproven;
     }
     if (any)
         commit->is_copy = staged_is_copy(&commit->op.txn->record);
@@ -250,4 +255,115 @@ void commit_identify_tables(struct commit *commit)
     else
         table_cache_load(coord->tables, &coord->caps, TABLE_ANEW, table->target->database,
                          table->target->table, table->target->schema, identified, commit);
+}
+
+/* ---- sifting ---- */
+
+/* It takes only good answers. commit_identify_tables asks again for the rest, and handles errors. */
+struct sifting {
+    struct commit *commit;
+    size_t next; /* the first table that is not looked at yet */
+    struct sifted {
+        struct sifting *sifting;
+        struct commit_table *table;
+    } tables[AT_ONCE];
+    size_t n, n_loading;
+};
+
+static void sift_more(struct sifting *sifting);
+
+enum { ZNODE_PATH, ZNODE_NAME, ZNODE_CREATED_S, ZNODE_CHANGED_S, ZNODE_VALUE };
+
+/* Returns the replica's upset_s, as in replica_view. UINT64_MAX: the rows do not show the replica. */
+static uint64_t read_upset_s(const struct replica *replica, const json_t *rows)
+{
+    uint64_t born_s = UINT64_MAX, lost_s = 0;
+    char *replicas = mem_printf("%s/replicas", replica->path);
+    for (size_t i = 0; replica->zookeeper == NULL && i < ch_row_count(rows); i++) {
+        const char *path = ch_text(rows, i, ZNODE_PATH), *name = ch_text(rows, i, ZNODE_NAME);
+        const char *value = ch_text(rows, i, ZNODE_VALUE);
+        if (strcmp(path, replicas) == 0 && strcmp(name, replica_name(replica)) == 0)
+            born_s = ch_number(rows, i, ZNODE_CREATED_S);
+        else if (strcmp(path, replica->path) == 0 && strcmp(name, "lost_part_count") == 0 &&
+                 *value && *value != '0')
+            lost_s = ch_number(rows, i, ZNODE_CHANGED_S);
+    }
+    free(replicas);
+    return born_s > lost_s ? born_s : lost_s;
+}
+
+static void znodes_known(void *arg, const struct ch_answer *answer)
+{
+    struct sifting *sifting = arg;
+    for (size_t i = 0; answer->code == 0 && i < sifting->n; i++) {
+        struct commit_table *table = sifting->tables[i].table;
+        if (!table->suspect)
+            table->unproven = has_from_before(table, read_upset_s(table->replica, answer->rows));
+    }
+    sift_more(sifting);
+}
+
+/* Asks the default ZooKeeper when the replicas were created, and when their tables last lost a part. */
+static void ask_znodes(struct sifting *sifting)
+{
+    struct buf paths = {0};
+    for (size_t i = 0; i < sifting->n; i++) {
+        const struct commit_table *table = sifting->tables[i].table;
+        char *replicas = mem_printf("%s/replicas", table->replica->path);
+        if (!table->suspect && table->replica->zookeeper == NULL)
+            sql_put(&paths, paths.len ? ", %q, %q" : "%q, %q", table->replica->path, replicas);
+        free(replicas);
+    }
+    if (paths.len)
+        ch_select_shared(
+            sifting->commit->op.coord->client, CH_ROWS("ttnnt"), znodes_known, sifting,
+            "SELECT path, name, toUInt32(ctime), toUInt32(mtime), substring(value, 1, 1)"
+            " FROM system.zookeeper WHERE path IN (%b)",
+            &paths);
+    else
+        sift_more(sifting);
+}
+
+static void sifted_loaded(void *arg, int code, struct error *error, struct ch_table *found)
+{
+    const struct sifted *sifted = arg;
+    const char *checked = sifted->table->now.schema;
+    (void)error;
+    sifted->table->suspect = code || !found->replicated || found->is_stopped || checked == NULL ||
+                             strcmp(found->schema, checked) != 0;
+    if (--sifted->sifting->n_loading == 0)
+        ask_znodes(sifted->sifting);
+}
+
+/* Loads the next replicas whose files are unchanged, which takes one query of their signs. */
+static void sift_more(struct sifting *sifting)
+{
+    struct commit *commit = sifting->commit;
+    const struct coord *coord = commit->op.coord;
+    struct ch_table_wanted wanted[AT_ONCE];
+    size_t n = 0;
+    while (n < AT_ONCE && sifting->next < commit->n_tables) {
+        struct commit_table *table = &commit->tables[sifting->next++];
+        if (table->suspect || !table->unproven)
+            continue;
+        sifting->tables[n] = (struct sifted){sifting, table};
+        wanted[n] = (struct ch_table_wanted){table->target->database, table->target->table,
+                                             table->target->schema, &sifting->tables[n]};
+        n++;
+    }
+    sifting->n = sifting->n_loading = n;
+    if (n) {
+        table_cache_load_several(coord->tables, &coord->caps, TABLE_KNOWN, wanted, n,
+                                 sifted_loaded);
+    } else {
+        free(sifting);
+        commit_identify_tables(commit);
+    }
+}
+
+void commit_sift_tables(struct commit *commit)
+{
+    struct sifting *sifting = mem_alloc(sizeof *sifting);
+    sifting->commit = commit;
+    sift_more(sifting);
 }

@@ -194,9 +194,11 @@ op_step_run commit_guard;
 
 /* True if a check has found another table, or another structure, than the parts were staged for. */
 bool commit_saw_other_table(const struct commit *commit);
-/* Finds the tables that are `suspect`. Worker thread. */
+/* Finds the tables that are `suspect` or `unproven`. Worker thread. */
 void commit_suspect_tables(struct commit *commit);
-/* Asks ClickHouse about them, gives up the parts of those that are gone, and calls commit_store_outcome. */
+/* Clears the replicas that show no change, many with one query, and calls commit_identify_tables. */
+void commit_sift_tables(struct commit *commit);
+/* Asks ClickHouse about the rest, gives up the parts of those that are gone, and stores the outcome. */
 void commit_identify_tables(struct commit *commit);
 /* Makes the outcome say that a RENAME COLUMN has missed parts of the table. */
 void commit_tell_renamed(struct commit *commit, const struct chxa_target *target);

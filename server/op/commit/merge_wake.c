@@ -16,9 +16,15 @@
 #include <sys/queue.h>
 
 #define DELAY_MS  250u    /* from a commit to its wake */
-#define PAUSE_MS  1000u   /* between two wakes of a table */
+#define PAUSE_MS  1000u   /* between two wakes of a small table */
 #define DENIED_MS 600000u /* the same without the grants: ClickHouse logs each refusal */
 #define STALE_MS  1000u   /* an older answer no longer shows that merges may run */
+
+/* The pause grows with the time of the probe. On a busy server that time says little, so the number of
+ * parts bounds the pause too. */
+#define PAUSE_PER_PROBE   500u
+#define PAUSE_PER_PART_MS 3u
+#define PAUSE_MAX_MS      30000u
 
 /* No partition has this id, and the old syntax demands six digits. */
 #define PROBE "OPTIMIZE TABLE %t PARTITION ID '000000'"
@@ -28,6 +34,7 @@ struct wake {
     TAILQ_ENTRY(wake) link;
     char *database, *table;
     bool is_wanted;
+    uint64_t parts;  /* at most; 0: unknown */
     uint64_t due_ms; /* monotonic: not before */
 };
 
@@ -36,7 +43,7 @@ struct merge_wakes {
     const struct ch_caps *caps;
     TAILQ_HEAD(, wake) all;
     struct wake *running; /* or NULL */
-    uint64_t probed_ms;
+    uint64_t probed_ms, probe_took_ms;
     bool has_warned;
 };
 
@@ -65,6 +72,15 @@ void merge_wakes_add(struct merge_wakes *wakes, const struct ch_table *table)
         TAILQ_INSERT_TAIL(&wakes->all, wake, link);
     }
     wake->is_wanted = true;
+    wake->parts = table->n_disks == 1 && !table->tiered ? table->stamp.subfolders : 0;
+}
+
+static uint64_t pause_ms(const struct wake *wake, uint64_t probe_took_ms)
+{
+    uint64_t ms = probe_took_ms * PAUSE_PER_PROBE;
+    if (wake->parts && ms > wake->parts * PAUSE_PER_PART_MS)
+        ms = wake->parts * PAUSE_PER_PART_MS;
+    return ms < PAUSE_MS ? PAUSE_MS : ms > PAUSE_MAX_MS ? PAUSE_MAX_MS : ms;
 }
 
 static void ask(struct merge_wakes *wakes, struct buf *sql, ch_answer_cb *done)
@@ -92,7 +108,8 @@ static void ended(void *arg, const struct ch_answer *answer)
         log_debug("merges were not woken", "table=\"%s.%s\" error=\"%s\"", wake->database,
                   wake->table, error_message(answer->error));
     wakes->has_warned = wakes->has_warned || is_denied;
-    wake->due_ms = clock_monotonic_ms() + (is_denied ? DENIED_MS : PAUSE_MS);
+    wake->due_ms =
+        clock_monotonic_ms() + (is_denied ? DENIED_MS : pause_ms(wake, wakes->probe_took_ms));
     TAILQ_REMOVE(&wakes->all, wake, link); /* the others go first */
     TAILQ_INSERT_TAIL(&wakes->all, wake, link);
     wakes->running = NULL;
@@ -105,7 +122,8 @@ static void probed(void *arg, const struct ch_answer *answer)
     struct merge_wakes *wakes = arg;
     struct wake *wake = wakes->running;
     bool repeats = ch_version_compare(wakes->caps->version, "25.3") >= 0;
-    bool is_stale = !repeats && clock_monotonic_ms() > wakes->probed_ms + STALE_MS;
+    wakes->probe_took_ms = clock_monotonic_ms() - wakes->probed_ms;
+    bool is_stale = !repeats && wakes->probe_took_ms > STALE_MS;
     if (answer->code || is_stale) {
         wake->is_wanted = wake->is_wanted || answer->code == 0;
         ended(wakes, answer);

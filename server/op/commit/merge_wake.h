@@ -13,7 +13,8 @@
  * microseconds to come between the two. SYSTEM STOP TTL MERGES is another switch, and stays as it is.
  *
  * A wake is a hint. No commit waits for it, and if it fails or the node stops, the task wakes by
- * itself later. Commits that follow each other share a wake.
+ * itself later. Commits that follow each other share a wake. The OPTIMIZE looks at all of the table's
+ * parts, so a large table is woken less often. Its task then still sleeps only for seconds.
  *
  * Threads: the loop's.
  */

@@ -59,7 +59,7 @@ struct prepare {
     const struct chxa_target **targets;
     size_t n_targets, at;
     struct table_freshness fresh; /* the moment at which its writes had ended */
-    unsigned failed_merges;
+    unsigned failed_merges, failed_syncs;
     bool
         needs_other_sources; /* "check" has yet to look for other sources: scratch/other_sources.h */
     bool merges;             /* it is in the first pass */
@@ -94,7 +94,7 @@ static const struct op_step prepare_steps[] = {
     {"limits", prepare_limits, STEP_LEADS | STEP_CACHED, FOR_ALL},
     /* per target without views: ask if it has got one; no wait */
     {"recount", prepare_recount, STEP_READS | STEP_CACHED, FOR_SOME},
-    /* per target: find and fsync every staged part; back to check */
+    /* per target: find its staged parts; back to check. After the last one, fsync all */
     {"sync", prepare_sync, STEP_SENDS, FOR_ALL},
     /* with copies: prepare the same parts at another node */
     {"copy", prepare_copy, STEP_LEADS, FOR_COPIES},
@@ -446,7 +446,9 @@ static void prepare_check(struct op *op)
     }
     target_done(prepare); /* clean up after a failed attempt */
     prepare->parts = record_parts(&op->txn->record, target, &prepare->n_parts);
-    bool counts_later = prepare->counting == COUNT_LATER && views_hold(prepare, VIEW_STAMP_NONE);
+    /* With more targets, one query counts the views of many. */
+    bool counts_later = prepare->n_targets <= 2 && prepare->counting == COUNT_LATER &&
+                        views_hold(prepare, VIEW_STAMP_NONE);
     const struct table_request request = {
         .ask = counts_later || views_hold(prepare, NULL) ? TABLE_KNOWN : TABLE_VIEWS,
         .fresh = prepare->fresh,
@@ -630,10 +632,10 @@ static void prepare_recount(struct op *op)
 /* Deletes the parts after a failed fsync. The next prepare, even after a restart, must find them
  * missing rather than trust a second fsync. The transaction is Initialized: nothing was
  * promised. */
-static void throw_away(struct prepare *prepare, const struct chxa_target *target)
+static void throw_away(struct prepare *prepare, char *const *roots, size_t n_roots)
 {
     struct error error = {0};
-    if (staged_remove(prepare->op.xid, target->roots, target->n_roots, &error) != 0)
+    if (staged_remove(prepare->op.xid, roots, n_roots, &error) != 0)
         log_error("cannot remove staged parts that may not be on disk", "xid=%s error=\"%s\"",
                   prepare->op.xid, error_message(&error));
     error_clear(&error);
@@ -649,12 +651,50 @@ static void leave_to_operator(struct op *op)
               "operations.md before you roll back");
 }
 
-/* Worker thread. The record's writes do not change, because new writes are refused. */
-static void sync_work(struct op *op)
+/* Returns the root's index in the list, which borrows it if it is new. */
+static uint32_t root_index(char ***roots, size_t *n_roots, char *root)
+{
+    for (uint32_t i = 0; i < *n_roots; i++)
+        if (strcmp((*roots)[i], root) == 0)
+            return i;
+    *roots = mem_grow(*roots, *n_roots, sizeof **roots);
+    (*roots)[*n_roots] = root;
+    return (uint32_t)(*n_roots)++;
+}
+
+/* Makes the parts of all targets durable together, so that each disk is synced once. */
+static void sync_parts(struct prepare *prepare)
+{
+    struct op *op = &prepare->op;
+    const struct chxa_record *record = &op->txn->record;
+    struct chxa_part *parts = mem_array(chxa_record_totals(record).parts, sizeof *parts);
+    char **roots = NULL;
+    size_t n_parts = 0, n_roots = 0;
+    for (size_t i = 0; i < record->n_writes; i++) {
+        const struct chxa_write *write = &record->writes[i];
+        for (size_t j = 0; j < write->target.n_roots; j++)
+            root_index(&roots, &n_roots, write->target.roots[j]);
+        for (size_t j = 0; j < write->n_parts; j++) {
+            parts[n_parts] = write->parts[j];
+            parts[n_parts++].disk =
+                root_index(&roots, &n_roots, write->target.roots[write->parts[j].disk]);
+        }
+    }
+    op->work_code = staged_sync(op->xid, roots, n_roots, parts, n_parts,
+                                op->coord->config->sync_files_max, &op->work_error);
+    if (op->work_code == CHXA_E_PARTS_LOST && prepare->again)
+        leave_to_operator(op);
+    else if (op->work_code == CHXA_E_PARTS_LOST)
+        throw_away(prepare, roots, n_roots);
+    free(roots);
+    free(parts);
+}
+
+/* Finds the current target's parts, and saves the record beside them. */
+static void find_parts(struct op *op)
 {
     struct prepare *prepare = (struct prepare *)op;
     const struct chxa_target *target = prepare->targets[prepare->at];
-    const struct config *config = op->coord->config;
     const struct chxa_record *record = &op->txn->record;
     char **encoded = &op->txn->encoded;
     if (*encoded == NULL)
@@ -689,17 +729,18 @@ static void sync_work(struct op *op)
         op->work_code = saved_write(op->txn, *encoded, &op->work_error);
         prepare->noted = op->work_code == 0;
     }
-    if (op->work_code == 0 && config->fsync) {
-        op->work_code = staged_sync(op->xid, target->roots, target->n_roots, prepare->parts,
-                                    prepare->n_parts, config->sync_files_max, &op->work_error);
-        if (op->work_code == CHXA_E_PARTS_LOST && prepare->again)
-            leave_to_operator(op);
-        else if (op->work_code == CHXA_E_PARTS_LOST)
-            throw_away(prepare, target);
-    }
     for (size_t i = 0; i < prepare->n_parts; i++)
         part_place_clear(&places[i]);
     free(places);
+}
+
+/* Worker thread. The record's writes do not change, because new writes are refused. */
+static void sync_work(struct op *op)
+{
+    struct prepare *prepare = (struct prepare *)op;
+    find_parts(op);
+    if (op->work_code == 0 && op->coord->config->fsync && prepare->at + 1 == prepare->n_targets)
+        sync_parts(prepare);
 }
 
 static void prepare_synced(struct op *op)
@@ -710,7 +751,9 @@ static void prepare_synced(struct op *op)
         return;
     if (op->work_code) {
         error_move(&op->error, &op->work_error);
-        prepare_failed(op, op->work_code);
+        prepare->at = 0; /* the cause may be a part of any target */
+        json_array_clear(prepare->copied);
+        fail_or_retry(op, op->work_code, prepare_check, ++prepare->failed_syncs);
         return;
     }
     if (lacks_count(prepare)) {
