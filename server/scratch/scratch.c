@@ -40,6 +40,7 @@
 #define BOUND_IDLE_MS 1000u
 #define UNBIND_MS     2000u
 #define PAUSE_MS      5000u
+#define EVICTED_MAX   16384u
 #define BULKY_BYTES   (256u << 20)
 
 enum entry_state { ENTRY_CREATING, ENTRY_IDLE, ENTRY_LENT, ENTRY_RETIRED, ENTRY_DROPPING };
@@ -54,7 +55,9 @@ struct entry {
     struct inbox_columns listed; /* of a plain inbox */
     struct borrower *owner;      /* who waits for this inbox */
     enum entry_state state;
-    uint64_t since_ms;  /* when it entered the state */
+    uint64_t since_ms; /* when it entered the state */
+    uint64_t loan; /* the pool's count at its last loan, or at that of the entry that it replaces */
+    uint64_t interval;  /* the most loans from one of its own to the next */
     bool has_successor; /* its replacement has been started */
     bool was_used;      /* since its grants were last checked */
     bool promised;      /* in grow: reserved for a borrower, or unavailable */
@@ -109,7 +112,8 @@ struct scratch_pool {
     uint64_t close_deadline_ms;
     void (*on_closed)(void *arg);
     void *closed_arg;
-    uint64_t created, dropped;
+    uint64_t created, dropped, loans;
+    json_t *evicted; /* {shape: loan} of the entries that had to make room, oldest first */
     struct part_watcher *watcher;
 };
 
@@ -391,6 +395,9 @@ static void entry_make(struct entry *entry, mirror_cb *done)
 static struct entry *entry_create(struct scratch_pool *pool, struct view_graph *graph)
 {
     struct entry *entry = entry_new(pool, graph);
+    const json_t *loan = json_object_get(pool->evicted, graph->shape);
+    entry->loan = loan ? (uint64_t)json_integer_value(loan) : pool->loans;
+    json_object_del(pool->evicted, graph->shape);
     pool->n_entries++;
     entry_make(entry, entry_made);
     return entry;
@@ -400,6 +407,9 @@ static void entry_lend(struct entry *entry, struct borrower *borrower)
 {
     entry_set_state(entry, ENTRY_LENT);
     entry->was_used = true;
+    uint64_t interval = ++entry->pool->loans - entry->loan;
+    entry->interval = interval > entry->interval ? interval : entry->interval;
+    entry->loan = entry->pool->loans;
     view_graph_replace(&entry->graph, borrower->graph); /* it may name a newer table's folder */
     for (size_t i = 0; i < entry->graph->n_tables; i++)
         entry->tables[i].schema = entry->graph->tables[i].schema;
@@ -485,7 +495,9 @@ static void make_successor(struct scratch_pool *pool, struct entry *entry)
     if (!entry->has_successor && !entry->tables[0].binds && !pool->closing &&
         pool->n_entries < pool->config.tables_max) {
         entry->has_successor = true;
-        entry_create(pool, entry->graph);
+        struct entry *successor = entry_create(pool, entry->graph);
+        successor->loan = entry->loan;
+        successor->interval = entry->interval;
     }
 }
 
@@ -505,8 +517,32 @@ static void lend(struct scratch_pool *pool)
     }
 }
 
-/* Creates tables for the first n borrowers. If the pool is full, makes room by dropping the least
- * recently used idle table. */
+/* Drops the idle table whose next loan is furthest away, or longest overdue. The least recently used
+ * one would not do: a job that writes its tables in turn needs that one next. False: none is idle. */
+static bool evict(struct scratch_pool *pool)
+{
+    struct entry *entry, *chosen = NULL;
+    uint64_t furthest = 0;
+    TAILQ_FOREACH (entry, &pool->entries, link) {
+        uint64_t due = entry->loan + entry->interval;
+        uint64_t distance = due > pool->loans ? due - pool->loans : pool->loans - due;
+        if (entry->state == ENTRY_IDLE && !entry->promised && distance >= furthest) {
+            chosen = entry;
+            furthest = distance;
+        }
+    }
+    if (chosen == NULL)
+        return false;
+    if (json_object_size(pool->evicted) == EVICTED_MAX)
+        json_object_del(pool->evicted, json_object_iter_key(json_object_iter(pool->evicted)));
+    json_object_set_new(pool->evicted, chosen->graph->shape,
+                        json_integer((json_int_t)chosen->loan));
+    entry_drop(chosen);
+    chosen->promised = true;
+    return true;
+}
+
+/* Creates tables for the first n borrowers. If the pool is full, it makes room. */
 static void grow(struct scratch_pool *pool, size_t n)
 {
     struct borrower *borrower;
@@ -533,13 +569,8 @@ static void grow(struct scratch_pool *pool, size_t n)
             leaving--;
             continue;
         }
-        TAILQ_FOREACH_REVERSE (entry, &pool->entries, entries, link)
-            if (entry->state == ENTRY_IDLE && !entry->promised)
-                break;
-        if (entry == NULL)
+        if (!evict(pool))
             return;
-        entry_drop(entry);
-        entry->promised = true;
     }
 }
 
@@ -980,6 +1011,7 @@ int scratch_pool_new(uv_loop_t *loop, struct ch_client *client, const struct scr
     pool->database = mem_strdup(config->database);
     pool->config.database = pool->database;
     pool->watcher = part_watcher_new();
+    pool->evicted = mem_made(json_object());
     if (getrandom(&pool->name_token, sizeof pool->name_token, 0) != sizeof pool->name_token)
         abort();
     TAILQ_INIT(&pool->entries);
@@ -1002,6 +1034,7 @@ static void handle_closed(uv_handle_t *handle)
     void (*on_closed)(void *arg) = pool->on_closed;
     void *arg = pool->closed_arg;
     part_watcher_free(pool->watcher);
+    json_decref(pool->evicted);
     free(pool->database);
     free(pool);
     if (on_closed)

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """How many requests a streaming job's checkpoint sends to ClickHouse. A check that adds one must show here."""
 
+import functools
 import itertools
 import time
 import types
@@ -96,3 +97,104 @@ def test_a_token_reads_the_whole_window_only_if_it_is_there(engine, start_node):
     assert not reads_window(101)
     assert reads_window(100)
     job.has(4)
+
+
+# ---- old tables, slow commits and large jobs ----
+
+DESCRIPTION = "create_table_query"
+
+
+def having(words, statements):
+    return [statement for statement in statements if words in statement]
+
+
+def test_long_mutations_are_read_once(engine, start_node):
+    job = Job(engine, start_node, replicated=True)
+    engine.query(f"ALTER TABLE {job.table} DELETE WHERE k IN {tuple(range(1000, 2000))} SETTINGS mutations_sync = 1")
+    assert len(having("system.mutations", job.checkpoint())) == 1
+    sent = job.checkpoint()
+    assert (len(sent), having("system.mutations", sent)) == (TABLES["replicated"][1], [])
+    job.has(4)
+
+
+def test_many_parts_are_counted_once_until_others_fill_the_partition(engine, start_node):
+    def add_parts(count):
+        by_row = "max_block_size = 1, min_insert_block_size_rows = 1"
+        engine.query(f"SYSTEM STOP MERGES {job.table}")
+        engine.query(f"INSERT INTO {job.table} SELECT number, 1 FROM numbers({count}) SETTINGS {by_row}")
+
+    job = Job(engine, start_node)
+    add_parts(210)
+    engine.query(f"SYSTEM START MERGES {job.table}")
+    engine.query(f"OPTIMIZE TABLE {job.table} FINAL")
+    engine.query(f"SYSTEM STOP MERGES {job.table}")
+    engine.query(f"ALTER TABLE {job.table} MODIFY SETTING parts_to_throw_insert = 80")
+    sent = []
+    for _ in range(10):
+        sent += job.checkpoint()
+        job.node.skip(2)
+    assert len(having("system.parts", sent)) == 1
+    job.has(222)
+
+    job.client.written("full", job.table, b"1\t1\n")
+    add_parts(69)
+    assert "80 active parts in a partition" in job.client.prepare("full").fails("BUSY").error["message"]
+    job.client.rollback("full").ok()
+
+
+@pytest.mark.parametrize("views", [2, pytest.param(63, marks=pytest.mark.slow)])
+def test_a_slow_commit_checks_its_tables_together(engine, start_node, views):
+    job = Job(engine, start_node, replicated=True, views=views)
+    job.recorder.before_attach = lambda: job.node.skip(6)
+    sent = job.checkpoint()
+    after = sent[sent.index(having("ATTACH PART", sent)[-1]) + 1 :]
+    assert len(having("SELECT", after)) == 2, "\n".join(after)
+    job.has(3)
+
+
+class WideJob(Job):
+    """Writes to its tables in turn."""
+
+    def __init__(self, engine, start_node, tables, **settings):
+        self.tables = [engine.make(f"w{i}", "k UInt32", "ENGINE = MergeTree ORDER BY k") for i in range(tables)]
+        time.sleep(2.1)  # the description of a younger table expires
+        super().__init__(engine, functools.partial(start_node, **settings))
+
+    def write(self):
+        xid = f"checkpoint-{next(self.keys)}"
+        self.client.begin(xid).ok(201)
+        for table in self.tables:
+            self.client.write(xid, f"INSERT INTO {table} FORMAT TSV", b"1\n").ok()
+        return xid
+
+    def checkpoint(self):
+        self.client.commit(self.write()).ok()
+        return self.recorder.take()
+
+
+def test_unchanged_tables_are_checked_together(engine, start_node):
+    job = WideJob(engine, start_node, 5)
+    job.node.skip(11)
+    xid = job.write()
+    assert having(DESCRIPTION, job.recorder.take()) == []
+    for request in (job.client.prepare, job.client.commit):
+        job.node.skip(11)
+        request(xid).ok()
+        (check,) = having("system.tables", job.recorder.take())
+        assert DESCRIPTION not in check
+
+    xid = job.write()
+    engine.query(f"CREATE MATERIALIZED VIEW {engine.table('late')} TO {job.table} AS SELECT k FROM {job.tables[-1]}")
+    job.client.prepare(xid).fails("SCHEMA_CHANGED")
+    job.client.rollback(xid).ok()
+
+
+@pytest.mark.parametrize(("tables", "most"), [(12, 10), pytest.param(270, 256, marks=pytest.mark.slow)])
+def test_more_tables_than_scratch_tables(engine, start_node, tables, most):
+    job = WideJob(engine, start_node, tables, scratch_tables_max=most)
+    assert len(having("CREATE TABLE", job.checkpoint())) <= tables - most + 2
+
+    job.tables = job.tables[:4]  # the tables of an earlier job make room for these
+    job.checkpoint()
+    job.checkpoint()
+    assert having("CREATE TABLE", job.checkpoint()) == []
