@@ -46,9 +46,10 @@ class Site:
         server.settings = "<allow_zookeeper_write>1</allow_zookeeper_write>"  # to fill a deduplication window
         return server
 
-    def table(self, columns=COLUMNS, kind="ReplicatedMergeTree", order="key", database="dbbench"):
+    def table(self, columns=COLUMNS, kind="ReplicatedMergeTree", order="key", database="dbbench", partition=""):
         name = f"{database}.t{next(self.lab.names)}"
         arguments = f"('/bench/{name}', 'r1')" if kind.startswith("Replicated") else ""
+        arguments += f" PARTITION BY {partition}" if partition else ""
         self.clickhouse.query(
             f"CREATE TABLE {name} ({columns}) ENGINE = {kind}{arguments} ORDER BY {order} SETTINGS {MANY_PARTS}"
         )
@@ -79,9 +80,9 @@ class Profile:
 class Target:
     """A table with so many summing views, and the rows that they must hold."""
 
-    def __init__(self, site, kind="ReplicatedMergeTree", views=0, has_definer=False, database="dbbench"):
-        self.site = site
-        self.table = site.table(kind=kind, database=database)
+    def __init__(self, site, kind="ReplicatedMergeTree", views=0, has_definer=False, database="dbbench", partition=""):
+        self.site, self.partition = site, partition
+        self.table = site.table(kind=kind, database=database, partition=partition)
         self.sums = [self._view(kind, has_definer) for _ in range(views)]
         self.keys = itertools.count()
         self.stored = []  # a list, because several threads add to it

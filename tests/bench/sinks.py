@@ -3,6 +3,7 @@
 
 import concurrent.futures
 import math
+import statistics
 import time
 
 from backfill import connected
@@ -60,3 +61,20 @@ def sinks(lab, engine, store, size):
     yield cell("sinks-commit", lambda: jobs.commit_p99_ms, "ms", more=False)
     for name in jobs.servers:
         yield cell("sinks-cpu", lambda name=name: 100 * jobs.cores[name], "% of a processor", name, more=False)
+
+
+def steady(lab, engine, store, size):
+    """The same for 15 minutes, in which the tables collect all the merged parts that ClickHouse keeps."""
+    jobs = Jobs(Site(lab, store), size.pick(smoke=4, short=32, full=32))
+    minutes, seconds = size.pick(smoke=(2, 1), short=(15, 60), full=(15, 60))
+    rates = []
+
+    def last():
+        for minute in range(1, minutes + 1):
+            rates.append(jobs.run(seconds))
+            times = ", ".join(f"{name} {1000 * cores / rates[-1]:.0f}" for name, cores in jobs.cores.items())
+            print(f"  minute {minute}: {rates[-1]:.1f} checkpoints/s; processor ms for each: {times}", flush=True)
+        return statistics.mean(rates[-3:])
+
+    label = f"{jobs.count} sinks"
+    yield Cell("steady", engine, store, label, 0, last, lambda: rates[0], "checkpoints/s", reach=0.9, processor=False)
