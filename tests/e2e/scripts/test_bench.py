@@ -36,6 +36,16 @@ def test_page_holds_what_was_measured(tmp_path):
         assert (tmp_path / name).read_text() == (docs / name).read_text()
 
 
+@pytest.mark.parametrize("suite", ["flink"])
+def test_page_holds_what_the_connectors_measured(tmp_path, suite):
+    docs = servers.ROOT / "deploy" / "docs"
+    page, text = tmp_path / "measurements.md", (docs / "measurements.md").read_text()
+    page.write_text(re.sub(rf"(<!-- connectors: {suite}\S* -->\n).*?(<!-- connectors end)", r"\1\2", text, flags=re.S))
+    shutil.copytree(docs / "measured", tmp_path / "measured")
+    subprocess.run([BENCH.parent / "connectors" / "run", suite, "--rounds", "0", "--page", page], check=True)
+    assert page.read_text() == text
+
+
 def test_page_takes_only_one_machine(tmp_path):
     docs = servers.ROOT / "deploy" / "docs"
     result = json.loads((docs / "measured" / "result.json").read_text())
