@@ -77,12 +77,12 @@ final class Pacer {
         long now = nowMs();
         long costMs = BLOCKED_MS.get() - blockedMs;
         long freeMs = Math.max(0, now - releasedAtMs - costMs); // what the rows got without a hold
-        long usualMs = Math.min(costMs, lastCostMs); // one slow checkpoint, as in an outage, does not count
+        long usualMs = Math.min(costMs, 2 * lastCostMs); // one slow checkpoint, as in an outage, counts little
         blockedMs += costMs;
         lastCostMs = costMs;
 
-        // Rows get half of the time, and up to two thirds as the cost grows from half the interval to all of it.
-        long wantedMs = (long) (usualMs * Math.max(1, Math.min(2, 2.0 * usualMs / sink.checkpointIntervalMs)));
+        // Rows get half of the time, and up to three quarters as the cost grows beyond half the interval.
+        long wantedMs = (long) (usualMs * Math.max(1, Math.min(3, 2.0 * usualMs / sink.checkpointIntervalMs)));
         long safeMs = Math.min(HOLD_MS_MAX, (sink.checkpointTimeoutMs - costMs - freeMs) / 2);
         long holdMs = Math.min(wantedMs - freeMs, safeMs);
         releasedAtMs = holdMs > 0 && holdUntil(now + holdMs) ? now + holdMs : now;
