@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """In a backlog, records wait as their rows. Whatever needs the records themselves reads them from Kafka again."""
 
+import json
+
 import pytest
 
 from connect_driver import BY_N, DEAD_LETTERS, connect  # noqa: F401
@@ -105,3 +107,13 @@ def test_rows_that_are_too_many_for_a_transaction(engine, start_node, connect, t
     give(connect, task, records(400))
     assert not commit(task)
     assert numbers(engine, table) == list(range(400))
+
+
+@pytest.mark.parametrize("first", [0, 1])
+def test_fields_and_text_keep_their_order(engine, node, connect, first):
+    table = engine.make("t", "n Int64, v Int64", "ENGINE = ReplacingMergeTree ORDER BY n")
+    rows = [{"n": v // 3, "v": v} for v in range(300)]
+    task = connect.start(node, SMALL)
+    give(connect, task, [row if row["v"] % 2 == first else json.dumps(json.dumps(row)) for row in rows])
+    assert not commit(task)
+    assert engine.rows(f"SELECT count(), countIf(v = 3 * n + 2) FROM {table} FINAL") == [["100", "100"]]

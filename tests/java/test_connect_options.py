@@ -166,7 +166,7 @@ def test_metrics(engine, node, connect):
     assert bean == {
         "ReceivedRecords": 4,
         "InsertedRecords": 2,
-        "InsertedBytes": 16,
+        "InsertedBytes": 18,  # as RowBinaryWithDefaults
         "FailedRecords": 1,
         "SkippedRecords": 1,
         "Retries": 0,

@@ -171,16 +171,17 @@ final class Loader {
         }
 
         private void write(Batch<SinkRecord> batch, BatchWriter writer, String label) throws ChxaException {
+            long staged = batch.rows();
             if (!rows.hasRecords) {
                 writer.write(batch, label);
             } else if (goesOn || bad.isEmpty()) {
                 for (Batch.Refusal<SinkRecord> row : writer.writeSkipping(batch, label, goesOn ? batch.rows() : 0)) {
                     bad.put(row.tag(), new DataException(row.error().getMessage(), row.error()));
-                    bytes -= row.row().length;
+                    staged--;
                     hadRefusals = true;
                 }
             }
-            bytes += batch.bytes();
+            bytes += batch.bytes() * staged / Math.max(1, batch.rows()); // a refused row counts as an average one
         }
 
         /** Afterwards, both the rows and the verdicts on bad records are known to be for the tables as they are. */

@@ -3,13 +3,14 @@ package chxa.connect;
 
 import chxa.client.Batch;
 import chxa.client.Insert;
-import chxa.client.JsonRow;
 import java.util.Comparator;
 import java.util.HashMap;
 import java.util.LinkedHashMap;
 import java.util.Map;
+import java.util.Objects;
 import java.util.SortedMap;
 import java.util.TreeMap;
+import java.util.stream.Collectors;
 import org.apache.kafka.connect.errors.DataException;
 import org.apache.kafka.connect.sink.SinkRecord;
 
@@ -22,7 +23,6 @@ final class Rows {
     final Map<Insert, Batch<SinkRecord>> batches = new LinkedHashMap<>();
     final SortedMap<SinkRecord, Exception> bad = new TreeMap<>(
         Comparator.comparingLong(SinkRecord::originalKafkaOffset));
-    private final Map<Table, JsonRow> encoders = new HashMap<>();
     private final Map<String, LiveRows> live = new HashMap<>(); // by topic
     private long firstOffset;
     private Position end;
@@ -53,13 +53,9 @@ final class Rows {
 
     /** False: the record has no row. */
     private boolean encode(SinkRecord record, Table table) {
-        JsonRow json = encoders.computeIfAbsent(table, key -> new JsonRow(key.schema));
-        Batch<SinkRecord> batch = batches.computeIfAbsent(table.insert(record), Batch::new);
-        byte[] row = table.row(record, json, live.computeIfAbsent(record.topic(), topic -> new LiveRows()));
-        if (row != null) {
-            batch.add(row, hasRecords ? record : null);
-        }
-        return row != null;
+        Batch<SinkRecord> batch = batches.computeIfAbsent(table.insert(record, batches.keySet()), Batch::new);
+        LiveRows keys = live.computeIfAbsent(record.topic(), topic -> new LiveRows());
+        return table.add(record, keys, batch, hasRecords ? record : null);
     }
 
     /** Whether the record needs a table that {@link #tables} lacks. */
@@ -69,7 +65,7 @@ final class Rows {
 
     /** Each table that has got a record, once. */
     Iterable<Table> usedTables() {
-        return encoders.keySet();
+        return tables.values().stream().filter(Objects::nonNull).collect(Collectors.toSet());
     }
 
     long firstOffset() {

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 package chxa.connect;
 
+import chxa.client.Batch;
 import chxa.client.ClickHouseType;
 import chxa.client.Insert;
 import chxa.client.JsonRow;
 import chxa.client.TableSchema;
+import chxa.client.TypedRows;
 import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
 import java.text.ParsePosition;
@@ -41,7 +43,8 @@ final class Table {
     final String definitionsQuery;
     private final Options options;
     private final Map<String, ClickHouseType> columns;
-    private final Insert fieldsInsert;
+    private final TypedRows typed; // guarded by this
+    private final JsonRow json; // likewise
     private final Insert textInsert;
     private final Values values;
     private final ChangeColumns changeColumns; // null: the records are no change events
@@ -54,11 +57,13 @@ final class Table {
         wholeTable = Insert.json(schema, List.of(), Map.of());
         Map<String, String> parameters = new HashMap<>(options.parameters);
         parameters.put("input_format_skip_unknown_fields", options.skipsUnknownFields ? "1" : "0");
-        fieldsInsert = Insert.json(schema, parameters);
+        typed = TypedRows.ofMaps(schema, parameters);
+        json = new JsonRow(schema);
+        Insert jsonInsert = Insert.json(schema, parameters);
         // Otherwise a record that looks like a header would vanish if it happens to be the first of a batch.
         parameters.putIfAbsent("input_format_csv_detect_header", "0");
         parameters.putIfAbsent("input_format_tsv_detect_header", "0");
-        textInsert = options.textFormat == TextFormat.JSON ? fieldsInsert
+        textInsert = options.textFormat == TextFormat.JSON ? jsonInsert
             : Insert.of(schema, List.of(), options.textFormat.format, parameters);
         values = new Values(options.exactNumbers);
         changeColumns = options.debezium ? new ChangeColumns(schema, destinations) : null;
@@ -70,26 +75,37 @@ final class Table {
         return changeColumns.names().equals(other.changeColumns.names());
     }
 
-    /** The statement that takes this record's row. */
-    Insert insert(SinkRecord record) {
-        return isText(record.value()) ? textInsert : fieldsInsert;
+    /** The statement for this record's row. Fields and JSON text share one that is in use, to keep their order. */
+    Insert insert(SinkRecord record, Set<Insert> inUse) {
+        boolean isText = isText(record.value());
+        Insert other = isText ? typed.insert() : textInsert;
+        if (options.textFormat == TextFormat.JSON && inUse.contains(other)) {
+            return other;
+        }
+        return isText ? textInsert : typed.insert();
     }
 
     /**
-     * The record as lines for {@link #insert}; null if it has no row.
+     * Adds the record to a batch for {@link #insert}, as one row. False: it has none.
      *
      * @throws DataException if it does not fit
      */
-    byte[] row(SinkRecord record, JsonRow json, LiveRows live) {
+    <R> boolean add(SinkRecord record, LiveRows live, Batch<R> batch, R tag) {
         Object value = record.value();
         try {
             if (isText(value)) {
-                return options.textFormat.lines(
+                byte[] lines = options.textFormat.lines(
                     value instanceof String ? ((String) value).getBytes(StandardCharsets.UTF_8) : Values.bytes(value));
+                if (lines != null) {
+                    batch.add(lines, tag);
+                }
+                return lines != null;
             }
-            return options.debezium && ChangeEvent.is(value)
-                ? change(new ChangeEvent(record.key(), value), json, live)
-                : json.encode(fields(record.valueSchema(), value));
+            if (options.debezium && ChangeEvent.is(value)) {
+                return change(new ChangeEvent(record.key(), value), live, batch, tag);
+            }
+            encode(null, fields(record.valueSchema(), value), batch, tag);
+            return true;
         } catch (IllegalArgumentException e) {
             throw new DataException(e.getMessage(), e);
         }
@@ -99,26 +115,33 @@ final class Table {
         return value instanceof String || value instanceof byte[] || value instanceof ByteBuffer;
     }
 
-    private byte[] change(ChangeEvent event, JsonRow json, LiveRows live) {
+    private <R> boolean change(ChangeEvent event, LiveRows live, Batch<R> batch, R tag) {
         Object row = event.row();
         if (row == null) {
-            return null;
+            return false;
         }
         Map<String, Object> fields = fields(null, row);
         ChangeEvent.requireAvailable(fields);
         Map<String, Object> old = changeColumns.reach(fields, event, () -> fields(null, event.before()), live);
         changeColumns.fill(fields, event);
-        byte[] line = json.encode(fields);
-        if (old == null) {
-            return line;
+        encode(old, fields, batch, tag);
+        return true;
+    }
+
+    /** @param old the delete that must be stored or refused together with the row; null: none */
+    private synchronized <R> void encode(Map<String, Object> old, Map<String, Object> fields, Batch<R> batch, R tag) {
+        if (old == null && batch.insert() == typed.insert()) {
+            typed.add(fields, batch, tag);
+            return;
         }
+        byte[] line = json.encode(fields);
         // In this order: if ClickHouse computes the same key for both, the later row wins a tie.
-        byte[] delete = json.encode(old);
-        return ByteBuffer.allocate(delete.length + line.length).put(delete).put(line).array();
+        byte[] delete = old == null ? new byte[0] : json.encode(old);
+        batch.add(ByteBuffer.allocate(delete.length + line.length).put(delete).put(line).array(), tag);
     }
 
     private Map<String, Object> fields(Schema valueSchema, Object value) {
-        Map<String, Object> fields = new LinkedHashMap<>();
+        Map<String, Object> fields = new LinkedHashMap<>(2 * columns.size());
         Set<String> unknown = new TreeSet<>();
         if (value instanceof Struct) {
             Struct struct = (Struct) value;
