@@ -59,10 +59,11 @@ class Runner:
         sources = pathlib.Path(__file__).with_name("flink").glob("*.java")
         classpath = compile_programs("bench-flink", f"{jar}:{flink_classpath(NEWEST)}", *sources)
         self.site, self.intervals, self.warm = site, wanted.intervals, set()
+        self.plain_url = site.clickhouse.url
         self.jvm = site.lab.program("flink", lambda: Jvm(site.lab.folder / "flink", classpath))
 
     def begin(self, sink, table, **job):
-        url = (self.site.clickhouse if sink == "plain" else self.site.node).url
+        url = self.plain_url if sink == "plain" else self.site.node.url
         folder = (self.jvm.folder / table.name).as_uri()
         self.jvm.begin(sink=sink, url=url, database=DATABASE, table=table.name, folder=folder, **job)
 
@@ -108,10 +109,10 @@ def speeds(results):
     return text_table(("job and checkpoint interval", *SINKS.values()), *rows)
 
 
-def kills(results):
+def kills(results, names=SINKS):
     rows = (
         (name, *(number(results.damage(sink, figure)) for figure in ("rows", "lost", "doubled", "view_excess")))
-        for sink, name in SINKS.items()
+        for sink, name in names.items()
         if results.damage(sink, "rows")
     )
     return text_table(("after a kill", "rows", "lost", "stored twice", "too many in the view"), *rows)
