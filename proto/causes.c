@@ -42,6 +42,6 @@ unsigned chxa_causes_of(const json_t *object)
 
 unsigned chxa_causes_inherited(unsigned causes)
 {
-    return (causes & (CAUSE_TABLE_ALTERED | CAUSE_QUORUM_AWAITED)) |
+    return (causes & (CAUSE_TABLE_ALTERED | CAUSE_QUORUM_AWAITED | CAUSE_MUTATION_AWAITED)) |
            (causes & CAUSES_HAZARD ? CAUSE_ATTACH_UNKNOWN : 0);
 }

@@ -255,6 +255,14 @@ paths:
             Who has sent a share's rows, as a JSON object: the `user`, the `roles` that they chose, and `has_left` if a direct
             INSERT would come over a connection.
           schema: {type: string}
+        - name: share_condition
+          in: query
+          description: A share's body begins with so many bytes of a DELETE's frozen condition. Only chxad's account may send it.
+          schema: {type: integer, minimum: 1}
+        - name: share_zone
+          in: query
+          description: The time zone of the server that has frozen that condition.
+          schema: {type: string}
         - name: share_batched
           in: query
           description: The share comes from a batch, so `parts_per_partition_max` does not refuse it.
@@ -1620,6 +1628,13 @@ components:
         deletes:
           type: boolean
           description: Its commit runs a DELETE, so it is not empty even without parts. Missing if false.
+        appended_on_shards:
+          type: array
+          items: {type: string}
+          description: While it is open and has a DELETE, the tables that views fill at other nodes, and that keep their old rows.
+        placed:
+          type: boolean
+          description: Its rows are attached, and other commits go on while its mutations run. Missing if false.
         discarded_parts: {$ref: "#/components/schemas/Count"}
         discarded_rows: {$ref: "#/components/schemas/Count"}
         writes:

@@ -6,6 +6,7 @@
 #include "api/request_options.h"
 #include "api/write_request.h"
 #include "base/mem.h"
+#include "record/record_delete.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -47,7 +48,8 @@ static int read_share(const struct http_request *request, struct coord_share *sh
     const char *view = http_request_param(request, "share_view");
     const char *types = http_request_param(request, "share_types");
     const char *copies = http_request_param(request, "share_copies");
-    uint64_t number, fingerprint = 0, n_copies = 1;
+    const char *condition = http_request_param(request, "share_condition");
+    uint64_t number, fingerprint = 0, n_copies = 1, condition_bytes = 0;
     if (hop == NULL)
         return 0;
     if (!chxa_number(hop, 1, COORD_HOPS_MAX, &number) || (view && !chxa_reason_valid(view)))
@@ -55,13 +57,16 @@ static int read_share(const struct http_request *request, struct coord_share *sh
                          "share_hop must be a number from 1 to %u, and share_view a name",
                          COORD_HOPS_MAX);
     if ((types && !chxa_number(types, 0, INT64_MAX, &fingerprint)) ||
-        (copies && !chxa_number(copies, 1, INT32_MAX, &n_copies)))
+        (copies && !chxa_number(copies, 1, INT32_MAX, &n_copies)) ||
+        (condition && !chxa_number(condition, 1, DELETE_BYTES_MAX, &condition_bytes)))
         return error_set(error, CHXA_E_INVALID_REQUEST,
-                         "share_types and share_copies must be numbers");
+                         "share_types, share_copies and share_condition must be numbers");
     *share = (struct coord_share){.hop = (unsigned)number,
                                   .n_replicas = (size_t)n_copies,
                                   .types = fingerprint,
                                   .view = view,
+                                  .condition_bytes = (size_t)condition_bytes,
+                                  .zone = http_request_param(request, "share_zone"),
                                   .user = http_request_param(request, "share_user"),
                                   .batched = http_request_param(request, "share_batched") != NULL,
                                   .may_merge = http_request_param(request, "share_merges") != NULL,
@@ -89,7 +94,7 @@ void api_write(struct api_call *call)
     static const char own[] =
         "write_id views committed_reads overwrite delete sink epoch share_hop share_copies "
         "share_types share_view share_user share_batched share_secret "
-        "share_definers share_merges share_writer";
+        "share_definers share_merges share_writer share_condition share_zone";
     struct http_request *request = call->request;
     const char *query = http_request_param(request, "query");
     const char *xid = http_request_header(request, "X-Chxa-Transaction");

@@ -26,6 +26,7 @@
 #define WRITE_FORMAT         1U /* the record's number covers its writes */
 #define WRITE_FORMAT_REPLACE 2U /* … but not a journal's, which an older node must not append */
 #define WRITE_FORMAT_DELETE  3U /* likewise, with `condition` */
+#define WRITE_FORMAT_SHARDS  4U /* … of a Distributed table, or of a share, which may be dropped */
 #define FORMAT_GATHER        2u /* how 8f42924 said `batch` */
 
 #define RECORD_TEXT_MAX     (960u << 10) /* leaves room for paths in a 1 MiB ZooKeeper request */
@@ -459,11 +460,14 @@ static bool overwrite_is_good(const struct chxa_write *write)
 static bool condition_is_good(const struct chxa_write *write)
 {
     return write->condition == NULL ||
-           (write->condition_number > 0 && write->target.n_roots > 0 && write->overwrite == NULL);
+           (write->condition_number > 0 && (write->target.n_roots > 0 || write->shares) &&
+            write->overwrite == NULL);
 }
 
 static unsigned write_format(const struct chxa_write *write)
 {
+    if (write->condition && (write->shares || chxa_looks_like_share(write->write_id)))
+        return WRITE_FORMAT_SHARDS;
     if (write->condition)
         return WRITE_FORMAT_DELETE;
     return write->overwrite || write->merged ? WRITE_FORMAT_REPLACE : WRITE_FORMAT;
@@ -572,11 +576,12 @@ static bool needs_causes(const struct chxa_record *record)
 /* Takes the oldest format that loses nothing, so that a node can go back to an older release. */
 int chxa_record_encode(const struct chxa_record *record, char **ret_text)
 {
-    unsigned format = record->placed || removal_forgoes_copy(record) ? CHXA_RECORD_FORMAT_PLACED
-                      : record->deletes                              ? CHXA_RECORD_FORMAT_DELETE
-                      : needs_causes(record)                         ? CHXA_RECORD_FORMAT_CAUSES
-                      : chxa_record_needs_full(record)               ? CHXA_RECORD_FORMAT_FULL
-                                                                     : CHXA_RECORD_FORMAT_PLAIN;
+    unsigned format = record->placed || removal_forgoes_copy(record) || delete_meets_shards(record)
+                          ? CHXA_RECORD_FORMAT_PLACED
+                      : record->deletes                ? CHXA_RECORD_FORMAT_DELETE
+                      : needs_causes(record)           ? CHXA_RECORD_FORMAT_CAUSES
+                      : chxa_record_needs_full(record) ? CHXA_RECORD_FORMAT_FULL
+                                                       : CHXA_RECORD_FORMAT_PLAIN;
     return chxa_record_encode_as(record, format, ret_text);
 }
 
@@ -932,6 +937,10 @@ json_t *chxa_record_to_json(const struct chxa_record *record, enum chxa_shown sh
         json_object_set_new(json, "overwrites", json_true());
     if (delete_in(record))
         json_object_set_new(json, "deletes", json_true());
+    if (record->state == CHXA_INITIALIZED && chxa_record_is_root(record) && delete_in(record))
+        json_object_set_new(json, "appended_on_shards", delete_missed_views(record));
+    if (record->placed)
+        json_object_set_new(json, "placed", json_true());
     if (record->compact)
         json_object_set_new(json, "compact", json_true());
     put_copies(json, record);

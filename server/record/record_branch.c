@@ -6,6 +6,7 @@
 
 #include "base/mem.h"
 #include "proto/member.h"
+#include "proto/text.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -39,6 +40,12 @@ char *chxa_branch_token(const char *xid, const char *node)
 char *chxa_share_prefix(const char *token)
 {
     return mem_printf(SHARE "%s.", token);
+}
+
+bool chxa_looks_like_share(const char *write_id)
+{
+    return chxa_has_prefix(write_id, "share.") &&
+           strspn(write_id + strlen("share."), "0123456789abcdef") == CHXA_TOKEN_BYTES;
 }
 
 bool chxa_is_share(const struct chxa_record *record, const char *write_id)

@@ -17,7 +17,7 @@
  * "overwrites", which is "written" or "" (op/shards/share_overwrite.h). A share with "format": 2 has
  * "views": {table: partitions}. One with "format": 3 also has "combining": [table], for the engines
  * that combine rows. One with "format": 4 also has "replicas" (op/shards/share_replicas.h). Earlier
- * releases pass over these keys.
+ * releases pass over these keys. The share of a DELETE has "format": 5 and "deletes": true.
  * The root's `branches` sums them by node. The entry of the root's own node has the root's xid:
  *   [{"xid": "branch.<token>.n2", "node": "n2", "shards": [2], "rows": 10, "bytes": 990, …}]
  *
@@ -39,6 +39,7 @@
 #define CHXA_SHARE_FORMAT_WITH_VIEWS     2
 #define CHXA_SHARE_FORMAT_WITH_COMBINING 3
 #define CHXA_SHARE_FORMAT_WITH_REPLICAS  4
+#define CHXA_SHARE_FORMAT_WITH_DELETES   5
 
 static inline bool chxa_record_is_root(const struct chxa_record *record)
 {
@@ -54,6 +55,8 @@ char *chxa_branch_token(const char *xid, const char *node);
 char *chxa_share_prefix(const char *token);
 /* True if this is the write_id of a share in that root or branch. */
 bool chxa_is_share(const struct chxa_record *record, const char *write_id);
+/* True if it has the form of one, with any token. */
+bool chxa_looks_like_share(const char *write_id);
 /* Returns an array with the ids of the shares that count at the node. The root must have its
  * writes. */
 json_t *chxa_shares_at(const struct chxa_record *root, const char *node);

@@ -4,6 +4,7 @@
  */
 #include "record/record_delete.h"
 
+#include "proto/member.h"
 #include "record/record_branch.h"
 #include "record/record_overwrite.h"
 
@@ -57,6 +58,42 @@ const struct chxa_write *delete_find(const struct chxa_record *record,
     return NULL;
 }
 
+/* Adds a share's tables to two sets. One without rows of a client has those of a view. */
+static void note_share(const struct chxa_record *root, const json_t *share, json_t *filled,
+                       json_t *deleted)
+{
+    const char *table = member_text(share, "table");
+    if (member_true(share, "deletes"))
+        json_object_set_new(deleted, table, json_true());
+    if (strcmp(member_text(share, "node"), root->owner) == 0)
+        return;
+    json_object_update(filled, json_object_get(share, "views"));
+    if (member_number(share, "rows") == 0 && *member_text(share, "partitions"))
+        json_object_set_new(filled, table, json_true());
+}
+
+json_t *delete_missed_views(const struct chxa_record *root)
+{
+    json_t *filled = json_object();
+    json_t *deleted = json_object();
+    json_t *missed = json_array();
+    for (size_t i = 0; i < root->n_writes; i++) {
+        const struct chxa_write *write = &root->writes[i];
+        if (write->shares == NULL || write->dropped || chxa_is_share(root, write->write_id))
+            continue;
+        json_t *shares = json_loads(write->shares, 0, NULL);
+        for (size_t j = 0; j < json_array_size(shares); j++)
+            note_share(root, json_array_get(shares, j), filled, deleted);
+        json_decref(shares);
+    }
+    for (void *at = json_object_iter(filled); at; at = json_object_iter_next(filled, at))
+        if (json_object_get(deleted, json_object_iter_key(at)) == NULL)
+            json_array_append_new(missed, json_string(json_object_iter_key(at)));
+    json_decref(filled);
+    json_decref(deleted);
+    return missed;
+}
+
 int delete_refuse_size(const struct chxa_target *table, struct error *error)
 {
     return error_set(
@@ -69,37 +106,39 @@ int delete_refuse_size(const struct chxa_target *table, struct error *error)
 
 bool delete_meets_shards(const struct chxa_record *record)
 {
-    bool any = chxa_record_is_root(record) && !record->copies;
-    for (size_t i = 0; !any && i < record->n_writes; i++)
-        any = record->writes[i].shares != NULL;
-    return any;
+    return record->deletes && (record->branches || record->parent);
 }
 
-int delete_refuse_shards(struct error *error)
+/* True if the entry's DELETE, TRUNCATE or DROP PARTITION would take rows of the earlier one. */
+static bool takes_rows_of(const struct chxa_write *entry, const struct chxa_write *earlier)
 {
-    return error_set(error, CHXA_E_TARGET_UNSUPPORTED,
-                     "a transaction with a DELETE cannot reach shards through a Distributed table: "
-                     "use an overwrite, or one transaction on each shard's local table");
+    return (entry->condition_number || entry->truncates) && earlier->rows &&
+           (entry->drops == NULL || earlier->shares ||
+            overwrite_has_rows_in(earlier, entry->drops));
 }
 
-/* Checks the entry against the first n entries of the record. */
+/* Checks the entry against the first n entries of the record. with_shares: those too. */
 static int check_after(const struct chxa_record *record, size_t n, const struct chxa_write *entry,
-                       struct error *error)
+                       bool with_shares, struct error *error)
 {
     const struct chxa_target *table = &entry->target;
     bool deletes = entry->condition_number != 0;
     uint64_t bytes = entry->condition_bytes;
     for (size_t i = 0; (deletes || entry->overwrite) && i < n; i++) {
         const struct chxa_write *earlier = &record->writes[i];
-        if (earlier->dropped || !is_same_table(&earlier->target, table))
+        if (earlier->dropped || !is_same_table(&earlier->target, table) ||
+            (!with_shares && chxa_is_share(record, earlier->write_id)))
             continue;
         if (deletes ? earlier->overwrite : earlier->condition)
             return error_set(error, CHXA_E_INVALID_REQUEST,
                              "a transaction cannot both delete from %s.%s and overwrite or "
                              "truncate it: use one of the two",
                              table->database, table->table);
-        if ((deletes || entry->truncates) && earlier->rows &&
-            (entry->drops == NULL || overwrite_has_rows_in(earlier, entry->drops)))
+        if (entry->drops && earlier->drops && earlier->shares)
+            return error_set(error, CHXA_E_INVALID_REQUEST,
+                             "on shards, one ALTER must name all partitions that a table loses: "
+                             "write DROP PARTITION …, DROP PARTITION …");
+        if (takes_rows_of(entry, earlier))
             return error_set(error, CHXA_E_INVALID_REQUEST,
                              "the transaction has rows for %s.%s already, which this statement "
                              "would not remove: send %s first",
@@ -113,9 +152,9 @@ static int check_after(const struct chxa_record *record, size_t n, const struct 
 }
 
 int delete_check_entry(const struct chxa_record *record, const struct chxa_write *entry,
-                       struct error *error)
+                       bool is_spread, struct error *error)
 {
-    return check_after(record, record->n_writes, entry, error);
+    return check_after(record, record->n_writes, entry, !is_spread, error);
 }
 
 /* Refuses a transaction that would only remove rows from the entry's table, because its query could
@@ -145,10 +184,10 @@ static int check_missed(const struct chxa_record *record, const struct chxa_writ
 int delete_check(const struct chxa_record *record, struct error *error)
 {
     bool deletes = delete_in(record);
-    int code = deletes && delete_meets_shards(record) ? delete_refuse_shards(error) : 0;
+    int code = 0;
     for (size_t i = 0; code == 0 && i < record->n_writes; i++)
         if ((deletes || record->writes[i].truncates) && !record->writes[i].dropped)
-            code = check_after(record, i, &record->writes[i], error);
+            code = check_after(record, i, &record->writes[i], true, error);
     for (size_t i = 0; code == 0 && i < record->n_writes; i++)
         if (record->writes[i].missed && !record->writes[i].dropped)
             code = check_missed(record, &record->writes[i], error);
@@ -159,7 +198,8 @@ int delete_check_kept(const struct chxa_record *record, const json_t *names, str
 {
     for (size_t i = 0; i < record->n_writes; i++) {
         const struct chxa_write *entry = &record->writes[i];
-        if ((entry->condition || entry->drops) && json_object_get(names, entry->write_id) == NULL)
+        if ((entry->condition || entry->drops) && !chxa_is_share(record, entry->write_id) &&
+            json_object_get(names, entry->write_id) == NULL)
             return error_set(error, CHXA_E_INVALID_REQUEST,
                              "the list leaves out write %s, which deletes from %s.%s, so the old "
                              "rows would stay: list it too, or roll back",

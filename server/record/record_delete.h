@@ -5,6 +5,8 @@
  * The first entry of a write may have `condition`: the hash of a frozen condition (sql/delete/condition.h),
  * which is in a file beside the journal (staging/delete/). The record lacks the text, because
  * every user can read it. The conditions of one table are joined by OR.
+ * The entry of a Distributed table has only the hash. Each of its shares has the condition too, until the
+ * prepare drops that share.
  *
  * A release that knows no DELETE would append the rows. So such an entry and its record have formats
  * that no such release reads (record.c).
@@ -37,21 +39,25 @@ bool delete_is_for(const struct chxa_write *entry, const struct chxa_target *tab
 const struct chxa_write *delete_find(const struct chxa_record *record,
                                      const struct chxa_target *table);
 
+/* Returns a new array with "database.table" of the tables that views fill at other nodes, and that no
+ * share deletes from. */
+json_t *delete_missed_views(const struct chxa_record *root);
+
 /* Checks an entry that the record is about to get. Its condition may be still unknown, if it has its
- * number. Errors: INVALID_REQUEST for a wrong order or mix, INVALID_QUERY above DELETE_BYTES_MAX. */
+ * number. is_spread: it is a share, or has some. Earlier shares may then be of its own failed attempt.
+ * Errors: INVALID_REQUEST for a wrong order or mix, INVALID_QUERY above DELETE_BYTES_MAX. */
 int delete_check_entry(const struct chxa_record *record, const struct chxa_write *entry,
-                       struct error *error);
-/* Checks all entries, because writes may have run side by side. Also refuses shards. */
+                       bool is_spread, struct error *error);
+/* Checks all entries, because writes may have run side by side. */
 int delete_check(const struct chxa_record *record, struct error *error);
 /* Refuses a list of writes, as the keys of an object, that leaves out a DELETE: INVALID_REQUEST. */
 int delete_check_kept(const struct chxa_record *record, const json_t *names, struct error *error);
 
-/* True if the transaction has written to shards. One with copies is a root even without. */
+/* True for a root or a branch with `deletes`. Its record has the format of `placed`. */
 bool delete_meets_shards(const struct chxa_record *record);
 
-/* Each of these sets the error, and returns its code. */
+/* Sets the error, and returns its code. */
 int delete_refuse_size(const struct chxa_target *table, struct error *error);
-int delete_refuse_shards(struct error *error);
 
 /* For a query that cannot see what its transaction has written. */
 #define MISSED_ADVICE                                                                              \

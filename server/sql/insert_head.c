@@ -611,6 +611,22 @@ static int skip_expression(struct parse *parse, bool is_command)
     return 0;
 }
 
+/* Parses ON CLUSTER with its name or string, if the statement has it. */
+static int parse_on_cluster(struct parse *parse)
+{
+    if (!take_word(parse, "ON"))
+        return 0;
+    if (!take_word(parse, "CLUSTER"))
+        return syntax_error(parse, "CLUSTER");
+    const char *text = parse->lexer.text + parse->token.begin;
+    if (parse->token.kind == TOKEN_STRING && *text == '\'')
+        parse->head->cluster = mem_strndup(text + 1, parse->token.end - parse->token.begin - 2);
+    else if (parse_name(parse, "the name of a cluster", false, &parse->head->cluster))
+        return parse->error->code;
+    advance(parse);
+    return 0;
+}
+
 /* Parses a DELETE's IN PARTITION, if it has one, up to its WHERE. */
 static int parse_in_partition(struct parse *parse)
 {
@@ -638,11 +654,10 @@ static int parse_delete(struct parse *parse)
     parse->head->reads = true;
     if (!take_word(parse, "FROM"))
         return syntax_error(parse, "FROM");
-    if (parse_target(parse) || parse_in_partition(parse))
+    if (parse_target(parse) || parse_on_cluster(parse) || parse_in_partition(parse))
         return parse->error->code;
     if (!take_word(parse, "WHERE"))
-        return syntax_error(parse, "WHERE (a transaction takes DELETE FROM table WHERE …, without "
-                                   "ON CLUSTER)");
+        return syntax_error(parse, "WHERE");
     parse->head->source_begin = parse->token.begin;
     return skip_expression(parse, false);
 }
@@ -663,12 +678,9 @@ static int parse_truncate(struct parse *parse)
     take_word(parse, "TABLE");
     if (take_word(parse, "IF") && !take_word(parse, "EXISTS"))
         return syntax_error(parse, "EXISTS");
-    if (parse_target(parse))
+    if (parse_target(parse) || parse_on_cluster(parse))
         return parse->error->code;
     parse->head->source_begin = parse->token.begin;
-    if (at_word(parse, "ON"))
-        return syntax_error(parse,
-                            "the end (a transaction takes TRUNCATE TABLE without ON CLUSTER)");
     take_word(parse, "SYNC");
     skip_format(parse);
     return 0;
@@ -680,13 +692,8 @@ static int parse_truncate(struct parse *parse)
 static int parse_alter(struct parse *parse)
 {
     struct insert_head *head = parse->head;
-    if (parse_target(parse))
+    if (parse_target(parse) || parse_on_cluster(parse))
         return parse->error->code;
-    if (at_word(parse, "ON"))
-        return error_set(parse->error, CHXA_E_INVALID_QUERY,
-                         "a transaction takes no ON CLUSTER. With one shard, leave it out: the "
-                         "replicas of a replicated table follow. With several, give the INSERT "
-                         "into the Distributed table the setting chxa_overwrite");
     head->reads = take_word(parse, "DELETE");
     head->verb = head->reads ? HEAD_DELETE : HEAD_DROP_PARTITION;
     if (head->verb == HEAD_DELETE && parse_in_partition(parse))
@@ -963,6 +970,7 @@ void insert_head_clear(struct insert_head *head)
         return;
     free(head->database);
     free(head->table);
+    free(head->cluster);
     free(head->format);
     for (size_t i = 0; i < head->n_settings; i++) {
         free(head->settings[i].name);

@@ -9,7 +9,8 @@
  * heredocs, no space before a bracket. Text that ClickHouse versions read differently (nested
  * comments, odd escapes in a name) is refused.
  *
- * The other statements that can be a write are parsed like an INSERT_SELECT, and may have SETTINGS:
+ * The other statements that can be a write are parsed like an INSERT_SELECT, and may have ON CLUSTER
+ * and SETTINGS:
  *   DELETE FROM [db.]table WHERE …         TRUNCATE [TABLE] [IF EXISTS] [db.]table [SYNC]
  *   ALTER TABLE [db.]table DELETE WHERE …  ALTER TABLE [db.]table DROP PARTITION …[, DROP PARTITION …]
  *
@@ -66,6 +67,7 @@ struct insert_head {
     struct insert_setting *settings; /* of all SETTINGS clauses, in order */
     size_t n_settings;
     enum head_verb verb;
+    char *cluster;        /* of its ON CLUSTER, unquoted; or NULL */
     size_t condition_end; /* of a DELETE's condition or the DROP PARTITIONs, from source_begin on */
     size_t partition_begin, partition_end; /* of what follows a DELETE's IN PARTITION; or both 0 */
     enum insert_source source;

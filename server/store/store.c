@@ -345,7 +345,7 @@ static unsigned format_for(const struct store_op *op, const struct chxa_record *
     if ((record->placed || removal_forgoes_copy(record)) && store_state_unfinished(record->state))
         return CHXA_RECORD_FORMAT_PLACED;
     if (record->deletes)
-        return CHXA_RECORD_FORMAT_DELETE;
+        return delete_meets_shards(record) ? CHXA_RECORD_FORMAT_PLACED : CHXA_RECORD_FORMAT_DELETE;
     if ((record->reason || record->causes) &&
         store_writes_record_format(op->store, CHXA_RECORD_FORMAT_CAUSES))
         return CHXA_RECORD_FORMAT_CAUSES;

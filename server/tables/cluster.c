@@ -253,8 +253,7 @@ static void shards_listed(void *arg, const struct ch_answer *answer)
     }
 }
 
-/* Replaces each {name} in *text by its macro. A macro may name others. */
-static void expand_macros(char **text, const json_t *rows)
+void cluster_expand_macros(char **text, const json_t *rows)
 {
     for (size_t level = 0; level < MACRO_LEVELS_MAX && strchr(*text, '{'); level++)
         for (size_t i = 0; i < json_array_size(rows); i++) {
@@ -283,7 +282,7 @@ static void macros_listed(void *arg, const struct ch_answer *answer)
         route->database = engine.database;
         route->table = engine.table;
         route->key = engine.key;
-        expand_macros(&route->cluster, rows);
+        cluster_expand_macros(&route->cluster, rows);
     }
     for (size_t i = 0; i < json_array_size(rows); i++)
         route->tells_replication |= *ch_text(rows, i, 0) == '\0';

@@ -56,6 +56,9 @@ typedef void cluster_route_cb(void *arg, int code, struct error *error,
 void cluster_route_load(struct ch_client *client, const char *database, const char *table,
                         const char *engine_full, cluster_route_cb *done, void *arg);
 
+/* Replaces each macro in *text by its value, which may name others. rows: [["{name}", value], …]. */
+void cluster_expand_macros(char **text, const json_t *rows);
+
 /* Appends a scalar subquery. It gives route->shards_text while the cluster is unchanged. */
 void cluster_put_shards(const struct cluster_route *route, struct buf *sql);
 

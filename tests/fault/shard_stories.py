@@ -3,6 +3,7 @@
 
 import contextlib
 import itertools
+import operator
 import shutil
 import signal
 import threading
@@ -101,12 +102,14 @@ class TwoShards:
         refused = self.life.refused and answer.code and "a_setting_that_a_test_made_up" in answer.error["message"]
         return self.owner.call(do) if refused else answer
 
-    def write(self, xid, table=None, **fields):
+    def write(self, xid, table=None, deletes=(), **fields):
         """Begins, and writes the same rows twice under one id. Returns their keys."""
         first = next(_numbers) * ROWS
         keys = range(first, first + ROWS)
         rows = "".join(f"{k},x\n" for k in keys).encode()
         self.call(lambda c: c.begin(xid, **fields)).ok((200, 201))
+        for number, statement in enumerate(deletes):
+            self.call(operator.methodcaller("write", xid, statement, write_id=f"delete{number}")).ok()
         for _ in range(2):
             self.call(
                 lambda c: c.write(xid, f"INSERT INTO {table or self.table} FORMAT CSV", rows, write_id="rows")

@@ -45,7 +45,7 @@ def story_delete(world, fault):
     world.life.arm(fault)
     world.begin(xid)
     for request in (
-        lambda c: c.write(xid, f"DELETE FROM {plain} WHERE a > (SELECT 0)", b"", "w0"),
+        lambda c: c.write(xid, f"DELETE FROM {plain} ON CLUSTER test WHERE a > (SELECT 0)", b"", "w0"),
         lambda c: c.write(xid, f"INSERT INTO {plain} FORMAT CSV", rows, "w1"),
         lambda c: c.write(xid, f"INSERT INTO {replicated} FORMAT CSV", rows, "w2", delete="abs(a) > 0"),
         lambda c: c.prepare(xid),

@@ -5,8 +5,10 @@ import pytest
 
 import days
 import released
+import servers
 from deleting import month, reload, reloaded
 from rest import until
+from sharded_days import held_by, make
 
 OLD = "b05027a"
 
@@ -52,3 +54,31 @@ def test_a_delete_waits_for_the_last_old_node(lab, engine, node_of):
     until(lambda: client.write(xid, statement).code != "NOT_READY")
     client.commit(xid).ok()
     assert days.held(engine, table) == days.old(2, 3)
+
+
+def test_a_shard_whose_node_knows_no_delete_on_shards(start_shards, store_name):
+    """0.5.0 would take the share's rows alone."""
+    shards = start_shards(kind=released.kind("c4d4f8c"), connect=days.deleter)
+    table = make(shards, "t")
+
+    def run(place, kind):
+        node = shards.nodes[place]
+        node.stop()
+        shards.nodes[place] = kind(node.folder, node.node, shards.store, shards.servers[place], node.options).start()
+        return days.deleter(shards.nodes[place].url)
+
+    def write():
+        return client.write(xid, days.insert(table), days.rows(1, 1, n=2), "rows", delete="day = 1")
+
+    client = run(0, servers.Chxad)
+    xid = days.begin(client)
+    assert "upgrade" in write().fails("NOT_READY").error["message"]
+    run(1, servers.Chxad)
+    until(lambda: write().status == 200)
+    client.prepare(xid).ok()
+    run(1, released.kind("c4d4f8c"))
+    assert client.commit(xid).status >= 400
+    assert held_by(shards, "t") == [days.old(1, 2, 3)] * 2
+    run(1, servers.Chxad)
+    until(lambda: client.commit(xid).status == 200)
+    assert held_by(shards, "t") == [{(1, 1): 1, **days.old(2, 3)}] * 2

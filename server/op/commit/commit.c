@@ -362,8 +362,10 @@ void commit_continue_pass(struct commit *commit)
         op_goto(op, commit_may_have_rivals(commit) ? commit_rivals : commit_decide);
     else if (commit->obey)
         op_goto(op, op->txn->record.ended_by_node ? commit_outlast : commit_clear);
-    else if (commit_find_awaited(commit))
-        op_goto(op, commit_must_place(commit) ? commit_place : commit_await);
+    else if (commit_must_place(commit))
+        op_goto(op, commit_place);
+    else if (!commit_awaits_attaching(commit) && commit_find_awaited(commit))
+        op_goto(op, commit_await);
     else if (op->txn->record.branches && !commit->gathered)
         op_goto(op, commit_gather);
     else

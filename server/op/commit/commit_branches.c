@@ -9,6 +9,8 @@
  *           attaches its own. Then the root waits until each one is finished. If a node does not
  *           answer, the store shows its branch, which an operator may have abandoned. A root
  *           that was converted, or whose quorum was waived, passes that request on.
+ *           With a DELETE the step runs twice: first only until every branch has attached its parts,
+ *           so that other commits can go on while the mutations run (delete/commit_place.c).
  *
  * After a crash in "gather", recovery finds Committing, and gathers again. The branches have
  * continued meanwhile.
@@ -18,7 +20,7 @@
 #include "op/shards/branch_round.h"
 
 #include "base/mem.h"
-#include "record/record_overwrite.h"
+#include "record/record_delete.h"
 
 #include <stdlib.h>
 
@@ -26,6 +28,8 @@
 #define PAUSE_MAX_MS   1000u
 /* A check for a quorum starts over with each request, so a slow one needs ever longer. */
 #define CHECK_WAIT_MAX_MS 160000u
+/* Other commits are held until the answer, while a branch would wait for its mutation. */
+#define ATTACH_WAIT_MS 100u
 /* A branch may still end a try that began before its root was discarded. */
 #define DISCARD_TRIES 10u
 
@@ -58,7 +62,7 @@ static void tell_lost(struct branch_reply *reply)
 bool commit_needs_clickhouse(const struct commit *commit, const struct txn *txn)
 {
     return txn->record.state == CHXA_PREPARED &&
-           (txn->record.total_parts > 0 || txn->record.overwrites) &&
+           (txn->record.total_parts > 0 || chxa_record_removes(&txn->record)) &&
            (commit->checks || (txn->record.branches && !txn->commit->decide_anyway));
 }
 
@@ -66,10 +70,10 @@ bool commit_must_ask(const struct commit *commit)
 {
     const struct txn *txn = commit->op.txn;
     /* In one phase, the branches were checked a moment ago, but not for the request's quorum, nor
-     * for what an overwrite drops. And a prepare that repeats a lost one passes branches that are missing. */
+     * for the rows that go. And a prepare that repeats a lost one passes branches that are missing. */
     return chxa_record_is_root(&txn->record) && !commit_is_decided(commit) && !commit->asked &&
            !commit->trouble.code && !txn->commit->decide_anyway &&
-           (txn->record.state == CHXA_PREPARED || txn->noted || overwrite_in(&txn->record) ||
+           (txn->record.state == CHXA_PREPARED || txn->noted || removal_in(&txn->record) ||
             txn->new_quorum > txn->record.quorum);
 }
 
@@ -155,6 +159,27 @@ void commit_ask(struct op *op)
 
 /* ---- gather ---- */
 
+bool commit_awaits_attaching(const struct commit *commit)
+{
+    const struct chxa_record *record = &commit->op.txn->record;
+    return record->branches && record->deletes && !record->placed && !commit->branches_attached;
+}
+
+static bool has_attached(const struct branch_reply *reply)
+{
+    return reply->settled || reply->placed ||
+           (reply->state == CHXA_COMMITTING && !reply->blocked &&
+            (reply->causes & (CAUSE_MUTATION_AWAITED | CAUSE_QUORUM_AWAITED)));
+}
+
+bool commit_branches_are_placed(const struct commit *commit)
+{
+    for (size_t i = 0; commit->round && i < commit->round->n_replies; i++)
+        if (!commit->round->replies[i].settled && !commit->round->replies[i].placed)
+            return false;
+    return commit->branches_attached || commit->op.txn->record.branches == NULL;
+}
+
 /* True if the branch is blocked, and should be asked to convert its rows as its root did. It gets
  * one try, and another one whenever an operator asks again. */
 static bool is_to_convert(const struct chxa_record *root, const struct branch_reply *reply)
@@ -195,8 +220,9 @@ static void send_look(struct commit *commit)
     const struct txn *txn = commit->op.txn;
     /* A look that waits makes a blocked branch retry at once. That is for a client to ask. */
     bool only_polls = txn->record.blocked && TAILQ_EMPTY(&txn->waiters);
+    uint64_t wait_ms = commit_awaits_attaching(commit) ? ATTACH_WAIT_MS : BRANCH_COMMIT_WAIT_MS;
     struct branch_request request = {
-        .action = "look", .wait_ms = only_polls ? 0 : BRANCH_COMMIT_WAIT_MS, .reads = true};
+        .action = "look", .wait_ms = only_polls ? 0 : wait_ms, .reads = true};
     json_t *body = resolution(commit);
     if (body) {
         request.action = "resolve";
@@ -255,14 +281,16 @@ void commit_gather(struct op *op)
     op_sent(op);
     if (round && branch_round_awaits(round, op))
         return;
-    bool blocked = false, finished = true;
+    bool blocked = false, finished = true, attached = commit_awaits_attaching(commit);
     commit->sent = SENT_NOTHING;
     for (size_t i = 0; round && i < round->n_replies; i++) {
         blocked = judge_end(commit, &round->replies[i]) || blocked;
         finished = finished && round->replies[i].settled;
+        attached = attached && has_attached(&round->replies[i]);
     }
     char *whom = finished ? NULL : branch_round_explain(round);
     commit->gathered = finished;
+    commit->branches_attached |= attached;
     if (blocked)
         error_set_caused(&commit->trouble, CHXA_E_BLOCKED, branch_round_causes(round), "%s", whom);
     else if (finished)
@@ -270,7 +298,7 @@ void commit_gather(struct op *op)
     else
         txn_note_caused(op->txn, branch_round_causes(round), "waiting for %s", whom);
     free(whom);
-    if (finished || blocked)
+    if (finished || blocked || attached)
         commit_continue_pass(commit);
     else
         op_retry(op, NULL, op_backoff_ms(op->tries, PAUSE_FIRST_MS, PAUSE_MAX_MS));
@@ -280,5 +308,7 @@ void commit_gather(struct op *op)
 
 void commit_outcome_of_branches(const struct commit *commit, struct chxa_record *record)
 {
-    branch_round_outcome(commit->round, record->total_parts > 0 || record->heuristic, record);
+    bool counts = record->total_parts > 0 || record->heuristic ||
+                  (chxa_record_removes(record) && commit->n_tables > 0);
+    branch_round_outcome(commit->round, counts, record);
 }

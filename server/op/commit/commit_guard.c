@@ -110,6 +110,12 @@ static void after_all_tables(const struct commit *commit)
     }
 }
 
+static void before_place(const struct commit *commit)
+{
+    after_all_tables(commit);
+    assert(record_of(commit)->branches == NULL || commit->branches_attached);
+}
+
 static void before_outcome(const struct commit *commit)
 {
     after_all_tables(commit);
@@ -136,7 +142,7 @@ static const struct {
     {commit_mark, before_replace},      {commit_replace, before_replace},
     {commit_shed, after_replace},       {commit_seal, after_replace},
     {commit_queue, before_delete},      {commit_enter, after_delete},
-    {commit_discard, before_discard},   {commit_place, after_all_tables},
+    {commit_discard, before_discard},   {commit_place, before_place},
     {commit_record, before_outcome},    {commit_clear, before_clear},
 };
 

@@ -120,8 +120,9 @@ struct commit {
     uint64_t check_wait_ms;                            /* for the next request of "ask" */
     bool asked;                                        /* "ask" has run in this attempt */
     bool tells;                                        /* the round is the one after the decision */
-    bool gathered;                                     /* all have finished */
-    bool only_branches; /* none of its own tables blocked the last attempt */
+    bool branches_attached; /* with a DELETE: all only await mutations or replicas */
+    bool gathered;          /* all have finished */
+    bool only_branches;     /* none of its own tables blocked the last attempt */
 };
 
 /* Before the decision, the commit changes neither disks nor tables. */
@@ -227,6 +228,10 @@ bool commit_needs_clickhouse(const struct commit *commit, const struct txn *txn)
 bool commit_must_ask(const struct commit *commit);
 /* Tells the branches of the decision. "gather" collects their answers. */
 void commit_tell_branches(struct commit *commit);
+/* True for a root with a DELETE, until "gather" has seen that its branches have attached their parts. */
+bool commit_awaits_attaching(const struct commit *commit);
+/* True if "gather" has seen each branch `placed` or finished, or if there are none. */
+bool commit_branches_are_placed(const struct commit *commit);
 /* Adds the outcomes of the gathered branches to the root's own. */
 void commit_outcome_of_branches(const struct commit *commit, struct chxa_record *record);
 

@@ -299,7 +299,7 @@ static int views_changed(const struct prepare *prepare, const char *what, struct
 static void table_good(struct prepare *prepare)
 {
     txn_note(prepare->op.txn, NULL);
-    bool tries = !prepare->one_phase && !prepare->again &&
+    bool tries = !prepare->one_phase && !prepare->again && prepare->table.n_disks &&
                  delete_find(&prepare->op.txn->record, prepare->targets[prepare->at]);
     op_goto(&prepare->op, prepare->merges ? prepare_compact : tries ? prepare_try : prepare_limits);
 }
@@ -375,7 +375,9 @@ static int check_replicas(struct prepare *prepare, const struct ch_table *table)
         return 0;
     json_t *own = mem_made(json_object());
     replicas_add(own, table, prepare->n_parts > 0,
-                 overwrite_find(record, prepare->targets[prepare->at]) != NULL, 0);
+                 overwrite_find(record, prepare->targets[prepare->at]) ||
+                     delete_find(record, prepare->targets[prepare->at]),
+                 0);
     int code = replicas_check(record, own, &prepare->op.error);
     json_decref(own);
     return code;

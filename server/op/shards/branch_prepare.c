@@ -165,6 +165,8 @@ int shares_choose(struct txn *txn, struct error *error)
         struct chxa_write *write = &record->writes[i];
         if (is_to_drop(record, txn->shards->keep, write))
             write->dropped = true;
+        if (write->dropped)
+            mem_replace(&write->condition, NULL);
         mem_replace(&write->written, written_for(txn->shards->keep, write));
     }
     return 0;

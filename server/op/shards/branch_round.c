@@ -117,6 +117,7 @@ static void record_read(void *arg, const struct store_result *result)
         reply->state = record->state;
         reply->heuristic = record->heuristic;
         reply->blocked = record->blocked;
+        reply->placed = record->placed;
         mem_replace(&reply->reason, record->reason);
         reply->causes = record->causes;
     }
@@ -133,6 +134,7 @@ static void take_body(struct branch_reply *reply, const json_t *body)
     if (reply->heuristic == CHXA_HEURISTIC_COUNT) /* of a later release */
         reply->heuristic = CHXA_HEURISTIC_HAZARD;
     reply->blocked = member_true(body, "blocked");
+    reply->placed = member_true(body, "placed");
     /* Without a reason of its own, a record shows the given one. */
     bool is_own = *reason && strcmp(reason, member_text(body, "given_reason")) != 0;
     mem_replace(&reply->reason, is_own ? reason : NULL);
@@ -223,7 +225,7 @@ static void holder_read(void *arg, const struct store_result *result)
     const struct chxa_record *record = result->record;
     bool is_prepared = record && record->state == CHXA_PREPARED && record->copies;
     json_t *copy = is_prepared && !round->freed ? chxa_copy_read(record) : NULL;
-    if (is_prepared && record->total_parts == 0)
+    if (is_prepared && record->total_parts == 0 && !chxa_record_removes(record))
         error_clear(&reply->error);
     if (copy && !round->coord->halted)
         ask(reply, member_text(copy, "id"), member_text(copy, "node"),

@@ -32,7 +32,7 @@ struct branch_reply {
     /* The branch's record, if the answer or the store has shown it; else the state is UNKNOWN */
     enum chxa_state state;
     enum chxa_heuristic heuristic;
-    bool blocked;
+    bool blocked, placed;
     char *reason;
     unsigned causes;
     char *cover; /* of a copy; or NULL */

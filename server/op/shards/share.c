@@ -204,13 +204,18 @@ static void member_asked(void *arg, int code, struct error *error)
         op_next(&share->op);
 }
 
-/* Checks that the caller may insert into the member's table. As in ClickHouse, nobody needs a grant
- * on the target of a view. */
+/* Checks that the caller may insert into the member's table, or delete from it. As in ClickHouse,
+ * nobody needs a grant on the target of a view. */
 static void share_grant(struct op *op)
 {
     struct share *share = (struct share *)op;
-    if (share->rows->view || share_access(op->coord, share->origin->caller, share->rows->table,
-                                          share->attempt.node, member_asked, share))
+    const struct cluster_route *route = share->rows->table->route;
+    if (share->origin->deletion.is_alone
+            ? share_access_delete(op->coord, share->origin->caller, route->database, route->table,
+                                  share->attempt.node, member_asked, share)
+            : share->rows->view ||
+                  share_access(op->coord, share->origin->caller, share->rows->table,
+                               share->attempt.node, member_asked, share))
         op_next(op);
 }
 
@@ -271,7 +276,7 @@ static void right_known(void *arg, int code, struct error *error)
     check_overwritten(share);
 }
 
-/* Checks each table that the member says it overwrites: the caller may delete its rows, and no
+/* Checks each table that loses rows at the member: the caller may delete its rows, and no
  * server of the shard keeps the old ones. Only the member knows these tables, so this comes after
  * the send. That is safe, because the share does not count until the write names it. */
 static void check_overwritten(struct share *share)
@@ -282,9 +287,11 @@ static void check_overwritten(struct share *share)
     const json_t *tables = json_object_get(attempt->answer, "overwritten");
     bool gets_all = shard->n_replicas == 1 || (shard->replication == CLUSTER_NOT_INTERNAL &&
                                                !member_true(attempt->answer, "replicated"));
-    if (json_array_size(tables) == 0) {
-        op_fail(op, CHXA_E_TARGET_UNSUPPORTED, "node %s did not confirm the overwrite",
-                attempt->node);
+    const char *hash = share->origin->deletion.hash;
+    if (json_array_size(tables) == 0 ||
+        (hash && strcmp(hash, member_text(attempt->answer, "condition")) != 0)) {
+        op_fail(op, CHXA_E_TARGET_UNSUPPORTED, "node %s did not confirm the %s", attempt->node,
+                hash ? "DELETE: upgrade it" : "overwrite");
         return;
     }
     for (; attempt->n_allowed < json_array_size(tables); attempt->n_allowed++) {
@@ -311,7 +318,8 @@ static void send_settle(struct share *share)
         return;
     if (attempt->failure.code)
         attempt_failed(share, &attempt->failure);
-    else if (share_overwrite(share->origin, share->rows))
+    else if (share_overwrite(share->origin, share->rows) ||
+             share_condition(share->origin, share->rows))
         check_overwritten(share);
     else
         share_staged(share);
@@ -516,7 +524,8 @@ static const char *views_of(const struct coord_write_params *write)
 
 static void write_there(struct share *share, const struct coord_write_params *write)
 {
-    char hop[16], types[24], copies[24];
+    char hop[16], types[24], copies[24], condition[24];
+    snprintf(condition, sizeof condition, "%zu", write->condition ? strlen(write->condition) : 0);
     snprintf(hop, sizeof hop, "%u", write->share.hop);
     snprintf(types, sizeof types, "%llu", (unsigned long long)write->share.types);
     snprintf(copies, sizeof copies, "%zu", write->share.n_replicas);
@@ -535,6 +544,8 @@ static void write_there(struct share *share, const struct coord_write_params *wr
         {"share_secret", checks && !write->share.is_foreign ? "1" : NULL},
         {"share_definers", checks ? write->share.definers : NULL},
         {"share_writer", is_recent ? write->share.writer : NULL},
+        {"share_condition", write->condition ? condition : NULL},
+        {"share_zone", write->condition ? share->origin->deletion.zone : NULL},
         {"share_batched", write->share.batched ? "1" : NULL},
         {"share_merges", is_recent && write->share.may_merge ? "1" : NULL},
     };
@@ -557,7 +568,10 @@ static void write_there(struct share *share, const struct coord_write_params *wr
     free(path);
     free(xid);
     ch_params_clear(&params);
-    member_wants(share, ch_upload_takes(share->attempt.upload));
+    struct ch_request *upload = share->attempt.upload;
+    member_wants(share, write->condition
+                            ? ch_upload_write(upload, write->condition, strlen(write->condition))
+                            : ch_upload_takes(upload));
 }
 
 static char *new_write_id(struct coord *coord, const char *token)
@@ -602,6 +616,7 @@ static void share_send(struct op *op)
         .write_id = share->attempt.write_id,
         .skip_views = origin->skip_views,
         .overwrite = {share_overwrite(origin, share->rows), origin->overwrite.views},
+        .condition = share_condition(origin, share->rows),
         .settings = origin->settings,
         .n_settings = origin->n_settings,
         .share = {.hop = origin->as_share.hop + 1,

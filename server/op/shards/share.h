@@ -7,6 +7,9 @@
  * repeated. A share that fails, or whose answer is lost, may be staged all the same: no write names
  * it, so the prepare drops it (record/record_branch.h).
  *
+ * With a DELETE, every shard gets a share, whose body begins with the frozen condition. So a member has
+ * the condition and the rows, or neither.
+ *
  * The rows are counted three times: in the outbox's parts, by the SELECTs that read them, and by the
  * member's INSERT. A difference fails the share.
  *
@@ -21,7 +24,8 @@
  *   reads_id      they, or defaults, have read the query id; 0.3.0 does not say
  *   key_sources   what their merges compare (scratch/clock_keys.h); 0.3.0 does not say
  *   partitions    the ids of those that the table itself has got rows for, with commas between them
- *   overwritten   with `overwrite`: [database, table, replicated] of each table that loses rows
+ *   overwritten   [database, table, replicated] of each table that loses rows
+ *   condition     the hash of the DELETE that it has staged; 0.5.0 takes none
  *   combining     "database.table" of those, also behind views, whose engines combine rows
  *   replicated    the table is a Replicated one
  *   distributed   the table is a Distributed one
@@ -37,6 +41,12 @@
 /* The causes of a member's error that its write passes on. The others would seem to be the owner's. */
 #define CAUSES_OF_SHARES CAUSE_REPLICAS_LACKING
 
+struct share_delete {
+    const char *condition, *hash; /* NULL: the write has no DELETE */
+    const char *zone;             /* of this server */
+    bool is_alone;                /* the statement inserts nothing */
+};
+
 /* The write that has filled the outbox. It is in flight until all its shares have ended. */
 struct share_origin {
     struct txn *txn;
@@ -45,6 +55,7 @@ struct share_origin {
     size_t n_settings;
     struct coord_share as_share;      /* hop 0: it is no share itself */
     struct coord_overwrite overwrite; /* for the INSERT's own table: every shard gets a share */
+    struct share_delete deletion;     /* likewise */
     bool skip_views;
     bool has_settings; /* its INSERT had some, also if members do not get them */
 };
@@ -66,6 +77,13 @@ static inline const char *share_overwrite(const struct share_origin *origin,
                                           const struct share_rows *rows)
 {
     return rows->view ? NULL : origin->overwrite.value;
+}
+
+/* Returns the condition of its DELETE, or NULL. */
+static inline const char *share_condition(const struct share_origin *origin,
+                                          const struct share_rows *rows)
+{
+    return rows->view ? NULL : origin->deletion.condition;
 }
 
 struct share;

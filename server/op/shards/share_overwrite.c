@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "proto/member.h"
 #include "record/record_branch.h"
+#include "record/record_delete.h"
 #include "record/record_overwrite.h"
 
 #include <stdlib.h>
@@ -84,14 +85,14 @@ json_t *shares_written(const struct chxa_record *root)
 
 int shares_check_overwrites(const struct chxa_record *root, struct error *error)
 {
-    if (!overwrite_in(root))
+    if (!removal_in(root))
         return 0;
     json_t *shares = list_shares(root);
     json_t *members = mem_made(json_object()); /* {table: {node: true}} */
     int code = 0;
     for (size_t i = 0; i < json_array_size(shares); i++) {
         const json_t *share = json_array_get(shares, i);
-        if (json_object_get(share, "overwrites"))
+        if (json_object_get(share, "overwrites") || member_true(share, "deletes"))
             json_object_set_new(member_object(members, member_text(share, "table")),
                                 member_text(share, "node"), json_true());
     }
@@ -105,7 +106,8 @@ int shares_check_overwrites(const struct chxa_record *root, struct error *error)
                              member_text(share, "node"));
         else if (nodes && json_object_get(nodes, member_text(share, "node")) == NULL)
             code = error_set(error, CHXA_E_INVALID_REQUEST,
-                             "node %s has rows for %s, which other nodes overwrite: roll back, and "
+                             "node %s has rows for %s, which other nodes overwrite or delete from: "
+                             "roll back, and "
                              "write all its rows through the one Distributed table",
                              member_text(share, "node"), member_text(share, "table"));
     }

@@ -7,7 +7,7 @@
 #include "base/mem.h"
 #include "proto/member.h"
 #include "record/record_branch.h"
-#include "record/record_overwrite.h"
+#include "record/record_delete.h"
 
 #include <string.h>
 
@@ -54,7 +54,8 @@ static int check_table(json_t *nodes, struct error *error)
             if (deletes_rows_of(use, other))
                 return error_set(
                     error, CHXA_E_INVALID_REQUEST,
-                    "node %s overwrites %s, which would delete the rows that node %s has for "
+                    "node %s overwrites or deletes from %s, which would delete the rows that node "
+                    "%s has for "
                     "another "
                     "replica of that table. Roll back, and write all its rows into the table "
                     "itself. "
@@ -66,7 +67,7 @@ static int check_table(json_t *nodes, struct error *error)
 
 int replicas_check(const struct chxa_record *root, json_t *own, struct error *error)
 {
-    if (!chxa_record_is_root(root) || !overwrite_in(root))
+    if (!chxa_record_is_root(root) || !removal_in(root))
         return 0;
     json_t *tables = mem_made(json_object());
     add_node(tables, root->owner, own);

@@ -27,6 +27,10 @@ int share_admit(const struct txn *txn, struct access_caller *caller, const char 
                          "only nodes send shares, and user %s is not chxad's account",
                          caller->user);
     }
+    if (share->condition_bytes && caller && !caller->is_node)
+        return error_set(error, CHXA_E_ACCESS_DENIED,
+                         "only chxad's account sends a frozen condition, and user %s is another",
+                         caller->user);
     if (share->hop == 0 && record->parent)
         return error_set(error, CHXA_E_WRONG_STATE,
                          "transaction %s is a branch: write into its root, %s", record->xid,
@@ -72,7 +76,7 @@ static size_t end_of_write(const struct chxa_record *record, const char *write_i
 static void add_overwritten(json_t *tables, const struct view_graph *graph,
                             const struct chxa_write *entry)
 {
-    for (size_t i = 0; entry->overwrite && i < graph->n_tables; i++) {
+    for (size_t i = 0; (entry->overwrite || entry->condition) && i < graph->n_tables; i++) {
         const struct ch_table *table = &graph->tables[i];
         if (table->n_disks && is_target(table, entry))
             json_array_append_new(
@@ -124,13 +128,13 @@ json_t *share_answer(const struct txn *txn, const struct txn_target *target,
             shares = mem_made(json_loads(entry->shares, 0, NULL));
     }
     return mem_made(json_pack(
-        "{s:I,s:I,s:o,s:I,s:b,s:b,s:b,s:I,s:I,s:b,s:o,s:o,s:o,s:o}", "bytes", (json_int_t)bytes,
-        "parts", (json_int_t)parts, "shares", shares ? shares : json_array(), "room",
-        (json_int_t)write_limits_room(txn, target), "replicated", outbox_replicates(graph),
+        "{s:I,s:I,s:o,s:I,s:b,s:b,s:b,s:I,s:I,s:b,s:o,s:o,s:o,s:o,s:s*}", "bytes",
+        (json_int_t)bytes, "parts", (json_int_t)parts, "shares", shares ? shares : json_array(),
+        "room", (json_int_t)write_limits_room(txn, target), "replicated", outbox_replicates(graph),
         "distributed", table->route != NULL, "joins", joins, "rows_least", (json_int_t)read.least,
         "rows_most", (json_int_t)read.most, "read_only", table->is_stopped, "partitions",
         partitions_of(&record->writes[at]), "overwritten", overwritten, "views", views, "combining",
-        combining_of(graph)));
+        combining_of(graph), "condition", record->writes[at].condition));
 }
 
 void share_answer_add_replicas(json_t *answer, const struct chxa_record *record,
@@ -144,7 +148,7 @@ void share_answer_add_replicas(json_t *answer, const struct chxa_record *record,
         for (size_t i = 0; i < graph->n_tables; i++)
             if (is_target(&graph->tables[i], entry))
                 replicas_add(replicas, &graph->tables[i], entry->n_parts > 0,
-                             entry->overwrite != NULL, born ? born[i] : 0);
+                             entry->overwrite || entry->condition, born ? born[i] : 0);
     }
     json_object_set_new(answer, "replicas", replicas);
 }

@@ -137,6 +137,11 @@ void forward_free(struct forward *forward)
     free(forward);
 }
 
+void forward_add_delete(struct forward *forward, const struct share_delete *deletion)
+{
+    forward->origin.deletion = *deletion;
+}
+
 int forward_check(const struct forward *forward, struct error *error)
 {
     const struct share_origin *origin = &forward->origin;
@@ -326,8 +331,9 @@ int forward_list(struct forward *forward, size_t i, struct scratch *outbox, cons
     struct policy_files files = policy_files_read(like.table->server_path, false);
     like.has_secret = policy_files_has_secret(&files, route->cluster);
     like.definers = view_readers_definers(forward->graph, i, forward->origin.as_share.definers);
-    for (size_t j = 0; i == 0 && forward->origin.overwrite.value && j < route->n_shards; j++) {
-        like.shard = &route->shards[j]; /* it loses its partitions, even if it gets no rows */
+    bool removes = forward->origin.overwrite.value || forward->origin.deletion.condition;
+    for (size_t j = 0; i == 0 && removes && j < route->n_shards; j++) {
+        like.shard = &route->shards[j]; /* it loses rows, even if it gets none */
         rows_for(forward, &like, view);
     }
     for (size_t j = 0; code == 0 && j < fresh.n_entries; j++) {
@@ -509,6 +515,10 @@ static void note_staged(struct forward *forward, const struct share_result *resu
     if (json_object_size(json_object_get(answer, "replicas"))) {
         json_object_set_new(staged, "format", json_integer(CHXA_SHARE_FORMAT_WITH_REPLICAS));
         json_object_set(staged, "replicas", json_object_get(answer, "replicas"));
+    }
+    if (share_condition(&forward->origin, rows)) {
+        json_object_set_new(staged, "format", json_integer(CHXA_SHARE_FORMAT_WITH_DELETES));
+        json_object_set_new(staged, "deletes", json_true());
     }
     if (overwrite) {
         json_object_set_new(

@@ -25,6 +25,9 @@ struct forward *forward_new(const struct share_origin *origin, const struct inse
 /* Frees that state. No callback may be pending. NULL is fine. */
 void forward_free(struct forward *forward);
 
+/* Gives every shard this DELETE. Its texts must live as long as `forward`. */
+void forward_add_delete(struct forward *forward, const struct share_delete *deletion);
+
 /* Checks the INSERT's settings: see outbox_check_setting. */
 int forward_check(const struct forward *forward, struct error *error);
 

@@ -58,6 +58,8 @@ static const struct op_step write_steps[] = {
     {"compare", write_compare, STEP_LEADS, FOR_SOME},
     /* check that the caller may insert into the table */
     {"access", write_access, STEP_LEADS, FOR_ALL},
+    /* ON CLUSTER: find the table that reaches all its servers */
+    {"cluster", write_cluster, STEP_READS, FOR_DELETE},
     /* load the table's definition, unless it is as last seen */
     {"target", write_target, STEP_READS | STEP_CACHED, FOR_ALL},
     /* load its materialized views, their targets and policies */
@@ -203,6 +205,7 @@ struct coord_write *coord_write_start(struct coord *coord, const struct coord_wr
     write->share.definers = mem_strdup(params->share.definers);
     write->share.writer = mem_strdup(params->share.writer);
     write->share.tried_as = mem_strdup(params->share.tried_as);
+    write->share.zone = mem_strdup(params->share.zone);
     write->is_trial = params->is_trial;
     write->parts = params->is_parts ? write_parts_new() : NULL;
     ch_params_add_all(&write->settings, params->settings, params->n_settings);
@@ -423,6 +426,8 @@ static void write_release(struct op *op)
     mem_free_text(write->share.definers);
     mem_free_text(write->share.writer);
     mem_free_text(write->share.tried_as);
+    mem_free_text(write->share.zone);
+    write_spread_clear(&write->spread);
     view_plan_clear(&write->plan);
     write_overwrite_clear(write);
     write_drop_kept(write);

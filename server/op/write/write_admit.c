@@ -390,6 +390,8 @@ void write_compare(struct op *op)
     if (known.body_hash == NULL && op->txn->record.state != CHXA_INITIALIZED) {
         refuse_for_state(op, op->txn, CHXA_E_WRONG_STATE);
     } else if (known.body_hash == NULL) {
+        if (!write_has_condition(write))
+            return;
         name_target(write);
         if (write_take_removal(write))
             op_end(op, op->error.code);
@@ -431,6 +433,11 @@ static bool is_unwritable(const struct error *error)
     return false;
 }
 
+static void access_granted(struct coord_write *write)
+{
+    op_goto(&write->op, write->spread.cluster ? write_cluster : write_target);
+}
+
 static void access_told(void *arg, int code, struct error *error)
 {
     struct coord_write *write = arg;
@@ -446,7 +453,10 @@ static void access_told(void *arg, int code, struct error *error)
         error_move(&write->unwritable, error);
         code = 0;
     }
-    op_next_or_end(&write->op, code, error);
+    if (code)
+        op_next_or_end(&write->op, code, error);
+    else
+        access_granted(write);
 }
 
 /* Returns the settings for the access check, which the caller clears. The check is an INSERT
@@ -475,7 +485,7 @@ void write_access(struct op *op)
     if (write->verb == HEAD_DELETE) {
         if (access_delete(write->caller, write->write.target.database, write->write.target.table,
                           access_told, write))
-            op_next(op);
+            access_granted(write);
         return;
     }
     char *clauses =
@@ -490,7 +500,7 @@ void write_access(struct op *op)
         .n_settings = settings.n,
     };
     if (access_insert(write->caller, &insert, access_told, write))
-        op_next(op);
+        access_granted(write);
     ch_params_clear(&settings);
     free(clauses);
 }

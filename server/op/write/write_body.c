@@ -112,6 +112,8 @@ void coord_write_data(struct coord_write *write, const void *data, size_t len)
     if (write->token.hash)
         hash_update(write->token.hash, data, len);
     write->write.body_bytes += len;
+    if (write_takes_condition(write, &data, &len))
+        return;
     if (write->verb != HEAD_INSERT) {
         coord_write_fail(
             write, CHXA_E_INVALID_REQUEST,

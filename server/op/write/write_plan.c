@@ -45,12 +45,7 @@ static void tables_known(struct coord_write *write)
             return;
         }
     }
-    if (write->drops)
-        op_goto(&write->op, write_drops);
-    else if (write_check_deletes(write))
-        op_end(&write->op, write->op.error.code);
-    else
-        op_goto(&write->op, write->overwrite.value ? write_overwrite : write_first_check(write));
+    write_plan_removal(write);
 }
 
 #define ALIASES_MAX 16u

@@ -27,6 +27,15 @@ struct write_token {
     bool is_first; /* no equal write came before */
 };
 
+/* See delete/on_shards.c. */
+struct write_spread {
+    char *cluster;          /* of its ON CLUSTER; or NULL */
+    char *database;         /* of the table that it has named, if that is not its target; or NULL */
+    struct ch_table stored; /* the table behind its Distributed target, once it is loaded */
+    char *zone;             /* of this server, once "freeze" has asked */
+    struct buf arriving;    /* a share's condition, as far as it has come */
+};
+
 struct coord_write {
     struct op op;
     TAILQ_ENTRY(coord_write) link; /* in txn->write->writes while it counts as in flight */
@@ -59,6 +68,7 @@ struct coord_write {
     char *drops; /* its DROP PARTITIONs or its IN PARTITION, until their ids are known; or NULL */
     char
         *partition; /* the id for its IN PARTITION, which "freeze" adds to the condition; or NULL */
+    struct write_spread spread;
     struct insert_head head;
     struct access_caller *caller; /* a counted reference; NULL: the node itself */
     struct coord_share share;     /* its view is owned */

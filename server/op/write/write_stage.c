@@ -344,7 +344,7 @@ static void record_work(struct op *op)
             entries[n++] = *entry;
     }
     op->work_code = write_begin_overwrites(write, &op->work_error);
-    if (op->work_code == 0 && write->condition)
+    if (op->work_code == 0 && write->condition && write->write.target.n_roots)
         op->work_code = staged_delete_begin(op->xid, &write->write, write->condition,
                                             op->coord->config->fsync, &op->work_error);
     if (op->work_code == 0)

@@ -60,6 +60,33 @@ int condition_check(const char *text, struct error *error)
                      problem);
 }
 
+bool condition_has_clauses(const char *text)
+{
+    struct insert_lexer lexer = select_lexer(text);
+    struct token first = insert_lexer_next(&lexer);
+    struct token second = insert_lexer_next(&lexer);
+    return (token_is_word(&lexer, &first, "ON") && token_is_word(&lexer, &second, "CLUSTER")) ||
+           (token_is_word(&lexer, &first, "IN") && token_is_word(&lexer, &second, "PARTITION"));
+}
+
+const char *condition_asks_server(const char *text)
+{
+    static const char *const names[] = {"getMacro", "shardNum",      "shardCount",  "hostName",
+                                        "FQDN",     "fullHostName",  "displayName", "serverUUID",
+                                        "tcpPort",  "getServerPort", "merge",       "loop"};
+    struct insert_lexer lexer = select_lexer(text);
+    struct token token = insert_lexer_next(&lexer);
+    while (!is_last(&token)) {
+        const struct token before = token;
+        token = insert_lexer_next(&lexer);
+        for (size_t i = 0; token_is_char(&lexer, &token, '(') && i < sizeof names / sizeof *names;
+             i++)
+            if (token_is_word(&lexer, &before, names[i]))
+                return names[i];
+    }
+    return NULL;
+}
+
 bool condition_find_subquery(const char *text, size_t *ret_begin, size_t *ret_end)
 {
     struct insert_lexer lexer = select_lexer(text);

@@ -17,6 +17,10 @@
 
 /* Checks that a client's text cannot leave a pair of parentheses around it. */
 int condition_check(const char *text, struct error *error);
+/* True if the text begins with a DELETE's ON CLUSTER or IN PARTITION, so that a WHERE must follow. */
+bool condition_has_clauses(const char *text);
+/* Returns a function that the text calls, and whose result differs from server to server; or NULL. */
+const char *condition_asks_server(const char *text);
 /* Finds the first subquery in the rest of a checked text, without its parentheses. False: it has none. */
 bool condition_find_subquery(const char *text, size_t *ret_begin, size_t *ret_end);
 /* Appends a query for the distinct rows of a subquery. Far above bytes_max, it fails with throwIf. */

@@ -93,14 +93,13 @@ def test_forms_tables_and_settings(engine, eraser, node, client):
     table, xid = month(engine), days.begin(client)
     spread = engine.make("spread", days.COLUMNS, f"ENGINE = Distributed(test, {engine.database}, t)")
     delete = f"DELETE FROM {table} WHERE day = 1"
-    for clause in "ON CLUSTER test", "IN PARTITION 0, 1":
-        refused(client, xid, f"DELETE FROM {table} {clause} WHERE 1", "INVALID_QUERY", "DELETE FROM table WHERE")
-    for statement in f"TRUNCATE {table} ON CLUSTER test", f"TRUNCATE DATABASE {engine.database}", f"{delete}; {delete}":
+    for clause in "ON CLUSTER a, b", "IN PARTITION 0, 1":
+        refused(client, xid, f"DELETE FROM {table} {clause} WHERE 1", "INVALID_QUERY", "expected WHERE")
+    for statement in f"TRUNCATE {table} ON test", f"TRUNCATE DATABASE {engine.database}", f"{delete}; {delete}":
         refused(client, xid, statement, "INVALID_QUERY")
     for value in r"= 'toString(k) LIKE ''\_'''", "= 1", ", max_threads = 1":
         refused(client, xid, f"INSERT INTO {table} SETTINGS chxa_delete {value} FORMAT TSV", "INVALID_QUERY", "quotes")
-    for statement in f"DELETE FROM {spread} WHERE 1", f"TRUNCATE TABLE {spread}":
-        refused(client, xid, statement, "TARGET_UNSUPPORTED", "shards")
+    refused(client, xid, f"TRUNCATE TABLE {spread}", "TARGET_UNSUPPORTED", "shards")
     refused(client, xid, delete, "INVALID_REQUEST", "no body", b" AND k = 0")
     refused(client, xid, delete, "INVALID_REQUEST", "one way", overwrite="all")
     refused(client, xid, f"{delete} SETTINGS session_timezone = 'Pacific/Apia'", "SETTING_REFUSED", "time zone")
@@ -108,7 +107,6 @@ def test_forms_tables_and_settings(engine, eraser, node, client):
     assert "deletes" not in client.commit(xid).ok().json
 
     xid = reload(client, table)
-    refused(client, xid, days.insert(spread), "TARGET_UNSUPPORTED", "shards")
     assert "old rows would stay" in client.prepare(xid, writes=["insert"]).fails("INVALID_REQUEST").error["message"]
     Session(node, user=eraser.name).begin().fails(f"ALTER TABLE {table} UPDATE run = 1 WHERE 1", "insert them again")
     assert b"NUL" in Session(node, user=eraser.name).begin().send(f"{delete} -- \0\nAND k = 0").body

@@ -7,6 +7,7 @@ import pytest
 
 from inbox_users import engine, node  # noqa: F401
 from sql_session import Session
+from whole_cluster import as_boss, cluster  # noqa: F401
 
 # name: its type, its value for the number n, and conditions on it
 COLUMNS = {
@@ -47,7 +48,7 @@ def draw_condition(draw, names):
     return draw.choice(("{} AND k < 25", "{} AND {}", "k % 2 AND ({} OR {})", "{} AND NOT ({})")).format(term(), term())
 
 
-def make_twins(engine, draw, names):
+def draw_table(draw, names):
     columns = ", ".join(f"{name} {COLUMNS[name][0]}" for name in names)
     columns = f"k UInt32, run UInt8, {columns}, doubled UInt64 MATERIALIZED k * 2"
     family, is_replicated = draw.choice(("", "", "Replacing", "Summing")), draw.random() < 0.6
@@ -56,10 +57,36 @@ def make_twins(engine, draw, names):
     if not family and draw.random() < 0.4:
         columns += ", PROJECTION p (SELECT run, count() GROUP BY run)"
         layout += ", lightweight_mutation_projection_mode = 'rebuild'"
-    plain = f"{family}MergeTree"
+    return columns, f"{family}MergeTree", layout, is_replicated
+
+
+def make_twins(engine, draw, names):
+    columns, plain, layout, is_replicated = draw_table(draw, names)
     kind = f"Replicated{plain}('/twins/{engine.name}/{engine.database}', 'r1')" if is_replicated else plain
     for name, its_kind in ("staged", kind), ("direct", plain), ("source", plain):
         engine.make(name, columns, f"ENGINE = {its_kind} {layout}")
+
+
+CENSUS = "SELECT k, run, hex(toString(tuple(*))) FROM @ ORDER BY k, run"
+
+
+def insert(names, run, step=1):
+    values = ", ".join(COLUMNS[name][1] for name in names)
+    return f"INSERT INTO @ SELECT number * {step} AS n, {run}, {values} FROM numbers({30 // step})"
+
+
+def reload_both(draw, names, run, directly, session, spellings=("@",)):
+    """Draws a reload. spellings: of the table in a DELETE; ClickHouse gets the first."""
+    conditions = [draw_condition(draw, names) for _ in range(draw.randint(1, 2))]
+    for statement in (*(f"DELETE FROM {spellings[0]} WHERE {one}" for one in conditions), insert(names, run)):
+        directly(statement, "direct")
+    statements = [*(f"DELETE FROM {draw.choice(spellings)} WHERE {one}" for one in conditions), insert(names, run)]
+    if draw.random() < 0.3:
+        quoted = conditions[-1].replace("\\", "\\\\").replace("'", "''")
+        statements[-2:] = [f"{insert(names, run)} SETTINGS chxa_delete = '{quoted}'"]
+    print(statements)
+    ends = draw.choice((["COMMIT"], [f"PREPARE TRANSACTION 'r{run}'", f"COMMIT PREPARED 'r{run}'"]))
+    session.begin(f"r{run}").run(*(one.replace("@", "staged") for one in statements), *ends)
 
 
 @pytest.mark.sample(2)
@@ -70,26 +97,44 @@ def test_twins(engine, only_26, node, seed):
     names = draw.sample(sorted(COLUMNS), 4)
     make_twins(engine, draw, names)
     login = {"user": "twin", "database": engine.database, **PARAMETERS}
-    session, values = Session(node, **login), ", ".join(COLUMNS[name][1] for name in names)
-
-    def insert(run, step=1):
-        return f"INSERT INTO @ SELECT number * {step} AS n, {run}, {values} FROM numbers({30 // step})"
 
     def directly(statement, table):
         return engine.query(statement.replace("@", table), settings=login)
 
     for table, step in ("staged", 1), ("direct", 1), ("source", 3):
-        directly(insert(0, step), table)
+        directly(insert(names, 0, step), table)
     for run in 1, 2, 3:
-        conditions = [draw_condition(draw, names) for _ in range(draw.randint(1, 2))]
-        statements = [*(f"DELETE FROM @ WHERE {one}" for one in conditions), insert(run)]
-        print(statements)
-        for statement in statements:
-            directly(statement, "direct")
-        if draw.random() < 0.3:
-            quoted = conditions[-1].replace("\\", "\\\\").replace("'", "''")
-            statements[-2:] = [f"{insert(run)} SETTINGS chxa_delete = '{quoted}'"]
-        ends = draw.choice((["COMMIT"], [f"PREPARE TRANSACTION 'r{run}'", f"COMMIT PREPARED 'r{run}'"]))
-        session.begin(f"r{run}").run(*(one.replace("@", "staged") for one in statements), *ends)
-        census = "SELECT k, run, hex(toString(tuple(*))) FROM @ ORDER BY k, run"
-        assert directly(census, "staged") == directly(census, "direct")
+        reload_both(draw, names, run, directly, Session(node, **login))
+        assert directly(CENSUS, "staged") == directly(CENSUS, "direct")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("engine_name", ["25.8"])
+@pytest.mark.parametrize("seed", range(6))
+def test_twins_on_two_shards_of_two_replicas(cluster, seed):
+    """The twin has plain tables, because ClickHouse refuses most of these conditions for a replicated one."""
+    draw = random.Random(f"shards {seed}")
+    names = draw.sample(sorted(COLUMNS), 4)
+    columns, plain, layout, _ = draw_table(draw, names)
+    path = f"/twins/{cluster.home.name}/{cluster.database}"
+    for name, kind in ("staged_local", f"Replicated{plain}('{path}/{{shard}}', '{{replica}}')"), ("direct_local", plain):
+        cluster.query_all(f"CREATE TABLE {{db}}.{name} ({columns}) ENGINE = {kind} {layout}")
+    for name, over in ("staged", "all"), ("direct", "plain"):
+        spreads = f"Distributed('{over}', {{db}}, {name}_local, intDiv(k, 3))"
+        cluster.query_all(f"CREATE TABLE {{db}}.{name} AS {{db}}.{name}_local ENGINE = {spreads}")
+    everywhere = f"Replicated{plain}('{path}/source', '{{replica}}')"
+    cluster.query_all(f"CREATE TABLE {{db}}.source ({columns}) ENGINE = {everywhere} {layout}")
+    as_boss(cluster, "GRANT ALTER DELETE, ALTER UPDATE, CREATE TEMPORARY TABLE, CLUSTER ON *.* TO ann")
+    login = {"user": "ann", "database": cluster.database, "distributed_foreground_insert": 1, **PARAMETERS}
+
+    def directly(statement, table, place=0):
+        return cluster.servers[place].query(statement.replace("@", table), settings=login)
+
+    for table, step in ("staged", 1), ("direct", 1), ("source", 3):
+        directly(insert(names, 0, step), table)
+    cluster.query_all("SYSTEM SYNC REPLICA {db}.source")
+    for run in 1, 2, 3:
+        session = Session(draw.choice(cluster.nodes), **login, lightweight_deletes_sync=2)
+        reload_both(draw, names, run, directly, session, ("@_local ON CLUSTER 'all'", "@"))
+        for place in range(4):
+            assert directly(CENSUS, "staged_local", place) == directly(CENSUS, "direct_local", place)

@@ -48,6 +48,15 @@ def test_a_backfill(engine, ida, node, cents):
     assert (run_sql(node, ida, script), cents()) == ([True] * 4, [2, 5, 10, 11])
 
 
+def test_shards(start_shards):
+    shards = start_shards()
+    engine, table = shards.engines[0], shards.make("orders", COLUMNS, "ORDER BY day", "cents")
+    for amounts in (1, 2), (10, 11):
+        supply(engine, *amounts)
+        Session(shards.nodes[0], user="admin").run(*example(engine, "Shards").split(";")[:-1])
+    assert engine.query(f"SELECT _shard_num, cents FROM {table} ORDER BY cents") == "1\t10\n2\t11\n"
+
+
 def test_undo(engine, ida, node, cents):
     load, undo = examples(engine, "Undo a DELETE", "undo-overwrite.md")
     engine.make("orders_kept", COLUMNS, "ENGINE = MergeTree ORDER BY day")

@@ -200,7 +200,7 @@ def test_the_advice_for_a_watermark_works(strict):
     start = ("BEGIN", "ALTER TABLE orders DROP PARTITION 3")
     insert = "INSERT INTO orders SELECT 3 AS new, 9 WHERE new > (SELECT max(day) FROM orders {})"
     job = strict.job().run(*start).fails(insert.format(""), "exclude them")
-    job.run("BEGIN").fails("ALTER TABLE orders ON CLUSTER c DROP PARTITION 3", "With one shard, leave it out")
+    job.run("BEGIN").fails("ALTER TABLE orders ON CLUSTER c DROP PARTITION 3", "does not list the cluster")
     job.run(*start, insert.format("WHERE day != 3") + " SETTINGS chxa_committed_reads = 1", "COMMIT")
     assert strict.ids() == [1, 2, 9]
 

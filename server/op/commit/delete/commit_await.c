@@ -3,9 +3,6 @@
  * The commit steps that wait for the mutations, after every table has its parts. The step table is in
  * commit.c. Other commits into these tables go on meanwhile.
  *
- * Other nodes learn that from `placed` in the record. From then on this commit sends neither a DELETE nor a
- * part, even if its disk is restored: a later run may have committed.
- *
  * ClickHouse finishes a mutation without us, so the wait has no time limit. The old rows are gone when
  * it `is_done`, and no active part is older. A mutation that has vanished before we saw that, as by KILL
  * MUTATION, cannot be sent again, because it would take the new rows. The outcome is then `hazard`.
@@ -18,7 +15,6 @@
 #include "base/mem.h"
 #include "ch/ch_ask.h"
 #include "op/commit/commit_overwrite.h"
-#include "op/commit/quorum.h"
 #include "sql/sql.h"
 #include "staging/delete/staging_delete.h"
 #include "tables/delete/table_delete.h"
@@ -53,44 +49,6 @@ bool commit_find_awaited(struct commit *commit)
         }
     }
     return false;
-}
-
-/* ---- place ---- */
-
-bool commit_must_place(const struct commit *commit)
-{
-    const struct chxa_record *record = &commit->op.txn->record;
-    for (size_t i = 0; i < commit->n_tables; i++)
-        if (quorum_of(record, commit->tables[i].target) > 1)
-            return false; /* its rows must stay until they have that */
-    return !record->placed && !record->discarding && commit_may_have_rivals(commit) &&
-           store_writes_record_format(commit->op.coord->store, CHXA_RECORD_FORMAT_PLACED);
-}
-
-static void amend_placed(struct op *op, struct chxa_record *record)
-{
-    (void)op;
-    record->placed = true;
-}
-
-static void placed(struct op *op, int code)
-{
-    if (code == 0) {
-        txn_note(op->txn, NULL);
-        op_next(op);
-    } else if (code == CHXA_E_STORE_CONFLICT) {
-        commit_restart((struct commit *)op);
-    } else {
-        txn_note(op->txn, "%s", error_message(&op->error));
-        commit_wait((struct commit *)op, NULL);
-    }
-}
-
-void commit_place(struct op *op)
-{
-    const struct chxa_record *record = &op->txn->record;
-    txn_store_amended(op, CHXA_COMMITTING, chxa_record_reason(record), record->blocked,
-                      amend_placed, placed);
 }
 
 /* ---- await ---- */

@@ -47,7 +47,7 @@ struct commit_delete *commit_delete_new(const struct chxa_record *record,
                                         const struct chxa_target *target)
 {
     const struct chxa_write *entry = delete_find(record, target);
-    if (entry == NULL)
+    if (entry == NULL || target->n_roots == 0) /* the shares of a Distributed table have it */
         return NULL;
     struct commit_delete *deletion = mem_alloc(sizeof *deletion);
     deletion->entry = entry;

@@ -39,7 +39,7 @@ bool commit_owes_delete(const struct commit_table *table);
 /* Makes a table current whose mutation may be running. False: there is none. */
 bool commit_find_awaited(struct commit *commit);
 /* True if the step "place" is due before "await". */
-bool commit_must_place(const struct commit *commit);
+bool commit_must_place(struct commit *commit);
 
 /* Returns the text that only the current table's mutation has; malloc'd. Without a fence, all mutations
  * that any attempt of this commit has queued have it. */

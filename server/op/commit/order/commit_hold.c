@@ -106,16 +106,19 @@ static void find_clashes(const struct commit *commit, const struct txn *other,
         bool clash = !commit->tables[i].done && footprints_clash(own->here, its->here, table);
         if (clash && !has_finished(theirs, target))
             add_obstacle(worst, HOLD_HERE, other, its->here, table);
-        else if (clash && awaits_quorum(theirs, target))
+        else if (clash && footprint_replaces(own->here, table) && awaits_quorum(theirs, target))
             add_obstacle(worst, HOLD_LONG, other, its->here, table);
         free(table);
     }
     const char *table = NULL;
     const json_t *unused = NULL;
-    if (theirs == NULL || !theirs->gathered)
-        json_object_foreach (own->on_shards, table, unused)
-            if (footprints_clash(own->on_shards, its->on_shards, table))
-                add_obstacle(worst, HOLD_SHARDS, other, its->on_shards, table);
+    if (other->record.placed || (theirs && theirs->gathered))
+        return;
+    bool passes_appends = theirs && theirs->branches_attached;
+    json_object_foreach (own->on_shards, table, unused)
+        if (footprints_clash(own->on_shards, its->on_shards, table) &&
+            (!passes_appends || footprint_replaces(own->on_shards, table)))
+            add_obstacle(worst, HOLD_SHARDS, other, its->on_shards, table);
 }
 
 /* True if `other` could clash with `txn`, and would then go first: it is decided, is being decided,

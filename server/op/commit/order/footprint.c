@@ -78,6 +78,8 @@ static void add_share(json_t *footprint, const json_t *share, const char *value,
             add_partitions(footprint, table, REPLACES, value);
     }
     json_decref(tables);
+    if (member_true(share, "deletes"))
+        add_partitions(footprint, member_text(share, "table"), REPLACES, NULL);
 }
 
 /* Marks the share's tables in which the order of the parts decides which row wins. */

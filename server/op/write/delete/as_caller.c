@@ -57,7 +57,7 @@ void as_caller_ask(struct as_caller *statement, struct coord_write *write, ch_an
     *statement = (struct as_caller){
         .sql = statement->sql,
         .shape = statement->shape,
-        .params = write_caller_params(write, write->write.target.database),
+        .params = write_caller_params(write, write_named_database(write)),
         .turn = {.go = send_now, .arg = statement},
         .write = write,
         .done = done,

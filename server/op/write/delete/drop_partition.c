@@ -153,7 +153,7 @@ static void key_known(void *arg, const struct ch_answer *answer)
 
 static int check(const struct coord_write *write, struct error *error)
 {
-    const struct ch_table *table = &write->graph->tables[0];
+    const struct ch_table *table = write_stored_table(write);
     if (table->n_disks == 0 || table->route)
         return error_set(error, CHXA_E_TARGET_UNSUPPORTED,
                          "%s.%s has no partitions of its own: name the table that has, or give an "
@@ -169,7 +169,7 @@ static int check(const struct coord_write *write, struct error *error)
 void write_drops(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
-    const struct ch_table *table = &write->graph->tables[0];
+    const struct ch_table *table = write_stored_table(write);
     if (check(write, &op->error)) {
         op_end(op, op->error.code);
         return;

@@ -7,6 +7,8 @@
  *   - The node's account gets only what ClickHouse has printed, and only after condition_prove and
  *     "calls". The caller may mutate its inbox at any time, so nothing else is taken on trust.
  *
+ * Another node's share brings a frozen condition. It is only proven again, for this server.
+ *
  * After a crash, recovery finds an inbox, and drops it.
  */
 #include "op/write/delete/write_delete.h"
@@ -28,11 +30,12 @@
 struct freeze {
     struct op op;
     struct coord_write *write;
-    const struct chxa_target *table;
-    const char *rest; /* of the caller's condition, behind what `kept` has */
-    struct buf kept;  /* the condition, with results in the place of subqueries */
-    char *printed;    /* the same, from ClickHouse */
-    char *database;   /* of the inbox */
+    const struct ch_table *table;
+    struct chxa_target target; /* its names */
+    const char *rest;          /* of the caller's condition, behind what `kept` has */
+    struct buf kept;           /* the condition, with results in the place of subqueries */
+    char *printed;             /* the same, from ClickHouse */
+    char *database;            /* of the inbox */
     struct scratch *inbox;
     json_t *rules; /* from "policies"; or NULL */
     struct as_caller asked;
@@ -83,7 +86,10 @@ void freeze_start(struct coord_write *write, freeze_cb *done)
 {
     struct freeze *freeze = mem_alloc(sizeof *freeze);
     freeze->write = write;
-    freeze->table = &write->write.target;
+    freeze->table = write_stored_table(write);
+    freeze->target =
+        (struct chxa_target){.database = freeze->table->database, .table = freeze->table->table};
+    freeze->printed = write->share.condition_bytes ? mem_strdup(write->condition) : NULL;
     freeze->rest = write->condition;
     freeze->database = inbox_database(write->op.coord->config->database, user_of(write));
     freeze->done = done;
@@ -121,11 +127,13 @@ static void allowed(void *arg, int code, struct error *error)
     op_next_or_end(arg, code, error);
 }
 
+/* Unless the members check the caller, the right on a Distributed table stands for that on theirs. */
 static void freeze_allow(struct op *op)
 {
     const struct freeze *freeze = (struct freeze *)op;
-    if (access_delete(freeze->write->caller, freeze->table->database, freeze->table->table, allowed,
-                      op))
+    bool stands_in = op->coord->config->shard_access == CONFIG_SHARD_ACCESS_NODE;
+    const struct chxa_target *table = stands_in ? &freeze->write->write.target : &freeze->target;
+    if (access_delete(freeze->write->caller, table->database, table->table, allowed, op))
         op_next(op);
 }
 
@@ -143,15 +151,15 @@ static void database_known(void *arg, const struct ch_answer *answer)
 
 static void freeze_database(struct op *op)
 {
-    table_replace_ask(op->coord->client, &op->coord->caps,
-                      &((struct freeze *)op)->write->graph->tables[0], database_known, op);
+    table_replace_ask(op->coord->client, &op->coord->caps, ((struct freeze *)op)->table,
+                      database_known, op);
 }
 
 /* Fails if the node's account lacks a grant for the DELETE. */
 static void account_known(void *arg, const struct ch_answer *answer)
 {
     struct op *op = arg;
-    if (table_delete_read_grant(op->coord->client, ((struct freeze *)op)->table, answer,
+    if (table_delete_read_grant(op->coord->client, &((struct freeze *)op)->target, answer,
                                 &op->error))
         op_end(op, op->error.code);
     else
@@ -160,7 +168,7 @@ static void account_known(void *arg, const struct ch_answer *answer)
 
 static void freeze_account(struct op *op)
 {
-    table_delete_ask_grant(op->coord->client, ((struct freeze *)op)->table, account_known, op);
+    table_delete_ask_grant(op->coord->client, &((struct freeze *)op)->target, account_known, op);
 }
 
 /* Fails unless the caller's time zone is the server's. */
@@ -169,8 +177,15 @@ static void zone_known(void *arg, const struct ch_answer *answer)
     struct freeze *freeze = arg;
     if (has_failed(freeze, answer))
         return;
-    if (*answer->body == '1')
-        op_next(&freeze->op);
+    mem_replace(&freeze->write->spread.zone, ch_text(answer->rows, 0, 1));
+    if (ch_number(answer->rows, 0, 0))
+        op_goto(&freeze->op, freeze->printed ? freeze_calls : freeze_keep);
+    else if (freeze->write->share.zone)
+        op_fail(
+            &freeze->op, CHXA_E_TARGET_UNSUPPORTED,
+            "its server is in the time zone %s and the first one in %.100s, so one condition may "
+            "mean other rows on each: make them alike, or use one transaction for each shard",
+            freeze->write->spread.zone, freeze->write->share.zone);
     else
         op_fail(&freeze->op, CHXA_E_SETTING_REFUSED,
                 "a DELETE in a transaction takes no session_timezone, because a mutation ignores "
@@ -182,10 +197,13 @@ static void zone_known(void *arg, const struct ch_answer *answer)
 static void freeze_zone(struct op *op)
 {
     struct freeze *freeze = (struct freeze *)op;
-    const char *zone = insert_head_setting(&freeze->write->head, "session_timezone");
+    const char *zone = freeze->write->share.zone;
+    zone = zone ? zone : insert_head_setting(&freeze->write->head, "session_timezone");
+    freeze->asked.shape = CH_ROW("nt");
     sql_put(&freeze->asked.sql,
-            "SELECT toUInt8(uniqExact(replaceOne(zone, 'Etc/', '')) = 1) FROM (SELECT "
-            "arrayJoin([timezone(), serverTimezone(), %q]) AS zone) WHERE zone != '' FORMAT TSV",
+            "SELECT toUInt8(uniqExact(replaceOne(zone, 'Etc/', '')) = 1), serverTimezone() FROM "
+            "(SELECT "
+            "arrayJoin([timezone(), serverTimezone(), %q]) AS zone) WHERE zone != ''",
             zone ? zone : "");
     ask_as_caller(freeze, zone_known);
 }
@@ -202,7 +220,7 @@ static void subquery_answered(void *arg, const struct ch_answer *answer)
                                            strstr(freeze->write->condition, "throwIf") == NULL
                                      : freeze->kept.len + 2 * answer->body_bytes > DELETE_BYTES_MAX;
     if (is_too_large) {
-        op_end(op, delete_refuse_size(freeze->table, &op->error));
+        op_end(op, delete_refuse_size(&freeze->target, &op->error));
     } else if (!has_failed(freeze, answer)) {
         condition_put_kept(&freeze->kept, answer->body, answer->body_bytes);
         op_goto(op, freeze_keep);
@@ -242,7 +260,7 @@ static void freeze_keep(struct op *op)
         keep_subquery(freeze, subquery);
         free(subquery);
     } else if (freeze->kept.len + strlen(freeze->rest) > DELETE_BYTES_MAX) {
-        op_end(op, delete_refuse_size(freeze->table, &op->error));
+        op_end(op, delete_refuse_size(&freeze->target, &op->error));
     } else {
         op_goto(op, freeze->kept.len ? freeze_policies : freeze_inbox);
     }
@@ -253,7 +271,7 @@ static void freeze_keep(struct op *op)
 static struct view_graph *table_alone(const struct freeze *freeze)
 {
     struct ch_table table;
-    ch_table_copy(&freeze->write->graph->tables[0], &table);
+    ch_table_copy(freeze->table, &table);
     return view_graph_alone(&table);
 }
 
@@ -280,7 +298,7 @@ static void filters_known(void *arg, const struct ch_answer *answer)
         return;
     const struct hidden_rows facts = {
         .condition = write->condition,
-        .database = freeze->table->database,
+        .database = write_named_database(write),
         .params = &write->own.params,
         .caller = {write->caller->login ? write->caller->login : user_of(write),
                    write->caller->roles.items, write->caller->roles.n},
@@ -376,7 +394,7 @@ static void command_read(void *arg, const struct ch_answer *answer)
     bool is_alone = ch_number(answer->rows, 0, 0) == 1;
     freeze->printed = condition_of_command(ch_text(answer->rows, 0, 2));
     if (is_alone && ch_number(answer->rows, 0, 1) > DELETE_BYTES_MAX)
-        op_end(op, delete_refuse_size(freeze->table, &op->error));
+        op_end(op, delete_refuse_size(&freeze->target, &op->error));
     else if (!is_alone || freeze->printed == NULL)
         op_end(op, scratch_tampered(freeze->inbox, "changed", &op->error));
     else
@@ -451,7 +469,8 @@ static void select_with(struct freeze *freeze, const char *condition, ch_answer_
         ch_params_add_all(&params, cache, sizeof cache / sizeof *cache);
     ch_run(coord->client, &params, done, freeze,
            "SELECT count() FROM (SELECT *, _partition_id FROM %t WHERE 0) WHERE 1 AND (%s)",
-           freeze->inbox->database, freeze->inbox->name, condition);
+           freeze->inbox ? freeze->inbox->database : freeze->table->database,
+           freeze->inbox ? freeze->inbox->name : freeze->table->table, condition);
     ch_params_clear(&params);
 }
 

@@ -67,21 +67,48 @@ bool write_awaits_replicas(const struct coord_write *write)
     return false;
 }
 
-/* Puts an INSERT without rows in the statement's place. That of an overwrite keeps the settings. */
-static int become_insert(struct coord_write *write)
+static void put_settings(const struct coord_write *write, struct buf *sql)
 {
     const struct insert_head *head = &write->head;
-    struct buf sql = {0};
-    sql_put(&sql, "INSERT INTO %t ", write->write.target.database, write->write.target.table);
-    if (write->verb != HEAD_DELETE && head->n_settings)
-        buf_append(&sql, write->query + head->settings[0].lead,
+    if (head->n_settings)
+        buf_append(sql, write->query + head->settings[0].lead,
                    head->settings[head->n_settings - 1].end - head->settings[0].lead);
-    buf_puts(&sql, " FORMAT Native");
+}
+
+/* Puts this statement in the place of the write's, and clears `sql`. */
+static int become(struct coord_write *write, struct buf *sql)
+{
     free(write->query);
-    write->query = buf_take(&sql);
+    write->query = buf_take(sql);
     write->own.filler = NULL;
     insert_head_clear(&write->head);
     return insert_head_parse(write->query, strlen(write->query), &write->head, &write->op.error);
+}
+
+/* Puts an INSERT without rows in the statement's place. That of an overwrite keeps the settings. */
+static int become_insert(struct coord_write *write)
+{
+    struct buf sql = {0};
+    sql_put(&sql, "INSERT INTO %t ", write->write.target.database, write->write.target.table);
+    if (write->verb != HEAD_DELETE)
+        put_settings(write, &sql);
+    buf_puts(&sql, " FORMAT Native");
+    return become(write, &sql);
+}
+
+/* Turns an INSERT without rows into the DELETE whose clauses its option has. */
+static int become_delete(struct coord_write *write)
+{
+    if (write->own.filler || !coord_write_needs_body(write))
+        return error_set(&write->op.error, CHXA_E_INVALID_QUERY,
+                         "chxa_delete takes only a condition here: to reach all shards, insert "
+                         "into the Distributed table, or send a DELETE first");
+    struct buf sql = {0};
+    sql_put(&sql, "DELETE FROM %t %s\n", write->write.target.database, write->write.target.table,
+            write->condition);
+    put_settings(write, &sql);
+    mem_replace(&write->condition, NULL);
+    return become(write, &sql);
 }
 
 int write_take_removal(struct coord_write *write)
@@ -89,7 +116,10 @@ int write_take_removal(struct coord_write *write)
     const struct insert_head *head = &write->head;
     const char *value = write->overwrite.value;
     struct error *error = &write->op.error;
+    if (write->condition && condition_has_clauses(write->condition) && become_delete(write))
+        return error->code;
     write->verb = head->verb;
+    write->spread.cluster = mem_strdup(head->cluster);
     bool is_truncated = head->verb == HEAD_TRUNCATE && value && strcmp(value, OVERWRITE_ALL) == 0;
     if ((head->verb != HEAD_INSERT) + (write->condition != NULL) + (value && !is_truncated) > 1)
         return error_set(error, CHXA_E_INVALID_REQUEST,
@@ -163,18 +193,44 @@ static const char *advice_for(const struct coord_write *write, const struct chxa
                             : OWN_ADVICE "chxa_overwrite = 'all' in place of the TRUNCATE";
 }
 
+static bool query_names(const struct coord_write *write, const struct chxa_target *table)
+{
+    const struct insert_head *head = &write->head;
+    const char *current = write_current_database(write);
+    return names_table(write, write->query, head->target_begin, current, table) ||
+           names_table(write, write->query + head->source_begin,
+                       head->data_begin - head->source_begin, current, table);
+}
+
+/* True if the write's query names the entry's table. For the transaction's Distributed tables, the
+ * name of the shards' table counts too, and the other way round. */
+static bool query_reads(const struct coord_write *write, const struct chxa_write *entry)
+{
+    const struct txn_target *target = NULL;
+    TAILQ_FOREACH (target, &write->op.txn->targets, link) {
+        const struct ch_table *table = &target->alone->tables[0];
+        if (table->route == NULL)
+            continue;
+        const struct chxa_target outer = {.database = table->database, .table = table->table};
+        const struct chxa_target inner = {.database = table->route->database,
+                                          .table = table->route->table};
+        if ((target_equal(&entry->target, &outer) && query_names(write, &inner)) ||
+            (entry->condition && target_equal(&entry->target, &inner) &&
+             query_names(write, &outer)))
+            return true;
+    }
+    return query_names(write, &entry->target);
+}
+
 /* Refuses an INSERT whose query would see rows that an earlier statement has removed. */
 static int check_query(struct coord_write *write)
 {
     const struct chxa_record *record = &write->op.txn->record;
     const struct insert_head *head = &write->head;
-    const char *current = write_current_database(write);
     for (size_t i = 0; head->reads && !write->asks_committed && i < record->n_writes; i++) {
         const struct chxa_write *entry = &record->writes[i];
-        if ((entry->condition || entry->truncates) &&
-            (names_table(write, write->query, head->target_begin, current, &entry->target) ||
-             names_table(write, write->query + head->source_begin,
-                         head->data_begin - head->source_begin, current, &entry->target)))
+        if ((entry->condition || entry->truncates) && !chxa_is_share(record, entry->write_id) &&
+            query_reads(write, entry))
             return error_set(
                 &write->op.error, CHXA_E_INVALID_QUERY,
                 "the query names %s.%s, where it would still see the rows that this "
@@ -190,7 +246,7 @@ int write_check_subquery(struct coord_write *write, const char *subquery)
     for (size_t i = 0; !write->asks_committed && i < record->n_writes; i++) {
         const struct chxa_target *table = &record->writes[i].target;
         if (changes_table(&record->writes[i]) &&
-            names_table(write, subquery, strlen(subquery), write->write.target.database, table))
+            names_table(write, subquery, strlen(subquery), write_named_database(write), table))
             return error_set(
                 &write->op.error, CHXA_E_INVALID_QUERY,
                 "a subquery of the DELETE names %s.%s, and would miss what this "
@@ -203,27 +259,48 @@ int write_check_subquery(struct coord_write *write, const char *subquery)
 
 /* ---- the table and the transaction ---- */
 
-/* Refuses a DELETE that chxa does not support: with shards, on an unsuitable table, or
- * while older nodes share the store. */
+static int check_format(const struct coord_write *write, struct error *error)
+{
+    bool is_spread = outbox_in(write->graph) || write->op.txn->record.token;
+    if (store_writes_record_format(write->op.coord->store, is_spread ? CHXA_RECORD_FORMAT_PLACED
+                                                                     : CHXA_RECORD_FORMAT_DELETE))
+        return 0;
+    return error_set(error, CHXA_E_NOT_READY,
+                     "a DELETE%s must wait until the store is upgraded: stop or upgrade the "
+                     "nodes of older releases, see upgrade.md",
+                     is_spread ? " with shards" : "");
+}
+
+/* Refuses a DELETE on an unsuitable table, or while older nodes share the store. */
 static int check_deleting(const struct coord_write *write, struct error *error)
 {
-    const struct coord *coord = write->op.coord;
-    const struct chxa_record *record = &write->op.txn->record;
-    const struct ch_table *table = &write->graph->tables[0];
-    const char *why = table->n_disks ? table_replace_obstacle(&coord->caps, table)
-                                     : "it keeps no rows itself. Name the table that does";
-    if (outbox_in(write->graph) || write->share.hop || record->parent ||
-        delete_meets_shards(record))
-        return delete_refuse_shards(error);
+    const struct ch_table *table = write_stored_table(write);
+    const char *why = table->n_disks ? table_replace_obstacle(&write->op.coord->caps, table)
+                      : table->route
+                          ? "it is a Distributed table behind another one. Delete from it directly"
+                          : "it keeps no rows itself. Name the table that does";
     if (why)
         return error_set(error, CHXA_E_TARGET_UNSUPPORTED,
                          "a transaction cannot delete from %s.%s: %s", table->database,
                          table->table, why);
-    if (!store_writes_record_format(coord->store, CHXA_RECORD_FORMAT_DELETE))
-        return error_set(error, CHXA_E_NOT_READY,
-                         "a DELETE must wait until the store is upgraded: stop or upgrade the "
-                         "nodes of older releases, see upgrade.md");
-    return 0;
+    return check_format(write, error);
+}
+
+/* Checks the write's entries against the earlier ones. That of a Distributed table also stands for
+ * the shards' table. */
+static int check_entries(const struct coord_write *write, struct error *error)
+{
+    const struct chxa_record *record = &write->op.txn->record;
+    const struct cluster_route *route = write->graph->tables[0].route;
+    int code = 0;
+    for (size_t i = 0; code == 0 && i < n_filled(write); i++)
+        code = delete_check_entry(record, i ? &write->views[i - 1] : &write->write,
+                                  write->share.hop > 0, error);
+    if (code || route == NULL || !(write->condition || write->write.truncates))
+        return code;
+    struct chxa_write behind = write->write; /* shallow */
+    behind.target = (struct chxa_target){.database = route->database, .table = route->table};
+    return delete_check_entry(record, &behind, true, error);
 }
 
 int write_check_deletes(struct coord_write *write)
@@ -235,18 +312,32 @@ int write_check_deletes(struct coord_write *write)
         return error_set(error, CHXA_E_TARGET_UNSUPPORTED,
                          "beside nodes of older releases, a transaction that removes rows cannot "
                          "have copies: begin it with copies = 1 and quorum = 2, or upgrade them");
+    const struct cluster_route *route = write->graph->tables[0].route;
     int code = 0;
     if (write->condition)
         code = check_deleting(write, error);
-    else if (write->verb == HEAD_TRUNCATE && write->graph->tables[0].route)
+    else if (write->verb == HEAD_TRUNCATE && route && write->spread.database == NULL)
         code = error_set(error, CHXA_E_TARGET_UNSUPPORTED,
                          "a TRUNCATE of a Distributed table does not reach its shards: to empty "
-                         "them, give an INSERT the setting chxa_overwrite = 'all'");
+                         "them, send TRUNCATE TABLE %s.%s ON CLUSTER '%s'",
+                         route->database, route->table, route->cluster);
     else if (outbox_in(write->graph) && delete_in(record))
-        code = delete_refuse_shards(error);
-    for (size_t i = 0; code == 0 && i < n_filled(write); i++)
-        code = delete_check_entry(record, i ? &write->views[i - 1] : &write->write, error);
-    return code ? code : check_query(write);
+        code = check_format(write, error);
+    if (code || check_entries(write, error) || write_check_reach(write, error))
+        return error->code;
+    return check_query(write);
+}
+
+void write_plan_removal(struct coord_write *write)
+{
+    if (write_loads_stored(write))
+        return;
+    if (write->drops)
+        op_goto(&write->op, write_drops);
+    else if (write_check_deletes(write))
+        op_end(&write->op, write->op.error.code);
+    else
+        op_goto(&write->op, write->overwrite.value ? write_overwrite : write_first_check(write));
 }
 
 /* ---- freeze ---- */
@@ -265,15 +356,25 @@ static void condition_frozen(struct coord_write *write, int code, struct error *
     if (code == 0) {
         char hash[HASH_HEX_BYTES + 1];
         write->write.condition_bytes =
-            delete_bytes_of(write->condition, write->graph->tables[0].replicated);
+            delete_bytes_of(write->condition, write_stored_table(write)->replicated);
         hash_of(write->condition, strlen(write->condition), hash);
         write->write.condition = mem_strdup(hash);
-        code = delete_check_entry(&write->op.txn->record, &write->write, error);
+        code = check_entries(write, error);
     }
+    if (code == 0 && write->graph->tables[0].route)
+        forward_add_delete(write->forward,
+                           &(struct share_delete){write->condition, write->write.condition,
+                                                  write->spread.zone, write->verb == HEAD_DELETE});
     op_next_or_end(&write->op, code, error);
 }
 
 void write_freeze(struct op *op)
 {
-    freeze_start((struct coord_write *)op, condition_frozen);
+    struct coord_write *write = (struct coord_write *)op;
+    struct error error = {0};
+    if (write->share.hop &&
+        write->caller == NULL) /* this node has just frozen it, for this table */
+        condition_frozen(write, 0, &error);
+    else
+        freeze_start(write, condition_frozen);
 }

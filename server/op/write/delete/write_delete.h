@@ -6,13 +6,14 @@
  * A DELETE becomes an INSERT without rows that has the option `delete`, and a TRUNCATE one with
  * overwrite=all. write_delete.c has the rules for them, and freeze.c freezes the condition.
  * A DROP PARTITION becomes an overwrite of the ids that drop_partition.c finds.
+ * on_shards.c has what ON CLUSTER and Distributed tables add.
  */
 #ifndef CHXA_OP_WRITE_DELETE_WRITE_DELETE_H
 #define CHXA_OP_WRITE_DELETE_WRITE_DELETE_H
 
 #include "op/write/write_private.h"
 
-op_step_run write_freeze, write_drops;
+op_step_run write_cluster, write_freeze, write_drops;
 
 /* Turns a DELETE or a TRUNCATE into its INSERT, once the statement is hashed and its target named. Sets
  * op.error, like the next two. */
@@ -23,10 +24,27 @@ int write_check_deletes(struct coord_write *write);
 /* Refuses a subquery of the condition that would miss what the transaction has changed. */
 int write_check_subquery(struct coord_write *write, const char *subquery);
 
+/* Ends the step that has loaded the tables of any write. */
+void write_plan_removal(struct coord_write *write);
+
 /* True for a DELETE, a TRUNCATE, a DROP PARTITION or an overwrite. */
 bool write_removes(const struct coord_write *write);
 /* True if such a write has a setting like mutations_sync = 2. */
 bool write_awaits_replicas(const struct coord_write *write);
+
+/* Returns the table that loses rows: the target, or this server's table behind it. */
+const struct ch_table *write_stored_table(const struct coord_write *write);
+/* Returns true if that must be loaded first. write_plan_removal then runs again, or the write fails. */
+bool write_loads_stored(struct coord_write *write);
+/* Returns the database of the table that the statement names. */
+const char *write_named_database(const struct coord_write *write);
+/* Refuses rows for other servers' tables if an earlier statement has cleared only this server's. */
+int write_check_reach(const struct coord_write *write, struct error *error);
+/* Takes a share's condition from the front of its body. True: nothing else is left of these bytes. */
+bool write_takes_condition(struct coord_write *write, const void **data, size_t *len);
+/* False if the step has ended, or runs again when a share's condition has come. */
+bool write_has_condition(struct coord_write *write);
+void write_spread_clear(struct write_spread *spread);
 
 /* A statement with the login, roles, session and settings of a write's caller. Start with it zeroed,
  * and fill `sql`. */

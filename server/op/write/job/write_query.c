@@ -8,6 +8,7 @@
 
 #include "base/mem.h"
 #include "callers/session_apply.h"
+#include "op/write/delete/write_delete.h"
 #include "op/write/job/missed_rows.h"
 #include "record/record_delete.h"
 
@@ -71,7 +72,7 @@ void write_condition(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
     struct query_tables tables = {0};
-    const struct missed_question question = {&tables, write->write.target.database, NULL};
+    const struct missed_question question = {&tables, write_named_database(write), NULL};
     query_tables_add(&tables, write->condition, strlen(write->condition), session_find_parameter,
                      &write->settings);
     if (missed_rows_find(op->txn, &question, condition_checked, write))

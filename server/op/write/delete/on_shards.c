@@ -1,0 +1,253 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Takes a write that removes rows to every server. See write_delete.h.
+ *
+ * With ON CLUSTER, the target becomes the table that reaches the cluster (tables/delete/on_cluster.h).
+ * For a Distributed target, partitions and conditions are worked out once, on this server's table
+ * behind it. Each shard gets the result in a share (op/shards/share.h), and commits as one node does.
+ * ClickHouse would evaluate a condition on each server, so one that may differ between them is refused.
+ */
+#include "op/write/delete/write_delete.h"
+
+#include "base/mem.h"
+#include "callers/session_apply.h"
+#include "proto/member.h"
+#include "record/record_branch.h"
+#include "sql/delete/condition.h"
+#include "sql/job/query_tables.h"
+#include "sql/select_text.h"
+#include "tables/delete/on_cluster.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+void write_spread_clear(struct write_spread *spread)
+{
+    free(spread->cluster);
+    free(spread->database);
+    free(spread->zone);
+    ch_table_clear(&spread->stored);
+    buf_clear(&spread->arriving);
+}
+
+const char *write_named_database(const struct coord_write *write)
+{
+    return write->spread.database ? write->spread.database : write->write.target.database;
+}
+
+/* ---- cluster ---- */
+
+/* Appends [database, table] if the text is such a name, and no call. */
+static void add_qualified(json_t *reads, const char *text)
+{
+    struct insert_lexer lexer = select_lexer(text);
+    struct token first = insert_lexer_next(&lexer);
+    struct token dot = insert_lexer_next(&lexer);
+    struct token second = insert_lexer_next(&lexer);
+    if (!token_is_char(&lexer, &dot, '.'))
+        return;
+    char *database = token_name(&lexer, &first);
+    char *table = token_name(&lexer, &second);
+    json_array_append_new(reads, json_pack("[s, s]", database, table));
+    free(database);
+    free(table);
+}
+
+/* Returns [[database, table], …] that the write's condition reads. */
+static json_t *list_reads(struct coord_write *write)
+{
+    const char *condition = write->condition ? write->condition : "";
+    struct query_tables tables = {0};
+    json_t *reads = mem_made(json_array());
+    query_tables_add(&tables, condition, strlen(condition), session_find_parameter,
+                     &write->settings);
+    for (void *at = json_object_iter(tables.bare); at; at = json_object_iter_next(tables.bare, at))
+        json_array_append_new(
+            reads, json_pack("[s, s]", write_named_database(write), json_object_iter_key(at)));
+    for (void *at = json_object_iter(tables.others); at;
+         at = json_object_iter_next(tables.others, at))
+        add_qualified(reads, json_object_iter_key(at));
+    query_tables_clear(&tables);
+    return reads;
+}
+
+static void way_found(void *arg, int code, struct error *error, const struct on_cluster_way *way)
+{
+    struct coord_write *write = arg;
+    struct chxa_target *target = &write->write.target;
+    mem_replace(&write->spread.cluster, NULL);
+    if (write_gave_up(write))
+        return;
+    if (way->table && way->partial) {
+        code = error_set(
+            error, CHXA_E_INVALID_QUERY,
+            "a subquery of the DELETE reads %s, which may have other rows on each server, and a "
+            "transaction runs it only here. Read a Distributed table over it. Or, if this server "
+            "has all its rows, write DELETE FROM %s.%s without ON CLUSTER",
+            way->partial, way->database, way->table);
+    } else if (way->table) {
+        write->spread.database = target->database;
+        target->database = mem_strdup(way->database);
+        mem_replace(&target->table, way->table);
+    }
+    op_next_or_end(&write->op, code, error);
+}
+
+void write_cluster(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    json_t *reads = list_reads(write);
+    const struct on_cluster statement = {write->spread.cluster, write->write.target.database,
+                                         write->write.target.table, reads};
+    on_cluster_find(op->coord->client, &statement, way_found, write);
+    json_decref(reads);
+}
+
+/* ---- the shards' table ---- */
+
+const struct ch_table *write_stored_table(const struct coord_write *write)
+{
+    return write->spread.stored.table ? &write->spread.stored : &write->graph->tables[0];
+}
+
+/* Refuses a condition that would judge all shards by this one. */
+static int check_alike(struct coord_write *write, struct error *error)
+{
+    const struct ch_table *target = &write->graph->tables[0];
+    const struct cluster_route *route = target->route;
+    if (write->condition == NULL || route->n_shards == 1)
+        return 0;
+    const char *call = condition_asks_server(write->condition);
+    if (call)
+        return error_set(error, CHXA_E_INVALID_QUERY,
+                         "all shards get one condition, so it cannot call %s: use one transaction "
+                         "at a node of each shard, which deletes from %s.%s without ON CLUSTER",
+                         call, route->database, route->table);
+    json_t *reads = list_reads(write);
+    json_t *own = json_pack("[s, s]", route->database, route->table);
+    int code = 0;
+    for (size_t i = 0; code == 0 && i < json_array_size(reads); i++)
+        if (json_equal(json_array_get(reads, i), own))
+            code = error_set(error, CHXA_E_INVALID_QUERY,
+                             "a subquery of the DELETE reads %s.%s, and would see only this "
+                             "shard's rows: read %s.%s instead",
+                             route->database, route->table, target->database, target->table);
+    json_decref(own);
+    json_decref(reads);
+    return code;
+}
+
+static void stored_loaded(void *arg, int code, struct error *error, struct ch_table *table)
+{
+    struct coord_write *write = arg;
+    const struct cluster_route *route = write->graph->tables[0].route;
+    if (write_gave_up(write))
+        return;
+    if (code == CHXA_E_TARGET_NOT_FOUND) {
+        op_fail(&write->op, CHXA_E_TARGET_UNSUPPORTED,
+                "this server lacks the shards' table %s.%s: send the transaction to a node of one "
+                "of the shards",
+                route->database, route->table);
+    } else if (code) {
+        op_next_or_end(&write->op, code, error);
+    } else if (check_alike(write, &write->op.error)) {
+        op_end(&write->op, write->op.error.code);
+    } else {
+        ch_table_copy(table, &write->spread.stored);
+        write_plan_removal(write);
+    }
+}
+
+bool write_loads_stored(struct coord_write *write)
+{
+    struct coord *coord = write->op.coord;
+    const struct cluster_route *route = write->graph->tables[0].route;
+    bool needs = write->condition || (write->drops && write->spread.database);
+    if (route == NULL || !needs || write->share.hop || write->spread.stored.table)
+        return false;
+    table_cache_load(coord->tables, &coord->caps, TABLE_KNOWN, route->database, route->table, NULL,
+                     stored_loaded, write);
+    return true;
+}
+
+/* ---- a table that would be half replaced ---- */
+
+/* True if this server is in that cluster of the write's. Another one may have a table of the same name. */
+static bool is_own_cluster(const struct view_graph *graph, const char *cluster)
+{
+    bool is_own = false;
+    for (size_t i = 0; i < graph->n_tables; i++) {
+        const struct cluster_route *route = graph->tables[i].route;
+        for (size_t j = 0; route && strcmp(route->cluster, cluster) == 0 && j < route->n_shards;
+             j++)
+            for (size_t k = 0; k < route->shards[j].n_replicas; k++)
+                is_own |= route->shards[j].replicas[k].is_local;
+    }
+    return is_own;
+}
+
+static int check_filled_elsewhere(const struct coord_write *write, const struct chxa_target *table,
+                                  struct error *error)
+{
+    json_t *shares = json_loads(write->write.shares, 0, NULL);
+    char *name = mem_printf("%s.%s", table->database, table->table);
+    int code = 0;
+    for (size_t i = 0; code == 0 && i < json_array_size(shares); i++) {
+        const json_t *share = json_array_get(shares, i);
+        const char *node = member_text(share, "node");
+        const char *cluster = member_text(share, "cluster");
+        bool fills = strcmp(member_text(share, "table"), name) == 0 ||
+                     json_object_get(json_object_get(share, "views"), name);
+        if (fills && strcmp(node, write->op.coord->config->node) != 0 &&
+            is_own_cluster(write->graph, cluster))
+            code = error_set(
+                error, CHXA_E_INVALID_REQUEST,
+                "the transaction removes rows from %s only at this node, but node %s "
+                "would get new ones too. Roll back, and remove them ON CLUSTER '%s'. If "
+                "all its servers are replicas of that table, insert into the table itself",
+                name, node, cluster);
+    }
+    free(name);
+    json_decref(shares);
+    return code;
+}
+
+int write_check_reach(const struct coord_write *write, struct error *error)
+{
+    const struct chxa_record *record = &write->op.txn->record;
+    int code = 0;
+    for (size_t i = 0; code == 0 && write->write.shares && i < record->n_writes; i++) {
+        const struct chxa_write *entry = &record->writes[i];
+        if ((entry->condition || entry->truncates) && entry->target.n_roots &&
+            !chxa_is_share(record, entry->write_id))
+            code = check_filled_elsewhere(write, &entry->target, error);
+    }
+    return code;
+}
+
+/* ---- at a member ---- */
+
+bool write_takes_condition(struct coord_write *write, const void **data, size_t *len)
+{
+    size_t lacking = write->share.condition_bytes - write->spread.arriving.len;
+    if (lacking == 0)
+        return false;
+    size_t n = *len < lacking ? *len : lacking;
+    buf_append(&write->spread.arriving, *data, n);
+    *data = (const char *)*data + n;
+    *len -= n;
+    return *len == 0;
+}
+
+bool write_has_condition(struct coord_write *write)
+{
+    if (write->share.condition_bytes == 0)
+        return true;
+    if (!write_collect(write))
+        return false;
+    mem_replace(&write->condition, buf_str(&write->spread.arriving));
+    if (strlen(write->condition) == write->share.condition_bytes)
+        return true;
+    op_fail(&write->op, CHXA_E_BODY_TRUNCATED, "the share ends within the condition of its DELETE");
+    return false;
+}

@@ -1,0 +1,213 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See on_cluster.h. One query returns four lists.
+ */
+#include "tables/delete/on_cluster.h"
+
+#include "base/mem.h"
+#include "ch/ch_ask.h"
+#include "proto/member.h"
+#include "proto/text.h"
+#include "sql/distributed_engine.h"
+#include "sql/sql.h"
+#include "tables/table.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+enum { LIST_MACROS, LIST_CLUSTERS, LIST_TABLES, LIST_SPREADERS };
+enum { CLUSTER_NAME, CLUSTER_SERVERS, CLUSTER_N_SERVERS, CLUSTER_N_SHARDS, CLUSTER_N_LOCAL };
+enum { TABLE_DATABASE, TABLE_NAME, TABLE_ENGINE, TABLE_N_REPLICAS };
+
+struct search {
+    struct on_cluster statement;
+    const json_t *lists;
+    const json_t *cluster;
+    const json_t *spreader; /* the Distributed table; or NULL */
+    bool has_shards;        /* the cluster has several, or that table's has */
+    on_cluster_cb *done;
+    void *arg;
+};
+
+static uint64_t number_at(const json_t *row, size_t column)
+{
+    return strtoull(member_at(row, column), NULL, 10);
+}
+
+static const json_t *find_cluster(const struct search *search, const char *name)
+{
+    const json_t *clusters = json_array_get(search->lists, LIST_CLUSTERS);
+    const json_t *found = NULL;
+    char *expanded = mem_strdup(name);
+    cluster_expand_macros(&expanded, json_array_get(search->lists, LIST_MACROS));
+    for (size_t i = 0; i < json_array_size(clusters); i++)
+        if (strcmp(member_at(json_array_get(clusters, i), CLUSTER_NAME), expanded) == 0)
+            found = json_array_get(clusters, i);
+    free(expanded);
+    return found;
+}
+
+static bool is_named(const struct search *search, const char *database, const char *table)
+{
+    return strcmp(database, search->statement.database) == 0 &&
+           strcmp(table, search->statement.table) == 0;
+}
+
+/* Returns 0 unless the Distributed table reaches the statement's table on the same servers. A higher
+ * number is better: without a key it may take no write. */
+static int rank_of(struct search *search, const json_t *spreader)
+{
+    struct distributed_engine engine;
+    if (!distributed_engine_read(member_at(spreader, TABLE_ENGINE), &engine))
+        return 0;
+    const json_t *cluster = find_cluster(search, engine.cluster);
+    int rank = 0;
+    if (is_named(search, engine.database, engine.table) &&
+        strcmp(member_at(cluster, CLUSTER_SERVERS), member_at(search->cluster, CLUSTER_SERVERS)) ==
+            0) {
+        rank = (*engine.key ? 3 : 1) + (cluster == search->cluster);
+        search->has_shards |= number_at(cluster, CLUSTER_N_SHARDS) > 1;
+    }
+    free(engine.cluster);
+    free(engine.database);
+    free(engine.table);
+    free(engine.key);
+    return rank;
+}
+
+static void choose_spreader(struct search *search)
+{
+    const json_t *spreaders = json_array_get(search->lists, LIST_SPREADERS);
+    int best = 0;
+    search->has_shards = number_at(search->cluster, CLUSTER_N_SHARDS) > 1;
+    for (size_t i = 0; i < json_array_size(spreaders); i++) {
+        int rank = rank_of(search, json_array_get(spreaders, i));
+        if (rank > best) {
+            best = rank;
+            search->spreader = json_array_get(spreaders, i);
+        }
+    }
+}
+
+/* True if the table is whole here. Replicas do not say under which address a cluster lists them, so
+ * they are counted. Dead ones count too, so a path for each shard overrules that. */
+static bool is_whole(const struct search *search, const json_t *table)
+{
+    const char *engine = member_at(table, TABLE_ENGINE);
+    const char *shard = strstr(engine, "{shard}");
+    bool is_sharded = search->has_shards && shard && shard < engine + strcspn(engine, ",");
+    uint64_t n_servers = number_at(search->cluster, CLUSTER_N_SERVERS);
+    return number_at(search->cluster, CLUSTER_N_LOCAL) > 0 &&
+           (n_servers == 1 || (number_at(table, TABLE_N_REPLICAS) >= n_servers && !is_sharded));
+}
+
+static bool is_spreader(const json_t *table)
+{
+    return chxa_has_prefix(member_at(table, TABLE_ENGINE), TABLE_DISTRIBUTED "(");
+}
+
+static int refuse_unreached(const struct on_cluster *statement, struct error *error)
+{
+    struct buf text = {0};
+    char *name = mem_printf("%s_all", statement->table);
+    sql_put(
+        &text,
+        "not all servers of the cluster %s are replicas of %s.%s, so a transaction reaches them "
+        "through a Distributed table. Create one on each server that takes such jobs: CREATE TABLE "
+        "%t AS %t "
+        "ENGINE = Distributed(%q, %q, %q, rand())",
+        statement->cluster, statement->database, statement->table, statement->database, name,
+        statement->database, statement->table, statement->cluster, statement->database,
+        statement->table);
+    error_set(error, CHXA_E_TARGET_UNSUPPORTED, "%s", buf_str(&text));
+    buf_clear(&text);
+    free(name);
+    return error->code;
+}
+
+static int judge(struct search *search, struct on_cluster_way *way, struct error *error)
+{
+    const struct on_cluster *statement = &search->statement;
+    const json_t *tables = json_array_get(search->lists, LIST_TABLES);
+    const json_t *named = NULL;
+    search->cluster = find_cluster(search, statement->cluster);
+    if (search->cluster == NULL)
+        return error_set(error, CHXA_E_TARGET_UNSUPPORTED,
+                         "system.clusters does not list the cluster %.200s", statement->cluster);
+    choose_spreader(search);
+    for (size_t i = 0; i < json_array_size(tables); i++) {
+        const json_t *table = json_array_get(tables, i);
+        if (is_named(search, member_at(table, TABLE_DATABASE), member_at(table, TABLE_NAME)))
+            named = table;
+        else if (!is_spreader(table) && !is_whole(search, table))
+            way->partial = member_at(table, TABLE_NAME);
+    }
+    if (named == NULL && search->spreader == NULL)
+        return error_set(error, CHXA_E_TARGET_NOT_FOUND, "this server has no table %s.%s",
+                         statement->database, statement->table);
+    if (is_spreader(named))
+        return error_set(error, CHXA_E_TARGET_UNSUPPORTED,
+                         "%s.%s is a Distributed table: with ON CLUSTER, name the shards' table",
+                         statement->database, statement->table);
+    if (is_whole(search, named))
+        return 0;
+    if (search->spreader == NULL)
+        return refuse_unreached(statement, error);
+    way->database = member_at(search->spreader, TABLE_DATABASE);
+    way->table = member_at(search->spreader, TABLE_NAME);
+    return 0;
+}
+
+static void listed(void *arg, const struct ch_answer *answer)
+{
+    struct search *search = arg;
+    struct on_cluster_way way = {0};
+    struct error error = {0};
+    search->lists = json_array_get(answer->rows, 0);
+    if (answer->code)
+        search->done(search->arg, answer->code, answer->error, &way);
+    else
+        search->done(search->arg, judge(search, &way, &error), &error, &way);
+    error_clear(&error);
+    free(search);
+}
+
+/* Appends a condition for the statement's tables. Its first half spares ClickHouse other databases. */
+static void put_tables(const struct on_cluster *statement, const char *column, struct buf *sql)
+{
+    struct buf databases = {0};
+    struct buf tables = {0};
+    for (size_t i = 0; i < json_array_size(statement->reads); i++) {
+        const json_t *read = json_array_get(statement->reads, i);
+        sql_put(&databases, ", %q", member_at(read, 0));
+        sql_put(&tables, ", (%q, %q)", member_at(read, 0), member_at(read, 1));
+    }
+    sql_put(sql, "database IN (%q%b) AND (database, %s) IN ((%q, %q)%b)", statement->database,
+            &databases, column, statement->database, statement->table, &tables);
+}
+
+void on_cluster_find(struct ch_client *client, const struct on_cluster *statement,
+                     on_cluster_cb *done, void *arg)
+{
+    struct search *search = mem_alloc(sizeof *search);
+    struct buf replicas = {0};
+    struct buf tables = {0};
+    *search = (struct search){.statement = *statement, .done = done, .arg = arg};
+    put_tables(statement, "table", &replicas);
+    put_tables(statement, "name", &tables);
+    ch_select_tables(
+        client, CH_JSON_ROW("aaaa"), listed, search,
+        "WITH (SELECT maxMap(map(toString((database, table)), total_replicas))"
+        " FROM system.replicas WHERE %b) AS n_replicas"
+        " SELECT (SELECT groupArray([concat('{', macro, '}'), substitution]) FROM system.macros),"
+        " (SELECT groupArray(one) FROM (SELECT [cluster,"
+        " toString(arraySort(groupUniqArray((host_name, port)))),"
+        " toString(uniqExact(host_name, port)), toString(uniqExact(shard_num)),"
+        " toString(sum(is_local))] AS one FROM system.clusters GROUP BY cluster)),"
+        " (SELECT groupArray([database, name, engine_full,"
+        " toString(n_replicas[toString((database, name))])]) FROM system.tables WHERE %b),"
+        " (SELECT arraySort(groupArray([database, name, engine_full])) FROM system.tables"
+        " WHERE database IN (SELECT name FROM system.databases"
+        " WHERE engine IN ('Atomic', 'Ordinary', 'Replicated')) AND engine = 'Distributed')",
+        &replicas, &tables);
+}
