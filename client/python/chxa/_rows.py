@@ -92,11 +92,16 @@ def selected(table: str, column_names: Sequence[str] | None, select: str) -> Row
     return Rows(table, column_names, None, lambda: iter((text,)), is_long=True)
 
 
-def deleting(table: str, condition: str | bytes) -> Rows:
+def _literal(text: bytes) -> bytes:
+    return b"'%b'" % text.replace(b"\\", b"\\\\").replace(b"'", b"\\'")
+
+
+def deleting(table: str, condition: str | bytes, cluster: str | None = None) -> Rows:
     """An INSERT without rows that deletes. A DELETE would run at once, although its request names a transaction."""
     encoded = condition.encode() if isinstance(condition, str) else condition
-    literal = encoded.replace(b"\\", b"\\\\").replace(b"'", b"\\'")
-    text = b"INSERT INTO %b SETTINGS chxa_delete = '%b' FORMAT TabSeparated\n" % (table.encode(), literal)
+    if cluster is not None:
+        encoded = b"ON CLUSTER %b WHERE %b" % (_literal(cluster.encode()), encoded)
+    text = b"INSERT INTO %b SETTINGS chxa_delete = %b FORMAT TabSeparated\n" % (table.encode(), _literal(encoded))
     return Rows(table, None, None, lambda: iter((text,)), is_long=True)
 
 

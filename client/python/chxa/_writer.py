@@ -183,15 +183,25 @@ class Writer:
         self._write(rows, _with_parameters(settings, parameters), write_id)
         return None if rows.count is None else RowCount(rows.count)
 
-    def delete(self, table: str, where: str, parameters: _rows.Parameters = None, settings: Settings = None) -> None:
+    def delete(
+        self,
+        table: str,
+        where: str,
+        parameters: _rows.Parameters = None,
+        settings: Settings = None,
+        *,
+        cluster: str | None = None,
+    ) -> None:
         """Makes the commit delete the table's old rows that match `where`. `parameters` are as for client.command.
 
         Call it before any insert into the table. A replay compares the condition, and deletes nothing.
+        For shards, name the Distributed table, or their own table with the `cluster` of an ON CLUSTER.
         """
         if not isinstance(where, str) or not where.strip():
             raise errors.Misuse(f"delete takes a condition in SQL, as after WHERE, and not {where!r}")
         condition, values = _rows.bind(self._node.connect(), where, parameters)
-        self._write(_rows.deleting(table, condition), {**(settings or {}), **values, "chxa_views": "skip"}, None)
+        rows = _rows.deleting(table, condition, cluster)
+        self._write(rows, {**(settings or {}), **values, "chxa_views": "skip"}, None)
 
     def overwrite(self, table: str, partitions: str | Iterable[str | int], *, views: str | None = None) -> None:
         """Makes the commit replace partitions of the table by all the transaction's rows for it.

@@ -22,8 +22,8 @@ const char *load_condition_check(const struct tool_options *options, const struc
         return "load: --delete needs --table, or a query that begins with INSERT INTO and a "
                "table's name";
     for (size_t i = 0; i < options->delete_from.n; i++) {
-        const char *table, *own;
-        if (!load_query_split_where(options->delete_from.items[i], &table, &own))
+        const char *table, *cluster, *own;
+        if (!load_query_split_where(options->delete_from.items[i], &table, &cluster, &own))
             return "load: --delete-from takes DB.TABLE, or 'DB.TABLE WHERE condition'";
     }
     return NULL;
@@ -66,9 +66,10 @@ int load_condition_write(struct load *load)
         return TOOL_OK;
     /* The load's own table comes last, because no subquery may read a table after its DELETE. */
     for (size_t i = 0; i < options->delete_from.n; i++) {
-        const char *table = "", *own = NULL;
-        load_query_split_where(options->delete_from.items[i], &table, &own);
-        int rc = send_delete(load, load_table_in_sql(table), own ? own : options->delete_where,
+        const char *table = "", *cluster = "", *own = NULL;
+        load_query_split_where(options->delete_from.items[i], &table, &cluster, &own);
+        int rc = send_delete(load, tool_printf("%s%s", load_table_in_sql(table), cluster),
+                             own ? own : options->delete_where,
                              tool_printf(LOAD_DELETE_ID ":%zu", i + 1),
                              tool_printf("--delete-from %s", table));
         if (rc != TOOL_OK)
@@ -109,11 +110,15 @@ static const char *table_of(const json_t *write)
 }
 
 /* Returns {table: view} for the tables that views fill, and that have no DELETE. */
-static json_t *find_appended(const json_t *writes)
+static json_t *find_appended(const json_t *record)
 {
+    const json_t *writes = json_object_get(record, "writes");
+    const json_t *far = json_object_get(record, "appended_on_shards");
     json_t *tables = tool_keep_json(json_object());
     const json_t *write = NULL;
     size_t i = 0;
+    for (i = 0; i < json_array_size(far); i++)
+        json_object_set_new(tables, member_at(far, i), json_string("on a shard"));
     json_array_foreach (writes, i, write)
         if (*member_text(write, "view"))
             json_object_set(tables, table_of(write), json_object_get(write, "view"));
@@ -133,7 +138,7 @@ int load_condition_check_views(struct load *load)
     if (ask(tool, load->owner_url, "GET", ask_txn_path(load->xid, ""), NULL, &record, &error) !=
         TOOL_OK)
         return ask_failed(tool, load->xid, &error);
-    json_t *tables = find_appended(json_object_get(record, "writes"));
+    json_t *tables = find_appended(record);
     if (json_object_size(tables) == 0)
         return TOOL_OK;
     const char *table = NULL, *names = "";
@@ -149,6 +154,7 @@ int load_condition_check_views(struct load *load)
     tool_complain("%s", why);
     tool_complain(
         "for each table, give --delete-from DB.TABLE, or --delete-from 'DB.TABLE WHERE condition'. "
+        "On shards, write 'DB.TABLE ON CLUSTER name'. "
         "Or give --views-apply to only add rows there, or --views-skip to bypass all views");
     load->must_start_over = true;
     return TOOL_FAILED;

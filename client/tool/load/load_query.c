@@ -137,7 +137,8 @@ const char *load_query_target(const char *text)
     return *text == '(' || strspn(text, WORD) ? query.target : NULL;
 }
 
-bool load_query_split_where(const char *text, const char **ret_table, const char **ret_condition)
+bool load_query_split_where(const char *text, const char **ret_table, const char **ret_cluster,
+                            const char **ret_condition)
 {
     skip_space(&text);
     const char *begin = text;
@@ -147,12 +148,17 @@ bool load_query_split_where(const char *text, const char **ret_table, const char
         else if (take_token(&text, "", "`\"") == NULL)
             return false;
     }
-    const char *table = tool_printf("%.*s", (int)(text - begin), begin);
+    const char *table = tool_printf("%.*s", (int)(text - begin), begin), *clause = text;
+    bool has_cluster = take_keyword(&text, "ON");
+    if (has_cluster && !(take_keyword(&text, "CLUSTER") && take_token(&text, WORD, "'`\"")))
+        return false;
+    int clause_len = has_cluster ? (int)(text - clause) : 0;
     bool has_where = take_keyword(&text, "WHERE");
     skip_space(&text);
     if (*table == '\0' || has_where != (*text != '\0'))
         return false;
     *ret_table = table;
+    *ret_cluster = tool_printf("%.*s", clause_len, clause);
     *ret_condition = has_where ? text : NULL;
     return true;
 }

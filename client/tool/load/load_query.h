@@ -24,8 +24,10 @@ struct load_query {
 bool load_query_parse(const char *text, struct load_query *ret_query);
 /* The table of an INSERT with any ending, such as a SELECT, as it is written. NULL if in doubt. */
 const char *load_query_target(const char *text);
-/* Splits "table [WHERE condition]"; without WHERE, the condition is NULL. False for another form. */
-bool load_query_split_where(const char *text, const char **ret_table, const char **ret_condition);
+/* Splits "table [ON CLUSTER name] [WHERE condition]". *ret_cluster is that clause, or "".
+ * Without WHERE, the condition is NULL. False for another form. */
+bool load_query_split_where(const char *text, const char **ret_table, const char **ret_cluster,
+                            const char **ret_condition);
 /* The INSERT with these columns (none: all) and this format. A comment with query->format sets it
  * apart from the statement of a file that was sent as it is, or under another format's name. */
 char *load_query_make(const struct load_query *query, const struct tool_list *columns,

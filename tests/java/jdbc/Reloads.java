@@ -58,7 +58,7 @@ final class Reloads {
         XAResource resource = xa.getXAResource();
         Xid xid = new Branch();
         resource.start(xid, XAResource.TMNOFLAGS);
-        xa.getConnection().prepareStatement("DELETE FROM orders WHERE tenant = 8").executeUpdate();
+        xa.getConnection().prepareStatement("DELETE FROM orders ON CLUSTER 'test' WHERE tenant = 8").executeUpdate();
         resource.end(xid, XAResource.TMSUCCESS);
         if (resource.prepare(xid) == XAResource.XA_OK) {
             resource.commit(xid, false);

@@ -15,11 +15,12 @@ final class Deletes {
     private Deletes() {
     }
 
-    /** Returns that INSERT; null unless the statement is {@code DELETE FROM [db.]table WHERE … [SETTINGS …]}. */
+    /** Returns that INSERT; null unless the statement is {@code DELETE FROM [db.]table … [SETTINGS …]}. */
     static String asInsert(String sql) {
         Tokens tokens = new Tokens(sql, 0);
         String table = tokens.skip("DELETE") && tokens.skip("FROM") ? takeTable(tokens) : null;
-        if (table == null || !tokens.skip("WHERE")) {
+        // After ON CLUSTER or IN PARTITION, the setting has these clauses and the word WHERE too.
+        if (table == null || !(tokens.is("ON") || tokens.is("IN") || tokens.skip("WHERE"))) {
             return null;
         }
         String condition = takeClause(sql, tokens).replace("\\", "\\\\").replace("'", "\\'");
