@@ -17,17 +17,22 @@ REQUESTS = r'http_requests_total\{route="/v1/'
 CHANGES = r'store_operations_total\{kind="(?:create|cas|remove)"'
 
 
+def start_shards(lab, engine, n_shards, zookeeper=None, **own):
+    name = f"shards{next(lab.names)}"
+    home = lab.folder / name
+    store = lab.store("zookeeper", name)
+    clickhouses = ClickHouses(home, zookeeper, ENGINES[engine], n_shards, **own)
+    lab.running.update({f"{name} {server.replica}": server for server in clickhouses.start().servers})
+    shards = Shards(clickhouses, home, store, "bench").start_nodes(log_level="warn", session_timeout_ms=10000)
+    lab.running.update({f"{name} {node.node}": node for node in shards.nodes})
+    return shards
+
+
 class Cluster:
     """So many shards of one server each. Both sides talk to the first server."""
 
     def __init__(self, lab, engine, n_shards):
-        name = f"shards{next(lab.names)}"
-        home = lab.folder / name
-        store = lab.store("zookeeper", name)
-        clickhouses = ClickHouses(home, None, ENGINES[engine], n_shards)
-        lab.running.update({f"{name} {server.replica}": server for server in clickhouses.start().servers})
-        self.shards = Shards(clickhouses, home, store, "bench").start_nodes(log_level="warn", session_timeout_ms=10000)
-        lab.running.update({f"{name} {node.node}": node for node in self.shards.nodes})
+        self.shards = start_shards(lab, engine, n_shards)
         self.shards.make("rows", COLUMNS, f"ORDER BY key SETTINGS {MANY_PARTS}", "intHash64(key)")
         self.shards.make("body", BODY_COLUMNS, f"ORDER BY tuple() SETTINGS {MANY_PARTS}, {NO_MERGES}", "rand()")
         self.node_url = self.shards.nodes[0].url

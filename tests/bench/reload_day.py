@@ -6,6 +6,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 from backfill import connected
+from cluster import start_shards
 from lab import ENGINES, LoadFailed, servers
 from overwrite import KINDS, post
 from rounds import Cell
@@ -15,6 +16,8 @@ COLUMNS = "day Date, key UInt64, run UInt32, text String"
 LAYOUT = "PARTITION BY toYYYYMM(day) ORDER BY (day, key)"
 DAYS, DAY = 30, "2026-11-15"
 READER_PAUSE_S = 0.02
+SYNC = {"insert_distributed_sync": 1}
+DDL_QUEUE = "<distributed_ddl><path>/ddl</path></distributed_ddl>"
 
 
 class Month:
@@ -23,11 +26,16 @@ class Month:
     def __init__(self, lab, clickhouse, node, kind, rows):
         self.lab, self.clickhouse, self.node = lab, clickhouse, node
         self.table, self.rows, self.run = f"bench.month{next(lab.names)}", rows // DAYS, 0
-        arguments = f"('/bench/{self.table}', 'r1')" if kind.startswith("Replicated") else ""
-        clickhouse.query(f"CREATE TABLE {self.table} ({COLUMNS}) ENGINE = {kind}{arguments} {LAYOUT}")
+        self.stored = self.create(kind)
         values = f"toDate('2026-11-01') + intDiv(number, {self.rows}), number, 0, randomString(96)"
-        clickhouse.query(f"INSERT INTO {self.table} SELECT {values} FROM numbers({self.rows * DAYS})")
-        clickhouse.query(f"OPTIMIZE TABLE {self.table} FINAL")
+        clickhouse.query(f"INSERT INTO {self.table} SELECT {values} FROM numbers({self.rows * DAYS})", settings=SYNC)
+        clickhouse.query(f"OPTIMIZE TABLE {self.stored} FINAL")
+
+    def create(self, kind):
+        """Returns the table as a DELETE names it."""
+        arguments = f"('/bench/{self.table}', 'r1')" if kind.startswith("Replicated") else ""
+        self.clickhouse.query(f"CREATE TABLE {self.table} ({COLUMNS}) ENGINE = {kind}{arguments} {LAYOUT}")
+        return self.table
 
     def next_rows(self):
         self.run += 1
@@ -37,8 +45,8 @@ class Month:
         return body
 
     def statements(self, connection, path, body):
-        post(connection, path, query=f"DELETE FROM {self.table} WHERE day = '{DAY}'")
-        post(connection, path, body, query=f"INSERT INTO {self.table} FORMAT TabSeparated")
+        post(connection, path, query=f"DELETE FROM {self.stored} WHERE day = '{DAY}'")
+        post(connection, path, body, query=f"INSERT INTO {self.table} FORMAT TabSeparated", **SYNC)
 
     def staged(self, body):
         path = f"/v1/transactions/reload-{next(self.lab.names)}"
@@ -86,6 +94,18 @@ class Month:
         return lambda: measure(self.staged), lambda: measure(self.direct)
 
 
+class ShardedMonth(Month):
+    """The same behind a Distributed table. Both sides delete ON CLUSTER."""
+
+    def __init__(self, lab, shards, rows):
+        self.shards = shards
+        super().__init__(lab, shards.servers[0], shards.nodes[0], "ReplicatedMergeTree", rows)
+
+    def create(self, kind):
+        self.shards.make(self.table.removeprefix("bench."), COLUMNS, LAYOUT, "key", engine=kind)
+        return f"{self.table}_local ON CLUSTER 'all'"
+
+
 def reload_day(lab, engine, store, size):
     """One day of a month of 1 GB, from begin to commit, against a direct DELETE and INSERT."""
     name, rows = f"reload{next(lab.names)}", size.pick(smoke=30_000, short=10_000_000, full=10_000_000)
@@ -104,3 +124,12 @@ def reload_day(lab, engine, store, size):
         yield cell("delete", label, *month.sides(month.seconds), unit="s", reach=1.3)
         yield cell("delete-gap", label, *month.sides(month.gap_seconds), unit="s")
     yield cell("delete-memory", "all these loads", lambda: node.memory_peak_bytes() / 1e6, unit="MB", reach=32)
+
+
+def reload_shards(lab, engine, store, size):
+    """The same on two shards, against a direct DELETE ON CLUSTER and a synchronous INSERT."""
+    rows = size.pick(smoke=30_000, short=10_000_000, full=10_000_000)
+    month = ShardedMonth(lab, start_shards(lab, engine, 2, lab.zookeeper, settings=DDL_QUEUE), rows)
+    month.seconds(month.staged)  # whatever is made at a first use is made now
+    label, sides = f"a day of {rows / 1e7:g} GB, 2 shards", month.sides(month.seconds)
+    yield Cell("reload-shards", engine, store, label, 2, *sides, more=False, processor=False, unit="s", reach=1.5)

@@ -11,6 +11,7 @@ password for the nodes' account, at times. The sinks are those of soak.py, and b
     events    sharded by n; a view on each shard sums its rows there
     spread    sharded by rand(); a view on each shard sends its sums on to the shard of their transaction
     copies    plain tables without internal_replication, so all four servers get rows (26.7 only)
+    days      sharded by k; a job loads its days again, at one node after another (26.7 only)
     numbers   the Flink job's, a new one in each round; sharded by n, with a view like that of events
 
 After each round everything is healed. Every row and every sum must then be there once, on its shard and on both of its
@@ -40,6 +41,7 @@ from proxy import Proxy  # noqa: E402
 from rest import Client  # noqa: E402
 from shards import ClickHouses, Shards  # noqa: E402
 from soak import HEAL_SECONDS, wait_for  # noqa: E402
+from soak_reloads import Reloads  # noqa: E402
 from soak_sinks import COLUMNS, Ledger, NamedSink, Sink  # noqa: E402
 from soak_strays import Strays  # noqa: E402
 from tables import is_ours  # noqa: E402
@@ -326,6 +328,9 @@ class Check(soak.Check):
         for sink in sinks:
             if isinstance(sink, NamedSink):
                 sink.check_checkpoint(self.client)
+            elif isinstance(sink, Reloads):
+                self.replicas(sink.table, "count(), sum(run)")
+                sink.check()
 
     def wait_for_replicas(self, name, sums, seconds):
         def agree():
@@ -394,6 +399,9 @@ def run_round(world, jvm, number, seconds, ledger):
         tables = [world.engine.table(name) for name in world.names if name != "copies" or place < 2]
         url = world.nodes[(number + place) % len(world.nodes)].url
         sinks.append((Sink, NamedSink)[place % 2](number * SINKS + place, url, tables, ledger, stop))
+        sinks[-1].start()
+    if not world.engine.is_old:
+        sinks.append(Reloads(number, world, ledger, stop))
         sinks[-1].start()
     chaos.run(seconds)
     stop.set()

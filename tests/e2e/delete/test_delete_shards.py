@@ -82,13 +82,14 @@ def test_servers_that_are_all_replicas(shards):
     path = f"/all/{shards.home.name}/{shards.database}"
     shards.query_all(f"CREATE TABLE {{db}}.t_local ({COLUMNS}) ENGINE = {REPLICATED}('{path}', '{{replica}}') {LAYOUT}")
     run_job(shards, "TRUNCATE t_local ON CLUSTER 'all'", "INSERT INTO t_local VALUES (1, 0, 0), (2, 0, 0)")
-    for name, cluster in ("t", "replicas"), ("split", "all"):
-        shards.query_all(f"CREATE TABLE {{db}}.{name} ({COLUMNS}) ENGINE = Distributed('{cluster}', {{db}}, t_local, k)")
+    for name, over in ("t", "replicas"), ("split", "all"):
+        shards.query_all(f"CREATE TABLE {{db}}.{name} ({COLUMNS}) ENGINE = Distributed('{over}', {{db}}, t_local, k)")
     for run, named in enumerate(("t_local ON CLUSTER replicas", "t"), 1):
         delete = f"DELETE FROM {named} WHERE day = 1 SETTINGS lightweight_deletes_sync = 2"
         run_job(shards, delete, f"INSERT INTO t VALUES (1, {run}, 0), (1, {run}, 1)")
         assert held_by(shards, "t") == [{(1, run): 2, (2, 0): 1}] * 2
-    assert "still see" in refusal(shards, "INVALID_QUERY", "DELETE FROM t_local WHERE 1", "INSERT INTO t SELECT * FROM t")
+    stale = ("DELETE FROM t_local WHERE 1", "INSERT INTO t SELECT * FROM t")
+    assert "still see" in refusal(shards, "INVALID_QUERY", *stale)
     answer = shards.client.commit(reload(shards.client, shards.table("split"))).fails("INVALID_REQUEST")
     assert "another replica" in answer.error["message"]
 
@@ -107,7 +108,7 @@ def test_no_table_is_half_replaced(shards):
         ("INVALID_REQUEST", "the TRUNCATE first", insert("t_local"), "TRUNCATE t_local ON CLUSTER 'all'"),
         ("INVALID_REQUEST", "the DROP PARTITION first", insert("t"), f"{drop} 1"),
         ("INVALID_REQUEST", "one ALTER", f"{drop} 1", f"{drop} 2"),
-        ("INVALID_REQUEST", "no body", "INSERT INTO t_local SETTINGS chxa_delete = 'ON CLUSTER all WHERE 1' FORMAT TSV"),
+        ("INVALID_REQUEST", "no body", "INSERT INTO t_local SETTINGS chxa_delete='ON CLUSTER all WHERE 1' FORMAT TSV"),
         ("TARGET_UNSUPPORTED", "t_local ON CLUSTER 'all'", "TRUNCATE t"),
         ("TARGET_UNSUPPORTED", "name the shards' table", "TRUNCATE t ON CLUSTER 'all'"),
         ("TARGET_UNSUPPORTED", "does not list", "TRUNCATE t_local ON CLUSTER none"),

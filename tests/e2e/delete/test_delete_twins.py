@@ -117,7 +117,8 @@ def test_twins_on_two_shards_of_two_replicas(cluster, seed):
     names = draw.sample(sorted(COLUMNS), 4)
     columns, plain, layout, _ = draw_table(draw, names)
     path = f"/twins/{cluster.home.name}/{cluster.database}"
-    for name, kind in ("staged_local", f"Replicated{plain}('{path}/{{shard}}', '{{replica}}')"), ("direct_local", plain):
+    sharded = f"Replicated{plain}('{path}/{{shard}}', '{{replica}}')"
+    for name, kind in ("staged_local", sharded), ("direct_local", plain):
         cluster.query_all(f"CREATE TABLE {{db}}.{name} ({columns}) ENGINE = {kind} {layout}")
     for name, over in ("staged", "all"), ("direct", "plain"):
         spreads = f"Distributed('{over}', {{db}}, {name}_local, intDiv(k, 3))"
