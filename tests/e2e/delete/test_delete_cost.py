@@ -57,5 +57,6 @@ def test_finished_mutations_are_not_read_again(engine, client):
     assert mutations(engine) == 100
     before = received()
     client.commit(reload(client, table)).ok()
-    assert received() - before < 1_000_000
+    print(size := received() - before, "bytes from ZooKeeper")
+    assert size < 1_000_000
     assert held(engine, table) == reloaded()

@@ -7,10 +7,11 @@ import contextlib
 import pytest
 
 import days
+import versions
 from days import held, old
 from deleting import LAYOUT, PLAIN, REPLICATED, mutations, reload, reloaded
 from operator_calls import post
-from rest import until
+from rest import Client, until
 from sql_session import Session
 from tool import Tool
 
@@ -19,12 +20,21 @@ whole = pytest.mark.parametrize("engine_name", ["25.8"])
 WAITS = "waiting for a quorum"
 
 
+def deleter(shards):
+    """A client of the first node. On 24.8, only chxad's account may remove rows."""
+    server, url = shards.servers[0], shards.nodes[0].url
+    if server.version != "24.8":
+        return days.deleter(url)
+    password = server.account["clickhouse_password_file"].read_text().strip()
+    return Client(url, headers={"X-ClickHouse-User": "chxa", "X-ClickHouse-Key": password})
+
+
 class Pair:
     """Two replicas. What the first node writes to `far` becomes a branch at the second."""
 
     def __init__(self, shards):
         self.shards, self.node, self.table = shards, shards.nodes[0], shards.table("t_local")
-        self.client = days.deleter(self.node.url)
+        self.client = deleter(shards)
         self.far = shards.make("t", days.COLUMNS, LAYOUT, cluster="last", engine=REPLICATED)
         shards.engines[0].query(f"{days.insert(self.table)}\n{days.rows(0, 1, 2, 3).decode()}")
         shards.query_all(f"SYSTEM SYNC REPLICA {self.table}")
@@ -186,10 +196,12 @@ def test_a_copy_whose_rows_are_removed_before_their_fetch(pair, removal):
 
 
 @pytest.mark.versions
+@pytest.mark.parametrize("engine_name", [versions.USUAL if versions.is_whole(versions.CHOSEN) else versions.WHOLE])
 def test_a_replicated_database(start_shards):
+    """Only a whole server runs the DDL of such a database."""
     shards = start_shards(1, 2)
     first, second = shards.engines
-    db, table, client = shards.database, shards.table("t"), days.deleter(shards.nodes[0].url)
+    db, table, client = shards.database, shards.table("t"), deleter(shards)
     create = f"CREATE DATABASE {db} ENGINE = Replicated('/reloads/{db}', '{{shard}}', '{{replica}}')"
     shards.query_all("DROP DATABASE {db} SYNC")
     shards.query_all(create)
