@@ -10,7 +10,7 @@ then everything is healed, every transaction is resolved, and all rows are looke
 what was rolled back, and each value is what was sent, or what an ALTER made of it (soak_alters.py); every aggregate
 behind a materialized view says what its table says; every named sink's checkpoint is what it committed last; nothing staged, nothing detached, nothing unfinished.
 In the first half of the rounds chxad itself is only stopped and cut off, never killed, so that what it leaks
-shows in its memory and descriptors.
+shows in its memory and descriptors. The store starts as one that is a year old (soak_age.py).
 
 The seed chooses what is done; when it meets what, the machine decides. A run that fails keeps its folder.
 """
@@ -33,6 +33,7 @@ sys.path[:0] = [str(TESTS / "lib"), str(TESTS / "e2e" / "fixtures"), str(TESTS /
 import servers  # noqa: E402
 from proxy import PART_COMMIT, Proxy  # noqa: E402
 from rest import Client  # noqa: E402
+from soak_age import grow_old  # noqa: E402
 from soak_alters import Alters  # noqa: E402
 from soak_sinks import ABORT, COLUMNS, COMMIT, DAYS, Ledger, NamedSink, Sink, WRONG_ROW  # noqa: E402
 from soak_strays import Strays  # noqa: E402
@@ -555,6 +556,7 @@ def run_pair(folder, engine, store, seconds, seed, ledger):
     world = World(folder, engine, store, seed)
     ledger.node_log = world.chxad.log_path
     try:
+        grow_old(world.chxad, ledger)
         alters = None if world.engine.is_old else Alters(world.engine, "altered", ledger)
         if alters:
             alters.start()
