@@ -6,6 +6,7 @@ import re
 
 import pytest
 
+import servers
 import stored
 from clickhouse_http import ask
 from old_data import listed
@@ -181,3 +182,35 @@ def test_a_full_store_refuses_only_new_ids(engine, table, store_name, start_node
 
     pass_hours(node, 8 * 24)
     client.begin("at-last").ok(201)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "fault", ["remove:after:crash:2", "last:before:error", "list:before:error", "subject:before:error"]
+)
+def test_the_next_pass_finishes_one_that_has_failed(engine, table, start_node, fault):
+    class Faulty(servers.Chxad):
+        faults = ""
+
+        def environment(self):
+            return {**super().environment(), **({"CHXA_FAULT": self.faults} if self.faults else {})}
+
+    node = start_node(engine, "zookeeper", kind=Faulty, implicit_transactions="true", implicit_deduplication="true")
+    for key in range(8):
+        ask(node.url, body=insert(table, key)).ok()
+    node.stop()
+    with stored.opened(node.store) as store:
+        set_age(store, HOUR_MS)
+    node.options |= EAGER
+    node.faults = f"early_removal.{fault}"
+    if "crash" in fault:
+        node.spawn()
+        assert node.process.wait(60) != 0
+        node.faults = ""
+    node.start()
+    await_rounds(node)
+    pass_hours(node, 4)
+    client = Client(node.url)
+    until(lambda: kinds(client) == {"insert": 5, "rows": 5, "part": 5}, lambda: kinds(client), seconds=30)
+    ask(node.url, body=insert(table, 3)).ok()  # the oldest in the window
+    assert keys(engine, table) == list(range(8))
