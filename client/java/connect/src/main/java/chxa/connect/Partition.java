@@ -25,7 +25,8 @@ import org.slf4j.LoggerFactory;
  * all of them are dropped, chxad is asked for the position, and the consumer goes back there.
  *
  * <p>The task's thread calls the methods that are not private, and never waits for the network in them. Requests run
- * in jobs on other threads, one job of a partition at a time.
+ * in jobs on other threads, one job of a partition at a time. The one exception is the first row that needs the rules of
+ * a time zone.
  */
 final class Partition {
     private static final Logger LOG = LoggerFactory.getLogger(Partition.class);

@@ -20,6 +20,7 @@ final class Stretch {
     private long rowBytes;
     private long recordBytes;
     private boolean isSealed;
+    private boolean hasFailed; // to encode the first of its records
 
     void add(SinkRecord record, Tables tables, int encodedMax) {
         if (encoded == 0 || !records.isEmpty() || !encode(record, tables, encodedMax)) {
@@ -39,7 +40,7 @@ final class Stretch {
 
     /** False: this is left to a job, which may wait for the network, and may fail. */
     private boolean encode(SinkRecord record, Tables tables, int encodedMax) {
-        if (encoded >= encodedMax) {
+        if (hasFailed || encoded >= encodedMax) {
             return false;
         }
         String topic = tables.topic(record);
@@ -49,7 +50,8 @@ final class Stretch {
             }
             rows.add(record, topic);
         } catch (RuntimeException e) {
-            return false; // the job meets it again, and ends the task
+            hasFailed = true;
+            return false; // the job tries again, and reports it
         }
         encoded++;
         rowBytes = rows.heapBytes();
