@@ -21,8 +21,8 @@ RELEASE = "c4d4f8c"
 SOURCES = servers.ROOT / "tests" / "bench" / "connectors" / "connect"
 CONVERTERS = {"JSON": "org.apache.kafka.connect.json.JsonConverter", "Avro": "AvroClicks"}
 PARTITIONS = 8
-WARM_UP_ROWS = 100_000
-KILL_ROWS = 100_000
+WARM_UP_S = 18  # half as long for a worker's second format
+KILL_ROWS = 60_000
 
 
 def settings(wanted):
@@ -83,8 +83,8 @@ class Runner:
         kafka = built_jar(JAVA / "examples" / "pipeline")
         self.broker = self.lab.program("kafka", lambda: Broker(self.lab.folder / "kafka", kafka))
         self.lengths = collections.Counter()  # of the topics
-        self.best_rate = 30_000  # a guess, until a run is faster
-        self.warm = set()
+        self.best_rate = 40_000  # a guess, until a run is faster
+        self.warm = collections.defaultdict(set)  # formats, by sink
 
     def worker(self, sink):
         jar = released_jar() if sink == "0.5.0" else built_jar(JAVA / "connect")
@@ -129,17 +129,18 @@ class Runner:
         return int(self.site.clickhouse.value(f"SELECT sum(n) FROM ({ends})"))
 
     def warm_up(self, sink, setting):
-        if (sink, setting["format"]) not in self.warm:
-            self.warm.add((sink, setting["format"]))
+        """One task, so that Java's compiler has a core."""
+        if setting["format"] not in self.warm[sink]:
+            self.warm[sink].add(setting["format"])
             with Wide(self.site, False) as table:
-                self.start(sink, table, setting["format"], {**setting, "interval": 2})
-                until(lambda: table.count() >= WARM_UP_ROWS, self.worker(sink).log_tail, 300, 0.5)
+                self.start(sink, table, setting["format"], {**setting, "parallelism": 1, "interval": 5})
+                time.sleep(WARM_UP_S / len(self.warm[sink]))
                 self.stop(sink, table)
 
     def run(self, sink, setting):
         """From the creation of a connector until it has stopped. A run that uses up the backlog does not count."""
         topic, seconds, worker = setting["format"], self.intervals * setting["interval"], self.worker(sink)
-        self.fill(topic, topic, max(WARM_UP_ROWS, round(1.5 * self.best_rate * seconds)))
+        self.fill(topic, topic, round(1.5 * self.best_rate * max(10, seconds)))
         self.warm_up(sink, setting)
         with Wide(self.site, setting["view"] == "yes") as table:
             meter = Meter(self.site, worker, worker.gc_log)

@@ -35,4 +35,4 @@ def speeds(results):
     return table((f"each query delayed by {DELAY_S} s", *SINKS), *rows)
 
 
-SECTIONS = {"flink-slow": speeds}
+SECTIONS = {"slow-flink": speeds}
