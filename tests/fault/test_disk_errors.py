@@ -27,8 +27,8 @@ PRELOAD = str(servers.BUILD / "tests" / "refusing_disk.so")
 class Refusing:
     """chxad on a disk that refuses when it is told to."""
 
-    def __init__(self, home, store, engine):
-        self.server = Chxad(home, "n1", store, engine.server)
+    def __init__(self, home, store, engine, **options):
+        self.server = Chxad(home, "n1", store, engine.server, options)
         self.order = home / "refuse"
         self.server.extra = {
             "LD_PRELOAD": PRELOAD,
@@ -71,6 +71,31 @@ def test_refused(node, engine):
     assert not node.order.exists() and not engine.staged_parts()
     client.rollback("refused").ok()
     assert engine.count(table) == 0 and not engine.staged()
+
+
+@pytest.mark.parametrize("store_name", ["sqlite"])
+def test_tables_share_one_sync(engine, store, home):
+    """The last table gets no rows. A failed sync takes the parts of all."""
+    node = Refusing(home, store, engine, sync_files_max=1)
+    tables = [engine.make(name, "k UInt8", "ENGINE = MergeTree ORDER BY k") for name in "abcd"]
+    client = node.start()
+
+    def prepare(xid):
+        client.begin(xid).ok(201)
+        for table in tables:
+            client.write(xid, f"INSERT INTO {table} FORMAT CSV", b"" if table == tables[-1] else b"1\n").ok()
+        return client.prepare(xid)
+
+    try:
+        prepare("kept").ok()
+        assert node.server.log_tail(100).count("the disk gets syncfs") == 1
+        client.rollback("kept").ok()
+        node.order.write_text("refuse")
+        prepare("lost").fails("PARTS_LOST")
+        assert not engine.staged_parts()
+        client.rollback("lost").ok()
+    finally:
+        node.server.stop()
 
 
 @pytest.mark.parametrize("store_name", ["sqlite"])

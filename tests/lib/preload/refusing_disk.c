@@ -71,6 +71,7 @@ int syncfs(int fd)
         errno = EIO;
         return -1;
     }
+    fputs("the disk gets syncfs\n", stderr);
     return (int)syscall(SYS_syncfs, fd);
 }
 
