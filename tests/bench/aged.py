@@ -18,24 +18,26 @@ PARTS_AT_ONCE = 200
 
 
 def add_mutations(target, count):
-    """Leaves finished DELETEs of 30 000 keys each, which match no row."""
-    keys = ",".join(str(key) for key in range(9_000_000, 9_030_000))
+    """Leaves finished DELETEs that match no row. Each is as long as that of a reload with 30 000 keys."""
+    delete = f"ALTER TABLE {target.table.name} DELETE WHERE name = '{'0' * 480_000}'"
     for _ in range(count):
-        target.site.clickhouse.query(f"ALTER TABLE {target.table.name} DELETE WHERE key IN ({keys})")
+        target.site.clickhouse.query(delete, settings={"mutations_sync": 1, "max_query_size": 1_000_000})
 
 
 def add_parts(target, count):
     """Each has a date of its own. So they stay active if that is the partition key, and are merged otherwise."""
     query, name = target.site.clickhouse.query, target.table.name
-    query(f"ALTER TABLE {name} MODIFY SETTING old_parts_lifetime = 86400")
+    query(f"ALTER TABLE {name} MODIFY SETTING old_parts_lifetime = 86400, min_parts_to_merge_at_once = 50")  # quicker
     for first in range(0, count, PARTS_AT_ONCE):
         rows = f"SELECT number * 86400 FROM numbers({first}, {PARTS_AT_ONCE})"
-        query(f"SYSTEM STOP MERGES {name}")  # fewer and larger merges are quicker
         query(f"INSERT INTO {name} (at) {rows} SETTINGS {ROW_BY_ROW}")
-        query(f"SYSTEM START MERGES {name}")
-        if not target.partition:
-            query(f"OPTIMIZE TABLE {name} FINAL")
         target.stored.append(PARTS_AT_ONCE)
+    query(f"ALTER TABLE {name} RESET SETTING min_parts_to_merge_at_once, parts_to_delay_insert, parts_to_throw_insert")
+    pending = "SELECT (SELECT count() FROM system.merges) + (SELECT count() FROM system.replication_queue)"
+    table = name.split(".")[1]
+    crowded = f"SELECT 1 FROM system.parts WHERE active AND table = '{table}' GROUP BY partition HAVING count() > 100"
+    while query(crowded) or target.site.clickhouse.value(pending) != "0":
+        time.sleep(1)
 
 
 def processor_ms(site, work):
@@ -80,7 +82,7 @@ def aged(lab, engine, store, size):
     parts, mutations = size.pick(smoke=(PARTS_AT_ONCE, 1), short=(10000, 100), full=(10000, 100))
     count, new = size.pick(smoke=2, short=15, full=150), Site(lab, store)
     tables = [
-        ("mutations of 30 000 keys, replicated", add_mutations, mutations, {}),
+        ("mutations of 480 kB, replicated", add_mutations, mutations, {}),
         ("inactive parts", add_parts, parts, {"kind": "MergeTree"}),
         ("inactive parts, replicated", add_parts, parts, {}),
         ("partitions", add_parts, parts, {"kind": "MergeTree", "partition": "toDate(at)"}),
