@@ -64,7 +64,7 @@ groups:
         labels: {severity: ticket}
         annotations: {summary: "the TLS certificate of {{ $labels.instance }} expires in less than 7 days; clients then refuse it"}
       - alert: ChxaStoreLarge
-        expr: chxa_store_forecast_bytes > chxa_store_budget_bytes or chxa_store_bytes > ignoring(store) chxa_store_budget_bytes
+        expr: chxa_store_forecast_bytes > chxa_store_budget_bytes or chxa_store_bytes > ignoring(store) (chxa_store_budget_bytes > 0)
         labels: {severity: ticket}
         annotations: {summary: "{{ $labels.instance }} finds that the store is outgrowing its budget; see chxa doctor"}
       - alert: ChxadFault

@@ -133,6 +133,7 @@ tests:
       - {series: 'chxa_store_forecast_bytes{instance="n1"}', values: "240 260 0"}
       - {series: 'chxa_store_bytes{instance="n1", store="zookeeper"}', values: "10 10 260"}
       - {series: 'chxa_store_bytes{instance="n2", store="sqlite"}', values: "900 900 900"}
+      - {series: 'chxa_store_budget_bytes{instance="n2"}', values: "0 0 0"}
     alert_rule_test:
       - {eval_time: 0m, alertname: ChxaStoreLarge}
       - eval_time: 1m

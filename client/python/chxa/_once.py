@@ -43,10 +43,10 @@ class _Attempt(Transaction):
 
 
 class _Unnamed(Transaction):
-    """No later run can ask for it, so it has no sink."""
+    """No later run can ask for it, so it has no sink, and its id lets the node forget it early."""
 
     def __init__(self, node: Node, quorum: int) -> None:
-        super().__init__(node, f"python:{uuid.uuid4()}", "", 0, quorum)
+        super().__init__(node, f"chxa-unnamed:{uuid.uuid4()}", "", 0, quorum)
 
     def _meta(self) -> Any:
         return None

@@ -12,6 +12,7 @@
 #include "ch/ch_codes.h"
 #include "ch/ch_profile.h"
 #include "ch/ch_version.h"
+#include "op/node/growth/growth.h"
 #include "op/node/node.h"
 #include "proto/human.h"
 #include "sql/sql.h"
@@ -356,6 +357,8 @@ static void nodes_listed(void *arg, const struct store_result *result)
     if (result->code || coord->store_trouble)
         finding_set(inspection->finding, DOCTOR_FAILED, "%s: %s", uri,
                     coord->store_trouble ? coord->store_trouble : chxa_error_text(result->code));
+    else if (store_budget_is_full(coord))
+        finding_set(inspection->finding, DOCTOR_FAILED, "%s: %s", uri, warning);
     else if (n_live < n_nodes)
         finding_set(inspection->finding, DOCTOR_WARNING,
                     "%s, %zu of %zu nodes are down: see chxa nodes%s%s", uri, n_nodes - n_live,

@@ -178,7 +178,7 @@ def test_a_full_store_refuses_only_new_ids(engine, table, store_name, start_node
     client.request("PUT", client.path("s"), b'{"sink": "s", "epoch": 1}', {"X-Chxa-Retention": "checkpoint"}).ok(201)
     client.commit("s").ok()
     assert keys(engine, table) == [1, 2, 3, 4]
-    assert "new ids are refused" in " ".join(Tool(node.url)("doctor").out.split())
+    assert "new ids are refused" in " ".join(Tool(node.url)("doctor", exit=7).out.split())
 
     pass_hours(node, 8 * 24)
     client.begin("at-last").ok(201)

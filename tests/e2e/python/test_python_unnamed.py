@@ -9,6 +9,7 @@ import pytest
 
 import python_tasks
 from python_package import chxa, connect, engine_name, shop, store_name  # noqa: F401
+from rest import Client, until
 
 
 @pytest.mark.parametrize("batch", [False, True])
@@ -42,3 +43,16 @@ def test_with_asyncio(shop, client):  # noqa: F811
 def test_a_name_that_went_missing_is_refused(shop, name):  # noqa: F811
     with pytest.raises(chxa.Error):
         chxa.transaction(shop.client, name)
+
+
+def test_a_full_store_takes_it_and_lets_it_go_unless_it_was_prepared(engine, start_node):
+    node = start_node(engine, "sqlite", store_bytes_max=1, sink_retention_ms=1000)
+    rest, client = Client(node.url), connect(node.url, engine)
+    until(lambda: rest.metrics("store_bytes"))
+    with chxa.transaction(client) as prepared:
+        prepared.prepare()
+    with chxa.transaction(client) as unprepared:
+        unprepared.rollback()
+    chxa.transaction(client).commit()  # the node's last commit stays anyway
+    until(lambda: rest.get(unprepared.xid).status == 404)
+    assert rest.get(prepared.xid).ok()["state"] == "Committed"

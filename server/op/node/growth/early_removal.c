@@ -5,6 +5,7 @@
  *
  *   the record of            goes
  *   a BEGIN                  unless its session is still bound, or a claim names it
+ *   an unnamed transaction   always
  *   an INSERT                if it is not deduplicated, or has left its tables' windows
  *   an INSERT's claim        if that INSERT has left them, or stored nothing
  *   a job's claim            never: it counts for retention_ms (op/write/job/token_claim.h)
@@ -247,7 +248,7 @@ static void judge_record(struct op *op)
     set_subject(pass, record->xid, record->created_ms);
     if ((kind == OWN_CLAIM && !read_claim(pass, record)) || is_held(pass, record)) {
         decide(pass, false);
-    } else if (kind == OWN_SQL || (kind == OWN_INSERT && !may_have_claims)) {
+    } else if (kind == OWN_SQL || kind == OWN_UNNAMED || (kind == OWN_INSERT && !may_have_claims)) {
         decide(pass, true);
     } else if (kind == OWN_BRANCH) {
         set_subject(pass, record->parent, 0);

@@ -20,10 +20,11 @@
 /* The forms of the ids that chxad makes. */
 enum own_id {
     OWN_NONE,
-    OWN_SQL,    /* a BEGIN without an id */
-    OWN_INSERT, /* an implicit transaction without a query id */
-    OWN_TOKEN,  /* … with a deduplication token */
-    OWN_NOTE,   /* the note of such a one (op/dedup/implicit_token.h) */
+    OWN_SQL,     /* a BEGIN without an id */
+    OWN_UNNAMED, /* a client's, which has made it up and says so */
+    OWN_INSERT,  /* an implicit transaction without a query id */
+    OWN_TOKEN,   /* … with a deduplication token */
+    OWN_NOTE,    /* the note of such a one (op/dedup/implicit_token.h) */
     OWN_CLAIM,
     OWN_BRANCH, /* or a copy */
 };
@@ -35,6 +36,8 @@ enum own_id own_id_of(const struct chxa_record *record);
 
 /* Takes a new count of the store: sets the metrics, warns, and starts the early removal. */
 void store_budget_counted(struct coord *coord, const struct store_size *size);
+/* True while the store is over store_bytes_max. */
+bool store_budget_is_full(const struct coord *coord);
 /* Checks that the store has room for the record of this begin. BUSY: it has not. */
 int store_budget_check(const struct coord *coord, const struct chxa_record *record,
                        struct error *error);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tells the ids that chxad makes from those of clients. See growth.h. A prefix alone does not tell,
+ * Tells the ids that chxad makes from those of clients. See growth.h. A prefix alone seldom tells,
  * because a client may choose any id.
  */
 #include "op/node/growth/growth.h"
@@ -36,6 +36,8 @@ enum own_id own_id_kind(const char *xid)
     const char *colon = strchr(xid, ':');
     if (chxa_has_prefix(xid, "branch.") || chxa_has_prefix(xid, "copy."))
         return OWN_BRANCH;
+    if (chxa_has_prefix(xid, "chxa-unnamed:"))
+        return OWN_UNNAMED;
     if (chxa_has_prefix(xid, SQL_XID_PREFIX))
         return ends_in_op_id(xid) ? OWN_SQL : OWN_NONE;
     if (chxa_has_prefix(xid, "insert:"))
@@ -65,6 +67,8 @@ enum own_id own_id_of(const struct chxa_record *record)
         return record->parent ? kind : OWN_NONE;
     if (record->sink || record->prepared_ms) /* whoever prepares has taken the id */
         return OWN_NONE;
+    if (kind == OWN_UNNAMED)
+        return kind;
     if (kind == OWN_SQL || kind == OWN_INSERT)
         return is_of_its_writer(record) ? kind : OWN_NONE;
     if (kind == OWN_TOKEN) /* its meta is a query id */

@@ -38,7 +38,7 @@ static struct store_size size_now(const struct coord *coord)
     return size;
 }
 
-static bool is_full(const struct coord *coord)
+bool store_budget_is_full(const struct coord *coord)
 {
     return coord->config->store_bytes_max && size_now(coord).bytes > coord->config->store_bytes_max;
 }
@@ -90,6 +90,9 @@ static void put_forecast(struct buf *text, const struct config *config,
         buf_printf(text, "; retention_ms = %" PRIu64 "m would fit", minutes);
     else
         buf_puts(text, "; no retention_ms would fit");
+    if (minutes)
+        buf_puts(text, ", but a later retry would store its rows again");
+    buf_puts(text, ". If ZooKeeper has the heap, raise the budget instead");
 }
 
 char *coord_store_warning(const struct coord *coord)
@@ -105,7 +108,7 @@ char *coord_store_warning(const struct coord *coord)
                (double)size.bytes / MB, is_zookeeper(coord) ? " of ZooKeeper's heap" : "",
                (double)budget / MB,
                budget == config->store_bytes_max ? "store_bytes_max" : "store_bytes_budget");
-    if (is_full(coord))
+    if (store_budget_is_full(coord))
         buf_puts(&text, ". It is over store_bytes_max, so new ids are refused");
     if (outgrows)
         put_forecast(&text, config, &size, (double)budget);
@@ -125,11 +128,11 @@ static void warn(struct coord *coord)
 {
     struct store_budget *budget = &coord->node->budget;
     char *warning = coord_store_warning(coord);
-    if (warning &&
-        (clock_monotonic_ms() >= budget->quiet_until_ms || (is_full(coord) && !budget->was_full))) {
+    if (warning && (clock_monotonic_ms() >= budget->quiet_until_ms ||
+                    (store_budget_is_full(coord) && !budget->was_full))) {
         log_warn("the store is outgrowing its budget", "detail=\"%s\"", warning);
         budget->quiet_until_ms = clock_monotonic_ms() + WARN_EVERY_MS;
-        budget->was_full = is_full(coord);
+        budget->was_full = store_budget_is_full(coord);
     }
     free(warning);
 }
@@ -167,7 +170,7 @@ static bool serves_another(const struct chxa_record *record)
 int store_budget_check(const struct coord *coord, const struct chxa_record *record,
                        struct error *error)
 {
-    if (!is_full(coord) || record->checkpointed || record->replaces ||
+    if (!store_budget_is_full(coord) || record->checkpointed || record->replaces ||
         own_id_of(record) != OWN_NONE || chxa_has_prefix(record->xid, TXN_SELF_TEST_PREFIX) ||
         chxa_has_prefix(record->xid, "chxa-doctor:") || serves_another(record))
         return 0;
