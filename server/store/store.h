@@ -90,17 +90,16 @@ const char *store_kind(const struct store *store);
 /* Identifies the store for its whole life, even if its address changes. "" before READY. */
 const char *store_id(const struct store *store);
 
-/* The recent past, by which the store's growth is measured. */
-#define STORE_RECENT_MS 3600000u
+/* The recent past, by which growth is measured. It is a day, because many jobs run at night. */
+#define STORE_RECENT_MS 86400000u
 
 /* The room that the store takes. For ZooKeeper, these are estimates of its heap. SQLite has only
  * `bytes`: the pages in use. */
 struct store_size {
     uint64_t bytes;
-    uint64_t name_bytes; /* of those, the sinks and loads' names */
-    uint64_t
-        checkpointed_bytes; /* … the `checkpointed` records that finished within STORE_RECENT_MS */
-    uint64_t recent_bytes;  /* … the other records that did */
+    uint64_t name_bytes;         /* of those, the sinks and loads' names */
+    uint64_t checkpointed_bytes; /* … the `checkpointed` records of the last hour */
+    uint64_t recent_bytes;       /* … the other records that finished within STORE_RECENT_MS */
 };
 
 /*

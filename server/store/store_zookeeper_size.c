@@ -6,7 +6,7 @@
  * *spans*: we remember how many entries each has, and the size of a sample of their records. That
  * covers the records of all nodes and releases, and nothing is stored that could drift.
  *
- * A count visits the recent spans, and a few of the others in turn. It takes a new sample only of a
+ * A count visits the last hour's spans, and a few of the others in turn. It takes a new sample only of a
  * span whose number of entries has changed. So its cost does not grow with the store.
  *
  * run->piece is the number of unanswered calls, and a call's index is that of its span.
@@ -18,14 +18,17 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define OLD_VISITS     16U
-#define RECENT_SAMPLES 32U
-#define FEW_SAMPLES    4U /* of an old span, or of `checkpointed` records, which are much alike */
-#define NAME_BYTES     (STORE_ZNODE_BYTES + 400)     /* a load's entry in sinks/ */
-#define RECORD_BYTES   (3 * STORE_ZNODE_BYTES + 900) /* without any sample */
+#define OLD_VISITS    16U
+#define FIRST_VISITS  64U /* after a start, until all spans within STORE_RECENT_MS are known */
+#define YOUNG_MS      3600000U
+#define YOUNG_SAMPLES 32U
+#define FEW_SAMPLES   4U /* of an old span, or of `checkpointed` records, which are much alike */
+#define NAME_BYTES    (STORE_ZNODE_BYTES + 400)     /* a load's entry in sinks/ */
+#define RECORD_BYTES  (3 * STORE_ZNODE_BYTES + 900) /* without any sample */
 
 struct zk_span {
     char *name; /* first, because bsearch compares it */
+    bool was_visited;
     size_t n_entries;
     size_t n_samples;
     uint64_t sample_bytes;
@@ -43,19 +46,20 @@ static bool is_checkpointed(const struct zk_span *span)
     return strchr(span->name, '.') != NULL;
 }
 
-/* True if most of the span is within STORE_RECENT_MS. */
-static bool is_recent(const struct zk_store *zk, const struct zk_span *span)
+/* True if most of the span is within so long before now. */
+static bool is_within(const struct zk_store *zk, const struct zk_span *span, uint64_t past_ms)
 {
-    return zk_done_folder_starts_ms(span->name) + ZK_SPAN_MS / 2 + STORE_RECENT_MS >
+    return zk_done_folder_starts_ms(span->name) + ZK_SPAN_MS / 2 + past_ms >
            store_age_ms(&zk->base);
 }
 
-/* Sets the sizes. The recent spans are all known. The other records get the mean size of the old
+/* Sets the sizes. The young spans are all known. The other records get the mean size of the old
  * spans that are. */
 static void add_up(const struct zk_store *zk, struct store_result *ret)
 {
     struct store_size *size = &ret->size;
     uint64_t n_others = (uint64_t)ret->version;
+    uint64_t young_bytes = 0;
     uint64_t n_old = 0;
     uint64_t old_bytes = 0;
     for (size_t i = 0; i < zk->n_spans; i++) {
@@ -63,16 +67,19 @@ static void add_up(const struct zk_store *zk, struct store_result *ret)
         if (span->n_samples == 0)
             continue;
         uint64_t bytes = span->sample_bytes * span->n_entries / span->n_samples;
-        if (is_recent(zk, span)) {
-            *(is_checkpointed(span) ? &size->checkpointed_bytes : &size->recent_bytes) += bytes;
+        if (!is_checkpointed(span) && is_within(zk, span, STORE_RECENT_MS))
+            size->recent_bytes += bytes;
+        if (is_within(zk, span, YOUNG_MS)) {
+            young_bytes += bytes;
+            size->checkpointed_bytes += is_checkpointed(span) ? bytes : 0;
             n_others -= span->n_entries < n_others ? span->n_entries : n_others;
         } else {
             n_old += span->n_entries;
             old_bytes += bytes;
         }
     }
-    size->bytes = size->name_bytes + size->checkpointed_bytes + size->recent_bytes +
-                  n_others * (n_old ? old_bytes / n_old : RECORD_BYTES);
+    size->bytes =
+        size->name_bytes + young_bytes + n_others * (n_old ? old_bytes / n_old : RECORD_BYTES);
 }
 
 /* ---- calls ---- */
@@ -138,9 +145,9 @@ static void entries_got(struct zk_call *call)
         return;
     struct zk_span *span = &call->zk->spans[call->index];
     size_t wanted =
-        is_recent(call->zk, span) && !is_checkpointed(span) ? RECENT_SAMPLES : FEW_SAMPLES;
+        is_within(call->zk, span, YOUNG_MS) && !is_checkpointed(span) ? YOUNG_SAMPLES : FEW_SAMPLES;
     size_t n = call->n_names < wanted ? call->n_names : wanted;
-    *span = (struct zk_span){.name = span->name, .n_entries = call->n_names};
+    *span = (struct zk_span){.name = span->name, .was_visited = true, .n_entries = call->n_names};
     for (size_t i = 0; i < n; i++) {
         uint64_t age_ms = 0;
         size_t at = (i * call->n_names + (size_t)random() % call->n_names) / n;
@@ -155,7 +162,8 @@ static void span_got(struct zk_call *call)
 {
     if (has_failed(call))
         return;
-    const struct zk_span *span = &call->zk->spans[call->index];
+    struct zk_span *span = &call->zk->spans[call->index];
+    span->was_visited = true;
     if ((size_t)call->n_children != span->n_entries || (span->n_entries && span->n_samples == 0))
         zk_call_children(call_new(call->run, call->index, entries_got),
                          mem_strdup(call->read_path));
@@ -201,6 +209,7 @@ static void done_listed(struct zk_run *run, const struct zk_folder *done)
 {
     struct zk_store *zk = run->zk;
     size_t stride = done->n_names / OLD_VISITS + 1;
+    size_t n_first = 0;
     run->count = ++zk->n_counts;
     renew_spans(zk, done);
     for (unsigned i = 0; i < ZK_BUCKETS; i++)
@@ -208,7 +217,10 @@ static void done_listed(struct zk_run *run, const struct zk_folder *done)
     zk_call_get(call_new(run, 0, sinks_got), zk_path_top(zk, "sinks"));
     for (size_t i = 0; i < zk->n_spans; i++) {
         uint64_t number = zk_done_folder_starts_ms(zk->spans[i].name) / ZK_SPAN_MS;
-        if (is_recent(zk, &zk->spans[i]) || (number + run->count) % stride == 0)
+        bool is_first = !zk->spans[i].was_visited &&
+                        is_within(zk, &zk->spans[i], STORE_RECENT_MS) && n_first++ < FIRST_VISITS;
+        if (is_first || is_within(zk, &zk->spans[i], YOUNG_MS) ||
+            (number + run->count) % stride == 0)
             zk_call_get(call_new(run, i, span_got), zk_path(zk, "done", zk->spans[i].name));
     }
 }

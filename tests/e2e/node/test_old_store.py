@@ -117,6 +117,7 @@ def test_the_size_is_estimated_from_samples(engine, table, start_node):
     client.written("large", table, b"1\n", meta="x" * 1000)
     for xid in ("small", "large"):
         client.commit(xid).ok()
+    node.stop()  # or it would sample old spans that are still being filled
     with stored.opened(node.store) as store:
         add_records(store, "small", range(1, 20 * HOUR_MS, 90_000))
         add_records(store, "large", range(24 * HOUR_MS - 100, 24 * HOUR_MS))
@@ -125,6 +126,7 @@ def test_the_size_is_estimated_from_samples(engine, table, start_node):
             len(store.text(xid)) + store.zk.exists(f"{store.path(xid)}/writes").dataLength + 3 * 390
             for xid in ("small", "large")
         )
-    await_rounds(node, 3)
+    node.start()
+    await_rounds(node, 6)
     assert client.metrics("store_bytes") == [pytest.approx(800 * small + 100 * large, rel=0.1)]
-    assert client.metrics("store_forecast_bytes") == [pytest.approx(7 * 24 * 100 * large, rel=0.1)]
+    assert client.metrics("store_forecast_bytes") == [pytest.approx(7 * (800 * small + 100 * large), rel=0.1)]

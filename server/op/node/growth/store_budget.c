@@ -18,11 +18,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define ALWAYS        1U         /* as store_bytes_budget */
-#define USUAL_BUDGET  250000000U /* for the warning, if that is ALWAYS */
-#define WARN_EVERY_MS 3600000U
-#define MINUTE_MS     60000U
-#define MB            1e6
+#define ALWAYS       1U         /* as store_bytes_budget */
+#define USUAL_BUDGET 250000000U /* for the warning, if that is ALWAYS */
+#define HOUR_MS      3600000U
+#define MINUTE_MS    60000U
+#define MB           1e6
 
 static bool is_zookeeper(const struct coord *coord)
 {
@@ -57,12 +57,17 @@ static uint64_t budget_bytes(const struct coord *coord)
 
 /* ---- the forecast ---- */
 
-/* Returns the rate of the records that stay for retention_ms. */
-static double bytes_per_ms(const struct config *config, const struct store_size *size)
+/* Returns the rate of the records that stay for retention_ms. A new store counts as an hour old, so
+ * that its first transactions raise no alarm. */
+static double bytes_per_ms(const struct coord *coord, const struct store_size *size)
 {
-    return (double)size->recent_bytes / (double)(config->retention_ms < STORE_RECENT_MS
-                                                     ? config->retention_ms
-                                                     : STORE_RECENT_MS);
+    uint64_t age_ms = store_age_ms(coord->store);
+    uint64_t past_ms = age_ms < HOUR_MS           ? HOUR_MS
+                       : age_ms < STORE_RECENT_MS ? age_ms
+                                                  : STORE_RECENT_MS;
+    if (past_ms > coord->config->retention_ms)
+        past_ms = coord->config->retention_ms;
+    return (double)size->recent_bytes / (double)past_ms;
 }
 
 /* Returns the part of the size that a lower retention_ms would not reduce. */
@@ -71,19 +76,18 @@ static double fixed_bytes(const struct store_size *size)
     return (double)(size->name_bytes + size->checkpointed_bytes);
 }
 
-static double forecast_bytes(const struct config *config, const struct store_size *size)
+static double forecast_bytes(const struct coord *coord, const struct store_size *size)
 {
-    return fixed_bytes(size) + bytes_per_ms(config, size) * (double)config->retention_ms;
+    return fixed_bytes(size) + bytes_per_ms(coord, size) * (double)coord->config->retention_ms;
 }
 
 /* Appends the forecast, which is over the budget, and the retention_ms that fits. */
-static void put_forecast(struct buf *text, const struct config *config,
-                         const struct store_size *size, double budget)
+static void put_forecast(struct buf *text, const struct coord *coord, const struct store_size *size,
+                         double budget)
 {
     double room = budget - fixed_bytes(size);
-    uint64_t minutes = room > 0 ? (uint64_t)(room / bytes_per_ms(config, size) / MINUTE_MS) : 0;
-    buf_printf(text, ". At the last hour's rate it will take %.1f MB",
-               forecast_bytes(config, size) / MB);
+    uint64_t minutes = room > 0 ? (uint64_t)(room / bytes_per_ms(coord, size) / MINUTE_MS) : 0;
+    buf_printf(text, ". At the recent rate it will take %.1f MB", forecast_bytes(coord, size) / MB);
     if (minutes >= 120)
         buf_printf(text, "; retention_ms = %" PRIu64 "h would fit", minutes / 60);
     else if (minutes)
@@ -100,7 +104,7 @@ char *coord_store_warning(const struct coord *coord)
     const struct config *config = coord->config;
     struct store_size size = size_now(coord);
     uint64_t budget = budget_bytes(coord);
-    bool outgrows = forecast_bytes(config, &size) > (double)budget;
+    bool outgrows = forecast_bytes(coord, &size) > (double)budget;
     struct buf text = {0};
     if (size.bytes <= budget && !outgrows)
         return NULL;
@@ -111,10 +115,12 @@ char *coord_store_warning(const struct coord *coord)
     if (store_budget_is_full(coord))
         buf_puts(&text, ". It is over store_bytes_max, so new ids are refused");
     if (outgrows)
-        put_forecast(&text, config, &size, (double)budget);
+        put_forecast(&text, coord, &size, (double)budget);
     if (size.name_bytes > budget / 2)
-        buf_printf(&text, ". Names of loads and sinks take %.1f MB, which chxa retire frees",
-                   (double)size.name_bytes / MB);
+        buf_printf(
+            &text,
+            ". Names of loads and sinks take %.1f MB, which chxa retire frees after retention_ms",
+            (double)size.name_bytes / MB);
     if (size.checkpointed_bytes > budget / 2)
         buf_printf(&text, ". The records of sinks take %.1f MB: lower sink_retention_ms",
                    (double)size.checkpointed_bytes / MB);
@@ -131,7 +137,7 @@ static void warn(struct coord *coord)
     if (warning && (clock_monotonic_ms() >= budget->quiet_until_ms ||
                     (store_budget_is_full(coord) && !budget->was_full))) {
         log_warn("the store is outgrowing its budget", "detail=\"%s\"", warning);
-        budget->quiet_until_ms = clock_monotonic_ms() + WARN_EVERY_MS;
+        budget->quiet_until_ms = clock_monotonic_ms() + HOUR_MS;
         budget->was_full = store_budget_is_full(coord);
     }
     free(warning);
@@ -144,7 +150,7 @@ void store_budget_counted(struct coord *coord, const struct store_size *size)
     coord->node->budget.finished_bytes = store_finished_bytes(coord->store);
     metrics_set(METRIC_store_bytes, (double)size->bytes, store_kind(coord->store));
     if (is_zookeeper(coord))
-        metrics_set(METRIC_store_forecast_bytes, forecast_bytes(coord->config, size), NULL);
+        metrics_set(METRIC_store_forecast_bytes, forecast_bytes(coord, size), NULL);
     if (budget != UINT64_MAX)
         metrics_set(METRIC_store_budget_bytes, (double)budget, NULL);
     warn(coord);
