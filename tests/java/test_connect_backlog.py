@@ -67,6 +67,16 @@ def test_frequent_dead_letters_are_read_again_at_most_once(engine, node, connect
     assert metric(connect, "Retries") == retries
 
 
+def test_dead_letters_of_a_converter_are_not_read_again(engine, node, connect, table):
+    """The task sees only a gap in the offsets."""
+    task = connect.start(node, {**SMALL, **DEAD_LETTERS})
+    give(connect, task, records(100))
+    give(connect, task, [*records(100, 110), "drop", *records(110, 200), BY_CLICKHOUSE])
+    assert not commit(task)
+    assert numbers(engine, table) == list(range(200))
+    assert (list(connect.dead()), metric(connect, "ReceivedRecords")) == ([201], 201)
+
+
 def test_few_records_are_not_read_again(node, connect, table):
     task = connect.start(node, {**SMALL, **DEAD_LETTERS})
     give(connect, task, [*records(10), BY_CLICKHOUSE])

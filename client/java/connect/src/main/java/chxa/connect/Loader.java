@@ -78,6 +78,10 @@ final class Loader {
         tables = new Tables(options, client);
     }
 
+    boolean reportsErrors() {
+        return reporter != null;
+    }
+
     /** Fails if the nodes do not share a store, or do not let our user in. */
     void checkNodes() throws ChxaException {
         client.requireOneCluster();

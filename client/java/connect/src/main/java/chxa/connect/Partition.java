@@ -25,8 +25,8 @@ import org.slf4j.LoggerFactory;
  * all of them are dropped, chxad is asked for the position, and the consumer goes back there.
  *
  * <p>The task's thread calls the methods that are not private, and never waits for the network in them. Requests run
- * in jobs on other threads, one job of a partition at a time. The one exception is the first row that needs the rules of
- * a time zone.
+ * in jobs on other threads, one job of a partition at a time. The one exception is the first row that needs the rules
+ * of a time zone.
  */
 final class Partition {
     private static final Logger LOG = LoggerFactory.getLogger(Partition.class);
@@ -68,7 +68,7 @@ final class Partition {
     private boolean recognized; // the topic is the one that the stored position belongs to
     private Boolean paused; // as the consumer has it; null: a pause may have outlived a rebalance
 
-    private final Deque<Stretch> stretches = new ArrayDeque<>(); // none is empty; only the first may be sealed
+    private final Deque<Stretch> stretches = new ArrayDeque<>(); // none is empty; all but the last are sealed and due
     private int due; // so many of their records are to be committed now
     private long keepsUntil; // records are kept until the stored position reaches this offset
     private long flushAt = Long.MAX_VALUE; // the end of what is being read again
@@ -105,12 +105,24 @@ final class Partition {
             endAtOtherTopic("the offset went back from " + Math.max(expected, stored.next) + " to " + offset);
             return;
         }
+        if (offset > expected && expected >= 0 && loader.reportsErrors()) {
+            keepAfterGap(offset);
+        }
         expected = offset + 1;
         recognized = true;
         if (offset >= stored.next) {
             add(record);
         } else if (record.timestamp() != null && !record.timestamp().equals(stored.timestamp)) {
             endAtOtherTopic("the record at offset " + offset + " is not the one that was committed last");
+        }
+    }
+
+    /** A missing record may be a converter's dead letter, which a second reading would send again. */
+    private void keepAfterGap(long offset) {
+        keepsUntil = Math.max(keepsUntil, offset + WARY_RECORDS);
+        if (!stretches.isEmpty() && stretches.getLast().rows() != null) {
+            stretches.getLast().seal(0);
+            flush();
         }
     }
 
