@@ -19,6 +19,7 @@ import java.util.HashMap;
 import java.util.Locale;
 import java.util.Map;
 import java.util.UUID;
+import java.util.regex.Pattern;
 
 /**
  * Numbers, dates and times as the JSON that ClickHouse reads into a type without loss.
@@ -43,6 +44,11 @@ final class Literals {
     private static final long DATE_DAYS_MAX = 0xffff;
     private static final long DATETIME_SECONDS_MAX = 0xffffffffL;
     private static final int EXPONENT_MAX = 400;
+    /** MySQL's zero date. ClickHouse's usual parser reads it as 0, but {@code best_effort} as a day of this year. */
+    private static final Pattern ZERO_DATE = Pattern.compile("0000-00-00([ T]00:00:00([.]0+)?Z?)?");
+    /** A time after 2106, which {@code best_effort} wraps around in a DateTime: the year 9999 becomes 2027. */
+    private static final Pattern LATE_TIME = Pattern.compile("(210[7-9]|21[1-9]\\d|2[2-9]\\d\\d|[3-9]\\d{3})"
+        + "-(0[1-9]|1[0-2])-(0[1-9]|[12]\\d|3[01])([ T]\\d\\d:\\d\\d:\\d\\d([.]\\d+)?(Z|[+-]\\d\\d:?\\d\\d)?)?");
 
     private final String serverZone;
     private final boolean floatsAreExact;
@@ -184,6 +190,12 @@ final class Literals {
 
     /** What to write in the place of a text that the server would misread; null for all others. */
     String instead(String text, ClickHouseType type) {
+        if (text.startsWith("0000") && isDateTime(type) && ZERO_DATE.matcher(text).matches()) {
+            return "0";
+        }
+        if (type.name().equals("DateTime") && LATE_TIME.matcher(text).matches()) {
+            return Long.toString(DATETIME_SECONDS_MAX);
+        }
         return needsTicks(type) && text.contains("19") ? earlyTimes.ticksOfText(text, type) : null;
     }
 
