@@ -138,6 +138,18 @@ def test_a_branch_waits(pair, fields, settings):
 
 
 @whole
+@pytest.mark.slow
+def test_a_shard_with_an_inactive_replica_refuses(start_shards):
+    shards = start_shards(2, 2)
+    table, client = shards.make("t", days.COLUMNS, LAYOUT, engine=REPLICATED), deleter(shards)
+    shards.servers[2].stop()
+    active = f"SELECT active_replicas FROM system.replicas WHERE database = '{shards.database}'"
+    until(lambda: shards.engines[3].value(active) == "1")
+    answer = client.write(days.begin(client, copies=2), f"DELETE FROM {table} WHERE 1")
+    assert "cannot be reached now" in answer.error["message"]
+
+
+@whole
 def test_a_quorum_takes_the_place_of_the_copy(start_shards):
     pair = Pair(start_shards(1, 2, copies=2))
     xid = reload(pair.client, pair.table)
