@@ -110,7 +110,7 @@ def entrances(lab, engine, store, size):
     sides = Entrances(lab, store, size.pick(smoke=2, short=50, full=50))
     ways = [
         ("BEGIN … COMMIT over HTTP", 0.5, sides.rows, {}),
-        ("the same with chxa_batch", 3, sides.rows, {"chxa_batch": 1}),
+        ("BEGIN, COMMIT and chxa_batch over HTTP", 3, sides.rows, {"chxa_batch": 1}),
         ("INSERT … SELECT", 0.4, sides.select, {}),
         ("the native port", 0.4, sides.native, {}),
         ("the native port, with one view", 0.3, sides.native, {"has_view": True}),
@@ -124,4 +124,4 @@ def entrances(lab, engine, store, size):
         return sides.node.memory_peak_bytes() / 1e6
 
     memory = {"unit": "MB", "more": False, "reach": MEMORY_MB_MAX, "processor": False}
-    yield Cell("entrances-memory", engine, store, "all of these", 1, peak, **memory)
+    yield Cell("entrances-memory", engine, store, "small INSERTs on both ports", 1, peak, **memory)

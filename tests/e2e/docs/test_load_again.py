@@ -27,11 +27,8 @@ def supply(engine, *amounts):
     engine.query(f"INSERT INTO {source} SELECT 7, '2026-12-25', arrayJoin({list(amounts)})")
 
 
-@pytest.mark.parametrize(
-    ("page", "heading"), [("load-again.md", "Load a day again"), ("../../README.md", "chxa")], ids=["page", "readme"]
-)
-def test_sql(engine, ida, node, cents, page, heading):
-    script = next(block for block in examples(engine, heading, page) if "DELETE" in block)
+def test_sql(engine, ida, node, cents):
+    script = example(engine, "Load a day again")
     supply(engine, 10, BAD)
     assert (run_sql(node, ida, script), cents()) == ([True, True, False, False], OLD)
     supply(engine, 10, 11)

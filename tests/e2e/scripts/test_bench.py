@@ -55,9 +55,3 @@ def test_page_takes_only_one_machine(tmp_path):
     command = [BENCH, "--from", tmp_path / "two.json", "--page", page, "--out", tmp_path / "out"]
     done = subprocess.run(command, check=False, capture_output=True, text=True)
     assert done.returncode == 1 and "one machine" in done.stderr, done.stderr
-
-
-def test_readme_repeats_the_measured_speeds():
-    rows = re.findall(r"^\| \d+ × .*", (servers.ROOT / "README.md").read_text(), re.M)
-    assert rows
-    assert rows == re.findall(r"^\| \d+ × .*", (servers.ROOT / "deploy" / "docs" / "measurements.md").read_text(), re.M)

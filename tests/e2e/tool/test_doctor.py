@@ -163,7 +163,7 @@ def test_the_tested_versions_are_those_that_the_tests_run():
     tested = ", ".join(sorted(["18.16", versions.USUAL, *versions.VERSIONS], key=versions.numbers))
     assert f'#define CH_VERSIONS_TESTED "{tested}"' in header
     page = (servers.ROOT / "deploy" / "docs" / "supported.md").read_text()
-    rows = re.findall(r"^\| ([\d., ]+) \| .* \| (?:`versions`|the ordinary run) \|$", page, re.M)
+    rows = re.findall(r"^\| ([\d., ]+) \| .* \| `(?:versions|full|quick`, `full)` \|$", page, re.M)
     assert ", ".join(rows) == tested
     assert f"newer than {tested.split()[-1]}." in page
 
