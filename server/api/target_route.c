@@ -66,7 +66,9 @@ static json_t *shard_json(const struct cluster_shard *shard)
 static void route_came(void *arg, int code, struct error *error, struct cluster_route *route)
 {
     struct inquiry *inquiry = arg;
+    code = code ? code : cluster_check_key(route, inquiry->database, inquiry->table, error);
     if (code) {
+        cluster_route_free(route);
         inquiry_end(inquiry, code, error);
         return;
     }

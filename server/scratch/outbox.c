@@ -111,7 +111,7 @@ void outbox_put_settings(const struct ch_caps *caps, struct buf *sql)
 void outbox_put_create(const struct ch_table *table, const struct ch_caps *caps,
                        const struct scratch *outbox, struct buf *sql)
 {
-    bool splits = table->route->n_shards > 1;
+    bool splits = table->route->key_bits > 0;
     sql_put(sql, "CREATE TABLE %t (", outbox->database, outbox->name);
     outbox_put_structure(table->structure, caps, sql);
     if (splits) {

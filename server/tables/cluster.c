@@ -118,6 +118,18 @@ void cluster_route_free(struct cluster_route *route)
     free(route);
 }
 
+int cluster_check_key(const struct cluster_route *route, const char *database, const char *table,
+                      struct error *error)
+{
+    if (route == NULL || route->n_shards == 1 || *route->key)
+        return 0;
+    return error_set(error, CHXA_E_TARGET_UNSUPPORTED,
+                     "rows for the Distributed table %s.%s cannot be staged, it has %zu shards and "
+                     "no sharding key: give its engine one, such as rand(). To only delete, name "
+                     "the shards' table and its cluster",
+                     database, table, route->n_shards);
+}
+
 uint64_t cluster_weight(const struct cluster_route *route)
 {
     uint64_t total = 0;
@@ -237,11 +249,8 @@ static void shards_listed(void *arg, const struct ch_answer *answer)
     if (route->n_shards == 0) {
         refuse(load, "system.clusters does not list its cluster %s: add it to remote_servers",
                route->cluster);
-    } else if (route->n_shards == 1) {
+    } else if (route->n_shards == 1 || *route->key == '\0') {
         load_end(load);
-    } else if (*route->key == '\0') {
-        refuse(load, "it has %zu shards and no sharding key: give its engine one, such as rand()",
-               route->n_shards);
     } else if (weight == 0 || weight > CLUSTER_WEIGHT_MAX) {
         refuse(load, "the weights of the cluster %s add up to %llu: make that 1 to %u",
                route->cluster, (unsigned long long)weight, CLUSTER_WEIGHT_MAX);

@@ -35,7 +35,7 @@ struct cluster_route {
     char *cluster;          /* with its macros expanded */
     char *database, *table; /* where the rows go on each shard */
     char *key;              /* the sharding key; "": none */
-    unsigned key_bits;      /* its width; 0 with one shard, where ClickHouse ignores the key */
+    unsigned key_bits;      /* its width; 0 without one, or with one shard, which ignores it */
     struct cluster_shard *shards; /* at least one */
     size_t n_shards;
     bool tells_replication; /* system.clusters has internal_replication */
@@ -55,6 +55,11 @@ typedef void cluster_route_cb(void *arg, int code, struct error *error,
                               struct cluster_route *route);
 void cluster_route_load(struct ch_client *client, const char *database, const char *table,
                         const char *engine_full, cluster_route_cb *done, void *arg);
+
+/* TARGET_UNSUPPORTED if the table with this route, which may be NULL, has no key for its shards. A
+ * load does not check that, because a DELETE needs none. */
+int cluster_check_key(const struct cluster_route *route, const char *database, const char *table,
+                      struct error *error);
 
 /* Replaces each macro in *text by its value, which may name others. rows: [["{name}", value], …]. */
 void cluster_expand_macros(char **text, const json_t *rows);

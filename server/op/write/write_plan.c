@@ -45,6 +45,13 @@ static void tables_known(struct coord_write *write)
             return;
         }
     }
+    for (size_t i = 0; write->verb == HEAD_INSERT && i < write->graph->n_tables; i++) {
+        const struct ch_table *table = &write->graph->tables[i];
+        if (cluster_check_key(table->route, table->database, table->table, &write->op.error)) {
+            op_end(&write->op, write->op.error.code);
+            return;
+        }
+    }
     write_plan_removal(write);
 }
 

@@ -54,7 +54,7 @@ static bool is_named(const struct search *search, const char *database, const ch
 }
 
 /* Returns 0 unless the Distributed table reaches the statement's table on the same servers. A higher
- * number is better: without a key it may take no write. */
+ * number is better: the job's rows probably go through one with a key. */
 static int rank_of(struct search *search, const json_t *spreader)
 {
     struct distributed_engine engine;

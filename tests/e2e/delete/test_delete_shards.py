@@ -78,6 +78,14 @@ def test_on_cluster(shards):
     assert held_by(shards, "t") == [{(4, 4): 1}, {}]
 
 
+def test_a_removal_needs_no_sharding_key(shards):
+    make(shards, "t", key="")
+    run_job(shards, "DELETE FROM t WHERE day = 1")
+    run_job(shards, "ALTER TABLE t_local ON CLUSTER 'all' DROP PARTITION 2", "INSERT INTO t_local VALUES (2, 1, 0)")
+    assert held_by(shards, "t") == [{(2, 1): 1, **old(3)}, old(3)]
+    assert "no sharding key" in refusal(shards, "TARGET_UNSUPPORTED", insert("t"))
+
+
 def test_servers_that_are_all_replicas(shards):
     path = f"/all/{shards.home.name}/{shards.database}"
     shards.query_all(f"CREATE TABLE {{db}}.t_local ({COLUMNS}) ENGINE = {REPLICATED}('{path}', '{{replica}}') {LAYOUT}")
@@ -110,6 +118,7 @@ def test_no_table_is_half_replaced(shards):
         ("INVALID_REQUEST", "one ALTER", f"{drop} 1", f"{drop} 2"),
         ("INVALID_REQUEST", "no body", "INSERT INTO t_local SETTINGS chxa_delete='ON CLUSTER all WHERE 1' FORMAT TSV"),
         ("TARGET_UNSUPPORTED", "t_local ON CLUSTER 'all'", "TRUNCATE t"),
+        ("TARGET_UNSUPPORTED", "t_local ON CLUSTER 'all'", "ALTER TABLE t DROP PARTITION 1"),
         ("TARGET_UNSUPPORTED", "name the shards' table", "TRUNCATE t ON CLUSTER 'all'"),
         ("TARGET_UNSUPPORTED", "does not list", "TRUNCATE t_local ON CLUSTER none"),
         ("TARGET_UNSUPPORTED", "keep their old ones", "DELETE FROM unshared WHERE 1"),
