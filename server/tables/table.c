@@ -376,7 +376,8 @@ static int refuse_view(struct loading *loading, const json_t *texts)
     error_set(
         &loading->error, CHXA_E_TARGET_UNSUPPORTED,
         "rows for %s.%s cannot be staged, because its engine is MaterializedView: insert into "
-        "the view's source, or name its target table%s, also for a DELETE or TRUNCATE",
+        "the view's source, or name its target table%s, also for a DELETE or TRUNCATE, which need "
+        "ON CLUSTER for shards",
         view->database, view->table, buf_str(&target));
     buf_clear(&target);
     free(database);

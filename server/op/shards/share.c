@@ -18,6 +18,7 @@
 #include "scratch/outbox.h"
 #include "scratch/readers/view_readers.h"
 #include "sql/setting.h"
+#include "sql/sql.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -210,7 +211,7 @@ static void share_grant(struct op *op)
 {
     struct share *share = (struct share *)op;
     const struct cluster_route *route = share->rows->table->route;
-    if (share->origin->deletion.is_alone
+    if (share->origin->only_removes
             ? share_access_delete(op->coord, share->origin->caller, route->database, route->table,
                                   share->attempt.node, member_asked, share)
             : share->rows->view ||
@@ -600,7 +601,11 @@ static void share_send(struct op *op)
     if (share_gave_up(share))
         return;
     struct buf insert = {0};
-    outbox_put_insert(share->rows->table, &insert);
+    const struct cluster_route *route = share->rows->table->route;
+    if (origin->only_removes) /* the Distributed table's columns need not fit */
+        sql_put(&insert, "INSERT INTO %t FORMAT Native", route->database, route->table);
+    else
+        outbox_put_insert(share->rows->table, &insert);
     share->attempt.write_id = new_write_id(op->coord, op->txn->record.token);
     const char *prefers = ch_params_find(origin->settings, origin->n_settings, PREFERS_LOCAL);
     bool is_direct = member_is_local(op->coord, share->rows->shard, share->attempt.node) &&
@@ -621,7 +626,7 @@ static void share_send(struct op *op)
         .n_settings = origin->n_settings,
         .share = {.hop = origin->as_share.hop + 1,
                   .n_replicas = cluster_shard_n_replicas(share->rows->shard),
-                  .types = outbox_types(share->rows->table),
+                  .types = origin->only_removes ? 0 : outbox_types(share->rows->table),
                   .view = share->rows->view,
                   .user = is_foreign ? user : NULL,
                   .batched = origin->as_share.batched,

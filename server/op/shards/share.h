@@ -44,7 +44,6 @@
 struct share_delete {
     const char *condition, *hash; /* NULL: the write has no DELETE */
     const char *zone;             /* of this server */
-    bool is_alone;                /* the statement inserts nothing */
 };
 
 /* The write that has filled the outbox. It is in flight until all its shares have ended. */
@@ -56,6 +55,7 @@ struct share_origin {
     struct coord_share as_share;      /* hop 0: it is no share itself */
     struct coord_overwrite overwrite; /* for the INSERT's own table: every shard gets a share */
     struct share_delete deletion;     /* likewise */
+    bool only_removes;                /* its statement is no INSERT */
     bool skip_views;
     bool has_settings; /* its INSERT had some, also if members do not get them */
 };

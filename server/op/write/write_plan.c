@@ -725,6 +725,7 @@ void write_shards(struct op *op)
         .n_settings = write->settings.n,
         .as_share = write->share,
         .overwrite = write->overwrite,
+        .only_removes = write->verb != HEAD_INSERT,
         .skip_views = write->skip_views,
     };
     const char *obstacle = NULL;

@@ -78,8 +78,9 @@ def test_on_cluster(shards):
     assert held_by(shards, "t") == [{(4, 4): 1}, {}]
 
 
-def test_a_removal_needs_no_sharding_key(shards):
+def test_a_removal_needs_no_sharding_key_and_no_columns(shards):
     make(shards, "t", key="")
+    shards.query_all("ALTER TABLE {db}.t ADD COLUMN gone String")
     run_job(shards, "DELETE FROM t WHERE day = 1")
     run_job(shards, "ALTER TABLE t_local ON CLUSTER 'all' DROP PARTITION 2", "INSERT INTO t_local VALUES (2, 1, 0)")
     assert held_by(shards, "t") == [{(2, 1): 1, **old(3)}, old(3)]

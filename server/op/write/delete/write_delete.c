@@ -362,9 +362,9 @@ static void condition_frozen(struct coord_write *write, int code, struct error *
         code = check_entries(write, error);
     }
     if (code == 0 && write->graph->tables[0].route)
-        forward_add_delete(write->forward,
-                           &(struct share_delete){write->condition, write->write.condition,
-                                                  write->spread.zone, write->verb == HEAD_DELETE});
+        forward_add_delete(
+            write->forward,
+            &(struct share_delete){write->condition, write->write.condition, write->spread.zone});
     op_next_or_end(&write->op, code, error);
 }
 
