@@ -127,7 +127,7 @@ public final class Local {
             String named = sql.replace("-- why\n ", "");
             Setup.run(administrator, "INSERT INTO a VALUES (1, 'old')");
             try (Connection strict = manual("")) {
-                String refused = sql.replace("a WHERE n", "a IN PARTITION 0 WHERE n"); // a plain DELETE is staged
+                String refused = sql.replace("DELETE FROM a", "ALTER TABLE a DELETE"); // a DELETE is staged
                 Setup.fails(SQLException.class, "strict=false", () -> Setup.run(strict, refused));
                 Setup.fails(SQLException.class, refused.replace("-- why\n ", ""),
                     () -> strict.prepareStatement(refused).executeUpdate());
