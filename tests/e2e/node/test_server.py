@@ -87,7 +87,8 @@ def test_two_nodes_on_one_sqlite_file(engine, node, store_name, folder):
         while time.monotonic() < deadline and second.process.poll() is None:
             assert not second.is_up()
             time.sleep(0.05)
-        assert re.search(r"n1|lock|another|other", second.log_tail()), second.log_tail()
+        until(lambda: re.search(r"n1|lock|another|other", second.log_tail()), second.log_tail)
+        assert not second.is_up()
         Client(node.url).request("GET", "/readyz").ok()
     finally:
         second.stop()
