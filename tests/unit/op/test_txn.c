@@ -140,6 +140,7 @@ static void setup(void)
         .transactions_max = 10,
         .idle_timeout_ms = IDLE_MS,
         .transaction_timeout_ms = TOTAL_MS,
+        .store = "sqlite:script",
         .scratch_tables_max = 1,
         .clickhouse_timeout_ms = 1000,
     };
