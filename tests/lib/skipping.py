@@ -6,6 +6,8 @@ import time
 
 import servers
 
+SWEEP_S = 0.3  # above SWEEP_MS of coord.c
+
 
 class Skipping(servers.Chxad):
     """start_node(…, kind=Skipping). See preload/skipped_time.c."""
@@ -27,6 +29,11 @@ class Skipping(servers.Chxad):
         self.skipped += seconds
         with open(self.folder / "skipped", "r+b") as file:
             file.write(struct.pack("qq", self.skipped, self.stops_at))
+
+    def idle(self, seconds):
+        """Skips, and waits for the node's next sweep. Until then, a commit assumes that the process was suspended."""
+        self.skip(seconds)
+        time.sleep(SWEEP_S)
 
     def stop_clock(self):
         """From now on nothing becomes due, and nothing in its caches expires."""

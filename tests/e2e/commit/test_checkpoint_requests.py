@@ -71,7 +71,7 @@ def test_a_checkpoint(engine, start_node, case):
     sent = job.checkpoint()
     assert len(sent) == steady, "\n".join(sent)
 
-    job.node.skip(15)
+    job.node.idle(15)
     (meanwhile,) = until(job.recorder.take)
     assert meanwhile.startswith("CHECK GRANT ")
     sent = job.checkpoint()
@@ -132,7 +132,7 @@ def test_many_parts_are_counted_once_until_others_fill_the_partition(engine, sta
     sent = []
     for _ in range(10):
         sent += job.checkpoint()
-        job.node.skip(2)
+        job.node.idle(2)
     assert len(having("system.parts", sent)) == 1
     job.has(222)
 
@@ -145,7 +145,7 @@ def test_many_parts_are_counted_once_until_others_fill_the_partition(engine, sta
 @pytest.mark.parametrize("views", [2, pytest.param(63, marks=pytest.mark.slow)])
 def test_a_slow_commit_checks_its_tables_together(engine, start_node, views):
     job = Job(engine, start_node, replicated=True, views=views)
-    job.recorder.before_attach = lambda: job.node.skip(6)
+    job.recorder.before_attach = lambda: job.node.idle(6)
     sent = job.checkpoint()
     after = sent[sent.index(having("ATTACH PART", sent)[-1]) + 1 :]
     assert len(having("SELECT", after)) == 2, "\n".join(after)
@@ -174,11 +174,11 @@ class WideJob(Job):
 
 def test_unchanged_tables_are_checked_together(engine, start_node):
     job = WideJob(engine, start_node, 5)
-    job.node.skip(11)
+    job.node.idle(11)
     xid = job.write()
     assert having(DESCRIPTION, job.recorder.take()) == []
     for request in (job.client.prepare, job.client.commit):
-        job.node.skip(11)
+        job.node.idle(11)
         request(xid).ok()
         (check,) = having("system.tables", job.recorder.take())
         assert DESCRIPTION not in check
