@@ -3,6 +3,7 @@ package chxa.flink;
 
 import chxa.client.SqlType;
 import chxa.client.SqlType.Kind;
+import java.nio.charset.StandardCharsets;
 import java.time.LocalDate;
 import java.time.LocalTime;
 import java.util.ArrayList;
@@ -16,6 +17,7 @@ import org.apache.flink.table.data.MapData;
 import org.apache.flink.table.data.RowData;
 import org.apache.flink.table.data.StringData;
 import org.apache.flink.table.data.TimestampData;
+import org.apache.flink.table.data.binary.BinaryStringData;
 import org.apache.flink.table.types.logical.DecimalType;
 import org.apache.flink.table.types.logical.LogicalType;
 import org.apache.flink.table.types.logical.LogicalTypeRoot;
@@ -38,7 +40,7 @@ final class SqlValues {
         switch (type.getTypeRoot()) {
         case CHAR:
         case VARCHAR:
-            return SqlType.scalar(Kind.TEXT, value -> ((StringData) value).toBytes());
+            return SqlType.scalar(Kind.TEXT, value -> utf8((StringData) value));
         case DECIMAL:
             return SqlType.decimal(((DecimalType) type).getPrecision(), ((DecimalType) type).getScale(),
                 value -> ((DecimalData) value).toBigDecimal());
@@ -62,6 +64,12 @@ final class SqlValues {
             return type.getTypeRoot().name().equals("VARIANT") ? Variants.type()
                 : SqlType.scalar(PLAIN.getOrDefault(type.getTypeRoot(), Kind.OTHER), value -> value);
         }
+    }
+
+    /** For a text that is only a String so far, Flink would make the same bytes, but slowly, and keep a copy. */
+    private static byte[] utf8(StringData text) {
+        boolean lacksBytes = text instanceof BinaryStringData && ((BinaryStringData) text).getBinarySection() == null;
+        return lacksBytes ? text.toString().getBytes(StandardCharsets.UTF_8) : text.toBytes();
     }
 
     private static Function<Object, List<?>> elements(LogicalType type, Function<Object, ArrayData> arrayOf) {
