@@ -230,6 +230,24 @@ bool token_is_char(const struct insert_lexer *lexer, const struct token *token, 
     return token->kind == TOKEN_CHAR && lexer->text[token->begin] == c;
 }
 
+bool token_take_word(struct insert_lexer *lexer, const char *word)
+{
+    struct token token = insert_lexer_peek(lexer);
+    if (!token_is_word(lexer, &token, word))
+        return false;
+    insert_lexer_next(lexer);
+    return true;
+}
+
+bool token_take_char(struct insert_lexer *lexer, char c)
+{
+    struct token token = insert_lexer_peek(lexer);
+    if (!token_is_char(lexer, &token, c))
+        return false;
+    insert_lexer_next(lexer);
+    return true;
+}
+
 /* Consumes the escape at *pos, just after a backslash, and returns its value. Returns 0 for a NUL,
  * or for an escape that servers read differently. */
 static char unescape(const char *text, size_t end, size_t *pos)

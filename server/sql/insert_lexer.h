@@ -41,6 +41,9 @@ struct token insert_lexer_peek(const struct insert_lexer *lexer);
 /* Ignores ASCII case. */
 bool token_is_word(const struct insert_lexer *lexer, const struct token *token, const char *word);
 bool token_is_char(const struct insert_lexer *lexer, const struct token *token, char c);
+/* Take the next token if it is that word or character, and return whether it was. */
+bool token_take_word(struct insert_lexer *lexer, const char *word);
+bool token_take_char(struct insert_lexer *lexer, char c);
 /* Returns the name in a WORD, a QUOTED, or a NUMBER with letters; the caller frees it. Returns NULL
  * and sets lexer->problem if the token is not a name, is empty, or contains a NUL or an escape that
  * servers read differently. */

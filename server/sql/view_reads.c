@@ -49,15 +49,6 @@ struct search {
     const struct view_catalog *catalog;
 };
 
-static bool take_char(struct insert_lexer *lexer, char wanted)
-{
-    struct token token = insert_lexer_peek(lexer);
-    if (!token_is_char(lexer, &token, wanted))
-        return false;
-    insert_lexer_next(lexer);
-    return true;
-}
-
 /* Takes a name or a string, and returns it (malloc'd). NULL for anything else, such as a call. */
 static char *take_name(struct insert_lexer *lexer)
 {
@@ -85,9 +76,9 @@ char *view_reads_definer(const char *create)
             free(definer);
             return is_none ? mem_strdup(VIEW_NOBODY) : NULL;
         }
-        if (token_is_word(&lexer, &token, "DEFINER") && take_char(&lexer, '=')) {
+        if (token_is_word(&lexer, &token, "DEFINER") && token_take_char(&lexer, '=')) {
             char *name = take_name(&lexer);
-            char *host = take_char(&lexer, '@') ? take_name(&lexer) : NULL;
+            char *host = token_take_char(&lexer, '@') ? take_name(&lexer) : NULL;
             free(definer);
             definer = name && host ? mem_printf("%s@%s", name, host) : mem_strdup(name);
             free(name);
@@ -176,7 +167,7 @@ static void add_path(struct search *search, const char *name, struct way way)
 static char *take_argument(struct insert_lexer *lexer, bool *ret_has_more)
 {
     char *name = take_name(lexer),
-         *second = name && take_char(lexer, '.') ? take_name(lexer) : NULL;
+         *second = name && token_take_char(lexer, '.') ? take_name(lexer) : NULL;
     char *whole = second ? mem_printf("%s.%s", name, second) : mem_strdup(name);
     free(name);
     free(second);
@@ -194,8 +185,9 @@ static char *take_argument(struct insert_lexer *lexer, bool *ret_has_more)
 static char *peek_pattern(struct insert_lexer lexer)
 {
     struct token token = insert_lexer_next(&lexer);
-    return token_is_word(&lexer, &token, "REGEXP") && take_char(&lexer, '(') ? take_name(&lexer)
-                                                                             : NULL;
+    return token_is_word(&lexer, &token, "REGEXP") && token_take_char(&lexer, '(')
+               ? take_name(&lexer)
+               : NULL;
 }
 
 /* Notes in `way` which cluster or addresses a call's first argument names. remote() takes an
@@ -248,7 +240,7 @@ static bool take_call(struct insert_lexer *lexer, const char *function)
 {
     struct insert_lexer ahead = *lexer;
     const struct token token = insert_lexer_next(&ahead);
-    if (!token_is_word(&ahead, &token, function) || !take_char(&ahead, '('))
+    if (!token_is_word(&ahead, &token, function) || !token_take_char(&ahead, '('))
         return false;
     *lexer = ahead;
     return true;
@@ -260,15 +252,15 @@ static char *peek_text(struct insert_lexer lexer)
 {
     bool is_joined = take_call(&lexer, "concat");
     bool is_current = is_joined && take_call(&lexer, "currentDatabase");
-    bool has_more = !is_current || (take_char(&lexer, ')') && take_char(&lexer, ','));
+    bool has_more = !is_current || (token_take_char(&lexer, ')') && token_take_char(&lexer, ','));
     struct buf text = {0};
     while (has_more && insert_lexer_peek(&lexer).kind == TOKEN_STRING) {
         char *piece = take_name(&lexer);
         buf_puts(&text, piece);
         free(piece);
-        has_more = is_joined && take_char(&lexer, ',');
+        has_more = is_joined && token_take_char(&lexer, ',');
     }
-    bool is_closed = !is_joined || take_char(&lexer, ')');
+    bool is_closed = !is_joined || token_take_char(&lexer, ')');
     const struct token next = insert_lexer_next(&lexer);
     bool is_whole = token_is_char(&lexer, &next, ',') || token_is_char(&lexer, &next, ')') ||
                     token_is_word(&lexer, &next, "AS");
@@ -288,7 +280,7 @@ static char *take_looked_up(struct insert_lexer *lexer, bool *ret_is_sure)
     char *text = peek_text(*lexer);
     char *name = take_argument(lexer, &(bool){false});
     insert_lexer_next(&ahead);
-    bool is_word = name && text == NULL && !take_char(&ahead, '.');
+    bool is_word = name && text == NULL && !token_take_char(&ahead, '.');
     if (is_word && view_calls_constant(lexer->text, name, &string)) {
         ahead.pos = string.begin;
         text = peek_text(ahead);
@@ -328,14 +320,14 @@ static void add_named(struct search *search, const char *text, struct way way)
     for (struct token token = insert_lexer_next(&lexer);
          token.kind != TOKEN_END && token.kind != TOKEN_ERROR; token = insert_lexer_next(&lexer)) {
         struct insert_lexer ahead = lexer;
-        if (take_char(&ahead, '.')) {
+        if (token_take_char(&ahead, '.')) {
             struct token next = insert_lexer_next(&ahead);
             char *database = token_name(&ahead, &token), *table = token_name(&ahead, &next);
             if (database && table)
                 add_read(search, database, table, NULL, way);
             free(database);
             free(table);
-        } else if (take_char(&ahead, '(')) {
+        } else if (token_take_char(&ahead, '(')) {
             if (view_calls_right(&lexer, &token) && add_looked_up(search, &token, &ahead, way))
                 lexer = ahead;
             for (size_t i = 0; i < sizeof proxies / sizeof *proxies; i++)

@@ -42,16 +42,6 @@ static bool read_names(struct insert_lexer *lexer, char **ret_database, char **r
     return *ret_table != NULL;
 }
 
-/* Takes the next token if it is that word. */
-static bool take_word(struct insert_lexer *lexer, const char *word)
-{
-    struct token token = insert_lexer_peek(lexer);
-    if (!token_is_word(lexer, &token, word))
-        return false;
-    insert_lexer_next(lexer);
-    return true;
-}
-
 /* Skips past the first AS outside parentheses. */
 static bool skip_to_select(struct insert_lexer *lexer)
 {
@@ -86,13 +76,13 @@ bool view_text_read(const char *create, char **ret_database, char **ret_table, s
 {
     struct insert_lexer lexer = {.text = create, .len = strlen(create)};
     char *database = NULL, *name = NULL, *to_database = NULL, *to_table = NULL;
-    bool good = take_word(&lexer, "CREATE") && take_word(&lexer, "MATERIALIZED") &&
-                take_word(&lexer, "VIEW") && read_names(&lexer, &database, &name);
+    bool good = token_take_word(&lexer, "CREATE") && token_take_word(&lexer, "MATERIALIZED") &&
+                token_take_word(&lexer, "VIEW") && read_names(&lexer, &database, &name);
     free(database);
     free(name);
-    if (good && take_word(&lexer, "REFRESH"))
+    if (good && token_take_word(&lexer, "REFRESH"))
         skip_schedule(&lexer);
-    if (good && take_word(&lexer, "TO"))
+    if (good && token_take_word(&lexer, "TO"))
         good = read_names(&lexer, &to_database, &to_table) && to_database;
     if (!good || !skip_to_select(&lexer)) {
         free(to_database);
@@ -174,9 +164,9 @@ bool view_text_repeats_query(const char *select)
          !repeats && token.kind != TOKEN_END && token.kind != TOKEN_ERROR;
          token = insert_lexer_next(&lexer)) {
         struct insert_lexer ahead = lexer;
-        if (!take_word(&ahead, "AS"))
+        if (!token_take_word(&ahead, "AS"))
             continue;
-        take_word(&ahead, "MATERIALIZED");
+        token_take_word(&ahead, "MATERIALIZED");
         const struct token opening = insert_lexer_next(&ahead);
         if (!token_is_char(&ahead, &opening, '('))
             continue;
@@ -225,7 +215,7 @@ bool view_text_joins(const char *select)
         if (precedes_table(&walk, &lexer, &token) && !token_is_word(&lexer, &token, "FROM"))
             return true;
         if (token_is_word(&lexer, &token, "ARRAY"))
-            take_word(&lexer, "JOIN");
+            token_take_word(&lexer, "JOIN");
     }
     return false;
 }

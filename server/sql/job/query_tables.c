@@ -31,26 +31,17 @@ static bool is_last(const struct token *token)
     return token->kind == TOKEN_END || token->kind == TOKEN_ERROR;
 }
 
-static bool take_char(struct insert_lexer *lexer, char wanted)
-{
-    struct token token = insert_lexer_peek(lexer);
-    if (!token_is_char(lexer, &token, wanted))
-        return false;
-    insert_lexer_next(lexer);
-    return true;
-}
-
 /* Takes a name or {name:Identifier}, and returns it or its value (malloc'd); or NULL. */
 static char *take_name(const struct scan *scan, struct insert_lexer *lexer)
 {
-    bool is_parameter = take_char(lexer, '{');
+    bool is_parameter = token_take_char(lexer, '{');
     struct token token = insert_lexer_next(lexer);
     char *name = token_name(lexer, &token);
     if (name == NULL || !is_parameter)
         return name;
-    take_char(lexer, ':');
+    token_take_char(lexer, ':');
     token = insert_lexer_next(lexer);
-    bool is_name = token_is_word(lexer, &token, "Identifier") && take_char(lexer, '}');
+    bool is_name = token_is_word(lexer, &token, "Identifier") && token_take_char(lexer, '}');
     mem_replace(&name, is_name ? scan->parameter(scan->arg, name) : NULL);
     return name;
 }
@@ -66,7 +57,7 @@ static void add_call(const struct scan *scan, struct insert_lexer lexer)
 {
     size_t begin = insert_lexer_next(&lexer).begin;
     bool may_name = false;
-    int depth = take_char(&lexer, '(');
+    int depth = token_take_char(&lexer, '(');
     for (size_t n = 0; depth && n < CALL_TOKENS_MAX; n++) {
         struct token token = insert_lexer_next(&lexer);
         if (is_last(&token))
@@ -86,22 +77,22 @@ static void add_call(const struct scan *scan, struct insert_lexer lexer)
 /* True if arguments follow that are not those of a view with parameters, as in v(day = 1). */
 static bool is_function(struct insert_lexer lexer)
 {
-    if (!take_char(&lexer, '('))
+    if (!token_take_char(&lexer, '('))
         return false;
     insert_lexer_next(&lexer);
-    return !take_char(&lexer, '=');
+    return !token_take_char(&lexer, '=');
 }
 
 /* Adds the table that comes next, if one does. */
 static void add_table(const struct scan *scan, const struct insert_lexer *at)
 {
     struct insert_lexer lexer = *at;
-    take_char(&lexer, '('); /* as in IN (table) */
+    token_take_char(&lexer, '('); /* as in IN (table) */
     struct token start = insert_lexer_peek(&lexer);
     if (token_is_word(at, &start, "SELECT") || token_is_word(at, &start, "WITH"))
         return;
     char *first = take_name(scan, &lexer);
-    char *second = first && take_char(&lexer, '.') ? take_name(scan, &lexer) : NULL;
+    char *second = first && token_take_char(&lexer, '.') ? take_name(scan, &lexer) : NULL;
     if (second) {
         struct buf sql = {0};
         sql_table(&sql, first, second);

@@ -10,15 +10,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-static bool take_word(struct insert_lexer *lexer, const char *word)
-{
-    struct token token = insert_lexer_peek(lexer);
-    if (!token_is_word(lexer, &token, word))
-        return false;
-    insert_lexer_next(lexer);
-    return true;
-}
-
 /* True if the text behind the name gives it a database or a cluster, or lists another table. */
 static bool names_more(struct insert_lexer lexer)
 {
@@ -30,20 +21,20 @@ static bool names_more(struct insert_lexer lexer)
 /* Reads up to the table's name. Returns HEAD_INSERT if it is no such statement. */
 static enum head_verb read_verb(struct insert_lexer *lexer)
 {
-    bool creates = take_word(lexer, "CREATE");
-    bool truncates = !creates && take_word(lexer, "TRUNCATE");
-    bool drops = !creates && !truncates && take_word(lexer, "DROP");
-    if (!creates && !truncates && !drops && !take_word(lexer, "ALTER"))
+    bool creates = token_take_word(lexer, "CREATE");
+    bool truncates = !creates && token_take_word(lexer, "TRUNCATE");
+    bool drops = !creates && !truncates && token_take_word(lexer, "DROP");
+    if (!creates && !truncates && !drops && !token_take_word(lexer, "ALTER"))
         return HEAD_INSERT;
-    if (creates && take_word(lexer, "OR"))
-        take_word(lexer, "REPLACE");
-    bool is_temporary = take_word(lexer, "TEMPORARY");
+    if (creates && token_take_word(lexer, "OR"))
+        token_take_word(lexer, "REPLACE");
+    bool is_temporary = token_take_word(lexer, "TEMPORARY");
     /* A plain TRUNCATE is a write, like a DELETE. */
-    if (!take_word(lexer, "TABLE") || ((creates || truncates) && !is_temporary))
+    if (!token_take_word(lexer, "TABLE") || ((creates || truncates) && !is_temporary))
         return HEAD_INSERT;
-    if (take_word(lexer, "IF")) {
-        take_word(lexer, "NOT");
-        if (!take_word(lexer, "EXISTS"))
+    if (token_take_word(lexer, "IF")) {
+        token_take_word(lexer, "NOT");
+        if (!token_take_word(lexer, "EXISTS"))
             return HEAD_INSERT;
     }
     /* An ALTER finds a lasting table even with that word. */
@@ -56,7 +47,7 @@ static bool moves_rows(struct insert_lexer lexer)
     for (struct token token = insert_lexer_next(&lexer); token.kind != TOKEN_END;
          token = insert_lexer_next(&lexer))
         if (token.kind == TOKEN_ERROR ||
-            (token_is_word(&lexer, &token, "TO") && take_word(&lexer, "TABLE")))
+            (token_is_word(&lexer, &token, "TO") && token_take_word(&lexer, "TABLE")))
             return true;
     return false;
 }
