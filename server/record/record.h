@@ -22,7 +22,7 @@
 #define CHXA_HASH_HEX_BYTES  64u
 #define CHXA_IDENTITY_DIGITS 15u /* of a part's identity, in hex */
 
-/* The number in a stored record. deploy/docs/upgrade.md has the table of formats. */
+/* The number in a stored record. server/README.md has the table of formats. */
 #define CHXA_RECORD_FORMAT        7u /* the newest that we read */
 #define CHXA_RECORD_FORMAT_PLACED 7u /* only for a record with `placed` */
 #define CHXA_RECORD_FORMAT_DELETE 6u /* only for a record with `deletes` */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The operations that convert what older releases left. deploy/docs/upgrade.md has the table of formats.
+ * The operations that convert what older releases left. server/README.md has the table of formats.
  */
 #ifndef CHXA_OP_UPGRADE_H
 #define CHXA_OP_UPGRADE_H
