@@ -40,3 +40,8 @@ class Skipping(servers.Chxad):
         self.stops_at = int(time.monotonic()) + 1
         self.skip(0)
         time.sleep(max(0, self.stops_at - time.monotonic()))
+
+    def start_clock(self):
+        """The clock also makes up for the time that it stood still."""
+        self.stops_at = 0
+        self.skip(0)

@@ -7,6 +7,7 @@ import pytest
 
 import stored
 from rest import until
+from skipping import Skipping
 from two_replicas import ROWS, Replicas, half_attached, pair, rows  # noqa: F401
 
 pytestmark = pytest.mark.parametrize("engine_name", ["25.8"])
@@ -162,15 +163,31 @@ def test_an_owner_that_wakes_up_keeps_its_parts_until_its_replica_has_the_rows(p
     pair.is_clean(0)
 
 
+def commit_without_clickhouse(owner, other, xid):
+    """The owner's clock stops within the few seconds for which it keeps its lock for a running commit."""
+
+    def is_silent():
+        owner.node.idle(1)
+        return owner.client.metrics("clickhouse_up") == [0]
+
+    owner.node.stop_clock()
+    owner.server.kill()
+    owner.client.commit(xid, wait_ms=0).ok(202)
+    until(is_silent)
+    owner.node.skip(1)  # without a running commit, it would now give up its lock
+    until(lambda: other.client.get(xid)["state"] == "Committed", lambda: other.client.get(xid))
+    owner.node.start_clock()
+
+
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("trouble", ["ClickHouse is down", "the disk is empty"])
 def test_an_owner_that_cannot_attach_picks_its_copy(start_machines, trouble):
-    replicas = Replicas(start_machines(1, 2, commit_retry_ms=100, session_timeout_ms=6000))
+    replicas = Replicas(start_machines(1, 2, kind=Skipping, commit_retry_ms=100, session_timeout_ms=6000))
     owner = replicas[0]
     replicas.prepared("x")
     replicas.prepared("y", 500)
     if trouble == "ClickHouse is down":
-        owner.server.kill()
+        commit_without_clickhouse(owner, replicas[1], "x")
         owner.client.follow = True  # it steps aside
     else:
         owner.lose()
