@@ -12,6 +12,7 @@ from days import held, old
 from deleting import LAYOUT, PLAIN, REPLICATED, mutations, reload, reloaded
 from operator_calls import post
 from rest import Client, until
+from skipping import Skipping
 from sql_session import Session
 from tool import Tool
 
@@ -102,14 +103,25 @@ def test_a_setting_asks_to_wait(pair, lines, left):
     pair.both_hold(left)
 
 
+def ask_in_vain(pair, xid):
+    """Asks for a quorum, and skips the wait. A short wait_ms would also limit ClickHouse's time to answer."""
+    checks = r'step_seconds_count\{op="quorum_request",step="check"'
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        answer = pool.submit(pair.ask, xid, quorum=2, wait_ms=60000)
+        until(lambda: answer.done() or any(pair.client.metrics(checks)))
+        pair.node.skip(60)
+        return answer.result()
+
+
 @whole
-def test_nobody_waits_unasked_or_for_an_inactive_replica(pair):
+def test_nobody_waits_unasked_or_for_an_inactive_replica(start_shards):
+    pair = Pair(start_shards(1, 2, kind=Skipping))
     client, delete = pair.client, f"DELETE FROM {pair.table} WHERE day = "
     with pair.stopped("MERGES"):
         first, second, third = (days.begin(client) for _ in range(3))
         client.write(first, f"{delete} 1").ok()
         pair.commit(first)
-        assert "finished the DELETE" in pair.ask(first, quorum=2, wait_ms=500).ok(202)["reason"]
+        assert "finished the DELETE" in ask_in_vain(pair, first).ok(202)["reason"]
         client.write(second, f"{delete} 2", mutations_sync=2).ok()
         days.waits(client, second, WAITS)
         post(client, second, "resolve", {"action": "waive_quorum", "reason": "test"}).ok()
