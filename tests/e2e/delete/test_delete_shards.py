@@ -91,6 +91,7 @@ def test_servers_that_are_all_replicas(shards):
     path = f"/all/{shards.home.name}/{shards.database}"
     shards.query_all(f"CREATE TABLE {{db}}.t_local ({COLUMNS}) ENGINE = {REPLICATED}('{path}', '{{replica}}') {LAYOUT}")
     run_job(shards, "TRUNCATE t_local ON CLUSTER 'all'", "INSERT INTO t_local VALUES (1, 0, 0), (2, 0, 0)")
+    shards.query_all("SYSTEM SYNC REPLICA {db}.t_local")
     for name, over in ("t", "replicas"), ("split", "all"):
         shards.query_all(f"CREATE TABLE {{db}}.{name} ({COLUMNS}) ENGINE = Distributed('{over}', {{db}}, t_local, k)")
     for run, named in enumerate(("t_local ON CLUSTER replicas", "t"), 1):
