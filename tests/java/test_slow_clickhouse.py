@@ -39,14 +39,14 @@ def test_flink(flink, classes, engine, proxy, slow_node, tmp_path, version):
     """The source is chained to the sink. The job restarts from a checkpoint that was held, and is held again."""
     engine.make("t", "n Int64, s String", BY_N)
     jobs = Jobs(flink, classes, engine, [slow_node], tmp_path)
-    output = jobs.run(version=version, rows=100_000, rate=1000, parallelism=1, failSnapshot=5, stopAfter=12)
+    output = jobs.run(version=version, rows=300_000, rate=1000, parallelism=1, failSnapshot=5, stopAfter=12)
     assert "induced in snapshot" in output
     assert "Raise execution.checkpointing.interval" in output
     assert statistics.median(sizes(slow_node)[-4:]) > 100, sizes(slow_node)
     proxy.seconds = 0
     savepoint = next(line for line in output.splitlines() if line.startswith("file:"))
-    jobs.run(rows=100_000, rate=1_000_000, parallelism=2, **{"from": savepoint})
-    jobs.check(100_000)
+    jobs.run(rows=300_000, rate=1_000_000, parallelism=2, **{"from": savepoint})
+    jobs.check(300_000)
 
 
 @pytest.mark.slow
