@@ -3,11 +3,14 @@ package chxa.client;
 
 import java.io.IOException;
 import java.io.OutputStream;
+import java.lang.invoke.MethodHandles;
+import java.lang.invoke.VarHandle;
 import java.math.BigDecimal;
 import java.math.BigInteger;
 import java.math.RoundingMode;
 import java.net.InetAddress;
 import java.net.UnknownHostException;
+import java.nio.ByteOrder;
 import java.nio.charset.StandardCharsets;
 import java.time.Instant;
 import java.time.LocalDate;
@@ -25,6 +28,7 @@ import java.util.UUID;
  */
 public final class RowBinary {
     private static final BigInteger[] POWERS_OF_TEN = new BigInteger[77];
+    private static final VarHandle LONGS = MethodHandles.byteArrayViewVarHandle(long[].class, ByteOrder.LITTLE_ENDIAN);
     private byte[] bytes = new byte[1024];
     private int length;
     private RowLayout layout; // null: nothing is checked
@@ -63,10 +67,9 @@ public final class RowBinary {
     }
 
     private RowBinary littleEndian(long value, int n) {
-        reserve(n);
-        for (int i = 0; i < n; i++) {
-            bytes[length++] = (byte) (value >>> 8 * i);
-        }
+        reserve(Long.BYTES);
+        LONGS.set(bytes, length, value);
+        length += n;
         return mark(n, RowLayout.INTEGER);
     }
 

@@ -52,6 +52,7 @@ public final class TypedRows {
     private final Object[] values; // of the current row, for each column
     private final RowBinary binary = new RowBinary();
     private final JsonRow json;
+    private int next; // the column that the next field is likely for
 
     /** What the rows are like. */
     public enum Mode {
@@ -162,6 +163,7 @@ public final class TypedRows {
 
     private boolean encodes(Consumer<BiConsumer<String, Object>> fields) {
         Arrays.fill(values, ABSENT);
+        next = 0;
         binary.clear();
         try {
             fields.accept(this::put);
@@ -178,8 +180,9 @@ public final class TypedRows {
     }
 
     private void put(String name, Object value) {
-        Column column = byName.get(name);
+        Column column = next < columns.length && columns[next].name.equals(name) ? columns[next] : byName.get(name);
         if (column != null) {
+            next = column.index + 1;
             require(values[column.index] == ABSENT);
             values[column.index] = value == null && !column.isNullable ? ABSENT : value;
         } else if (table.nested(name) != null) {
