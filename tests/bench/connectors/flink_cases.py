@@ -14,7 +14,7 @@ from sink_lab import DATABASE, Meter, Wide, heap_option, matrix, number
 
 SINKS = {"plain": "plain", "sql": "SQL", "mapper": "mapper", "encoder": "encoder"}
 MODULES = ("flink",)
-WARM_UP_ROWS = 300_000
+WARM_UP_ROWS = 1_200_000  # until then, compiling takes up to a quarter of the JVM's time
 KILLED_JOB = {"parallelism": 2, "interval": 5, "rows": 150_000, "paced": "yes", "batch": 4000}
 KILL_AFTER_S = 2.5
 
