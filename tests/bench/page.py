@@ -95,7 +95,8 @@ def days(figures):
     }
     kinds = ("MergeTree", "ReplicatedMergeTree")
     rows = ((name, *(figures.speed(case, f".*, {kind}") for kind in kinds)) for name, case in cases.items())
-    return table(("speed", *kinds), *rows)
+    on_shards = ("`DELETE` and INSERT on two shards", "", figures.speed("reload-shards"))
+    return table(("speed", *kinds), *rows, on_shards)
 
 
 def large(figures):
