@@ -54,9 +54,9 @@ select day, id, cents from shop.raw_orders
 """
 
 
-@pytest.mark.parametrize("driver", ["http", "native"])
-def test_delete_and_insert_with_the_macro(start_kitchen, tmp_path, driver):
-    kitchen = start_kitchen()
+@pytest.mark.parametrize(("driver", "is_implicit"), [("http", False), ("http", True), ("native", True)])
+def test_delete_and_insert_with_the_macro(start_kitchen, tmp_path, driver, is_implicit):
+    kitchen = start_kitchen("implicit_transactions") if is_implicit else start_kitchen()
     engine, columns = kitchen.engine, "day UInt8, id UInt32, cents Int64"
     source = engine.make("raw_orders", columns, "ENGINE = Log")
     replicated = f"ENGINE = ReplicatedMergeTree('/dbt/{engine.database}', 'r1') ORDER BY id"
@@ -85,6 +85,6 @@ def test_delete_and_insert_with_the_macro(start_kitchen, tmp_path, driver):
     with_settings = DELETE_INSERT.replace("order_by=", "query_settings={'max_threads': 1}, order_by=")
     tmp_path.joinpath("models", "orders.sql").write_text(kitchen.adapt(with_settings))
     assert dbt(has_bad_row=False) == {"1": "501", "2": "1000"}
-    if driver == "http":
+    if driver == "http" and is_implicit:
         tmp_path.joinpath("macros", "chxa.sql").unlink()
-        assert dbt(has_bad_row=True) == {"1": "501", "2": "801"}, "without the macro, deleted rows are lost"
+        assert dbt(has_bad_row=True) == {"1": "501", "2": "1"}, "without the macro, the deleted rows are lost"
