@@ -79,6 +79,12 @@ class Example:
         task = self.container(pod, name)["containerID"].removeprefix("containerd://")
         self.cluster.box.run("ctr", "--namespace=k8s.io", "tasks", "kill", f"--signal={signal}", task)
 
+    def delete(self, *pods):
+        """kubectl 1.34 may wait for a pod's successor to go too (kubernetes#135562), so this waits by uid."""
+        old = {self.get(f"pods/{pod}")["metadata"]["uid"] for pod in pods}
+        self.kubectl("delete", "--now", "--wait=false", "pod", *pods)
+        soon(lambda: old.isdisjoint(pod["metadata"]["uid"] for pod in self.get("pods")["items"]), f"{pods} are gone")
+
     def check(self, ledger):
         self.wait_for(*PODS)
         ledger.check(*(self.url(pod, 8123) for pod in PODS))
@@ -169,7 +175,7 @@ class TestShipped:
         example.kubectl("cordon", "sandbox")
         example.kubectl("delete", "--wait=false", f"persistentvolumeclaim/data-{lost}")
         example.signal(lost, "chxad", "SIGKILL")
-        example.kubectl("delete", "--now", "pod", lost, "zookeeper-0")
+        example.delete(lost, "zookeeper-0")
         ledger.commit(number)
         survivor = example.url(other, 8123)
         ledger.check(survivor)
