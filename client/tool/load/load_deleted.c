@@ -34,6 +34,8 @@ static int ask_rows(struct load *load, const struct load *repeat, const char **r
     *ret_rows = member_text(answer, "rows");
     if (rc == TOOL_OK || error.code == CHXA_ERR_ROUTE_NOT_FOUND) /* before 0.5.0 */
         return TOOL_OK;
+    if (error.code == CHXA_ERR_LOST)
+        error.outcome = CHXA_OUTCOME_KNOWN; /* the check stores nothing */
     rc = ask_failed(load->tool, load->xid, &error);
     tool_complain("%s", hint);
     return rc;

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The replay of a named load fails if its rows are gone: in Python, and with `chxa load`."""
 
+import contextlib
 import datetime
 import re
 import uuid
@@ -8,6 +9,7 @@ import uuid
 import pytest
 
 from daily_job import COLUMNS, DAY, DELETE, MERGE, OTHER_DAY, PLAIN, REPLICATED, Job, job  # noqa: F401
+from proxies import Relay
 from python_package import chxa, connect, engine_name, library, store_name  # noqa: F401
 from rest import until
 from servers import ROOT
@@ -142,6 +144,20 @@ def test_the_tool_says_why_it_waits(job):
     words = ["load", "-t", daily.table.replace("`", ""), "--format", "CSVWithNames", "--txn", daily.name]
     said = daily.tool(*words, "--deadline", "10s", daily.file, exit=6)
     assert "waits for any running DELETE" in said.err
+
+
+class DropsChecks(Relay):
+    def passed(self, way, data, source, to):
+        return b"/check-rows" in data or super().passed(way, data, source, to)
+
+
+def test_a_check_without_an_answer_leaves_no_doubt(job):
+    daily = job("file")
+    words = ["load", "-t", daily.table.replace("`", ""), "--format", "CSVWithNames", "--txn", daily.name]
+    with contextlib.closing(DropsChecks(("127.0.0.1", int(daily.node.url.rsplit(":", 1)[1])))) as proxy:
+        error = Tool(proxy.url).json(*words, "--deadline", "10s", daily.file, exit=6)["error"]
+    assert (error["code"], error["outcome"]) == ("LOST", "known")
+    daily.has([1, 2])
 
 
 @DELETES
