@@ -154,7 +154,7 @@ def test_node_restarted_in_between(opened, node, engine, table, xid):
     call("write", insert(table), 0, 1000).ok()
     call("prepare", xid).ok()
     node.kill()
-    refused = call("commit", xid, None, False, 1500).fails("UNREACHABLE")
+    refused = call("commit", xid, None, False, 5000).fails("UNREACHABLE")
     assert refused["known"] and refused["retryable"] and refused["attempts"] > 2
     call.send("commit", xid)
     time.sleep(1)

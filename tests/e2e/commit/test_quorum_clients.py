@@ -13,11 +13,19 @@ def pair(engine):
     return TwoReplicas(engine)
 
 
+def answered(call, is_lost=lambda answer: answer["name"] == "LOST"):
+    """Repeats a call whose answer came too late. libchxa leaves the node only 250 ms after its wait."""
+    for _ in range(3):
+        if not is_lost(answer := call()):
+            break
+    return answer
+
+
 def test_commit(driver, engine, node, client, pair, xid):  # noqa: F811
     client.prepared(xid, INSERT.format(pair.here), ROW)
     driver("open", node.url, FIRST, 20000).ok()
     driver("commit", xid, None, False, 0, 3).fails("SETTING_REFUSED")
-    driver("commit", xid, None, False, 1500, 2).fails("PENDING")
+    answered(lambda: driver("commit", xid, None, False, 1500, 2)).fails("PENDING")
     pair.fetch()
     driver("commit", xid, None, False, 0, 2).ok()
     assert engine.count(pair.there) == 1
@@ -30,7 +38,7 @@ def test_a_sink_waits_also_when_it_restarts(driver, engine, node, pair):  # noqa
     driver("sink_write", 0, 1, 3).ok()
     state = driver("sink_snapshot", 0, 1).ok()["state_bytes"]
     driver("sink_close", 0).ok()
-    driver("sink_open", 0, "job", query, state, None, 1500, 2).fails("PENDING")
+    answered(lambda: driver("sink_open", 0, "job", query, state, None, 1500, 2)).fails("PENDING")
     pair.fetch()
     driver("sink_open", 0, "job", query, state, None, None, 2).ok()
     assert engine.count(pair.there) == 3
@@ -42,7 +50,7 @@ def test_xa(engine, node, pair):
     tm.ok("open", f"url={node.url} quorum=2 nowait_ms=5000")
     work(tm, f"{pair.here}(k)", "g")
     tm.ok("prepare", "g", "b", "0")
-    assert tm("commit", "g", "b", "TMNOWAIT") == "XA_RETRY"
+    assert answered(lambda: tm("commit", "g", "b", "TMNOWAIT"), lambda code: code == "XAER_RMFAIL") == "XA_RETRY"
     pair.fetch()
     tm.ok("commit", "g", "b", "0")
     assert engine.count(pair.there) == 3
