@@ -9,8 +9,9 @@ import pathlib
 import re
 import time
 
+# A replica that does load its table may log the same sentence as a warning, without the code.
 REFUSAL = re.compile(
-    r"^(\d{4}\.\d\d\.\d\d \d\d:\d\d:\d\d)(\.\d+) .*local set of parts of table soak\.(\w+) .*doesn't look like", re.M
+    r"^(\d{4}\.\d\d\.\d\d \d\d:\d\d:\d\d)(\.\d+) .*Code: 231\. .*local set of parts of table soak\.(\w+) ", re.M
 )
 PART = re.compile(r"(\d+|all)_(\d+)_(\d+)_\d+(?:_\d+)?")
 
