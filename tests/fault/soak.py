@@ -575,6 +575,8 @@ def run_pair(folder, engine, store, seconds, seed, ledger):
                 sink.start()
             chaos.run(seconds / rounds)
             stop.set()
+            for server in (world.clickhouse, world.second):  # the sinks cannot end without it
+                Check(world, ledger, chaos, alters).restart_if_it_hangs(server)
             until = time.monotonic() + 300
             while any(sink.is_alive() for sink in sinks) and time.monotonic() < until:
                 chaos.watch()

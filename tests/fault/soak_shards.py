@@ -406,6 +406,7 @@ def run_round(world, jvm, number, seconds, ledger):
     chaos.run(seconds)
     stop.set()
     try:
+        Check(world, ledger, chaos).heal()
         wait_for("the sinks end", 300, lambda: chaos.watch() or not any(sink.is_alive() for sink in sinks))
         Check(world, ledger, chaos).run(sinks, numbers)
     except FAILURES as error:
