@@ -139,6 +139,7 @@ class Chaos:
         self.replicated = {node: prepares_with_one_copy(node) for node in self.world.nodes}
         answered, lost = Answered(self.world, self.ledger, self.feed), self.operator.findings()
         self.wait_for_promises()
+        self.wait_for_parts_without_files()
         self.sync_replicas()
         for machine, finding in lost:
             self.operator.settle_lost(machine, finding)
@@ -160,6 +161,14 @@ class Chaos:
 
     def unfinished(self):
         return self.machines[0].client.list(unfinished=1, branches=1, limit=1000).ok()["transactions"]
+
+    def wait_for_parts_without_files(self):
+        """A known limit: after error 319, 25.8 lists such a part for five minutes, and cannot read its table."""
+        listed = "SELECT count() FROM system.parts WHERE database = 'soak' AND active AND path LIKE '%/detached/%'"
+        for server in self.world.shards.servers:
+            if server.value(listed) != "0":
+                self.ledger.count("waits for a part without files")
+                self.wait(f"{server.replica} has the files of all its parts", lambda: server.value(listed) == "0")
 
     def sync_replicas(self):
         for server in self.world.shards.servers:

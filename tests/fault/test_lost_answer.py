@@ -5,6 +5,7 @@ import time
 
 import pytest
 
+import servers
 from kill_lab import Lab
 from rest import until
 
@@ -14,8 +15,8 @@ ROWS = b"".join(b"%d\n" % n for n in range(10))
 class Replica(Lab):
     """One replica, and a prepared transaction for its table."""
 
-    def __init__(self, home):
-        super().__init__(home, "26.7", "sqlite", True, alone=True, flags=("--insert_keeper_max_retries=2",), clickhouse_timeout_ms=60000)
+    def __init__(self, home, engine="26.7", flags=("--insert_keeper_max_retries=2",)):
+        super().__init__(home, engine, "sqlite", True, alone=True, flags=flags, clickhouse_timeout_ms=60000)
         self.engine = self.engines[0]
         self.table = self.insist(lambda: self.engine.make("t", "a UInt64", "ENGINE = ReplicatedMergeTree('/lost/t', 'r1') ORDER BY a"))
         # Of its own, so that a part that is not in ZooKeeper is not most of the table.
@@ -77,3 +78,20 @@ def test_published_and_taken_from_detached(replica):
     replica.reason_has("x", "are published, but")
     replica.restart()
     replica.ends_well()
+
+
+@pytest.mark.big
+def test_listed_without_files(home, monkeypatch):
+    """It was not published, so chxad attaches it again. ClickHouse lists the first one until its check after five minutes."""
+    no_retries = "<insert_keeper_max_retries>0</insert_keeper_max_retries>"  # as for a commit with a copy
+    monkeypatch.setattr(servers, "USERS_26", servers.USERS_26.replace("{defaults}", "{defaults}" + no_retries))
+    replica = Replica(home, "25.8", flags=())
+    try:
+        replica.commit_loses_zookeeper("drop-on")
+        replica.committed("x")
+        listed = "SELECT count() FROM system.parts WHERE active AND path LIKE '%/detached/%'"
+        assert replica.engine.value(listed) == "1"
+        until(lambda: replica.engine.value(listed) == "0", replica.clickhouse.log_tail, 420, pause=2)
+        replica.ends_well()
+    finally:
+        replica.stop()
