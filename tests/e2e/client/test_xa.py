@@ -500,7 +500,7 @@ def test_the_successor_asks_another_node(pair):
         tm.ok("prepare", f"g{i}", "b", "0")
     tm.kill()
     successor = Tm()
-    successor.ok("open", f"url={two.url} deadline_ms=8000")
+    successor.ok("open", f"url={two.url} deadline_ms=3000")
     assert sorted(successor.recover(9, "TMSTARTRSCAN|TMENDRSCAN")) == ["g0:b", "g1:b", "g2:b"]
     successor.ok("commit", "g0", "b", "0")
     assert successor("commit", "g3", "b", "0") == "XAER_PROTO"
