@@ -78,7 +78,17 @@ class Alters(threading.Thread):
             self.ledger.fault(f"the ALTERs ended by {type(error).__name__}: {error}")
             raise
 
+    def mutates(self):
+        where = f"database = '{self.engine.database}' AND table = '{self.table_name}'"
+        if self.engine.value(f"SELECT count() FROM system.replicas WHERE {where}") != "0":
+            self.engine.query(f"SYSTEM SYNC REPLICA {self.table} PULL", timeout=20)  # after a start, it knows of none yet
+        return self.engine.value(f"SELECT count() FROM system.mutations WHERE {where} AND NOT is_done") != "0"
+
     def rename(self):
+        """Not beside a mutation: that may take the old column for dropped, and lose its values, also without chxa."""
+        if self.insist("the mutations", self.mutates):
+            self.ledger.count("renames left out beside a mutation")
+            return
         self.alter("RENAME COLUMN v TO w", lambda columns: "w" in columns)
         time.sleep(self.random.random())
         self.alter("RENAME COLUMN w TO v", lambda columns: "v" in columns)
