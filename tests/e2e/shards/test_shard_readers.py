@@ -179,7 +179,7 @@ def test_a_join_through_a_plain_view_whose_definer_avoids_the_own_server(lab):
     lab.compare("t", lab.here, ALL, True)
     lab.run(lab.here, "ALTER USER fay SETTINGS prefer_localhost_replica = 0")
     lab.compare("t", lab.here, LIMITED, False)
-    lab.run(lab.here, "DROP VIEW v", "DROP VIEW shown", "DROP USER fay")
+    lab.run(lab.here, "DROP VIEW v SYNC", "DROP VIEW shown SYNC", "DROP USER fay")
 
 
 def test_the_doctor_knows_that_each_replica_gets_the_rows(lab):
