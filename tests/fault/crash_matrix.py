@@ -16,7 +16,7 @@ DELAY_MS = 40
 CASES_PER_TABLE = 40
 PROBLEMS_MAX = 8
 VISITS_MAX = 200
-# These have their faults in test_retention.c, test_store_budget.py, tests/upgrade and test_crash_sql.py.
+# These have their faults in test_retention.c, test_early_removal.py, tests/upgrade and test_crash_sql.py.
 ELSEWHERE = steps_in_code("FOR_RETENTION", "FOR_UPGRADE", "FOR_SQL")
 
 # A part of it: what these words match from the start, say CHXA_FAULT_ONLY='commit\.|.*:sent:'.

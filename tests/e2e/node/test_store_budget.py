@@ -1,46 +1,26 @@
 # SPDX-License-Identifier: Apache-2.0
 """A store that outgrows its budget warns, lets go of what nobody can need, and at last refuses new ids."""
 
-import collections
 import re
 
 import pytest
 
-import servers
-import stored
 from clickhouse_http import ask
 from old_data import listed
-from old_store import HOUR_MS, await_rounds, set_age
+from old_store import await_rounds
 from rest import Client, until
 from sql_session import Session, insert, keys
+from store_budget import EAGER, kinds, pass_hours, table  # noqa: F401
 from tool import Tool
 
 pytestmark = pytest.mark.parametrize("engine_name", ["25.8"])
 both_stores = pytest.mark.parametrize("store_name", ["zookeeper", "sqlite"])
-EAGER = {"store_bytes_budget": 1, "sink_retention_ms": 1000, "implicit_transactions": "true"}
-
-
-@pytest.fixture
-def table(engine):
-    family = f"ReplicatedMergeTree('/{engine.database}/t', 'a')"
-    return engine.make("t", "k UInt64", f"ENGINE = {family} ORDER BY k SETTINGS replicated_deduplication_window = 5")
 
 
 def committed(node, *statements, xid=None):
     session = Session(node).begin(xid)
     session.run(*statements, "COMMIT")
     return session
-
-
-def pass_hours(node, hours):
-    """Makes the store so old, which gives each record another look."""
-    with stored.opened(node.store) as store:
-        set_age(store, hours * HOUR_MS)
-    await_rounds(node, 3)
-
-
-def kinds(client):
-    return collections.Counter(xid.partition(":")[0] for xid in listed(client))
 
 
 def test_the_warning_comes_early_and_names_a_retention_that_fits(engine, table, start_node):
@@ -182,35 +162,3 @@ def test_a_full_store_refuses_only_new_ids(engine, table, store_name, start_node
 
     pass_hours(node, 8 * 24)
     client.begin("at-last").ok(201)
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize(
-    "fault", ["remove:after:crash:2", "last:before:error", "list:before:error", "subject:before:error"]
-)
-def test_the_next_pass_finishes_one_that_has_failed(engine, table, start_node, fault):
-    class Faulty(servers.Chxad):
-        faults = ""
-
-        def environment(self):
-            return {**super().environment(), **({"CHXA_FAULT": self.faults} if self.faults else {})}
-
-    node = start_node(engine, "zookeeper", kind=Faulty, implicit_transactions="true", implicit_deduplication="true")
-    for key in range(8):
-        ask(node.url, body=insert(table, key)).ok()
-    node.stop()
-    with stored.opened(node.store) as store:
-        set_age(store, HOUR_MS)
-    node.options |= EAGER
-    node.faults = f"early_removal.{fault}"
-    if "crash" in fault:
-        node.spawn()
-        assert node.process.wait(60) != 0
-        node.faults = ""
-    node.start()
-    await_rounds(node)
-    pass_hours(node, 4)
-    client = Client(node.url)
-    until(lambda: kinds(client) == {"insert": 5, "rows": 5, "part": 5}, lambda: kinds(client), seconds=30)
-    ask(node.url, body=insert(table, 3)).ok()  # the oldest in the window
-    assert keys(engine, table) == list(range(8))
