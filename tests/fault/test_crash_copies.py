@@ -268,7 +268,16 @@ STORIES = {
     "both": Story(story_both, SECOND, ("stand_in.read", "stand_in.ask", "stand_in.gather", "stand_in.record"), 2),
     "members-parts": Story(story_members_parts, MEMBER, ("commit.yield", "stand_in."), 2),
 }
-POLLING = ("stand_in.", "copy_look.", "cover.", "sink_recover.", "commit.yield", "commit.outlast", "commit.gather")
+POLLING = (
+    "stand_in.",
+    "copy_look.",
+    "cover.",
+    "sink_recover.",
+    "commit.yield",
+    "commit.outlast",
+    "commit.gather",
+    "commit.quorum",
+)
 # The ordinary run
 VISITED = ("sink", "dropped", "offer", "merged", "yield", "renewed", "altered", "release")
 SAMPLE = {
