@@ -213,6 +213,9 @@ int staged_spend(const char *xid, char *const *roots, size_t n_roots, uint64_t n
 int staged_remove_spent(const char *root, uint64_t number, struct error *error);
 /* Removes one staged part (a write that was linked but could not be recorded). Missing is fine. */
 int staged_remove_part(const char *xid, const char *root, uint64_t number, struct error *error);
+/* Like staged_remove, but after the record files it removes only these parts. */
+int staged_remove_rows(const char *xid, char *const *roots, size_t n_roots,
+                       const struct chxa_part *parts, size_t n_parts, struct error *error);
 /* Removes the staged originals of the parts that the journal calls attached. *ret_left says whether
  * the folder has other parts. A missing folder is fine. */
 int staged_remove_done(const char *root, const char *xid, bool *ret_left, struct error *error);

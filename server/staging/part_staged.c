@@ -487,6 +487,16 @@ int staged_remove_part(const char *xid, const char *root, uint64_t number, struc
     return dirs_failed(error, failed, "remove a staged part under", root, name.text);
 }
 
+int staged_remove_rows(const char *xid, char *const *roots, size_t n_roots,
+                       const struct chxa_part *parts, size_t n_parts, struct error *error)
+{
+    char name[STAGING_DIR_BYTES_MAX + 1];
+    int result = remove_records(xid, roots, n_roots, name, error);
+    for (size_t i = 0; result == 0 && i < n_parts; i++)
+        result = staged_remove_part(xid, roots[parts[i].disk], parts[i].number, error);
+    return result;
+}
+
 struct pruning {
     struct staging_journal journal;
     bool left;

@@ -130,6 +130,25 @@ def test_killed_and_stopped(node, engine):
 
 
 @pytest.mark.parametrize("store_name", ["sqlite"])
+def test_a_sink_goes_on_after_a_failed_sync_and_a_restart(node, engine):
+    """Rows that chxad itself has thrown away are no sign of a forgotten commit."""
+    table = engine.make("t", "k UInt8", "ENGINE = MergeTree ORDER BY k")
+    client = node.start()
+    client.recover("s", 1).ok()
+    client.begin("x", sink="s", epoch=1).ok(201)
+    client.write("x", f"INSERT INTO {table} FORMAT CSV", b"1\n").ok()
+    node.order.write_text("refuse")
+    client.prepare("x").fails("PARTS_LOST")
+    node.server.process.kill()
+    client = node.killed()
+    client.prepare("x").fails("PARTS_LOST")
+    client.recover("s", 2, commit=[]).ok()
+    ended = client.get("x").ok()
+    assert (ended["state"], ended["heuristic"]) == ("Aborted", None)
+    assert engine.count(table) == 0 and not engine.staged()
+
+
+@pytest.mark.parametrize("store_name", ["sqlite"])
 def test_killed_while_it_prepares_again(node, engine, store):
     """The store has lost a prepare. The promised rows stay until the operator decides."""
     table, client = staged(node, engine, "x")

@@ -633,11 +633,12 @@ static void prepare_recount(struct op *op)
 
 /* Deletes the parts after a failed fsync. The next prepare, even after a restart, must find them
  * missing rather than trust a second fsync. The transaction is Initialized: nothing was
- * promised. */
-static void throw_away(struct prepare *prepare, char *const *roots, size_t n_roots)
+ * promised. Its folder stays, or a restart would suspect a commit (store_restored.h). */
+static void throw_away(struct prepare *prepare, char *const *roots, size_t n_roots,
+                       const struct chxa_part *parts, size_t n_parts)
 {
     struct error error = {0};
-    if (staged_remove(prepare->op.xid, roots, n_roots, &error) != 0)
+    if (staged_remove_rows(prepare->op.xid, roots, n_roots, parts, n_parts, &error) != 0)
         log_error("cannot remove staged parts that may not be on disk", "xid=%s error=\"%s\"",
                   prepare->op.xid, error_message(&error));
     error_clear(&error);
@@ -687,7 +688,7 @@ static void sync_parts(struct prepare *prepare)
     if (op->work_code == CHXA_E_PARTS_LOST && prepare->again)
         leave_to_operator(op);
     else if (op->work_code == CHXA_E_PARTS_LOST)
-        throw_away(prepare, roots, n_roots);
+        throw_away(prepare, roots, n_roots, parts, n_parts);
     free(roots);
     free(parts);
 }
