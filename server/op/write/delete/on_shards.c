@@ -13,6 +13,7 @@
 #include "callers/session_apply.h"
 #include "proto/member.h"
 #include "record/record_branch.h"
+#include "record/record_overwrite.h"
 #include "sql/delete/condition.h"
 #include "sql/job/query_tables.h"
 #include "sql/select_text.h"
@@ -186,13 +187,13 @@ static bool is_own_cluster(const struct view_graph *graph, const char *cluster)
     return is_own;
 }
 
-static int check_filled_elsewhere(const struct coord_write *write, const struct chxa_target *table,
-                                  struct error *error)
+/* Says what is wrong if another node of this cluster gets rows for that table; malloc'd, or NULL. */
+static char *filled_elsewhere(const struct coord_write *write, const struct chxa_target *table)
 {
     json_t *shares = json_loads(write->write.shares, 0, NULL);
     char *name = mem_printf("%s.%s", table->database, table->table);
-    int code = 0;
-    for (size_t i = 0; code == 0 && i < json_array_size(shares); i++) {
+    char *what = NULL;
+    for (size_t i = 0; what == NULL && i < json_array_size(shares); i++) {
         const json_t *share = json_array_get(shares, i);
         const char *node = member_text(share, "node");
         const char *cluster = member_text(share, "cluster");
@@ -200,15 +201,30 @@ static int check_filled_elsewhere(const struct coord_write *write, const struct 
                      json_object_get(json_object_get(share, "views"), name);
         if (fills && strcmp(node, write->op.coord->config->node) != 0 &&
             is_own_cluster(write->graph, cluster))
-            code = error_set(
-                error, CHXA_E_INVALID_REQUEST,
-                "the transaction removes rows from %s only at this node, but node %s "
-                "would get new ones too. Roll back, and remove them ON CLUSTER '%s'. If "
-                "all its servers are replicas of that table, insert into the table itself",
+            what = mem_printf(
+                "the transaction removes rows from %s only at this node, but sends new ones to "
+                "node %s too. Let the job remove them ON CLUSTER '%s'. If all its servers are "
+                "replicas of that table, insert into the table itself",
                 name, node, cluster);
     }
     free(name);
     json_decref(shares);
+    return what;
+}
+
+/* Only a strict node refuses this after a TRUNCATE: 0.5.0 took that, and a job may mean it. */
+static int check_filled_elsewhere(const struct coord_write *write, const struct chxa_write *entry,
+                                  struct error *error)
+{
+    struct coord *coord = write->op.coord;
+    char *what = filled_elsewhere(write, &entry->target);
+    bool is_truncate = entry->overwrite && strcmp(entry->overwrite, OVERWRITE_ALL) == 0;
+    int code = 0;
+    if (what && is_truncate && !coord->config->strict_transactions)
+        coord_note_lax(coord, "removal", write->op.xid, what);
+    else if (what)
+        code = error_set(error, CHXA_E_INVALID_REQUEST, "roll back: %s", what);
+    free(what);
     return code;
 }
 
@@ -220,7 +236,7 @@ int write_check_reach(const struct coord_write *write, struct error *error)
         const struct chxa_write *entry = &record->writes[i];
         if ((entry->condition || entry->truncates) && entry->target.n_roots &&
             !chxa_is_share(record, entry->write_id))
-            code = check_filled_elsewhere(write, &entry->target, error);
+            code = check_filled_elsewhere(write, entry, error);
     }
     return code;
 }

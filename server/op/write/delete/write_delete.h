@@ -38,7 +38,8 @@ const struct ch_table *write_stored_table(const struct coord_write *write);
 bool write_loads_stored(struct coord_write *write);
 /* Returns the database of the table that the statement names. */
 const char *write_named_database(const struct coord_write *write);
-/* Refuses rows for other servers' tables if an earlier statement has cleared only this server's. */
+/* Refuses rows for other servers' tables, or warns of them, if an earlier statement has cleared only
+ * this server's. */
 int write_check_reach(const struct coord_write *write, struct error *error);
 /* Takes a share's condition from the front of its body. True: nothing else is left of these bytes. */
 bool write_takes_condition(struct coord_write *write, const void **data, size_t *len);
