@@ -127,17 +127,21 @@ def test_a_replica_that_is_read_only(lab, engine, client, xid):
 
 @pytest.mark.versions(since="26.7")
 def test_a_replica_that_is_loaded_lazily_after_the_prepare(engine, client, xid):
-    """The blocked commit says what helps."""
+    """Where ClickHouse does not list such a replica, as in 26.7, the blocked commit says what helps."""
     engine.drop()
     engine.query(f"CREATE DATABASE {engine.database} ENGINE = Atomic SETTINGS lazy_load_tables = 1")
     table = engine.make("t", COLUMNS, f"ENGINE = ReplicatedMergeTree('/will-commit/{engine.database}', 'r') ORDER BY k")
     client.prepared(xid, table, rows(1, 2, 3))
     engine.query(f"DETACH DATABASE {engine.database}")
     engine.query(f"ATTACH DATABASE {engine.database}")
-    assert "DETACH and ATTACH" in client.commit(xid).fails("BLOCKED").error["message"]
-    engine.query(f"DETACH TABLE {table} SYNC")
-    engine.query(f"ATTACH TABLE {table}")
-    until(lambda: client.commit(xid).status == 200, "the commit goes on")
+    answer = client.commit(xid)
+    if engine.rows(f"SELECT 1 FROM system.replicas WHERE database = '{engine.database}'"):
+        answer.ok()
+    else:
+        assert "DETACH and ATTACH" in answer.fails("BLOCKED").error["message"]
+        engine.query(f"DETACH TABLE {table} SYNC")
+        engine.query(f"ATTACH TABLE {table}")
+        until(lambda: client.commit(xid).status == 200, "the commit goes on")
     assert engine.count(table) == 3
 
 
