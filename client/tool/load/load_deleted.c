@@ -37,6 +37,8 @@ static int ask_rows(struct load *load, const struct load *repeat, const char **r
     if (error.code == CHXA_ERR_LOST)
         error.outcome = CHXA_OUTCOME_KNOWN; /* the check stores nothing */
     rc = ask_failed(load->tool, load->xid, &error);
+    if (error.code == CHXA_ERR_LOST)
+        tool_complain("nothing was loaded: run the same command again");
     tool_complain("%s", hint);
     return rc;
 }

@@ -156,7 +156,9 @@ def test_a_check_without_an_answer_leaves_no_doubt(job):
     words = ["load", "-t", daily.table.replace("`", ""), "--format", "CSVWithNames", "--txn", daily.name]
     with contextlib.closing(DropsChecks(("127.0.0.1", int(daily.node.url.rsplit(":", 1)[1])))) as proxy:
         error = Tool(proxy.url).json(*words, "--deadline", "10s", daily.file, exit=6)["error"]
+        said = Tool(proxy.url)(*words, "--deadline", "10s", daily.file, exit=6)
     assert (error["code"], error["outcome"]) == ("LOST", "known")
+    assert "run the same command again" in said.err
     daily.has([1, 2])
 
 
