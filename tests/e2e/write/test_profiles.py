@@ -109,7 +109,11 @@ def test_a_database_that_loads_lazily(only_26, engine, start_node, xid):
     engine.query(f"ATTACH DATABASE {engine.database}")
     engine.count(replicated)
     client.written(xid, INSERT.format(plain), ROW)
-    for refused in (client.write(xid, INSERT.format(replicated), ROW), client.prepare(f"{xid}:before")):
-        assert "lazy_load_tables" in refused.fails("TARGET_UNSUPPORTED").error["message"]
+    is_listed = engine.rows(f"SELECT 1 FROM system.replicas WHERE database = '{engine.database}'")  # not in 26.7
+    for answer in (client.write(xid, INSERT.format(replicated), ROW), client.prepare(f"{xid}:before")):
+        if is_listed:
+            answer.ok()
+        else:
+            assert "lazy_load_tables" in answer.fails("TARGET_UNSUPPORTED").error["message"]
     client.commit(xid).ok()
-    assert engine.count(plain) == 1
+    assert (engine.count(plain), engine.count(replicated)) == (1, 1 if is_listed else 0)
