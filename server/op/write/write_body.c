@@ -392,8 +392,8 @@ static bool needs_one_thread(const struct coord_write *write)
            write->head.source != INSERT_SELECT && !write->inbox;
 }
 
-/* True if the INSERT's blocks must become parts in their order. A client's SELECT has no order to
- * keep, but that of a conversion has. */
+/* True if the INSERT's blocks must become parts in their order. A client's SELECT gets the threads
+ * that it would get directly, but that of a conversion has an order to keep. */
 static bool needs_order(const struct coord_write *write)
 {
     bool selects = write->caller && insert_of(write).head->source == INSERT_SELECT;

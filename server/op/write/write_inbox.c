@@ -261,16 +261,21 @@ static void let_caller_fill(struct coord_write *write)
     write->inbox->running = mem_strdup(write->query_id);
     write->is_filling = true;
     write_watch_statement(write, write->caller);
+    struct ch_params settings = {0};
+    ch_params_append(&settings, &coord->caps.fill_params);
+    if (write->inbox->keeps_order)
+        write_settings_order(&settings);
     const struct coord_fill what = {
         .sql = buf_str(&sql),
         .query_id = write->query_id,
-        .settings = coord->caps.fill_params.items,
-        .n_settings = coord->caps.fill_params.n,
+        .settings = settings.items,
+        .n_settings = settings.n,
         .columns = write->inbox->is_full ? NULL : write->inbox->columns,
         .n_columns = write->inbox->listed.n,
     };
     write->own.filler->run(write->arg, &what);
     op_sent(&write->op);
+    ch_params_clear(&settings);
     buf_clear(&sql);
 }
 
@@ -300,6 +305,8 @@ static void fill(void *arg)
     struct ch_params params = write_caller_params(write, write->client_database);
     if (session_turn_expects(&write->inbox->turn))
         ch_params_add(&params, "session_check", "1");
+    if (write->inbox->keeps_order)
+        write_settings_order(&params);
     put_statement(write, &sql);
     struct ch_statement statement = {
         .sql = buf_str(&sql),

@@ -543,6 +543,16 @@ static void grants_checked(struct coord_write *write, struct error *error)
         write_find_reads(write);
 }
 
+/* True if one thread is to fill the inbox. ClickHouse uses only one for a table with views, but a
+ * plain inbox lacks them. A full one is filled as its table would be, so only a body that may join
+ * several writes needs this. */
+static bool inbox_keeps_order(const struct coord_write *write, const struct caller_profile *profile)
+{
+    bool may_be_joined = !write->own.filler && write->head.source != INSERT_SELECT;
+    return (may_be_joined || !write->inbox->is_full) && batch_rules_need_order(write->graph) &&
+           (profile ? profile->may_drop_threads : write_settings_may_order(&write->op.coord->caps));
+}
+
 /* Merges the profile into the write's settings, checks them, and decides whether the write may be
  * batched. profile: NULL if nothing needs it. */
 static void use_profile(struct coord_write *write, const struct caller_profile *profile)
@@ -562,9 +572,8 @@ static void use_profile(struct coord_write *write, const struct caller_profile *
     if (profile)
         write_settings_merge(profile, &write->settings);
     pass_on_preference(write, profile);
-    if (write->inbox && !write->own.filler && profile && profile->may_drop_threads &&
-        write->head.source != INSERT_SELECT && batch_rules_need_order(write->graph))
-        write_settings_order(&write->own.params);
+    if (write->inbox)
+        write->inbox->keeps_order = inbox_keeps_order(write, profile);
     if (write->overwrite.value && write_take_drop_limit(write, profile)) {
         op_end(op, op->error.code);
         return;

@@ -7,12 +7,15 @@ Since 26.8, ClickHouse writes those blocks side by side, so a small last one ove
 import pytest
 
 from callers import user
+from native_clients import driver, port_of
 from sql_session import Session
 from tool import Tool
 
 PROFILES = "<fixed><constraints><max_insert_threads><const/></max_insert_threads></constraints></fixed>"
+PROFILES += "<four><max_insert_threads>4</max_insert_threads></four>"
 GRANTS = ["SELECT, INSERT ON *.*"]
 USERS = user("free", GRANTS) + user("fixed", GRANTS).replace("profile>default", "profile>fixed")
+USERS += user("four", GRANTS).replace("profile>default", "profile>four")
 N_UPDATES = 1000
 COMPUTED = "((SELECT 0), 1)"
 
@@ -81,6 +84,44 @@ def test_a_constraint_does_not_fail_such_values(shards):
     session = Session(shards.nodes[0], user="fixed").begin()
     session.run(f"INSERT INTO {shards.table('t_local')} VALUES {COMPUTED}", "COMMIT")
     assert shards.counts("t_local") == [1, 0]
+
+
+def native_port(shards):
+    node = shards.nodes[0]
+    node.stop()
+    node.options.update(native_listen="127.0.0.1:0", clickhouse_native=shards.servers[0].address)
+    return port_of(node.start())
+
+
+def add_view(shards):
+    view, table = shards.table("v"), shards.table("t_local")
+    shards.servers[0].query(f"CREATE MATERIALIZED VIEW {view} ENGINE = MergeTree ORDER BY k AS SELECT k FROM {table}")
+
+
+@parallel
+@pytest.mark.parametrize("login", ["free", "default"])
+def test_native_blocks_for_a_table_with_a_view(shards, login):
+    """Because of the view, a direct INSERT has one thread."""
+    add_view(shards)
+    native, n = driver(native_port(shards), shards.engines[0], user=login), 1_100_000
+    columns = [[*range(n, 0, -1), *range(n, n - N_UPDATES, -1)], [1] * n + [2] * N_UPDATES]
+    native.execute("BEGIN TRANSACTION")
+    native.execute("INSERT INTO t_local VALUES", columns, columnar=True)
+    native.execute("COMMIT")
+    assert_updated(shards)
+
+
+@pytest.mark.usefixtures("only_26")
+def test_a_query_has_one_thread_where_a_view_would_leave_it_one(shards):
+    table = shards.table("t_local")
+    native = driver(native_port(shards), shards.engines[0], user="four")
+    ports = Session(shards.nodes[0], user="four").run, native.execute
+    for key, run in enumerate(ports * 2):
+        if key == len(ports):
+            add_view(shards)
+        for sql in "BEGIN TRANSACTION", f"INSERT INTO {table} SELECT {key}, getSetting('max_insert_threads')", "COMMIT":
+            run(sql)
+    assert shards.engines[0].rows(f"SELECT v FROM {table} ORDER BY k") == [["4"], ["4"], ["1"], ["1"]]
 
 
 @parallel
