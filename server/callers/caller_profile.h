@@ -34,7 +34,7 @@ struct caller_profile {
     uint64_t drop_bytes_max;  /* TABLE_DROP_LIMIT, if the caller's is set; else 0 */
     uint64_t partitions_max;  /* max_partitions_per_insert_block; 0: no limit */
     bool may_lift_partitions; /* the node's account may set that limit to 0 */
-    bool may_drop_threads;    /* the caller has several INSERT_THREADS, and may choose one */
+    bool may_drop_threads;    /* the caller may set INSERT_THREADS to 1 */
 };
 
 /* Whose profile is wanted. */

@@ -166,8 +166,7 @@ static int compare_rows(const struct row *caller, const struct row *node, const 
         profile->may_lift_partitions = node && allows(node, "0");
     }
     if (strcmp(caller->name, INSERT_THREADS) == 0)
-        profile->may_drop_threads =
-            !chxa_has_word("0 1", caller->value, strncmp) && allows(caller, "1");
+        profile->may_drop_threads = allows(caller, "1");
     if (differs && node && !allows(node, caller->value)) {
         if (!setting_is_about_resources(caller->name))
             return error_set(error, CHXA_E_SETTING_REFUSED,

@@ -1036,17 +1036,24 @@ size_t insert_head_rows(const char *text, size_t len, const struct insert_head *
     return at;
 }
 
-/* Appends text[from, to) without the refused settings. A clause that loses all of its settings
- * also loses the word SETTINGS. */
+bool insert_setting_is_left_out(const struct insert_setting *setting, const char *unwanted)
+{
+    return insert_setting_refused(setting->name) ||
+           (unwanted && strcmp(setting->name, unwanted) == 0);
+}
+
+/* Appends text[from, to) without the refused settings, and without `unwanted`. A clause that loses
+ * all of its settings also loses the word SETTINGS. */
 static void append_without_refused(const char *text, size_t from, size_t to,
-                                   const struct insert_head *head, struct buf *out)
+                                   const struct insert_head *head, const char *unwanted,
+                                   struct buf *out)
 {
     bool needs_word = false;
     for (size_t i = 0; i < head->n_settings; i++) {
         const struct insert_setting *setting = &head->settings[i];
         if (setting->lead < from || setting->end > to)
             continue;
-        if (insert_setting_refused(setting->name)) {
+        if (insert_setting_is_left_out(setting, unwanted)) {
             buf_append(out, text + from, setting->lead - from);
             buf_puts(out, " ");
             from = setting->end;
@@ -1066,10 +1073,17 @@ static void append_without_refused(const char *text, size_t from, size_t to,
 void insert_head_rewrite(const char *text, size_t len, const struct insert_head *head,
                          const char *database, const char *table, struct buf *out)
 {
+    insert_head_rewrite_without(text, len, head, database, table, NULL, out);
+}
+
+void insert_head_rewrite_without(const char *text, size_t len, const struct insert_head *head,
+                                 const char *database, const char *table, const char *unwanted,
+                                 struct buf *out)
+{
     size_t end = head->end < len ? head->end : len;
     assert(head->target_end <= end);
-    append_without_refused(text, 0, head->target_begin, head, out);
+    append_without_refused(text, 0, head->target_begin, head, unwanted, out);
     /* `INSERT INTO"t"` has no space before the name; our backtick does not need one either. */
     sql_table(out, database, table);
-    append_without_refused(text, head->target_end, end, head, out);
+    append_without_refused(text, head->target_end, end, head, unwanted, out);
 }

@@ -128,6 +128,12 @@ bool insert_head_columns(const char *text, size_t len, const struct insert_head 
  * and without the settings of insert_setting_refused. Pass head->data_begin as len to get only the head. */
 void insert_head_rewrite(const char *text, size_t len, const struct insert_head *head,
                          const char *database, const char *table, struct buf *out);
+/* The same, but also without the setting named `unwanted`, which may be NULL. */
+void insert_head_rewrite_without(const char *text, size_t len, const struct insert_head *head,
+                                 const char *database, const char *table, const char *unwanted,
+                                 struct buf *out);
+/* True if that leaves this entry out. */
+bool insert_setting_is_left_out(const struct insert_setting *setting, const char *unwanted);
 
 /* Returns the offset of the rows in the text. As in ClickHouse, they start right after VALUES, or
  * after FORMAT X, blanks and at most one line end. The result is final only if it is < len or the

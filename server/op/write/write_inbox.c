@@ -216,15 +216,19 @@ static void put_statement(const struct coord_write *write, struct buf *sql)
     const struct ch_caps *caps = &write->op.coord->caps;
     const struct insert_head *head = &write->head;
     const struct scratch *inbox = write->inbox->table;
+    /* With views, not even the statement's own clause gives a direct INSERT several threads. */
+    const char *unwanted =
+        write->inbox->keeps_order && write->graph->n_views ? INSERT_THREADS : NULL;
     struct buf whole = {0};
-    insert_head_rewrite(write->query, strlen(write->query), head, inbox->database, inbox->name,
-                        &whole);
-    insert_head_rewrite(write->query, head->source_begin, head, inbox->database, inbox->name, sql);
+    insert_head_rewrite_without(write->query, strlen(write->query), head, inbox->database,
+                                inbox->name, unwanted, &whole);
+    insert_head_rewrite_without(write->query, head->source_begin, head, inbox->database,
+                                inbox->name, unwanted, sql);
     size_t source = sql->len;
     bool has_clause = false, repeats = selected(write, "profile") && caps->has_parallel_quorum;
     for (size_t i = 0; i < head->n_settings; i++)
-        has_clause |=
-            !head->settings[i].of_query && !insert_setting_refused(head->settings[i].name);
+        has_clause |= !head->settings[i].of_query &&
+                      !insert_setting_is_left_out(&head->settings[i], unwanted);
     for (size_t i = 0; repeats && i < caps->fill_params.n; i++)
         sql_put(sql, "%s %s = %q ", i || has_clause ? "," : " SETTINGS",
                 caps->fill_params.items[i].name, caps->fill_params.items[i].value);

@@ -4,8 +4,11 @@
 Since 26.8, ClickHouse writes those blocks side by side, so a small last one overtakes the first.
 """
 
+import itertools
+
 import pytest
 
+import versions
 from callers import user
 from native_clients import driver, port_of
 from sql_session import Session
@@ -122,6 +125,22 @@ def test_a_query_has_one_thread_where_a_view_would_leave_it_one(shards):
         for sql in "BEGIN TRANSACTION", f"INSERT INTO {table} SELECT {key}, getSetting('max_insert_threads')", "COMMIT":
             run(sql)
     assert shards.engines[0].rows(f"SELECT v FROM {table} ORDER BY k") == [["4"], ["4"], ["1"], ["1"]]
+
+
+@pytest.mark.versions(since="25.8")
+@pytest.mark.usefixtures("only_26")
+def test_a_view_overrides_the_threads_that_a_request_asks_for(shards):
+    versions.skip_unless_ports(shards.servers[0].version)
+    add_view(shards)
+    table, clause = shards.table("t_local"), "SETTINGS max_insert_threads = 4"
+    native = driver(native_port(shards), shards.engines[0], user="free", settings={"max_insert_threads": 3})
+    ports = Session(shards.nodes[0], user="free", max_insert_threads=3).run, native.execute
+    places = ("", ""), (clause, ""), ("", clause), (f"{clause}, max_threads = 2", f"{clause}, max_block_size = 9")
+    for key, (run, (before, after)) in enumerate(itertools.product(ports, places)):
+        run("BEGIN TRANSACTION")
+        run(f"INSERT INTO {table} {before} SELECT {key}, getSetting('max_insert_threads') {after}")
+        run("COMMIT")
+    assert shards.engines[0].rows(f"SELECT v FROM {table} ORDER BY k") == [["1"]] * 8
 
 
 @parallel

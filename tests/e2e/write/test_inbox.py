@@ -131,8 +131,9 @@ def test_the_last_row_of_a_key_wins(only_26, engine, node):
     count = engine.make("count", "n UInt64", "ENGINE = MergeTree ORDER BY n")
     engine.query(f"CREATE MATERIALIZED VIEW {engine.table('v')} TO {count} AS SELECT count() AS n FROM {table}")
     select = f"INSERT INTO {table} SELECT number % 3, number FROM numbers(2500000)"
-    insert("writes", engine, node, select, user="ann").ok()
-    assert engine.value(f"SELECT min(v), count() FROM {table} FINAL") == "2499997\t3"
+    for clause in "", "SETTINGS max_insert_threads = 4":
+        insert("writes", engine, node, f"{select} {clause}", user="ann").ok()
+        assert engine.value(f"SELECT min(v), count() FROM {table} FINAL") == "2499997\t3"
     select = f"INSERT INTO {table} SELECT number, 0 FROM numbers(120)"
     refused(insert("writes", engine, node, select, user="ann"), "Too many partitions")
     insert("writes", engine, node, f"{select} SETTINGS max_partitions_per_insert_block = 150", user="ann").ok()
