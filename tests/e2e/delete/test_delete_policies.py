@@ -10,7 +10,7 @@ from inbox_users import engine, node  # noqa: F401
 from rest import Client
 from sql_session import Session
 
-pytestmark = pytest.mark.versions
+pytestmark = pytest.mark.versions(since="25.8")
 
 TAKES_MORE = (
     "(k, day) NOT IN (SELECT k, max(day) FROM dbshared.tenants GROUP BY k)",

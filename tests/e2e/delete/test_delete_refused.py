@@ -157,20 +157,26 @@ def test_the_advice_for_views_and_roll_ups_works(engine, node, eraser):
     assert held(engine, table) == held(engine, view) == {}
 
 
+@pytest.fixture
+def account(only_26, engine, start_node):
+    """A client with chxad's own account: on 24.8, no other may delete."""
+    return days.deleter(start_node(engine, "sqlite", clickhouse_user="admin").url)
+
+
 @pytest.mark.versions
-def test_a_condition_that_zookeeper_could_not_hold(engine, client):
+def test_a_condition_that_zookeeper_could_not_hold(engine, account):
     """ClickHouse escapes each backslash once for its command, and again for ZooKeeper."""
-    table, xid = month(engine), days.begin(client)
+    table, xid = month(engine), days.begin(account)
     statement = f"DELETE FROM {table} WHERE day = 1 OR toString(k) IN ({', '.join(['{text:String}'] * 10)})"
     for _ in range(2):
-        client.write(xid, statement, param_text="\\\\" * 10_000).ok()
-    refused(client, xid, statement, "INVALID_QUERY", "512 KiB", param_text="\\\\" * 6200)
-    client.write(xid, statement, param_text="\\\\" * 5300).ok()
-    client.commit(xid).ok()
+        account.write(xid, statement, param_text="\\\\" * 10_000).ok()
+    refused(account, xid, statement, "INVALID_QUERY", "512 KiB", param_text="\\\\" * 6200)
+    account.write(xid, statement, param_text="\\\\" * 5300).ok()
+    account.commit(xid).ok()
     assert held(engine, table) == old(2, 3)
 
 
 @pytest.mark.versions
-def test_a_column_with_the_name_of_its_table(engine, client):
-    answer = client.write(days.begin(client), f"DELETE FROM {month(engine)} WHERE t.day = 1")
+def test_a_column_with_the_name_of_its_table(engine, account):
+    answer = account.write(days.begin(account), f"DELETE FROM {month(engine)} WHERE t.day = 1")
     assert "without their table" in answer.error["message"]

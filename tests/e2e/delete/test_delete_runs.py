@@ -18,7 +18,7 @@ from rest import read_response, until
 from sql_session import SESSION_IS_LOCKED, Session
 from tool import Tool
 
-pytestmark = [pytest.mark.versions, pytest.mark.usefixtures("only_26")]
+pytestmark = [pytest.mark.versions(since="25.8"), pytest.mark.usefixtures("only_26")]
 
 
 class AsShipped(servers.Chxad):

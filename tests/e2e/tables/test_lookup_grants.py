@@ -209,7 +209,11 @@ def test_a_definers_star(shop):
 def test_a_default_of_a_views_table(shop):
     shop.view("SELECT * FROM {t}", f"DEFAULT {PAY}")
     shop.denies("ann", "GRANT dictGet ON")
-    shop.stores("inserter", ways=("writes",))
+    if shop.engine.server.version.startswith("24.8"):  # its views need the writer's SELECT
+        for way in "direct", "writes":
+            assert refused(shop.write(way, "inserter")[0], "ACCESS_DENIED", "SELECT", shop.source)
+    else:
+        shop.stores("inserter", ways=("writes",))
     shop.view("SELECT k, 5 AS v FROM {t}", f"DEFAULT {PAY}")
     shop.stores("ann", 5)
     shop.view("SELECT k FROM {t}", f"DEFAULT {PAY}", "DEFINER = trusted")
