@@ -3,6 +3,7 @@
 
 import pytest
 
+import versions
 from callers import user
 from days import COLUMNS, LAYOUT, appended, begin, deleter, insert, old, rows, waits
 from deleting import REPLICATED, mutations, reload
@@ -61,6 +62,7 @@ def test_a_day_is_loaded_again(shards):
 
 @pytest.mark.versions(since="25.8")
 def test_on_cluster(shards):
+    versions.skip_unless_ports(shards.servers[0].version)
     make(shards, "t")
     for run, statement in enumerate(
         (

@@ -49,8 +49,11 @@ def test_the_verdict_is_that_of_a_write(engine, node, client, xid):
         engine.query(f"CREATE MATERIALIZED VIEW {view} TO {engine.table(target)} AS {select}")
 
     report = examine(node, engine.database, exit=7)
-    assert {check["status"] for check in report["checks"] if check["name"] not in ("disk", "inbox")} == {"ok"}
-    assert set(report["grants"]) <= {"GRANT SELECT, INSERT, ALTER DELETE ON `chxa_s_by_default`.* TO `default`;"}
+    checks = [check for check in report["checks"] if check["name"] not in ("disk", "inbox")]
+    expected = {} if versions.has_users(engine.server.version) else {"readers": "warning"}  # no SHOW USERS there
+    assert checks and {check["name"]: check["status"] for check in checks if check["status"] != "ok"} == expected
+    grants = set(report["grants"]) - {"GRANT SELECT, INSERT, ALTER DELETE ON `chxa_s_by_default`.* TO `default`;"}
+    assert len(grants) == len(expected) and all("SHOW USERS" in grant for grant in grants)
     of_a_user = {"inbox"} if engine.server.is_ordinary else set()
     of_a_user |= set() if engine.is_old else {"readers"}
     always = {"node", "clickhouse", "grants", "profile", "store", "disk", "strict"}
