@@ -42,7 +42,7 @@ extraEnvVars:
     valueFrom: {secretKeyRef: {name: chxa, key: loader}}
 sidecars:
   - name: chxad
-    image: chxa:0.6.0
+    image: chxa:0.7.0
     args:
       - --node=$(POD)
       - --listen=0.0.0.0:8124
