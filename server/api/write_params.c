@@ -122,7 +122,7 @@ static bool may_use_parameters(const struct write_params *params, const struct a
 {
     return strchr(params->statement, '{') || params->condition_has_braces ||
            (params->is_parsed && insert_head_has_values(&params->head) &&
-            coord_caps(call->api->coord)->has_parallel_quorum);
+            !coord_caps(call->api->coord)->lacks_query_parameters);
 }
 
 static int read_settings(struct write_params *params, const struct api_call *call, const char *own,
@@ -212,8 +212,8 @@ const char *write_params_login(struct api_call *call)
     free(roles);
     if (in_url == NULL || *in_url == '\0')
         return in_header && *in_header ? in_header : NULL;
-    /* The header wins, except on 18.16, which does not read it. */
-    bool header_wins = in_header && *in_header && coord_caps(call->api->coord)->has_parallel_quorum;
+    bool header_wins =
+        in_header && *in_header && !coord_caps(call->api->coord)->ignores_database_header;
     return header_wins ? in_header : in_url;
 }
 
@@ -259,7 +259,7 @@ int write_params_read(struct write_params *params, struct api_call *call, const 
     if (set && *set)
         params->database = set;
     if (http_request_param(call->request, "session_id") &&
-        coord_caps(call->api->coord)->has_parallel_quorum)
+        !coord_caps(call->api->coord)->lacks_query_parameters)
         guard_parameters(params, call, statement);
     return read_settings(params, call, own, error);
 }

@@ -156,7 +156,7 @@ static void reading_send(struct reading *reading)
 {
     const struct entry *entry = reading->entry;
     const struct caller_profiles *profiles = entry->profiles;
-    bool is_old = !profiles->caps->has_parallel_quorum, of_caller = reading == &entry->of_caller;
+    bool is_old = profiles->caps->lacks_get_setting, of_caller = reading == &entry->of_caller;
     char *sql = profile_sql("", is_old, reading->lifts);
     static const struct ch_param dialect = {"dialect", "clickhouse"};
     bool is_node_lifted = !of_caller && !is_old && reading->lifts != PROFILE_LIFTS_NONE;

@@ -312,7 +312,7 @@ static void look_send(struct session_entry *entry)
     const struct sessions *sessions = entry->sessions;
     const struct ask *ask = TAILQ_FIRST(&entry->asks);
     const char *guard = ask->name.guard ? buf_str(&ask->name.guard->sql) : "";
-    char *sql = session_answer_sql(guard, !sessions->caps->has_parallel_quorum, entry->lifts);
+    char *sql = session_answer_sql(guard, sessions->caps->lacks_get_setting, entry->lifts);
     const struct ch_statement statement = {.sql = entry->state == ENTRY_CLOSES ? "SELECT 1" : sql};
     entry_query(entry, ask->caller, &ask->name, statement, answered);
     free(sql);

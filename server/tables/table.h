@@ -3,8 +3,8 @@
  * Loads and caches the description of a target table: engine, paths, structure, views. Also builds
  * the scratch table's DDL, and compares structures.
  *
- * Features are never inferred from the server's version: ch_caps is filled from system.columns,
- * system.settings and the like.
+ * ch_caps is filled from system.columns, system.settings and the like. A behaviour that no system
+ * table shows is inferred from the version, here or by a call of ch_version_compare where it matters.
  */
 #ifndef CHXA_CH_TABLE_H
 #define CHXA_CH_TABLE_H
@@ -18,7 +18,7 @@
 #define CAPS_FILL_VALUE   "1667790945"
 
 struct ch_caps {
-    char *version;          /* for the log and the answers, and to notice an upgrade */
+    char *version;          /* as the server reports it; NULL: not yet probed */
     char *default_database; /* for the node's account */
     char **roots;           /* local disks: at least one, absolute, unique, no trailing slash */
     size_t n_roots;
@@ -38,7 +38,7 @@ struct ch_caps {
     bool hides_zookeepers;        /* they may, but system.zookeeper shows only the default one */
     bool has_replicated_settings; /* system.replicated_merge_tree_settings */
     bool has_drop_sync;           /* database_atomic_wait_for_drop_and_detach_synchronously */
-    bool has_parallel_quorum;     /* insert_quorum_parallel, and the function getSetting */
+    bool has_parallel_quorum;     /* insert_quorum_parallel */
     bool has_lazy_tables;         /* databases may have lazy_load_tables, and would say so */
     bool converts_native;         /* input_format_native_allow_types_conversion */
     bool reads_names;             /* input_format_with_names_use_header */
@@ -53,6 +53,17 @@ struct ch_caps {
     bool deduplicates; /* the account has insert_deduplicate, which an ATTACH needs before 26.2 */
     bool
         attach_adds_id; /* ZooKeeper gets a deduplication id for each part that a replica attaches */
+    /* What 18.16 lacks or does differently. These are set only for a server that is known to be
+     * that old, so an unknown one gets every check. */
+    bool lacks_tokens; /* a password cannot have fewer grants than its user; also up to 26.7 */
+    bool lacks_access_control;    /* it has no grants, roles or row policies */
+    bool lacks_get_setting;       /* the function getSetting */
+    bool lacks_query_parameters;  /* {name:Type} */
+    bool lacks_insert_settings;   /* a SETTINGS clause between an INSERT's table and its SELECT */
+    bool ignores_database_header; /* X-ClickHouse-Database */
+    bool drops_any_as_temporary;  /* DROP TEMPORARY TABLE also finds a lasting table */
+    bool keeps_empty_parts;       /* a part stays even if a merge has cancelled all its rows */
+    bool leaves_dropped_folders;  /* DROP DATABASE may leave the folder of a half-created table */
     /* Our settings for scratch tables that this server knows: `name = value, …`, or "". */
     char *scratch_settings;
     char *merge_settings; /* the same, in addition, for a copy that merges parts for its target */

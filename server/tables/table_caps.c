@@ -306,6 +306,28 @@ static void read_inbox_params(const json_t *rows, struct ch_caps *caps)
     add_kind(rows, "overflow", "throw", &caps->fill_params);
 }
 
+/* A version that begins with no number is unknown, and not old. */
+static bool is_known_before(const struct ch_caps *caps, const char *version)
+{
+    return caps->version && ch_version_compare(caps->version, "1.0") >= 0 &&
+           ch_version_compare(caps->version, version) < 0;
+}
+
+static void read_old_habits(struct ch_caps *caps)
+{
+    caps->lacks_tokens = is_known_before(caps, "26.8");
+    /* 20.10 brought getSetting and insert_quorum_parallel. */
+    if (caps->has_parallel_quorum || !is_known_before(caps, "20.10"))
+        return;
+    caps->lacks_access_control = true;
+    caps->lacks_get_setting = true;
+    caps->lacks_query_parameters = true;
+    caps->lacks_insert_settings = true;
+    caps->ignores_database_header = true;
+    caps->drops_any_as_temporary = true;
+    caps->keeps_empty_parts = caps->leaves_dropped_folders = !caps->has_drop_sync;
+}
+
 static void caps_read(const json_t *rows, struct ch_caps *caps)
 {
     caps->version = name_of(rows, "version");
@@ -332,6 +354,7 @@ static void caps_read(const json_t *rows, struct ch_caps *caps)
     caps->has_drop_sync =
         has_row(rows, "setting", "database_atomic_wait_for_drop_and_detach_synchronously");
     caps->has_parallel_quorum = has_row(rows, "setting", "insert_quorum_parallel");
+    read_old_habits(caps);
     caps->has_lazy_tables =
         has_row(rows, "column databases", "engine_full") && caps->version &&
         ch_version_compare(caps->version, "25.9") >= 0; /* 25.8 has no such setting */

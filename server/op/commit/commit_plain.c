@@ -73,7 +73,7 @@ static void room_work(struct op *op)
 static bool may_leave_nothing(const struct commit *commit)
 {
     const char *engine = commit_table(commit)->now.engine;
-    return commit->op.coord->caps.has_drop_sync && table_engine_cancels(engine);
+    return !commit->op.coord->caps.keeps_empty_parts && table_engine_cancels(engine);
 }
 
 static enum verdict judge(const struct commit *commit, const struct commit_part *part)

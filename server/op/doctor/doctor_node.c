@@ -281,7 +281,7 @@ static void readers_checked(void *arg)
 /* Runs before check_inbox, because its REVOKEs would undo that GRANT. */
 static void check_readers(struct inspection *inspection)
 {
-    if (coord_trouble(inspection->coord) == NULL && inspection->coord->caps.has_parallel_quorum)
+    if (coord_trouble(inspection->coord) == NULL && !inspection->coord->caps.lacks_access_control)
         doctor_readers(&inspection->request, add_finding(inspection, "readers"), readers_checked,
                        inspection);
     else
@@ -313,7 +313,7 @@ static void inbox_told(void *arg, bool is_granted)
     char *own = inbox_database(database, user);
     if (is_granted) {
         finding_set(inspection->finding, DOCTOR_OK, "%s may stage INSERT … SELECT", user);
-    } else if (inspection->coord->caps.has_parallel_quorum) {
+    } else if (!inspection->coord->caps.lacks_access_control) {
         finding_set(inspection->finding, DOCTOR_WARNING,
                     "%s may send rows, but no INSERT … SELECT, and no expressions in VALUES", user);
         finding_grant_listed(inspection->finding, &inspection->request, GRANT_INBOX, NULL);

@@ -404,7 +404,7 @@ static void databases_known(void *arg, const struct ch_answer *answer)
 /* If ClickHouse 18.16 was killed while creating a table, DROP DATABASE may leave the folder. */
 static void recover_sweep(struct op *op)
 {
-    if (op->coord->caps.has_drop_sync) { /* newer servers clean up themselves */
+    if (!op->coord->caps.leaves_dropped_folders) {
         op_next(op);
         return;
     }

@@ -58,8 +58,7 @@ void sql_temporary_check(struct coord *coord, const struct sql_write *write, acc
     struct error error = {0};
     struct check *check = mem_alloc(sizeof *check);
     *check = (struct check){done, arg};
-    /* On 18.16, DROP TEMPORARY TABLE also finds a lasting table. */
-    if (!has_table(write) && (write->head->verb == HEAD_DDL || !coord->caps.has_parallel_quorum))
+    if (!has_table(write) && (write->head->verb == HEAD_DDL || coord->caps.drops_any_as_temporary))
         error_set(
             &error, CHXA_E_WRONG_STATE,
             SQL_IRREVERSIBLE_TEXT

@@ -300,7 +300,7 @@ void write_check_grants(struct coord_write *write, const char *user, write_grant
                                        .checks_join_get =
                                            ch_version_compare(coord->caps.version, "26.7") >= 0};
     struct grant_check check = {.write = write, .done = done};
-    if (coord->caps.has_parallel_quorum) /* as in view_rules_exist */
+    if (!coord->caps.lacks_access_control)
         check.needs = view_needs_list(&writer);
     if (check.needs.n)
         make_key(write, &check.needs, check.key);

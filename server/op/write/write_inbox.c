@@ -225,7 +225,7 @@ static void put_statement(const struct coord_write *write, struct buf *sql)
     insert_head_rewrite_without(write->query, head->source_begin, head, inbox->database,
                                 inbox->name, unwanted, sql);
     size_t source = sql->len;
-    bool has_clause = false, repeats = selected(write, "profile") && caps->has_parallel_quorum;
+    bool has_clause = false, repeats = selected(write, "profile") && !caps->lacks_insert_settings;
     for (size_t i = 0; i < head->n_settings; i++)
         has_clause |= !head->settings[i].of_query &&
                       !insert_setting_is_left_out(&head->settings[i], unwanted);

@@ -276,7 +276,7 @@ static void ask_rules(struct coord_write *write, bool is_anew, view_rules_cb *do
 static bool depends_on_cluster_user(const struct coord_write *write)
 {
     const struct write_insert insert = insert_of(write);
-    return write->share.user && write->op.coord->caps.has_parallel_quorum &&
+    return write->share.user && !write->op.coord->caps.lacks_access_control &&
            write_settings_computes(&insert);
 }
 

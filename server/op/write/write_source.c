@@ -129,7 +129,7 @@ int write_inbox_refuse(const struct coord_write *write, struct error *error)
                text.len ? "A" : "a",
                write->own.filler ? "on the native port" : "that reads or computes", caller->user,
                caller->roles.n ? ", with the chosen roles," : "");
-    if (coord->caps.has_parallel_quorum) {
+    if (!coord->caps.lacks_access_control) {
         buf_puts(&text, "If users.xml defines the user, put the following into its <grants> there, "
                         "without the TO. To allow it: ");
         inbox_put_grant(coord->config->database, caller->user, &text);

@@ -118,7 +118,7 @@ bool view_rule_applies(const json_t *rule, const char *user, const json_t *roles
 
 bool view_rules_exist(const struct ch_caps *caps, const struct view_graph *graph)
 {
-    return graph->n_views && caps->has_parallel_quorum;
+    return graph->n_views && !caps->lacks_access_control;
 }
 
 /* True if a table that the views read has a policy with this text in its filter. */
