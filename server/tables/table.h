@@ -39,6 +39,7 @@ struct ch_caps {
     bool has_replicated_settings; /* system.replicated_merge_tree_settings */
     bool has_drop_sync;           /* database_atomic_wait_for_drop_and_detach_synchronously */
     bool has_parallel_quorum;     /* insert_quorum_parallel */
+    bool has_filter;              /* the setting `filter`, which only a SETTINGS clause can undo */
     bool has_lazy_tables;         /* databases may have lazy_load_tables, and would say so */
     bool converts_native;         /* input_format_native_allow_types_conversion */
     bool reads_names;             /* input_format_with_names_use_header */
@@ -79,6 +80,7 @@ struct ch_caps {
     struct ch_params fill_params;   /* for a user's own INSERT into an inbox; has insert_params */
     struct ch_params sign_params;   /* make a query of table_signs.h cheaper */
     struct ch_params delete_params; /* for statements with the condition of a DELETE */
+    struct ch_params answer_params; /* undo a session's settings that reshape a SELECT's answer */
     struct ch_params unlimited_params; /* lift the limit on partitions, if the account may */
     /* How materialized views behave, as probed by view_probe.h. */
     char *views_trouble; /* why the probe failed, or NULL */

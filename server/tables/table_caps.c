@@ -170,9 +170,15 @@ static const struct ch_param delete_settings[] = {
     {"max_query_size", "4194304"},
 };
 
+/* Each of these wraps a SELECT in another one, or changes the bytes of its answer. */
+static const struct ch_param answer_settings[] = {
+    {"format", ""}, {"output_format", ""}, {"select", ""},      {"order", ""},
+    {"sort", ""},   {"page", "0"},         {"compression", ""}, {"framing_output_format", "None"},
+};
+
 /* Other settings that we probe for. */
 static const char *const query_settings[] = {"insert_keeper_max_retries", "insert_quorum_parallel",
-                                             "input_format_with_names_use_header"};
+                                             "input_format_with_names_use_header", "filter"};
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
@@ -194,6 +200,7 @@ void ch_caps_clear(struct ch_caps *caps)
     ch_params_clear(&caps->share_params);
     ch_params_clear(&caps->inbox_read_params);
     ch_params_clear(&caps->fill_params);
+    ch_params_clear(&caps->answer_params);
     ch_params_clear(&caps->unlimited_params);
     free(caps->views_trouble);
     *caps = (struct ch_caps){0};
@@ -244,6 +251,7 @@ static char *caps_sql(void)
     put_names(&sql, share_settings, COUNT(share_settings));
     put_names(&sql, inbox_read_settings, COUNT(inbox_read_settings));
     put_names(&sql, fill_settings, COUNT(fill_settings));
+    put_names(&sql, answer_settings, COUNT(answer_settings));
     put_names(&sql, unlimited_settings, COUNT(unlimited_settings));
     for (size_t i = 0; i < COUNT(query_settings); i++)
         sql_put(&sql, "%q, ", query_settings[i]);
@@ -354,6 +362,7 @@ static void caps_read(const json_t *rows, struct ch_caps *caps)
     caps->has_drop_sync =
         has_row(rows, "setting", "database_atomic_wait_for_drop_and_detach_synchronously");
     caps->has_parallel_quorum = has_row(rows, "setting", "insert_quorum_parallel");
+    caps->has_filter = has_row(rows, "setting", "filter");
     read_old_habits(caps);
     caps->has_lazy_tables =
         has_row(rows, "column databases", "engine_full") && caps->version &&
@@ -377,6 +386,7 @@ static void caps_read(const json_t *rows, struct ch_caps *caps)
     add_known(rows, sign_settings, COUNT(sign_settings) - !has_old_analyzer, &caps->sign_params);
     add_known(rows, guest_settings, COUNT(guest_settings), &caps->guest_params);
     add_known(rows, share_settings, COUNT(share_settings), &caps->share_params);
+    add_known(rows, answer_settings, COUNT(answer_settings), &caps->answer_params);
     add_known(rows, unlimited_settings, COUNT(unlimited_settings), &caps->unlimited_params);
     read_inbox_params(rows, caps);
 }
