@@ -78,16 +78,26 @@ bool write_token_may_repeat(struct coord_write *write)
            (write->op.coord->config->strict_transactions && relies_on_token(write));
 }
 
-void write_token_remember(struct coord_write *write)
+static bool has_new_token(const struct coord_write *write)
 {
-    struct txn *txn = write->op.txn;
-    if (*write->token.digest == '\0' || write->replaying)
-        return;
-    if (txn->write->tokens == NULL && !txn->coord->config->strict_transactions &&
-        relies_on_token(write))
+    return *write->token.digest && !write->replaying;
+}
+
+void write_token_warn(const struct coord_write *write)
+{
+    const struct txn *txn = write->op.txn;
+    if (has_new_token(write) && txn->write->tokens == NULL &&
+        !txn->coord->config->strict_transactions && relies_on_token(write))
         log_warn("a token does not keep a second run from doubling rows: use BEGIN TRANSACTION "
                  "'id', or strict_transactions",
                  "xid=%s", txn_xid(txn));
+}
+
+void write_token_remember(struct coord_write *write)
+{
+    struct txn *txn = write->op.txn;
+    if (!has_new_token(write))
+        return;
     if (txn->write->tokens == NULL)
         txn->write->tokens = mem_made(json_object());
     json_object_set_new(txn->write->tokens, digest_of(write),
