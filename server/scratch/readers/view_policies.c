@@ -40,6 +40,11 @@ static void add_table(struct comparison *comparison, const json_t *policy, const
     json_decref(pair);
 }
 
+static bool is_restrictive(const json_t *policy)
+{
+    return json_integer_value(json_array_get(policy, POLICY_RESTRICTS));
+}
+
 /* Returns the filters that limit the user, as the keys of two objects: [permissive, restrictive]. */
 static json_t *filters_of(const struct comparison *comparison, const json_t *table,
                           const char *user, const json_t *roles)
@@ -52,7 +57,7 @@ static json_t *filters_of(const struct comparison *comparison, const json_t *tab
             !view_rule_applies(policy, user, roles))
             continue;
         const char *filter = member_at(policy, POLICY_FILTER);
-        bool restricts = json_integer_value(json_array_get(policy, POLICY_RESTRICTS));
+        bool restricts = is_restrictive(policy);
         if (chxa_choice(filter, "1|true|1 = 1|1=1") < 0)
             json_object_set_new(restricts ? all : any, filter, json_true());
         else if (!restricts)
@@ -150,8 +155,8 @@ static bool filter_differs(struct comparison *comparison, const char *filter)
 /* True if the policy's filter is in a result of filters_of. */
 static bool has_filter(const json_t *filters, const json_t *policy)
 {
-    size_t kind = json_integer_value(json_array_get(policy, POLICY_RESTRICTS)) != 0;
-    return json_object_get(json_array_get(filters, kind), member_at(policy, POLICY_FILTER));
+    return json_object_get(json_array_get(filters, is_restrictive(policy)),
+                           member_at(policy, POLICY_FILTER));
 }
 
 /* Returns the name of a policy that may show the two users different rows of this table, or
@@ -245,6 +250,31 @@ void view_policies_put_all(const json_t *rules, const struct view_read *read, st
             buf_printf(out, "\n%s", text);
         free(text);
     }
+}
+
+/* True if the policy is for everybody, and its filter depends on the row alone. */
+static bool is_common(const json_t *rules, const json_t *policy)
+{
+    char *text = with_definitions(rules, member_at(policy, POLICY_FILTER));
+    bool varies = user_functions_in(text) || strstr(text, HEADER_FUNCTION) || has_subquery(text) ||
+                  view_text_has_name(text, "getSetting") ||
+                  view_text_has_name(text, "getSettingOrDefault");
+    free(text);
+    return !varies && json_integer_value(json_array_get(policy, RULE_TO_ALL)) &&
+           json_array_size(json_array_get(policy, RULE_EXCEPT)) == 0;
+}
+
+bool view_policy_hides_from_all(const json_t *rules, const json_t *policy)
+{
+    const char *database = member_at(policy, POLICY_DATABASE);
+    const char *table = member_at(policy, POLICY_TABLE);
+    const json_t *other = NULL;
+    size_t i = 0;
+    json_array_foreach (json_array_get(rules, RULES_POLICIES), i, other)
+        if (!is_restrictive(policy) && !is_restrictive(other) &&
+            view_policy_covers(other, database, *table ? table : NULL) && !is_common(rules, other))
+            return false;
+    return is_common(rules, policy);
 }
 
 /* ---- a reader's filter for the account ---- */

@@ -20,6 +20,9 @@ struct view_sight {
 /* Returns the name of a policy that may show the two users different rows, or NULL. */
 const char *view_policies_differ(const struct view_sight *sight);
 
+/* True if the policy hides the same rows from every user, and no other policy shows them to some. */
+bool view_policy_hides_from_all(const json_t *rules, const json_t *policy);
+
 /* Who reads in a direct INSERT. All of it is borrowed. */
 struct view_reader {
     struct view_user user;

@@ -91,3 +91,32 @@ def test_a_roles_policy_on_the_whole_database(engine, node, table, ida):
     finally:
         ida.manage(f"DROP ROW POLICY IF EXISTS own, whole ON {db}.*")
         ida.manage(f"DROP ROLE {db}")
+
+
+@pytest.mark.parametrize("engine_name", ["25.8"])
+def test_a_policy_that_hides_the_same_rows_from_everybody(engine, client, table, ida):
+    db, condition = engine.database, "k >= (SELECT max(k) FROM source)"
+    engine.query(f"CREATE TABLE {db}.source ENGINE = MergeTree ORDER BY k AS SELECT number AS k FROM numbers(3)")
+
+    def policy(name, text):
+        ida.manage(f"CREATE ROW POLICY OR REPLACE {name} ON {db}.source {text}")
+
+    try:
+        for text in (
+            "USING k < 2 TO ALL EXCEPT admin",
+            "USING k < 2 OR currentUser() = 'admin' TO ALL",
+            "USING k < getSetting('max_threads') TO ALL",
+            "USING k IN (SELECT k FROM dbshared.tenants) TO ALL",
+        ):
+            policy("live", text)
+            assert "the row policy live" in refusal(client, table, condition), text
+        policy("live", "USING k < 2 TO ALL")
+        policy("other", "USING k = 2 TO admin")
+        assert "the row policy live" in refusal(client, table, condition)
+        policy("other", "USING k = 0 AS RESTRICTIVE TO tess")
+        xid = days.begin(client)
+        client.write(xid, f"DELETE FROM {table} WHERE {condition}").ok()
+        client.commit(xid).ok()
+        assert left(engine, table) == "[10,20,30]"
+    finally:
+        ida.manage(f"DROP ROW POLICY IF EXISTS live, other ON {db}.source")

@@ -152,14 +152,18 @@ static int refuse(const char *kind, const char *name, struct error *error)
         kind, name);
 }
 
-/* Returns a copy of the rules, in which the filters that the subquery repeats hide nothing. */
+/* Returns a copy of the rules, in which two kinds of filter hide nothing: those that the subquery
+ * repeats, and those whose rows nobody sees. */
 static json_t *rules_in_effect(const struct reach *reach, const json_t *rules)
 {
     json_t *copy = mem_made(json_deep_copy(rules));
     const json_t *policies = json_array_get(copy, RULES_POLICIES);
-    for (size_t i = 0; reach->query && i < json_array_size(policies); i++)
-        if (monotone_repeats(reach->query, member_at(json_array_get(policies, i), POLICY_FILTER)))
-            json_array_set_new(json_array_get(policies, i), POLICY_FILTER, json_string("1"));
+    for (size_t i = 0; i < json_array_size(policies); i++) {
+        json_t *policy = json_array_get(policies, i);
+        if ((reach->query && monotone_repeats(reach->query, member_at(policy, POLICY_FILTER))) ||
+            view_policy_hides_from_all(rules, policy))
+            json_array_set_new(policy, POLICY_FILTER, json_string("1"));
+    }
     return copy;
 }
 
