@@ -17,6 +17,13 @@ bool session_has_table(const struct session *session, const char *name)
     return false;
 }
 
+bool session_has_target(const struct session *session, const struct insert_head *head)
+{
+    bool is_lasting =
+        head->database || head->cluster || (head->verb == HEAD_DELETE && !head->erases);
+    return head->table && !is_lasting && session_has_table(session, head->table);
+}
+
 int session_check_target(const struct session *session, const struct insert_head *head,
                          struct error *error)
 {
@@ -24,7 +31,7 @@ int session_check_target(const struct session *session, const struct insert_head
         return error_set(error, CHXA_E_SETTING_REFUSED,
                          "the session runs as another user, or has an open transaction of "
                          "ClickHouse's own: write in another session");
-    if (head->database == NULL && session_has_table(session, head->table))
+    if (session_has_target(session, head))
         return error_set(
             error, CHXA_E_TARGET_UNSUPPORTED,
             "%.200s is a temporary table of the session, and a transaction cannot write into a "

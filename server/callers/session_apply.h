@@ -9,6 +9,9 @@
 #include "sql/insert_head.h"
 
 bool session_has_table(const struct session *session, const char *name);
+/* True if ClickHouse would apply the statement to a temporary table. DELETE FROM and ON CLUSTER never
+ * look at those. */
+bool session_has_target(const struct session *session, const struct insert_head *head);
 /* Checks that the INSERT can be staged from this session.
  * SETTING_REFUSED: the session runs as another user, or has a transaction of ClickHouse's own.
  * TARGET_UNSUPPORTED: the INSERT goes into one of its temporary tables. */

@@ -694,8 +694,8 @@ static int parse_alter(struct parse *parse)
     struct insert_head *head = parse->head;
     if (parse_target(parse) || parse_on_cluster(parse))
         return parse->error->code;
-    head->reads = take_word(parse, "DELETE");
-    head->verb = head->reads ? HEAD_DELETE : HEAD_DROP_PARTITION;
+    head->reads = head->erases = take_word(parse, "DELETE");
+    head->verb = head->erases ? HEAD_DELETE : HEAD_DROP_PARTITION;
     if (head->verb == HEAD_DELETE && parse_in_partition(parse))
         return parse->error->code;
     if (head->verb == HEAD_DELETE && !take_word(parse, "WHERE"))

@@ -67,6 +67,7 @@ struct insert_head {
     struct insert_setting *settings; /* of all SETTINGS clauses, in order */
     size_t n_settings;
     enum head_verb verb;
+    bool erases;          /* a DELETE that is written as ALTER TABLE, and so rewrites the parts */
     char *cluster;        /* of its ON CLUSTER, unquoted; or NULL */
     size_t condition_end; /* of a DELETE's condition or the DROP PARTITIONs, from source_begin on */
     size_t partition_begin, partition_end; /* of what follows a DELETE's IN PARTITION; or both 0 */

@@ -15,16 +15,11 @@
 
 /* ---- temporary tables ---- */
 
-static bool has_table(const struct sql_write *write)
-{
-    const struct insert_head *head = write->head;
-    return head->table && head->database == NULL && session_has_table(write->session, head->table);
-}
-
 bool sql_write_is_temporary(const struct sql_write *write)
 {
     return write->head->verb >= HEAD_TEMPORARY ||
-           (has_table(write) && !options_remove_rows(write->options));
+           (session_has_target(write->session, write->head) &&
+            !options_remove_rows(write->options));
 }
 
 struct check {
@@ -32,17 +27,16 @@ struct check {
     void *arg;
 };
 
-static void checked(void *arg, int code, struct error *error, const char *table, bool has_rows)
+static void checked(void *arg, int code, struct error *error, const struct missed *missed)
 {
     struct check *check = arg;
-    (void)has_rows;
-    if (table)
+    if (missed->table)
         code =
             error_set(error, CHXA_E_INVALID_QUERY,
                       "the statement reads %s, and would miss what this transaction has changed "
                       "there. Keep the new rows in a temporary table too and read that, or commit "
                       "first. To read the old rows, send this statement before that change",
-                      table);
+                      missed->table);
     check->done(check->arg, code, error);
     free(check);
 }
@@ -58,7 +52,8 @@ void sql_temporary_check(struct coord *coord, const struct sql_write *write, acc
     struct error error = {0};
     struct check *check = mem_alloc(sizeof *check);
     *check = (struct check){done, arg};
-    if (!has_table(write) && (write->head->verb == HEAD_DDL || coord->caps.drops_any_as_temporary))
+    if (!session_has_target(write->session, write->head) &&
+        (write->head->verb == HEAD_DDL || coord->caps.drops_any_as_temporary))
         error_set(
             &error, CHXA_E_WRONG_STATE,
             SQL_IRREVERSIBLE_TEXT
@@ -68,7 +63,7 @@ void sql_temporary_check(struct coord *coord, const struct sql_write *write, acc
     for (size_t i = 0; i < write->session->n_tables; i++)
         json_object_del(tables.bare, write->session->tables[i]);
     if (error.code || txn == NULL || may_miss || missed_rows_find(txn, &question, checked, check))
-        checked(check, error.code, &error, NULL, false);
+        checked(check, error.code, &error, &(struct missed){0});
     query_tables_clear(&tables);
     error_clear(&error);
 }

@@ -167,6 +167,19 @@ def test_a_temporary_table_is_no_way_around_the_transaction(shop, port):
     assert (shop.ids(), shop.ids("stage")) == (OLD, [])
 
 
+@ports
+def test_a_removal_beside_a_temporary_namesake_goes_where_it_goes_directly(shop, port):
+    job = shop.job(port, user="keeper")
+    job.run(f"CREATE TEMPORARY TABLE orders AS SELECT * FROM {shop.engine.table('orders')}")
+    job.run("BEGIN", "DELETE FROM orders WHERE day = 1", "ROLLBACK")
+    assert shop.ids() == OLD
+    job.run("BEGIN", "DELETE FROM orders WHERE day = 1", "COMMIT")
+    job.run("BEGIN", "ALTER TABLE orders DELETE WHERE day = 2", "INSERT INTO stage SELECT * FROM orders")
+    job.run("TRUNCATE TABLE orders", "INSERT INTO stage SELECT * FROM orders", "COMMIT")
+    job.run("BEGIN").fails("TRUNCATE TABLE orders ON CLUSTER c", "does not list the cluster")
+    assert (shop.ids(), shop.ids("stage")) == ([2, 3], [1, 3])
+
+
 @pytest.mark.slow
 def test_a_script_of_clickhouse_client(strict, tmp_path):
     script = f"""BEGIN TRANSACTION; {TEMPORARY}; INSERT INTO tmp VALUES (1, 5), (2, 6);
@@ -387,3 +400,16 @@ def test_other_inserts_still_pass_and_limits_still_hold(engine, start_native):
     assert ask(node.url, body=f"TRUNCATE {table}", implicit_transaction=1, user="keeper").status >= 400
     reply = ask(node.url, body=f"INSERT INTO {table} SETTINGS chxa_overwrite = 'all' VALUES {'(1)' * 1000}")
     assert (reply.status, engine.count(table)) == (413, 1)
+
+
+@ports
+def test_a_token_after_a_removal(shop, port):
+    job, token = shop.job(port), {"insert_deduplication_token": "a"}
+    for removal, key, left in (
+        ("DELETE FROM stage WHERE 1", 4, [*OLD, 4]),
+        ("DELETE FROM orders WHERE id > 1", 5, [1, 5]),
+        ("TRUNCATE orders", 6, [6]),
+    ):
+        job.run("BEGIN", removal).run("INSERT INTO orders VALUES", rows=[(1, key)], **token).run("COMMIT")
+        assert shop.ids() == left
+    assert shop.node.log_tail(200).count("a token does not keep") == 1

@@ -13,8 +13,11 @@
 
 #include <stdlib.h>
 
+/* What has happened to a table. The greater sum weighs more. */
+enum change { CHANGED = 1, HAS_ROWS = 2, LOST_ON_SHARDS = 4 };
+
 struct search {
-    json_t *changed; /* {"database.table": whether it has got rows} */
+    json_t *changed; /* {"database.table": its changes} */
     char *database;
     missed_cb *done;
     void *arg;
@@ -22,29 +25,31 @@ struct search {
 
 /* ---- what the transaction has changed ---- */
 
-static void add_path(json_t *changed, const char *path, bool has_rows)
+static void add_path(json_t *changed, const char *path, json_int_t changes)
 {
-    json_object_set_new(changed, path, json_boolean(has_rows || member_true(changed, path)));
+    json_object_set_new(changed, path,
+                        json_integer(member_number(changed, path) | changes | CHANGED));
 }
 
-static void add_table(json_t *changed, const struct chxa_target *table, bool has_rows)
+static void add_table(json_t *changed, const struct chxa_target *table, json_int_t changes)
 {
     char *path = mem_printf("%s.%s", table->database, table->table);
-    add_path(changed, path, has_rows);
+    add_path(changed, path, changes);
     free(path);
 }
 
-/* Adds the tables that a write has filled on the shards. is_own: only those of their views. */
-static void add_shares(json_t *changed, const char *text, bool is_own)
+/* Adds the shards' tables with these changes, if there are any, and the tables that their views have
+ * filled. */
+static void add_shares(json_t *changed, const char *text, json_int_t changes)
 {
     json_t *shares = text ? json_loads(text, 0, NULL) : NULL;
     for (size_t i = 0; i < json_array_size(shares); i++) {
         const json_t *share = json_array_get(shares, i);
         json_t *views = json_object_get(share, "views");
-        if (!is_own)
-            add_path(changed, member_text(share, "table"), true);
+        if (changes)
+            add_path(changed, member_text(share, "table"), changes);
         for (void *at = json_object_iter(views); at; at = json_object_iter_next(views, at))
-            add_path(changed, json_object_iter_key(at), true);
+            add_path(changed, json_object_iter_key(at), HAS_ROWS);
     }
     json_decref(shares);
 }
@@ -59,7 +64,7 @@ static void add_batches(json_t *changed, const struct txn *txn, const struct chx
             const struct chxa_target table = {.database = graph->tables[i].database,
                                               .table = graph->tables[i].table};
             if (batch_filled(txn, table.table) && !(own && target_equal(&table, own)))
-                add_table(changed, &table, true);
+                add_table(changed, &table, HAS_ROWS);
         }
     }
 }
@@ -73,9 +78,13 @@ static json_t *list_changed(const struct txn *txn, const struct chxa_target *own
         bool is_own = own && target_equal(&entry->target, own);
         if (chxa_is_share(record, entry->write_id))
             continue;
-        if (entry->condition || entry->truncates || (!is_own && (entry->rows || entry->overwrite)))
-            add_table(changed, &entry->target, entry->rows && !is_own);
-        add_shares(changed, entry->shares, is_own);
+        bool removes = entry->condition || entry->truncates;
+        /* A Distributed table has no disks. */
+        json_int_t lost = removes && entry->target.n_roots == 0 ? LOST_ON_SHARDS : 0;
+        json_int_t filled = is_own ? 0 : HAS_ROWS;
+        if (removes || (!is_own && (entry->rows || entry->overwrite)))
+            add_table(changed, &entry->target, lost | (entry->rows ? filled : 0));
+        add_shares(changed, entry->shares, lost | filled);
     }
     add_batches(changed, txn, own);
     return changed;
@@ -83,24 +92,39 @@ static json_t *list_changed(const struct txn *txn, const struct chxa_target *own
 
 /* ---- what the query reads ---- */
 
+static bool has_lost_on_shards(json_t *changed)
+{
+    json_int_t all = 0;
+    for (void *at = json_object_iter(changed); at; at = json_object_iter_next(changed, at))
+        all |= json_integer_value(json_object_iter_value(at));
+    return all & LOST_ON_SHARDS;
+}
+
 static void traced(void *arg, int code, struct error *error, struct view_graph *graph)
 {
     struct search *search = arg;
-    char *missed = NULL;
-    bool has_rows = false;
-    for (size_t i = 0; code == 0 && !has_rows && i < graph->views->reads.n; i++) {
+    char *table = NULL;
+    json_int_t worst = 0;
+    for (size_t i = 0; code == 0 && i < graph->views->reads.n; i++) {
         const struct view_read *read = &graph->views->reads.items[i];
         if (read->table == NULL || !view_read_gets_rows(read, search->database))
             continue;
         char *path =
             mem_printf("%s.%s", read->database ? read->database : search->database, read->table);
-        has_rows = member_true(search->changed, path);
-        if (json_object_get(search->changed, path))
-            mem_replace(&missed, path);
+        json_int_t changes = member_number(search->changed, path);
+        if (changes > worst) {
+            worst = changes;
+            mem_replace(&table, path);
+        }
         free(path);
     }
-    search->done(search->arg, code, error, missed, has_rows);
-    free(missed);
+    const struct missed missed = {
+        .table = table,
+        .has_rows = worst & HAS_ROWS,
+        .lost_on_shards = code ? has_lost_on_shards(search->changed) : worst & LOST_ON_SHARDS,
+    };
+    search->done(search->arg, code, error, &missed);
+    free(table);
     json_decref(search->changed);
     free(search->database);
     free(search);

@@ -18,8 +18,13 @@ struct missed_question {
     const struct chxa_target *own;
 };
 
-/* table: "database.table", or NULL if the query misses nothing. has_rows: it has got new ones. */
-typedef void missed_cb(void *arg, int code, struct error *error, const char *table, bool has_rows);
+struct missed {
+    const char *table; /* "database.table", or NULL if the query misses nothing */
+    bool has_rows;     /* the table has got new ones */
+    /* A statement has removed rows from it on shards. After an error: from any table. */
+    bool lost_on_shards;
+};
+typedef void missed_cb(void *arg, int code, struct error *error, const struct missed *missed);
 /* Returns true, without calling done or asking ClickHouse, if there is nothing to miss. Neither the
  * question nor the transaction must outlive the call. */
 bool missed_rows_find(const struct txn *txn, const struct missed_question *question,

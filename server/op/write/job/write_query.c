@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The steps for a write whose own statement would miss what its transaction has changed
- * (missed_rows.h). With strict_transactions it is refused. Otherwise it runs with a warning, and
- * delete_check refuses the one result that no job can want.
+ * (missed_rows.h). With strict_transactions it is refused, and so is one that would miss a removal on
+ * shards. Otherwise it runs with a warning, and delete_check refuses the one result that no job can
+ * want.
  */
 #include "op/write/write_private.h"
 
@@ -15,17 +16,25 @@
 #include <stdlib.h>
 #include <string.h>
 
-static void take_result(struct coord_write *write, int code, struct error *error, const char *table)
+#define REMOVED_ADVICE                                                                             \
+    "It would still see the removed rows. If it must not, as for a max() or a NOT IN, exclude "    \
+    "them "                                                                                        \
+    "in its WHERE. Then give it SETTINGS chxa_committed_reads = 1"
+
+static void take_result(void *arg, int code, struct error *error, const struct missed *missed)
 {
+    struct coord_write *write = arg;
     struct op *op = &write->op;
-    bool is_strict = op->coord->config->strict_transactions;
+    const char *table = missed->table;
+    bool is_strict = op->coord->config->strict_transactions || missed->lost_on_shards;
     if (write_gave_up(write))
         return;
     if (table && is_strict) {
         op_fail(op, CHXA_E_INVALID_QUERY,
                 "the statement reads %s, and would miss what this transaction has changed "
-                "there. " MISSED_ADVICE,
-                table);
+                "there. %s",
+                table,
+                missed->lost_on_shards && !missed->has_rows ? REMOVED_ADVICE : MISSED_ADVICE);
         return;
     }
     if (table) {
@@ -61,13 +70,6 @@ op_step_run *write_first_check(const struct coord_write *write)
 
 /* ---- condition ---- */
 
-static void condition_checked(void *arg, int code, struct error *error, const char *table,
-                              bool has_rows)
-{
-    (void)has_rows;
-    take_result(arg, code, error, table);
-}
-
 void write_condition(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
@@ -75,19 +77,18 @@ void write_condition(struct op *op)
     const struct missed_question question = {&tables, write_named_database(write), NULL};
     query_tables_add(&tables, write->condition, strlen(write->condition), session_find_parameter,
                      &write->settings);
-    if (missed_rows_find(op->txn, &question, condition_checked, write))
+    if (missed_rows_find(op->txn, &question, take_result, write))
         op_next(op);
     query_tables_clear(&tables);
 }
 
 /* ---- query ---- */
 
-static void query_checked(void *arg, int code, struct error *error, const char *table,
-                          bool has_rows)
+static void query_checked(void *arg, int code, struct error *error, const struct missed *missed)
 {
     struct coord_write *write = arg;
-    mem_replace(&write->write.missed, has_rows ? table : NULL);
-    take_result(write, code, error, table);
+    mem_replace(&write->write.missed, missed->has_rows ? missed->table : NULL);
+    take_result(write, code, error, missed);
 }
 
 void write_query(struct op *op)
