@@ -82,7 +82,7 @@ static void before_delete(const struct commit *commit)
     const struct commit_table *table = table_to_change(commit);
     assert(commit_owes_delete(table) && table->deletion->note.linked);
     assert(json_object_get(commit->carriers, table->deletion->fence));
-    assert(table->deletion->condition.len > 0);
+    assert(table->deletion->joined.condition.len > 0);
     for (size_t i = 0; i < table->n_parts; i++)
         assert(table->parts[i].todo == PART_MOVE && !table->parts[i].place.note.sent);
 }

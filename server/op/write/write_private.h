@@ -64,6 +64,7 @@ struct coord_write {
         void (*ask)(void *arg, const struct coord_fill *select, ch_answer_cb *done, void *done_arg);
     } own;               /* as struct coord_own */
     enum head_verb verb; /* of the statement as it was sent: see delete/write_delete.h */
+    bool erases;         /* that was an ALTER TABLE … DELETE */
     char *condition;     /* of its DELETE, or NULL; after "freeze", the frozen one */
     char *drops; /* its DROP PARTITIONs or its IN PARTITION, until their ids are known; or NULL */
     char

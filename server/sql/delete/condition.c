@@ -19,6 +19,7 @@
 #define KEPT_TAIL      "')) ARRAY JOIN chxa_keys"
 #define PARTITION_HEAD "_partition_id = '"
 #define PARTITION_TAIL "' AND ("
+#define ERASE_MARK     " /* 2: erase */"
 /* A value in ClickHouse's memory is at most so many times larger than in hex. */
 #define MEMORY_FACTOR 4U
 
@@ -178,6 +179,17 @@ char *condition_partition(const char *frozen)
     for (long depth = 1; depth && !is_last(&token); token = insert_lexer_next(&lexer))
         depth += nesting_of(&lexer, &token);
     return token.kind == TOKEN_END ? mem_strndup(id, len) : NULL;
+}
+
+char *condition_to_erase(const char *frozen)
+{
+    return mem_printf("%s" ERASE_MARK, frozen);
+}
+
+bool condition_erases(const char *frozen)
+{
+    size_t len = strlen(frozen);
+    return len > strlen(ERASE_MARK) && strcmp(frozen + len - strlen(ERASE_MARK), ERASE_MARK) == 0;
 }
 
 int condition_refuse(const char *what, struct error *error)

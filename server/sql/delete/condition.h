@@ -40,6 +40,12 @@ char *condition_in_partition(const char *frozen, const char *id);
 /* Returns that id from such a text; malloc'd. NULL: it is another condition. */
 char *condition_partition(const char *frozen);
 
+/* Marks a frozen condition as that of an ALTER TABLE … DELETE; malloc'd. The mark is a comment at its
+ * end, which makes it format 2. So it reaches the disk and the shards with the text, under the same
+ * hash, and a node of an older release passes over it. */
+char *condition_to_erase(const char *frozen);
+bool condition_erases(const char *frozen);
+
 /* Names in lower case, each as a constant of SQL with a comma behind it. The caller clears them. */
 struct condition_calls {
     struct buf all;       /* none of these may be a function that is not deterministic */

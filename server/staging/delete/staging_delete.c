@@ -62,11 +62,19 @@ int staged_delete_begin(const char *xid, const struct chxa_write *entry, const c
     return code ? code : put_file(xid, entry, CONDITION_FILE, condition, durable, error);
 }
 
-int staged_delete_condition(const struct chxa_record *record, const struct chxa_target *table,
-                            struct buf *sql, char **partition, struct error *error)
+void joined_delete_clear(struct joined_delete *joined)
+{
+    buf_clear(&joined->condition);
+    free(joined->partition);
+    *joined = (struct joined_delete){0};
+}
+
+int staged_delete_join(const struct chxa_record *record, const struct chxa_target *table,
+                       struct joined_delete *joined, struct error *error)
 {
     const char *joint = "";
     int code = 0;
+    joined_delete_clear(joined);
     for (size_t i = 0; code == 0 && i < record->n_writes; i++) {
         const struct chxa_write *entry = &record->writes[i];
         struct buf text = {0};
@@ -82,10 +90,12 @@ int staged_delete_condition(const struct chxa_record *record, const struct chxa_
                 "file " CONDITION_FILE "-%" PRIu64 " of the transaction's folder under %s/chxa",
                 table->database, table->table, entry->condition_number, entry->target.roots[0]);
         char *id = condition_partition(buf_str(&text));
-        bool agrees = *joint == '\0' || (id && *partition && strcmp(id, *partition) == 0);
-        mem_replace(partition, agrees ? id : NULL);
+        bool agrees =
+            *joint == '\0' || (id && joined->partition && strcmp(id, joined->partition) == 0);
+        mem_replace(&joined->partition, agrees ? id : NULL);
         free(id);
-        buf_printf(sql, "%s(%s)", joint, buf_str(&text));
+        joined->erases |= condition_erases(buf_str(&text));
+        buf_printf(&joined->condition, "%s(%s)", joint, buf_str(&text));
         buf_clear(&text);
         joint = " OR ";
     }

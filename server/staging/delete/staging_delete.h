@@ -22,10 +22,17 @@
 /* Writes the condition's file, and journals "link". */
 int staged_delete_begin(const char *xid, const struct chxa_write *entry, const char *condition,
                         bool durable, struct error *error);
-/* Appends the table's conditions, joined by OR. Replaces *partition with the id to which all of
- * them are limited, or with NULL. PARTS_LOST: a file is gone or damaged. */
-int staged_delete_condition(const struct chxa_record *record, const struct chxa_target *table,
-                            struct buf *sql, char **partition, struct error *error);
+
+/* All DELETEs of a table, as one. Start with it zeroed. */
+struct joined_delete {
+    struct buf condition; /* theirs, joined by OR */
+    char *partition;      /* the id to which all of them are limited; or NULL */
+    bool erases;          /* one of them is an ALTER TABLE … DELETE */
+};
+/* Replaces *joined with the table's DELETEs. PARTS_LOST: a file is gone or damaged. */
+int staged_delete_join(const struct chxa_record *record, const struct chxa_target *table,
+                       struct joined_delete *joined, struct error *error);
+void joined_delete_clear(struct joined_delete *joined);
 
 /* Keeps the name of a new fence, and journals "sent". */
 int staged_delete_fence(const char *xid, const struct chxa_write *entry, const char *fence,

@@ -25,7 +25,10 @@ void table_delete_send(struct ch_client *client, const struct ch_caps *caps,
                        const struct table_delete *what, ch_answer_cb *done, void *arg)
 {
     struct buf sql = {0};
-    sql_put(&sql, "DELETE FROM %t", what->database, what->table);
+    if (what->erases)
+        sql_put(&sql, "ALTER TABLE %t DELETE", what->database, what->table);
+    else
+        sql_put(&sql, "DELETE FROM %t", what->database, what->table);
     if (what->partition && ch_version_compare(caps->version, PARTITION_VERSION) >= 0)
         sql_put(&sql, " IN PARTITION ID %q", what->partition);
     sql_put(&sql, " WHERE %q != '' AND hasColumnInTable(%q, %q, 'n') >= 0 AND (%s)", what->tag,

@@ -11,8 +11,9 @@
 
 struct table_delete {
     const char *database, *table;
-    const char *condition;              /* frozen: see sql/delete/condition.h */
-    const char *partition;              /* the only id in which it can match; or NULL */
+    const char *condition; /* frozen: see sql/delete/condition.h */
+    const char *partition; /* the only id in which it can match; or NULL */
+    bool erases;           /* an ALTER, which rewrites the parts; else the rows are only hidden */
     const char *fence_database, *fence; /* the statement fails unless this table exists */
     const char *tag;      /* a text by which the mutation can be found; it needs no escapes */
     const char *query_id; /* or NULL */

@@ -58,10 +58,9 @@ void commit_delete_free(struct commit_delete *deletion)
 {
     if (deletion == NULL)
         return;
-    buf_clear(&deletion->condition);
+    joined_delete_clear(&deletion->joined);
     free(deletion->fence);
     free(deletion->tried);
-    free(deletion->partition);
     free(deletion->old_part);
     free(deletion);
 }
@@ -349,9 +348,8 @@ static void arm_work(struct op *op)
 {
     struct commit_table *table = commit_table((struct commit *)op);
     struct commit_delete *deletion = table->deletion;
-    buf_clear(&deletion->condition);
-    op->work_code = staged_delete_condition(&op->txn->record, table->target, &deletion->condition,
-                                            &deletion->partition, &op->work_error);
+    op->work_code =
+        staged_delete_join(&op->txn->record, table->target, &deletion->joined, &op->work_error);
     if (op->work_code == 0)
         op->work_code = staged_delete_fence(op->xid, deletion->entry, deletion->fence,
                                             op->coord->config->fsync, &op->work_error);
@@ -427,11 +425,13 @@ void commit_queue(struct op *op)
         return;
     char *tag = commit_delete_tag(commit);
     char *query_id = coord_query_id(op->coord, op->xid, "delete");
+    struct joined_delete *joined = &table->deletion->joined;
     const struct table_delete what = {
         .database = table->target->database,
         .table = table->target->table,
-        .condition = buf_str(&table->deletion->condition),
-        .partition = table->deletion->partition,
+        .condition = buf_str(&joined->condition),
+        .partition = joined->partition,
+        .erases = joined->erases,
         .fence_database = op->coord->config->database,
         .fence = table->deletion->fence,
         .tag = tag,
@@ -439,7 +439,7 @@ void commit_queue(struct op *op)
     };
     table_delete_send(op->coord->client, &op->coord->caps, &what, queued, op);
     op_sent(op);
-    buf_clear(&table->deletion->condition);
+    joined_delete_clear(joined);
     free(query_id);
     free(tag);
 }

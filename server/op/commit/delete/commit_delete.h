@@ -7,13 +7,13 @@
 #define CHXA_OP_COMMIT_DELETE_COMMIT_DELETE_H
 
 #include "op/commit/commit_private.h"
+#include "staging/delete/staging_delete.h"
 
 struct commit_delete {
     const struct chxa_write *entry; /* the table's first with a condition */
     struct staged_note note;        /* what the journal says: see staging/delete/staging_delete.h */
     char *fence;                    /* the name of the last one; or NULL */
-    struct buf condition;           /* only from "arm" to "queue" */
-    char *partition;                /* the id to which that is limited; or NULL */
+    struct joined_delete joined;    /* only from "arm" to "queue" */
     char *tried;                    /* the table's shape at its last dry run; or NULL */
     bool was_armed;                 /* this operation has named a fence */
     bool is_confirmed;              /* ClickHouse has just accepted the statement with that fence */

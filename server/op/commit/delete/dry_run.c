@@ -20,8 +20,7 @@ struct dry_run {
     const struct txn *txn;
     const struct chxa_target *target;
     struct ch_table table;
-    struct buf condition;
-    char *partition;
+    struct joined_delete joined;
     char *carrier;
     carrier_cb *done;
     void *arg;
@@ -111,8 +110,8 @@ static void answered(void *arg, const struct ch_answer *answer)
 static void read_work(struct op *op)
 {
     struct dry_run *run = (struct dry_run *)op;
-    op->work_code = staged_delete_condition(&run->txn->record, run->target, &run->condition,
-                                            &run->partition, &op->work_error);
+    op->work_code =
+        staged_delete_join(&run->txn->record, run->target, &run->joined, &op->work_error);
 }
 
 /* Checks that the table allows a DELETE, and reads the staged conditions on a worker thread. */
@@ -145,7 +144,7 @@ static void dry_run_scan(struct op *op)
 {
     const struct dry_run *run = (struct dry_run *)op;
     const struct chxa_target *target = run->target;
-    const char *condition = buf_str(&run->condition);
+    const char *condition = buf_str(&run->joined.condition);
     ch_run(op->coord->client, &op->coord->caps.delete_params, answered, op,
            "SELECT countIf(ifNull(1 AND (%s), 0)) FROM %t"
            " WHERE indexHint(_partition_id IN"
@@ -176,8 +175,9 @@ static void dry_run_send(struct op *op)
     const struct table_delete what = {
         .database = op->coord->config->database,
         .table = run->carrier,
-        .condition = buf_str(&run->condition),
-        .partition = run->partition,
+        .condition = buf_str(&run->joined.condition),
+        .partition = run->joined.partition,
+        .erases = run->joined.erases,
         .fence_database = op->coord->config->database,
         .fence = run->carrier,
         .tag = "chxa",
@@ -279,8 +279,7 @@ static void dry_run_release(struct op *op)
 {
     struct dry_run *run = (struct dry_run *)op;
     ch_table_clear(&run->table);
-    buf_clear(&run->condition);
-    free(run->partition);
+    joined_delete_clear(&run->joined);
     free(run->carrier);
     free(run);
 }

@@ -119,6 +119,7 @@ int write_take_removal(struct coord_write *write)
     if (write->condition && condition_has_clauses(write->condition) && become_delete(write))
         return error->code;
     write->verb = head->verb;
+    write->erases = head->erases;
     write->spread.cluster = mem_strdup(head->cluster);
     bool is_truncated = head->verb == HEAD_TRUNCATE && value && strcmp(value, OVERWRITE_ALL) == 0;
     if ((head->verb != HEAD_INSERT) + (write->condition != NULL) + (value && !is_truncated) > 1)
@@ -352,6 +353,11 @@ static void condition_frozen(struct coord_write *write, int code, struct error *
         char *whole = write->condition;
         write->condition = condition_in_partition(whole, write->partition);
         free(whole);
+    }
+    if (code == 0 && write->erases) {
+        char *unmarked = write->condition;
+        write->condition = condition_to_erase(unmarked);
+        free(unmarked);
     }
     if (code == 0) {
         char hash[HASH_HEX_BYTES + 1];
