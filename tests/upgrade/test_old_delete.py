@@ -82,3 +82,18 @@ def test_a_shard_whose_node_knows_no_delete_on_shards(start_shards, store_name):
     run(1, servers.Chxad)
     until(lambda: client.commit(xid).status == 200)
     assert held_by(shards, "t") == [{(1, 1): 1, **days.old(2, 3)}] * 2
+
+
+def test_an_erasure_beside_a_node_that_only_hides_rows(start_shards, store_name):
+    """0.6.0 takes the marked condition, and commits it as it did its own."""
+    shards = start_shards(kind=released.kind("6897112c"), connect=days.deleter)
+    table, old = make(shards, "t"), shards.nodes[0]
+    old.stop()
+    shards.nodes[0] = servers.Chxad(old.folder, old.node, shards.store, shards.servers[0], old.options).start()
+    client = days.deleter(shards.nodes[0].url)
+    xid = days.begin(client)
+    client.write(xid, f"ALTER TABLE {table} DELETE IN PARTITION 1 WHERE k < 2").ok()
+    client.commit(xid).ok()
+    assert held_by(shards, "t") == [{(1, 0): 1, **days.old(2, 3)}] * 2
+    unmasked = f"SELECT count() FROM {shards.table('t_local')} SETTINGS apply_deleted_mask = 0"
+    assert [server.value(unmasked) for server in shards.servers] == ["7", "9"]

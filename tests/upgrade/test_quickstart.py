@@ -64,6 +64,8 @@ def send(url, body="", method="POST"):
     ("b05027a", "cluster", False),
     ("c4d4f8c", "", True),
     ("c4d4f8c", "cluster", False),
+    ("6897112c", "", True),
+    ("6897112c", "cluster", False),
 ])
 def test_folder_keeps_its_engine_and_its_data(quickstart, revision, words, left_running):
     url = quickstart(revision, *words.split())
