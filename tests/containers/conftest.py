@@ -19,6 +19,10 @@ iptables --table nat --list-rules
 """
 
 
+def pytest_itemcollected(item):
+    item.add_marker(pytest.mark.only_in("containers"))
+
+
 def state_of_machine():
     return subprocess.run(["bash", "-c", MACHINE], env={"PATH": PATH}, capture_output=True, text=True).stdout
 

@@ -16,6 +16,8 @@ from conftest import resolve, run
 from connect_worker import DistributedWorker, sink
 from rest import Client, until
 
+pytestmark = pytest.mark.only_in("cdc")
+
 # A column: its type in PostgreSQL and in ClickHouse, a value made of a random number r, and how each prints it.
 COLUMNS = {
     "id": ("bigint PRIMARY KEY", "Int64", None, "id", "id"),

@@ -16,6 +16,7 @@ from jdbc_servers import *  # noqa: F403
 from jdbc_servers import DATABASE, PASSWORD, USER, as_user, nothing_open, steps_at
 from rest import until
 
+pytestmark = pytest.mark.only_in("jdbc")
 MANUAL = (JAVA / "jdbc" / "README.md").read_text()
 IMPORTS = """chxa.jdbc.ChxaXADataSource com.atomikos.jdbc.AtomikosDataSourceBean io.agroal.api.AgroalDataSource
     io.agroal.api.configuration.supplier.AgroalDataSourceConfigurationSupplier io.agroal.api.security.NamePrincipal

@@ -13,6 +13,8 @@ from spark_fixtures import fails, spark  # noqa: F401
 from spark_session import numbers, troubled
 from takeover import FAULTS, engine_name, pair  # noqa: F401
 
+pytestmark = pytest.mark.only_in("spark")
+
 
 def save(rows, table, urls):
     options = {"url": ",".join(urls), "table": table, "name": "day", "copies": 2, "copies-min": 1}

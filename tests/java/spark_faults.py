@@ -20,6 +20,7 @@ from rest import until
 from spark_fixtures import Target, add_file, engine, fails, forwarding, spark, target  # noqa: F401
 from spark_session import numbers, troubled
 
+pytestmark = pytest.mark.only_in("spark")
 SECONDS = 400  # for what needs JVMs to start
 
 

@@ -18,6 +18,8 @@ from spark_fixtures import LOGIN, PASSWORD, Target, add_file, engine, fails, spa
 from spark_session import numbers, run_stream, stream_of, troubled
 from tool import Tool
 
+pytestmark = pytest.mark.only_in("spark")
+
 
 def test_readme(spark, engine, node, tmp_path):
     """All its examples, in the order of the page."""

@@ -18,6 +18,7 @@ from spark_fixtures import Target, add_file, engine, fails, spark  # noqa: F401
 from spark_overwrite import ALL, OLD, WRITTEN, days  # noqa: F401
 from spark_session import stream_of
 
+pytestmark = pytest.mark.only_in("spark")
 ZONES = ["America/New_York", "Pacific/Kiritimati"]
 NINES = "9" * 38
 UUID = "'00112233-4455-6677-8899-aabbccddeeff'"

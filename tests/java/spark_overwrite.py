@@ -11,6 +11,7 @@ from rest import split_url
 from spark_fixtures import Target, add_file, engine, fails, forwarding, spark  # noqa: F401
 from spark_session import run_stream, stream_of
 
+pytestmark = pytest.mark.only_in("spark")
 MODE = "spark.sql.sources.partitionOverwriteMode"
 OLD = [["1", "old"], ["2", "old"]]
 ALL = [["1", "new"]]

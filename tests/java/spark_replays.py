@@ -7,6 +7,8 @@ from spark_fixtures import engine, fails, spark, target  # noqa: F401
 from spark_session import numbers
 from tool import Tool
 
+pytestmark = pytest.mark.only_in("spark")
+
 
 def test_a_replay_is_compared(spark, target):  # noqa: F811
     target.save(numbers(spark, 100), name="day", compare=True)

@@ -17,6 +17,7 @@ from flink_kinds import NESTED_COLUMNS, ROWS, SEED, Kind, nested, same, scalars,
 from request_wire import Wire
 from spark_fixtures import Target, engine, fails, forwarding, spark  # noqa: F401
 
+pytestmark = pytest.mark.only_in("spark")
 IN_SPARK = {"ROW<": "STRUCT<", "BYTES": "BINARY", "TIMESTAMP(6)": "TIMESTAMP_NTZ", "TIMESTAMP_LTZ(6)": "TIMESTAMP"}
 ZERO_UUID = "00000000-0000-0000-0000-000000000000"
 

@@ -7,6 +7,10 @@ from fixtures import Lab
 from node import Node
 
 
+def pytest_itemcollected(item):
+    item.add_marker(pytest.mark.only_in("upgrade"))
+
+
 def pytest_runtest_setup():
     """The grants that are documented today are not those of a release, and a release needs every disk and database."""
     Lab.ordinary = False

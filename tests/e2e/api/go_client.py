@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """clickhouse-go inside transactions, as test_clients.py has it for the other clients.
 
-The name keeps this file out of the ordinary run, because Go takes minutes to fetch and compile: tests/run go.
+It has a tier of its own, because Go takes minutes to fetch and compile.
 """
 import re
 
@@ -10,6 +10,8 @@ import pytest
 from go_compiler import go_programs
 from real_clients import check, run
 from servers import ROOT
+
+pytestmark = pytest.mark.only_in("go")
 
 
 @pytest.mark.big

@@ -15,7 +15,7 @@ from go_compiler import go_programs
 from native_clients import PLAIN, keys, node, port_of, start_native  # noqa: F401
 from rest import Client
 
-pytestmark = [pytest.mark.big, pytest.mark.parametrize("engine_name", ["25.8"])]
+pytestmark = [pytest.mark.only_in("go"), pytest.mark.big, pytest.mark.parametrize("engine_name", ["25.8"])]
 
 # clickhouse-go knows only this form of Dynamic and JSON.
 FLAT = {"output_format_native_use_flattened_dynamic_and_json_serialization": 1}

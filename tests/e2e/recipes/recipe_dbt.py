@@ -6,6 +6,7 @@ import pytest
 from recipes import environment, run, start_kitchen  # noqa: F401
 from reloading import example
 
+pytestmark = pytest.mark.only_in("tools")
 PROJECT = "{name: shop, profile: shop, flags: {send_anonymous_usage_stats: false}}"
 
 

@@ -5,6 +5,7 @@ import pytest
 
 from recipes import environment, run, start_kitchen  # noqa: F401
 
+pytestmark = pytest.mark.only_in("tools")
 PIPELINE = """
 import sys, dlt
 pipeline = dlt.pipeline("orders", destination="clickhouse", dataset_name="raw", pipelines_dir="state")

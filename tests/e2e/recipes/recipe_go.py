@@ -5,9 +5,13 @@ import re
 import shutil
 import subprocess
 
+import pytest
+
 from clients import CLIENTS
 from go_compiler import GO
 from recipes import PAGE, run, start_kitchen  # noqa: F401
+
+pytestmark = pytest.mark.only_in("tools")
 
 
 def test_loads_that_fail_in_a_pool_of_one(start_kitchen, tmp_path):

@@ -7,6 +7,7 @@ import servers
 from recipes import LosingRelay, start_kitchen  # noqa: F401
 from rest import until
 
+pytestmark = pytest.mark.only_in("tools")
 FILES = servers.CACHE / "syslog-ng"
 CONFIG = """@version: 3.38
 options { time-reopen(1); use-dns(no); dns-cache(no); };

@@ -12,6 +12,8 @@ from recipes import LosingRelay, environment, start_kitchen  # noqa: F401
 from rest import Client, at_once, split_url, until
 from servers import ROOT
 
+pytestmark = pytest.mark.only_in("tools")
+
 sys.path[:0] = [str(next(environment().glob("lib/*/site-packages"))), str(ROOT / "client" / "python")]
 pandas, sqlalchemy, orm = map(importlib.import_module, ("pandas", "sqlalchemy", "sqlalchemy.orm"))
 enable = importlib.import_module("chxa.sqlalchemy").enable

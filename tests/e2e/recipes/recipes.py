@@ -1,8 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The recipes of deploy/docs/tools.md, and a server to run them on.
-
-No file of this folder has a test's name, so they run only in the tier tools.
-"""
+"""The recipes of deploy/docs/tools.md, and a server to run them on."""
 
 import re
 import subprocess
