@@ -51,7 +51,7 @@ ROUND_SECONDS = 900
 CHXAD = {"commit_retry_ms": 500, "idle_timeout_ms": 30000}
 
 
-class ZooKeeper(servers.ZooKeeper):
+class ZooKeeper(servers.ApacheZooKeeper):
     """Shortens ClickHouse's sessions, because SYSTEM DROP REPLICA must wait for their end."""
 
     def choose_ports(self):

@@ -6,7 +6,7 @@ import socket
 import servers
 
 
-class Member(servers.ZooKeeper):
+class Member(servers.ApacheZooKeeper):
     def configure(self, number, peers):
         self.choose_ports()
         with self.folder.joinpath("zoo.cfg").open("a") as config:

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Real servers for tests: ClickHouse 18.16, 25.8 and 26.7, ZooKeeper 3.8, chxad.
+"""Real servers for tests: ClickHouse 18.16, 25.8 and 26.7, ZooKeeper 3.8, chxad. versions.py has others.
 
 Each one listens on 127.0.0.1 only, on ports found free, lives in a folder of its own, ends with the
 process that started it (even when that one is killed), and is stopped by its own process id.
@@ -337,6 +337,7 @@ class ClickHouse18(ClickHouse):
     engine = version = "18.16"
 
     def __init__(self, folder, zookeeper=None, replica="r1"):
+        versions.skip_if_binary("ClickHouse 18.16")
         super().__init__(folder)
         self.zookeeper = zookeeper
         self.replica = replica
@@ -451,7 +452,7 @@ class ClickHouse26(ClickHouse):
         for disk in ("disk1", "disk2"):
             (self.folder / disk).mkdir(exist_ok=True)
         settings = self.settings
-        if self.version != versions.USUAL:
+        if versions.mode_of(self.version) != "library":
             ports = {"http_port": self.http_port, "tcp_port": self.tcp_port, "interserver_port": free_port()}
             settings += versions.config(self.version, folder=self.folder, **ports)
         self.folder.joinpath("config.xml").write_text(
@@ -472,6 +473,8 @@ class ClickHouse26(ClickHouse):
         opens_ports = () if versions.is_whole(self.version) else ("GRANT SYSTEM LISTEN ON *.*",)  # as `default`
         default_grants = grants_xml(ORDINARY_GRANTS + opens_ports) if self.is_ordinary else ""
         grants, defaults = grants_xml(documented_grants()), versions.defaults(self.version)
+        if versions.BINARY:
+            defaults = "".join("<{0}>{1}</{0}>".format(*flag[2:].split("=", 1)) for flag in self.flags)
         users = self.with_own(USERS_26.format(grants=grants, default_grants=default_grants, defaults=defaults))
         self.folder.joinpath("chxa.password").write_text("secret")
         self.folder.joinpath("users.xml").write_text(versions.users(self.version, users))
@@ -483,6 +486,8 @@ class ClickHouse26(ClickHouse):
         return "\n".join([super().log_tail(lines), *[line for line in said if " <" in line][-lines:]])
 
     def environment(self):
+        if versions.BINARY:
+            return {**ENVIRONMENT, "CLICKHOUSE_WATCHDOG_ENABLE": "0"}  # or it forks, and our signals miss the server
         if self.zookeeper is None:
             return ENVIRONMENT
         # The same after every start, as a server's is that keeps it in a file.
@@ -490,6 +495,8 @@ class ClickHouse26(ClickHouse):
         return {**ENVIRONMENT, "CHXA_TEST_REPLICA": f"{identity}:{self.http_port}"}
 
     def command(self):
+        if versions.BINARY:
+            return [versions.BINARY, "server", f"--config-file={self.folder}/config.xml"]
         if self.version != versions.USUAL:
             assert not self.flags, f"{self.version} takes no flags: use a profile"
             return [*versions.command(self.version), LAUNCHER.with_name("chdb_replica.so")]
@@ -548,7 +555,8 @@ class ClickHouse25(ClickHouse26):
     """
 
     name = "clickhouse25"
-    engine = version = versions.WHOLE
+    engine = versions.WHOLE
+    version = versions.CHOSEN if versions.BINARY else versions.WHOLE
     has_extras = True  # those two; chxad 0.4.0 and older cannot run beside them
     detaching = threading.Lock()
 
@@ -608,7 +616,7 @@ def clickhouse(engine_name, folder, zookeeper=None, replica="r1", ordinary=True)
     return server
 
 
-class ZooKeeper(Server):
+class ApacheZooKeeper(Server):
     """Debian's ZooKeeper 3.8, one server."""
 
     name = "zookeeper"
@@ -648,6 +656,48 @@ class ZooKeeper(Server):
         except OSError:
             return False
 
+
+# Without interserver_listen_host, the port of Raft is open on every interface. The sessions have ApacheZooKeeper's limits.
+KEEPER_CONFIG = """<clickhouse>
+  <logger><level>warning</level><console>1</console></logger>
+  <listen_host>127.0.0.1</listen_host>
+  <interserver_listen_host>127.0.0.1</interserver_listen_host>
+  <max_connections>4096</max_connections>
+  <keeper_server>
+    <tcp_port>{port}</tcp_port>
+    <server_id>1</server_id>
+    <storage_path>{folder}/data</storage_path>
+    <coordination_settings>
+      <min_session_timeout_ms>1000</min_session_timeout_ms>
+      <session_timeout_ms>60000</session_timeout_ms>
+    </coordination_settings>
+    <raft_configuration>
+      <server><id>1</id><hostname>127.0.0.1</hostname><port>{raft_port}</port></server>
+    </raft_configuration>
+  </keeper_server>
+</clickhouse>
+"""
+
+
+class Keeper(ApacheZooKeeper):
+    """ClickHouse Keeper, one server, out of the binary that CHXA_CLICKHOUSE names."""
+
+    name = "keeper"
+
+    def choose_ports(self) -> None:
+        self.port = free_port()
+        config = KEEPER_CONFIG.format(folder=self.folder, port=self.port, raft_port=free_port())
+        self.folder.joinpath("keeper.xml").write_text(config)
+
+    def environment(self) -> dict[str, str]:
+        return ENVIRONMENT
+
+    def command(self) -> list[str]:
+        return [versions.BINARY, "keeper", f"--config-file={self.folder}/keeper.xml"]
+
+
+# For replicated tables, and as the store.
+ZooKeeper = Keeper if versions.BINARY else ApacheZooKeeper
 
 # A busy machine may need more than the default for a commit, which would then be answered 202.
 PATIENT = {"wait_ms_default": 300_000}
@@ -750,6 +800,10 @@ def main():
         if arguments.zookeeper:
             servers.append(ZooKeeper(folder.path / "zookeeper").start())
             environment["CHXA_TEST_ZOOKEEPER"] = servers[-1].address
+            if versions.BINARY:
+                import given_store  # only here is a ZooKeeper client needed
+
+                environment.update(given_store.describe(servers[-1].address), CHXA_TEST_ROOT="/chxa-test")
         if arguments.clickhouse:
             zookeeper = servers[0] if servers else None
             servers.append(KINDS[arguments.clickhouse](folder.path / "clickhouse", zookeeper).start())

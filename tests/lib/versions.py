@@ -3,6 +3,8 @@
 
 25.8 is an engine of its own name. CHXA_CLICKHOUSE=24.8 puts that version in the place of 26.7, and the tests still call
 it "26.7". CHXA_CLICKHOUSE=18.16 replaces nothing: it chooses the tests that run on that engine.
+
+CHXA_CLICKHOUSE=/usr/bin/clickhouse puts that binary in the place of both 25.8 and 26.7, and its Keeper in ZooKeeper's.
 """
 import dataclasses
 import functools
@@ -15,8 +17,20 @@ import unittest
 LIB = pathlib.Path(__file__).resolve().parent
 OLDEST, WHOLE, USUAL = "18.16", "25.8", "26.7"
 ON_ARM = os.uname().machine == "aarch64"  # where only the quickstart and the short run work
-ONLY_OLDEST = os.environ.get("CHXA_CLICKHOUSE") == OLDEST
-CHOSEN = USUAL if ONLY_OLDEST else os.environ.get("CHXA_CLICKHOUSE") or USUAL
+ASKED = os.environ.get("CHXA_CLICKHOUSE") or USUAL
+ONLY_OLDEST = ASKED == OLDEST
+BINARY = os.path.abspath(ASKED) if "/" in ASKED else None
+
+
+def version_of(binary: str) -> str:
+    said = subprocess.run([binary, "server", "--version"], capture_output=True, text=True, check=False)
+    found = re.search(r"ClickHouse server version (\d+\.\d+)\.", said.stdout)
+    if not found:
+        raise SystemExit(f"CHXA_CLICKHOUSE: `{binary} server --version` names no version of ClickHouse. {said.stderr}")
+    return found[1]
+
+
+CHOSEN = version_of(BINARY) if BINARY else USUAL if ONLY_OLDEST else ASKED
 
 
 @dataclasses.dataclass(frozen=True)
@@ -49,8 +63,10 @@ CONFIG = """
   <path>{folder}/data/</path>
   <http_port>{http_port}</http_port>
   <tcp_port>{tcp_port}</tcp_port>
-  <log-level>warning</log-level>
 """
+CHDB_CONFIG = "<log-level>warning</log-level>"
+# From 26.8, a server would not start with an element that it does not know, or no longer knows.
+BINARY_CONFIG = "<skip_check_for_incorrect_settings>1</skip_check_for_incorrect_settings>"
 SERVER_CONFIG = """
   <interserver_http_host>127.0.0.1</interserver_http_host>
   <interserver_http_port>{interserver_port}</interserver_http_port>
@@ -86,11 +102,12 @@ def numbers(version):
 
 
 def config(version, **values):
-    return (CONFIG + (SERVER_CONFIG if is_whole(version) else "")).format(**values)
+    own = BINARY_CONFIG if BINARY else CHDB_CONFIG
+    return (CONFIG + own + (SERVER_CONFIG if is_whole(version) else "")).format(**values)
 
 
 def defaults(version):
-    """For the default profile."""
+    """For the default profile of chDB's engines."""
     needed = [settings for since, settings in DEFAULTS.items() if numbers(since) <= numbers(version)]
     return "".join(f"<{name}>{value}</{name}>" for settings in needed for name, value in settings.items())
 
@@ -104,13 +121,22 @@ def users(version, text):
     return text if has_wildcards(version) else re.sub(r" ON \w+\*\.\*", " ON *.*", text)
 
 
+def mode_of(version: str) -> str | None:
+    """One of chdb_wheel.py, or "library" for 26.7. None for Debian's server."""
+    if version == OLDEST:
+        return None
+    if BINARY:
+        return "server"
+    return VERSIONS[version].mode if version in VERSIONS else "library"
+
+
 def is_whole(version):
-    return version in VERSIONS and VERSIONS[version].mode == "server"
+    return mode_of(version) == "server"
 
 
 def is_patched(version):
     """It has replicated tables only through chdb_launcher.c."""
-    return version == USUAL or (version in VERSIONS and VERSIONS[version].mode == "local")
+    return mode_of(version) in ("library", "local")
 
 
 def replicates(version):
@@ -118,7 +144,7 @@ def replicates(version):
 
 
 def has_users(version):
-    return version not in VERSIONS or VERSIONS[version].mode != "front"
+    return mode_of(version) != "front"
 
 
 def skip_unless_users(version):
@@ -128,13 +154,18 @@ def skip_unless_users(version):
 
 def skip_unless_ports(version):
     """For a test that needs sessions, the native port, or the very answers of ClickHouse's HTTP port."""
-    if version in VERSIONS and VERSIONS[version].mode == "front":
+    if mode_of(version) == "front":
         raise unittest.SkipTest(f"chDB's package of {version} has no ports of its own")
 
 
 def skip_if_grants_widen(version):
     if version != OLDEST and not has_wildcards(version):
         raise unittest.SkipTest(f"on {version}, the tests' grants on db*.* cover every database")
+
+
+def skip_if_binary(needed: str) -> None:
+    if BINARY:
+        raise unittest.SkipTest(f"it needs {needed}, and {BINARY} takes its place")
 
 
 def skip_unless_possible(version, statement):
@@ -147,6 +178,13 @@ def command(version):
     return ["/usr/bin/python3", "-B", LIB / "chdb_wheel.py", VERSIONS[version].folder, VERSIONS[version].mode]
 
 
+def client() -> list:
+    """The command of clickhouse-client."""
+    if BINARY:
+        return [BINARY, "client"]
+    return ["/usr/bin/python3", "-B", LIB / "chdb_wheel.py", VERSIONS[WHOLE].folder, "client"]
+
+
 def is_wanted(item):
     """@pytest.mark.versions(since="26.9") leaves a test out on an older engine."""
     mark = item.get_closest_marker("versions")
@@ -154,7 +192,8 @@ def is_wanted(item):
         return True
     params = item.callspec.params if hasattr(item, "callspec") else {}
     engine = params.get("engine_name", USUAL)
-    return numbers(CHOSEN if engine == USUAL else engine) >= numbers(mark.kwargs["since"])
+    is_chosen = engine == USUAL or (BINARY and engine == WHOLE)
+    return numbers(CHOSEN if is_chosen else engine) >= numbers(mark.kwargs["since"])
 
 
 if __name__ == "__main__":

@@ -27,7 +27,7 @@ WANTED = re.compile(
 def is_wanted(item):
     params = item.callspec.params if hasattr(item, "callspec") else {}
     engine = params.get("engine_name", versions.USUAL)
-    if engine == versions.CHOSEN and pairs.named_engines(item) == [engine]:
+    if engine == (versions.WHOLE if versions.BINARY else versions.CHOSEN) and pairs.named_engines(item) == [engine]:
         engine = versions.USUAL  # it needs this very version
     if (engine, params.get("store_name", "sqlite")) != (versions.USUAL, "sqlite"):
         return False

@@ -13,7 +13,7 @@ from rest import Client, until
 from tool import Tool
 
 
-class SmallZooKeeper(servers.ZooKeeper):
+class SmallZooKeeper(servers.ApacheZooKeeper):
     heap_mb = 32
 
     def environment(self):

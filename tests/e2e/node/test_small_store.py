@@ -7,6 +7,7 @@ import re
 import pytest
 
 import stored
+import versions
 from kazoo.exceptions import NoAuthError
 from old_data import listed
 from rest import Client, at_once, until
@@ -112,6 +113,7 @@ def test_nothing_stays_of_an_expired_record(engine, table, start_node):
 @pytest.mark.slow
 def test_upkeep_reads_only_what_it_needs(engine, start_node):
     """A record that is read counts as a request in ZooKeeper's statistics of the node's session."""
+    versions.skip_if_binary("ZooKeeper")
     node = start_node(engine, "zookeeper", sink_retention_ms=1000)
     client = Client(node.url)
 

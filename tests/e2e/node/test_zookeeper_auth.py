@@ -4,6 +4,7 @@ import subprocess
 
 import pytest
 import servers
+import versions
 from rest import Client, until
 from tables import literal
 
@@ -66,6 +67,7 @@ def test_closed_to_others(engine, start_node, auth, xid, tmp_path):
 @pytest.mark.slow
 def test_a_tree_that_was_open(lab, engine, start_node, auth, xid):
     """As deploy/docs/security.md closes it: by ZooKeeper's own command."""
+    versions.skip_if_binary("ZooKeeper, for zkCli.sh")
     table = engine.make("t", "n UInt64", "ENGINE = MergeTree ORDER BY n")
     node = start_node(engine, "zookeeper")
     commit(node, engine, table, xid)
