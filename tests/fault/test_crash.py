@@ -37,10 +37,11 @@ def test_every_step_of_the_tables_is_visited(world, engine_name, store_name):
 
 
 COSTLY = ("convert", "undecided", "quorum")
+MARKS = dict.fromkeys(COSTLY, pytest.mark.slow) | dict.fromkeys(("commit", "rollback", "views"), pytest.mark.versions)
 
 
 @pytest.mark.parametrize("second", ["MergeTree"])
-@pytest.mark.parametrize("story", [pytest.param(story, marks=[pytest.mark.slow] * (story in COSTLY)) for story in STORIES])
+@pytest.mark.parametrize("story", [pytest.param(story, marks=MARKS.get(story, ())) for story in STORIES])
 def test_sample(world, engine_name, store_name, second, story):
     """With plain tables only, which take a tenth of the time."""
     tell_all(world, story, sample_of(visited_by(world, story, (engine_name, store_name, second)), SAMPLE[story]))

@@ -144,6 +144,7 @@ PAIRS = [("18.16", "zookeeper"), ("26.7", "sqlite")]
 ON_REPLICAS = [("18.16", "sqlite", True), ("26.7", "sqlite", True)]
 
 
+@pytest.mark.versions
 @pytest.mark.big
 @pytest.mark.parametrize("engine_name,store_name,replicated", [(*pair, False) for pair in PAIRS] + ON_REPLICAS)
 def test_clickhouse_killed_while_it_attaches(kill_lab):

@@ -148,6 +148,7 @@ def test_matrix(machine, replicated, operation, names_first):
         cut_at(machine, replicated, place, names_first)
 
 
+@pytest.mark.versions
 @pytest.mark.slow
 @pytest.mark.parametrize("engine_name,store_name", [("26.7", "sqlite")])
 @pytest.mark.parametrize("replicated", [False, True])

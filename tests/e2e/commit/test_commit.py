@@ -68,6 +68,7 @@ def test_nothing_is_visible_when_one_table_cannot(engine, node, client, xid, tro
     assert counts(engine, TABLES) == [2, 2, 2] and engine.staged() == []
 
 
+@pytest.mark.versions
 def test_it_goes_on_by_itself(engine, store_name, start_node, xid):
     node = start_node(engine, store_name, commit_retry_ms=100)
     client = Client(node.url)
@@ -248,6 +249,7 @@ def test_stolen_while_the_journal_cannot_be_written(engine, start_node, xid):
     engine.clean_staged()
 
 
+@pytest.mark.versions
 @pytest.mark.parametrize("path", [None, "/tables/%s", "second:/tables/%s"])
 def test_the_answer_to_an_attach_is_lost(engine, start_node, xid, path):
     """Each row once, also in a table on an auxiliary ZooKeeper, which is another one than ClickHouse's own tables ask."""

@@ -65,6 +65,7 @@ def twins(engine, client, xid, columns, definition, statement, bodies, select="*
     return table
 
 
+@pytest.mark.versions
 @pytest.mark.parametrize("kind", ENGINES)
 @pytest.mark.sample(2)
 def test_engines(engine, client, xid, kind):
@@ -77,6 +78,7 @@ def test_engines(engine, client, xid, kind):
     )  # fmt: skip
 
 
+@pytest.mark.versions
 def test_aggregating(engine, client, xid):
     """Aggregate states come from an INSERT SELECT."""
     columns = "day Date, key UInt64, total AggregateFunction(sum, UInt64), seen AggregateFunction(uniq, String)"
@@ -91,6 +93,7 @@ def test_aggregating(engine, client, xid):
     assert engine.query(merged.format(engine.table("t"))) == engine.query(merged.format(engine.table("expected")))
 
 
+@pytest.mark.versions
 @pytest.mark.parametrize("key", PARTITIONS)
 @pytest.mark.sample(1)
 def test_partition_keys(engine, client, xid, key):
@@ -129,6 +132,7 @@ def test_old_syntax(only_18, engine, client, xid):
         engine.query(f"DROP TABLE {engine.table('expected')}")
 
 
+@pytest.mark.versions
 @pytest.mark.parametrize("store_name", ["sqlite", "zookeeper"])
 def test_replicated_with_two_replicas(lab, start_node, engine_name, store_name, xid):
     """Committed on one replica, fetched by the other."""
@@ -171,6 +175,7 @@ def test_replicated_with_two_replicas(lab, start_node, engine_name, store_name, 
             engine.drop()
 
 
+@pytest.mark.versions
 def test_two_disks(only_26, engine, client, xid):
     """A storage policy of two disks: parts land on both, and each is committed on its own."""
     definition = (
@@ -199,6 +204,7 @@ def test_two_disks(only_26, engine, client, xid):
     assert engine.count(table) == 1000
 
 
+@pytest.mark.versions
 def test_equal_rows_stay(only_26, engine, client, xid):
     """A table that drops an INSERT like an earlier one: a transaction's writes are none to it. Nor are they to a scratch table
     that remembers INSERTs, which it does not by itself."""
@@ -226,6 +232,7 @@ def test_two_hundred_columns(engine, client, xid):
     )  # fmt: skip
 
 
+@pytest.mark.versions
 def test_kinds_of_columns(engine, client, xid):
     if engine.server.version == "24.8":
         pytest.skip("JSON, Dynamic and Variant are experimental there")
@@ -335,6 +342,7 @@ def test_name_in_double_quotes(engine, client, xid):
     assert engine.count(table) == 2
 
 
+@pytest.mark.versions
 def test_table_altered_between_write_and_prepare(engine, client, xid):
     """Harmless: a column more. Not harmless: a column of another type."""
     table = engine.make("t", "a UInt32, b UInt32", "ENGINE = MergeTree ORDER BY a PARTITION BY tuple()")

@@ -107,6 +107,7 @@ def make_battery(engine, battery):
     return set(targets.values())
 
 
+@pytest.mark.versions
 def test_battery(engine, same_parts):
     """Some seventy SELECTs at once."""
     battery = dict(view_battery.BOTH, **({} if engine.is_old else view_battery.NEW))
@@ -137,6 +138,7 @@ def view(engine, name, source, target, select="k, count() AS n", rest="GROUP BY 
     engine.query(f"CREATE MATERIALIZED VIEW {engine.table(name)} TO {target} AS SELECT {select} FROM {source} {rest}")
 
 
+@pytest.mark.versions
 def test_chains(engine, same_parts):
     """A view's rows go on: by the view's name or its target, as the server has it. The other kind is there, too."""
     source = engine.make("src", SOURCE, PARTED)
@@ -149,6 +151,7 @@ def test_chains(engine, same_parts):
     assert found.keys() == ({"src", "t1", "t2", "t4"} if engine.is_old else {"src", "t1", "t3"})
 
 
+@pytest.mark.versions
 def test_several_into_one(engine, same_parts):
     """Three views, one target; and one that has its own."""
     source = engine.make("src", SOURCE, PARTED)
@@ -161,6 +164,7 @@ def test_several_into_one(engine, same_parts):
     assert len(found) == 3 and len(found["sums"]) == 6
 
 
+@pytest.mark.versions
 def test_null_tables(engine, client, same_parts, xid):
     """A table that keeps nothing, and hands its rows to views; also in the middle."""
     source = engine.make("src", SOURCE, "ENGINE = Null")
@@ -182,6 +186,7 @@ def test_null_tables(engine, client, same_parts, xid):
     ]
 
 
+@pytest.mark.versions
 def test_several_databases(engine, same_parts):
     """Equal table names in each, and odd ones."""
     others = [Engine(engine.server, f"{engine.database} {name}") for name in ("o`ther", "1 ünïcödé")]
@@ -209,6 +214,7 @@ def sums_of(engine, source, name="v", **more):
     return target
 
 
+@pytest.mark.versions
 def test_a_row_that_a_view_cannot_take(engine, client, xid):
     """The write fails whole, whatever the client says of such errors; the transaction goes on."""
     source = engine.make("src", "k Int64", "ENGINE = MergeTree ORDER BY k")
@@ -283,6 +289,7 @@ def test_views_change_before_prepare(engine, node, client, xid, change, restarte
     assert engine.count(source) == 300
 
 
+@pytest.mark.versions
 def test_views_change_after_prepare(engine, client, xid):
     """The rows are what the views made of them, and go where they were to go."""
     source = engine.make("src", SOURCE, PARTED)
@@ -437,6 +444,7 @@ def test_replicated(lab, start_node, engine_name, xid):
             replica.drop()
 
 
+@pytest.mark.versions
 def test_what_a_crash_leaves(engine, node, client, xid):
     """Mirrors of a chxad that was killed go when it starts again; so does the folder that 18.16 leaves of a database. What was
     written is still there, also of a table that has no disk."""
