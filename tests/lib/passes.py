@@ -164,12 +164,8 @@ def due(tiers: dict[str, Tier], names: list[str]) -> list[str]:
 
 def when(run: Run) -> str:
     """Of a pass on other code."""
-    if not run.commit:
-        return "on other code"
-    count = git("rev-list", "--count", f"{run.commit}..HEAD")
-    if count in ("", "0"):
-        return f"on other code, at {run.commit[:8]}"
-    return f"{count} commit{'s' * (count != '1')} ago, at {run.commit[:8]}"
+    count = git("rev-list", "--count", f"{run.commit}..HEAD") if run.commit else ""
+    return "on other code" if count in ("", "0") else f"{count} commit{'s' * (count != '1')} ago"
 
 
 def describe(tier: Tier) -> str:
@@ -179,7 +175,8 @@ def describe(tier: Tier) -> str:
     if run is None:
         return "never passed"
     skipped = f"; {run.skipped} skipped" if run.skipped else ""
-    return f"passed {'on this code' if has_passed(tier) else when(run)} ({run.seconds} s{skipped})"
+    commit = f", at {run.commit[:8]}" if run.commit else ""
+    return f"passed {'on this code' if has_passed(tier) else when(run)}{commit} ({run.seconds} s{skipped})"
 
 
 def status(tiers: dict[str, Tier], level: str | None) -> int:
