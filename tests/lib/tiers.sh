@@ -196,8 +196,9 @@ fault_tests() {
     python_tests "$@" "${pytest_words[@]}"
 }
 
+# These wait three quarters of their time, for restarts and time-outs.
 tier_crash() {
-    fault_tests tests/fault -m "$unmarked"
+    fault_tests tests/fault -m "$unmarked" -n 2 --dist loadfile
 }
 
 tier_slow() {
