@@ -151,14 +151,6 @@ tier_quick() {
     CHXA_QUICK=only python_tests "${files[@]}" -n 3 --dist loadfile "${pytest_words[@]}"
 }
 
-# c_program FILE: the target that tests/CMakeLists.txt makes of it.
-c_program() {
-    local name=${1#tests/}
-    name=${name#fuzz/}
-    name=${name%.c}
-    echo "${name//\//_}"
-}
-
 # The files and tests that the command line names, slow or not, in one process.
 tier_files() {
     local file files program python=() java=() rc=0

@@ -27,6 +27,7 @@ work() {
 }
 tier_install() { true; }
 tier_build() { true; }
+tier_files() { work "$CHXA_FILES $CHXA_TARGETS"; }
 """ + "".join(f"tier_{tier}() {{ work {tier}; }}\n" for tier in ("quick", "e2e", "java", "fault", "soak"))
 RELEASE = ["quick", "e2e-without", "java"]
 
@@ -81,6 +82,11 @@ def project(tmp_path):
 def test_the_help_fits_on_a_screen(project):
     project.run("--help")
     assert len(project.said) < 24 and max(map(len, project.said)) < 80
+
+
+def test_a_file_gets_only_its_own_program_built(project):
+    project.write("tests/unit/base/test_a.c", "")
+    assert project.run("tests/unit/base/test_a.c") == ["tests/unit/base/test_a.c", "unit_base_test_a"]
 
 
 def test_the_commands_of_ci_always_run_their_tests(project):
