@@ -205,7 +205,8 @@ enum {
  *
  * A znode's cversion counts added plus deleted children, which gives exact numbers for the log. But
  * an INSERT may add its id, delete it and add it again, so for the ids we use the zxid of the last
- * change. */
+ * change. On Keeper, that ignores deletions. Keeper also counts a child's new value in cversion, but
+ * that raises both numbers of the log alike, and so can only make it seem less whole. */
 static struct replica_lists lists_read(const struct replica *replica, const json_t *rows,
                                        bool by_path)
 {

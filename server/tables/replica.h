@@ -41,7 +41,7 @@ void replica_load(struct ch_client *client, const struct ch_caps *caps, const ch
 /* A folder of deduplication ids: "blocks", or "deduplication_hashes", which 26.x has added. */
 struct replica_ids {
     uint64_t n;
-    uint64_t changed; /* zxid of the last addition or deletion */
+    uint64_t changed; /* no id was added after this zxid */
     uint64_t oldest;  /* zxid that created the oldest id; 0: none, or not requested */
 };
 enum { REPLICA_BLOCKS, REPLICA_HASHES, REPLICA_ID_FOLDERS };

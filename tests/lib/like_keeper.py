@@ -10,6 +10,8 @@ Always
   reads do not keep a session alive      KeeperDispatcher.cpp: requestThread, sessionCleanerTask
   a read may be `lag_s` old              KeeperDispatcher.cpp: requestThread, which reads locally
   a password may have no colon           KeeperStorage.cpp: preprocess, of an AuthRequest
+  a removal leaves the parent's pzxid    https://github.com/ClickHouse/ClickHouse/issues/115457
+  a set raises the parent's cversion     the same
 
 While the attribute is set
   is_full        -10 for what needs memory            KeeperDispatcher.cpp: checkIfRequestIncreaseMem
@@ -31,14 +33,18 @@ By chance, or when planned. A "write" is all that goes through Raft, so also a s
 import asyncio
 import collections
 import contextlib
+import io
 import random
 import struct
 import threading
 import time
+import weakref
 
 CREATE, DELETE, EXISTS, GET, SET, CHILDREN, SYNC, PING, CHILDREN2, MULTI = 1, 2, 3, 4, 5, 8, 9, 11, 12, 14
-LOGIN, CLOSE = 100, -11
+CHECK, CREATE2, LOGIN, CLOSE = 13, 15, 100, -11
 READS = (EXISTS, GET, CHILDREN, CHILDREN2)
+WITH_STAT = (EXISTS, GET, SET, CHILDREN2)  # their answers end with it
+STAT = struct.Struct(">q28si20sq")  # czxid, others, cversion, others, pzxid
 CONNECTION_LOSS, TIMEOUT, OUT_OF_MEMORY, AUTH_FAILED = -4, -7, -10, -115
 NO_LEADER = 42
 
@@ -61,6 +67,59 @@ def needs_memory(operation, request):
     return operation in (CREATE, SET) or (operation == MULTI and any(head in request for head in heads))
 
 
+def take_text(request):
+    return request.read(max(0, int.from_bytes(request.read(4), signed=True)))
+
+
+def changes_of(operation, request):
+    """Yields (CREATE, DELETE or SET; its path). The request is a stream, behind its header."""
+    if operation == MULTI:
+        while not (head := struct.unpack(">i?i", request.read(9)))[1]:
+            yield from changes_of(head[0], request)
+    elif operation in (CREATE, CREATE2, DELETE, SET, CHECK):
+        path = take_text(request)
+        if operation not in (DELETE, CHECK):
+            take_text(request)
+        if operation in (CREATE, CREATE2):
+            for _ in range(int.from_bytes(request.read(4))):  # the ACL
+                request.read(4), take_text(request), take_text(request)
+        request.read(4)
+        if operation != CHECK:
+            yield CREATE if operation == CREATE2 else operation, path
+
+
+class Stats:
+    """Turns ZooKeeper's stats into Keeper's. It knows only the changes that have passed a proxy."""
+
+    def __init__(self):
+        self.parents = {}  # path: {CREATE and DELETE: the last zxid, SET: how many}
+
+    def note(self, operation, request, zxid):
+        for change, path in changes_of(operation, request):
+            parent = self.parents.setdefault(path.rpartition(b"/")[0], collections.Counter())
+            parent[change] = parent[SET] + 1 if change == SET else zxid
+            if change == DELETE:
+                self.parents.pop(path, None)
+
+    def rewrite(self, path, answer):
+        parent = self.parents.get(path, collections.Counter())
+        czxid, before, cversion, after, pzxid = STAT.unpack(answer[-STAT.size :])
+        if pzxid == parent[DELETE] and czxid <= parent[CREATE] <= pzxid:
+            pzxid = parent[CREATE]
+        return answer[: -STAT.size] + STAT.pack(czxid, before, cversion + parent[SET], after, pzxid)
+
+    def answer(self, request, answer):
+        """Returns Keeper's answer in the place of ZooKeeper's."""
+        operation, (zxid, error) = int.from_bytes(request[4:8], signed=True), struct.unpack_from(">qi", answer, 4)
+        if error or (operation == MULTI and answer[16:20] == struct.pack(">i", -1)):
+            return answer
+        self.note(operation, io.BytesIO(request[8:]), zxid)
+        return self.rewrite(take_text(io.BytesIO(request[8:])), answer) if operation in WITH_STAT else answer
+
+
+STATS = weakref.WeakKeyDictionary()  # the proxies of one ZooKeeper share them
+
+
 class Connection:
     def __init__(self, keeper, client, server):
         self.keeper, self.client, self.server = keeper, client, server
@@ -68,6 +127,7 @@ class Connection:
         self.held = []  # writes, behind one that is overtaken
         self.habits = {}  # xid: the habit that concerns its answer
         self.reads = {}  # xid: the request
+        self.asked = {}  # xid: the whole request, also of a write
         self.state, self.zxid = {}, None  # {a read: (when, its answer)}, as of that zxid
         self.session_s, self.heard = None, time.monotonic()
 
@@ -76,6 +136,7 @@ class Connection:
             self.client.write(framed(answer))
 
     def ask(self, request):
+        self.asked[request[:4]] = request
         if not self.server.is_closing():
             self.server.write(framed(request))
 
@@ -89,7 +150,7 @@ class Connection:
             self.tell(struct.pack(">iiqi16x", NO_LEADER, asked_ms, -1, 16))
             return
         self.keeper.seen["session"] += 1
-        self.ask(struct.pack(">iqiqi16x", 0, 0, max(asked_ms, self.keeper.min_session_ms), 0, 16))
+        self.server.write(framed(struct.pack(">iqiqi16x", 0, 0, max(asked_ms, self.keeper.min_session_ms), 0, 16)))
         while self.session_s is None or time.monotonic() < self.heard + self.session_s:
             self.take(await next_frame(reader))
 
@@ -149,6 +210,8 @@ class Connection:
         while True:
             answer = await next_frame(reader)
             xid, zxid = answer[:4], answer[4:12]
+            if xid in self.asked:
+                answer = self.keeper.stats.answer(self.asked.pop(xid), answer)
             if zxid != self.zxid:
                 self.state, self.zxid = {}, zxid
             if xid in self.reads:
@@ -181,7 +244,7 @@ class LikeKeeper:
 
     def __init__(self, zookeeper, chances=None, seed=1):
         self.zookeeper, self.chances, self.random = zookeeper, chances or {}, random.Random(seed)
-        self.seen = collections.Counter()
+        self.seen, self.stats = collections.Counter(), STATS.setdefault(zookeeper, Stats())
         self.plans, self.stragglers, self.connections = [], [], set()
         self.loop = asyncio.new_event_loop()
         self.listener = self.loop.run_until_complete(asyncio.start_server(self.serve, "127.0.0.1", 0))

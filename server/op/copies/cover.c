@@ -598,7 +598,7 @@ static void take_view(struct pass *pass, const struct replica_view *view)
     table->mutated = may_follow_prepare(pass, view->mutated);
     /* A member of ZooKeeper that is behind may not know the replica yet. */
     table->dropped = view->born != noted_number(pass, "born") &&
-                     (table->restored || view->replicas_changed > noted_number(pass, "born"));
+                     (table->restored || view->replicas_known >= noted_number(pass, "born"));
     table->served = pass->source_runs && view->active && !table->dropped;
 }
 

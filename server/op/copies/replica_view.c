@@ -52,7 +52,7 @@ enum {
     VIEW_UPSET,
     VIEW_TABLE_BORN,
     VIEW_TABLE_TIME,
-    VIEW_CHANGED,
+    VIEW_KNOWN,
     VIEW_MUTATED,
     VIEW_ENTRIES
 };
@@ -69,7 +69,7 @@ static void view_known(void *arg, const struct ch_answer *answer)
         .active = number_at(rows, VIEW_ACTIVE) != 0,
         .table_born = number_at(rows, VIEW_TABLE_BORN),
         .table_born_s = number_at(rows, VIEW_TABLE_TIME),
-        .replicas_changed = number_at(rows, VIEW_CHANGED),
+        .replicas_known = number_at(rows, VIEW_KNOWN),
         .mutated = number_at(rows, VIEW_MUTATED),
         .log_is_empty = number_at(rows, VIEW_ENTRIES) == 0,
         .own_born = number_at(rows, VIEW_OWN_BORN),
@@ -86,6 +86,8 @@ static void view_known(void *arg, const struct ch_answer *answer)
     free(question);
 }
 
+/* A pzxid is at least the zxid that created the last child; only ZooKeeper also moves it for a removal,
+ * and Keeper does not. The two lists are read apart, so that of `replicas` counts only if they agree. */
 void replica_view_load(const struct coord *coord, const struct replica *replica, const char *about,
                        replica_view_cb *done, void *arg)
 {
@@ -95,7 +97,7 @@ void replica_view_load(const struct coord *coord, const struct replica *replica,
                    " maxIf(pzxid, name = 'replicas'),"
                    " maxIf(mtime, name = 'lost_part_count' AND value NOT IN ('', '0')),"
                    " maxIf(pzxid, name = 'mutations' AND cversion > 0),"
-                   " maxIf(numChildren, name = 'log'))");
+                   " maxIf(numChildren, name = 'log'), maxIf(numChildren, name = 'replicas'))");
     replica_put_from(replica->zookeeper, replica->path, &sql);
     sql_put(&sql,
             ") AS whole, (SELECT (count(), maxIf(czxid, name = %q), maxIf(czxid, name = %q),"
@@ -108,7 +110,8 @@ void replica_view_load(const struct coord *coord, const struct replica *replica,
             " toString(is_readonly OR is_session_expired OR zookeeper_exception != ''),"
             " toString(lost_part_count), toString(log_max_index), toString(log_pointer),"
             " toString(listed.3), toString(toUInt64(greatest(listed.4, whole.4))),"
-            " toString(whole.1), toString(toUInt64(whole.2)), toString(whole.3),"
+            " toString(whole.1), toString(toUInt64(whole.2)),"
+            " toString(if(whole.7 = listed.1, whole.3, 0)),"
             " toString(whole.5), toString(whole.6)"
             " FROM system.replicas WHERE database = %q AND table = %q",
             about, replica->database, replica->table);

@@ -20,8 +20,8 @@ struct replica_view {
     /* Of the table. Times are ZooKeeper's, in whole seconds. */
     uint64_t table_born; /* the zxid that created it, or restored it */
     uint64_t table_born_s;
-    uint64_t replicas_changed; /* the zxid that last added or dropped a replica */
-    uint64_t mutated;          /* the zxid that last added or removed a mutation; or 0 */
+    uint64_t replicas_known; /* `born` accounts for all replicas created up to this zxid */
+    uint64_t mutated;        /* no mutation was added after this zxid; 0: none ever was */
     bool log_is_empty;
     /* Of this server's */
     uint64_t own_born; /* as `born` */

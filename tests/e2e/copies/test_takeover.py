@@ -144,6 +144,24 @@ def test_an_owner_that_dies_while_it_attaches(start_machines, fate):
     replicas.has(ROWS, 1)
 
 
+def test_the_youngest_replica_is_dropped_on_keeper(start_machines):
+    """There, the drop leaves the pzxid of the table's replicas at the creation of this one."""
+    replicas = Replicas(start_machines(1, 2, like_keeper=True, commit_retry_ms=100, attach_parts_max=1))
+    other = replicas[0]
+    half_attached(replicas, "x", place=1)
+    path = other.engine.value("SELECT zookeeper_path FROM system.replicas WHERE table = 't_local'")
+    changed = f"SELECT pzxid FROM system.zookeeper WHERE path = '{path}' AND name = 'replicas'"
+    before = other.engine.value(changed)
+    replicas.unlock(1, disks=True)
+    for statement in advice_of(other.client, "x"):
+        other.engine.query(statement)
+    assert other.engine.value(changed) == before
+    until(lambda: other.client.get("x")["state"] == "Committed", lambda: other.client.get("x"))
+    assert (other.client.get("x")["heuristic"], other.client.get("x")["picked"]) == (None, "dropped")
+    replicas.is_clean(0)
+    replicas.has(ROWS, 0)
+
+
 def test_an_owner_that_wakes_up_keeps_its_parts_until_its_replica_has_the_rows(pair):  # noqa: F811
     owner, other = pair[0], pair[1]
     pair.prepared("x")
