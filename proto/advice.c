@@ -171,6 +171,9 @@ static void put_reload(FILE *out, const json_t *record, bool is_unsure)
         fputs("run the job again with its DELETE, which replaces whatever this run has left. First "
               "look in the tables where no DELETE covers its rows, or they may get them twice",
               out);
+        if (json_array_size(json_object_get(record, "branches")))
+            fputs(". The new run waits until each branch of this one has finished or is abandoned",
+                  out);
         return;
     }
     fputs(is_unsure ? "look in its tables, where some of the rows may be, and load only the others "

@@ -11,8 +11,9 @@
  * cannot know which ones the owner attached. If the owner returns, it obeys (recover.c,
  * commit_blocked.c): it attaches nothing more, and sets its remaining parts aside.
  *
- * The branches of an abandoned root follow it by themselves (branch.h). Nobody waits for them any
- * more, so a decided root is `hazard` even if it has no parts of its own.
+ * The branches of an abandoned root follow it by themselves (branch.h). Nobody gathers their outcomes
+ * any more, so a decided root is `hazard` even if it has no parts of its own. If it removes rows, the next
+ * run still waits for them (commit_rivals.c).
  */
 #include "op/txn/txn.h"
 #include "op/txn/txn_store.h"
