@@ -27,6 +27,7 @@
 #define WRITE_FORMAT_REPLACE 2U /* … but not a journal's, which an older node must not append */
 #define WRITE_FORMAT_DELETE  3U /* likewise, with `condition` */
 #define WRITE_FORMAT_SHARDS  4U /* … of a Distributed table, or of a share, which may be dropped */
+#define WRITE_FORMAT_ACTIVE  5U /* with `awaits_active` */
 #define FORMAT_GATHER        2u /* how 8f42924 said `batch` */
 
 #define RECORD_TEXT_MAX     (960u << 10) /* leaves room for paths in a 1 MiB ZooKeeper request */
@@ -250,11 +251,12 @@ void chxa_record_sum(struct chxa_record *record, const struct chxa_record *whole
     json_decref(tables);
     struct chxa_totals sum = chxa_record_totals(whole);
     record->stopped_entries = 0;
-    record->overwrites = record->deletes = false;
-    for (size_t i = 0; i < whole->n_writes; i++)
+    record->overwrites = record->deletes = record->awaits_active = false;
+    for (size_t i = 0; i < whole->n_writes; i++) {
         record->deletes |= whole->writes[i].condition != NULL;
-    for (size_t i = 0; i < whole->n_writes; i++)
         record->overwrites |= whole->writes[i].overwrite && !whole->writes[i].dropped;
+        record->awaits_active |= whole->writes[i].awaits_active;
+    }
     record->total_rows = sum.rows;
     record->total_bytes = sum.bytes;
     record->total_parts = sum.parts;
@@ -466,6 +468,8 @@ static bool condition_is_good(const struct chxa_write *write)
 
 static unsigned write_format(const struct chxa_write *write)
 {
+    if (write->awaits_active)
+        return WRITE_FORMAT_ACTIVE;
     if (write->condition && (write->shares || chxa_looks_like_share(write->write_id)))
         return WRITE_FORMAT_SHARDS;
     if (write->condition)
@@ -576,12 +580,14 @@ static bool needs_causes(const struct chxa_record *record)
 /* Takes the oldest format that loses nothing, so that a node can go back to an older release. */
 int chxa_record_encode(const struct chxa_record *record, char **ret_text)
 {
-    unsigned format = record->placed || removal_forgoes_copy(record) || delete_meets_shards(record)
-                          ? CHXA_RECORD_FORMAT_PLACED
-                      : record->deletes                ? CHXA_RECORD_FORMAT_DELETE
-                      : needs_causes(record)           ? CHXA_RECORD_FORMAT_CAUSES
-                      : chxa_record_needs_full(record) ? CHXA_RECORD_FORMAT_FULL
-                                                       : CHXA_RECORD_FORMAT_PLAIN;
+    unsigned format =
+        record->awaits_active ? CHXA_RECORD_FORMAT_ACTIVE
+        : record->placed || removal_forgoes_copy(record) || delete_meets_shards(record)
+            ? CHXA_RECORD_FORMAT_PLACED
+        : record->deletes                ? CHXA_RECORD_FORMAT_DELETE
+        : needs_causes(record)           ? CHXA_RECORD_FORMAT_CAUSES
+        : chxa_record_needs_full(record) ? CHXA_RECORD_FORMAT_FULL
+                                         : CHXA_RECORD_FORMAT_PLAIN;
     return chxa_record_encode_as(record, format, ret_text);
 }
 

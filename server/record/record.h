@@ -23,7 +23,8 @@
 #define CHXA_IDENTITY_DIGITS 15u /* of a part's identity, in hex */
 
 /* The number in a stored record. server/README.md has the table of formats. */
-#define CHXA_RECORD_FORMAT        7u /* the newest that we read */
+#define CHXA_RECORD_FORMAT        8u /* the newest that we read */
+#define CHXA_RECORD_FORMAT_ACTIVE 8u /* only for a record with `awaits_active` */
 #define CHXA_RECORD_FORMAT_PLACED 7u /* only for a record with `placed` */
 #define CHXA_RECORD_FORMAT_DELETE 6u /* only for a record with `deletes` */
 #define CHXA_RECORD_FORMAT_CAUSES 5u /* for a record with a reason; older formats lack `causes` */

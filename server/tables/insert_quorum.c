@@ -27,7 +27,7 @@ struct asking {
     uint64_t number; /* the largest quorum so far */
     bool majority;   /* insert_quorum = 'auto' */
     size_t at;       /* the table whose replicas are being counted */
-    uint64_t *quorums;
+    struct table_quorum *quorums;
 };
 
 int insert_quorum_check(const struct ch_table *table, uint64_t quorum, uint64_t replicas,
@@ -73,7 +73,8 @@ static void counted(void *arg, int code, struct error *error, struct replica_cou
     const struct ch_table *table = &asking->insert.tables[asking->at];
     uint64_t majority = asking->majority ? count.total / 2 + 1 : 0;
     uint64_t quorum = asking->number > majority ? asking->number : majority;
-    if (asking->insert.all_active && count.active > quorum)
+    bool awaits_active = asking->insert.all_active && count.total > 1;
+    if (awaits_active && asking->insert.fixes_active && count.active > quorum)
         quorum = count.active;
     if (asking->insert.removes && asking->insert.copies > quorum)
         quorum = asking->insert.copies;
@@ -103,7 +104,9 @@ static void counted(void *arg, int code, struct error *error, struct replica_cou
         asking_end(asking, error);
         return;
     }
-    asking->quorums[asking->at++] = quorum > 1 ? quorum : 0;
+    asking->quorums[asking->at++] =
+        (struct table_quorum){.replicas = quorum > 1 ? quorum : 0,
+                              .awaits_active = awaits_active && !asking->insert.fixes_active};
     count_next(asking);
 }
 
@@ -181,6 +184,6 @@ void insert_quorum_load(struct ch_client *client, const struct ch_caps *caps,
                               .done = done,
                               .arg = arg,
                               .number = insert->at_least,
-                              .quorums = mem_array(insert->n_tables, sizeof(uint64_t))};
+                              .quorums = mem_array(insert->n_tables, sizeof(struct table_quorum))};
     ask_settings(asking);
 }

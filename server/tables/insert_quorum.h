@@ -26,7 +26,8 @@ struct insert_quorum {
     uint64_t listed;   /* a share: so many servers must get its rows through replication */
     uint64_t copies;   /* the transaction's copies_min */
     bool removes;      /* it removes rows, so `copies` is a quorum */
-    bool all_active;   /* it waits for all replicas that are active now */
+    bool all_active;   /* it waits for all active replicas */
+    bool fixes_active; /* … and their present number is its quorum, as for older releases */
     const char *quorum,
         *parallel; /* the INSERT's insert_quorum and insert_quorum_parallel, or NULL */
 };
@@ -34,14 +35,20 @@ struct insert_quorum {
 /* True if the INSERT is known to need no other replica, so there is nothing to load. Pure. */
 bool insert_quorum_is_none(const struct insert_quorum *insert);
 
+struct table_quorum {
+    uint64_t replicas; /* 0: none */
+    bool awaits_active;
+};
+
 /*
- * quorums: the number of replicas for each table, 0 for none; valid during the call. Errors:
+ * quorums: one for each table; valid during the call. Errors:
  *   SETTING_REFUSED  a table has too few replicas, or the quorum is not parallel
  *   TARGET_UNSUPPORTED  a table has fewer replicas than `listed` or `copies`
  *   BUSY             too few replicas are active now
  *   CLICKHOUSE_REJECTED, CLICKHOUSE_UNAVAILABLE
  */
-typedef void insert_quorum_cb(void *arg, int code, struct error *error, const uint64_t *quorums);
+typedef void insert_quorum_cb(void *arg, int code, struct error *error,
+                              const struct table_quorum *quorums);
 void insert_quorum_load(struct ch_client *client, const struct ch_caps *caps,
                         const struct insert_quorum *insert, insert_quorum_cb *done, void *arg);
 

@@ -21,6 +21,7 @@ struct replica_log {
     uint64_t end;            /* the number of the log's next entry */
     bool has_end;
     json_t *finished; /* the names of the replicas that count, as keys */
+    json_t *lagging;  /* … and of the others */
     /* the running look */
     json_t *past; /* likewise: their pointer is past the end */
     struct ch_client *client;
@@ -34,6 +35,7 @@ struct replica_log *replica_log_new(const struct ch_table *table)
     log->database = mem_strdup(table->database);
     log->table = mem_strdup(table->table);
     log->finished = mem_made(json_object());
+    log->lagging = mem_made(json_object());
     log->past = mem_made(json_object());
     return log;
 }
@@ -44,10 +46,16 @@ void replica_log_free(struct replica_log *log)
         return;
     replica_free(log->replica);
     json_decref(log->finished);
+    json_decref(log->lagging);
     json_decref(log->past);
     free(log->database);
     free(log->table);
     free(log);
+}
+
+const json_t *replica_log_lagging(const struct replica_log *log)
+{
+    return log->lagging;
 }
 
 static void look_end(struct replica_log *log)
@@ -109,6 +117,8 @@ static void queues_listed(void *arg, const struct ch_answer *answer)
     for (size_t i = 0; i < ch_row_count(rows); i++)
         json_object_del(log->past, ch_text(rows, i, 0));
     json_object_update(log->finished, log->past);
+    for (void *at = json_object_iter(log->past); at; at = json_object_iter_next(log->past, at))
+        json_object_del(log->lagging, json_object_iter_key(at));
     look_end(log);
 }
 
@@ -143,12 +153,14 @@ static void replicas_listed(void *arg, const struct ch_answer *answer)
     const json_t *rows = answer->rows;
     if (has_failed(log, answer))
         return;
+    json_object_clear(log->lagging);
     for (size_t i = 0; i < ch_row_count(rows); i++) {
         const char *name = ch_text(rows, i, 1);
         if (strcmp(ch_text(rows, i, 0), "log") == 0) {
             if (chxa_has_prefix(name, ENTRY_PREFIX))
                 log->end = strtoull(name + strlen(ENTRY_PREFIX), NULL, 10) + 1;
         } else if (json_object_get(log->finished, name) == NULL) {
+            json_object_set_new(log->lagging, name, json_true());
             put_select_of(log, name,
                           "if(countIf(name = 'is_lost' AND value = '1') > 0, '0', anyIf(value, "
                           "name = 'log_pointer'))",

@@ -22,5 +22,7 @@ struct replica_log *replica_log_new(const struct ch_table *table);
 void replica_log_free(struct replica_log *log);
 void replica_log_look(struct replica_log *log, struct ch_client *client, const struct ch_caps *caps,
                       replica_watch_cb *done, void *arg);
+/* As replica_watch_lagging. */
+const json_t *replica_log_lagging(const struct replica_log *log);
 
 #endif

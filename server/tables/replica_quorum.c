@@ -67,6 +67,40 @@ void replica_count_load(struct ch_client *client, const struct ch_table *table,
               table->database, table->table);
 }
 
+struct naming {
+    replica_active_cb *done;
+    void *arg;
+};
+
+/* Rows: [an active replica, 1 if it is this server's]. */
+static void active_named(void *arg, const struct ch_answer *answer)
+{
+    struct naming *naming = arg;
+    const json_t *rows = rows_of(answer);
+    json_t *names = mem_made(json_array());
+    for (size_t i = 0; i < ch_row_count(rows); i++)
+        if (ch_number(rows, i, 1) == 0)
+            json_array_append_new(names, json_string(ch_text(rows, i, 0)));
+    if (rows && json_array_size(names) == ch_row_count(rows))
+        error_set(answer->error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
+                  "cannot ask for the replicas: the table has no session with its ZooKeeper");
+    naming->done(naming->arg, answer->error->code, answer->error, names);
+    json_decref(names);
+    free(naming);
+}
+
+void replica_active_load(struct ch_client *client, const struct ch_table *table,
+                         replica_active_cb *done, void *arg)
+{
+    struct naming *naming = mem_alloc(sizeof *naming);
+    *naming = (struct naming){done, arg};
+    ch_select(
+        client, CH_JSON_ROWS("tn"), active_named, naming,
+        "SELECT arrayJoin(mapKeys(replica_is_active)) AS name, toUInt8(name = replica_name)"
+        " FROM system.replicas WHERE database = %q AND table = %q AND replica_is_active[name]",
+        table->database, table->table);
+}
+
 /* ---- parts as ranges of blocks ---- */
 
 struct span {
@@ -184,6 +218,7 @@ struct replica_watch {
     char *tag;          /* of a mutation; or NULL */
     json_t *blocks;     /* {partition id: that mutation's block}; NULL: not loaded yet */
     uint64_t n_mutated; /* the replicas that had finished it at the last look */
+    json_t *lagging;    /* those that lacked it or a wanted part then, as keys */
     /* Monotonic. A list from before first_ms may lack the parts, and is no news before seen_ms. */
     uint64_t first_ms, seen_ms;
     struct replica_listing *listing; /* or NULL */
@@ -207,6 +242,7 @@ struct replica_watch *replica_watch_new(const struct ch_table *table)
     watch->table = mem_strdup(table->table);
     watch->old_syntax = table->old_syntax;
     watch->partitions = json_object();
+    watch->lagging = mem_made(json_object());
     return watch;
 }
 
@@ -278,6 +314,7 @@ void replica_watch_free(struct replica_watch *watch)
     free(watch->table);
     free(watch->tag);
     json_decref(watch->blocks);
+    json_decref(watch->lagging);
     json_decref(watch->partitions);
     json_decref(watch->place);
     json_decref(watch->replicas);
@@ -300,6 +337,11 @@ void replica_watch_add_mutation(struct replica_watch *watch, char *tag)
 bool replica_watch_has_mutation(const struct replica_watch *watch)
 {
     return watch->tag != NULL;
+}
+
+const json_t *replica_watch_lagging(const struct replica_watch *watch)
+{
+    return watch->lagging;
 }
 
 /* True if none of a replica's parts is from before the mutation. They must be reduced, because
@@ -461,12 +503,22 @@ static void list_served(struct replica_watch *watch)
     ch_select(watch->client, CH_JSON_ROWS("tn"), served_listed, watch, "%b", &sql);
 }
 
-static void count_copies(struct spans *wanted, const struct spans *listed, size_t n)
+static void add_lagging(struct replica_watch *watch, size_t replica)
 {
+    json_object_set_new(watch->lagging, ch_text(watch->replicas, replica, 0), json_true());
+}
+
+static void count_copies(struct replica_watch *watch, const struct spans *listed, size_t n)
+{
+    struct spans *wanted = &watch->wanted;
     for (size_t i = 0; i < wanted->n; i++) {
         wanted->items[i].copies = 0;
-        for (size_t j = 0; j < n; j++)
-            wanted->items[i].copies += spans_cover(&listed[j], &wanted->items[i]);
+        for (size_t j = 0; j < n; j++) {
+            if (spans_cover(&listed[j], &wanted->items[i]))
+                wanted->items[i].copies++;
+            else
+                add_lagging(watch, j);
+        }
     }
 }
 
@@ -482,21 +534,24 @@ static void take_parts(struct replica_watch *watch, const json_t *rows, struct e
             spans_add_part(&listed[replica], ch_text(rows, i, 1), watch->old_syntax);
     }
     watch->n_mutated = 0;
+    json_object_clear(watch->lagging);
     for (size_t i = 0; rows && i < n; i++) {
         bool is_own =
             strcmp(ch_text(watch->replicas, i, 0), member_at(watch->place, PLACE_REPLICA)) == 0;
         spans_reduce(&listed[i]);
         if (is_own && !watch->looked)
             want_own_parts(watch, &listed[i]);
-        if (is_own || has_mutated(watch, &listed[i]))
+        if (is_own || has_mutated(watch, &listed[i])) {
             watch->n_mutated++;
-        else
+        } else {
+            add_lagging(watch, i);
             spans_clear(&listed[i]);
+        }
     }
     if (rows && !watch->looked)
         error_set(error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
                   "ZooKeeper does not list this replica of %s.%s", watch->database, watch->table);
-    count_copies(&watch->wanted, listed, n);
+    count_copies(watch, listed, n);
     for (size_t i = 0; i < n; i++)
         spans_clear(&listed[i]);
     free(listed);

@@ -28,6 +28,12 @@ typedef void replica_count_cb(void *arg, int code, struct error *error, struct r
 void replica_count_load(struct ch_client *client, const struct ch_table *table,
                         replica_count_cb *done, void *arg);
 
+/* names: an array. This server's own replica is not among them. */
+typedef void replica_active_cb(void *arg, int code, struct error *error, const json_t *names);
+/* Asks ClickHouse for the other active replicas. It needs 24.8 or later. */
+void replica_active_load(struct ch_client *client, const struct ch_table *table,
+                         replica_active_cb *done, void *arg);
+
 /* Some parts of a replicated table on this server. */
 struct replica_watch;
 
@@ -55,5 +61,8 @@ typedef void replica_watch_cb(void *arg, int code, struct error *error, uint64_t
 void replica_watch_look(struct replica_watch *watch, struct replica_listings *listings,
                         struct ch_client *client, const struct ch_caps *caps,
                         replica_watch_cb *done, void *arg);
+/* Returns the replicas that do not count yet, as the keys of an object. Valid after a look that has
+ * succeeded, until the next one. */
+const json_t *replica_watch_lagging(const struct replica_watch *watch);
 
 #endif

@@ -1,10 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Overwrites of the same partitions through two nodes take turns."""
+"""Removals of the same partitions through two nodes take turns, and no fault ends a wait early."""
+
+import collections
 
 import pytest
 
-from days import COLUMNS, LAYOUT, deleter, rows, staged, waits
-from life import Life
+from crash_matrix import KINDS, faults_of
+from days import COLUMNS, LAYOUT, begin, deleter, insert, rows, staged, waits
+from life import Life, abandon
 from rest import until
 from sharded_days import held_by
 
@@ -13,11 +16,11 @@ pytestmark = pytest.mark.parametrize("engine_name", ["25.8"])
 
 @pytest.fixture
 def start(start_shards):
-    """Returns the cluster, the table to write into, and two nodes that take faults."""
+    """Returns the cluster, the table to write into, and its nodes, which take faults."""
     lives = []
 
-    def start(n_shards):
-        shards = start_shards(n_shards, 2 // n_shards)
+    def start(n_shards, n_replicas=None):
+        shards = start_shards(n_shards, n_replicas or 2 // n_shards)
         for node, engine in zip(shards.nodes, shards.engines):
             node.stop()
             lives.append(Life(shards.home / "lives", shards.store, engine, node=node.node, session_timeout_ms=30_000))
@@ -80,3 +83,113 @@ def test_a_node_that_returns_does_not_undo_the_next_run(start):
     dying.start()
     until(lambda: client.get(second)["state"] == "Committed", lambda: client.get(second))
     until(lambda: held_by(shards, "t") == [{(1, 3): 2, (2, 4): 2}] * 2, lambda: held_by(shards, "t"))
+
+
+# ---- an abandoned root ----
+
+DELETE, DROP = "DELETE FROM {} WHERE day = 1", "ALTER TABLE {} DROP PARTITION 1"
+
+
+def reloading(life, removal, table, run):
+    client = deleter(life.server.url)
+    xid = begin(client)
+    client.write(xid, removal).ok()
+    client.write(xid, insert(table), rows(run, 1, n=2)).ok()
+    client.prepare(xid).ok()
+    return client, xid
+
+
+def die_together(owner, member, client, xid, member_dies="before"):
+    """The root is decided, and the branch has changed no row."""
+    owner.arm("commit.decide:after")
+    member.arm(f"commit.decide:{member_dies}")
+    with pytest.raises(OSError):
+        client.commit(xid)
+    for life in owner, member:
+        life.dead()
+        life.server.bury()
+
+
+def waits_through_faults(life, xid, step):
+    """Gives the step in which the commit waits each of its faults."""
+
+    def looks():
+        deleter(life.server.url).commit(xid, wait_ms=0)
+        life.arm("")
+        until(lambda: life.visits()[f"{step}:before"] > 1, lambda: life.server.log_tail(20))
+        return collections.Counter({name for name in life.visits() if name.startswith(f"{step}:")})
+
+    visits = looks()
+    for fault in (fault for kind in KINDS for fault in faults_of(visits, kind)):
+        if fault.startswith(f"{step}:after:") and "lost" not in fault:
+            continue  # a step that waits does not get there
+        life.arm(fault)
+        until(life.fired, fault)
+        if "crash" in fault:
+            life.dead()
+            life.server.bury()
+            life.start()
+        looks()
+
+
+@pytest.mark.sample(1)
+@pytest.mark.parametrize("member_dies,branch_is", [("before", "back"), ("after", "back"), ("after", "abandoned")])
+def test_an_abandoned_run_keeps_its_turn_for_its_branch(start, start_node, engine, member_dies, branch_is):
+    shards, table, (owner, member) = start(1)
+    far = shards.table("far")
+    shards.query_all(f"CREATE TABLE {far} ({COLUMNS}) ENGINE = Distributed('last', {{db}}, t_local)")
+    operator = deleter(start_node(engine, "zookeeper", "n3", store=shards.store).url)
+    client, first = reloading(owner, DELETE.format(far), far, 1)
+    [branch] = [line["xid"] for line in client.get(first)["branches"] if line["node"] == "n2"]
+    die_together(owner, member, client, first, member_dies)
+    assert abandon(operator, first).ok()["heuristic"] == "hazard"
+    owner.start()
+
+    other = shards.make("other", COLUMNS, LAYOUT, cluster="first", engine="ReplicatedMergeTree")
+    client, beside = reloading(owner, DELETE.format(other), other, 3)
+    client.commit(beside).ok()
+    client, second = reloading(owner, DELETE.format(table), table, 2)
+    waits(client, second, f"transaction {branch}, a branch of the abandoned transaction {first}")
+    if branch_is == "abandoned":
+        abandon(operator, branch).ok()
+        until(lambda: client.commit(second).status == 200, lambda: client.get(second))
+    member.start()
+    until(lambda: client.commit(second).status == 200, lambda: client.get(second))
+    until(lambda: not client.list(unfinished=1, branches=1)["transactions"])
+    until(lambda: held_by(shards, "t") == [{(1, 2): 2}] * 2, lambda: held_by(shards, "t"))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("removal", [DELETE, DROP])
+def test_all_shards_end_with_the_run_after_an_abandoned_one(start, removal):
+    shards, table, lives = start(2, 2)
+    removal = removal.format(f"{shards.table('t_local')} ON CLUSTER 'all'")
+    client, first = reloading(lives[2], removal, table, 1)
+    nodes = [line["node"] for line in client.get(first)["branches"]]
+    member, other = lives[:2] if "n1" in nodes else lives[1::-1]
+    die_together(lives[2], member, client, first)
+    abandon(deleter(other.server.url), first).ok()
+
+    client, second = reloading(other, removal, table, 2)
+    waits(client, second, f"If node {member.server.node} is down")
+    if removal.startswith("DELETE"):
+        waits_through_faults(other, second, "commit.rivals")
+    member.start()
+    until(lambda: client.commit(second).status == 200, lambda: client.get(second))
+    until(lambda: not client.list(unfinished=1, branches=1)["transactions"])
+    until(lambda: held_by(shards, "t") == [{(1, 2): 1}] * 4, lambda: held_by(shards, "t"))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("removal,lag", [(DELETE, "MERGES"), (DROP, "REPLICATION QUEUES")])
+def test_no_fault_ends_the_wait_for_an_active_replica(start, removal, lag):
+    shards, table, (life, _) = start(1)
+    shards.engines[0].query(f"{insert(table)}\n{rows(0, 1).decode()}")
+    shards.query_all(f"SYSTEM SYNC REPLICA {table}")
+    shards.engines[1].query(f"SYSTEM STOP {lag} {table}")
+    client, xid = reloading(life, f"{removal.format(table)} SETTINGS mutations_sync = 2", table, 1)
+    waits(client, xid, "is active")
+    waits_through_faults(life, xid, "commit.quorum")
+    shards.engines[1].query(f"SYSTEM START {lag} {table}")
+    until(lambda: deleter(life.server.url).commit(xid).status == 200)
+    assert held_by(shards, "t") == [{(1, 1): 2}] * 2

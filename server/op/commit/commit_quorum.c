@@ -50,7 +50,7 @@ static struct quorum_wait *tables_to_await(const struct commit *commit)
     for (size_t i = 0; i < commit->n_tables; i++) {
         const struct commit_table *table = &commit->tables[i];
         uint64_t quorum = quorum_of(record, table->target);
-        if (quorum < 2 || !has_changed(table))
+        if (!quorum_is_awaited(record, table->target) || !has_changed(table))
             continue;
         wait = wait ? wait : quorum_wait_new();
         if (table->overwrite)
@@ -58,6 +58,8 @@ static struct quorum_wait *tables_to_await(const struct commit *commit)
         else
             watch_changes(quorum_wait_add(wait, &table->now, quorum), record->xid, table);
         quorum_wait_relax(wait, quorum_least_of(record, table->target));
+        if (quorum_awaits_active(record, table->target))
+            quorum_wait_add_active(wait);
     }
     return wait;
 }

@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "op/commit/commit_state.h"
 #include "op/txn/txn_writes.h"
+#include "proto/member.h"
 #include "record/record_delete.h"
 #include "tables/replica_log.h"
 
@@ -19,6 +20,7 @@
 struct awaited {
     struct ch_table names;
     uint64_t quorum, least;
+    bool awaits_active;
     struct replica_watch *watch; /* or */
     struct replica_log *log;
 };
@@ -31,6 +33,8 @@ struct quorum_wait {
     quorum_wait_cb *done;
     void *arg;
     char *why;
+    uint64_t copies; /* of the current table */
+    bool has_failed; /* … or that its look has */
 };
 
 uint64_t quorum_least_of(const struct chxa_record *record, const struct chxa_target *target)
@@ -48,6 +52,19 @@ uint64_t quorum_of(const struct chxa_record *record, const struct chxa_target *t
 {
     uint64_t least = quorum_least_of(record, target);
     return record->copies > least && removal_forgoes_copy(record) ? record->copies : least;
+}
+
+bool quorum_awaits_active(const struct chxa_record *record, const struct chxa_target *target)
+{
+    for (size_t i = 0; i < record->n_writes; i++)
+        if (record->writes[i].awaits_active && target_equal(&record->writes[i].target, target))
+            return true;
+    return false;
+}
+
+bool quorum_is_awaited(const struct chxa_record *record, const struct chxa_target *target)
+{
+    return quorum_of(record, target) > 1 || quorum_awaits_active(record, target);
 }
 
 uint64_t quorum_pause_ms(unsigned tries)
@@ -101,6 +118,11 @@ void quorum_wait_relax(struct quorum_wait *wait, uint64_t least)
     wait->tables[wait->n_tables - 1].least = least;
 }
 
+void quorum_wait_add_active(struct quorum_wait *wait)
+{
+    wait->tables[wait->n_tables - 1].awaits_active = true;
+}
+
 /* Goes on to the next table, or ends the look. */
 static void conclude(struct quorum_wait *wait, bool is_reached)
 {
@@ -114,31 +136,68 @@ static void conclude(struct quorum_wait *wait, bool is_reached)
     free(why);
 }
 
-static void counted(void *arg, int code, struct error *error, struct replica_count count)
+/* Says what the current table waits for. Takes the text. */
+static void tell(struct quorum_wait *wait, char *what)
+{
+    const struct ch_table *names = &wait->tables[wait->n_reached].names;
+    free(wait->why);
+    wait->why =
+        mem_printf("waiting for a quorum of %s.%s: %s", names->database, names->table, what);
+    free(what);
+}
+
+static const json_t *lagging_of(const struct awaited *table)
+{
+    return table->log ? replica_log_lagging(table->log) : replica_watch_lagging(table->watch);
+}
+
+/* Returns the first of these replicas that does not count yet, or NULL. */
+static const char *first_lagging(const struct awaited *table, const json_t *names)
+{
+    for (size_t i = 0; i < json_array_size(names); i++)
+        if (json_object_get(lagging_of(table), member_at(names, i)))
+            return member_at(names, i);
+    return NULL;
+}
+
+static void active_known(void *arg, int code, struct error *error, const json_t *others)
 {
     struct quorum_wait *wait = arg;
-    (void)error;
-    conclude(wait, code == 0 && count.active < wait->tables[wait->n_reached].quorum);
+    const struct awaited *table = &wait->tables[wait->n_reached];
+    size_t n_active = json_array_size(others) + 1;
+    if (wait->has_failed) { /* that does not matter if nobody is left to wait for */
+        conclude(wait, code == 0 && n_active == 1);
+        return;
+    }
+    const char *lagging = table->awaits_active ? first_lagging(table, others) : NULL;
+    if (code)
+        tell(wait, mem_strdup(error_message(error)));
+    else if (lagging)
+        tell(wait, mem_printf("the replica %s is active, and has not caught up", lagging));
+    bool has_quorum = wait->copies >= table->quorum || n_active < table->quorum;
+    conclude(wait, code == 0 && has_quorum && lagging == NULL);
 }
 
 static void looked(void *arg, int code, struct error *error, uint64_t copies)
 {
     struct quorum_wait *wait = arg;
     const struct awaited *table = &wait->tables[wait->n_reached];
-    const struct ch_table *names = &table->names;
-    wait->why =
-        code ? mem_printf("waiting for a quorum of %s.%s: %s", names->database, names->table,
-                          error_message(error))
-             : mem_printf("waiting for a quorum of %s.%s: the rows are on %llu of %llu replicas%s",
-                          names->database, names->table, (unsigned long long)copies,
-                          (unsigned long long)table->quorum,
-                          table->watch && replica_watch_has_mutation(table->watch)
-                              ? ", counting only those that have finished the DELETE"
-                              : "");
-    if (code == 0 && copies >= table->least && copies < table->quorum)
-        replica_count_load(wait->coord->client, names, counted, wait);
+    wait->copies = copies;
+    wait->has_failed = code != 0;
+    tell(wait, code ? mem_strdup(error_message(error))
+                    : mem_printf("the rows are on %llu of %llu replicas%s",
+                                 (unsigned long long)copies, (unsigned long long)table->quorum,
+                                 table->watch && replica_watch_has_mutation(table->watch)
+                                     ? ", counting only those that have finished the DELETE"
+                                     : ""));
+    bool is_reached = code == 0 && copies >= table->quorum &&
+                      !(table->awaits_active && json_object_size(lagging_of(table)));
+    bool may_do_with_fewer =
+        code ? table->awaits_active && table->least < 2 : copies >= table->least;
+    if (!is_reached && may_do_with_fewer)
+        replica_active_load(wait->coord->client, &table->names, active_known, wait);
     else
-        conclude(wait, code == 0 && copies >= table->quorum);
+        conclude(wait, is_reached);
 }
 
 void quorum_wait_look(struct quorum_wait *wait, struct coord *coord, quorum_wait_cb *done,

@@ -205,6 +205,7 @@ void shares_drop(struct txn *txn)
         while (write->n_parts)
             chxa_part_clear(&write->parts[--write->n_parts]);
         write->rows = write->bytes = write->quorum = 0;
+        write->awaits_active = false;
     }
 }
 

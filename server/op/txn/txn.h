@@ -26,11 +26,11 @@
 /* A target as last seen by this transaction in this process. */
 struct txn_target {
     TAILQ_ENTRY(txn_target) link;
-    struct view_graph *alone; /* the table by itself */
-    struct view_graph *graph; /* the table and its views' targets; NULL until needed */
-    struct json_t *rules;     /* of `graph`: scratch/readers/view_rules.h; or NULL */
-    uint64_t rules_until_ms;  /* monotonic */
-    uint64_t *quorums; /* the largest that a write asked for, in the order of the graph's tables */
+    struct view_graph *alone;     /* the table by itself */
+    struct view_graph *graph;     /* the table and its views' targets; NULL until needed */
+    struct json_t *rules;         /* of `graph`: scratch/readers/view_rules.h; or NULL */
+    uint64_t rules_until_ms;      /* monotonic */
+    struct table_quorum *quorums; /* the most that a write asked for, for each table of the graph */
     size_t n_quorums;
     size_t fullest;   /* with `batch`: the most parts that its writes have put into one partition */
     char *quorum_key; /* describes the last write that asked ClickHouse for them; or NULL */

@@ -647,6 +647,8 @@ static struct insert_quorum quorum_asked(const struct coord_write *write)
         .copies = write->op.txn->record.copies_min,
         .removes = write_removes(write),
         .all_active = write_awaits_replicas(write),
+        .fixes_active =
+            !store_writes_record_format(write->op.coord->store, CHXA_RECORD_FORMAT_ACTIVE),
         .quorum = write_setting(&insert, NULL, "insert_quorum"),
         .parallel = write_setting(&insert, NULL, "insert_quorum_parallel"),
     };
@@ -663,7 +665,8 @@ static char *quorum_key(const struct insert_quorum *asked)
 
 /* Keeps the quorums in the target, so that the INSERT of a batch need not ask again, and goes
  * on. */
-static void quorum_known(void *arg, int code, struct error *error, const uint64_t *quorums)
+static void quorum_known(void *arg, int code, struct error *error,
+                         const struct table_quorum *quorums)
 {
     struct coord_write *write = arg;
     struct txn_target *target = write->target;
@@ -673,10 +676,11 @@ static void quorum_known(void *arg, int code, struct error *error, const uint64_
     for (size_t i = 0; code == 0 && i < asked.n_tables; i++) {
         if (i == target->n_quorums) {
             target->quorums = mem_grow(target->quorums, i, sizeof *target->quorums);
-            target->quorums[target->n_quorums++] = 0;
+            target->quorums[target->n_quorums++] = (struct table_quorum){0};
         }
-        if (quorums[i] > target->quorums[i])
-            target->quorums[i] = quorums[i];
+        if (quorums[i].replicas > target->quorums[i].replicas)
+            target->quorums[i].replicas = quorums[i].replicas;
+        target->quorums[i].awaits_active |= quorums[i].awaits_active;
     }
     if (code == 0) {
         free(target->quorum_key);

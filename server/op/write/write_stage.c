@@ -15,6 +15,7 @@
 #include "op/write/delete/write_delete.h"
 #include "op/write/write_state.h"
 #include "staging/delete/staging_delete.h"
+#include "tables/insert_quorum.h"
 #include "tables/table_replace.h"
 
 #include <stdlib.h>
@@ -438,7 +439,10 @@ void write_record(struct op *op)
         entry->write_id = mem_strdup(write->write_id);
         entry->seq = ++txn->last_seq;
         entry->time_ms = clock_wall_ms();
-        entry->quorum = i < write->target->n_quorums ? write->target->quorums[i] : 0;
+        if (i < write->target->n_quorums) {
+            entry->quorum = write->target->quorums[i].replicas;
+            entry->awaits_active = write->target->quorums[i].awaits_active;
+        }
         if (i) {
             memcpy(entry->query_hash, own->query_hash, sizeof entry->query_hash);
             memcpy(entry->body_hash, own->body_hash, sizeof entry->body_hash);

@@ -135,6 +135,71 @@ def test_nobody_waits_unasked_or_for_an_inactive_replica(start_shards):
 @whole
 @pytest.mark.sample(1)
 @pytest.mark.parametrize(
+    "statement,lag",
+    [
+        ("DELETE FROM {} WHERE 1 SETTINGS mutations_sync = 2", "MERGES"),
+        ("DELETE FROM {} WHERE 1 SETTINGS lightweight_deletes_sync = 2", "MERGES"),
+        ("TRUNCATE {} SETTINGS alter_sync = 2", "REPLICATION QUEUES"),
+    ],
+)
+def test_a_setting_waits_for_a_replica_only_while_that_is_active(start_machines, statement, lag):
+    machines = start_machines(1, 2)
+    pair = Pair(machines.shards)
+    machines[1].engine.query(f"SYSTEM STOP {lag} {pair.table}")
+    xid = days.begin(pair.client)
+    pair.client.write(xid, statement.format(pair.table)).ok()
+    pair.client.write(xid, days.insert(pair.table), days.rows(1, 1)).ok()
+    pair.client.prepare(xid).ok()
+    pair.node.bury()
+    pair.node.start()
+    days.waits(pair.client, xid, WAITS)
+    machines[1].crash()
+    pair.commit(xid)
+    assert held(machines[0].engine, pair.table) == {(1, 1): 3}
+
+
+@whole
+@pytest.mark.parametrize("fields,settings", [({}, {"insert_quorum": 2}), ({"copies": 2, "copies_min": 2}, {})])
+def test_a_quorum_beside_such_a_setting_waits_on(pair, fields, settings):
+    xid = days.begin(pair.client, **fields)
+    pair.client.write(xid, f"DELETE FROM {pair.table} WHERE day = 1", mutations_sync=2).ok()
+    pair.client.write(xid, days.insert(pair.table), days.rows(1, 1), **settings).ok()
+    pair.shards.engines[1].query(f"DETACH TABLE {pair.table} SYNC")
+    days.waits(pair.client, xid, "1 of 2 replicas")
+    pair.client.commit(xid, wait_ms=500).ok(202)
+    pair.shards.engines[1].query(f"ATTACH TABLE {pair.table}")
+    pair.commit(xid)
+    pair.both_hold(reloaded())
+
+
+@whole
+@pytest.mark.sample(1)
+@pytest.mark.parametrize("removal,lag", [("DELETE FROM {} WHERE 1", "MERGES"), ("TRUNCATE {}", "REPLICATION QUEUES")])
+def test_an_inactive_replica_does_not_count_for_an_active_one(pair, removal, lag):
+    """The third replica is inactive at the write. The second one finishes, and then becomes inactive."""
+    (first, second), third = pair.shards.engines, pair.shards.table("third")
+    path = first.value(f"SELECT zookeeper_path FROM system.replicas WHERE database = '{first.database}'")
+    first.query(f"CREATE TABLE {third} ({days.COLUMNS}) ENGINE = {REPLICATED}('{path}', 'third') {LAYOUT}")
+    first.query(f"SYSTEM SYNC REPLICA {third}")
+    first.query(f"DETACH TABLE {third} SYNC")
+    xid = days.begin(pair.client)
+    pair.client.write(xid, removal.format(pair.table), mutations_sync=2, alter_sync=2).ok()
+    first.query(f"ATTACH TABLE {third}")
+    first.query(f"SYSTEM SYNC REPLICA {third}")
+    first.query(f"SYSTEM STOP {lag} {third}")
+    days.waits(pair.client, xid, "the replica third is active")
+    until(lambda: not held(second, pair.table))
+    second.query(f"DETACH TABLE {pair.table} SYNC")
+    pair.client.commit(xid, wait_ms=1500).ok(202)
+    first.query(f"SYSTEM START {lag} {third}")
+    pair.commit(xid)
+    assert held(first, third) == {}
+    second.query(f"ATTACH TABLE {pair.table}")
+
+
+@whole
+@pytest.mark.sample(1)
+@pytest.mark.parametrize(
     "fields,settings", [({"copies": 2}, {}), ({"copies": 2, "copies_min": 1}, {}), ({}, {"alter_sync": 2})]
 )
 def test_a_branch_waits(pair, fields, settings):

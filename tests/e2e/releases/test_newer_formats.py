@@ -22,7 +22,7 @@ def test_one_record_stops_only_its_own_sink(damage, upgraded, engine, table, nod
     node.stop()
     with stored.opened(node.store) as store:
         text = store.text("ab:1")
-        text = json.dumps({**json.loads(text), "format": 8}) if damage == "newer" else text[:-5]
+        text = json.dumps({**json.loads(text), "format": 9}) if damage == "newer" else text[:-5]
         store.set_text("ab:1", text)
         if not upgraded and isinstance(store, stored.ZooKeeper):  # as long as an older node may come back
             store.zk.create(f"{store.base}/epochs/old")
@@ -35,7 +35,7 @@ def test_one_record_stops_only_its_own_sink(damage, upgraded, engine, table, nod
         client.recover("ab", 2).fails("INVALID_RECORD")
         for answer in (client.get("ab:1"), client.commit("ab:1"), client.rollback("ab:1"), client.forget("ab:1")):
             message = answer.fails("INVALID_RECORD").error["message"]
-            assert ("has format 8, but this chxad reads formats up to 7" in message) == (damage == "newer")
+            assert ("has format 9, but this chxad reads formats up to 8" in message) == (damage == "newer")
         client.begin("ab:1").fails("INVALID_RECORD")
         assert store.text("ab:1") == text
     until(lambda: engine.staged() == staged, engine.staged)

@@ -21,7 +21,7 @@ bool commit_must_place(struct commit *commit)
         !commit_branches_are_placed(commit))
         return false;
     for (size_t i = 0; i < commit->n_tables; i++)
-        if (quorum_of(record, commit->tables[i].target) > 1)
+        if (quorum_is_awaited(record, commit->tables[i].target))
             return false; /* its rows must stay until they have that */
     bool waits = (record->branches && !commit->gathered) || commit_find_awaited(commit);
     return waits && (record->parent || commit_may_have_rivals(commit)) &&

@@ -88,7 +88,7 @@ static bool awaits_quorum(const struct commit *theirs, const struct chxa_target 
 {
     const struct chxa_record *record = &theirs->op.txn->record;
     return overwrite_find(record, target) == NULL && (!record->branches || theirs->gathered) &&
-           quorum_of(record, target) > 1;
+           quorum_is_awaited(record, target);
 }
 
 /* Updates `worst` for each table in which this commit clashes with unfinished work of the other
