@@ -12,9 +12,11 @@ import stored
 from old_samples import FIXTURES, engine  # noqa: F401
 from rest import Client
 
+REVISIONS = ("8f42924", "7a0c8d8", "7470137", "78173cc", "b05027a", "c4d4f8c", "6897112c")
+
 
 @pytest.mark.parametrize("store_name", ["sqlite", "zookeeper"])
-@pytest.mark.parametrize("revision", ["8f42924", "7a0c8d8", "7470137", "78173cc", "b05027a", "c4d4f8c"])
+@pytest.mark.parametrize("revision", REVISIONS)
 def test_every_state(revision, store_name, engine, store, home):
     old_data.make_tables(engine)
     engine.query(f"INSERT INTO {engine.table('t')} VALUES (1, 'v')")
@@ -37,7 +39,7 @@ REASONS = {
 
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("store_name", ["sqlite"])
-@pytest.mark.parametrize("revision", ["8f42924", "7a0c8d8", "7470137", "78173cc", "b05027a", "c4d4f8c"])
+@pytest.mark.parametrize("revision", REVISIONS)
 def test_causes(revision, store_name, engine, store, home):
     """The samples have no reasons, so they get some here. In the tier `upgrade`, the releases write their own."""
     old_data.make_tables(engine)
