@@ -1,10 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """A view's definer needs its grants, and so does a writer who could read the view's rows."""
 
+import contextlib
+
 import pytest
 
 import versions
 from callers import PLAIN, insert, refused, taken, user
+from proxies import Relay
 from tenants import ALL, BEHIND_DORA, BOSS, DORAS, OLD_HABITS, ROWS, engine_name, fixture_tenants, view  # noqa: F401
 
 DICTIONARY = (
@@ -177,3 +180,20 @@ def test_join_and_set_tables(start_shards, engine_name):
                 assert taken(engine, "dbj.seen") == ([] if lacks else [b"1\t1", b"2\t0", b"3\t0"])
             engine.query("DROP VIEW dbj.v")
     engine.query("DROP DATABASE dbj")
+
+
+class WithoutParallelQuorum(Relay):
+    """Makes the server look like a future one that has dropped this setting."""
+
+    def passed(self, way, data, source, to):
+        return super().passed(way, data.replace(b"\tinsert_quorum_parallel", b"\tsome_other_new_setting"), source, to)
+
+
+def test_an_unknown_server_gets_the_check(tenants):
+    tenants.run(*LACKING["the writer"])
+    with contextlib.closing(WithoutParallelQuorum(("127.0.0.1", tenants.engine.server.http_port))) as proxy:
+        tenants.node.stop()
+        tenants.node.options["clickhouse"] = proxy.url
+        tenants.node.start()
+        refused(tenants.write("writes"), "ACCESS_DENIED", "cust")
+    assert tenants.seen() == []
