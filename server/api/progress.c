@@ -38,24 +38,32 @@ static bool is_python(const struct http_request *request)
            strstr(agent, "clickhouse-connect/");
 }
 
-/* True if the request has passed a proxy other than HAProxy. Such a proxy may fail it for an interim
- * answer: nginx does with HTTP/2, and Caddy at the sixth.
+/* True if the request has passed a proxy that may fail it for an interim answer: nginx does with
+ * HTTP/2, and Caddy at the sixth. HAProxy is safe, and so is nginx with HTTP/1.1, unless another proxy
+ * is before them. Of the clients that take interim answers, only curl speaks HTTP/2.
  *
- * HAProxy writes all names in lower case, even `host`, and repeats X-Forwarded-For if there is a
- * proxy before it. Envoy has lower case too, and drops the interim answers after the first. */
+ * HAProxy writes all names in lower case, even `host`. Envoy does too, and drops the interim answers
+ * after the first. nginx puts its own headers before the client's, and Caddy after User-Agent. */
 static bool has_doubtful_proxy(const struct http_request *request)
 {
     const struct http_head *head = http_request_head(request);
-    bool has_proxy = false, is_lower_case = false;
+    bool has_proxy = false, is_lower_case = false, is_after_agent = false, is_lone_nginx = true;
     size_t n_hops = 0;
     for (size_t i = 0; i < head->n_headers; i++) {
         const char *name = head->headers[i].name;
-        has_proxy |= chxa_has_word("Forwarded X-Real-IP", name, strncasecmp) ||
-                     strncasecmp(name, "X-Forwarded-", strlen("X-Forwarded-")) == 0;
+        if (chxa_has_word("Forwarded X-Real-IP", name, strncasecmp) ||
+            strncasecmp(name, "X-Forwarded-", strlen("X-Forwarded-")) == 0) {
+            has_proxy = true;
+            is_lone_nginx &= !is_after_agent && strchr(head->headers[i].value, ',') == NULL;
+        }
         is_lower_case |= strcmp(name, "host") == 0;
+        is_after_agent |= strcasecmp(name, "User-Agent") == 0;
         n_hops += strcasecmp(name, "X-Forwarded-For") == 0;
     }
-    return http_request_header(request, "Via") || n_hops > 1 || (has_proxy && !is_lower_case);
+    if (http_request_header(request, "Via") || n_hops > 1)
+        return true;
+    bool may_be_http_2 = chxa_has_prefix(http_request_header(request, "User-Agent"), "curl/");
+    return has_proxy && !is_lower_case && (!is_lone_nginx || may_be_http_2);
 }
 
 void progress_start(struct http_request *request, const struct config *config)

@@ -26,6 +26,7 @@ TAKERS = [
 ]
 OTHERS = [None, "node", "clickhouse-js/1.23.1", "Go-http-client/1.1", "Java-http-client/11.0.2", "not-curl/1"]
 OF_PROXIES = ["Via", "Forwarded", "X-Forwarded-For", "x-forwarded-for", "X-Forwarded-Proto", "X-Real-IP"]
+OF_NGINX = "X-Forwarded-For: 10.0.0.1\r\nX-Forwarded-Proto: https\r\n"
 
 pytestmark = pytest.mark.parametrize("engine_name", ["25.8"])
 
@@ -58,7 +59,7 @@ def test_real_clients(engine, start_node, start_balancer, table):
     node = start_node(engine, "sqlite", implicit_transactions="true")
     impatient = "1h", f"{TIMEOUT_SECONDS}s"
     haproxy = start_balancer(HAProxy, [node], impatient, ("mode http", "mode http\n    option forwardfor"))
-    nginx = start_balancer(Nginx, [node], impatient, (".*X-Forwarded-For.*", ""))
+    nginx = start_balancer(Nginx, [node], impatient)
     python, modules = python_client() / "venv" / "bin" / "python", node_client()
 
     def connect(url, statement, *around):
@@ -81,11 +82,12 @@ def test_real_clients(engine, start_node, start_balancer, table):
     assert keys(engine, table) == [100 * place + n for place in range(len(ways)) for n in range(STATEMENT_SECONDS)]
 
 
-def answer(node, statement, agent="curl/8.5.0", version="1.1", headers=(), **parameters):
-    """All bytes that come back."""
+def answer(node, statement, agent="curl/8.5.0", version="1.1", headers=(), first="", **parameters):
+    """All bytes that come back. The line `first` is where nginx puts its own."""
     target = urllib.parse.urlencode({"query": statement, **parameters})
     with Client(node.url).raw() as connection, connection.makefile("rb") as file:
-        head = "Host: x\r\nContent-Length: 0\r\nConnection: close\r\n" + (f"User-Agent: {agent}\r\n" if agent else "")
+        head = f"{first}Host: x\r\nContent-Length: 0\r\nConnection: close\r\n"
+        head += f"User-Agent: {agent}\r\n" if agent else ""
         head += "".join(f"{name}: proxy\r\n" for name in headers)
         connection.sendall(f"POST /?{target} HTTP/{version}\r\n{head}\r\n".encode())
         return file.read()
@@ -105,6 +107,11 @@ def test_who_gets_interim_answers(engine, start_node, table):
         *((True, {**PROGRESS, "agent": agent}) for agent in TAKERS),
         *((False, {**PROGRESS, "agent": agent}) for agent in OTHERS),
         *((False, {**PROGRESS, "headers": [name]}) for name in OF_PROXIES),
+        *((False, {**PROGRESS, "agent": TAKERS[0], "headers": [name]}) for name in OF_PROXIES),
+        *((True, {**PROGRESS, "agent": agent, "first": OF_NGINX}) for agent in TAKERS),
+        (False, {**PROGRESS, "first": OF_NGINX}),
+        (False, {**PROGRESS, "agent": TAKERS[0], "first": OF_NGINX, "headers": ["X-Forwarded-Host"]}),
+        (False, {**PROGRESS, "agent": TAKERS[0], "first": "X-Forwarded-For: 10.0.0.1, 10.0.0.2\r\n"}),
     ]
     answers = at_once(len(cases), lambda place: answer(node, statement, **cases[place][1]))
     for (gets, case), text in zip(cases, answers, strict=True):
