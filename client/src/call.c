@@ -40,7 +40,7 @@ struct round {
     char at[CHXA_URL_BYTES_MAX + 1];
     unsigned pauses, n_moves, n_cut_off;
     unsigned causes; /* of the last error that a node has sent */
-    uint64_t retry_after_ms;
+    uint64_t begun, retry_after_ms;
     uint64_t hurry_until; /* a takeover is expected before this time; 0: none was */
     bool may_move;        /* a begin may go to other nodes, whatever has happened at this one */
     bool maybe;           /* an earlier attempt may have been carried out */
@@ -506,6 +506,8 @@ static bool pause_before_next(struct round *round)
     if (left - pause < ATTEMPT_MIN_MS && !round->maybe)
         return false;
     round->pauses++;
+    if (round->call->client->watch.retries)
+        round->call->client->watch.retries(round->error, now - round->begun);
     return cx_sleep_until(now + pause, round->call->cancel);
 }
 
@@ -570,11 +572,20 @@ static unsigned run(struct round *round)
     }
 }
 
+void cx_client_watch(struct chxa_client *client, struct cx_watch watch)
+{
+    client->watch = watch;
+}
+
 int cx_call_run(struct cx_call *call, struct chxa_error *error)
 {
-    struct round round = {
-        .call = call, .error = error, .n_nodes = (unsigned)call->client->options.n_urls};
+    struct round round = {.call = call,
+                          .error = error,
+                          .begun = cx_now_ms(),
+                          .n_nodes = (unsigned)call->client->options.n_urls};
     cx_client_order(call->client, call->begins, round.order);
+    if (call->cancel == NULL)
+        call->cancel = call->client->watch.cancel;
     if (call->deadline == 0)
         call->deadline = cx_client_deadline(call->client, 0);
     if (call->origin && call->origin[0]) {

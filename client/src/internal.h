@@ -11,6 +11,7 @@
 #define CX_INTERNAL_H
 
 #include "client/include/chxa/chxa.h"
+#include "client/src/watch.h"
 #include "proto/causes.h"
 #include "proto/errors.h"
 #include "proto/text.h"
@@ -84,6 +85,7 @@ struct chxa_client {
     char *urls[CX_URLS_MAX];            /* origins, normalized */
     bool only_https;                    /* all URLs are https, so plain http is never used */
     char *agent;
+    struct cx_watch watch;
     pthread_mutex_t lock; /* protects the fields below */
     unsigned next_url;
     void *idle;      /* curl handles: http.c */

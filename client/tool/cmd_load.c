@@ -3,13 +3,14 @@
  * chxa load: files, or standard input, into a table through one transaction: begin, one write per
  * file, prepare, commit. load.h lists the other files of this command.
  *
- * Ctrl-C or SIGTERM before the commit request cancels the upload and rolls back. After that
+ * Ctrl-C or SIGTERM before the commit request ends any upload or wait, and rolls back. After that
  * request, the tool says that it is too late. A second Ctrl-C exits at once; the transaction then
  * times out, or stays Prepared. Rerunning with the same --txn resumes the load: write ids prevent
  * duplicates, and the tool waits for a decided transaction to finish.
  */
 #include "ask.h"
 #include "load/load.h"
+#include "load/load_waits.h"
 #include "proto/text.h"
 #include "text.h"
 #include "waiting.h"
@@ -21,11 +22,8 @@
 #include <unistd.h>
 
 #define QUORUM_MAX 1000U
-
-static void on_signal(int number)
-{
-    load_interrupted = number;
-}
+/* How long the rollback after a signal may take. */
+#define INTERRUPTED_MS 10000U
 
 /* ---- the files ---- */
 
@@ -72,7 +70,7 @@ static int check_repeats(const struct load *load)
 
 /* ---- the transaction ---- */
 
-/* Generates an id that shows its origin in listings. */
+/* Generates an id that shows its origin in listings. A full store admits an id of this form. */
 static const char *make_xid(const struct load_plan *plan)
 {
     uint64_t random = 0;
@@ -96,6 +94,8 @@ static int begin(struct load *load)
     waiting_begin();
     int code = chxa_start(load->tool->client, load->xid, &start, &load->txn, &error);
     waiting_end();
+    if (code != CHXA_OK && load_interrupted)
+        tool_complain("%s was interrupted; nothing was loaded", load->xid);
     if (code != CHXA_OK)
         return ask_failed(load->tool, load->xid, &error);
     load->owner_url = chxa_txn_owner_url(load->txn);
@@ -107,9 +107,10 @@ static void roll_back(struct load *load)
 {
     struct chxa_error error;
     progress_say(&load->progress, "rolling back");
+    load_waits_resume();
     int code = chxa_rollback(load->tool->client, load->xid, load->owner_url,
-                             load_interrupted ? "chxa load was interrupted" : "chxa load failed", 0,
-                             &error);
+                             load_interrupted ? "chxa load was interrupted" : "chxa load failed",
+                             load_interrupted ? INTERRUPTED_MS : 0, &error);
     progress_end(&load->progress);
     /* A later run may bring the missing rows or options. */
     if (code == CHXA_OK && load->must_start_over &&
@@ -159,6 +160,8 @@ static int stage(struct load *load)
         return ask_failed(load->tool, load->xid, &error);
     }
     progress_end(&load->progress);
+    if (!load_interrupted)
+        load_waits_hold();
     return load_interrupted ? TOOL_INTERRUPTED : TOOL_OK;
 }
 
@@ -239,15 +242,6 @@ static int report(struct load *load, int rc, const char *state)
     return rc;
 }
 
-/* The first signal requests a clean stop; the second kills the process. */
-static void catch_signals(void)
-{
-    struct sigaction action = {.sa_handler = on_signal, .sa_flags = (int)SA_RESETHAND};
-    sigemptyset(&action.sa_mask);
-    sigaction(SIGINT, &action, NULL);
-    sigaction(SIGTERM, &action, NULL);
-}
-
 /* As after the loss of its owner. */
 static bool is_rolled_back(struct load *load)
 {
@@ -285,7 +279,7 @@ static int run(struct load *load)
     if (*load->past) {
         rc = compare(load);
     } else {
-        catch_signals();
+        load_waits_catch_signals();
         rc = begin(load);
         if (rc == TOOL_OK && (rc = stage(load)) != TOOL_OK)
             end_failed(load, rc);
@@ -303,14 +297,16 @@ static int try_overwrite(struct load *load)
 {
     struct tool *tool = load->tool;
     struct chxa_error error;
-    catch_signals();
+    load_waits_catch_signals();
     if (chxa_start(tool->client, load->xid, NULL, &load->txn, &error) != CHXA_OK)
         return ask_failed(tool, load->xid, &error);
     load->owner_url = chxa_txn_owner_url(load->txn);
     int rc = send_writes(load);
     if (rc == TOOL_OK)
         rc = load_overwrite_show(load);
-    if (chxa_rollback(tool->client, load->xid, load->owner_url, "a dry run", 0, &error) != CHXA_OK)
+    load_waits_resume();
+    if (chxa_rollback(tool->client, load->xid, load->owner_url, "a dry run",
+                      load_interrupted ? INTERRUPTED_MS : 0, &error) != CHXA_OK)
         return ask_failed(tool, load->xid, &error);
     (void)!chxa_forget(tool->client, load->xid, &error); /* on failure, retention removes it */
     if (rc == TOOL_OK && tool->document == NULL)
@@ -377,6 +373,7 @@ static int load_once(struct tool *tool, bool *ret_is_left)
 
 int tool_cmd_load(struct tool *tool)
 {
+    load_waits_explain(tool);
     for (size_t tries = 1;; tries++) {
         bool is_left = false;
         int rc = load_once(tool, &is_left);

@@ -12,10 +12,14 @@
 #include <string.h>
 #include <unistd.h>
 
-#define PATIENCE_S 2u
-#define EXPLAIN_S  5u
+#define PATIENCE_S      2u
+#define EXPLAIN_S       5u
+#define PIPE_PATIENCE_S 30u
+
+atomic_bool waiting_is_stopped;
 
 static char *line; /* NULL: print nothing */
+static unsigned patience_s;
 static size_t volatile line_bytes;
 static const char *volatile explanation; /* replaces the line for one call */
 
@@ -40,10 +44,12 @@ static void catch_alarm(void)
 
 void waiting_prepare(const char *whom, unsigned deadline_ms)
 {
-    if (!isatty(STDERR_FILENO))
+    bool is_terminal = isatty(STDERR_FILENO);
+    if (!is_terminal && deadline_ms <= PIPE_PATIENCE_S * 1000)
         return;
-    line = tool_printf("chxa: no answer yet from %s; waiting for %s at most (Ctrl-C ends it)\n",
-                       text_safe(whom), text_duration(deadline_ms));
+    patience_s = is_terminal ? PATIENCE_S : PIPE_PATIENCE_S;
+    line = tool_printf("chxa: no answer yet from %s; waiting for %s at most%s\n", text_safe(whom),
+                       text_duration(deadline_ms), is_terminal ? " (Ctrl-C ends it)" : "");
     line_bytes = strlen(line);
     catch_alarm();
 }
@@ -57,7 +63,7 @@ void waiting_explain(const char *text)
 void waiting_begin(void)
 {
     if (line || explanation)
-        alarm(explanation ? EXPLAIN_S : PATIENCE_S);
+        alarm(explanation ? EXPLAIN_S : patience_s);
 }
 
 void waiting_end(void)

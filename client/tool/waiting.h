@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Prints one line on the terminal's standard error when a call takes longer than two seconds.
+ * Prints one line on standard error when a call takes longer than two seconds, or thirty without a
+ * terminal.
  *
  * This uses SIGALRM, so nothing else in the process may. The line is formatted in advance; the
  * signal handler only writes it.
@@ -8,7 +9,14 @@
 #ifndef CHXA_TOOL_WAITING_H
 #define CHXA_TOOL_WAITING_H
 
-/* whom: the nodes' URLs. deadline_ms: the longest wait. Silent unless stderr is a terminal. */
+#include <stdatomic.h>
+#include <stdbool.h>
+
+/* A signal has ended the calls of a load (load/load_waits.h), so their errors mean nothing. */
+extern atomic_bool waiting_is_stopped;
+
+/* whom: the nodes' URLs. deadline_ms: the longest wait. Silent without a terminal, unless that
+ * deadline is longer than thirty seconds. */
 void waiting_prepare(const char *whom, unsigned deadline_ms);
 
 /* Has the next call print this instead, after five seconds, and even without a terminal. */

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Stages an INSERT … SELECT, which has no files and may run for hours (load.h). A thread waits for
- * the answer. Meanwhile we show the node's progress, and after Ctrl-C roll back, which stops the
- * statement.
+ * the answer. Meanwhile we show the node's progress.
  */
 #include "client/tool/ask.h"
 #include "client/tool/text.h"
@@ -48,15 +47,9 @@ static void show_progress(struct load *load, const char *owner_url)
 
 static void wait_for(struct load *load, const struct running *running, const char *owner_url)
 {
-    struct chxa_error error;
-    bool is_stopped = false;
     for (unsigned tick = 1; !atomic_load(&running->has_ended); tick++) {
         poll(NULL, 0, TICK_MS);
-        if (load_interrupted && !is_stopped)
-            is_stopped = chxa_rollback(load->tool->client, load->xid, owner_url,
-                                       "chxa load was interrupted", 0, &error) == CHXA_OK ||
-                         !error.retryable;
-        else if (load->progress.shown && tick % LOOK_TICKS == 0)
+        if (load->progress.shown && tick % LOOK_TICKS == 0)
             show_progress(load, owner_url);
     }
 }

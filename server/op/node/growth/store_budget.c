@@ -22,6 +22,7 @@
 #define USUAL_BUDGET 250000000U /* for the warning, if that is ALWAYS */
 #define HOUR_MS      3600000U
 #define MINUTE_MS    60000U
+#define LOAD_DIGITS  16U /* see make_xid in client/tool/cmd_load.c */
 #define MB           1e6
 
 static bool is_zookeeper(const struct coord *coord)
@@ -173,12 +174,24 @@ static bool serves_another(const struct chxa_record *record)
     return serves;
 }
 
+/* True if the id is as `chxa load` makes one up: "load:<file>:<16 hex digits>". A client may have
+ * chosen such an id too, so own_id_of does not know it, and its record stays for retention_ms. */
+static bool is_unnamed_load(const struct chxa_record *record)
+{
+    if (record->sink || !chxa_has_prefix(record->xid, "load:"))
+        return false;
+    const char *colon = strrchr(record->xid + strlen("load:"), ':');
+    return colon && strlen(colon + 1) == LOAD_DIGITS &&
+           strspn(colon + 1, "0123456789abcdef") == LOAD_DIGITS;
+}
+
 int store_budget_check(const struct coord *coord, const struct chxa_record *record,
                        struct error *error)
 {
     if (!store_budget_is_full(coord) || record->checkpointed || record->replaces ||
         own_id_of(record) != OWN_NONE || chxa_has_prefix(record->xid, TXN_SELF_TEST_PREFIX) ||
-        chxa_has_prefix(record->xid, "chxa-doctor:") || serves_another(record))
+        chxa_has_prefix(record->xid, "chxa-doctor:") || serves_another(record) ||
+        is_unnamed_load(record))
         return 0;
     return error_set(error, CHXA_E_BUSY,
                      "the store takes about %.1f MB, which is over store_bytes_max, so it cannot "

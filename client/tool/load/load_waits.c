@@ -1,0 +1,72 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See load_waits.h.
+ */
+#include "load_waits.h"
+
+#include "client/src/watch.h"
+#include "client/tool/waiting.h"
+#include "input/load_source.h"
+
+#include <ctype.h>
+#include <signal.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#define PATIENCE_MS 5000U
+
+static atomic_int told_code; /* of the last error that was printed */
+
+/* Prints each kind of error once. It may run on a thread, so it uses none of the tool's memory. */
+static void tell_reason(const struct chxa_error *error, uint64_t waited_ms)
+{
+    if (waited_ms < PATIENCE_MS || atomic_exchange(&told_code, error->code) == error->code)
+        return;
+    struct chxa_error shown = *error;
+    for (char *at = shown.message; *at; at++)
+        if (iscntrl((unsigned char)*at))
+            *at = ' ';
+    fprintf(stderr, "%schxa: waiting: %s: %s\n", isatty(STDERR_FILENO) ? "\r\033[K" : "",
+            chxa_error_name(shown.code), shown.message);
+}
+
+void load_waits_explain(struct tool *tool)
+{
+    cx_client_watch(tool->client, (struct cx_watch){&waiting_is_stopped, tell_reason});
+}
+
+static void on_signal(int number)
+{
+    load_interrupted = number;
+    atomic_store(&waiting_is_stopped, true);
+}
+
+/* Only notes that it is too late. */
+static void on_late_signal(int number)
+{
+    load_interrupted = number;
+}
+
+static void catch_signals(void (*handler)(int number))
+{
+    struct sigaction action = {.sa_handler = handler, .sa_flags = (int)SA_RESETHAND};
+    sigemptyset(&action.sa_mask);
+    sigaction(SIGINT, &action, NULL);
+    sigaction(SIGTERM, &action, NULL);
+}
+
+void load_waits_catch_signals(void)
+{
+    catch_signals(on_signal);
+}
+
+void load_waits_resume(void)
+{
+    atomic_store(&waiting_is_stopped, false);
+}
+
+void load_waits_hold(void)
+{
+    catch_signals(on_late_signal);
+    load_waits_resume();
+}
