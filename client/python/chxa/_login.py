@@ -27,6 +27,11 @@ def is_async(client: object) -> bool:
     return inspect.iscoroutinefunction(getattr(client, "create_insert_context", None))
 
 
+def session_of(client: Any) -> str | None:
+    """An AsyncClient has no session by default."""
+    return cast("str | None", client.get_client_setting("session_id"))
+
+
 @dataclasses.dataclass(frozen=True, eq=False, repr=False)
 class Login:
     """All that a client sends with a request. It has the password, so it has no repr."""

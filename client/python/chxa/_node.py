@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import base64
+import contextlib
 import dataclasses
 import functools
 import json
@@ -13,14 +14,16 @@ import os
 import pickle
 import random
 import re
+import threading
 import time
 import urllib.parse
+import weakref
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from . import _http, _rows, _watch, errors
 from ._error import Error
-from ._login import Login, is_async
+from ._login import Login, is_async, session_of
 
 if TYPE_CHECKING:
     from clickhouse_connect.driver.client import Client
@@ -37,6 +40,8 @@ _TAKEOVER_SECONDS = 30.0  # another node stands in for a dead owner; so the paus
 _TAKEOVER_PAUSE_SECONDS = 1.0
 _AWAY = (errors.Unreachable, errors.Lost, errors.NotReady, errors.ClickhouseUnavailable)
 _TRY_ANOTHER = (*_AWAY, errors.NotOwner, errors.StoreUnavailable)
+_turns: weakref.WeakValueDictionary[tuple[int, object], threading.Semaphore] = weakref.WeakValueDictionary()
+_turns_lock = threading.Lock()
 
 
 def _error_of(answer: _http.Answer, url: str) -> Error:
@@ -86,6 +91,14 @@ def _lacks_table(error: Exception) -> bool:
     return is_clients and re.search(r"\bcode:? (60|81)\b", str(error), re.IGNORECASE) is not None
 
 
+def _turn_in(session: object) -> contextlib.AbstractContextManager[object]:
+    """ClickHouse runs one query of a session at a time, and refuses others. So ours wait for each other."""
+    if not session:
+        return contextlib.nullcontext()
+    with _turns_lock:
+        return _turns.setdefault((os.getpid(), session), threading.Semaphore())
+
+
 def _urls(given: str | Sequence[str]) -> list[str]:
     urls = re.split(r",\s*(?=https?://)", given) if isinstance(given, str) else list(given)
     if not all(isinstance(url, str) and re.fullmatch(r"https?://[^/@?,]+(/[^?]*)?", url) for url in urls):
@@ -124,6 +137,7 @@ class Node:
         self.client: HttpClient | None = None
         self._client_pid = os.getpid()
         self._client_login: Login | None = None  # in the place of a client
+        self._session_id: str | None = None  # of the client in whose place that is
         if isinstance(target, str) or (isinstance(target, list | tuple) and target):
             urls = _urls(target)
             self._login = {"Authorization": "Basic " + base64.b64encode(f"{user}:{password}".encode()).decode()}
@@ -131,7 +145,7 @@ class Node:
             if (user, password) != ("default", ""):
                 raise errors.Misuse("a client has its own user and password")
             if is_async(target):
-                self._client_login = Login.of(target)
+                self._client_login, self._session_id = Login.of(target), session_of(target)
             else:
                 self.client = cast("HttpClient", target)
             urls = [cast("HttpClient", target).url.rstrip("/")]
@@ -148,13 +162,13 @@ class Node:
     def detached(self) -> Node:
         """The same node, on connections that are opened by the process that uses them."""
         node = object.__new__(type(self))
-        vars(node).update(vars(self))
+        vars(node).update(vars(self), _session_id=self._session())
         if self.client is not None:
             node.client, node._client_login = None, Login.of(self.client)
         return node
 
     def __getstate__(self) -> Json:
-        state = vars(self.detached())
+        state = vars(self.detached()) | {"_session_id": None}
         try:
             pickle.dumps(state)
         except (TypeError, AttributeError, pickle.PicklingError) as error:
@@ -268,23 +282,34 @@ class Node:
         """The transaction is named in the URL, and never on the client."""
         client = self.connect()
         defaults = {**client.params, "database": client.database} if client else {}
-        parameters = {**defaults, **parameters, "query": rows.query, "session_id": None, "query_id": None}
+        parameters = {**defaults, **parameters, "query": rows.query, "query_id": None}
+        # Rows stay outside the session, so that threads can send them at the same time.
+        session = (parameters.get("session_id") or self._session()) if rows.is_query else None
+        parameters["session_id"] = session
         headers = {"Content-Type": "application/octet-stream"} | (
             {"Content-Encoding": rows.encoding} if rows.encoding else {}
         )
 
         def send(url: str) -> _http.Answer:
             try:
-                return self._send("POST", url, "/", parameters, headers, rows.body(), is_long=rows.is_long)
+                return self._send("POST", url, "/", parameters, headers, rows.body(), is_long=rows.is_query)
             except Error as error:
                 if rows.failure:
                     raise rows.failure from None
                 rows.maybe_staged |= not error.outcome_known
                 raise
 
-        summary = self._request(self._moving(str(parameters["chxa_txn"]), send)).headers.get("x-clickhouse-summary")
+        with _turn_in(session):
+            answer = self._request(self._moving(str(parameters["chxa_txn"]), send))
+        summary = answer.headers.get("x-clickhouse-summary")
         if summary and rows.count is None:
             rows.count = int(json.loads(summary)["written_rows"])
+
+    def _session(self) -> str | None:
+        """The client's session. A forked process must not share it."""
+        if os.getpid() != self._client_pid:
+            return None
+        return self._session_id if self.client is None else session_of(self.client)
 
     def operate(
         self,

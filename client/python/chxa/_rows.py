@@ -38,7 +38,7 @@ class Rows:
     sha256: str = ""  # of the context, the statement and the chunks, once all were read
     failure: Exception | None = None  # why they could not be read
     maybe_staged: bool = False  # the answer to an attempt was lost
-    is_long: bool = False  # ClickHouse computes the rows, which may take hours
+    is_query: bool = False  # ClickHouse computes the rows: in the user's session, and perhaps for hours
 
     def without_rows(self) -> Rows:
         """An INSERT that needs the same grants as this one."""
@@ -89,7 +89,7 @@ def _statement(table: str, column_names: Sequence[str] | None, fmt: str) -> str:
 
 def selected(table: str, column_names: Sequence[str] | None, select: str) -> Rows:
     text = f"{_into(table, column_names)} {select}".encode()
-    return Rows(table, column_names, None, lambda: iter((text,)), is_long=True)
+    return Rows(table, column_names, None, lambda: iter((text,)), is_query=True)
 
 
 def _literal(text: bytes) -> bytes:
@@ -102,7 +102,7 @@ def deleting(table: str, condition: str | bytes, cluster: str | None = None) -> 
     if cluster is not None:
         encoded = b"ON CLUSTER %b WHERE %b" % (_literal(cluster.encode()), encoded)
     text = b"INSERT INTO %b SETTINGS chxa_delete = %b FORMAT TabSeparated\n" % (table.encode(), _literal(encoded))
-    return Rows(table, None, None, lambda: iter((text,)), is_long=True)
+    return Rows(table, None, None, lambda: iter((text,)), is_query=True)
 
 
 def bind(client: HttpClient | None, sql: str, parameters: Parameters) -> tuple[str | bytes, dict[str, str]]:

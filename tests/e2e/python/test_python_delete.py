@@ -4,6 +4,7 @@
 import asyncio
 import datetime
 import zoneinfo
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -127,3 +128,32 @@ def test_parameters_without_a_client(engine, ida, node, cents):
                 txn.delete(engine.table("orders"), *wrong)
         txn.delete(engine.table("orders"), "cents = {n:UInt8}", {"n": 4})
     assert cents() == [1, 2, 3]
+
+
+@pytest.mark.parametrize("way", ["plain", "worker", "asyncio"])
+def test_queries_run_in_the_session(engine, ida, node, client, cents, way):
+    """A lasting table has the name of the temporary one, and no rows."""
+    engine.make("stage", "tenant UInt8, day Date", "ENGINE = MergeTree ORDER BY day")
+    ida.grant("TABLE ENGINE ON Memory")
+    client.command("CREATE TEMPORARY TABLE stage AS SELECT 7 AS tenant, toDate('2026-12-25') AS day")
+    where, select = "(tenant, day) IN (SELECT * FROM stage)", "SELECT *, {} + sleep(0.2) FROM stage".format
+
+    async def in_tasks():
+        login = {"username": ida.name, "database": engine.database, "session_id": client.params["session_id"]}
+        async with (
+            await library("clickhouse_connect").get_async_client(dsn=node.url, **login) as other,
+            chxa.aio.transaction(other, "day") as txn,
+        ):
+            await txn.delete("orders", where)
+            await asyncio.gather(*(txn.insert_select("orders", select(amount)) for amount in (10, 20, 30)))
+
+    if way == "asyncio":
+        asyncio.run(in_tasks())
+    else:
+        with chxa.transaction(client, "day") as txn, ThreadPoolExecutor() as pool:
+            writer = txn if way == "plain" else chxa.join(client, txn.ticket)
+            writer.delete("orders", where)
+            queries = [pool.submit(writer.insert_select, "orders", select(amount)) for amount in (10, 20)]
+            add(writer, 30)
+            assert [query.result() for query in queries] == [1, 1]
+    assert cents() == [1, 2, 10, 20, 30]
