@@ -39,14 +39,17 @@
 #define LONG_MS 3600000u
 /* The one setting of a session that changes which columns an INSERT may list. */
 #define WIDENS_COLUMNS "insert_allow_materialized_columns"
-
-/* ClickHouse error codes. */
+/* A reader's or a writer's token lacks these rights on the node's database. */
+#define ACCOUNT_RIGHTS "SELECT, INSERT, ALTER DELETE, CREATE TABLE, DROP TABLE"
+/* Logins that access_note_writer keeps. With one more, it begins anew. */
+#define WRITERS_MAX 10000U
 
 struct yes {
     char key[HASH_HEX_BYTES + 1];
     uint64_t told_ms;    /* when ClickHouse allowed it (monotonic); 0: free slot */
     uint64_t until_ms;   /* no new check before this time */
     uint64_t guessed_ms; /* when a wrong password was last refused */
+    bool is_account;     /* see struct question */
 };
 
 struct asker {
@@ -62,12 +65,14 @@ struct question {
     char *sql;
     char *database, *table; /* the INSERT's target; NULL: a login check */
     struct ch_params settings;
-    bool operates; /* the table is ACCESS_OPERATORS */
-    bool deletes;  /* it is a CHECK GRANT, and not an INSERT */
-    bool selects;  /* it has no `table`, and yet is no login check */
-    bool made;     /* this check has tried to create that table */
-    bool looked;   /* this check has asked whether its table exists */
-    bool guesses;  /* the login succeeded; now trying a wrong password */
+    bool operates;   /* the table is ACCESS_OPERATORS */
+    bool deletes;    /* it is a CHECK GRANT, and not an INSERT */
+    bool selects;    /* it has no `table`, and yet is no login check */
+    bool made;       /* this check has tried to create that table */
+    bool looked;     /* this check has asked whether its table exists */
+    bool guesses;    /* the login succeeded; now trying a wrong password */
+    bool proves;     /* a login check that is a CHECK GRANT of ACCOUNT_RIGHTS */
+    bool is_account; /* its answer: this password counts as the node's */
     TAILQ_HEAD(, asker) askers;
 };
 TAILQ_HEAD(question_list, question);
@@ -82,6 +87,8 @@ struct access {
     struct yes *yes;                                  /* the cache: YES_MAX slots */
     struct question_list running, waiting, strangers; /* strangers: the queue of unknown callers */
     size_t n_running;
+    json_t *writers; /* by the hash of a user and a table: the set of its passwords' hashes */
+    size_t n_writers;
 };
 
 void access_new(struct ch_client *client, const struct config *config, struct access **ret_access)
@@ -92,6 +99,7 @@ void access_new(struct ch_client *client, const struct config *config, struct ac
     access->everybody = config->access == CONFIG_ACCESS_NONE;
     access->local = config_is_local(config);
     access->yes = mem_array(YES_MAX, sizeof *access->yes);
+    access->writers = mem_made(json_object());
     if (getrandom(access->secret, sizeof access->secret, 0) != sizeof access->secret)
         abort();
     hash_of(access->secret, sizeof access->secret, access->guess);
@@ -210,6 +218,61 @@ bool access_owns(struct access_caller *caller, const char *signature)
         return true;
     caller->wants_operator = true;
     return false;
+}
+
+/* True for another password of the node's account. It has two while its password is changed. */
+static bool is_second_password(const struct access_caller *caller)
+{
+    const struct config *config = caller->access->config;
+    return *config->clickhouse_password && strcmp(caller->user, config->clickhouse_user) == 0 &&
+           !is_same_secret(caller->password, config->clickhouse_password);
+}
+
+/* ---- writers ---- */
+
+struct writer_keys {
+    char table[HASH_HEX_BYTES + 1], password[HASH_HEX_BYTES + 1];
+};
+
+static struct writer_keys writer_keys(const struct access_caller *caller, const char *database,
+                                      const char *table)
+{
+    struct writer_keys keys;
+    struct hash *hash = hash_new();
+    hash_text(hash, caller->user);
+    hash_text(hash, database);
+    hash_text(hash, table);
+    hash_final(hash, keys.table);
+    hash = hash_new();
+    hash_update(hash, caller->access->secret, sizeof caller->access->secret);
+    hash_text(hash, caller->password);
+    hash_final(hash, keys.password);
+    return keys;
+}
+
+enum access_writer access_writer_of(const struct access_caller *caller, const char *database,
+                                    const char *table)
+{
+    const struct writer_keys keys = writer_keys(caller, database, table);
+    const json_t *passwords = json_object_get(caller->access->writers, keys.table);
+    if (json_object_get(passwords, keys.password))
+        return ACCESS_WRITER_SAME;
+    return passwords || is_second_password(caller) ? ACCESS_WRITER_OTHER : ACCESS_WRITER_UNKNOWN;
+}
+
+void access_note_writer(const struct access_caller *caller, const char *database, const char *table)
+{
+    struct access *access = caller->access;
+    const struct writer_keys keys = writer_keys(caller, database, table);
+    if (json_object_get(json_object_get(access->writers, keys.table), keys.password))
+        return;
+    if (access->n_writers++ == WRITERS_MAX) {
+        json_object_clear(access->writers);
+        access->n_writers = 1;
+    }
+    if (json_object_get(access->writers, keys.table) == NULL)
+        json_object_set_new(access->writers, keys.table, mem_made(json_object()));
+    json_object_set_new(json_object_get(access->writers, keys.table), keys.password, json_true());
 }
 
 /* ---- the cache ---- */
@@ -476,13 +539,10 @@ static int read_answer(const struct question *question, const struct access_call
     return counts_unanswered(caller, find_yes(caller->access, question)) ? 0 : code;
 }
 
-/* ClickHouse has accepted the caller. While its password is changed, the node's account has two. */
-static void accepted(struct access_caller *caller)
+/* ClickHouse has accepted the caller. yes may be NULL. */
+static void accepted(struct access_caller *caller, const struct yes *yes)
 {
-    const struct config *config = caller->access->config;
-    if (*config->clickhouse_password && strcmp(caller->user, config->clickhouse_user) == 0 &&
-        caller->roles.n == 0)
-        caller->is_node = true;
+    caller->is_node |= yes && yes->is_account && caller->roles.n == 0;
 }
 
 static void answered(void *arg, const struct ch_answer *answer)
@@ -498,6 +558,15 @@ static void answered(void *arg, const struct ch_answer *answer)
         make_operators(access, question);
         return;
     }
+    if (question->proves && answer->ch_code == CH_SYNTAX_ERROR) {
+        /* A server without CHECK GRANT has no tokens either. */
+        question->proves = false;
+        question->is_account = true;
+        mem_replace(&question->sql, "SELECT 1");
+        question_send(question);
+        return;
+    }
+    question->is_account |= question->proves && !question->guesses && ch_grants(answer);
     if (answer->code == 0 && needs_guess(access, question)) {
         question->guesses = true;
         question_send(question);
@@ -512,8 +581,11 @@ static void answered(void *arg, const struct ch_answer *answer)
         memcpy(yes->key, question->key, sizeof yes->key);
         yes->told_ms = clock_monotonic_ms();
         yes->until_ms = yes->told_ms + access->config->access_cache_ms;
+        yes->is_account = question->is_account;
         if (question->guesses)
             yes->guessed_ms = yes->told_ms;
+        if (question->table)
+            access_note_writer(asker->caller, question->database, question->table);
     }
     ask_next(access);
     while ((asker = TAILQ_FIRST(&question->askers))) {
@@ -521,7 +593,7 @@ static void answered(void *arg, const struct ch_answer *answer)
         int code = read_answer(question, asker->caller, answer, &error);
         TAILQ_REMOVE(&question->askers, asker, link);
         if (code == 0)
-            accepted(asker->caller);
+            accepted(asker->caller, find_yes(access, question));
         asker->caller->is_operator |= question->operates && code == 0;
         asker->done(asker->arg, code, &error);
         access_release(asker->caller);
@@ -565,7 +637,7 @@ static bool ask(struct access_caller *caller, struct question *question, access_
     const struct yes *yes = find_yes(access, question);
     if (yes && clock_monotonic_ms() < yes->until_ms) {
         question_free(question);
-        accepted(caller);
+        accepted(caller, yes);
         return true;
     }
     struct question *same = find_question(&access->running, question->key);
@@ -634,7 +706,13 @@ bool access_enter(struct access_caller *caller, access_cb *done, void *arg)
     if (is_known(caller))
         return true;
     struct question *question = mem_alloc(sizeof *question);
-    question->sql = mem_strdup("SELECT 1");
+    struct buf sql = {0};
+    question->proves = is_second_password(caller);
+    if (question->proves)
+        sql_put(&sql, "CHECK GRANT " ACCOUNT_RIGHTS " ON %i.*", caller->access->config->database);
+    else
+        buf_puts(&sql, "SELECT 1");
+    question->sql = buf_take(&sql);
     return ask(caller, question, done, arg);
 }
 

@@ -14,6 +14,10 @@
  * If only this machine can connect, the node's own account is not checked: ClickHouse would see the
  * same name, password and address. So an installation without passwords costs nothing.
  *
+ * A name alone shows no right, because a user's second password may be a token with fewer grants. So
+ * another password of the node's account counts as the node's only if it has the account's rights in
+ * the node's database.
+ *
  * An operator is a user who may insert into the table `operators` of the node's database.
  *
  * Threads: the loop's.
@@ -131,10 +135,23 @@ bool access_select(struct access_caller *caller, const char *select, access_cb *
 void access_remember(const struct access_caller *caller, const char *what);
 bool access_remembers(const struct access_caller *caller, const char *what);
 
+/* Who has been allowed to insert into a table, or delete from it, since the node started. */
+enum access_writer {
+    ACCESS_WRITER_UNKNOWN,
+    ACCESS_WRITER_SAME, /* this login */
+    ACCESS_WRITER_OTHER /* only other passwords of its user */
+};
+enum access_writer access_writer_of(const struct access_caller *caller, const char *database,
+                                    const char *table);
+/* Notes this login as such a writer. access_insert and access_delete do that by themselves. */
+void access_note_writer(const struct access_caller *caller, const char *database,
+                        const char *table);
+
 /* True if both have given the same name and password. */
 bool access_is_same(const struct access_caller *caller, const struct access_caller *other);
 /* True if the caller owns a transaction or sink with this signature. Always true for operators, for
- * the node itself (caller NULL), and for a NULL signature. */
+ * the node itself (caller NULL), and for a NULL signature. This compares names; op/node/may_end.h
+ * also checks the login. */
 bool access_owns(struct access_caller *caller, const char *signature);
 
 #endif
