@@ -182,7 +182,9 @@ static void judge_end(struct round *round, const struct cx_answer *answer)
         cx_fail(error, CHXA_ERR_BAD_ANSWER, "%s: %s", round->at, answer->why);
         break;
     case CX_CANCELLED:
-        cx_fail(error, CHXA_ERR_CANCELLED, "the read function stopped the upload");
+        cx_fail(error, CHXA_ERR_CANCELLED, "%s",
+                round->call->body.read ? "the read function stopped the upload"
+                                       : "the call was cancelled");
         error->retryable = false;
         if (answer->body_ended)
             error->outcome = CHXA_OUTCOME_UNKNOWN;
