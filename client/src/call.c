@@ -111,8 +111,9 @@ static void judge_foreign(struct round *round, const struct cx_answer *answer)
                 round->at, status, answer->text.data ? answer->text.data : "");
     /* A proxy's 5xx may be transient, and does not say what happened at the node. But 501, "not
      * implemented", is a refusal: ClickHouse's own port answers a PUT with it. So is the 500 with
-     * which some versions of ClickHouse deny access. */
-    bool is_denied = answer->text.data && strncmp(answer->text.data, "Code: 497. ", 11) == 0;
+     * which some versions of ClickHouse deny access, and any exception in answer to SQL. */
+    const char *refusal = round->call->raw && status == 500 ? "Code: " : "Code: 497. ";
+    bool is_denied = answer->text.data && strncmp(answer->text.data, refusal, strlen(refusal)) == 0;
     bool is_refusal = (status >= 400 && status < 500) || status == 501 || is_denied;
     error->retryable = (status >= 500 && !is_refusal) || status == 408 || status == 429;
     if (is_refusal)

@@ -240,6 +240,7 @@ static bool check(struct parser *parser)
             return problem(parser, command->name, " does not take --", options[i].name);
     bool many = strstr(command->operands, "…") != NULL;
     bool optional = command->operands[0] == '[' || args->command == TOOL_CMD_recover ||
+                    args->command == TOOL_CMD_trial ||
                     (args->command == TOOL_CMD_retire && args->options.node.n);
     if (args->operands.n > 0 && command->operands[0] == '\0')
         return problem(parser, command->name, " takes no arguments: ", args->operands.items[0]);

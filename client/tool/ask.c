@@ -18,6 +18,7 @@
 
 #define DEADLINE_MS       30000u
 #define LOAD_DEADLINE_MS  600000u
+#define TRIAL_DEADLINE_MS 120000u
 #define NODES_DEADLINE_MS 5000u /* a health check should answer quickly */
 #define QUICK_DEADLINE_MS 2000u
 #define SECRET_BYTES_MAX  4096u
@@ -84,6 +85,7 @@ int ask_open(struct tool *tool)
     const struct tool_options *given = tool->options;
     struct chxa_client_options *options = &tool->client_options;
     uint64_t fallback = tool->command == TOOL_CMD_load    ? LOAD_DEADLINE_MS
+                        : tool->command == TOOL_CMD_trial ? TRIAL_DEADLINE_MS
                         : tool->command == TOOL_CMD_nodes ? NODES_DEADLINE_MS
                                                           : DEADLINE_MS;
     uint64_t ms = given->deadline.given ? given->deadline.value : fallback;
