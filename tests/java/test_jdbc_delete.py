@@ -14,6 +14,7 @@ from reloading import cents  # noqa: F401
 @pytest.mark.parametrize("engine_name", ["25.8"])
 @pytest.mark.parametrize("batch", ["false", "true"])
 def test_delete(engine, ida, node, cents, jdbc, batch):
+    ida.grant("CLUSTER ON *.*")
     url = f"jdbc:chxa:{node.url}/{engine.database}?user={ida.name}&batch={batch}"
     printed = run([*JVM, "-cp", jdbc, "Reloads", url]).splitlines()
     assert printed == ["bad row [1,2,3,4]", "committed [1,2,10]", "open [1,2,10]", "plain [2,10]", "xa [10]"]

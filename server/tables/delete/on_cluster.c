@@ -15,9 +15,17 @@
 #include <stdlib.h>
 #include <string.h>
 
+#define IS_PLAIN_DATABASE                                                                          \
+    "database IN (SELECT name FROM system.databases WHERE engine IN ('Atomic', 'Ordinary', "       \
+    "'Replicated'))"
+#define SPREADERS "system.tables WHERE " IS_PLAIN_DATABASE " AND engine = 'Distributed'"
+
 enum { LIST_MACROS, LIST_CLUSTERS, LIST_TABLES, LIST_SPREADERS };
 enum { CLUSTER_NAME, CLUSTER_SERVERS, CLUSTER_N_SERVERS, CLUSTER_N_SHARDS, CLUSTER_N_LOCAL };
 enum { TABLE_DATABASE, TABLE_NAME, TABLE_ENGINE, TABLE_N_REPLICAS };
+enum {
+    SPREADER_IS_USABLE = TABLE_ENGINE + 1
+}; /* the account sees its columns, not just its name */
 
 struct search {
     struct on_cluster statement;
@@ -54,7 +62,7 @@ static bool is_named(const struct search *search, const char *database, const ch
 }
 
 /* Returns 0 unless the Distributed table reaches the statement's table on the same servers. A higher
- * number is better: the job's rows probably go through one with a key. */
+ * number is better: the job's rows probably go through one of the same database, and with a key. */
 static int rank_of(struct search *search, const json_t *spreader)
 {
     struct distributed_engine engine;
@@ -65,7 +73,8 @@ static int rank_of(struct search *search, const json_t *spreader)
     if (is_named(search, engine.database, engine.table) &&
         strcmp(member_at(cluster, CLUSTER_SERVERS), member_at(search->cluster, CLUSTER_SERVERS)) ==
             0) {
-        rank = (*engine.key ? 3 : 1) + (cluster == search->cluster);
+        bool is_near = strcmp(member_at(spreader, TABLE_DATABASE), search->statement.database) == 0;
+        rank = 1 + (is_near ? 4 : 0) + (*engine.key ? 2 : 0) + (cluster == search->cluster);
         search->has_shards |= number_at(cluster, CLUSTER_N_SHARDS) > 1;
     }
     free(engine.cluster);
@@ -81,10 +90,11 @@ static void choose_spreader(struct search *search)
     int best = 0;
     search->has_shards = number_at(search->cluster, CLUSTER_N_SHARDS) > 1;
     for (size_t i = 0; i < json_array_size(spreaders); i++) {
-        int rank = rank_of(search, json_array_get(spreaders, i));
-        if (rank > best) {
+        const json_t *spreader = json_array_get(spreaders, i);
+        int rank = rank_of(search, spreader);
+        if (rank > best && number_at(spreader, SPREADER_IS_USABLE)) {
             best = rank;
-            search->spreader = json_array_get(spreaders, i);
+            search->spreader = spreader;
         }
     }
 }
@@ -206,8 +216,8 @@ void on_cluster_find(struct ch_client *client, const struct on_cluster *statemen
         " toString(sum(is_local))] AS one FROM system.clusters GROUP BY cluster)),"
         " (SELECT groupArray([database, name, engine_full,"
         " toString(n_replicas[toString((database, name))])]) FROM system.tables WHERE %b),"
-        " (SELECT arraySort(groupArray([database, name, engine_full])) FROM system.tables"
-        " WHERE database IN (SELECT name FROM system.databases"
-        " WHERE engine IN ('Atomic', 'Ordinary', 'Replicated')) AND engine = 'Distributed')",
+        " (SELECT arraySort(groupArray([database, name, engine_full, toString((database, name) IN"
+        " (SELECT database, table FROM system.columns WHERE " IS_PLAIN_DATABASE
+        " AND table IN (SELECT name FROM " SPREADERS ")))])) FROM " SPREADERS ")",
         &replicas, &tables);
 }

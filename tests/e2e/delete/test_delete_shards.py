@@ -259,6 +259,7 @@ def test_the_caller_needs_the_right_on_every_shard(start_shards):
 
     manage("CREATE USER OR REPLACE ann", 0, 1)
     manage(f"GRANT SELECT, INSERT ON {shards.database}.*, ALTER DELETE, INSERT ON chxa_s_by_ann.* TO ann", 0, 1)
+    manage("GRANT CLUSTER ON *.* TO ann", 0)
     for place in 0, 1:
         for statement in delete, "INSERT INTO t SETTINGS chxa_delete = '1' FORMAT TSV":
             assert "GRANT ALTER DELETE" in refusal(shards, "ACCESS_DENIED", statement, client=ann)

@@ -64,6 +64,7 @@ void as_caller_ask(struct as_caller *statement, struct coord_write *write, ch_an
         .arg = arg,
     };
     ch_params_add_all(&statement->params, whole, sizeof whole / sizeof *whole);
+    ch_params_add(&statement->params, "default_format", "TabSeparated"); /* for a CHECK GRANT */
     if (statement->sql.len >= USUAL_QUERY_BYTES)
         ch_params_add(&statement->params, "max_query_size",
                       ch_params_find(deleting->items, deleting->n, "max_query_size"));

@@ -94,14 +94,18 @@ static void way_found(void *arg, int code, struct error *error, const struct on_
     op_next_or_end(&write->op, code, error);
 }
 
-void write_cluster(struct op *op)
+static void find_way(struct coord_write *write)
 {
-    struct coord_write *write = (struct coord_write *)op;
     json_t *reads = list_reads(write);
     const struct on_cluster statement = {write->spread.cluster, write->write.target.database,
                                          write->write.target.table, reads};
-    on_cluster_find(op->coord->client, &statement, way_found, write);
+    on_cluster_find(write->op.coord->client, &statement, way_found, write);
     json_decref(reads);
+}
+
+void write_cluster(struct op *op)
+{
+    write_check_cluster_access((struct coord_write *)op, find_way);
 }
 
 /* ---- the shards' table ---- */

@@ -5,7 +5,8 @@
  *
  * A DELETE becomes an INSERT without rows that has the option `delete`, and a TRUNCATE one with
  * overwrite=all. write_delete.c has the rules for them, and freeze.c freezes the condition.
- * A DROP PARTITION becomes an overwrite of the ids that drop_partition.c finds.
+ * A DROP PARTITION becomes an overwrite of the ids that drop_partition.c finds, and drop_limit.c checks
+ * the size of what both remove.
  * on_shards.c has what ON CLUSTER and Distributed tables add.
  */
 #ifndef CHXA_OP_WRITE_DELETE_WRITE_DELETE_H
@@ -13,7 +14,7 @@
 
 #include "op/write/write_private.h"
 
-op_step_run write_cluster, write_freeze, write_drops;
+op_step_run write_cluster, write_freeze, write_drops, write_size;
 
 /* Turns a DELETE or a TRUNCATE into its INSERT, once the statement is hashed and its target named. Sets
  * op.error, like the next two. */
@@ -31,6 +32,10 @@ void write_plan_removal(struct coord_write *write);
 bool write_removes(const struct coord_write *write);
 /* True if such a write has a setting like mutations_sync = 2. */
 bool write_awaits_replicas(const struct coord_write *write);
+
+/* Checks that the caller may use ON CLUSTER. Calls `allowed`, perhaps at once, or ends the write. */
+void write_check_cluster_access(struct coord_write *write,
+                                void (*allowed)(struct coord_write *write));
 
 /* Returns the table that loses rows: the target, or this server's table behind it. */
 const struct ch_table *write_stored_table(const struct coord_write *write);
