@@ -263,6 +263,10 @@ paths:
           in: query
           description: The time zone of the server that has frozen that condition.
           schema: {type: string}
+        - name: share_statement
+          in: query
+          description: The share's `overwrite` stands for a `DROP PARTITION` or a `TRUNCATE`.
+          schema: {type: string, enum: [drop, truncate]}
         - name: share_batched
           in: query
           description: The share comes from a batch, so `parts_per_partition_max` does not refuse it.

@@ -41,9 +41,10 @@ static void written(void *arg, const struct coord_reply *reply)
 }
 
 /* The parameters that only another node sends. */
-static int read_share(const struct http_request *request, struct coord_share *share,
+static int read_share(const struct http_request *request, struct coord_write_params *params,
                       struct error *error)
 {
+    const char *statement = http_request_param(request, "share_statement");
     const char *hop = http_request_param(request, "share_hop");
     const char *view = http_request_param(request, "share_view");
     const char *types = http_request_param(request, "share_types");
@@ -61,18 +62,23 @@ static int read_share(const struct http_request *request, struct coord_share *sh
         (condition && !chxa_number(condition, 1, DELETE_BYTES_MAX, &condition_bytes)))
         return error_set(error, CHXA_E_INVALID_REQUEST,
                          "share_types, share_copies and share_condition must be numbers");
-    *share = (struct coord_share){.hop = (unsigned)number,
-                                  .n_replicas = (size_t)n_copies,
-                                  .types = fingerprint,
-                                  .view = view,
-                                  .condition_bytes = (size_t)condition_bytes,
-                                  .zone = http_request_param(request, "share_zone"),
-                                  .user = http_request_param(request, "share_user"),
-                                  .batched = http_request_param(request, "share_batched") != NULL,
-                                  .may_merge = http_request_param(request, "share_merges") != NULL,
-                                  .is_foreign = !http_request_param(request, "share_secret"),
-                                  .writer = http_request_param(request, "share_writer"),
-                                  .definers = http_request_param(request, "share_definers")};
+    if (statement && strcmp(statement, "drop") != 0 && strcmp(statement, "truncate") != 0)
+        return error_set(error, CHXA_E_INVALID_REQUEST, "share_statement must be drop or truncate");
+    if (statement)
+        params->overwrite.by = strcmp(statement, "drop") == 0 ? COORD_BY_DROP : COORD_BY_TRUNCATE;
+    params->share =
+        (struct coord_share){.hop = (unsigned)number,
+                             .n_replicas = (size_t)n_copies,
+                             .types = fingerprint,
+                             .view = view,
+                             .condition_bytes = (size_t)condition_bytes,
+                             .zone = http_request_param(request, "share_zone"),
+                             .user = http_request_param(request, "share_user"),
+                             .batched = http_request_param(request, "share_batched") != NULL,
+                             .may_merge = http_request_param(request, "share_merges") != NULL,
+                             .is_foreign = !http_request_param(request, "share_secret"),
+                             .writer = http_request_param(request, "share_writer"),
+                             .definers = http_request_param(request, "share_definers")};
     return 0;
 }
 
@@ -94,7 +100,7 @@ void api_write(struct api_call *call)
     static const char own[] =
         "write_id views committed_reads overwrite delete sink epoch share_hop share_copies "
         "share_types share_view share_user share_batched share_secret "
-        "share_definers share_merges share_writer share_condition share_zone";
+        "share_definers share_merges share_writer share_condition share_zone share_statement";
     struct http_request *request = call->request;
     const char *query = http_request_param(request, "query");
     const char *xid = http_request_header(request, "X-Chxa-Transaction");
@@ -116,7 +122,7 @@ void api_write(struct api_call *call)
     if (code == 0)
         code = write_request_name(in, call->xid, query, own, &error);
     if (code == 0)
-        code = read_share(request, &in->params.share, &error);
+        code = read_share(request, &in->params, &error);
     in->params.writer.sink = http_request_param(request, "sink");
     if (code || write_request_read_session(in, session_known, in))
         session_known(in, code, &error);

@@ -31,7 +31,8 @@ struct caller_profile {
     struct ch_params settings;
     /* The caller's settings about deduplication, which a staged INSERT does not get. */
     struct ch_params deduplication;
-    uint64_t drop_bytes_max;  /* TABLE_DROP_LIMIT, if the caller's is set; else 0 */
+    /* Likewise TABLE_DROP_LIMIT and TABLE_TRUNCATE_LIMIT, if the caller's are set. */
+    struct ch_params drop_limits;
     uint64_t partitions_max;  /* max_partitions_per_insert_block; 0: no limit */
     bool may_lift_partitions; /* the node's account may set that limit to 0 */
     bool may_drop_threads;    /* the caller may set INSERT_THREADS to 1 */

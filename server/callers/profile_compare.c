@@ -154,9 +154,10 @@ static int compare_rows(const struct row *caller, const struct row *node, const 
     if (strstr(caller->name, "deduplicate") || strcmp(caller->name, "async_insert") == 0 ||
         strcmp(caller->name, "wait_for_async_insert") == 0)
         add(&profile->deduplication, caller);
-    if (strcmp(caller->name, TABLE_DROP_LIMIT) ==
-        0) { /* unset, it shows a value that does not apply */
-        profile->drop_bytes_max = *caller->changed == '1' ? strtoull(caller->value, NULL, 10) : 0;
+    if (strcmp(caller->name, TABLE_DROP_LIMIT) == 0 ||
+        strcmp(caller->name, TABLE_TRUNCATE_LIMIT) == 0) {
+        if (*caller->changed == '1') /* unset, it shows a value that does not apply */
+            add(&profile->drop_limits, caller);
         return 0;
     }
     if (stays(caller))
@@ -212,5 +213,6 @@ void profile_clear(struct caller_profile *profile)
     ch_params_clear(&profile->differences);
     ch_params_clear(&profile->settings);
     ch_params_clear(&profile->deduplication);
+    ch_params_clear(&profile->drop_limits);
     *profile = (struct caller_profile){0};
 }

@@ -6,6 +6,7 @@
 
 #include "base/mem.h"
 #include "ch/ch_codes.h"
+#include "proto/causes.h"
 
 #include <ctype.h>
 #include <stdlib.h>
@@ -49,8 +50,10 @@ struct ch_exception ch_exception_of(const struct error *error)
 {
     const char *message = error_message(error);
     int own = error->code == CHXA_E_CLICKHOUSE_REJECTED ? own_number(message) : 0;
+    /* The number for BLOCKED says that the outcome is unknown. */
+    int code = error->causes & CAUSE_STILL_OPEN ? CHXA_E_INVALID_REQUEST : error->code;
     size_t i = 0;
-    while (exceptions[i].code && exceptions[i].code != error->code)
+    while (exceptions[i].code && exceptions[i].code != code)
         i++;
     return own ? with_text(own, mem_strdup(message))
                : ch_exception_new(exceptions[i].number, exceptions[i].name, message);

@@ -58,7 +58,7 @@ static void rolled_back(void *arg, const struct coord_reply *reply)
 static void undo_implicit(struct native_statement *statement, const struct error *error)
 {
     const struct native_node *node = node_of(statement);
-    error_set(&statement->failure, error->code, "%s", error_message(error));
+    error_copy(&statement->failure, error);
     if (error->code == CHXA_E_WRITE_ID_REUSED)
         error_set(&statement->failure, error->code, IMPLICIT_TOKEN_REUSED, statement->xid);
     if (error->code == CHXA_E_WRITE_ID_REUSED && statement->token.drops_any && statement->is_filled)
@@ -78,8 +78,9 @@ static void token_noted(void *arg)
 static void committed(void *arg, const struct coord_reply *reply)
 {
     struct native_statement *statement = arg;
-    if (reply->code && chxa_error_outcome_known(reply->code) && reply->record &&
-        reply->record->state == CHXA_INITIALIZED) {
+    bool is_refused = reply->code && (chxa_error_outcome_known(reply->code) ||
+                                      reply->error->causes & CAUSE_STILL_OPEN);
+    if (is_refused && reply->record && reply->record->state == CHXA_INITIALIZED) {
         undo_implicit(statement, reply->error);
         return;
     }

@@ -189,7 +189,7 @@ static void ruled(void *arg, const struct sql_reply *reply)
 {
     struct native_statement *statement = arg;
     if (reply->refusal) {
-        error_set(&statement->failure, reply->error->code, "%s", error_message(reply->error));
+        error_copy(&statement->failure, reply->error);
         statement_end(statement);
     } else if (reply->action == SQL_STAGE) {
         statement->txn = TXN_BOUND;

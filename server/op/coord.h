@@ -361,10 +361,18 @@ enum coord_views {
     COORD_VIEWS_OVERWRITE, /* their tables are overwritten too */
 };
 
+/* The statement that an overwrite stands for, if all nodes know the field `by_statement`. */
+enum coord_statement {
+    COORD_BY_OPTION,
+    COORD_BY_TRUNCATE,
+    COORD_BY_DROP,
+};
+
 struct coord_overwrite {
     const char
         *value; /* one that overwrite_parse accepts (record/record_overwrite.h); NULL: none */
     enum coord_views views;
+    enum coord_statement by; /* only a share's is given */
 };
 
 struct coord_write_params {

@@ -28,6 +28,7 @@
 #define WRITE_FORMAT_DELETE  3U /* likewise, with `condition` */
 #define WRITE_FORMAT_SHARDS  4U /* … of a Distributed table, or of a share, which may be dropped */
 #define WRITE_FORMAT_ACTIVE  5U /* with `awaits_active` */
+#define WRITE_FORMAT_DROPS   5U /* … with `by_statement` */
 #define FORMAT_GATHER        2u /* how 8f42924 said `batch` */
 
 #define RECORD_TEXT_MAX     (960u << 10) /* leaves room for paths in a 1 MiB ZooKeeper request */
@@ -251,11 +252,12 @@ void chxa_record_sum(struct chxa_record *record, const struct chxa_record *whole
     json_decref(tables);
     struct chxa_totals sum = chxa_record_totals(whole);
     record->stopped_entries = 0;
-    record->overwrites = record->deletes = record->awaits_active = false;
+    record->overwrites = record->deletes = record->awaits_active = record->by_statement = false;
     for (size_t i = 0; i < whole->n_writes; i++) {
         record->deletes |= whole->writes[i].condition != NULL;
         record->overwrites |= whole->writes[i].overwrite && !whole->writes[i].dropped;
         record->awaits_active |= whole->writes[i].awaits_active;
+        record->by_statement |= whole->writes[i].by_statement;
     }
     record->total_rows = sum.rows;
     record->total_bytes = sum.bytes;
@@ -454,7 +456,7 @@ static bool is_part(const struct chxa_part *part, size_t n_roots)
 static bool overwrite_is_good(const struct chxa_write *write)
 {
     char *parsed = write->overwrite ? overwrite_parse(write->overwrite) : NULL;
-    bool good = write->overwrite == NULL || (parsed && write->overwrite_number > 0);
+    bool good = write->overwrite ? parsed && write->overwrite_number > 0 : !write->by_statement;
     free(parsed);
     return good;
 }
@@ -474,6 +476,8 @@ static unsigned write_format(const struct chxa_write *write)
         return WRITE_FORMAT_SHARDS;
     if (write->condition)
         return WRITE_FORMAT_DELETE;
+    if (write->by_statement)
+        return WRITE_FORMAT_DROPS;
     return write->overwrite || write->merged ? WRITE_FORMAT_REPLACE : WRITE_FORMAT;
 }
 
@@ -581,7 +585,8 @@ static bool needs_causes(const struct chxa_record *record)
 int chxa_record_encode(const struct chxa_record *record, char **ret_text)
 {
     unsigned format =
-        record->awaits_active ? CHXA_RECORD_FORMAT_ACTIVE
+        record->awaits_active  ? CHXA_RECORD_FORMAT_ACTIVE
+        : record->by_statement ? CHXA_RECORD_FORMAT_DROPS
         : record->placed || removal_forgoes_copy(record) || delete_meets_shards(record)
             ? CHXA_RECORD_FORMAT_PLACED
         : record->deletes                ? CHXA_RECORD_FORMAT_DELETE
@@ -790,8 +795,12 @@ static bool read_write(json_t *json, struct chxa_write *write)
 {
     if (json_is_array(json))
         return chxa_summary_read(json, write) && write_is_good(write);
-    return read_fields(write_fields, json, write) && read_format(json) == write_format(write) &&
-           read_roots(json, &write->target) && read_parts(json, write) && write_is_good(write);
+    bool good = read_fields(write_fields, json, write) &&
+                read_format(json) == write_format(write) && read_roots(json, &write->target) &&
+                read_parts(json, write) && write_is_good(write);
+    if (good && write->by_statement && write->view == NULL)
+        overwrite_note_statement(write);
+    return good;
 }
 
 int chxa_writes_decode(const char *text, size_t text_bytes, struct chxa_write **ret_writes,

@@ -25,6 +25,7 @@
 /* The number in a stored record. server/README.md has the table of formats. */
 #define CHXA_RECORD_FORMAT        8u /* the newest that we read */
 #define CHXA_RECORD_FORMAT_ACTIVE 8u /* only for a record with `awaits_active` */
+#define CHXA_RECORD_FORMAT_DROPS  8u /* only for a record with `by_statement` */
 #define CHXA_RECORD_FORMAT_PLACED 7u /* only for a record with `placed` */
 #define CHXA_RECORD_FORMAT_DELETE 6u /* only for a record with `deletes` */
 #define CHXA_RECORD_FORMAT_CAUSES 5u /* for a record with a reason; older formats lack `causes` */

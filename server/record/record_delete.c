@@ -113,8 +113,7 @@ bool delete_meets_shards(const struct chxa_record *record)
 static bool takes_rows_of(const struct chxa_write *entry, const struct chxa_write *earlier)
 {
     return (entry->condition_number || entry->truncates) && earlier->rows &&
-           (entry->drops == NULL || earlier->shares ||
-            overwrite_has_rows_in(earlier, entry->drops));
+           (entry->drops == NULL || overwrite_has_rows_in(earlier, entry->drops));
 }
 
 /* Checks the entry against the first n entries of the record. with_shares: those too. */
@@ -134,10 +133,11 @@ static int check_after(const struct chxa_record *record, size_t n, const struct 
                              "a transaction cannot both delete from %s.%s and overwrite or "
                              "truncate it: use one of the two",
                              table->database, table->table);
-        if (entry->drops && earlier->drops && earlier->shares)
-            return error_set(error, CHXA_E_INVALID_REQUEST,
-                             "on shards, one ALTER must name all partitions that a table loses: "
-                             "write DROP PARTITION …, DROP PARTITION …");
+        if (entry->drops && earlier->drops && earlier->shares && !earlier->by_statement)
+            return error_set(
+                error, CHXA_E_INVALID_REQUEST,
+                "until all nodes are upgraded, one ALTER must name all partitions that "
+                "the shards lose: write DROP PARTITION …, DROP PARTITION …");
         if (takes_rows_of(entry, earlier))
             return error_set(error, CHXA_E_INVALID_REQUEST,
                              "the transaction has rows for %s.%s already, which this statement "

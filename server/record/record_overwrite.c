@@ -6,6 +6,7 @@
 
 #include "base/buf.h"
 #include "base/mem.h"
+#include "proto/member.h"
 #include "proto/text.h"
 #include "record/record_branch.h"
 
@@ -104,13 +105,41 @@ bool overwrite_in(const struct chxa_record *record)
     return any;
 }
 
+bool overwrite_is_drop(const struct chxa_write *entry)
+{
+    return entry->by_statement && is_list(entry->overwrite);
+}
+
+void overwrite_note_statement(struct chxa_write *entry)
+{
+    entry->truncates = true;
+    mem_replace(&entry->drops, is_list(entry->overwrite) ? entry->overwrite : NULL);
+}
+
 const struct chxa_write *overwrite_find(const struct chxa_record *record,
                                         const struct chxa_target *table)
 {
-    for (size_t i = 0; i < record->n_writes; i++)
-        if (overwrites(&record->writes[i]) && is_same_table(&record->writes[i].target, table))
-            return &record->writes[i];
-    return NULL;
+    const struct chxa_write *drop = NULL;
+    for (size_t i = 0; i < record->n_writes; i++) {
+        const struct chxa_write *entry = &record->writes[i];
+        if (!overwrites(entry) || !is_same_table(&entry->target, table))
+            continue;
+        if (!overwrite_is_drop(entry))
+            return entry;
+        drop = drop ? drop : entry;
+    }
+    return drop;
+}
+
+/* Adds the partitions of the table's drops. */
+static void add_drops(json_t *ids, const struct chxa_record *record,
+                      const struct chxa_target *table)
+{
+    for (size_t i = 0; i < record->n_writes; i++) {
+        const struct chxa_write *entry = &record->writes[i];
+        if (overwrites(entry) && is_same_table(&entry->target, table) && overwrite_is_drop(entry))
+            overwrite_ids_add(ids, entry->overwrite);
+    }
 }
 
 /* Returns the entry of the INSERT's own table. The entries of one INSERT follow each other, and
@@ -149,9 +178,14 @@ static void add_table(json_t *ids, const struct chxa_record *record,
 
 json_t *overwrite_partitions(const struct chxa_record *record, const struct chxa_write *entry)
 {
+    const struct chxa_write *first =
+        overwrite_is_drop(entry) ? overwrite_find(record, &entry->target) : NULL;
+    if (first && !overwrite_is_drop(first))
+        entry = first;
     if (strcmp(entry->overwrite, OVERWRITE_ALL) == 0)
         return NULL;
     json_t *ids = mem_made(json_object());
+    add_drops(ids, record, &entry->target);
     if (is_list(entry->overwrite)) {
         overwrite_ids_add(ids, entry->overwrite);
         return ids;
@@ -169,7 +203,7 @@ json_t *overwrite_partitions(const struct chxa_record *record, const struct chxa
 void overwrite_join_drops(struct chxa_record *record, struct chxa_write *entry)
 {
     const struct chxa_write *first = entry->drops ? overwrite_find(record, &entry->target) : NULL;
-    if (first == NULL || first->drops == NULL)
+    if (first == NULL || first->drops == NULL || first->by_statement || entry->by_statement)
         return;
     json_t *ids = mem_made(json_object());
     overwrite_ids_add(ids, first->overwrite);
@@ -178,7 +212,8 @@ void overwrite_join_drops(struct chxa_record *record, struct chxa_write *entry)
     entry->overwrite = overwrite_ids_text(ids);
     json_decref(ids);
     for (size_t i = 0; i < record->n_writes; i++)
-        if (record->writes[i].drops && is_same_table(&record->writes[i].target, &entry->target))
+        if (record->writes[i].drops && !record->writes[i].by_statement &&
+            is_same_table(&record->writes[i].target, &entry->target))
             mem_replace(&record->writes[i].overwrite, entry->overwrite);
 }
 
@@ -187,10 +222,27 @@ bool overwrite_has_rows_in(const struct chxa_write *entry, const char *list)
     json_t *ids = mem_made(json_object());
     bool has = false;
     add_parts(ids, entry, NULL);
+    json_t *shares = entry->shares ? json_loads(entry->shares, 0, NULL) : NULL;
+    for (size_t i = 0; i < json_array_size(shares); i++)
+        overwrite_ids_add(ids, member_text(json_array_get(shares, i), "partitions"));
     for (void *at = json_object_iter(ids); at && !has; at = json_object_iter_next(ids, at))
         has = chxa_has_word(list, json_object_iter_key(at), strncmp);
+    json_decref(shares);
     json_decref(ids);
     return has;
+}
+
+bool overwrite_covers(const struct chxa_record *record, const struct chxa_write *entry)
+{
+    const struct chxa_write *first = overwrite_find(record, &entry->target);
+    if (first == NULL || !overwrite_is_drop(first))
+        return first != NULL;
+    json_t *dropped = overwrite_partitions(record, first);
+    bool covers = true;
+    for (size_t i = 0; covers && i < entry->n_parts; i++)
+        covers = json_object_get(dropped, entry->parts[i].partition_id) != NULL;
+    json_decref(dropped);
+    return covers;
 }
 
 /* ---- checks ---- */
@@ -214,18 +266,18 @@ static int refuse_outside(json_t *outside, const struct chxa_write *entry,
     int code = 0;
     if (json_object_size(outside)) {
         char *ids = overwrite_ids_text(outside);
-        code = error_set(
-            error, CHXA_E_OUTSIDE_OVERWRITE,
-            "%s.%s would get rows in partitions that overwrite=%.200s does not "
-            "replace: %.1000s. %s",
-            entry->target.database, entry->target.table, first->overwrite, ids,
-            first->drops ? "To keep the old rows of those partitions, use a DELETE in place of the "
-                           "DROP PARTITION, or drop it in a transaction of its own"
-            : entry->view ? "A view's table loses the same partition ids as its source: "
-                            "if it has other partitions, use views=skip and overwrite "
-                            "it with a write of its own"
-                          : "Name them as in system.parts.partition_id, or leave those "
-                            "rows out. A named partition loses all its old rows");
+        code =
+            error_set(error, CHXA_E_OUTSIDE_OVERWRITE,
+                      "%s.%s would get rows in partitions that overwrite=%.200s does not "
+                      "replace: %.1000s. %s",
+                      entry->target.database, entry->target.table, first->overwrite, ids,
+                      first->drops  ? "Until all nodes are upgraded, use a DELETE in place of the "
+                                      "DROP PARTITION, or drop it in a transaction of its own"
+                      : entry->view ? "A view's table loses the same partition ids as its source: "
+                                      "if it has other partitions, use views=skip and overwrite "
+                                      "it with a write of its own"
+                                    : "Name them as in system.parts.partition_id, or leave those "
+                                      "rows out. A named partition loses all its old rows");
         free(ids);
     }
     json_decref(outside);
@@ -236,11 +288,13 @@ int overwrite_check_entry(const struct chxa_record *record, const struct chxa_wr
                           struct error *error)
 {
     const struct chxa_write *first = NULL;
+    if (overwrite_is_drop(entry))
+        return 0;
     /* Only the prepare knows which shares count. */
     for (size_t i = 0; first == NULL && i < record->n_writes; i++) {
         const struct chxa_write *earlier = &record->writes[i];
         if (overwrites(earlier) && is_same_table(&earlier->target, &entry->target) &&
-            !chxa_is_share(record, earlier->write_id))
+            !overwrite_is_drop(earlier) && !chxa_is_share(record, earlier->write_id))
             first = earlier;
     }
     if (first && first->drops && entry->drops) /* see overwrite_join_drops */
@@ -253,6 +307,7 @@ int overwrite_check_entry(const struct chxa_record *record, const struct chxa_wr
     json_t *named = mem_made(json_object());
     json_t *outside = mem_made(json_object());
     overwrite_ids_add(named, value);
+    add_drops(named, record, &entry->target);
     add_parts(outside, entry, named);
     json_decref(named);
     return refuse_outside(outside, entry, first ? first : entry, error);
@@ -286,12 +341,42 @@ static int check_table(const struct chxa_record *record, const struct chxa_write
     return refuse_outside(outside, first, first, error);
 }
 
+/* Refuses a view's entry whose table loses more than its source does. Drops could otherwise take
+ * rows that another source has put there, which no other check would notice. */
+static int check_view(const struct chxa_record *record, const struct chxa_write *entry,
+                      struct error *error)
+{
+    const struct chxa_write *source = source_of(record, entry);
+    json_t *dropped = mem_made(json_object());
+    add_drops(dropped, record, &entry->target);
+    json_t *lost = source->overwrite && json_object_size(dropped)
+                       ? overwrite_partitions(record, source)
+                       : NULL;
+    int code = 0;
+    for (void *at = json_object_iter(dropped); lost && at && code == 0;
+         at = json_object_iter_next(dropped, at))
+        if (json_object_get(lost, json_object_iter_key(at)) == NULL)
+            code =
+                error_set(error, CHXA_E_INVALID_REQUEST,
+                          "%s.%s would lose the partition %s, but its source %s.%s would keep "
+                          "it: with views=overwrite, drop the same partitions of all its sources",
+                          entry->target.database, entry->target.table, json_object_iter_key(at),
+                          source->target.database, source->target.table);
+    json_decref(dropped);
+    json_decref(lost);
+    return code;
+}
+
 int overwrite_check(const struct chxa_record *record, struct error *error)
 {
     int code = 0;
     for (size_t i = 0; code == 0 && i < record->n_writes; i++) {
         const struct chxa_write *entry = &record->writes[i];
         if (!overwrites(entry))
+            continue;
+        if (entry != source_of(record, entry))
+            code = check_view(record, entry, error);
+        if (code || overwrite_is_drop(entry))
             continue;
         const struct chxa_write *first = overwrite_find(record, &entry->target);
         if (first == entry)
@@ -308,6 +393,7 @@ static bool is_kept(const struct chxa_record *record, const json_t *names,
     for (size_t i = 0; i < record->n_writes; i++) {
         const struct chxa_write *other = &record->writes[i];
         if (overwrites(other) && is_same_table(&other->target, &entry->target) &&
+            (!overwrite_is_drop(other) || strcmp(other->overwrite, entry->overwrite) == 0) &&
             json_object_get(names, other->write_id))
             return true;
     }

@@ -10,6 +10,10 @@
  *   ids       these partitions: sorted, with commas between them
  * Only tables with disks lose rows. The entry of a Null or Distributed table just keeps the value.
  *
+ * A table has one such value, and any number of *drops*: entries with ids and `by_statement`, which
+ * stand for a DROP PARTITION. It loses the partitions of all of them. If it has only drops, its rows
+ * for other partitions are appended.
+ *
  * A release that knows no overwrite would append the rows. So such an entry and its record have
  * formats that no such release reads (record.c).
  *
@@ -35,10 +39,14 @@ char *overwrite_ids_text(const json_t *ids);
 
 /* True if any write that counts has `overwrite`. An Initialized record must have its writes. */
 bool overwrite_in(const struct chxa_record *record);
-/* Returns the table's first entry that counts and has `overwrite`, or NULL. */
+bool overwrite_is_drop(const struct chxa_write *entry);
+/* Sets `truncates` and `drops` from the entry's `overwrite`. */
+void overwrite_note_statement(struct chxa_write *entry);
+/* Returns the table's first entry that counts and has `overwrite`, or NULL. It is a drop only if all
+ * are. */
 const struct chxa_write *overwrite_find(const struct chxa_record *record,
                                         const struct chxa_target *table);
-/* Returns the ids of the partitions that one of the record's entries replaces. NULL: all. */
+/* Returns the ids of the partitions that the entry's table loses. NULL: all. */
 json_t *overwrite_partitions(const struct chxa_record *record, const struct chxa_write *entry);
 
 /* Checks an entry that the record is about to get against the writes of its client. Errors:
@@ -52,10 +60,14 @@ int overwrite_check(const struct chxa_record *record, struct error *error);
 int overwrite_check_kept(const struct chxa_record *record, const json_t *names,
                          struct error *error);
 
-/* Gives the entry of a DROP PARTITION, and the earlier ones for its table, the ids of all of them.
- * The journal keeps their own values, so after a restart the prepare refuses the transaction. */
+/* Beside older nodes, a DROP PARTITION is no drop, but the table's one value. So this gives its entry,
+ * and the earlier ones for its table, the ids of all of them. The journal keeps their own values, so
+ * after a restart the prepare refuses the transaction. */
 void overwrite_join_drops(struct chxa_record *record, struct chxa_write *entry);
-/* True if the entry has rows for a partition of the list. */
+/* True if the entry, or one of its shares, has rows for a partition of the list. */
 bool overwrite_has_rows_in(const struct chxa_write *entry, const char *list);
+/* True if the commit would replace some partitions of the entry's table, and append none of the
+ * entry's parts. */
+bool overwrite_covers(const struct chxa_record *record, const struct chxa_write *entry);
 
 #endif

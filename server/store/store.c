@@ -344,6 +344,8 @@ static unsigned format_for(const struct store_op *op, const struct chxa_record *
         record->format >= CHXA_RECORD_FORMAT_FULL && !store_state_unfinished(record->state);
     if (record->awaits_active && !summarizes)
         return CHXA_RECORD_FORMAT_ACTIVE;
+    if (record->by_statement && !summarizes)
+        return CHXA_RECORD_FORMAT_DROPS;
     if ((record->placed || removal_forgoes_copy(record)) && store_state_unfinished(record->state))
         return CHXA_RECORD_FORMAT_PLACED;
     if (record->deletes)

@@ -26,9 +26,10 @@ void table_replace_put_why(const struct ch_caps *caps, const struct ch_table *ta
 
 /* ---- the caller's limit ---- */
 
-#define TABLE_DROP_LIMIT "max_partition_size_to_drop"
+#define TABLE_DROP_LIMIT     "max_partition_size_to_drop"
+#define TABLE_TRUNCATE_LIMIT "max_table_size_to_drop"
 
-/* Reads a value of that setting, such as 1000, 1e9 or 10Gi. False if it is none. */
+/* Reads a value of these settings, such as 1000, 1e9 or 10Gi. False if it is none. */
 bool table_drop_limit_parse(const char *value, uint64_t *ret_bytes);
 /* Replaces *schema with one that has the limit, because a write keeps it there. Does nothing for
  * 0. */

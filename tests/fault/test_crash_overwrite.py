@@ -30,6 +30,7 @@ from steps import steps_in_code
 
 PLAIN, REPLICATED = "MergeTree", "ReplicatedMergeTree('PATH', '{replica}')"
 STEPS = (*steps_in_code("FOR_OVERWRITE"), "carrier.", "write.record", "commit.decide", "commit.record", "commit.clear")
+DROP_STEPS = tuple(f"commit.{step}" for step in ("decide", "replace", "seal", "move", "send", "attach", "settle", "record"))
 
 pytestmark = pytest.mark.own_account
 serial = itertools.count(1)
@@ -72,10 +73,30 @@ def story_overwrite(world, fault):
     world.expect(first)
 
 
+def story_drops(world, fault):
+    """Both tables lose a month to new rows and one to none, and get rows for two more months."""
+    first = next(serial) * 20
+    for table in world.tables:
+        world.engine.query(f"TRUNCATE TABLE {table}")
+        world.engine.query(f"INSERT INTO {table} VALUES ('2024-01-01', 1, 'old'), ('2024-04-01', 2, 'old')")
+
+    def write(xid):
+        for number, table in enumerate(world.tables):
+            drop = f"ALTER TABLE {table} DROP PARTITION"
+            job = (f"{drop} 202401", b""), (f"INSERT INTO {table} FORMAT CSV", rows_of(first, 20)), (f"{drop} 202404", b"")
+            for place, (statement, rows) in enumerate(job):
+                world.life.call(operator.methodcaller("write", xid, statement, rows, f"w{number}{place}")).ok()
+
+    world.life.arm(fault)
+    until_promised(world.life.call, write, f"drops:{first}", ("prepare", "commit"))
+    world.expected = []
+    world.expect(first)
+
+
 @pytest.fixture
 def world(engine, store_name, lab, home, second):
     world = OneNode(engine, home, lambda folder: store_uri(store_name, lab, folder), second)
-    world.stories, world.only = {"overwrite": story_overwrite}, {"overwrite": STEPS}
+    world.stories, world.only = {"overwrite": story_overwrite, "drops": story_drops}, {"overwrite": STEPS, "drops": DROP_STEPS}
     yield world
     world.end_life()
     world.zookeeper.stop()
@@ -93,12 +114,18 @@ def test_sample(world, engine_name, store_name, second):
     tell_all(world, "overwrite", faults + sample_of(visits, steps))
 
 
+@pytest.mark.parametrize("engine_name,store_name,second", [(versions.WHOLE, "sqlite", REPLICATED)])
+def test_sample_of_drops(world, engine_name, store_name, second):
+    tell_all(world, "drops", ["write.record:after:crash:4", "commit.attach:sent:crash:1", "commit.seal:after:crash:1"])
+
+
 @pytest.mark.big
 @pytest.mark.parametrize("engine_name,store_name", [(versions.WHOLE, "sqlite"), (versions.USUAL, "zookeeper")])
 @pytest.mark.parametrize("second", [REPLICATED])
 @pytest.mark.parametrize("kind", KINDS)
-def test_matrix(world, engine_name, store_name, second, kind):
-    tell_all(world, "overwrite", faults_of(visited_by(world, "overwrite", (engine_name, store_name, second)), kind))
+@pytest.mark.parametrize("story", ["overwrite", "drops"])
+def test_matrix(world, engine_name, store_name, second, kind, story):
+    tell_all(world, story, faults_of(visited_by(world, story, (engine_name, store_name, second)), kind))
 
 
 # ---- two shards ----

@@ -6,6 +6,7 @@ import pytest
 import days
 import old_data
 import released
+import sharded_days
 import stored
 from clickhouse_http import ask
 from node import Node
@@ -139,6 +140,29 @@ def test_an_overwrite_beside_a_node_that_knows_no_limits_or_keys(engine_name, st
     commit(client, "before", 1)
     prepare(client, "beside", 2)
     commit(client, "beside", 2)
+
+
+@pytest.mark.parametrize("place", [0, 1], ids=["here", "shards"])
+def test_drops_beside_a_node_that_cannot_add_them_up(engine_name, store_name, start_shards, place):
+    shards = start_shards(connect=days.deleter)
+    restart_as(shards.nodes[1], "6897112c")
+    shards.nodes[0].stop()
+    client, table = days.deleter(shards.nodes[0].start().url), sharded_days.make(shards, "t")
+    local = shards.table("t_local")
+    drop = f"ALTER TABLE {local}{' ON CLUSTER `all`' * place} DROP PARTITION"
+    xid = days.begin(client)
+    client.write(xid, f"{drop} 1").ok()
+    second = client.write(xid, f"{drop} 2")
+    if place:
+        assert "one ALTER" in second.fails("INVALID_REQUEST").error["message"]
+    else:
+        assert "upgraded" in client.write(xid, days.insert(local), days.rows(1, 3)).fails("OUTSIDE_OVERWRITE").error["message"]
+    client.write(xid, days.insert(table if place else local), days.rows(1, 1, n=1)).ok()
+    client.prepare(xid).ok()
+    assert old_data.PlainClient(shards.nodes[1].url).get(xid).ok()["state"] == "Prepared"
+    client.commit(xid).ok()
+    wanted = [{(1, 1): 1, **days.old(2, 3)}, days.old(2, 3)] if place else [{(1, 1): 1, **days.old(3)}, days.old(1, 2, 3)]
+    assert sharded_days.held_by(shards, "t") == wanted
 
 
 def test_a_shard_whose_node_checks_no_overwrite_is_compared(engine_name, store_name, start_shards):

@@ -286,38 +286,53 @@ void commit_forget_tables(struct commit *commit)
     error_clear(&commit->trouble);
 }
 
+/* Adds a table with these parts, and returns it. */
+static struct commit_table *add_table(struct commit *commit, const struct chxa_target *target,
+                                      const struct chxa_part *parts, size_t n_parts)
+{
+    const struct txn *txn = commit->op.txn;
+    struct commit_table *table = &commit->tables[commit->n_tables++];
+    table->target = target;
+    table->n_parts = n_parts;
+    table->parts = mem_array(n_parts, sizeof *table->parts);
+    for (size_t i = 0; i < n_parts; i++)
+        table->parts[i].part = parts[i];
+    table->now.metadata_version = TABLE_VERSION_UNREAD;
+    table->unsure = txn->record.state != CHXA_PREPARED && txn->record.state != CHXA_INITIALIZED;
+    /* A store that was set back may have forgotten the decision. Of a copy's parts, only the
+     * journal knows which its replica has. */
+    table->unsent = !table->unsure && !txn->coord->set_back && !txn->record.copy_of &&
+                    txn->record.created_ms >= txn->coord->history_ms && !txn->doubt;
+    return table;
+}
+
+/* Lists the tables that change; the others need not even exist. One that loses partitions and gets
+ * rows for others is listed twice. */
 static void read_tables(struct commit *commit)
 {
     struct txn *txn = commit->op.txn;
     size_t n_targets;
     const struct chxa_target **targets = txn_targets(txn, &n_targets);
     n_targets = copy_is_spent(txn) ? 0 : n_targets;
-    commit->tables = mem_array(n_targets, sizeof *commit->tables);
+    commit->tables = mem_array(2 * n_targets, sizeof *commit->tables);
     commit->chunk = mem_array(chxa_record_totals(&txn->record).parts, sizeof *commit->chunk);
     for (size_t i = 0; i < n_targets; i++) {
-        struct commit_table *table = &commit->tables[commit->n_tables];
-        struct chxa_part *parts = record_parts(&txn->record, targets[i], &table->n_parts);
-        table->overwrite = commit_overwrite_new(&txn->record, targets[i]);
-        table->deletion = commit_delete_new(&txn->record, targets[i]);
-        bool loses_rows = table->overwrite || table->deletion;
-        if (table->n_parts == 0 && !loses_rows) { /* the table need not even exist */
-            free(parts);
-            continue;
+        size_t n_parts;
+        struct chxa_part *parts = record_parts(&txn->record, targets[i], &n_parts);
+        struct commit_overwrite *overwrite = commit_overwrite_new(&txn->record, targets[i]);
+        struct commit_delete *deletion = commit_delete_new(&txn->record, targets[i]);
+        size_t n_first = overwrite  ? commit_overwrite_sort(overwrite, parts, n_parts)
+                         : deletion ? n_parts
+                                    : 0;
+        if (overwrite || deletion) {
+            struct commit_table *table = add_table(commit, targets[i], parts, n_first);
+            table->overwrite = overwrite;
+            table->deletion = deletion;
         }
-        commit->n_tables++;
-        table->target = targets[i];
-        table->parts = mem_array(table->n_parts, sizeof *table->parts);
-        for (size_t j = 0; j < table->n_parts; j++)
-            table->parts[j].part = parts[j];
+        if (n_first < n_parts)
+            commit_take_converted(
+                commit, add_table(commit, targets[i], parts + n_first, n_parts - n_first));
         free(parts);
-        table->now.metadata_version = TABLE_VERSION_UNREAD;
-        table->unsure = txn->record.state != CHXA_PREPARED && txn->record.state != CHXA_INITIALIZED;
-        /* A store that was set back may have forgotten the decision. Of a copy's parts, only the
-         * journal knows which its replica has. */
-        table->unsent = !table->unsure && !txn->coord->set_back && !txn->record.copy_of &&
-                        txn->record.created_ms >= txn->coord->history_ms && !txn->doubt;
-        if (!loses_rows)
-            commit_take_converted(commit, table);
     }
     free(targets);
 }

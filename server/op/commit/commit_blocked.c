@@ -458,6 +458,8 @@ static void refuse_one_phase(struct commit *commit)
         trouble->code = CHXA_E_MEMBER_UNAVAILABLE;
     if (trouble->code == CHXA_E_TARGET_NOT_FOUND)
         trouble->code = CHXA_E_SCHEMA_CHANGED;
+    if (trouble->code == CHXA_E_BLOCKED && !commit->checks && !(all_causes(commit) & CAUSES_HAZARD))
+        trouble->causes |= CAUSE_STILL_OPEN;
     error_move(&op->error, trouble);
     op_end(op, op->error.code);
 }
@@ -731,7 +733,7 @@ void commit_outcome(struct op *op, struct chxa_record *record)
     if (commit->hazard || commit->unexplained)
         record->heuristic = CHXA_HEURISTIC_HAZARD;
     else if (!converted || commit->n_lost > sum.discarded_parts)
-        record->heuristic = !converted && !now->deletes && commit->n_lost == sum.parts
+        record->heuristic = !converted && !chxa_record_removes(now) && commit->n_lost == sum.parts
                                 ? CHXA_HEURISTIC_ROLLED_BACK
                                 : CHXA_HEURISTIC_MIXED;
     chxa_record_set_discarded(record, now, commit->lost, commit->n_lost);

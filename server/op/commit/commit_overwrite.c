@@ -6,6 +6,9 @@
  * The pass before the decision fills a carrier for each table. The second pass replaces the
  * partitions of one table after the other. Only then does it finish each, because that may take long.
  *
+ * After a DROP PARTITION, a table may also get rows for other partitions. The commit then lists it
+ * twice, and attaches those parts as it does for any table. "Table" here means the first of the two.
+ *
  * Invariants
  *   - A REPLACE is sent only after the decision, from a carrier that has just been counted.
  *   - Sending it again does no harm until the journal says done: the commits that clash wait
@@ -54,6 +57,7 @@ struct commit_overwrite {
     char *carrier, *shape;         /* its name, and the definition that it copies; or NULL */
     uint64_t above;                /* the table's highest block before the REPLACE */
     struct replaced_parts old;     /* as "outlive" last found them */
+    bool is_sized;                 /* each of its writes has checked its own limit */
     bool replaced;                 /* ClickHouse has confirmed every REPLACE */
 };
 
@@ -66,7 +70,32 @@ struct commit_overwrite *commit_overwrite_new(const struct chxa_record *record,
     struct commit_overwrite *overwrite = mem_alloc(sizeof *overwrite);
     overwrite->entry = entry;
     overwrite->wanted = overwrite_partitions(record, entry);
+    overwrite->is_sized = true;
+    for (const struct chxa_write *other = record->writes; other < record->writes + record->n_writes;
+         other++)
+        if (other->overwrite && !other->dropped && target_equal(&other->target, target))
+            overwrite->is_sized &= other->by_statement;
     return overwrite;
+}
+
+size_t commit_overwrite_sort(const struct commit_overwrite *overwrite, struct chxa_part *parts,
+                             size_t n_parts)
+{
+    if (!overwrite_is_drop(overwrite->entry))
+        return n_parts;
+    struct chxa_part *others = mem_array(n_parts, sizeof *others);
+    size_t n_replacing = 0;
+    size_t n_others = 0;
+    for (size_t i = 0; i < n_parts; i++) {
+        if (json_object_get(overwrite->wanted, parts[i].partition_id))
+            parts[n_replacing++] = parts[i];
+        else
+            others[n_others++] = parts[i];
+    }
+    for (size_t i = 0; i < n_others; i++)
+        parts[n_replacing + i] = others[i];
+    free(others);
+    return n_replacing;
 }
 
 void commit_overwrite_free(struct commit_overwrite *overwrite)
@@ -256,7 +285,8 @@ static void listed(void *arg, const struct ch_answer *answer)
     }
     json_decref(overwrite->found.bytes);
     overwrite->found = table_partitions_read(answer->rows, &overwrite->folders, overwrite->wanted);
-    if (!commit_is_decided(commit) && check_sizes(commit, &commit->op.error)) {
+    if (!commit_is_decided(commit) && !overwrite->is_sized &&
+        check_sizes(commit, &commit->op.error)) {
         commit_trouble(commit, &commit->op.error);
         return;
     }

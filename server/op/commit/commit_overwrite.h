@@ -11,6 +11,10 @@
  * points into the record. */
 struct commit_overwrite *commit_overwrite_new(const struct chxa_record *record,
                                               const struct chxa_target *target);
+/* Moves the parts of the replaced partitions to the front, and returns their number. The others keep
+ * their order. */
+size_t commit_overwrite_sort(const struct commit_overwrite *overwrite, struct chxa_part *parts,
+                             size_t n_parts);
 /* Frees the state. NULL is fine. */
 void commit_overwrite_free(struct commit_overwrite *overwrite);
 

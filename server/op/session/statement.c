@@ -619,7 +619,8 @@ static void ended(void *arg, const struct coord_reply *reply)
         error_set(error, reply->record->blocked ? CHXA_E_BLOCKED : CHXA_E_CLICKHOUSE_UNKNOWN,
                   "the statement is still running, and its outcome is not known yet");
     else if (statement->ruling.refusal == SQL_ACCEPTED && code)
-        error_set(error, code, "%s", error_message(reply->error));
+        error_set_caused(error, code, reply->error->causes & CAUSE_STILL_OPEN, "%s",
+                         error_message(reply->error));
     conclude(statement, is_unsure ? SQL_UNSURE : code ? SQL_NOT_DONE : SQL_DONE, record);
 }
 
@@ -788,7 +789,9 @@ static void explain(const struct statement *statement, struct buf *text)
     if (refusal == SQL_NO_TRANSACTION && strays(statement->turn))
         buf_printf(text, ". The session's BEGIN went to node %s. " SQL_STRAY_ADVICE,
                    sql_stray_node(statement->turn));
-    if (is_unsure)
+    if (statement->op.error.causes & CAUSE_STILL_OPEN)
+        buf_puts(text, ". Nothing is committed: send ROLLBACK, or COMMIT once the cause is gone");
+    else if (is_unsure)
         buf_puts(text, ". Send the statement again");
     else if (refusal == SQL_LOCKED || statement->turn->binding == NULL)
         return;
@@ -824,6 +827,7 @@ static void statement_finished(struct op *op, int code)
         explain(statement, &text);
         error =
             (struct error){.code = refusal == SQL_CAUSE ? op->error.code : refusals[refusal].code,
+                           .causes = op->error.causes & CAUSE_STILL_OPEN,
                            .message = buf_take(&text)};
         if (refusal != SQL_CAUSE)
             metrics_error(error.code);

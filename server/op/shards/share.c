@@ -523,6 +523,13 @@ static const char *views_of(const struct coord_write_params *write)
     return write->overwrite.views == COORD_VIEWS_OVERWRITE ? "overwrite" : "apply";
 }
 
+static const char *statement_of(const struct coord_write_params *write)
+{
+    if (write->overwrite.value == NULL || write->overwrite.by == COORD_BY_OPTION)
+        return NULL;
+    return write->overwrite.by == COORD_BY_DROP ? "drop" : "truncate";
+}
+
 static void write_there(struct share *share, const struct coord_write_params *write)
 {
     char hop[16], types[24], copies[24], condition[24];
@@ -547,6 +554,7 @@ static void write_there(struct share *share, const struct coord_write_params *wr
         {"share_writer", is_recent ? write->share.writer : NULL},
         {"share_condition", write->condition ? condition : NULL},
         {"share_zone", write->condition ? share->origin->deletion.zone : NULL},
+        {"share_statement", statement_of(write)},
         {"share_batched", write->share.batched ? "1" : NULL},
         {"share_merges", is_recent && write->share.may_merge ? "1" : NULL},
     };
@@ -620,7 +628,8 @@ static void share_send(struct op *op)
         .query = buf_str(&insert),
         .write_id = share->attempt.write_id,
         .skip_views = origin->skip_views,
-        .overwrite = {share_overwrite(origin, share->rows), origin->overwrite.views},
+        .overwrite = {share_overwrite(origin, share->rows), origin->overwrite.views,
+                      origin->overwrite.by},
         .condition = share_condition(origin, share->rows),
         .settings = origin->settings,
         .n_settings = origin->n_settings,

@@ -90,6 +90,8 @@ static const struct op_step write_steps[] = {
     {"kind", write_inbox_kind, STEP_LEADS, FOR_INBOX},
     /* add the settings of the caller's profile */
     {"profile", write_profile, STEP_LEADS | STEP_CACHED, FOR_SOME},
+    /* TRUNCATE, DROP PARTITION: check the limit on what they remove */
+    {"size", write_size, STEP_READS, FOR_SQL},
     /* replicated: find the quorum, check that it can be reached */
     {"quorum", write_quorum, STEP_READS, FOR_SOME},
     /* outbox: check the settings; for a batch, the members */
@@ -194,6 +196,7 @@ struct coord_write *coord_write_start(struct coord *coord, const struct coord_wr
     write->asks_committed = params->committed_reads;
     write->needs = params->needs;
     write->overwrite.views = params->overwrite.views;
+    write->overwrite.by = params->overwrite.by;
     if (params->overwrite.value)
         write->overwrite.value = mem_made(overwrite_parse(params->overwrite.value));
     write->condition = mem_strdup(params->condition);

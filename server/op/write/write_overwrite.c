@@ -14,7 +14,6 @@
 #include "staging/part_replaced.h"
 #include "tables/table_replace.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -69,6 +68,16 @@ static int check_source(const struct coord_write *write, struct error *error)
                : 0;
 }
 
+/* Notes the statement that the overwrite stands for. A share has been told. */
+static void note_statement(struct coord_write *write)
+{
+    if (write->overwrite.by != COORD_BY_OPTION)
+        overwrite_note_statement(&write->write);
+    else if (write->write.truncates &&
+             store_writes_record_format(write->op.coord->store, CHXA_RECORD_FORMAT_DROPS))
+        write->overwrite.by = write->verb == HEAD_TRUNCATE ? COORD_BY_TRUNCATE : COORD_BY_DROP;
+}
+
 /* Gives the value to the entries that it applies to. */
 static int mark_entries(struct coord_write *write, struct error *error)
 {
@@ -88,6 +97,9 @@ static int mark_entries(struct coord_write *write, struct error *error)
             continue;
         entry->overwrite = mem_strdup(write->overwrite.value);
         entry->overwrite_number = coord_number(coord);
+        if (i == 0)
+            note_statement(write);
+        entry->by_statement = write->overwrite.by != COORD_BY_OPTION;
         code = table_replace_check(&coord->caps, table, error);
         code = code ? code : overwrite_check_entry(&write->op.txn->record, entry, error);
     }
@@ -391,27 +403,6 @@ void write_overwrite_clear(struct coord_write *write)
     free(write->born);
     replica_free(write->replica);
     mem_free_text(write->overwrite.value);
-}
-
-/* ---- for "profile" ---- */
-
-/* Reads the write's drop limit, or else the profile's. The profile's value becomes a setting of the
- * write, so that its shares get it too. */
-int write_take_drop_limit(struct coord_write *write, const struct caller_profile *profile)
-{
-    const struct write_insert insert = insert_of(write);
-    const char *value = write_setting(&insert, NULL, TABLE_DROP_LIMIT);
-    char bytes[24];
-    if (value == NULL && profile && profile->drop_bytes_max) {
-        snprintf(bytes, sizeof bytes, "%llu", (unsigned long long)profile->drop_bytes_max);
-        value = bytes;
-        ch_params_add(&write->settings, TABLE_DROP_LIMIT, value);
-    }
-    if (value == NULL || table_drop_limit_parse(value, &write->drop_bytes_max))
-        return 0;
-    return error_set(&write->op.error, CHXA_E_SETTING_REFUSED,
-                     "an overwrite needs " TABLE_DROP_LIMIT " as a number of bytes, not %.100s",
-                     value);
 }
 
 /* ---- for "record" ---- */

@@ -22,7 +22,8 @@ NO_STORY = {
     "the commit has ended": "table_recreated parts_unproven column_renamed alter_missed",
     "the transaction is rolled back": "timed_out left_empty left_with_rows",
     "a restored transaction has no copy, so nobody stands in": "restoring restored before_root",
-    "only an error has it, and no record": "clickhouse_away table_read_only table_unshown replicas_lacking",
+    "only an error has it, and no record": "clickhouse_away table_read_only table_unshown replicas_lacking "
+    "still_open",
     "a transaction with a DELETE has no copy": "mutation_awaited mutation_gone superseded",
     "it changes nothing": "show",
     "each of its actions has a story": "resolve",

@@ -119,7 +119,6 @@ def test_no_table_is_half_replaced(shards):
         ("INVALID_REQUEST", "all DELETEs first", insert("t"), f"{delete} 1"),
         ("INVALID_REQUEST", "the TRUNCATE first", insert("t_local"), "TRUNCATE t_local ON CLUSTER 'all'"),
         ("INVALID_REQUEST", "the DROP PARTITION first", insert("t"), f"{drop} 1"),
-        ("INVALID_REQUEST", "one ALTER", f"{drop} 1", f"{drop} 2"),
         ("INVALID_REQUEST", "no body", "INSERT INTO t_local SETTINGS chxa_delete='ON CLUSTER all WHERE 1' FORMAT TSV"),
         ("TARGET_UNSUPPORTED", "t_local ON CLUSTER 'all'", "TRUNCATE t"),
         ("TARGET_UNSUPPORTED", "t_local ON CLUSTER 'all'", "ALTER TABLE t DROP PARTITION 1"),

@@ -202,7 +202,6 @@ def test_alter_delete_and_drop_partition(shop, port):
     job.run("INSERT INTO orders VALUES (7, 7)", "COMMIT")
     job.run("BEGIN", "ALTER TABLE orders DELETE WHERE id IN [3, 4] SETTINGS mutations_sync = 2", "COMMIT")
     job.run("BEGIN", "INSERT INTO orders VALUES (1, 8)").fails(f"{drop} 1", "the DROP PARTITION first")
-    job.run("BEGIN", f"{drop} 1").fails("INSERT INTO orders VALUES (7, 8)", "DELETE in place of the DROP")
     for wrong in "tuple()", "ID 'all'", "ID '1,7'", "257", "(1, 7)", "(SELECT 1)", "1, DROP COLUMN id", "":
         job.run("BEGIN").fails(f"{drop} {wrong}")
     job.run("BEGIN").fails("ALTER TABLE orders DELETE WHERE id = 5, DELETE WHERE 1", "one DELETE")
@@ -245,19 +244,22 @@ def test_drop_partition_drops_what_clickhouse_does(shop):
     assert [shop.ids(f"t{number}") for number in range(len(PARTITIONS))] == [[], []] + [[2]] * 7
 
 
-def test_several_drops_survive_a_kill_only_when_prepared(shop):
-    for xid in "open", "prepared":
+def test_several_drops_survive_a_kill(shop):
+    table = shop.engine.table("orders")
+    for xid, days in ("open", "12"), ("prepared", "13"):
         shop.client.begin(xid).ok(201)
-        for day in "12":
-            shop.client.write(xid, f"ALTER TABLE {shop.engine.table('orders')} DROP PARTITION {day}", b"", day).ok()
-    shop.client.prepare("open", writes=["1"]).fails("INVALID_REQUEST")
+        for day in days:
+            shop.client.write(xid, f"ALTER TABLE {table} DROP PARTITION {day}", b"", day).ok()
+    shop.client.write("prepared", f"INSERT INTO {table} VALUES (1, 5), (4, 6)", b"").ok()
     shop.client.prepare("prepared").ok()
     shop.node.kill()
     client = Client(shop.node.start().url, headers=TWIN)
-    client.commit("open").fails("INVALID_REQUEST")
+    client.prepare("open", writes=["1"]).fails("INVALID_REQUEST")
     assert shop.ids() == OLD
-    client.commit("prepared").ok()
+    client.commit("open").ok()
     assert shop.ids() == [3]
+    client.commit("prepared").ok()
+    assert shop.ids() == [5, 6]
 
 
 # ---- removals outside BEGIN … COMMIT ----

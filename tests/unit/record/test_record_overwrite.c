@@ -83,6 +83,28 @@ START_TEST(only_an_overwrite_has_the_new_formats)
 }
 END_TEST
 
+START_TEST(a_drop_is_kept_from_older_nodes)
+{
+    struct chxa_record record = record_with("1,2");
+    struct chxa_write *read = NULL;
+    size_t n = 0;
+    char *text = NULL;
+    record.writes->by_statement = true;
+    chxa_record_sum(&record, &record);
+    ck_assert_int_eq(chxa_record_encode(&record, &text), 0);
+    ck_assert_uint_eq(chxa_record_format_of(text, strlen(text)), 8);
+    free(text);
+    ck_assert_int_eq(chxa_writes_encode(record.writes, 1, &text), 0);
+    ck_assert_ptr_nonnull(strstr(text, "\"format\":5"));
+    ck_assert_int_eq(chxa_writes_decode(text, strlen(text), &read, &n), 0);
+    ck_assert(overwrite_is_drop(read) && read->truncates);
+    ck_assert_str_eq(read->drops, "1,2");
+    chxa_writes_free(read, n);
+    free(text);
+    chxa_record_clear(&record);
+}
+END_TEST
+
 START_TEST(a_dropped_write_overwrites_nothing)
 {
     struct chxa_record record = record_with("all");
@@ -98,5 +120,6 @@ int main(void)
 {
     return suite_main(60, NULL, NULL, {a_value_has_one_form, ROWS(values)},
                       {only_an_overwrite_has_the_new_formats, 2},
+                      {a_drop_is_kept_from_older_nodes, 1},
                       {a_dropped_write_overwrites_nothing, 1});
 }

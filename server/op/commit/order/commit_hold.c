@@ -75,10 +75,15 @@ static void add_obstacle(struct obstacle *worst, enum hold hold, const struct tx
 /* True if that commit is done with the table. The commit may be NULL. */
 static bool has_finished(const struct commit *commit, const struct chxa_target *target)
 {
-    for (size_t i = 0; commit && i < commit->n_tables; i++)
-        if (target_equal(commit->tables[i].target, target))
-            return commit->tables[i].done;
-    return false;
+    bool is_listed = false;
+    for (size_t i = 0; commit && i < commit->n_tables; i++) {
+        if (!target_equal(commit->tables[i].target, target))
+            continue;
+        if (!commit->tables[i].done)
+            return false;
+        is_listed = true;
+    }
+    return is_listed;
 }
 
 /* True if the other commit appends to the table, and its rows must stay until they have their
@@ -87,8 +92,10 @@ static bool has_finished(const struct commit *commit, const struct chxa_target *
 static bool awaits_quorum(const struct commit *theirs, const struct chxa_target *target)
 {
     const struct chxa_record *record = &theirs->op.txn->record;
-    return overwrite_find(record, target) == NULL && (!record->branches || theirs->gathered) &&
-           quorum_is_awaited(record, target);
+    bool appends = false;
+    for (size_t i = 0; i < theirs->n_tables; i++)
+        appends |= target_equal(theirs->tables[i].target, target) && !theirs->tables[i].overwrite;
+    return appends && (!record->branches || theirs->gathered) && quorum_is_awaited(record, target);
 }
 
 /* Updates `worst` for each table in which this commit clashes with unfinished work of the other

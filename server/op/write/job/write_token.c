@@ -65,7 +65,7 @@ static bool relies_on_token(const struct coord_write *write)
     const struct chxa_record *record = &write->op.txn->record;
     return chxa_has_prefix(record->xid, SQL_XID_PREFIX) && write->condition == NULL &&
            write->overwrite.value == NULL && !delete_find(record, &write->write.target) &&
-           !overwrite_find(record, &write->write.target);
+           !overwrite_covers(record, &write->write);
 }
 
 bool write_token_may_repeat(struct coord_write *write)
