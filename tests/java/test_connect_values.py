@@ -100,7 +100,7 @@ def nested(rng, depth):
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-@pytest.mark.versions(since="26.7")  # 25.8 reads no Time beside a DateTime
+@pytest.mark.versions(since="26.7")  # 25.8 refuses times with a zone
 def test_same_as_direct_insert(engine, node, connect, seed):
     rng = random.Random(seed)
     types = [*SCALARS.items(), *OTHERS.items(), *(nested(rng, rng.randrange(3)) for _ in range(15))]
@@ -312,8 +312,6 @@ def test_values_with_a_schema(engine, node, connect):
         ("Tuple(b DateTime, a String)", struct(a=union, b=millis), "('2024-06-10 06:13:20','hi')"),
         ("String", struct(a=noon, b=scaled), '{"a":"12:34:56","b":12.34}'),
     ]
-    if engine.name == "25.8":  # it reads no Time beside a DateTime
-        cases = [case for case in cases if not case[0].startswith("Time")]
     check(
         engine,
         node,

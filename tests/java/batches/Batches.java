@@ -73,8 +73,13 @@ public final class Batches {
     }
 
     private static Batch<Integer> batch(TableSchema table, int rows, IntFunction<Map<String, ?>> fields) {
-        Batch<Integer> batch = new Batch<>(Insert.json(table, Map.of()));
-        JsonRow json = new JsonRow(table);
+        return batch(table, Map.of(), rows, fields);
+    }
+
+    private static Batch<Integer> batch(TableSchema table, Map<String, String> settings, int rows,
+        IntFunction<Map<String, ?>> fields) {
+        Batch<Integer> batch = new Batch<>(Insert.json(table, settings));
+        JsonRow json = new JsonRow(table, settings);
         for (int n = 0; n < rows; n++) {
             batch.add(json.encode(fields.apply(n)), n);
         }
@@ -266,6 +271,8 @@ public final class Batches {
 
     /** Their fractions are stored, also where the server would misread their texts. */
     static void earlyTimes() throws Exception {
+        Map<String, String> freely = Map.of("date_time_input_format", "best_effort");
+        Map<String, String> basic = Map.of("date_time_input_format", "basic");
         String text = "1957-11-13 12:35:55.973";
         Instant time = Instant.parse("1957-11-13T12:35:55.973456789Z");
         Object[][] samples = {
@@ -288,8 +295,11 @@ public final class Batches {
             {"Array(DateTime)", List.of("0000-00-00"), "['1970-01-01 00:00:00']"},
         };
         for (Object[] sample : samples) {
-            commit(batch(table("t " + sample[0], ""), 1, n -> Map.of("t", sample[1])));
-            expect(sample[2], select("t", ""));
+            boolean isGuessed = sample[1].toString().contains("/");
+            for (Map<String, String> settings : isGuessed ? List.of(freely) : List.of(freely, basic)) {
+                commit(batch(table("t " + sample[0], ""), settings, 1, n -> Map.of("t", sample[1])));
+                expect(sample[2], select("t", ""));
+            }
         }
 
         // The clocks skip the first time, and show the second twice. Whole seconds travel as texts.
@@ -306,9 +316,10 @@ public final class Batches {
             TableSchema table = table("at DateTime, t " + sample[0], "");
             if (isMisread) {
                 expectThrown(IllegalArgumentException.class, "misreads",
-                    () -> new JsonRow(table).encode(Map.of("t", sample[1])));
-            } else {
-                commit(batch(table, 1, n -> Map.of("t", sample[1])));
+                    () -> new JsonRow(table, freely).encode(Map.of("t", sample[1])));
+            }
+            if (!isMisread || !sample[0].equals("DateTime64(3)")) {
+                commit(batch(table, isMisread ? basic : freely, 1, n -> Map.of("t", sample[1])));
                 expect(true, select("t", "").contains(text));
             }
         }

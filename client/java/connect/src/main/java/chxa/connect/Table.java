@@ -57,8 +57,8 @@ final class Table {
         Map<String, String> parameters = new HashMap<>(options.parameters);
         parameters.put("input_format_skip_unknown_fields", options.skipsUnknownFields ? "1" : "0");
         typed = TypedRows.ofMaps(schema, parameters);
-        json = new JsonRow(schema);
-        Insert jsonInsert = Insert.json(schema, parameters);
+        json = new JsonRow(schema, parameters);
+        Insert jsonInsert = Insert.jsonLines(schema, parameters);
         // Otherwise a record that looks like a header would vanish if it happens to be the first of a batch.
         parameters.putIfAbsent("input_format_csv_detect_header", "0");
         parameters.putIfAbsent("input_format_tsv_detect_header", "0");
@@ -96,7 +96,7 @@ final class Table {
                 byte[] lines = options.textFormat.lines(
                     value instanceof String ? ((String) value).getBytes(StandardCharsets.UTF_8) : Values.bytes(value));
                 if (lines != null) {
-                    batch.add(lines, tag);
+                    batch.add(options.textFormat == TextFormat.JSON ? jsonLines(lines, batch.insert()) : lines, tag);
                 }
                 return lines != null;
             }
@@ -108,6 +108,10 @@ final class Table {
         } catch (IllegalArgumentException e) {
             throw new DataException(e.getMessage(), e);
         }
+    }
+
+    private synchronized byte[] jsonLines(byte[] lines, Insert insert) {
+        return json.lines(lines, insert);
     }
 
     private static boolean isText(Object value) {

@@ -54,11 +54,11 @@ final class BinaryReader {
     }
 
     /** @param hasDefaults whether the format is RowBinaryWithDefaults */
-    BinaryReader(TableSchema table, List<String> columns, boolean hasDefaults) {
+    BinaryReader(TableSchema table, List<String> columns, Map<String, String> parameters, boolean hasDefaults) {
         this.table = table;
         this.columns = columns;
         this.hasDefaults = hasDefaults;
-        json = new JsonRow(table);
+        json = new JsonRow(table, parameters);
     }
 
     synchronized byte[] toJson(ByteBuffer row) {

@@ -56,7 +56,7 @@ final class BinaryTimes {
         }
     }
 
-    private static boolean isOrdinary(Instant time) {
+    static boolean isOrdinary(Instant time) {
         return time.isAfter(FIRST) && time.isBefore(END);
     }
 

@@ -15,10 +15,9 @@ import java.util.regex.Pattern;
  */
 final class EarlyTimes {
     /** Earlier times are outside the range of these servers, in any form. */
-    private static final Instant FIRST = Instant.parse("1900-01-01T00:00:00Z");
+    static final Instant FIRST = Instant.parse("1900-01-01T00:00:00Z");
     private static final String ISO =
         "(19[0-7]\\d-\\d\\d-\\d\\d)[ T](\\d\\d:\\d\\d:\\d\\d[.]\\d{1,9})\\d* ?(Z|[+-]\\d\\d(?::?\\d\\d)?)?";
-    private static final Pattern TEXT = Pattern.compile(ISO);
     private static final Pattern STRING = Pattern.compile('"' + ISO + '"');
     private static final Pattern OTHER_TEXT = Pattern.compile("(?=.*(?<![.\\d])19[0-6]\\d\\b).*:\\d\\d[.]0*[1-9].*");
 
@@ -30,37 +29,22 @@ final class EarlyTimes {
         serverZone = table.timeZone();
     }
 
-    /** The number for a DateTime64; null if the server reads the text of this time right. */
-    static String ticks(Instant time, ClickHouseType type) {
-        return isMisread(time) ? number(time, type) : null;
-    }
-
-    /** The same for what a clock in the column's zone shows. */
+    /** The number for what a clock in the column's zone shows; null if the server reads its text right. */
     String ticks(LocalDateTime clock, ClickHouseType type) {
         Instant time = misread(clock, type.timeZone(serverZone));
         return time == null ? null : number(time, type);
     }
 
-    private static String number(Instant time, ClickHouseType type) {
+    static String number(Instant time, ClickHouseType type) {
         long perSecond = BigInteger.TEN.pow(type.number(0)).longValue();
         return Long.toString(time.getEpochSecond() * perSecond + time.getNano() / (1_000_000_000 / perSecond));
     }
 
-    /**
-     * The number for a text, or null. Without an offset, it is in the column's zone.
-     *
-     * @throws IllegalArgumentException if it is such a time, in a form that only ClickHouse reads
-     */
-    String ticksOfText(String text, ClickHouseType type) {
-        Matcher parts = TEXT.matcher(text);
-        if (parts.matches()) {
-            Instant time = misread(parts, type.timeZone(serverZone));
-            return time == null ? null : number(time, type);
-        }
+    /** For a text that only ClickHouse reads. */
+    static void refuseOtherText(String text) {
         if (OTHER_TEXT.matcher(text).matches()) {
             throw refusal(text, "Write it as in ISO 8601");
         }
-        return null;
     }
 
     /** For JSON whose types ClickHouse infers, so that a number would stay a number. */
@@ -87,8 +71,17 @@ final class EarlyTimes {
         return isMisread(time) ? time : null;
     }
 
-    private static boolean isMisread(Instant time) {
-        return time.getNano() != 0 && time.isBefore(Instant.EPOCH) && time.isAfter(FIRST);
+    static boolean isMisread(Instant time) {
+        return time.getNano() != 0 && isEarly(time);
+    }
+
+    /** What these servers make of a time in UTC before {@link #FIRST}. */
+    static Instant onFirstDay(Instant time) {
+        return FIRST.plusNanos(time.atOffset(ZoneOffset.UTC).toLocalTime().toNanoOfDay());
+    }
+
+    static boolean isEarly(Instant time) {
+        return time.isBefore(Instant.EPOCH) && !time.isBefore(FIRST);
     }
 
     private static IllegalArgumentException refusal(String text, String wayOut) {

@@ -19,6 +19,8 @@ import java.util.stream.Collectors;
  * for. Immutable.
  */
 public final class Insert {
+    private static final String TIME_FORMAT = "date_time_input_format";
+
     private final TableSchema table; // null: not known
     private final List<String> columns; // empty: all
     private final String statement;
@@ -64,11 +66,24 @@ public final class Insert {
 
     /** Rows of {@link JsonRow} for these columns. */
     public static Insert json(TableSchema table, List<String> columns, Map<String, String> parameters) {
+        return of(table, columns, "JSONEachRow", parameters);
+    }
+
+    /**
+     * Lines of JSON that somebody else has written; see {@link JsonRow#lines}. If the user's setting takes no time with
+     * a zone, this asks for {@code best_effort}, unless that would change the texts of other columns.
+     */
+    public static Insert jsonLines(TableSchema table, Map<String, String> parameters) {
         Map<String, String> all = new LinkedHashMap<>(parameters);
-        if (table.hasTimes()) {
-            all.putIfAbsent("date_time_input_format", "best_effort"); // an instant has its zone in its text
+        if (table.hasTimes() && !table.infersTimes()) {
+            all.putIfAbsent(TIME_FORMAT, table.timeFormat(parameters).replace("basic", "best_effort"));
         }
-        return of(table, columns, "JSONEachRow", all);
+        return json(table, all);
+    }
+
+    /** Whether it names a parser that takes times with a zone. */
+    boolean readsAnyTime() {
+        return !parameters.getOrDefault(TIME_FORMAT, "basic").equals("basic");
     }
 
     /**
@@ -98,9 +113,9 @@ public final class Insert {
 
     /** This binary INSERT for {@link TypedRows}, whose batches may go on as JSON. */
     Insert orJson(boolean withDefaults) {
-        // The settings are those of the JSON, because expressions of defaults and views see them too.
         return new Insert(table, columns, withDefaults ? statement(table, columns, "RowBinaryWithDefaults") : statement,
-            asJson().parameters, withDefaults ? new byte[0] : header, new BinaryReader(table, columns, withDefaults));
+            parameters, withDefaults ? new byte[0] : header,
+            new BinaryReader(table, columns, parameters, withDefaults));
     }
 
     boolean mayBecomeJson() {

@@ -28,20 +28,22 @@ import java.util.function.BiConsumer;
  * <li>A null for a column that cannot be NULL is its default. So is a null for an enum within an array or a tuple.
  * <li>A string with a JSON object in it is that object for the type {@code JSON}.
  * <li>A list of maps fills the columns of a flattened {@code Nested}.
- * <li>A time that the server would misread is a number, or is refused: see {@link EarlyTimes}.
+ * <li>A time, also as a text that leaves nothing to guess, gets a form that every parser reads: see {@link JsonTimes}.
  * </ul>
  *
  * <p>Use by one thread.
  */
 public final class JsonRow {
-    private static final ClickHouseType ANY = ClickHouseType.parse("Dynamic");
     private static final int DEPTH_MAX = 200;
     private static final byte[] HEX = "0123456789abcdef".getBytes(StandardCharsets.US_ASCII);
 
     private final TableSchema table;
     private final Map<String, ClickHouseType> columns;
     private final Map<String, byte[]> keys = new HashMap<>(); // of the columns: "name":
+    private final JsonTimes times;
     private final Literals literals;
+    private final JsonPlaces places = new JsonPlaces();
+    private final WrittenJson written;
     private final boolean tuplesAsObjects;
     private final EarlyTimes earlyTimes; // null: the server reads them right
     private final Set<String> inferring = new HashSet<>(); // the columns in which it would misread them
@@ -68,11 +70,19 @@ public final class JsonRow {
     }
 
     public JsonRow(TableSchema table) {
+        this(table, Map.of());
+    }
+
+    /** For an INSERT with these settings. */
+    public JsonRow(TableSchema table, Map<String, String> parameters) {
         this.table = table;
         columns = table.columns();
         columns.keySet().forEach(name -> keys.put(name, (Json.quote(name) + ":").getBytes(StandardCharsets.UTF_8)));
-        literals = new Literals(table);
-        earlyTimes = table.hasTimes() && !table.parsesEarlyTimesExactly() ? new EarlyTimes(table) : null;
+        times = new JsonTimes(table, parameters);
+        literals = new Literals(table, times);
+        written = new WrittenJson(table, times, places);
+        boolean misreads = !table.parsesEarlyTimesExactly() && !table.timeFormat(parameters).equals("basic");
+        earlyTimes = table.hasTimes() && misreads ? new EarlyTimes(table) : null;
         if (earlyTimes != null) {
             columns.keySet().stream().filter(name -> infersTimes(columns.get(name))).forEach(inferring::add);
         }
@@ -88,6 +98,15 @@ public final class JsonRow {
         open();
         fields.forEach(this::put);
         return end();
+    }
+
+    /**
+     * Lines of JSON that somebody else has written, for this INSERT. Only their times may get another form.
+     *
+     * @throws IllegalArgumentException if the server would misread one of them
+     */
+    public byte[] lines(byte[] json, Insert insert) {
+        return !insert.readsAnyTime() && table.hasTimes() ? written.rewrite(json, null) : json;
     }
 
     /** Begins a row, and drops one that was not ended. Then {@link #put} its fields, and {@link #end} it. */
@@ -111,7 +130,7 @@ public final class JsonRow {
                     add(keys.get(name));
                 }
                 int start = length;
-                value(value, type == null ? ANY : type, 0);
+                value(value, type == null ? JsonPlaces.TEXT : type, 0);
                 if (inferring.contains(name)) {
                     earlyTimes.refuseIn(new String(bytes, start, length - start, StandardCharsets.ISO_8859_1));
                 }
@@ -178,7 +197,7 @@ public final class JsonRow {
             add(literals.of(value, type));
         } else if (value instanceof byte[] || value instanceof ByteBuffer) {
             byte[] raw = value instanceof byte[] ? (byte[]) value : remaining((ByteBuffer) value);
-            if (type.name().equals("JSON")) {
+            if (type.name().equals("JSON") || JsonTimes.takesOnlyTimes(type)) {
                 text(new String(raw, StandardCharsets.UTF_8), type);
             } else {
                 string(raw);
@@ -188,7 +207,7 @@ public final class JsonRow {
         } else if (value instanceof Collection || value.getClass().isArray()) {
             list(asList(value), type, depth + 1);
         } else if (value instanceof Verbatim) {
-            add(((Verbatim) value).json);
+            verbatim(((Verbatim) value).json, type);
         } else if (value instanceof Enum || value instanceof Character) {
             text(value instanceof Enum ? ((Enum<?>) value).name() : value.toString(), type);
         } else {
@@ -212,16 +231,21 @@ public final class JsonRow {
     }
 
     private void text(String text, ClickHouseType type) {
-        String literal = literals.instead(text, type);
+        String literal = times.instead(text, type);
         if (literal != null) {
             add(literal);
         } else if (type.name().equals("JSON") && isObject(text)) {
-            add(text);
+            verbatim(text, type);
         } else if (hasSurrogate(text)) {
             escapingLoneSurrogates(text);
         } else {
             string(text.getBytes(StandardCharsets.UTF_8));
         }
+    }
+
+    private void verbatim(String json, ClickHouseType type) {
+        byte[] raw = json.getBytes(StandardCharsets.UTF_8);
+        add(type.toString().contains("DateTime") ? written.rewrite(raw, type) : raw);
     }
 
     static boolean hasSurrogate(String text) {
@@ -257,18 +281,12 @@ public final class JsonRow {
     }
 
     private void list(Collection<?> elements, ClickHouseType type, int depth) {
-        boolean isTuple = type.name().equals("Tuple");
         add('[');
         int start = length;
         int i = 0;
         for (Object element : elements) {
             comma(start);
-            value(element,
-                type.name().equals("Array")              ? type.types().get(0)
-                    : isTuple && i < type.types().size() ? type.types().get(i)
-                                                         : ANY,
-                depth);
-            i++;
+            value(element, places.element(type, i++), depth);
         }
         add(']');
     }
@@ -297,9 +315,8 @@ public final class JsonRow {
             } else {
                 String name = entry.getKey() instanceof BigDecimal ? ((BigDecimal) entry.getKey()).toPlainString()
                                                                    : "" + entry.getKey();
-                int field = isTuple ? type.fieldNames().indexOf(name) : -1;
                 key(name);
-                value(entry.getValue(), field < 0 ? ANY : type.types().get(field), depth);
+                value(entry.getValue(), places.member(type, name), depth);
             }
         }
         for (int i = 0; isTuple && isNamed(type) && i < type.types().size(); i++) {

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 package chxa.client;
 
+import static chxa.client.JsonTimes.DATETIME_SECONDS_MAX;
+
 import java.math.BigDecimal;
 import java.math.BigInteger;
 import java.math.MathContext;
@@ -11,15 +13,12 @@ import java.time.LocalDate;
 import java.time.LocalDateTime;
 import java.time.LocalTime;
 import java.time.OffsetDateTime;
-import java.time.ZoneId;
 import java.time.ZoneOffset;
 import java.time.ZonedDateTime;
-import java.time.format.DateTimeFormatter;
 import java.util.HashMap;
 import java.util.Locale;
 import java.util.Map;
 import java.util.UUID;
-import java.util.regex.Pattern;
 
 /**
  * Numbers, dates and times as the JSON that ClickHouse reads into a type without loss.
@@ -42,19 +41,10 @@ final class Literals {
     /** The fast parser has a neighbour of this one. */
     private static final int POWER_INEXACT = 126;
     private static final long DATE_DAYS_MAX = 0xffff;
-    private static final long DATETIME_SECONDS_MAX = 0xffffffffL;
     private static final int EXPONENT_MAX = 400;
-    /** MySQL's zero date. ClickHouse's usual parser reads it as 0, but {@code best_effort} as a day of this year. */
-    private static final Pattern ZERO_DATE = Pattern.compile("0000-00-00([ T]00:00:00([.]0+)?Z?)?");
-    /** A time after 2106, which {@code best_effort} wraps around in a DateTime: the year 9999 becomes 2027. */
-    private static final Pattern LATE_TIME = Pattern.compile("(210[7-9]|21[1-9]\\d|2[2-9]\\d\\d|[3-9]\\d{3})"
-        + "-(0[1-9]|1[0-2])-(0[1-9]|[12]\\d|3[01])([ T]\\d\\d:\\d\\d:\\d\\d([.]\\d+)?(Z|[+-]\\d\\d:?\\d\\d)?)?");
 
-    private final String serverZone;
     private final boolean floatsAreExact;
-    private final boolean earlyTimesAreExact;
-    private final EarlyTimes earlyTimes;
-    private final Map<String, ZoneId> zones = new HashMap<>();
+    private final JsonTimes times;
 
     static {
         for (int bits = 8; bits <= 256; bits *= 2) {
@@ -63,11 +53,9 @@ final class Literals {
         }
     }
 
-    Literals(TableSchema table) {
-        serverZone = table.timeZone();
+    Literals(TableSchema table, JsonTimes times) {
         floatsAreExact = table.parsesFloatsExactly();
-        earlyTimesAreExact = table.parsesEarlyTimesExactly();
-        earlyTimes = new EarlyTimes(table);
+        this.times = times;
     }
 
     /** The type is not Nullable. */
@@ -188,25 +176,6 @@ final class Literals {
 
     // ---- dates and times ----
 
-    /** What to write in the place of a text that the server would misread; null for all others. */
-    String instead(String text, ClickHouseType type) {
-        if (text.startsWith("0000") && isDateTime(type) && ZERO_DATE.matcher(text).matches()) {
-            return "0";
-        }
-        if (type.name().equals("DateTime") && LATE_TIME.matcher(text).matches()) {
-            return Long.toString(DATETIME_SECONDS_MAX);
-        }
-        return needsTicks(type) && text.contains("19") ? earlyTimes.ticksOfText(text, type) : null;
-    }
-
-    private boolean needsTicks(ClickHouseType type) {
-        return !earlyTimesAreExact && type.name().equals("DateTime64");
-    }
-
-    private ZoneId zone(ClickHouseType type) {
-        return zones.computeIfAbsent(type.timeZone(serverZone), name -> ZoneId.of(name, ZoneId.SHORT_IDS));
-    }
-
     private String temporal(Object value, ClickHouseType type) {
         if (value instanceof Instant) {
             return instant((Instant) value, type);
@@ -241,28 +210,20 @@ final class Literals {
             return date(day, type);
         }
         require(!isDateTime(type) || day.getYear() >= 1 && day.getYear() <= 9999, value, type);
-        String ticks = needsTicks(type) ? EarlyTimes.ticks(value, type) : null;
-        return ticks == null ? quoted(value) : ticks;
+        return times.instant(value, type);
     }
 
-    /** What a clock in the column's time zone shows. ClickHouse reads the text, for Java's zones have other rules. */
+    /** What a clock in the column's time zone shows. */
     private String local(LocalDateTime value, ClickHouseType type) {
+        if (isDate(type) || INTEGER_BITS.containsKey(type.name())) {
+            return instant(value.toInstant(ZoneOffset.UTC), type);
+        }
         if (type.name().equals("DateTime")) {
-            long seconds = value.atZone(zone(type)).toEpochSecond();
+            long seconds = value.atZone(times.zone(type)).toEpochSecond();
             require(seconds >= 0 && seconds <= DATETIME_SECONDS_MAX, value, type);
-            return wallClock(value.withNano(0));
         }
-        if (isDateTime(type)) {
-            require(value.getYear() >= 1 && value.getYear() <= 9999, value, type);
-            String ticks = needsTicks(type) ? earlyTimes.ticks(value, type) : null;
-            return ticks == null ? wallClock(value) : ticks;
-        }
-        return isDate(type) || INTEGER_BITS.containsKey(type.name()) ? instant(value.toInstant(ZoneOffset.UTC), type)
-            : wallClock(value);
-    }
-
-    private static String wallClock(LocalDateTime value) {
-        return quoted(DateTimeFormatter.ISO_LOCAL_DATE_TIME.format(value).replace('T', ' '));
+        require(!isDateTime(type) || value.getYear() >= 1 && value.getYear() <= 9999, value, type);
+        return times.local(value, type);
     }
 
     /** For an integer it is days. */

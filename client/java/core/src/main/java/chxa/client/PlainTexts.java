@@ -24,7 +24,7 @@ final class PlainTexts {
     private static final Pattern IPV6_GROUPS = Pattern.compile("\\p{XDigit}{1,4}(:\\p{XDigit}{1,4}){0,7}");
     private static final String IPV4_IN_IPV6 = "::ffff:";
     private static final Pattern TIME = Pattern.compile(
-        "(\\d{4})-(\\d\\d)-(\\d\\d)(?:[ T](\\d\\d):(\\d\\d):(\\d\\d)(?:[.](\\d{1,9}))?(Z|[+-]\\d\\d:\\d\\d)?)?");
+        "(\\d{4})-(\\d\\d)-(\\d\\d)(?:[ T](\\d\\d):(\\d\\d):(\\d\\d)(?:[.](\\d{1,9}))?(Z|[+-]\\d\\d:?\\d\\d)?)?");
 
     private PlainTexts() {
     }

@@ -9,6 +9,7 @@ import java.util.HashSet;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Set;
 
 /**
@@ -26,6 +27,7 @@ public final class TableSchema {
     private final Map<String, String> expressions = new HashMap<>();
     private final Json about; // the server, and the table's engine
     private final ServerZones zones;
+    private final boolean hasTimes;
 
     private TableSchema(String name, List<Json> described, Json about, ServerZones zones) {
         this.name = name;
@@ -49,6 +51,7 @@ public final class TableSchema {
                     .put(columnName.substring(dot + 1), type.types().get(0));
             }
         }
+        hasTimes = columns.values().stream().anyMatch(type -> type.contains("DateTime") || type.contains("DateTime64"));
     }
 
     /**
@@ -63,7 +66,8 @@ public final class TableSchema {
         String statement = "SELECT timezone() AS zone, version() AS version, engine, engine_full, sorting_key, "
             + "database, name, "
             + "(SELECT count() FROM system.settings WHERE " + TypedRows.unusualSettings() + ") AS unusual, "
-            + "(SELECT count() FROM system.settings WHERE name = 'precise_float_parsing' AND value = '1') AS precise "
+            + "(SELECT count() FROM system.settings WHERE name = 'precise_float_parsing' AND value = '1') AS precise, "
+            + "(SELECT any(value) FROM system.settings WHERE name = 'date_time_input_format') AS times "
             + "FROM system.tables WHERE database = " + literal(database) + " AND name = " + literal(table);
         // First at the same node: another one may not have the table yet.
         List<Json> about = rowsOf(client.queryRequest(statement + " FORMAT JSON").send(described.node.toString()));
@@ -295,9 +299,22 @@ public final class TableSchema {
         return zones;
     }
 
-    /** Then {@link Insert#json} asks for {@code best_effort}, which holds for all columns. */
+    /** The {@code date_time_input_format} of an INSERT with these settings; {@code basic} if it cannot be known. */
+    String timeFormat(Map<String, String> parameters) {
+        String ofProfile = Objects.toString(about.text("times"), "");
+        boolean isUnknown = ofProfile.isEmpty() || parameters.containsKey("profile")
+            || parameters.containsKey("compatibility");
+        return parameters.getOrDefault("date_time_input_format", isUnknown ? "basic" : ofProfile);
+    }
+
+    /** Whether {@code date_time_input_format} decides if a text in some column becomes a time. */
+    boolean infersTimes() {
+        return columns.values().stream()
+            .anyMatch(type -> type.contains("JSON") || type.contains("Dynamic") || type.contains("Variant"));
+    }
+
     boolean hasTimes() {
-        return columns().values().stream().anyMatch(type -> type.contains("DateTime") || type.contains("DateTime64"));
+        return hasTimes;
     }
 
     @Override

@@ -105,7 +105,7 @@ public final class TypedRows {
         namesInAnyCase.addAll(table.columns().keySet());
         skipsUnknown = parameters.getOrDefault("input_format_skip_unknown_fields", "0").matches("1|(?i)true");
         values = new Object[columns.length];
-        json = new JsonRow(table);
+        json = new JsonRow(table, parameters);
     }
 
     /** For rows that may have any of the columns. */
@@ -124,7 +124,6 @@ public final class TypedRows {
     private static boolean readsBothAlike(TableSchema table, Map<String, String> parameters) {
         return table.isServerAtLeast(24, 8) && !table.hasUnusualSettings()
             && !parameters.containsKey("profile") && !parameters.containsKey("compatibility")
-            && parameters.getOrDefault("date_time_input_format", "best_effort").equals("best_effort")
             && parameters.entrySet().stream().allMatch(
                 given -> ASSUMED_SETTINGS.getOrDefault(given.getKey(), given.getValue()).equals(given.getValue()));
     }
