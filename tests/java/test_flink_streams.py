@@ -34,6 +34,12 @@ def test_one_node(streams, engine, node, version):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("version", [OLDEST, NEWEST])
+def test_kept_records_count(streams, engine, node, version):
+    streams([node], [engine], "largeRecordsWithHandler", version=version)
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("engine_name", ["18.16"])
 def test_node_without_proxy(streams, engine, start_node):
     streams([start_node(engine, "sqlite", proxy="none")], [engine], "withoutProxy")

@@ -221,6 +221,19 @@ public final class Streams {
         expect("16", select("count()"));
     }
 
+    /** The records have more bytes than the heap, and their rows less than one buffer. */
+    static void largeRecordsWithHandler() throws Exception {
+        table("n Int64");
+        DataStream<Long> numbers = numbers(20_000, false);
+        numbers.map(n -> new long[n % 2 == 0 ? 10_000 : 1]).sinkTo(ChxaSink.<long[]>builder().url(urls)
+            .databaseName(database).tableName("t").sinkName("large")
+            .mapper((record, row) -> row.put("n", record.length))
+            .skipBadRows((record, reason) -> SKIPPED.add(-1L)).replayBytes(64 << 20).build());
+        numbers.getExecutionEnvironment().execute();
+        expect("20000 100010000", select("count(), sum(n)"));
+        expect(1, STARTS.get());
+    }
+
     static void lines() throws Exception {
         run(3, table("n Int64, s String").format("CSV").gzip()
             .encoder((n, row) -> row.raw((n + ",\"a, b\"\n").getBytes(StandardCharsets.UTF_8))));

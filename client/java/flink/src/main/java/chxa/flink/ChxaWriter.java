@@ -113,7 +113,7 @@ final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSi
                 }
             }
             version = options.versionColumn == null ? 0 : takeVersions();
-            buffer = new RowBuffer<>(options, client, metrics);
+            buffer = new RowBuffer<>(options, client, context);
         } catch (ChxaException e) {
             throw failed(e);
         }

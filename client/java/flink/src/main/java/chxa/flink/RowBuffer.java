@@ -12,6 +12,7 @@ import java.nio.charset.StandardCharsets;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Set;
+import org.apache.flink.api.connector.sink2.WriterInitContext;
 import org.apache.flink.metrics.groups.SinkWriterMetricGroup;
 import org.apache.flink.runtime.execution.SuppressRestartsException;
 import org.slf4j.Logger;
@@ -38,16 +39,18 @@ final class RowBuffer<T> {
     private final ChxaClient client;
     private final SinkWriterMetricGroup metrics;
     private final int batchBytes;
+    private final KeptRecords<T> kept; // null: there is no handler to keep them for
     private final Set<String> checkedLayouts = new HashSet<>(); // nodes may differ
     private TableSchema table; // null: it cannot be read
     private TableEncoder.Bound<T> encoder;
     private Batch<T> batch;
     private long freshUntil; // as of System.nanoTime()
 
-    RowBuffer(ChxaSink.Builder<T> options, ChxaClient client, SinkWriterMetricGroup metrics) throws ChxaException {
+    RowBuffer(ChxaSink.Builder<T> options, ChxaClient client, WriterInitContext context) throws ChxaException {
         this.options = options;
         this.client = client;
-        this.metrics = metrics;
+        metrics = context.metricGroup();
+        kept = options.badRowHandler == null ? null : new KeptRecords<>(context.<T>createInputSerializer());
         batchBytes = Math.max(BATCH_BYTES_MIN, Math.min(options.replayBytes, BATCH_BYTES_MAX));
         bind(firstRead());
         freshUntil = System.nanoTime() + FRESH_NANOS;
@@ -82,7 +85,7 @@ final class RowBuffer<T> {
     }
 
     boolean isFull() {
-        return batch.bytes() >= batchBytes || batch.rows() >= options.batchRows;
+        return batch.bytes() + (kept == null ? 0 : kept.bytes()) >= batchBytes || batch.rows() >= options.batchRows;
     }
 
     /** Before the first row of a batch. */
@@ -122,7 +125,10 @@ final class RowBuffer<T> {
     /** Returns why the record does not fit; null if it was added. */
     Exception add(T record, long version) throws IOException {
         try {
-            encoder.add(record, version, batch, options.badRowHandler == null ? null : record);
+            encoder.add(record, version, batch, kept == null ? null : record);
+            if (kept != null) {
+                kept.add(record);
+            }
             return null;
         } catch (IllegalArgumentException | ArithmeticException e) {
             return e;
@@ -160,6 +166,9 @@ final class RowBuffer<T> {
         }
         metrics.getNumRecordsSendCounter().inc(batch.rows() - refusals.size());
         batch.clear();
+        if (kept != null) {
+            kept.clear();
+        }
     }
 
     /** A column that was added while the rows waited would have got its values from a direct INSERT. */
