@@ -322,6 +322,34 @@ def test_values_with_a_schema(engine, node, connect):
     )
 
 
+@pytest.mark.parametrize("official", [True, False])
+def test_values_of_the_official_sink(engine, node, connect, official):
+    """It takes more than a direct INSERT, and so does this sink with one of its keys."""
+    data = "org.apache.kafka.connect.data."
+    ten, huge = typed("int32", data + "Time", 36_000_250), typed("int64", None, 10**19 - 2**64)
+    zoned = typed("string", None, "2024-05-01T12:00:00+02:00[Europe/Berlin]")
+    last_day = engine.query("SELECT * FROM format(JSONEachRow, 'd Date32', '{\"d\": \"9999-12-31\"}')").strip()
+    cases = [
+        ("UInt64", huge, str(10**19)),
+        ("Array(Nullable(UInt64))", typed("array", None, [-1, 1], items=huge[0]), f"[{2**64 - 1},1]"),
+        ("DateTime64(3)", ten, "1970-01-01 10:00:00.250"),
+        ("DateTime", ten, "1970-01-01 10:00:00"),
+        ("DateTime64(3)", zoned, "2024-05-01 10:00:00.000"),
+        ("DateTime", zoned, "2024-05-01 10:00:00"),
+        ("Date32", typed("int32", data + "Date", 2932896), last_day),
+    ]
+    cases = [(column, value, shown if official else None) for column, value, shown in cases]
+    cases += [("UInt32", huge, None), ("DateTime", typed("string", None, "[]"), None), ("String", zoned, zoned[1])]
+    check(
+        engine,
+        node,
+        connect,
+        cases,
+        lambda n, column, value: with_schema(struct(n=typed("int64", None, n), **{column: value})),
+        {"test.converter": "schema", "exactlyOnce": "true" if official else None},
+    )
+
+
 @pytest.mark.versions(since="26.7")  # 25.8 ignores e in all rows of a block if one lacks it
 def test_nested_ephemeral_and_materialized(engine, node, connect):
     columns = (

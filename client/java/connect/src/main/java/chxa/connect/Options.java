@@ -29,6 +29,7 @@ final class Options {
     static final ConfigDef KEYS = OfficialKeys.define(defineRecords(defineWriting(defineConnection(new ConfigDef()))));
 
     final String name;
+    final boolean official; // it has a key of ClickHouse's own connector
     final boolean hasSeveralNodes;
     final String database;
     final String table; // null: the topic's name
@@ -55,7 +56,7 @@ final class Options {
 
     /** @throws ConfigException with the key that is wrong */
     Options(Map<String, String> given) {
-        boolean official = OfficialKeys.isUsed(given);
+        official = OfficialKeys.isUsed(given);
         config = new AbstractConfig(KEYS, OfficialKeys.translate(given, KEYS.parse(given)), false);
         name = given.get("name");
         if (!isName(name)) {

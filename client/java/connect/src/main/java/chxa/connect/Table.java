@@ -64,7 +64,7 @@ final class Table {
         parameters.putIfAbsent("input_format_tsv_detect_header", "0");
         textInsert = options.textFormat == TextFormat.JSON ? jsonInsert
             : Insert.of(schema, List.of(), options.textFormat.format, parameters);
-        values = new Values(options.exactNumbers);
+        values = new Values(options);
         changeColumns = options.debezium ? new ChangeColumns(schema, destinations) : null;
         definitionsQuery = options.debezium ? destinations.definitionsQuery() : null;
     }

@@ -25,11 +25,12 @@ final class Values {
         "io.confluent.connect.protobuf.Union", "io.confluent.connect.json.OneOf", "connect_union_");
     private static final int INTEGER_DIGITS_MAX = 78; // of UInt256
 
-    private final boolean exact;
+    private final boolean exact; // a number is refused where ClickHouse would cut digits off
+    private final boolean official;
 
-    /** If exact, a number is refused where ClickHouse would cut digits off. */
-    Values(boolean exact) {
-        this.exact = exact;
+    Values(Options options) {
+        exact = options.exactNumbers;
+        official = options.official;
     }
 
     /** A null stays a null, even if the optional field has a default. */
@@ -67,6 +68,9 @@ final class Values {
         }
         if (value instanceof Collection) {
             return list(schema, (Collection<?>) value, type);
+        }
+        if (official && schema != null && type != null) {
+            value = OfficialValues.read(schema, value, type);
         }
         return exact && type != null ? exactly(value, type) : value;
     }
