@@ -172,6 +172,7 @@ def test_metrics(engine, node, connect):
         "Retries": 0,
         "Partitions": 1,
         "StalledPartitions": 0,
+        "BlockedPartitions": 0,
         "BufferedBytes": 0,
     }
     task.send("kill")

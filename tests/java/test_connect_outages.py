@@ -8,6 +8,8 @@ import threading
 import pytest
 
 import servers
+from blocked_commits import Blockade
+from conftest import OUT
 from connect_driver import BY_N, DEAD_LETTERS, DriverError, connect  # noqa: F401
 from rest import until
 from tables import Engine
@@ -25,6 +27,26 @@ def test_many_busy_partitions(engine, node, connect, count):
     status = connect.start(node, {"sink.commit.interval.ms": 2000}, partitions).finish(700)
     assert engine.rows(f"SELECT count(), uniqExact(p, n) FROM {table}") == [[str(count * 800)] * 2]
     assert status["longest_ms"] < 10_000
+
+
+def test_blocked_commit_is_loud(engine, node, connect):
+    table, blockade = engine.make("t", "n Int64", BY_N), Blockade(engine, node)
+    blockade.begin()
+    connect.append([{"n": 1}])
+    task = connect.start(node)
+
+    def blocked():
+        task.run(0.2)
+        return connect.send("metrics")["chxa:type=sink-task,connector=orders,task=0"]["BlockedPartitions"]
+
+    until(blocked, lambda: connect.send("metrics"), 100)
+    connect.append([{"n": 2}])
+    blockade.end()
+    task.finish()
+    assert (blocked(), engine.rows(f"SELECT n FROM {table} ORDER BY n")) == (0, [["1"], ["2"]])
+    (record,) = blockade.records
+    (error,) = (line for line in (OUT / "driver.log").read_text().splitlines() if f"show {record['xid']}" in line)
+    assert "ERROR" in error and record["reason"] in error
 
 
 @pytest.fixture

@@ -6,6 +6,7 @@ import zipfile
 
 import pytest
 
+from blocked_commits import Blockade
 from conftest import JAVA, NEWEST, OLDEST, OPENS, converse
 from rest import Client
 from tables import Engine
@@ -37,6 +38,18 @@ def test_one_node(streams, engine, node, version):
 @pytest.mark.parametrize("version", [OLDEST, NEWEST])
 def test_kept_records_count(streams, engine, node, version):
     streams([node], [engine], "largeRecordsWithHandler", version=version)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("version", [OLDEST, NEWEST])
+def test_blocked_commit_is_loud(streams, engine, node, version):
+    blockade = Blockade(engine, node)
+    steps = {"block": blockade.begin, "unblock": blockade.end}
+    output = streams([node], [engine], "blockedCommit", steps=steps, version=version)
+    errors = [line for line in output.splitlines() if "ERROR" in line and "is blocked" in line]
+    assert len(errors) == len(blockade.records) == 2
+    for line, record in zip(errors, blockade.records, strict=True):
+        assert f"chxa show {record['xid']}" in line and record["reason"] in line
 
 
 @pytest.mark.slow

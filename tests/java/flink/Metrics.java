@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
+import java.util.Map;
 import java.util.Properties;
+import java.util.concurrent.ConcurrentHashMap;
 import org.apache.flink.metrics.Counter;
 import org.apache.flink.metrics.Gauge;
 import org.apache.flink.metrics.Metric;
@@ -10,6 +12,9 @@ import org.apache.flink.metrics.reporter.MetricReporterFactory;
 
 /** Prints what the sink's metrics showed when their task ended. Flink finds it by name in META-INF/services. */
 public final class Metrics implements MetricReporterFactory, MetricReporter {
+    /** The last one of each name. */
+    static final Map<String, Metric> ADDED = new ConcurrentHashMap<>();
+
     @Override
     public MetricReporter createMetricReporter(Properties properties) {
         return this;
@@ -25,6 +30,7 @@ public final class Metrics implements MetricReporterFactory, MetricReporter {
 
     @Override
     public void notifyOfAddedMetric(Metric metric, String name, MetricGroup group) {
+        ADDED.put(name, metric);
     }
 
     @Override

@@ -26,6 +26,7 @@ import org.apache.flink.api.connector.source.util.ratelimit.RateLimiterStrategy;
 import org.apache.flink.configuration.Configuration;
 import org.apache.flink.connector.datagen.source.DataGeneratorSource;
 import org.apache.flink.core.execution.JobClient;
+import org.apache.flink.metrics.Gauge;
 import org.apache.flink.streaming.api.datastream.DataStream;
 import org.apache.flink.streaming.api.environment.StreamExecutionEnvironment;
 import org.apache.flink.util.ExceptionUtils;
@@ -87,6 +88,7 @@ public final class Streams {
         Configuration conf = new Configuration();
         conf.setString("rest.bind-address", "127.0.0.1");
         conf.setString("jobmanager.bind-host", "127.0.0.1");
+        conf.setString("metrics.reporter.test.factory.class", "Metrics");
         conf.setString("restart-strategy.type", "fixed-delay");
         conf.setString("restart-strategy.fixed-delay.attempts", "3");
         conf.setString("restart-strategy.fixed-delay.delay", "100 ms");
@@ -277,6 +279,27 @@ public final class Streams {
         numbers.sinkTo(sink.build());
         expectFailure("this job has two sinks with the name streams", numbers, sink);
         expect(0, STARTS.get());
+    }
+
+    /** The metric shows it while the commit waits, with and without a committer. */
+    static void blockedCommit() throws Exception {
+        for (boolean atLeastOnce : List.of(false, true)) {
+            ChxaSink.Builder<Long> sink = table("n Int64").encoder((n, row) -> row.int64(n));
+            ask("block");
+            Metrics.ADDED.clear();
+            DataStream<Long> numbers = numbers(15, true);
+            numbers.sinkTo((atLeastOnce ? sink.atLeastOnce() : sink).build());
+            JobClient job = numbers.getExecutionEnvironment().executeAsync();
+            Gauge<?> blocked;
+            do {
+                Thread.sleep(50);
+                expect(false, job.getJobExecutionResult().isDone());
+                blocked = (Gauge<?>) Metrics.ADDED.get("blockedCommits");
+            } while (blocked == null || blocked.getValue().equals(0));
+            ask("unblock");
+            job.getJobExecutionResult().get();
+            expect("15 15 0", select("count(), uniqExact(n)") + " " + blocked.getValue());
+        }
     }
 
     /** The node allows no reads. */

@@ -220,13 +220,15 @@ public final class ChxaSinkTask extends SinkTask {
         long bytes = bytes();
         boolean isBusy = false;
         int stalled = 0;
+        int blocked = 0;
         for (Partition partition : partitions.values()) {
             partition.retry();
             isBusy |= partition.isBusy();
             partition.steer(context, bytes > options.bufferBytes);
             stalled += partition.isStalled() ? 1 : 0;
+            blocked += partition.isBlocked() ? 1 : 0;
         }
-        metrics.observe(partitions.size(), stalled, bytes);
+        metrics.observe(partitions.size(), stalled, blocked, bytes);
         // So that put is also called when the topics are quiet or paused.
         long untilCommitMs = Math.max(BUSY_POLL_MS, commitAtMs - Clock.nowMs());
         context.timeout(isBusy || bytes > options.bufferBytes ? BUSY_POLL_MS : Math.min(IDLE_POLL_MS, untilCommitMs));

@@ -24,6 +24,7 @@ final class Metrics implements TaskMXBean {
     final LongAdder retries = new LongAdder();
     private volatile int partitions;
     private volatile int stalled;
+    private volatile int blocked;
     private volatile long bufferedBytes;
     private ObjectName name; // null: not registered
 
@@ -50,9 +51,10 @@ final class Metrics implements TaskMXBean {
         name = null;
     }
 
-    void observe(int allPartitions, int stalledPartitions, long bytes) {
+    void observe(int allPartitions, int stalledPartitions, int blockedPartitions, long bytes) {
         partitions = allPartitions;
         stalled = stalledPartitions;
+        blocked = blockedPartitions;
         bufferedBytes = bytes;
     }
 
@@ -104,6 +106,11 @@ final class Metrics implements TaskMXBean {
     @Override
     public int getStalledPartitions() {
         return stalled;
+    }
+
+    @Override
+    public int getBlockedPartitions() {
+        return blocked;
     }
 
     @Override

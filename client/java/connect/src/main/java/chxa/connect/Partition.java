@@ -75,6 +75,7 @@ final class Partition {
 
     private boolean busy; // a job is queued or runs
     private long runsSinceMs = -1; // -1: no job runs
+    private boolean isBlocked; // as of the last recovery
     private int failures; // since the last commit
     private long retryAtMs = Clock.nowMs();
     private long warnAtMs = Clock.nowMs();
@@ -253,6 +254,10 @@ final class Partition {
         return state == State.RECOVERING;
     }
 
+    synchronized boolean isBlocked() {
+        return isBlocked;
+    }
+
     /** Whether a job is worth waiting for: not after a failure, and not if it has run for this long. */
     synchronized boolean finishesSoon(long patienceMs) {
         return busy && (failures == 0 || state != State.RECOVERING)
@@ -337,6 +342,7 @@ final class Partition {
             if (state == State.RECOVERING) {
                 stored = position.exists() ? position : stored;
                 state = State.RECOVERED;
+                isBlocked = false;
                 LOG.debug("{}: next offset {}", sink.name, stored.next);
             }
         }
@@ -447,8 +453,14 @@ final class Partition {
             sink.disown();
             retryAtMs = now + TAKEN_OVER_MS;
         }
-        if (failures++ == 0 || now >= warnAtMs) {
-            LOG.warn("{}: paused; it will continue after the last commit. Reason: {}", sink.name, e.getMessage());
+        boolean wasBlocked = isBlocked;
+        isBlocked = e instanceof Sink.Blocked;
+        if (failures++ == 0 || now >= warnAtMs || isBlocked && !wasBlocked) {
+            if (isBlocked) {
+                LOG.error("{}: {}", sink.name, e.getMessage());
+            } else {
+                LOG.warn("{}: paused; it will continue after the last commit. Reason: {}", sink.name, e.getMessage());
+            }
             warnAtMs = now + WARN_AGAIN_MS;
         }
     }

@@ -41,6 +41,16 @@ final class Sink {
         }
     }
 
+    /** A decided commit of the partition cannot finish. Its node keeps trying. */
+    static final class Blocked extends IOException {
+        private static final long serialVersionUID = 1;
+
+        Blocked(String xid, String reason) {
+            super("the commit of " + xid + " is blocked, and no later record is written until it ends. `chxa show "
+                + xid + "` says what to do. Reason: " + reason);
+        }
+    }
+
     Sink(ChxaClient client, String name) {
         this.client = client;
         this.name = name;
@@ -108,6 +118,9 @@ final class Sink {
         String state = open.text("state");
         if (open.number("epoch") > epoch) {
             throw new TakenOver();
+        }
+        if (state.equals("Committing") && open.flag("blocked")) {
+            throw new Blocked(xid, open.text("reason"));
         }
         if (state.equals("Committing")) {
             // Its node finishes it without us.

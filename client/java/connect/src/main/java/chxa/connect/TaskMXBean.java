@@ -31,6 +31,9 @@ public interface TaskMXBean {
     /** Partitions that wait for chxad or ClickHouse now. */
     int getStalledPartitions();
 
+    /** Those of them whose commit is blocked. They usually need an operator. */
+    int getBlockedPartitions();
+
     /** The estimated heap of uncommitted records. */
     long getBufferedBytes();
 }

@@ -6,6 +6,7 @@ import java.net.SocketTimeoutException;
 import java.net.URI;
 import java.nio.ByteBuffer;
 import java.util.List;
+import java.util.function.Consumer;
 
 /**
  * One request whose body is in memory, repeated until it has an answer that is no error.
@@ -33,6 +34,7 @@ final class Request {
     private boolean staysAtNode;
     private boolean begins;
     private Transaction ending; // null: it is no prepare and no commit
+    private Consumer<ChxaException> onError = error -> { };
     private int attempts;
     private int moves;
 
@@ -63,6 +65,12 @@ final class Request {
     /** If this transaction is not prepared yet, it does not wait for an owner without ClickHouse. */
     Request ending(Transaction transaction) {
         ending = transaction;
+        return this;
+    }
+
+    /** The listener hears the error of each attempt. */
+    Request reporting(Consumer<ChxaException> listener) {
+        onError = listener;
         return this;
     }
 
@@ -97,6 +105,7 @@ final class Request {
                     ? diagnose(e)
                     : e;
             }
+            onError.accept(error);
             if (error.lacksTable() && attempts < order.size()) {
                 continue; // a new server has no tables yet
             }

@@ -10,6 +10,7 @@ import java.util.Collections;
 import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.atomic.AtomicLong;
+import java.util.function.Consumer;
 
 /**
  * One transaction. The node that began it, its owner, has the staged rows.
@@ -115,6 +116,11 @@ public final class Transaction {
         return post("commit", null);
     }
 
+    /** As {@link #commit()}. The listener hears the error of each attempt, such as BLOCKED, while the call goes on. */
+    public Json commitReporting(Consumer<ChxaException> listener) throws ChxaException {
+        return ChxaClient.parse(request("commit", null).reporting(listener).send(ownerUrl));
+    }
+
     /**
      * Publishes the rows in one phase, together with something to remember, such as source offsets. {@link ChxaClient#sink} then has it
      * as the {@code meta} of the sink's {@code checkpoint}.
@@ -204,12 +210,16 @@ public final class Transaction {
     }
 
     private Json post(String what, String body) throws ChxaException {
+        return ChxaClient.parse(request(what, body).send(ownerUrl));
+    }
+
+    private Request request(String what, String body) {
         String wait = client.impatient ? "?wait_ms=" + Math.min(client.deadlineMs, IMPATIENT_WAIT_MS) : "";
         Request request = client.request("POST", path() + "/" + what + wait, body).ending(what.equals("rollback") ? null : this);
         if (answered.get() > 0) {
             request.withHeader("X-Chxa-Writes: " + answered.get());
         }
-        return ChxaClient.parse(request.send(ownerUrl));
+        return request;
     }
 
     String writePath(String writeId, String insert, Map<String, String> parameters) {

@@ -23,11 +23,13 @@ final class ChxaCommitter implements Committer<Committable> {
     private static final Logger LOG = LoggerFactory.getLogger(ChxaCommitter.class);
 
     private final ChxaClient client;
+    private final Commits commits;
     private final Counter heuristic;
     private volatile long commitMillis;
 
     ChxaCommitter(ChxaClient client, SinkCommitterMetricGroup metrics) {
         this.client = client;
+        commits = new Commits(metrics);
         heuristic = metrics.addGroup("chxa").counter("heuristic");
         metrics.addGroup("chxa").gauge("commitMillis", () -> commitMillis);
     }
@@ -72,7 +74,7 @@ final class ChxaCommitter implements Committer<Committable> {
     /** chxad removes a record an hour after the commit, and Flink asks for that commit again whenever it restores this state. */
     private Json commit(Committable committable) throws ChxaException {
         try {
-            return client.transaction(committable.id, committable.ownerUrl).commit();
+            return commits.commit(client.transaction(committable.id, committable.ownerUrl));
         } catch (ChxaException e) {
             if (e.code() == ErrorCode.TXN_NOT_FOUND && hasCommitted(committable.id)) {
                 return Json.parse("{\"replay\": true}");

@@ -66,6 +66,7 @@ final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSi
     private final BatchWriter writer;
     private final RowBuffer<T> buffer;
     private final Pacer pacer;
+    private final Commits commits; // null: the committer has them
     private final List<Committable> prepared = new ArrayList<>(); // and not yet handed to Flink
     private boolean quiet; // no row since the last look
     private long batches; // how many were sent
@@ -86,6 +87,7 @@ final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSi
         metrics.setCurrentSendTimeGauge(() -> sendMillis);
         MetricGroup own = metrics.addGroup("chxa");
         own.gauge("prepareMillis", () -> prepareMillis);
+        commits = options.exactlyOnce ? null : new Commits(metrics);
         replayedWrites = own.counter("replayedWrites");
         rolledBackAtRestore = own.counter("rolledBackAtRestore");
 
@@ -259,7 +261,7 @@ final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSi
     private void commitAtOnce() throws ChxaException {
         Transaction ended = writer.end();
         if (ended != null) {
-            ended.commit();
+            commits.commit(ended);
         }
     }
 
