@@ -49,12 +49,12 @@ OFFICIAL = {
     "debeziumCDCEnabled": "true",
     "auto.evolve.ddl.refresh.retries": 3,
     "client_version": "V2",
+    "auto.evolve": "true",
+    "auto.evolve.struct.to.json": "",
+    "clusterName": "c",
 }
 # With a word of what to do instead.
 REFUSED = {
-    "auto.evolve": ("true", "ALTER TABLE"),
-    "auto.evolve.struct.to.json": ("true", "ALTER TABLE"),
-    "clusterName": ("c", "ALTER TABLE"),
     "tolerateStateMismatch": ("true", "/offsets"),
     "jdbcConnectionProperties": ("?sslmode=NONE", "ssl.truststore.location"),
     "ssl_socket_sni": ("x", "chxa.url"),
@@ -71,6 +71,7 @@ WRONG = {
     "dateTimeFormats": "a={",
     "clickhouseSettings": "insert_quorum=auto",
     "ssl": "true",
+    "auto.evolve": "yes",
     "sink.buffer.bytes": 1,
 }
 

@@ -11,6 +11,7 @@ import uuid
 import pytest
 
 from connect_driver import BY_N, connect  # noqa: F401
+from connect_schemas import struct, typed, with_schema
 from servers import ClickHouseError
 
 SEEDS = range(int(os.environ.get("CHXA_CONNECT_SEEDS", "1")))
@@ -213,23 +214,6 @@ def test_plain_values(engine, node, connect):
     check(
         engine, node, connect, cases, lambda n, column, value: {"n": n} if value is MISSING else {"n": n, column: value}
     )
-
-
-def typed(kind, name, value, **more):
-    return {"type": kind, **({"name": name} if name else {}), **more}, value
-
-
-def struct(name=None, **fields):
-    return typed(
-        "struct",
-        name,
-        {key: value for key, (_, value) in fields.items()},
-        fields=[{"field": key, **schema} for key, (schema, _) in fields.items()],
-    )
-
-
-def with_schema(schema_and_value):
-    return dict(zip(("schema", "payload"), schema_and_value, strict=True))
 
 
 def encoded(raw):

@@ -23,7 +23,7 @@ def test_operator(engine, node, broker, feed, jars, worker):
     table, topic = engine.make("t", "n Int64, u UUID", "ENGINE = MergeTree ORDER BY n"), f"operated{engine.database}"
     shop = f"shop{engine.database}"  # it names the consumer group, whose offsets outlive a test
     config = {**sink(node, engine, topic), "table": "t"}
-    for name, wrong, message in (("a b", {}, "1-100 characters"), ("a", {"auto.evolve": "true"}, "ALTER TABLE")):
+    for name, wrong, message in (("a b", {}, "1-100 characters"), ("a", {"ssl_socket_sni": "x"}, "chxa.url")):
         status, answer = worker.rest("PUT", f"/connectors/{name.replace(' ', '%20')}/config", {**config, **wrong})
         assert (status, message in answer) == (400, True), answer
 

@@ -50,6 +50,11 @@ final class ChangeEvent {
         return get(value, "op") instanceof String && (source instanceof Struct || source instanceof Map);
     }
 
+    /** The row after the change, or else the one before it; null: it has none. */
+    static Object anyRow(Object envelope) {
+        return get(envelope, "after") != null ? get(envelope, "after") : get(envelope, "before");
+    }
+
     boolean isDelete() {
         return operation.equals("d");
     }

@@ -86,7 +86,7 @@ public final class ChxaSinkTask extends SinkTask {
         metrics.register(options.name, task);
         commitAtMs = Clock.nowMs() + options.commitIntervalMs;
         LOG.info("{}: fields without a column {}; the {} topic names the table", options.name,
-            options.skipsUnknownFields ? "are skipped" : "are errors",
+            options.newColumnTypes != null ? "get one" : options.skipsUnknownFields ? "are skipped" : "are errors",
             options.routesByTransformedTopic ? "transformed" : "original");
         // The worker chooses how long it polls before it calls open.
         context.timeout(IDLE_POLL_MS);

@@ -58,6 +58,15 @@ final class Loader {
         }
     }
 
+    /** A table has got columns for new fields, so the rows must be made again. Nothing was staged. */
+    private static final class Evolved extends IOException {
+        private static final long serialVersionUID = 1;
+
+        Evolved(String topic) {
+            super("the table of " + topic + " has needed new columns");
+        }
+    }
+
     /** The result of a transaction. */
     static final class Committed {
         final Position position;
@@ -111,6 +120,13 @@ final class Loader {
             Rows rows = early == null ? new Rows(true) : early;
             try (BatchWriter writer = sink.writer().quorum(options.quorum).gzip(options.gzip)) {
                 return new Attempt(rows, reported).run(records, writer);
+            } catch (Evolved e) {
+                if (!rows.hasRecords) {
+                    throw new NeedsRecords(e);
+                }
+                if (attempts >= ATTEMPTS_MAX) {
+                    throw e;
+                }
             } catch (ChxaException e) {
                 boolean hasChanged = e.code() == ErrorCode.SCHEMA_CHANGED || e.code() == ErrorCode.TARGET_NOT_FOUND;
                 if (hasChanged) {
@@ -149,7 +165,7 @@ final class Loader {
         Committed run(List<SinkRecord> records, BatchWriter writer) throws IOException {
             long startMs = Clock.nowMs();
             for (int i = 0; i < records.size() && (goesOn || bad.isEmpty()); i++) {
-                encode(records.get(i));
+                encode(records.get(i), records);
             }
             if (!rows.hasRecords && !bad.isEmpty() && !(goesOn && options.toleratesErrors)) {
                 throw new NeedsRecords(bad.values().iterator().next()); // to commit those before the bad one
@@ -166,10 +182,14 @@ final class Loader {
             return new Committed(rows.end(), hadRefusals);
         }
 
-        private void encode(SinkRecord record) throws ChxaException {
+        private void encode(SinkRecord record, List<SinkRecord> all) throws IOException {
             String topic = tables.topic(record);
             if (rows.lacksTable(record, topic)) {
                 rows.tables.put(topic, tables.of(topic));
+            }
+            if (rows.lacksColumns(record, topic)) {
+                tables.addColumns(topic, all);
+                throw new Evolved(topic);
             }
             rows.add(record, topic);
         }

@@ -40,15 +40,19 @@ final class OfficialKeys {
         Map.entry("ignorePartitionsWhenBatching", "each partition is batched up to sink.commit.interval.ms"),
         Map.entry("client_version", "the connector has an HTTP client of its own")));
 
-    private static final String ALTER = "this connector never alters a table. Add columns with ALTER TABLE: it finds "
-        + "them without a restart. Until then, sink.unknown.fields=fail keeps their values from being dropped";
     /** Refused unless they are empty or false. */
     private static final Map<String, String> REFUSED = new TreeMap<>(Map.of(
-        "auto.evolve", ALTER, "auto.evolve.struct.to.json", ALTER, "clusterName", ALTER,
         "tolerateStateMismatch", "to read a topic again, stop the connector and use DELETE /connectors/NAME/offsets",
         "jdbcConnectionProperties", "use ssl.truststore.location and ssl.keystore.location for TLS, and "
             + "clickhouseSettings for settings",
         "ssl_socket_sni", "the server's name is the host in chxa.url; use that name there"));
+
+    /** Not of the type BOOLEAN, because an empty value has always meant false. */
+    private static final ConfigDef.Validator FLAG = Options.readBy(value -> {
+        if (!((String) value).matches("(?i)true|false|")) {
+            throw new IllegalArgumentException("it must be true or false");
+        }
+    });
 
     private static final Set<String> NAMES = define(new ConfigDef()).names();
 
@@ -79,6 +83,11 @@ final class OfficialKeys {
             .define("dbTopicSplitChar", Type.STRING, "", Importance.LOW, "See enableDbTopicSplit.")
             .define("suppressTableExistenceException", Type.BOOLEAN, false, Importance.LOW,
                 "Skip records whose table does not exist.")
+            .define("auto.evolve", Type.STRING, null, FLAG, Importance.MEDIUM,
+                "true: add a column for each new field that has a schema.")
+            .define("auto.evolve.struct.to.json", Type.STRING, null, FLAG, Importance.LOW,
+                "true: a new field that is a struct gets a column of the type JSON.")
+            .define("clusterName", Type.STRING, "", Importance.LOW, "auto.evolve adds its columns ON CLUSTER.")
             .define("proxyType", Type.STRING, "IGNORE", CaseInsensitiveValidString.in("IGNORE", "DIRECT", "HTTP", ""),
                 Importance.LOW, "HTTP: connect through the proxy at proxyHost and proxyPort.")
             .define("proxyHost", Type.STRING, "", Importance.LOW, "See proxyType.")

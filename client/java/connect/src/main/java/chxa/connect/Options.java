@@ -10,6 +10,7 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
+import java.util.Objects;
 import java.util.function.Consumer;
 import java.util.stream.Collectors;
 import org.apache.kafka.common.config.AbstractConfig;
@@ -39,6 +40,8 @@ final class Options {
     final String databaseSeparator; // null: a topic's name has no database
     final boolean skipsMissingTables;
     final boolean skipsUnknownFields;
+    final ColumnTypes newColumnTypes; // null: the connector adds no columns
+    final String cluster; // for its ALTERs; empty: none
     final boolean toleratesErrors;
     final boolean skipsBadRecords; // even if there is no dead letter queue
     final boolean debezium;
@@ -80,7 +83,10 @@ final class Options {
         exactNumbers = config.getBoolean("sink.exact.numbers");
         timeFormats = OfficialKeys.timeFormats(config.getString("dateTimeFormats"));
         config.originalsWithPrefix(SETTINGS_PREFIX).forEach((key, value) -> parameters.put(key, (String) value));
-        skipsUnknownFields = skipsUnknownFields(official);
+        newColumnTypes = !Boolean.parseBoolean(config.getString("auto.evolve")) ? null
+            : new ColumnTypes(Boolean.parseBoolean(config.getString("auto.evolve.struct.to.json")));
+        cluster = Objects.toString(config.getString("clusterName"), "");
+        skipsUnknownFields = skipsUnknownFields(official && newColumnTypes == null);
         if (config.getString("sink.views").equals("skip")) {
             parameters.put("views", "skip");
         }

@@ -63,6 +63,12 @@ final class Rows {
         return record.value() != null && !tables.containsKey(topic);
     }
 
+    /** Whether auto.evolve must add columns to its table first. */
+    boolean lacksColumns(SinkRecord record, String topic) {
+        Table table = tables.get(topic);
+        return table != null && !table.missingColumns(record).isEmpty();
+    }
+
     /** Each table that has got a record, once. */
     Iterable<Table> usedTables() {
         return tables.values().stream().filter(Objects::nonNull).collect(Collectors.toSet());

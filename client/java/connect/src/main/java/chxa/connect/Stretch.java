@@ -48,6 +48,9 @@ final class Stretch {
             if (rows.lacksTable(record, topic) && rows.tables.computeIfAbsent(topic, tables::ifKnown) == null) {
                 return false;
             }
+            if (rows.lacksColumns(record, topic)) {
+                return false;
+            }
             rows.add(record, topic);
         } catch (RuntimeException e) {
             hasFailed = true;

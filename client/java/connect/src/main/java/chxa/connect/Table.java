@@ -47,6 +47,7 @@ final class Table {
     private final Insert textInsert;
     private final Values values;
     private final ChangeColumns changeColumns; // null: the records are no change events
+    private volatile Schema lastComplete; // all its fields that can get a column have one
 
     /** destinations: null if the records are no change events. */
     Table(TableSchema schema, Destinations destinations, Options options) {
@@ -72,6 +73,25 @@ final class Table {
     /** Whether both have the same columns for a change event's version, its delete and its key. */
     boolean marksChangesAs(Table other) {
         return changeColumns.names().equals(other.changeColumns.names());
+    }
+
+    /** The columns that auto.evolve must add before this record: their types by their names. */
+    Map<String, String> missingColumns(SinkRecord record) {
+        Object value = options.newColumnTypes == null ? null : record.value();
+        Object row = value != null && options.debezium && ChangeEvent.is(value) ? ChangeEvent.anyRow(value) : value;
+        if (!(row instanceof Struct) || ((Struct) row).schema() == lastComplete) {
+            return Map.of();
+        }
+        Map<String, String> missing = new LinkedHashMap<>();
+        for (Field field : ((Struct) row).schema().fields()) {
+            if (!schema.accepts(field.name()) && !schema.isComputed(field.name())) {
+                missing.compute(field.name(), (name, none) -> options.newColumnTypes.of(field.schema()));
+            }
+        }
+        if (missing.isEmpty()) {
+            lastComplete = ((Struct) row).schema();
+        }
+        return missing;
     }
 
     /** The statement for this record's row. Fields and JSON text share one that is in use, to keep their order. */
@@ -158,13 +178,17 @@ final class Table {
             throw new DataException("the value is a " + (value instanceof List ? "list" : "single value")
                 + ", and not a record with fields. Send an object for each row, or wrap it with HoistField");
         }
+        if (options.newColumnTypes != null) {
+            unknown.removeIf(schema::isComputed); // as ClickHouse's own sink does
+        }
         if (!unknown.isEmpty() && !options.skipsUnknownFields) {
             if (unknown.stream().allMatch(schema::isComputed)) {
                 throw new DataException("ClickHouse computes the columns " + unknown
                     + " itself. Leave these fields out, or set sink.unknown.fields=skip");
             }
             throw new DataException("the table has no column for " + unknown
-                + ". Add it, or set sink.unknown.fields=skip");
+                + ". Add it, or set sink.unknown.fields=skip" + (options.newColumnTypes == null ? ""
+                : ". auto.evolve needs a field with a schema, and for a struct auto.evolve.struct.to.json=true"));
         }
         return fields;
     }

@@ -8,6 +8,7 @@ import chxa.client.ErrorCode;
 import chxa.client.Route;
 import chxa.client.TableSchema;
 import java.io.IOException;
+import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
@@ -24,12 +25,14 @@ final class Tables {
 
     private final Options options;
     private final ChxaClient client;
+    private final NewColumns newColumns;
     private final Map<List<String>, Table> known = new ConcurrentHashMap<>(); // by database and name
     private final Set<String> missing = ConcurrentHashMap.newKeySet(); // topics that the log has warned of
 
     Tables(Options options, ChxaClient client) {
         this.options = options;
         this.client = client;
+        newColumns = new NewColumns(options, client);
     }
 
     /** The topic that names the record's table. */
@@ -92,6 +95,25 @@ final class Tables {
             throw new IOException("the engine, the key or a view of " + table.schema.name() + " has changed");
         }
         table.checkedLayouts.add(layout);
+    }
+
+    /**
+     * Gives the topic's table the columns that it lacks for these records. A task's partitions take turns, so that only
+     * the first one sends the ALTER.
+     */
+    synchronized void addColumns(String topic, List<SinkRecord> records) throws IOException {
+        known.remove(name(topic));
+        Table table = of(topic);
+        Map<String, String> missing = new LinkedHashMap<>();
+        records.stream().filter(record -> table != null && name(topic(record)).equals(name(topic)))
+            .forEach(record -> table.missingColumns(record).forEach(missing::putIfAbsent));
+        if (!missing.isEmpty()) {
+            try {
+                newColumns.add(table.schema, missing);
+            } finally {
+                known.remove(name(topic));
+            }
+        }
     }
 
     /** It is read again when it is needed. */

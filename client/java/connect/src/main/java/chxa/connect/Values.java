@@ -38,6 +38,10 @@ final class Values {
         return field.schema().isOptional() ? struct.getWithoutDefault(field.name()) : struct.get(field);
     }
 
+    static boolean isUnion(Schema struct) {
+        return UNIONS.stream().anyMatch(String.valueOf(struct.name())::startsWith);
+    }
+
     /** The schema of an array's elements, or of a map's values. */
     static Schema partsOf(Schema schema) {
         boolean hasParts = schema != null && (schema.type() == Schema.Type.ARRAY || schema.type() == Schema.Type.MAP);
@@ -89,9 +93,7 @@ final class Values {
 
     private Object struct(Struct struct, ClickHouseType type) {
         List<Field> fields = struct.schema().fields();
-        String name = String.valueOf(struct.schema().name());
-        boolean isUnion = UNIONS.stream().anyMatch(name::startsWith);
-        if (isUnion && fields.stream().allMatch(branch -> member(type, branch.name()) == null)) {
+        if (isUnion(struct.schema()) && fields.stream().allMatch(branch -> member(type, branch.name()) == null)) {
             for (Field branch : fields) {
                 if (struct.getWithoutDefault(branch.name()) != null) {
                     return convert(branch.schema(), struct.get(branch), type);

@@ -414,6 +414,16 @@ public final class ChxaClient {
         return query(null, statement).body;
     }
 
+    /**
+     * Runs a statement that may change something, outside every transaction. It is repeated when an answer is lost, so
+     * it must do no harm the second time, like {@code ADD COLUMN IF NOT EXISTS}.
+     */
+    public void execute(String statement, Map<String, String> settings) throws ChxaException {
+        StringBuilder path = new StringBuilder("/?wait_end_of_query=1");
+        settings.forEach((name, value) -> path.append('&').append(segment(name)).append('=').append(segment(value)));
+        request("POST", path.toString(), statement).send(null);
+    }
+
     /** At this node; null: at any. */
     HttpExchange.Answer query(String node, String statement) throws ChxaException {
         Request request = queryRequest(statement);

@@ -51,6 +51,11 @@ public final class Route {
             null, null);
     }
 
+    /** As {@link #table}, also if no node stands beside that table. */
+    public static List<String> tableOf(ChxaClient client, TableSchema table) throws ChxaException {
+        return new Route(table.name(), client.call(null, "GET", pathOf(table), null), true).table();
+    }
+
     private static String pathOf(TableSchema table) {
         String insert = "INSERT INTO " + table.name() + " FORMAT Native";
         return "/v1/target?query=" + URLEncoder.encode(insert, StandardCharsets.UTF_8);
