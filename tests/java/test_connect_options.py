@@ -186,7 +186,8 @@ def test_archive(jars):
         files = {
             path.removeprefix(f"{name}/"): archive.read(path) for path in archive.namelist() if not path.endswith("/")
         }
-    assert set(files) == {"manifest.json", f"lib/{name}.jar", "doc/README.md", "doc/LICENSE"}
+    monitoring = {"etc/jmx-exporter.yml", "etc/alerts.yml"}
+    assert set(files) == {"manifest.json", f"lib/{name}.jar", "doc/README.md", "doc/LICENSE", *monitoring}
     version = json.loads(files["manifest.json"])["version"]
     assert name == f"kafka-connect-chxa-{version}"
     with zipfile.ZipFile(io.BytesIO(files[f"lib/{name}.jar"])) as jar:

@@ -24,4 +24,10 @@
       <outputDirectory>doc</outputDirectory>
     </file>
   </files>
+  <fileSets>
+    <fileSet>
+      <directory>${chxa.module}/monitoring</directory>
+      <outputDirectory>etc</outputDirectory>
+    </fileSet>
+  </fileSets>
 </assembly>

@@ -250,8 +250,9 @@ final class Partition {
         return busy;
     }
 
+    /** Also between two attempts, so that an alert sees a long failure as one. */
     synchronized boolean isStalled() {
-        return state == State.RECOVERING;
+        return state == State.RECOVERING || failures > 0 && highest >= Math.max(0, stored.next);
     }
 
     synchronized boolean isBlocked() {
