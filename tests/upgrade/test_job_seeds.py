@@ -1,13 +1,18 @@
 # SPDX-License-Identifier: Apache-2.0
-"""500 drawn jobs (e2e/fixtures/drawn_jobs.py), or others:
+"""3000 drawn jobs (e2e/fixtures/drawn_jobs.py), or others:
 
-CHXA_SEEDS=200-299,417 tests/run tests/upgrade/test_job_seeds.py
+CHXA_SEEDS=600-699,817 tests/run tests/upgrade/test_job_seeds.py
 """
 
-from drawn_jobs import LAX_RELEASE, Jobs
-from promise import fixture_trial, with_seeds  # noqa: F401
+import released
+from drawn_runs import fixture_jobs  # noqa: F401
+from promise import with_seeds
+
+LAX_RELEASE = "c4d4f8c"  # the last one without strict_transactions
 
 
-@with_seeds("0-499")
-def test_drawn_jobs(trial, seeds):
-    Jobs(trial).hold(seeds, LAX_RELEASE)
+@with_seeds("0-2999")
+def test_drawn_jobs(jobs, seeds):
+    jobs.hold(seeds)
+    if seeds[0] < 500:
+        jobs.hold_against(released.kind(LAX_RELEASE))

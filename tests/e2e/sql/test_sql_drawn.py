@@ -1,9 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Some drawn jobs (fixtures/drawn_jobs.py). The tier `upgrade` runs 500, and compares them with a release."""
+"""Drawn jobs (fixtures/drawn_jobs.py) that have each pair of choices. The tier `upgrade` runs 3000."""
 
-from drawn_jobs import Jobs
-from promise import fixture_trial  # noqa: F401
+import pytest
+
+from drawn_jobs import CI_SEEDS
+from drawn_runs import fixture_jobs  # noqa: F401
 
 
-def test_drawn_jobs(trial):
-    Jobs(trial).hold(range(30))
+@pytest.mark.sanitized
+@pytest.mark.parametrize("half", [0, 1])
+def test_drawn_jobs(jobs, half):
+    jobs.hold([int(seed) for seed in CI_SEEDS.read_text().split()[half::2]])
