@@ -27,6 +27,7 @@ static const struct grant {
     {NEED_REPLICATION, "TABLE ENGINE", "ReplicatedSummingMergeTree"},
     {NEED_CLUSTER, "TABLE ENGINE", "Distributed"},
     {NEED_CLUSTER, "REMOTE", "*.*"},
+    {NEED_CLUSTER, "CLUSTER", "*.*"},
 };
 #define N_GRANTS (sizeof grants / sizeof grants[0])
 
