@@ -12,9 +12,11 @@
 #include <string.h>
 #include <unistd.h>
 
-/* Whatever the user's profile says, an INSERT has stored its rows when it returns, and a SELECT
- * reads the table. */
-#define DIRECT_PATH "/?async_insert=0&insert_distributed_sync=1&use_query_cache=0"
+/* Whatever the user's profile says, an INSERT runs at the server that gets it and has stored its
+ * rows when it returns, and a SELECT reads the table. */
+#define DIRECT_PATH                                                                                \
+    "/?parallel_distributed_insert_select=0&async_insert=0&insert_distributed_sync=1"              \
+    "&use_query_cache=0"
 
 static volatile sig_atomic_t interrupted;
 
