@@ -39,13 +39,14 @@ serial = itertools.count(1)
 
 
 def story_delete(world, fault):
-    """The plain table loses the last story's rows by a DELETE, and the replicated one by an option."""
+    """The plain table loses the last story's rows by either kind of DELETE, and the replicated one by an option."""
     first = next(serial) * 20
     xid, rows, (plain, replicated) = f"delete:{first}", rows_of(first, 20), world.tables
+    delete = f"ALTER TABLE {plain} ON CLUSTER test DELETE" if first % 40 else f"DELETE FROM {plain} ON CLUSTER test"
     world.life.arm(fault)
     world.begin(xid)
     for request in (
-        lambda c: c.write(xid, f"DELETE FROM {plain} ON CLUSTER test WHERE a > (SELECT 0)", b"", "w0"),
+        lambda c: c.write(xid, f"{delete} WHERE a > (SELECT 0)", b"", "w0"),
         lambda c: c.write(xid, f"INSERT INTO {plain} FORMAT CSV", rows, "w1"),
         lambda c: c.write(xid, f"INSERT INTO {replicated} FORMAT CSV", rows, "w2", delete="abs(a) > 0"),
         lambda c: c.prepare(xid),
