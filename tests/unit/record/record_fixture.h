@@ -40,7 +40,8 @@ static inline struct chxa_record fixture_record(void)
     };
     record.discarded[0] = (struct chxa_range){1000000000000001u, 1000000000000001u};
     record.discarded[1] = (struct chxa_range){1000000000000003u, INT64_MAX};
-    record.deletes = record.awaits_active = false; /* they would decide the format */
+    /* They would decide the format. */
+    record.deletes = record.awaits_active = record.by_statement = false;
     return record;
 }
 
@@ -69,7 +70,7 @@ static inline struct chxa_write fixture_write(void)
     mem_replace(&write.view, NULL);
     mem_replace(&write.overwrite, NULL);
     mem_replace(&write.condition, NULL);
-    write.awaits_active = false;
+    write.awaits_active = write.by_statement = false;
     mem_replace(&write.merged, NULL); /* in a journal, it would replace another entry */
     write.target.roots[0] = mem_strdup("/var/lib/clickhouse/chxa");
     write.target.roots[1] = mem_strdup("/mnt/d2/chxa");
