@@ -30,7 +30,10 @@ from steps import steps_in_code
 
 PLAIN, REPLICATED = "MergeTree", "ReplicatedMergeTree('PATH', '{replica}')"
 STEPS = (*steps_in_code("FOR_OVERWRITE"), "carrier.", "write.record", "commit.decide", "commit.record", "commit.clear")
-DROP_STEPS = tuple(f"commit.{step}" for step in ("decide", "replace", "seal", "move", "send", "attach", "settle", "record"))
+DROP_STEPS = (
+    *(f"write.{step}" for step in ("profile", "size", "overwrite")),
+    *(f"commit.{step}" for step in "check list decide replace seal move send attach settle record".split()),
+)
 
 pytestmark = pytest.mark.own_account
 serial = itertools.count(1)
@@ -83,7 +86,8 @@ def story_drops(world, fault):
     def write(xid):
         for number, table in enumerate(world.tables):
             drop = f"ALTER TABLE {table} DROP PARTITION"
-            job = (f"{drop} 202401", b""), (f"INSERT INTO {table} FORMAT CSV", rows_of(first, 20)), (f"{drop} 202404", b"")
+            insert = f"INSERT INTO {table} FORMAT CSV", rows_of(first, 20)
+            job = (f"{drop} 202401", b""), insert, (f"{drop} 202404", b"")
             for place, (statement, rows) in enumerate(job):
                 world.life.call(operator.methodcaller("write", xid, statement, rows, f"w{number}{place}")).ok()
 
@@ -96,7 +100,8 @@ def story_drops(world, fault):
 @pytest.fixture
 def world(engine, store_name, lab, home, second):
     world = OneNode(engine, home, lambda folder: store_uri(store_name, lab, folder), second)
-    world.stories, world.only = {"overwrite": story_overwrite, "drops": story_drops}, {"overwrite": STEPS, "drops": DROP_STEPS}
+    world.stories = {"overwrite": story_overwrite, "drops": story_drops}
+    world.only = {"overwrite": STEPS, "drops": DROP_STEPS}
     yield world
     world.end_life()
     world.zookeeper.stop()

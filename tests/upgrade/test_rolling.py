@@ -156,13 +156,14 @@ def test_drops_beside_a_node_that_cannot_add_them_up(engine_name, store_name, st
     if place:
         assert "one ALTER" in second.fails("INVALID_REQUEST").error["message"]
     else:
-        assert "upgraded" in client.write(xid, days.insert(local), days.rows(1, 3)).fails("OUTSIDE_OVERWRITE").error["message"]
+        other_day = client.write(xid, days.insert(local), days.rows(1, 3))
+        assert "upgraded" in other_day.fails("OUTSIDE_OVERWRITE").error["message"]
     client.write(xid, days.insert(table if place else local), days.rows(1, 1, n=1)).ok()
     client.prepare(xid).ok()
     assert old_data.PlainClient(shards.nodes[1].url).get(xid).ok()["state"] == "Prepared"
     client.commit(xid).ok()
-    wanted = [{(1, 1): 1, **days.old(2, 3)}, days.old(2, 3)] if place else [{(1, 1): 1, **days.old(3)}, days.old(1, 2, 3)]
-    assert sharded_days.held_by(shards, "t") == wanted
+    here, there = (days.old(2, 3), days.old(2, 3)) if place else (days.old(3), days.old(1, 2, 3))
+    assert sharded_days.held_by(shards, "t") == [{(1, 1): 1, **here}, there]
 
 
 def test_a_shard_whose_node_checks_no_overwrite_is_compared(engine_name, store_name, start_shards):
