@@ -275,9 +275,11 @@ def test_an_interrupted_trial_cleans_up(engine, node, words):
 def test_two_trials_at_once(engine, node):
     first = Held(node, b"COMMIT PREPARED")
     before = tables(engine)
-    second = trial(node.url)
-    assert "may still run" in second["remarks"][0] and tables(engine) == before
-    assert first.end(0)["passed"] == second["passed"] == 16
+    assert "may still run" in Held(node, b"COMMIT PREPARED").interrupt()["remarks"][0]
+    assert tables(engine) == before
+    second = Held(node, b"CREATE TABLE")
+    second.may_go.set()
+    assert first.end(0)["passed"] == second.end(0)["passed"] == 16
     assert_nothing_left(engine, node)
 
 
