@@ -80,6 +80,10 @@ static int judge_setting(struct write_params *params, struct access_caller *call
         return error_set(error, CHXA_E_ACCESS_DENIED,
                          "the request or its session has readonly = %.20s, which forbids an INSERT",
                          setting->value);
+    if (strcmp(name, "run_query_in_background") == 0 && is_on(setting->value))
+        return error_set(error, CHXA_E_SETTING_REFUSED,
+                         "run_query_in_background cannot be applied inside a transaction, because "
+                         "the commit could come before the rows: turn it off");
     if (caller->is_node || !insert_setting_reads(name))
         return 0;
     /* The node's account would read for the caller. */

@@ -224,6 +224,9 @@ static struct entry *entry_of(struct caller_profiles *profiles, const char *user
                               const struct caller_profile_key *key)
 {
     struct ch_params params = params_of(key);
+    /* A session's `format` is meant for its INSERTs, but would also apply to our answer. */
+    if (ch_params_find(params.items, params.n, "format"))
+        ch_params_add(&params, "output_format", "TabSeparatedRaw");
     struct entry *entry;
     TAILQ_FOREACH (entry, &profiles->entries, link)
         if (strcmp(entry->user, user) == 0 &&

@@ -280,6 +280,19 @@ static void ask_move(struct ask *ask, struct ask_list *from, struct ask_list *to
 
 static void answered(void *arg, const struct ch_answer *answer);
 
+/* Undoes the settings that reshape a look's answer. `format` also names the format of an INSERT's rows,
+ * so the look must see it; output_format wins over it. */
+static void add_answer_params(const struct ch_caps *caps, struct ch_params *params)
+{
+    for (size_t i = 0; i < caps->answer_params.n; i++) {
+        const struct ch_param *param = &caps->answer_params.items[i];
+        if (strcmp(param->name, "output_format") == 0)
+            ch_params_add(params, param->name, "TabSeparatedRaw");
+        else if (strcmp(param->name, "format") != 0)
+            ch_params_add_item(params, *param);
+    }
+}
+
 /* Completes the statement, and runs it in the entry's session. */
 static void entry_query(struct session_entry *entry, const struct access_caller *caller,
                         const struct session_name *name, struct ch_statement statement,
@@ -299,6 +312,8 @@ static void entry_query(struct session_entry *entry, const struct access_caller 
         ch_params_add(&params, "session_check", "1");
     if (entry->state == ENTRY_CLOSES)
         ch_params_add(&params, "close_session", "1");
+    if (entry->lifts)
+        add_answer_params(entry->sessions->caps, &params);
     statement.params = params.items;
     statement.n_params = params.n;
     statement.account = account;
@@ -313,8 +328,12 @@ static void look_send(struct session_entry *entry)
     const struct ask *ask = TAILQ_FIRST(&entry->asks);
     const char *guard = ask->name.guard ? buf_str(&ask->name.guard->sql) : "";
     char *sql = session_answer_sql(guard, sessions->caps->lacks_get_setting, entry->lifts);
-    const struct ch_statement statement = {.sql = entry->state == ENTRY_CLOSES ? "SELECT 1" : sql};
+    bool lifts_filter = entry->lifts && sessions->caps->has_filter;
+    char *lifted = mem_printf("%s%s", sql, lifts_filter ? " SETTINGS filter = ''" : "");
+    const struct ch_statement statement = {.sql =
+                                               entry->state == ENTRY_CLOSES ? "SELECT 1" : lifted};
     entry_query(entry, ask->caller, &ask->name, statement, answered);
+    free(lifted);
     free(sql);
 }
 

@@ -103,6 +103,7 @@ static const struct ch_param insert_settings[] = {
     {"deduplicate_insert_select", "disable"},
     /* A view's rows must not be missing either. */
     {"materialized_views_ignore_errors", "0"},
+    {"run_query_in_background", "0"},
 };
 
 /* Together, these save a fifth of a small query of system tables. The old analyzer is on its way out, so
@@ -132,6 +133,9 @@ static const struct ch_param share_settings[] = {
     {"input_format_null_as_default", "0"},
     {"input_format_native_allow_types_conversion", "1"},
     {"input_format_native_decode_types_in_binary_format", "0"},
+    /* These would override the statement's FORMAT. */
+    {"format", ""},
+    {"input_format", ""},
 };
 
 /* How the node reads the rows of an inbox, besides share_settings. */
@@ -143,9 +147,14 @@ static const struct ch_param inbox_read_settings[] = {
 
 /* What a user's own INSERT gets besides insert_settings, and `throw` for each overflow mode. */
 static const struct ch_param fill_settings[] = {
-    {"parts_to_delay_insert", "0"},          {"parts_to_throw_insert", "0"},
-    {"implicit_transaction", "0"},           {"input_format_connection_handling", "0"},
-    {"input_format_max_block_wait_ms", "0"}, {CAPS_FILL_SETTING, CAPS_FILL_VALUE},
+    {"parts_to_delay_insert", "0"},
+    {"parts_to_throw_insert", "0"},
+    {"implicit_transaction", "0"},
+    {"input_format_connection_handling", "0"},
+    {"input_format_max_block_wait_ms", "0"},
+    {CAPS_FILL_SETTING, CAPS_FILL_VALUE},
+    {"compression", ""},
+    {"framing_output_format", "None"},
 };
 
 static const struct ch_param unlimited_settings[] = {{"max_partitions_per_insert_block", "0"}};

@@ -5,6 +5,8 @@
  */
 #include "op/write/delete/write_delete.h"
 
+#include "proto/text.h"
+
 #define USUAL_QUERY_BYTES 262144U /* ClickHouse's default for max_query_size */
 
 /* With these, the answer has all rows, and no others. */
@@ -53,7 +55,8 @@ static void send_now(void *arg)
 void as_caller_ask(struct as_caller *statement, struct coord_write *write, ch_answer_cb *done,
                    void *arg)
 {
-    const struct ch_params *deleting = &write->op.coord->caps.delete_params;
+    const struct ch_caps *caps = &write->op.coord->caps;
+    const struct ch_params *deleting = &caps->delete_params;
     *statement = (struct as_caller){
         .sql = statement->sql,
         .shape = statement->shape,
@@ -65,6 +68,9 @@ void as_caller_ask(struct as_caller *statement, struct coord_write *write, ch_an
     };
     ch_params_add_all(&statement->params, whole, sizeof whole / sizeof *whole);
     ch_params_add(&statement->params, "default_format", "TabSeparated"); /* for a CHECK GRANT */
+    ch_params_append(&statement->params, &caps->answer_params);
+    if (caps->has_filter && chxa_has_prefix(buf_str(&statement->sql), "SELECT "))
+        buf_puts(&statement->sql, " SETTINGS filter = ''");
     if (statement->sql.len >= USUAL_QUERY_BYTES)
         ch_params_add(&statement->params, "max_query_size",
                       ch_params_find(deleting->items, deleting->n, "max_query_size"));
@@ -75,8 +81,11 @@ void as_caller_ask(struct as_caller *statement, struct coord_write *write, ch_an
 void as_caller_ask_connection(struct as_caller *statement, struct coord_write *write,
                               ch_answer_cb *done, void *arg)
 {
+    const struct ch_caps *caps = &write->op.coord->caps;
     struct ch_params settings = {0};
-    ch_params_append(&settings, &write->op.coord->caps.fill_params);
+    ch_params_append(&settings, &caps->fill_params);
+    ch_params_append(&settings, &caps->answer_params);
+    ch_params_add(&settings, "filter", caps->has_filter ? "" : NULL);
     ch_params_add_all(&settings, whole, sizeof whole / sizeof *whole);
     const struct coord_fill select = {
         .sql = buf_str(&statement->sql), .settings = settings.items, .n_settings = settings.n};
