@@ -122,10 +122,12 @@ def test_views_get_the_insert_but_not_the_delete(engine, client):
     client.commit(xid).ok()
     assert held(engine, table) == held(engine, cleared) == reloaded()
     xid = days.begin(client)
-    client.write(xid, f"TRUNCATE TABLE {table}").fails("TARGET_HAS_VIEWS")
-    client.write(xid, f"TRUNCATE TABLE {table} SETTINGS chxa_views = 'skip'").ok()
+    for truncated in table, cleared:
+        client.write(xid, f"TRUNCATE TABLE {truncated}").ok()
+    client.write(xid, days.insert(table), days.rows(2, 1)).ok()
     client.commit(xid).ok()
-    assert (held(engine, table), held(engine, kept)) == ({}, {(1, 1): 3, **old(1, 2, 3)})
+    assert held(engine, table) == held(engine, cleared) == {(1, 2): 3}
+    assert held(engine, kept) == {(1, 1): 3, (1, 2): 3, **old(1, 2, 3)}
 
 
 @pytest.mark.sample(1)

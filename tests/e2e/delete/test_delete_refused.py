@@ -150,7 +150,7 @@ def test_the_advice_for_views_and_roll_ups_works(engine, node, eraser):
     assert held(engine, table) == held(engine, view) == old(2, 3)
 
     xid = days.begin(client)
-    message = client.write(xid, f"TRUNCATE TABLE {table}").fails("TARGET_HAS_VIEWS").error["message"]
+    message = client.write(xid, days.insert(table), overwrite="all").fails("TARGET_HAS_VIEWS").error["message"]
     session = Session(node, user=eraser.name).begin()
     session.run(f"TRUNCATE TABLE {table} {re.search('SETTINGS .*', message)[0]}")
     session.run("COMMIT")

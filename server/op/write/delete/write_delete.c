@@ -146,9 +146,9 @@ int write_take_removal(struct coord_write *write)
         write->drops = mem_strndup(write->query + head->source_begin,
                                    head->condition_end - head->source_begin);
         write->write.truncates = true;
-        if (write->overwrite.views == COORD_VIEWS_UNSAID) /* as in ClickHouse */
-            write->overwrite.views = COORD_VIEWS_KEEP;
     }
+    if (write->write.truncates && write->overwrite.views == COORD_VIEWS_UNSAID)
+        write->overwrite.views = COORD_VIEWS_KEEP; /* as in ClickHouse */
     if (write->condition && condition_check(write->condition, error))
         return error->code;
     if (write->condition)
