@@ -41,6 +41,10 @@ int tool_cmd_trial(struct tool *tool)
     int rc = trial_survey(&trial);
     if (rc != TOOL_OK)
         return rc;
+    /* The shards come last, and a wrong name should not cost a whole run. */
+    if (trial.setups[TRIAL_SHARDS].obstacle)
+        tool_complain("the jobs on shards will be skipped: %s",
+                      trial.setups[TRIAL_SHARDS].obstacle);
 
     trial_catch_signals();
     trial_remove_abandoned(&trial);

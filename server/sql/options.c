@@ -225,9 +225,10 @@ int options_check_insert(const struct options *options, struct error *error)
 {
     if (options->overwrite || options->views == NULL || strcmp(options->views, "overwrite") != 0)
         return 0;
-    return error_set(error, CHXA_E_INVALID_REQUEST,
-                     "chxa_views = 'overwrite' needs chxa_overwrite on the same INSERT (at "
-                     "/writes, views=overwrite needs overwrite)");
+    return error_set(
+        error, CHXA_E_INVALID_REQUEST,
+        "chxa_views = 'overwrite' needs chxa_overwrite on the same INSERT (at "
+        "/writes, views=overwrite needs overwrite). Or give it to the TRUNCATE or DROP PARTITION");
 }
 
 bool options_remove_rows(const struct options *options)

@@ -360,6 +360,8 @@ def test_a_server_without_zookeeper_or_that_cluster(engine_name, only_26, home, 
         assert set(having(report, "passed")) == {("plain", job) for job in JOBS}
         assert set(having(report, "skipped").values()) == {"system.clusters has no cluster missing"}
         assert list(report["not_tried"]) == ["replicated"]
+        said = tool_of(node.url, "default")("trial", DATABASE, "--cluster", "missing", exit=7, timeout=550).err
+        assert said.index("no cluster missing") < said.index("job 1")
         node.stop()
     finally:
         server.stop()
