@@ -61,10 +61,9 @@ def twins(shards, **options):
 def run_both(shards, *statements, name="ann", **settings):
     """Returns the first exception of the twin, and that of the transaction. {} is the table's name."""
     login = {"user": name, "database": shards.database, **settings}
-    direct = (
-        ask(shards.servers[0].url, body=one.replace("{}", "direct"), distributed_foreground_insert=1, **login)
-        for one in statements
-    )
+    # ON CLUSTER would send status 200 with the first server's success, and then break off at the second one's refusal.
+    whole = {"distributed_foreground_insert": 1, "wait_end_of_query": 1}
+    direct = (ask(shards.servers[0].url, body=one.replace("{}", "direct"), **whole, **login) for one in statements)
     session = Session(shards.nodes[0], **login).begin()
     staged = (session.send(one.replace("{}", "t")) for one in (*statements, "COMMIT"))
     failed = [next((reply for reply in replies if reply.status != 200), None) for replies in (direct, staged)]
