@@ -96,6 +96,12 @@ def test_every_command(cluster):
         for _ in cluster.nodes:
             assert [node["node"] for node in Tool(balancer.url).json("fsck")["nodes"]] == ["n1", "n2"]
 
+    # Only its jobs on shards need each node's own address.
+    report = tool.json("trial", cluster.database, "--cluster", "all", "--user", "admin", exit=7, timeout=550)
+    skipped = [job for job in report["jobs"] if job["status"] != "passed"]
+    assert (report["passed"], len(skipped)) == (16, 8)
+    assert all(job["tables"] == "shards" and "n2 cannot be reached" in job["message"] for job in skipped)
+
     far.prepared("left", table, b"9\n")
     cluster.nodes[1].stop()
     tool("abandon", "left", "--reason", "its disk is gone", "--force")
