@@ -134,7 +134,8 @@ void trial_say(struct trial *trial, const char *label, const char *what);
 int trial_survey(struct trial *trial);
 /* Finds a running node by its name. */
 bool trial_find_node(const struct trial *trial, const char *name, struct trial_server *ret_server);
-/* False if the node refuses connections. Unlike a request, this does not wait for it to return. */
+/* False if the node refuses connections, or cuts them off. Unlike a request, this does not wait for
+ * it to return. */
 bool trial_reaches(struct trial *trial, const char *url, struct chxa_error *ret_error);
 
 /* ---- trial_grants.c ---- */

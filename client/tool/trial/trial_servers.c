@@ -18,7 +18,7 @@ bool trial_reaches(struct trial *trial, const char *url, struct chxa_error *ret_
     int code =
         chxa_request(ask_quick(trial->tool), url, "GET", "/healthz", NULL, &text, NULL, ret_error);
     chxa_free(text);
-    return code != CHXA_ERR_UNREACHABLE;
+    return code != CHXA_ERR_UNREACHABLE && code != CHXA_ERR_LOST;
 }
 
 static struct trial_server server_of(const struct trial *trial, const json_t *node)
