@@ -201,7 +201,7 @@ def test_each_statement_meets_its_own_limit(shards, place, named):
     assert_refused(f"{truncate} SETTINGS {TABLE_LIMIT} = 1")
     fill(1, 5000)
     assert_refused(f"{drop} 4")
-    assert_alike(shards, truncate, **{PARTITION_LIMIT: 1})
+    assert_alike(shards, truncate, f"{drop} 4", **{PARTITION_LIMIT: 1})
     fill(1, 5000)
     assert_alike(shards, f"{drop} 3", f"{drop} 4 SETTINGS {PARTITION_LIMIT} = 0")
     fill(8, 1500)

@@ -102,7 +102,11 @@ void write_size(struct op *op)
     struct buf limit = {0};
     for (size_t i = 0; write->write.by_statement && i < n_filled(write); i++) {
         const struct chxa_write *entry = i ? &write->views[i - 1] : &write->write;
-        if (entry->overwrite && entry->target.n_roots)
+        const struct chxa_write *earlier = overwrite_find(&op->txn->record, &entry->target);
+        /* Directly, a table is empty after its TRUNCATE. */
+        bool is_empty =
+            earlier && earlier->by_statement && strcmp(earlier->overwrite, OVERWRITE_ALL) == 0;
+        if (entry->overwrite && entry->target.n_roots && !is_empty)
             sql_put(&tables, "%s(database = %q AND table = %q)", tables.len ? " OR " : "",
                     entry->target.database, entry->target.table);
     }
