@@ -392,6 +392,7 @@ void api_check_access(struct api_call *call, enum api_access access, api_handler
 {
     bool open = access == OPEN || access == PROXIED ||
                 (access == METRICS && call->api->config->metrics_open);
+    bool changes = access == OWNER && call->route->handler != api_audit;
     struct error error = {0};
     call->then = then;
     call->operates = access == OPERATOR;
@@ -400,7 +401,8 @@ void api_check_access(struct api_call *call, enum api_access access, api_handler
     else if (call->caller == NULL && caller_read(call->request, call->api->config,
                                                  call->api->access, &call->caller, &error))
         api_refuse(call, &error);
-    else if (access_enter(call->caller, let_in, call))
+    else if (changes ? coord_enter_to_change(call->api->coord, call->caller, let_in, call)
+                     : access_enter(call->caller, let_in, call))
         let_in(call, 0, NULL);
     error_clear(&error);
 }

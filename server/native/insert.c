@@ -440,6 +440,14 @@ static void start_lasting(struct native_statement *statement)
     error_clear(&error);
 }
 
+static void login_judged(void *arg, int code, struct error *refusal)
+{
+    if (code)
+        statement_fail(arg, refusal);
+    else
+        start_lasting(arg);
+}
+
 static void session_known(struct native_statement *statement)
 {
     struct error error = {0};
@@ -448,7 +456,9 @@ static void session_known(struct native_statement *statement)
         parameters = parameters_of(statement);
     if (error.code || read_head(statement, &parameters, &error))
         statement_fail(statement, &error);
-    else if (!temporary_start(statement, &parameters))
+    else if (!temporary_start(statement, &parameters) &&
+             coord_may_change(node_of(statement)->coord, statement->caller, login_judged,
+                              statement))
         start_lasting(statement);
     ch_params_clear(&parameters);
     error_clear(&error);

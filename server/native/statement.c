@@ -351,7 +351,10 @@ struct native_statement *statement_start(struct connection *connection, struct w
     /* A BEGIN with a bad setting must bind its session. */
     if (error.code ? request.statement.verb == VERB_BEGIN && !statement->turn.is_bound : controls) {
         error_move(&statement->failure, &error);
-        if (access_enter(statement->caller, login_checked, statement))
+        if (request.statement.verb == VERB_AUDIT
+                ? access_enter(statement->caller, login_checked, statement)
+                : coord_enter_to_change(connection->port->node.coord, statement->caller,
+                                        login_checked, statement))
             control(statement, false);
         return statement;
     }

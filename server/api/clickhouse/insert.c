@@ -484,12 +484,10 @@ static void start_write(struct proxy *proxy)
     write_request_start(&proxy->in, proxy_written, proxy);
 }
 
-/* Starts the INSERT once its session's state is known. */
-static void session_known(void *arg, int code, struct error *error)
+/* Starts a statement on a lasting table. */
+static void start_lasting(void *arg, int code, struct error *error)
 {
     struct proxy *proxy = arg;
-    if (code == 0 && proxy->in.taken.head.table && passes_as_temporary(proxy))
-        return;
     if (code == 0 && proxy->needs_txn)
         code = refuse_without_transaction(proxy, error);
     proxy->state = PROXY_WRITING;
@@ -501,6 +499,16 @@ static void session_known(void *arg, int code, struct error *error)
         proxy_answer_error(proxy->call, &proxy->abort);
     else
         start_write(proxy);
+}
+
+/* Starts the INSERT once its session's state is known. */
+static void session_known(void *arg, int code, struct error *error)
+{
+    struct proxy *proxy = arg;
+    if (code == 0 && proxy->in.taken.head.table && passes_as_temporary(proxy))
+        return;
+    if (code || coord_may_change(proxy->api->coord, proxy->call->caller, start_lasting, proxy))
+        start_lasting(proxy, code, error);
 }
 
 void proxy_start_insert(struct proxy *proxy)

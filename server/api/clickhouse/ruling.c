@@ -119,8 +119,12 @@ static void login_checked(void *arg, int code, struct error *refusal)
 
 void proxy_control(struct proxy *proxy)
 {
+    struct access_caller *caller = proxy->call->caller;
     proxy_begin_waiting(proxy);
-    if (proxy->sql.is_bound || access_enter(proxy->call->caller, login_checked, proxy))
+    if (proxy->sql.is_bound ||
+        (proxy->statement.verb == VERB_AUDIT
+             ? access_enter(caller, login_checked, proxy)
+             : coord_enter_to_change(proxy->api->coord, caller, login_checked, proxy)))
         login_checked(proxy, 0, NULL);
 }
 
@@ -161,12 +165,21 @@ static void stray_told(void *arg, const struct error *refusal)
         proxy->bound_at);
 }
 
+static void tell_stray(void *arg, int code, struct error *refusal)
+{
+    struct proxy *proxy = arg;
+    if (code)
+        api_refuse(proxy->call, refusal);
+    else if (sql_stray_refuse(proxy->api->coord, proxy->call->caller,
+                              http_request_param(proxy->request, "session_id"), stray_told, proxy))
+        stray_told(proxy, NULL);
+}
+
 void proxy_refuse_stray(struct proxy *proxy)
 {
     proxy_begin_waiting(proxy);
-    if (sql_stray_refuse(proxy->api->coord, proxy->call->caller,
-                         http_request_param(proxy->request, "session_id"), stray_told, proxy))
-        stray_told(proxy, NULL);
+    if (coord_may_change(proxy->api->coord, proxy->call->caller, tell_stray, proxy))
+        tell_stray(proxy, 0, NULL);
 }
 
 void proxy_refuse_statement(struct proxy *proxy, bool may_be_begin)

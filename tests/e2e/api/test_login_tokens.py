@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """A login has the rights of its password, which may be a token with fewer grants than its user.
 
-No whole server of the tests has tokens. So a proxy logs such a password in as a user who may only read.
+No whole server of the tests has tokens. So a proxy logs such a password in as a user who may only read,
+and shows chxad a system.users with the column for tokens.
 """
 
 import contextlib
@@ -14,9 +15,10 @@ from callers import PLAIN
 from clickhouse_http import ask
 from guarded_server import basic
 from inbox_users import KEEPER, engine  # noqa: F401
+from native_clients import driver, port_of, refusal
 from recorder import Recorder
 from rest import Client
-from sql_session import Session, keys
+from sql_session import Session, insert, keys
 
 pytestmark = pytest.mark.parametrize("engine_name", ["25.8"])
 ACCESS_DENIED = 497
@@ -29,6 +31,7 @@ class Tokens(Recorder):
     def passed(self, way, data, source, to):
         if way == "up":
             data = TOKEN.sub(b"X-ClickHouse-User: reading\r\nX-ClickHouse-Key: token\r\n", data)
+            data = data.replace(b"system.users", b"dbtokens.all")
         else:
             data = data.replace(b"25.8.2.1", self.version).replace(b"as reading", b"as account")  # see currentUser()
         return super().passed(way, data, source, to)
@@ -38,12 +41,15 @@ class Tokens(Recorder):
 def proxy(engine, table):
     for statement in (
         "CREATE USER OR REPLACE account, wanda IDENTIFIED BY 'first', BY 'second', BY 'token'",
-        "CREATE USER OR REPLACE reading IDENTIFIED BY 'token'",
+        "CREATE USER OR REPLACE reading IDENTIFIED BY 'first', BY 'token'",
         "CREATE USER OR REPLACE narrow IDENTIFIED BY 'first'",
         *(f"{grant} TO account" for grant in servers.documented_grants()),
         "GRANT SELECT, INSERT, ALTER DELETE ON db*.* TO wanda",
         f"GRANT INSERT(k) ON {engine.table('t')} TO narrow",
         "GRANT SELECT ON *.* TO reading",
+        "CREATE DATABASE IF NOT EXISTS dbtokens",
+        "CREATE OR REPLACE VIEW dbtokens.all AS SELECT *,"
+        " arrayMap(i -> if(i = 3, 'SELECT ON *.*', ''), arrayEnumerate(auth_type)) AS auth_grants FROM system.users",
     ):
         engine.query(statement, settings=KEEPER)
     with contextlib.closing(Tokens(engine.server.http_port)) as proxy:
@@ -61,7 +67,8 @@ def table(engine):
 def node(engine, proxy, start_node, home):
     (home / "password").write_text("first")
     login = {"clickhouse_user": "account", "clickhouse_password_file": home / "password"}
-    return start_node(engine, "sqlite", clickhouse=proxy.url, **login)
+    native = {"native_listen": "127.0.0.1:0", "clickhouse_native": f"127.0.0.1:{engine.server.tcp_port}"}
+    return start_node(engine, "sqlite", clickhouse=proxy.url, **login, **native)
 
 
 def login(node, user, password):
@@ -130,6 +137,75 @@ def test_after_a_restart(engine, proxy, node, table, version):
     login(node, "wanda", "token").rollback("wandas").fails("ACCESS_DENIED")
     login(node, "wanda", "second").rollback("wandas").ok()
     login(node, "narrow", "first").rollback("narrows").ok()
+
+
+@pytest.fixture
+def newer(proxy, node):
+    """A node whose ClickHouse has tokens."""
+    node.stop()
+    proxy.version = b"26.9.2.1"
+    node.start()
+    return node
+
+
+def test_a_token_that_only_reads_changes_nothing(engine, newer, table):
+    first, second, token = (login(newer, "wanda", password) for password in ("first", "second", "token"))
+    prepared(first, "done", table, 2, sink="job", epoch=1)
+    first.commit("done").ok()
+    token.forget_sink("job").fails("ACCESS_DENIED")
+    token.recover("job", 2).fails("ACCESS_DENIED")
+    token.begin("fences", sink="job", epoch=2).fails("ACCESS_DENIED")
+    first.begin("empty", sink="job", epoch=1).ok(201)
+    for request in token.prepare, token.commit, token.rollback:
+        assert "may not insert into any table" in request("empty").fails("ACCESS_DENIED").error["message"]
+
+    job = Session(newer, user="wanda", password="first").begin()
+    job.run(insert(table, 3))
+    for statement in "SELECT nonsense", insert(table, 9), "BEGIN", "COMMIT", "ROLLBACK":
+        job.fails(statement, number=ACCESS_DENIED, password="token")
+    job.run("COMMIT")
+
+    free = Session(newer, user="wanda", password="token")
+    free.fails("ROLLBACK PREPARED 'empty'", number=ACCESS_DENIED)
+    free.fails(insert(table, 9), "any table", number=ACCESS_DENIED, chxa_txn="empty")
+    assert free.run(f"SELECT count() FROM {table}").body == b"3\n"
+    assert (token.get("empty")["state"], token.sink("job")["epoch"]) == ("Initialized", 1)
+
+    second.recover("job", 2).ok()
+    second.forget_sink("job").ok()
+    assert keys(engine, table) == [1, 2, 3]
+
+
+def test_a_token_that_only_reads_changes_nothing_on_the_native_port(engine, newer, table):
+    login(newer, "wanda", "first").begin("empty").ok(201)
+    named = {"settings": {"chxa_txn": "empty"}}
+    token, second = (driver(port_of(newer), engine, user="wanda", password=one) for one in ("token", "second"))
+    engine.query("GRANT INSERT ON chxa_s_by_wanda.* TO wanda", settings=KEEPER)
+    second.execute(f"INSERT INTO {table} (k) VALUES", [(2,)], **named)
+    assert "any table" in str(refusal(token, "SET chxa_rollback = 'empty'"))
+    assert "any table" in str(refusal(token, f"INSERT INTO {table} (k) VALUES", [(9,)], **named))
+    login(newer, "wanda", "first").commit("empty").ok()
+    assert keys(engine, table) == [1, 2]
+
+
+@pytest.mark.parametrize("grants", [
+    ["GRANT INSERT(k) ON {table} TO wanda"],
+    ["GRANT ALTER DELETE ON {table} TO wanda"],
+    ["GRANT INSERT ON *.* TO wanda", "REVOKE INSERT ON system.* FROM wanda"],
+    ["CREATE ROLE OR REPLACE loads", "GRANT INSERT ON db*.* TO loads", "GRANT loads TO wanda",
+     "SET DEFAULT ROLE NONE TO wanda"],
+], ids=["column", "delete", "partial revoke", "role"])
+def test_any_right_to_write_is_enough_and_is_shown_once(engine, proxy, newer, table, grants):
+    for statement in "REVOKE ALL ON *.* FROM wanda", *grants:
+        engine.query(statement.format(table=table), settings=KEEPER)
+    login(newer, "wanda", "second").recover("job", 1).ok()
+    assert any("CHECK GRANT" in statement for statement in proxy.take())
+    login(newer, "wanda", "second").recover("job", 2).ok()
+    assert not any("GRANT" in statement.upper() for statement in proxy.take())
+
+
+def test_a_user_without_a_token_needs_no_right_to_write(newer):
+    login(newer, "reading", "first").begin("reads").ok(201)
 
 
 def test_the_password_that_has_written_is_not_asked_again(engine, proxy, node, table):
