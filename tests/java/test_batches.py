@@ -26,7 +26,7 @@ def call(program, urls, engines, *methods, steps=None, properties=()):
     converse([*properties, "-cp", program, "Batches", urls, database, *methods], engines, steps)
 
 
-@pytest.mark.versions(since="26.7")  # 25.8 reads no Time beside a DateTime
+@pytest.mark.versions(since="25.8")
 @pytest.mark.own_account  # it describes system.one
 def test_rows(program, engine, node):
     call(program, node.url, [engine], "types", "values", "floats", "refusedRows", "manyPartitions",

@@ -492,3 +492,9 @@ def test_a_dry_run_asks_once_for_a_right_that_the_user_lacks(make):
         tap.close()
     assert "as they would be sent" in done.out
     assert tap.sent.count(b"CREATE TEMPORARY TABLE") == 1
+
+
+def test_only_quotes_keep_the_spaces_around_a_csv_field(make):
+    loader = make("t", "id UInt8, v String")
+    loader.tool(*loader.words, "--all-rows", loader.file("a.csv", '1, a b\t\n2," a b "\n'))
+    assert sorted(map(tuple, loader.take_rows())) == [(1, "a b"), (2, " a b ")]
