@@ -23,6 +23,8 @@ enum {
     CAUSES_HAZARD =
         CAUSES_MAY_BE_COMMITTED | CAUSE_ATTACH_UNKNOWN | CAUSE_PARTS_GONE | CAUSE_PARTS_UNEXPLAINED,
     CAUSES_OF_RESTORE = CAUSE_RESTORING | CAUSE_RESTORED | CAUSE_BEFORE_ROOT,
+    /* They go with given_reason, so they outlast the reason. */
+    CAUSES_GIVEN = CAUSES_OF_RESTORE | CAUSE_AUTO_CONVERTED,
 };
 
 /* Returns a new array of their names. */

@@ -186,7 +186,7 @@ void chxa_record_copy(const struct chxa_record *from, struct chxa_record *ret)
 void chxa_record_set_reason(struct chxa_record *record, struct chxa_reason reason)
 {
     mem_replace(&record->reason, reason.text);
-    record->causes = (record->causes & CAUSES_OF_RESTORE) | reason.causes;
+    record->causes = (record->causes & CAUSES_GIVEN) | reason.causes;
 }
 
 void chxa_record_give_reason(struct chxa_record *record, const char *text, unsigned causes)

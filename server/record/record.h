@@ -127,7 +127,7 @@ struct chxa_reason {
 
 static inline struct chxa_reason chxa_record_reason(const struct chxa_record *record)
 {
-    return (struct chxa_reason){record->reason, record->causes & ~(unsigned)CAUSES_OF_RESTORE};
+    return (struct chxa_reason){record->reason, record->causes & ~(unsigned)CAUSES_GIVEN};
 }
 
 /* True if the record has one of these causes. */

@@ -410,16 +410,20 @@ def three_are_lost(engine, xid):
         path.parent.rmdir()
 
 
+ADD_SPARE = "ADD COLUMN spare UInt8 MATERIALIZED toUInt8(1)"
+
+
 def story_convert(world, fault):
     """One of the tables was altered before the commit: an operator tries whether its rows can be converted, then has
     it done."""
     run, life, engine = next(serial), world.life, world.engine
     xid, table = f"altered:{run}", min(world.tables)
+    engine.query(f"ALTER TABLE {table} {ADD_SPARE}")
     world.begin(xid)
     first = world.write(xid)
     world.end(xid, first, "prepare")
     before = engine.count(table)
-    engine.query(f"ALTER TABLE {table} MODIFY COLUMN s FixedString({3 + len(world.expected)})")
+    engine.query(f"ALTER TABLE {table} MODIFY COLUMN s FixedString({3 + len(world.expected)}), DROP COLUMN spare")
     with life.impatient():
         life.call(lambda c: c.commit(xid)).fails("BLOCKED")
     life.arm(fault)
@@ -436,6 +440,24 @@ def story_convert(world, fault):
         assert answer["converted_to"] == (None if tried else f"{xid}:converted") and answer["heuristic"] is None, answer
     world.expect(first)
     three_are_lost(engine, xid)
+
+
+def story_lossless(world, fault):
+    """The same after ALTERs that lose no value, so nobody acts."""
+    run, life, engine = next(serial), world.life, world.engine
+    xid, table = f"lossless:{run}", min(world.tables)
+    add, drop = ("", "") if engine.is_old else (f", {ADD_SPARE}", ", DROP COLUMN spare")  # 18.16 lists no DROP
+    engine.query(f"ALTER TABLE {table} MODIFY COLUMN s String{add}")
+    world.begin(xid)
+    first = world.write(xid)
+    world.end(xid, first, "prepare")
+    engine.query(f"ALTER TABLE {table} MODIFY COLUMN s String DEFAULT '{run}'{drop}")
+    life.arm(fault)
+    answer = life.call(lambda c: c.commit(xid)).ok()
+    assert (answer["converted_to"], answer["heuristic"]) == (f"{xid}:converted", None), answer
+    world.expect(first)
+    until(lambda: not engine.staged(), world.log)
+    assert not [path for root in engine.roots() for path in (root / "chxa" / "lost").glob("*")], world.log()
 
 
 def given_up(world, rows_back=True):
@@ -537,6 +559,7 @@ STORIES = {
     "undecided": story_undecided,
     "discard": story_discard,
     "convert": story_convert,
+    "lossless": story_lossless,
     "restore": story_restore,
     "abandon": story_abandon,
     "fsck": story_fsck,
@@ -554,6 +577,7 @@ ONLY = {
     "undecided": "commit.",
     "discard": "commit.",
     "convert": ("convert.", "carrier.", "commit.follow"),
+    "lossless": ("convert.", "carrier.", "commit.block", "commit.quiet", "commit.follow", "commit.record", "commit.clear"),
     "restore": "restore.",
     "abandon": ("abandon.", "sink_recover."),
     "fsck": "fsck.",
@@ -607,6 +631,7 @@ SAMPLE = {  # heads of the names of steps
     "undecided": "",
     "discard": ("commit.resolve", "commit.discard"),
     "convert": "",
+    "lossless": ("convert.drops", "convert.prepare", "convert.record", "commit.follow", "commit.clear"),
     "restore": "",
     "abandon": ("abandon.", "sink_recover.owners"),
     "fsck": "",

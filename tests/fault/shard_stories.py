@@ -258,6 +258,20 @@ def story_convert(pair, fault):
         shutil.rmtree(area / "lost")
 
 
+def story_lossless(pair, fault):
+    """Both tables got a wider type after the prepare, so each node converts its rows by itself."""
+    run, shards = next(_numbers), pair.shards
+    xid, name = f"lossless:{run}", f"lossless{run}"
+    pair.write(xid, shards.make(name, COLUMNS))
+    pair.call(lambda c: c.prepare(xid)).ok()
+    shards.query_all(f"ALTER TABLE {{db}}.{name}_local MODIFY COLUMN s Nullable(String)")
+    with pair.fault(fault):
+        answer = pair.call(lambda c: c.commit(xid))
+        assert answer.ok()["heuristic"] is None and shards.counts(f"{name}_local") == [ROWS // 2] * 2, answer
+        until(lambda: not shards.staged(), pair.log)
+        assert not [path for engine in shards.engines for path in (engine.roots()[0] / "chxa" / "lost").glob("*")]
+
+
 def patiently(life, do):
     """The answer if it is 200. The watcher starts a dead member again."""
     try:
@@ -292,6 +306,7 @@ STORIES = {
     "shards-sink": story_sink,
     "shards-discard": story_discard,
     "shards-convert": story_convert,
+    "shards-lossless": story_lossless,
     "shards-quorum": story_quorum,
 }
 # The steps that only touch one node's files have their faults in test_crash.py.
@@ -311,6 +326,7 @@ ONLY = {
         "restore.",
     ),
     "shards-convert": ("convert.branches", "convert.begin", "convert.record", "commit.gather"),
+    "shards-lossless": ("convert.begin", "convert.write", "convert.undo", "convert.record", "commit.gather", "commit.follow"),
     "shards-quorum": "quorum_request.",
 }
 

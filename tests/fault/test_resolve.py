@@ -194,7 +194,7 @@ def test_killed_in_the_second_round_of_a_conversion(engine, store, home, place):
     name = f"rounds{next(_numbers)}"
     table = engine.make(name, "k UInt8, n Int32", "ENGINE = ReplacingMergeTree ORDER BY k")
     engine.query(f"SYSTEM STOP MERGES {table}")
-    life = Life(home / "chxad", store, engine)
+    life = Life(home / "chxad", store, engine, auto_convert="false")
     life.client.begin(name).ok(201)
     for n in (1, 2, 3):
         life.client.write(name, f"INSERT INTO {table} FORMAT CSV", f"1,{n}\n".encode()).ok()

@@ -14,7 +14,7 @@ from rest import until
 from tables import Engine
 from tool import Tool
 
-ALTER = "ALTER TABLE {} DROP COLUMN hazard_class"
+ALTER = "ALTER TABLE {} MODIFY COLUMN hazard_class FixedString(9)"
 COLUMNS = "k UInt32, hazard_class String"
 
 

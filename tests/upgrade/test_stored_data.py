@@ -141,9 +141,12 @@ def test_a_table_that_was_altered(revision, engine, node_of):
     client.prepare("x").ok()
     engine.query(f"ALTER TABLE {engine.table('t')} MODIFY COLUMN s Nullable(String)")
     client = node.run()
-    assert "the column s was String" in client.commit("x").fails("BLOCKED").error["message"]
-    client.request("POST", client.path("x", "resolve"), b'{"action": "convert"}').ok((200, 202))
-    assert ended(client, "x")["state"] == "Committed"
+    answer = client.commit("x")
+    if answer.code:  # the structures before 0.3.0 say too little for chxad to convert by itself
+        assert "the column s was String" in answer.fails("BLOCKED").error["message"]
+        client.request("POST", client.path("x", "resolve"), b'{"action": "convert"}').ok((200, 202))
+    assert bool(answer.code) == (revision in released.REVISIONS[:3])
+    assert (ended(client, "x")["state"], client.get("x")["converted_to"]) == ("Committed", "x:converted")
     assert engine.rows(f"SELECT * FROM {engine.table('t')} ORDER BY k") == [["1", "v"], ["2", "v"]]
 
 

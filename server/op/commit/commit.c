@@ -20,7 +20,8 @@
  *   table takes no parts     look, verify   retreat                 the next table
  *   a table had trouble      end of a pass  block                   quiet, after a pause
  *   an operator discards     quiet          resolve, later discard  the next table
- *   an operator converted    pass two       follow                  quorum
+ *   a lossless ALTER         block          quiet, and convert.c    check
+ *   the rows were converted  pass two       follow                  quorum
  *   root, undecided          explain        ask                     decide
  *   root, decided            pass two       gather                  follow or quorum
  *   with a copy              decide         vet, perhaps part       clone
@@ -497,7 +498,7 @@ static void commit_checked(void *arg, int code, struct error *error, struct ch_t
         op_blocking(op, copy_work, copy_known); /* it may be the same table in a copied folder */
         return;
     }
-    if (commit->overtaken && table->refused)
+    if (commit->overtaken && table->refused && !commit_reads_missed(commit, table, found))
         commit_tell_overtaken(commit);
     commit->overtaken = false;
     if (!commit_is_decided(commit) && (table->refused || is_set_read_only(found, &op->error)))
@@ -1205,6 +1206,7 @@ static void clear_work(struct op *op)
     struct commit *commit = (struct commit *)op;
     const struct chxa_record *record = &op->txn->record;
     bool keeps = commit->obey || commit->n_lost || record->n_discarded || record->heuristic;
+    keeps = keeps && !saved_is_replaced(record);
     /* A checkpointed record goes early, and its sink answers for it. A self-test's goes at once. */
     if (!record->checkpointed && !chxa_has_prefix(op->xid, TXN_SELF_TEST_PREFIX))
         staging_lock_note_commit(op->coord->roots[0], op->xid, record->created_ms,

@@ -14,7 +14,7 @@
  *            parts (`discarded`) and the overall outcome (`heuristic`). The request is stored
  *            (`discarding`) before any part is given up. The parts are found by trying to attach
  *            them, so a crash in between changes nothing. They move to <root>/chxa/lost.
- *   convert  See convert.c.
+ *   convert  See convert.c. After a lossless ALTER the commit does that by itself (commit_convert.c).
  *   abandon  Done on another node while this one is down (abandon.c). This node then obeys.
  *
  * Parts are handed to ClickHouse only while this node holds its lock in the store. If the lock was
@@ -39,7 +39,6 @@
 #define QUIET_POLL_MS   50u
 #define RETRY_MAX_MS    60000u
 #define ROOT_MAX_MS     3000u /* nobody tells a root of a mended branch, or a holder of its copy */
-#define FOLLOW_WAIT_MS  10000u
 #define ASLEEP_MS       1000u /* a stall of the loop; well below any session timeout */
 #define REASONS_MAX     3u    /* tables named in one reason */
 
@@ -196,10 +195,11 @@ void commit_quiet(struct op *op)
 {
     struct commit *commit = (struct commit *)op;
     error_clear(&commit->rejection);
-    if (op->txn->convert && op->txn->record.blocked) {
+    if (op->txn->convert && (op->txn->record.blocked || commit->converts)) {
         op_retry(op, NULL, CONVERT_POLL_MS);
         return;
     }
+    commit->converts = false;
     if (op->txn->give_way && !commit_is_decided(commit)) {
         txn_give_way(op);
         return;
@@ -403,6 +403,14 @@ void commit_forget_troubles(struct commit *commit)
         commit->at++;
 }
 
+void commit_begin_attempt(struct commit *commit)
+{
+    commit_forget_troubles(commit);
+    commit->explained = commit->asked = false; /* someone may move files before the retry */
+    for (size_t i = 0; i < commit->n_tables; i++)
+        commit->tables[i].looked = false;
+}
+
 static void blocked_told(struct commit *commit)
 {
     struct op *op = &commit->op;
@@ -424,10 +432,7 @@ static void blocked_told(struct commit *commit)
     commit->only_branches = commit->round != NULL;
     for (size_t i = 0; i < commit->n_tables; i++)
         commit->only_branches = commit->only_branches && commit->tables[i].trouble.code == 0;
-    commit_forget_troubles(commit);
-    commit->explained = commit->asked = false; /* someone may move files before the retry */
-    for (size_t i = 0; i < commit->n_tables; i++)
-        commit->tables[i].looked = false;
+    commit_begin_attempt(commit);
     if (now)
         op_retry(op, commit_quiet, 0);
     else
@@ -468,7 +473,7 @@ void commit_block(struct op *op)
 {
     struct commit *commit = (struct commit *)op;
     const struct chxa_record *record = &op->txn->record;
-    if (promise_delays(op))
+    if (promise_delays(op) || commit_converts(commit))
         return;
     if (record->state == CHXA_INITIALIZED || commit->checks) {
         refuse_one_phase(commit);
@@ -536,7 +541,7 @@ void commit_resolve(struct op *op)
                       commit_amend_discarding, resolve_stored);
 }
 
-/* ---- converted ---- */
+/* ---- discard ---- */
 
 void commit_lose(struct commit *commit, struct commit_part *part)
 {
@@ -545,67 +550,6 @@ void commit_lose(struct commit *commit, struct commit_part *part)
     commit->lost = mem_realloc(commit->lost, (commit->n_lost + 1) * sizeof *commit->lost);
     commit->lost[commit->n_lost++] = part->part.number;
 }
-
-void commit_take_converted(struct commit *commit, struct commit_table *table)
-{
-    const struct chxa_record *record = &commit->op.txn->record;
-    size_t n = 0;
-    for (size_t i = 0; record->converted_to && i < table->n_parts; i++) {
-        if (!chxa_record_discards(record, table->parts[i].part.number))
-            continue;
-        commit_lose(commit, &table->parts[i]);
-        n++;
-    }
-    table->done = n == table->n_parts;
-}
-
-/* <xid>:converted was prepared before our record named it, so only an operator can have rolled it
- * back. */
-static void followed(void *arg, const struct coord_reply *reply)
-{
-    struct commit *commit = arg;
-    struct op *op = &commit->op;
-    commit->unfollowed = reply->code == CHXA_E_TXN_NOT_FOUND || reply->code == CHXA_E_WRONG_STATE;
-    if (commit->unfollowed)
-        log_error("hazard: the transaction with the converted rows was rolled back",
-                  "xid=%s other=%s", op->xid, op->txn->record.converted_to);
-    if (commit->unfollowed || (reply->code == 0 && !reply->pending)) {
-        txn_note(op->txn, NULL);
-        op_next(op);
-        return;
-    }
-    txn_note(op->txn, "waiting for the converted rows, transaction %s: %s",
-             op->txn->record.converted_to,
-             reply->code ? error_message(reply->error) : "it is being committed");
-    commit_wait(commit, NULL);
-}
-
-/* From now on, restoring the old rows would duplicate them. Record the conversion beside them, in
- * case the store is lost. */
-static void follow_work(struct op *op)
-{
-    op->work_code = saved_write(op->txn, NULL, &op->work_error);
-}
-
-static void follow_noted(struct op *op)
-{
-    if (op->work_code) {
-        txn_note(op->txn, "cannot record the conversion beside the staged rows yet: %s",
-                 error_message(&op->work_error));
-        commit_wait((struct commit *)op, NULL);
-        return;
-    }
-    coord_finish(op->coord, NULL, op->txn->record.converted_to, TXN_COMMIT,
-                 "it stands for converted parts", NULL, FOLLOW_WAIT_MS, followed, op);
-    op_sent(op);
-}
-
-void commit_follow(struct op *op)
-{
-    op_blocking(op, follow_work, follow_noted);
-}
-
-/* ---- discard ---- */
 
 /* Each of its partitions may be old or new, so the outcome is `hazard`. */
 static void give_up_table(struct commit *commit, const struct error *error)

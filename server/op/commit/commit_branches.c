@@ -180,14 +180,6 @@ bool commit_branches_are_placed(const struct commit *commit)
     return commit->branches_attached || commit->op.txn->record.branches == NULL;
 }
 
-/* True if the branch is blocked, and should be asked to convert its rows as its root did. It gets
- * one try, and another one whenever an operator asks again. */
-static bool is_to_convert(const struct chxa_record *root, const struct branch_reply *reply)
-{
-    return root->converted_to && !root->discarding && reply->blocked && !reply->settled &&
-           reply->unconverted == NULL;
-}
-
 static bool is_asked_to_convert(const struct txn *txn)
 {
     const struct waiter *waiter;
@@ -195,6 +187,17 @@ static bool is_asked_to_convert(const struct txn *txn)
         if (waiter->resolve == COORD_RESOLVE_CONVERT)
             return true;
     return false;
+}
+
+/* True if the branch is blocked, and should be asked to convert its rows as its root did. It gets
+ * one try, and another one whenever an operator asks again. Such a conversion may change values, so
+ * a root that has converted by itself orders none. */
+static bool is_to_convert(const struct txn *txn, const struct branch_reply *reply)
+{
+    const struct chxa_record *root = &txn->record;
+    return root->converted_to && !root->discarding && reply->blocked && !reply->settled &&
+           reply->unconverted == NULL &&
+           (!chxa_record_has_cause(root, CAUSE_AUTO_CONVERTED) || is_asked_to_convert(txn));
 }
 
 /* Returns the body of a request to convert, or NULL if no branch needs one. A branch that has no
@@ -208,7 +211,7 @@ static json_t *resolution(struct commit *commit)
     for (size_t i = 0; i < round->n_replies; i++) {
         if (anew)
             mem_replace(&round->replies[i].unconverted, NULL);
-        round->converts = round->converts || is_to_convert(&txn->record, &round->replies[i]);
+        round->converts = round->converts || is_to_convert(txn, &round->replies[i]);
     }
     if (round->converts)
         return json_pack("{s:s,s:s*}", "action", "convert", "reason", txn->record.given_reason);
@@ -254,7 +257,7 @@ static bool judge_end(const struct commit *commit, struct branch_reply *reply)
     if (commit->round->converts && reply->error.code == CHXA_E_BLOCKED)
         mem_replace(&reply->unconverted, error_message(&reply->error));
     bool answers = reply->error.code == 0 || reply->error.code == CHXA_E_BLOCKED;
-    if (reply->settled || (answers && is_to_convert(&commit->op.txn->record, reply)))
+    if (reply->settled || (answers && is_to_convert(commit->op.txn, reply)))
         return false;
     if (commit->op.txn->record.discarding && commit->op.tries < DISCARD_TRIES)
         return false;

@@ -97,6 +97,7 @@ struct commit {
     uint64_t next_ms; /* monotonic: time of the next retry */
     char *block;      /* the reason that was last reported */
     unsigned block_causes, outcome_causes;
+    bool converts;   /* it has started txn->convert, and waits for that in "quiet" */
     bool unfollowed; /* <xid>:converted was rolled back, so the converted rows are lost */
     uint64_t *lost;  /* numbers of the given-up parts, across all tables */
     size_t n_lost;
@@ -173,6 +174,16 @@ void commit_find_roots(struct commit *commit, bool with_node);
  * Otherwise it loads what the first pass needs, and runs the step again. */
 bool commit_loads_ahead(struct commit *commit);
 
+/* ---- commit_convert.c ---- */
+
+op_step_run commit_follow;
+
+/* Call it in "block". Returns true if it has ended the step, because the rows can be converted.
+ * Otherwise it may add why they cannot to commit->trouble. */
+bool commit_converts(struct commit *commit);
+/* Marks the table's converted parts as given up, so that they are never attached. */
+void commit_take_converted(struct commit *commit, struct commit_table *table);
+
 /* ---- commit_damage.c ---- */
 
 /* Sets `damaged` for the current table's parts, once they are located. Worker thread. */
@@ -213,6 +224,9 @@ void commit_note_outcome(const struct commit *commit, struct chxa_record *record
 
 /* ---- commit_renamed.c ---- */
 
+/* True if parts that the table's ALTERs have missed read rightly in its definition `now`. */
+bool commit_reads_missed(const struct commit *commit, const struct commit_table *table,
+                         const struct ch_table *now);
 /* False if the table fits its parts, and never had a column renamed. Otherwise it gives up the parts
  * that an ALTER has missed, and goes on with commit_identify_tables. */
 bool commit_checks_renames(struct commit *commit, struct commit_table *table,
@@ -292,8 +306,7 @@ void commit_note_seen(const struct commit *commit);
 
 /* ---- commit_blocked.c ---- */
 
-op_step_run commit_quiet, commit_mend, commit_retreat, commit_block, commit_resolve, commit_discard,
-    commit_follow;
+op_step_run commit_quiet, commit_mend, commit_retreat, commit_block, commit_resolve, commit_discard;
 
 /* Call before handing parts to ClickHouse. Returns false, and takes over ending the step, if the
  * node lock is not held or the record may be outdated (another process may have replaced us). */
@@ -319,14 +332,14 @@ void commit_tell_vanished(struct commit *commit, size_t n, size_t first);
 void commit_tell_overtaken(struct commit *commit);
 /* Clears the tables' errors and rewinds to the first unfinished table, for another attempt. */
 void commit_forget_troubles(struct commit *commit);
+/* The same, and forgets what the last attempt has found. */
+void commit_begin_attempt(struct commit *commit);
 /* If the worker thread failed, passes its error to commit_trouble and returns true. */
 bool commit_work_failed(struct op *op);
 /* Adds the operator's discard request to the record. */
 txn_amend commit_amend_discarding;
 /* Adds the part to those that the outcome lists as discarded. */
 void commit_lose(struct commit *commit, struct commit_part *part);
-/* Marks the table's converted parts as given up, so that they are never attached. */
-void commit_take_converted(struct commit *commit, struct commit_table *table);
 /* Adds the given-up parts and the heuristic outcome, if any, to the record. */
 txn_amend commit_outcome;
 /* Moves the given-up parts to lost/. Worker thread. */

@@ -8,7 +8,7 @@
  * partition is newer than the mutation.
  *
  * Any other ALTER that rewrites parts misses them in the same way. One that rewrites none leaves
- * them as if they had come before it.
+ * them as if they had come before it. After most lossless ones they read rightly all the same.
  *
  * Such parts are given up as in commit_identity.c, so lost/ keeps their values.
  */
@@ -16,6 +16,7 @@
 
 #include "ch/ch_ask.h"
 #include "op/txn/txn_writes.h"
+#include "tables/schema/table_lossless.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -93,6 +94,13 @@ static void renames_listed(void *arg, const struct ch_answer *answer)
     commit_identify_tables(commit);
 }
 
+bool commit_reads_missed(const struct commit *commit, const struct commit_table *table,
+                         const struct ch_table *now)
+{
+    return !table->rewrites_columns &&
+           txn_schemas_pass(commit->op.txn, table->target, table_schema_reads_missed, now->schema);
+}
+
 bool commit_checks_renames(struct commit *commit, struct commit_table *table,
                            const struct ch_table *now)
 {
@@ -105,8 +113,9 @@ bool commit_checks_renames(struct commit *commit, struct commit_table *table,
     if ((fits && !has_renames) || table->target->schema == NULL)
         return false;
     char since_s[sizeof "4294967295"];
+    bool only_renames = fits || commit_reads_missed(commit, table, now);
     snprintf(since_s, sizeof since_s, "%u",
-             fits ? UINT32_MAX : (uint32_t)(commit->op.txn->record.created_ms / 1000));
+             only_renames ? UINT32_MAX : (uint32_t)(commit->op.txn->record.created_ms / 1000));
     commit->renamed = table;
     ch_select_tables(
         commit->op.coord->client, CH_JSON_ROWS("ttnnn"), renames_listed, commit,

@@ -643,4 +643,5 @@ void requests_txn_reused(struct txn *txn)
 void requests_op_ended(struct txn *txn)
 {
     commits_op_ended(txn);
+    convert_drop_spare(txn);
 }

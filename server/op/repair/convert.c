@@ -7,6 +7,11 @@
  * the blocked transaction's record says that the second transaction replaces those parts. The
  * commit waits in "quiet" while txn->convert is set, so it attaches none of them meanwhile.
  *
+ * An operator's conversion takes the tables that the parts do not fit. The commit's own (convert_auto.c)
+ * takes all of its tables: a record names one conversion, so a part that is left behind could not follow
+ * the next ALTER. It goes on only while every change is lossless, and a column counts as dropped only
+ * if ClickHouse lists its DROP.
+ *
  * A SELECT reads parts in any order. If the engine's merges go by the order of the rows, the parts
  * are therefore copied in rounds, each with at most one part of a partition.
  *
@@ -32,16 +37,22 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/metrics.h"
+#include "ch/ch_ask.h"
+#include "proto/member.h"
 #include "proto/text.h"
 #include "record/record_branch.h"
 #include "sql/sql.h"
 #include "tables/schema/table_convert.h"
+#include "tables/schema/table_lossless.h"
+#include "tables/schema/table_renames.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 #define HOLD_POLL_MS 20u
 #define END_WAIT_MS  60000u
+#define LOSSLESS     "chxad has converted the rows by itself, after an ALTER that loses no value"
 
 struct convert {
     struct op op;
@@ -63,12 +74,14 @@ struct convert {
     size_t n_numbers;
     struct error failure; /* if set: undo, then report it */
     bool tries;           /* dry run: always undo */
+    bool is_lossless;     /* the commit has started it */
+    bool saw_drops;       /* ClickHouse lists the DROP of each column that `now` lacks */
     struct branch_trial trial;
 };
 
 static op_step_run convert_hold, convert_branches, convert_clean, convert_forget, convert_begin,
-    convert_target, convert_look, convert_create, convert_count, convert_write, convert_drop,
-    convert_prepare, convert_record, convert_undo;
+    convert_target, convert_look, convert_drops, convert_create, convert_count, convert_write,
+    convert_drop, convert_prepare, convert_record, convert_undo;
 
 static const struct op_step convert_steps[] = {
     /* wait until the commit sleeps, with its parts staged */
@@ -85,6 +98,8 @@ static const struct op_step convert_steps[] = {
     {"target", convert_target, STEP_READS, FOR_ALL},
     /* find its staged parts */
     {"look", convert_look, STEP_READS, FOR_ALL},
+    /* if columns are gone: see whether they were dropped */
+    {"drops", convert_drops, STEP_READS, FOR_SOME},
     /* fill a carrier that has the old schema */
     {"create", convert_create, STEP_LEADS, FOR_ALL},
     /* check that it has all rows */
@@ -103,14 +118,24 @@ static const struct op_step convert_steps[] = {
 
 OP_KIND(convert);
 
-void convert_start(struct txn *txn, const char *reason, bool tries)
+static struct convert *start(struct txn *txn, bool tries)
 {
     struct convert *convert = mem_alloc(sizeof *convert);
     convert->other = mem_printf("%s" CHXA_TAIL_CONVERTED, txn_xid(txn));
-    convert->reason = mem_strdup(reason);
     convert->tries = txn->repair->convert_tries = tries;
     txn->convert = &convert->op;
     op_start(&convert->op, &convert_kind, txn->coord, txn, NULL);
+    return convert;
+}
+
+void convert_start(struct txn *txn, const char *reason, bool tries)
+{
+    start(txn, tries)->reason = mem_strdup(reason);
+}
+
+void convert_start_lossless(struct txn *txn, bool tries)
+{
+    start(txn, tries)->is_lossless = true;
 }
 
 void convert_start_trial(struct txn *txn)
@@ -182,6 +207,8 @@ static void convert_hold(struct op *op)
     else if (strlen(convert->other) > CHXA_XID_BYTES_MAX)
         convert_failed(convert, "the transaction id is too long: the converted rows need one that "
                                 "is longer by \"" CHXA_TAIL_CONVERTED "\"");
+    else if (convert->is_lossless) /* its commit sleeps, and has asked the branches */
+        op_goto(op, convert_clean);
     else if (txn->op != op && !commit_sleeps(txn))
         op_retry(op, NULL, HOLD_POLL_MS);
     else if (txn->record.branches && txn->record.state == CHXA_PREPARED)
@@ -282,6 +309,7 @@ static void target_clear(struct convert *convert)
     convert->parts = NULL;
     convert->columns = NULL;
     convert->n_parts = convert->first = convert->end = 0;
+    convert->saw_drops = false;
 }
 
 /* Returns true if it failed the conversion: the shard's servers would get a row twice, or not all. */
@@ -315,7 +343,7 @@ static void target_loaded(void *arg, int code, struct error *error, struct ch_ta
         return;
     }
     struct error why = {0};
-    if (txn_check_schema(op->txn, target, table, &why) == 0) {
+    if (!convert->is_lossless && txn_check_schema(op->txn, target, table, &why) == 0) {
         convert->at++; /* its parts can be attached as they are */
         op_goto(op, convert_target);
         return;
@@ -393,29 +421,6 @@ static void look_work(struct op *op)
     convert->n_parts = n;
 }
 
-static void looked(struct op *op)
-{
-    struct convert *convert = (struct convert *)op;
-    if (op->work_code) {
-        convert_failed(convert, "%s", error_message(&op->work_error));
-        return;
-    }
-    if (convert->n_parts == 0) {
-        convert->at++;
-        op_goto(op, convert_target);
-        return;
-    }
-    if (!is_misplaced(convert, convert->targets[convert->at]))
-        op_next(op);
-}
-
-static void convert_look(struct op *op)
-{
-    op_blocking(op, look_work, looked);
-}
-
-/* ---- create, count ---- */
-
 /* Returns a schema that fits all of the target's staged rows, malloc'd; NULL if there is none. */
 static char *staged_schema(const struct txn *txn, const struct chxa_target *target)
 {
@@ -433,6 +438,95 @@ static char *staged_schema(const struct txn *txn, const struct chxa_target *targ
     }
     return schema;
 }
+
+/* Returns a new array of the staged columns that the table lacks. */
+static json_t *gone_columns(const struct convert *convert)
+{
+    char *staged = staged_schema(convert->op.txn, convert->targets[convert->at]);
+    json_t *gone = table_schema_gone(staged ? staged : convert->now.schema, convert->now.schema);
+    free(staged);
+    return gone;
+}
+
+/* Returns true if it failed the conversion: an ALTER that has come meanwhile needs a person. */
+static bool is_lossy(struct convert *convert, const char *schema)
+{
+    const struct chxa_target *target = convert->targets[convert->at];
+    if (!convert->is_lossless ||
+        txn_schemas_pass(convert->op.txn, target, table_schema_is_lossless, schema))
+        return false;
+    convert_failed(convert, "%s.%s was altered again", target->database, target->table);
+    return true;
+}
+
+static void looked(struct op *op)
+{
+    struct convert *convert = (struct convert *)op;
+    if (op->work_code) {
+        convert_failed(convert, "%s", error_message(&op->work_error));
+        return;
+    }
+    if (convert->n_parts == 0) {
+        convert->at++;
+        op_goto(op, convert_target);
+        return;
+    }
+    if (is_lossy(convert, convert->now.schema) ||
+        is_misplaced(convert, convert->targets[convert->at]))
+        return;
+    json_t *gone = gone_columns(convert);
+    op_goto(op, json_array_size(gone) ? convert_drops : convert_create);
+    json_decref(gone);
+}
+
+static void convert_look(struct op *op)
+{
+    op_blocking(op, look_work, looked);
+}
+
+/* ---- drops ---- */
+
+static bool lists_drop(const json_t *commands, const char *column)
+{
+    for (size_t i = 0; i < ch_row_count(commands); i++)
+        if (table_renames_is_drop(ch_text(commands, i, 0), column))
+            return true;
+    return false;
+}
+
+static void drops_listed(void *arg, const struct ch_answer *answer)
+{
+    struct convert *convert = arg;
+    json_t *gone = gone_columns(convert);
+    size_t n = 0;
+    while (answer->code == 0 && n < json_array_size(gone) &&
+           lists_drop(answer->rows, member_at(gone, n)))
+        n++;
+    convert->saw_drops = n == json_array_size(gone);
+    if (answer->code)
+        convert_failed(convert, "%s", error_message(answer->error));
+    else if (convert->is_lossless && !convert->saw_drops)
+        convert_failed(convert,
+                       "system.mutations lists no DROP of the column %s: it may have been renamed",
+                       member_at(gone, n));
+    else
+        op_next(&convert->op);
+    json_decref(gone);
+}
+
+/* ClickHouse forgets old mutations, so it proves nothing that it lists no RENAME. */
+static void convert_drops(struct op *op)
+{
+    const struct convert *convert = (const struct convert *)op;
+    char *since_s = mem_printf("%u", (uint32_t)(op->txn->record.created_ms / 1000));
+    ch_select_tables(op->coord->client, CH_JSON_ROWS("t"), drops_listed, op,
+                     "SELECT command FROM system.mutations WHERE database = %q AND table = %q"
+                     " AND toUInt32(create_time) >= %s AND match(command, '^[(]?DROP COLUMN ')",
+                     convert->now.database, convert->now.table, since_s);
+    free(since_s);
+}
+
+/* ---- create, count ---- */
 
 /* In the old syntax, a part's name begins with a date, and its month is the partition. */
 static bool share_partition(const char *a, const char *b, bool old_syntax)
@@ -489,8 +583,9 @@ static void convert_create(struct op *op)
                        "the table %s.%s was altered between its writes, and rows of different "
                        "structures cannot be converted together",
                        target->database, target->table);
-    } else if (!table_schema_old_table(staged, &convert->now, op->coord->config->database, name,
-                                       &sql, &convert->columns, &why)) {
+    } else if (!table_schema_old_table(staged, &convert->now, convert->saw_drops,
+                                       op->coord->config->database, name, &sql, &convert->columns,
+                                       &why)) {
         convert_failed(convert, "%s.%s: %s", target->database, target->table, why);
         free(why);
     } else {
@@ -541,6 +636,13 @@ static void written(void *arg, const struct coord_reply *reply)
         convert_failed(convert, "%s", error_message(reply->error));
         return;
     }
+    if (is_lossy(convert, reply->write->target.schema))
+        return;
+    if (strcmp(convert->now.engine, "MergeTree") == 0 && reply->write->rows != convert->rows) {
+        convert_failed(convert, "%llu rows have become %llu", (unsigned long long)convert->rows,
+                       (unsigned long long)reply->write->rows);
+        return;
+    }
     size_t n = convert->n_numbers + convert->end - convert->first;
     convert->numbers = mem_realloc(convert->numbers, n * sizeof *convert->numbers);
     for (size_t i = convert->first; i < convert->end; i++)
@@ -566,9 +668,12 @@ static void convert_write(struct op *op)
     sql_put(&sql, "INSERT INTO %t (%s) SELECT %s FROM %t", target->database, target->table,
             convert->columns, convert->columns, op->coord->config->database, convert->name);
     char *write_id = mem_printf("target-%zu-%zu", convert->at, convert->first);
-    uint64_t replicas = quorum_least_of(&op->txn->record, target),
-             copies = op->txn->record.copies_min;
-    char *quorum = mem_printf("%llu", (unsigned long long)(copies > replicas ? copies : replicas));
+    uint64_t replicas = quorum_least_of(&op->txn->record, target);
+    if (replicas < op->txn->record.copies_min)
+        replicas = op->txn->record.copies_min;
+    if (replicas < op->txn->new_quorum) /* the record gets it with the decision */
+        replicas = op->txn->new_quorum;
+    char *quorum = mem_printf("%llu", (unsigned long long)replicas);
     const struct ch_param settings[] = {{"insert_quorum", quorum},
                                         {"insert_allow_materialized_columns", "1"},
                                         {"max_threads", "1"}}; /* keeps a part's rows in order */
@@ -646,6 +751,11 @@ static void record_amend(struct op *op, struct chxa_record *record)
     mem_replace(&record->converted_to, convert->other);
     if (convert->reason)
         chxa_record_give_reason(record, convert->reason, 0);
+    if (convert->is_lossless) {
+        char *reason = mem_strdup(record->given_reason ? record->given_reason : LOSSLESS);
+        chxa_record_give_reason(record, reason, CAUSE_AUTO_CONVERTED);
+        free(reason);
+    }
     chxa_record_set_discarded(record, &op->txn->record, convert->numbers, convert->n_numbers);
 }
 
@@ -654,7 +764,10 @@ static void recorded(struct op *op, int code)
     struct convert *convert = (struct convert *)op;
     if (code == 0) {
         log_warn("staged rows converted", "xid=%s to=%s parts=%zu reason=\"%s\"", op->xid,
-                 convert->other, convert->n_numbers, convert->reason ? convert->reason : "");
+                 convert->other, convert->n_numbers,
+                 convert->is_lossless ? LOSSLESS
+                 : convert->reason    ? convert->reason
+                                      : "");
         op->txn->stale = true; /* makes the commit reread the record and start over */
         op_end(op, 0);
     } else if (code == CHXA_E_STORE_UNKNOWN) {
@@ -670,10 +783,12 @@ static void recorded(struct op *op, int code)
 static void convert_record(struct op *op)
 {
     const struct chxa_record *record = &op->txn->record;
-    if (gives_way((struct convert *)op))
+    struct convert *convert = (struct convert *)op;
+    bool is_blocked = record->blocked && !convert->is_lossless;
+    if (gives_way(convert))
         return;
-    txn_store_amended(op, CHXA_COMMITTING, chxa_record_reason(record), record->blocked,
-                      record_amend, recorded);
+    txn_store_amended(op, CHXA_COMMITTING, is_blocked ? chxa_record_reason(record) : NO_REASON,
+                      is_blocked, record_amend, recorded);
 }
 
 /* ---- undo, the end ---- */
@@ -719,6 +834,11 @@ static void convert_finished(struct op *op, int code)
         txn_op_finished(txn, op, TXN_PREPARE, op->error.code);
         return;
     }
+    if (convert->is_lossless)
+        convert_note_end(txn, &convert->failure);
+    if (!convert->tries && (convert->failure.code || convert->targets))
+        metrics_count(METRIC_conversions_total, 1, convert->is_lossless ? "chxad" : "operator",
+                      convert->failure.code ? "failed" : "ok");
     if (convert->failure.code) {
         log_warn("cannot convert the staged rows", "xid=%s reason=\"%s\"", op->xid,
                  error_message(&convert->failure));

@@ -14,6 +14,8 @@ void convert_start(struct txn *txn, const char *reason, bool tries);
 void convert_start_trial(struct txn *txn);
 /* True if the conversion that runs is a dry run. */
 bool convert_only_tries(const struct txn *txn);
+/* Rolls back the converted rows that a crash has left, if the transaction has ended without them. */
+void convert_drop_spare(const struct txn *txn);
 
 void repair_open(struct coord *coord);
 void repair_txn_new(struct txn *txn);

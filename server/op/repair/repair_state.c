@@ -21,6 +21,8 @@ void repair_txn_new(struct txn *txn)
 
 void repair_txn_free(struct txn *txn)
 {
+    free(txn->repair->schemas);
+    error_clear(&txn->repair->failure);
     free(txn->repair);
 }
 

@@ -126,6 +126,12 @@ bool saved_has_orphans(const struct chxa_record *ended)
                                             CAUSE_COLUMN_RENAMED | CAUSE_ALTER_MISSED);
 }
 
+bool saved_is_replaced(const struct chxa_record *ended)
+{
+    return ended->state == CHXA_COMMITTED && chxa_record_has_cause(ended, CAUSE_AUTO_CONVERTED) &&
+           ended->heuristic == CHXA_HEURISTIC_NONE && ended->abandoned_by == NULL;
+}
+
 /* Journals the discarded parts on this disk as not attached, if their table may have lost them
  * (saved_has_orphans). Only a commit that is recorded may do that: one that continues would attach
  * them again. */
@@ -166,7 +172,8 @@ int saved_put_away(const char *root, const char *xid, const struct chxa_record *
      * removed. */
     if (code == 0 && is_parsed) {
         code = staged_has_any(root, name, &record, &keep, error);
-        if (is_same && ended->state == CHXA_ABORTED && !saved_was_given_up(ended))
+        if (is_same && ((ended->state == CHXA_ABORTED && !saved_was_given_up(ended)) ||
+                        saved_is_replaced(ended)))
             keep = false;
         else if (code == 0 && keep && is_same && saved_was_given_up(ended) &&
                  !saved_was_given_up(&record) && ended->n_writes)

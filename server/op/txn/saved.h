@@ -8,8 +8,9 @@
  * rolled-back transaction, even if a power cut brings its folder back. A disk that went back to
  * before the prepare lacks that file; saved_write_unprepared makes it from the journal.
  *
- * So a promised part is deleted here on two proofs only: the journal has it as done and the store has
- * its transaction as finished, or the store says that this very transaction was rolled back.
+ * So a promised part is deleted here on three proofs only: the journal has it as done and the store has
+ * its transaction as finished; or the store says that this very transaction was rolled back; or that
+ * it has committed a lossless conversion in the part's place.
  */
 #ifndef CHXA_OP_TXN_SAVED_H
 #define CHXA_OP_TXN_SAVED_H
@@ -18,6 +19,9 @@
 
 /* True for a commit whose discarded parts were attached, to a table that may have lost them. */
 bool saved_has_orphans(const struct chxa_record *ended);
+
+/* True for a commit that has converted its rows by itself, and has all of them in their tables. */
+bool saved_is_replaced(const struct chxa_record *ended);
 
 /* Saves the record, with its new meta, beside the staged rows, in case the store is lost.
  * writes: encoded, or NULL for the record's own. Worker thread. */

@@ -250,8 +250,8 @@ unsigned txn_causes(const struct txn *txn)
 {
     unsigned stored = txn->record.causes, doubt = store_restored_cause(txn);
     if (shows_note(txn))
-        return txn->note_causes | doubt | (stored & (CAUSES_HAZARD | CAUSES_OF_RESTORE));
-    return doubt | (doubt && !txn->record.blocked ? stored & CAUSES_OF_RESTORE : stored);
+        return txn->note_causes | doubt | (stored & (CAUSES_HAZARD | CAUSES_GIVEN));
+    return doubt | (doubt && !txn->record.blocked ? stored & CAUSES_GIVEN : stored);
 }
 
 char *txn_reason(const struct txn *txn)

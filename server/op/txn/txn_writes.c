@@ -125,6 +125,18 @@ int txn_check_schema(const struct txn *txn, const struct chxa_target *target,
     return 0;
 }
 
+bool txn_schemas_pass(const struct txn *txn, const struct chxa_target *target,
+                      bool (*test)(const char *staged, const char *now), const char *now)
+{
+    for (size_t i = 0; i < 2 * txn->record.n_writes; i++) { /* an entry may have two schemas */
+        const struct chxa_write *entry = &txn->record.writes[i / 2];
+        const char *staged = i % 2 ? entry->merged_schema : entry->target.schema;
+        if (staged && target_equal(&entry->target, target) && !test(staged, now))
+            return false;
+    }
+    return true;
+}
+
 /* Returns the table's paths in the order of the target's roots, which part->disk indexes. An entry
  * is NULL if the table no longer uses that disk. */
 char **table_paths_by_root(const struct ch_table *table, const struct chxa_target *target)

@@ -37,6 +37,9 @@ struct chxa_part *record_parts(const struct chxa_record *record, const struct ch
 bool record_names_part(const struct chxa_record *record, uint64_t number, uint64_t inode);
 int txn_check_schema(const struct txn *txn, const struct chxa_target *target,
                      const struct ch_table *now, struct error *error);
+/* True if each schema under which rows were staged for this target passes the test with `now`. */
+bool txn_schemas_pass(const struct txn *txn, const struct chxa_target *target,
+                      bool (*test)(const char *staged, const char *now), const char *now);
 char **table_paths_by_root(const struct ch_table *table, const struct chxa_target *target);
 bool target_equal(const struct chxa_target *a, const struct chxa_target *b);
 

@@ -21,6 +21,19 @@ void requests_serve(struct txn *txn);
 /* Starts recovery now, or after the running one has ended. */
 void recover_again(struct coord *coord);
 
+/* ---- from commit/ to repair/ ---- */
+
+enum conversion {
+    CONVERSION_RUNS,  /* it is txn->convert, and wakes the commit at its end */
+    CONVERSION_WORKS, /* the dry run has passed */
+    CONVERSION_FAILS, /* it has failed, and it is too early for the next try */
+};
+
+/* Converts the rows of a commit that only lossless ALTERs hold up. schemas: any text that changes with
+ * its tables' definitions. tries: a dry run. Sets the error if it FAILS. */
+enum conversion convert_by_itself(struct txn *txn, const char *schemas, bool tries,
+                                  struct error *error);
+
 /* ---- from shards/ to write/: a share for this node is a write (coord_write_start) ---- */
 
 /* Fails the write like coord_write_fail. If it has shares, it does so even after the body's end. */

@@ -244,8 +244,7 @@ static char *compare_meanings(const json_t *staged, const json_t *now)
     return why;
 }
 
-/* True for a SELECT with * or COLUMNS(…), as opposed to a product. */
-static bool selects_all(const char *projection)
+bool schema_selects_all(const char *projection)
 {
     static const char *const stars[] = {"SELECT *", ", *", "(*", ".*", "COLUMNS("};
     for (size_t i = 0; i < sizeof stars / sizeof stars[0]; i++)
@@ -262,7 +261,7 @@ static char *compare_projections(const json_t *staged, const json_t *now)
     json_t *columns = json_object_get(now, "columns"), *each;
     const char *name, *projection = NULL;
     json_object_foreach (indexes, name, each)
-        if (selects_all(member_text(indexes, name)))
+        if (schema_selects_all(member_text(indexes, name)))
             projection = name;
     json_object_foreach (columns, name, each)
         if (projection && find_column(columns, name) && *member_at(each, COLUMN_RULE) &&

@@ -152,8 +152,7 @@ static void put_engine(struct buf *sql, const json_t *before, const struct ch_ta
     }
 }
 
-/* Returns the length of a column's rule without its TTL. */
-static size_t default_len(const char *rule)
+size_t schema_default_len(const char *rule)
 {
     const char *end = rule + strlen(rule), *ttl = table_text_behind(rule, end, "TTL");
     return (size_t)((ttl ? ttl - strlen(" TTL") : end) - rule);
@@ -183,8 +182,8 @@ static bool is_computed_again(const json_t *before, const json_t *after, const c
                           strstr(engine, "Collapsing");
     return has_whole_rows && chxa_has_prefix(was, "MATERIALIZED ") &&
            chxa_has_prefix(is, "MATERIALIZED ") && !names_ephemeral(is, columns) &&
-           (default_len(was) != default_len(is) || strncmp(was, is, default_len(is)) != 0 ||
-            schema_redefined(before, after, was));
+           (schema_default_len(was) != schema_default_len(is) ||
+            strncmp(was, is, schema_default_len(is)) != 0 || schema_redefined(before, after, was));
 }
 
 static void put_columns(struct buf *sql, struct buf *carried, const json_t *before,
@@ -207,15 +206,28 @@ static void put_columns(struct buf *sql, struct buf *carried, const json_t *befo
     }
 }
 
-bool table_schema_old_table(const char *staged, const struct ch_table *now, const char *database,
-                            const char *name, struct buf *ret_sql, char **ret_columns,
-                            char **ret_why)
+json_t *table_schema_gone(const char *staged, const char *now)
+{
+    json_t *before = json_loads(staged, 0, NULL), *after = json_loads(now, 0, NULL);
+    json_t *old = json_object_get(before, "columns"), *gone = mem_made(json_array()), *each;
+    const char *name;
+    json_object_foreach (old, name, each)
+        if (find_column(old, name) && !find_column(json_object_get(after, "columns"), name))
+            json_array_append_new(gone, json_string(name));
+    json_decref(before);
+    json_decref(after);
+    return gone;
+}
+
+bool table_schema_old_table(const char *staged, const struct ch_table *now, bool saw_drops,
+                            const char *database, const char *name, struct buf *ret_sql,
+                            char **ret_columns, char **ret_why)
 {
     json_t *before = json_loads(staged, 0, NULL), *after = json_loads(now->schema, 0, NULL);
     json_t *old = json_object_get(before, "columns"), *new = json_object_get(after, "columns");
     const char *gone = missing_column(old, new), *added = missing_column(new, old);
     *ret_why = find_renamed(before, after);
-    if (*ret_why == NULL && gone && added)
+    if (*ret_why == NULL && gone && added && !saw_drops)
         *ret_why = mem_printf("the column %s is gone and %s is new: the column may have been "
                               "renamed. If it was not, add %s again until the commit has ended",
                               gone, added, gone);

@@ -8,11 +8,15 @@
 #ifndef CHXA_CH_TABLE_CONVERT_H
 #define CHXA_CH_TABLE_CONVERT_H
 
+#include <jansson.h>
 #include <stdbool.h>
 
 /* Returns a structure for table_schema_old_table that can read the parts of both of these; malloc'd.
  * NULL unless one of them only adds to the other, and no added column has a TTL. */
 char *table_schema_merge(const char *a, const char *b);
+
+/* Returns a new array with the stored columns of `staged` that `now` does not store. */
+json_t *table_schema_gone(const char *staged, const char *now);
 
 struct buf;
 struct ch_table;
@@ -20,10 +24,10 @@ struct ch_table;
 /* Appends the DDL of an empty table with the structure `staged`, and the disks of
  * `now`. *ret_columns lists the columns that an INSERT … SELECT from that table into `now` must
  * copy; some may be MATERIALIZED. If false, *ret_why gives the reason. Both strings are
- * malloc'd. */
-bool table_schema_old_table(const char *staged, const struct ch_table *now, const char *database,
-                            const char *name, struct buf *ret_sql, char **ret_columns,
-                            char **ret_why);
+ * malloc'd. saw_drops: the columns that are gone were dropped, and not renamed. */
+bool table_schema_old_table(const char *staged, const struct ch_table *now, bool saw_drops,
+                            const char *database, const char *name, struct buf *ret_sql,
+                            char **ret_columns, char **ret_why);
 
 /* For rows that a Distributed table has sent: returns why `now` must not get them, malloc'd, or NULL.
  * Without internal_replication, each plain table of a shard gets them, but only one replica. */

@@ -120,3 +120,15 @@ char *table_renames_origin(const char *const *alters, size_t n, const char *colu
 {
     return follow(alters, n, column, true);
 }
+
+bool table_renames_is_drop(const char *command, const char *column)
+{
+    skip(&command, "(");
+    if (!skip(&command, "DROP COLUMN "))
+        return false;
+    skip(&command, "IF EXISTS ");
+    char *name = read_name(&command);
+    bool drops = name && skip(&column, name) && (*column == '\0' || *column == '.');
+    free(name);
+    return drops;
+}

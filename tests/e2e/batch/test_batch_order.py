@@ -148,8 +148,7 @@ def test_a_load_that_is_converted(shards, bodies):
     tool, table = Tool(shards.nodes[0].url), f"{shards.database}.t_local"
     tool("load", "-t", table, "--format", "CSV", "--txn", "x", "--prepare-only", input="".join(bodies).encode())
     shards.engines[0].query(f"ALTER TABLE {table} MODIFY COLUMN v UInt16")
-    shards.client.commit("x").fails("BLOCKED")
-    tool("resolve", "x", "--convert")
+    assert shards.client.commit("x").ok()["converted_to"]
     assert_updated(shards)
 
 

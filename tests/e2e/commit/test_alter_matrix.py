@@ -2,7 +2,7 @@
 """Only an ALTER that this test shows harmless may pass a commit (server/tables/schema/table_harmless.def).
 
 Each case has two equal tables. A transaction stages a compact and a wide part for one. Both are altered. Then the
-transaction commits, or is blocked and converted, and the other table gets the same rows from an INSERT. They must read
+transaction commits, or is converted by chxad or an operator, and the other table gets the same rows from an INSERT. They must read
 alike on every replica: after the fetch, after a restart, and after a merge. CHECK TABLE must find nothing.
 """
 import dataclasses
@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 import versions
-from alter_cases import CASES, COLUMNS, settings_cases
+from alter_cases import CASES, COLUMNS, LOSSLESS, settings_cases
 from fixtures import renew_time_limit
 from rest import until
 from servers import ClickHouseError
@@ -37,10 +37,11 @@ def statements(text):
 class Twins:
     """The two tables of a case, on one server or on two replicas."""
 
-    def __init__(self, shards, servers, number, case):
+    def __init__(self, shards, servers, number, name, case):
         self.shards, self.servers, self.case = shards, servers, case
         self.server, self.client = servers[0], shards.client
         self.converted = False
+        self.by_itself = name in LOSSLESS and not (shards.is_old and name == "drop column")  # 18.16 lists no DROP
         self.xid = f"alter-{number}"
         self.staged, self.direct = self.both = [f"{shards.database}.{name}{number}" for name in ("staged", "direct")]
         self.features = {} if shards.is_old else FEATURES
@@ -88,6 +89,7 @@ class Twins:
 
     def commit(self):
         answer = self.client.commit(self.xid, wait_ms=60000)
+        assert bool(answer.code) == (bool(self.case.blocks) and not self.by_itself), answer
         if answer.code:
             assert self.case.blocks and self.case.blocks in answer.fails("BLOCKED").error["message"], answer
             assert self.client.get(self.xid)["state"] == "Prepared"
@@ -146,7 +148,7 @@ class Matrix:
     def __init__(self, shards, replicated, cases):
         self.shards = shards
         self.servers = shards.servers[: 1 + replicated]
-        self.twins = {name: Twins(shards, self.servers, i, case) for i, (name, case) in enumerate(cases.items())}
+        self.twins = {name: Twins(shards, self.servers, i, name, case) for i, (name, case) in enumerate(cases.items())}
         self.failures = []
 
     def take(self, name, phase):

@@ -148,7 +148,7 @@ def place(request, lab, folder, engine_name):
     engine.clean_staged()
     engine.create()
     home = folder / f"alters-{version}-{kind}"
-    node = servers.Chxad(home, "n1", f"sqlite:{home}/chxa.db", engine.server, {"fsync": "false"})
+    node = servers.Chxad(home, "n1", f"sqlite:{home}/chxa.db", engine.server, {"fsync": "false", "auto_convert": "false"})
     node.start()
     yield Place(engine, kind, Client(node.url))
     assert node.stop() == 0, node.log_tail(40)

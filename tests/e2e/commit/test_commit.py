@@ -316,7 +316,7 @@ def test_another_table_gets_the_name_within_the_attach(engine, start_node, xid):
 def test_what_is_attached_and_merged_is_not_given_up(only_18, engine, start_node, xid, action, heuristic, rows):
     """Half of a commit is in the table, merged; the table is altered, and an operator sees to the other half."""
     table = engine.make("a", "key UInt32, value UInt8", "ENGINE = MergeTree ORDER BY key SETTINGS old_parts_lifetime = 1")
-    node = start_node(engine, "sqlite", attach_parts_max=1)
+    node = start_node(engine, "sqlite", attach_parts_max=1, auto_convert="false")
     client = Client(node.url)
     prepared(client, engine, xid, ["a", "a"], b"1\t1\n")
     obstacle = engine.paths("a")[0] / "detached" / client.get(xid).ok()["writes"][1]["parts"][0]["name"]

@@ -3,7 +3,6 @@
 
 import collections
 import concurrent.futures
-import json
 import threading
 
 import pytest
@@ -232,15 +231,13 @@ def test_after_a_prepare_that_failed_behind_the_merge(engine, store_name, start_
 @pytest.mark.slow
 @pytest.mark.usefixtures("only_26")
 def test_a_column_that_only_the_merge_has_written(engine, client):
-    """The merged part has a column that no write has seen, so a change of that column blocks the commit."""
+    """The merged part has a column that no write has seen, so a change of that column needs a conversion."""
     table = make(engine, "t", days=(1,))
     xid = written(client, table, (rows(1, 1, 2), rows(1, 1)))
     engine.query(f"ALTER TABLE {table} ADD COLUMN more UInt8 DEFAULT 7")
     client.prepare(xid).ok()
     engine.query(f"ALTER TABLE {table} MODIFY COLUMN more UInt32 DEFAULT 7")
-    client.commit(xid).fails("BLOCKED")
-    body = json.dumps({"action": "convert", "reason": "a test"}).encode()
-    client.request("POST", client.path(xid, "resolve"), body).ok()
+    client.commit(xid).ok()
     assert client.get(f"{xid}:converted").ok()["compact"] is True
     assert held(engine, f"{table} WHERE more = 7") == {**old(1), (1, 1): 6, (2, 1): 3}
 

@@ -57,7 +57,8 @@ def test_the_outcome_tells_whether_values_are_missing(engine, start_node, xid, k
     [
         ("MODIFY COLUMN b String", "before", True),
         ("MODIFY COLUMN b String", "after", False),
-        ("DROP COLUMN b", "before", True),
+        ("DROP COLUMN b", "before", False),
+        ("MODIFY COLUMN b Int64", "before", False),
         ("MODIFY COLUMN b DEFAULT 9", "before", False),
     ],
 )

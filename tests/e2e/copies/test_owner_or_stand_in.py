@@ -20,6 +20,7 @@ STORIES = {}  # by name: its function, and the outcome with the owner
 
 NO_STORY = {
     "the commit has ended": "table_recreated parts_unproven column_renamed alter_missed",
+    "it stops no commit": "auto_converted",
     "the transaction is rolled back": "timed_out left_empty left_with_rows",
     "a restored transaction has no copy, so nobody stands in": "restoring restored before_root",
     "only an error has it, and no record": "clickhouse_away table_read_only table_unshown replicas_lacking "
@@ -335,7 +336,7 @@ def test_each_cause_and_action_has_a_story():
 @pytest.mark.parametrize("name", STORIES)
 @pytest.mark.parametrize("engine_name", ["25.8"])
 def test_the_outcome_does_not_depend_on_the_owner(start_shards, name):
-    shards = start_shards(*((2, 1) if name == "branch_unsure" else (1, 2)), commit_retry_ms=200)
+    shards = start_shards(*((2, 1) if name == "branch_unsure" else (1, 2)), commit_retry_ms=200, auto_convert="false")
     tell, expected = STORIES[name]
     first, second = Scene(shards, "x1", loses_owner=False), Scene(shards, "x2", loses_owner=True)
     tell(first)

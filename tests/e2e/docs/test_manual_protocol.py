@@ -63,7 +63,7 @@ def test_the_requests_of_an_operator(engine, start_node, tmp_path):
     Client(gone.url).begin("load-3")
     gone.stop()
     engine.clean_staged()
-    node = start_node(engine, "zookeeper")
+    node = start_node(engine, "zookeeper", auto_convert="false")
     client = Client(node.url)
     for xid in "load-1", "load-2":
         client.begin(xid)

@@ -21,7 +21,7 @@ WIDEN = "ALTER TABLE {} MODIFY COLUMN k UInt64"
 
 @pytest.fixture
 def node(engine, store_name, start_node):
-    return start_node(engine, store_name, commit_retry_ms=50)
+    return start_node(engine, store_name, commit_retry_ms=50, auto_convert="false")
 
 
 @pytest.fixture

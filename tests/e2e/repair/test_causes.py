@@ -6,6 +6,7 @@ import json
 import pytest
 
 import stored
+from fixtures import manual_node as node  # noqa: F401
 from rest import until
 from tool import Tool
 

@@ -2,6 +2,7 @@
 """A conversion keeps each staged value, in its own column. The twin row was inserted before the same ALTERs."""
 import pytest
 
+from fixtures import manual_node as node  # noqa: F401
 from fixtures import sqlite as store_name  # noqa: F401
 from rest import until
 
@@ -117,10 +118,13 @@ def test_renamed_columns_must_get_their_names_back(only_26, engine, client, xid,
 
 
 def test_a_column_for_another_may_be_a_rename(engine, client, xid):
-    """Only ClickHouse's list of mutations would tell, and it forgets."""
+    """Only ClickHouse's list of mutations can tell. 18.16 lists no DROP, and the others forget."""
     table = prepare_twins(engine, client, xid, "plain", "a Int32, b Int32", {"a": "10", "b": "20"})
     alter(engine, table, "DROP COLUMN a", "ADD COLUMN x Int32")
     block(client, xid)
+    if not engine.is_old:
+        assert converted(engine, client, xid, table, "b, x") == [["20", "0"]] * 2
+        return
     assert "may have been renamed" in convert(client, xid).fails("BLOCKED").error["message"]
     alter(engine, table, WIDEN, "ADD COLUMN a Int32 DEFAULT 10")
     assert converted(engine, client, xid, table, "a, b") == [["10", "20"]] * 2

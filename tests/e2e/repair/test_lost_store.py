@@ -229,7 +229,7 @@ def test_restored_rows_do_not_suit_their_table(engine, make_node):
     for rows in (b"", ROWS):
         client.write("x", f"INSERT INTO {table} FORMAT TabSeparated", rows).ok()
     client.prepare("x").ok()
-    given_up(engine, client, table, "x", f"ALTER TABLE {table} MODIFY COLUMN key UInt64")
+    given_up(engine, client, table, "x", f"ALTER TABLE {table} MODIFY COLUMN key Int32")
     assert restore(client, "x").ok()["rows"] == 2
     client.commit("x:restored").fails("BLOCKED")
     engine.query(f"ALTER TABLE {table} MODIFY COLUMN key UInt32")
@@ -336,7 +336,7 @@ def test_converted_rows_are_not_restored(engine, make_node):
     old, new = make_node(), make_node()
     client = Client(old.start().url)
     prepared(client, table, "job:1")
-    engine.query(f"ALTER TABLE {table} MODIFY COLUMN key UInt64")
+    engine.query(f"ALTER TABLE {table} MODIFY COLUMN key Int32")
     client.commit("job:1").fails("BLOCKED")
     client.request("POST", "/v1/transactions/job:1/resolve", b'{"action": "convert"}').ok()
     assert engine.count(table) == 2

@@ -8,6 +8,7 @@ import threading
 import time
 
 import pytest
+from fixtures import manual_node as node  # noqa: F401
 from rest import Client, at_once, until
 from operator_calls import COLUMNS, DEFINITION, ROWS, lost, post
 
@@ -248,8 +249,8 @@ def test_convert_is_refused(engine, client, xid):
     wide(client, engine, xid, definition)
     table = engine.table("w")
     post(client, xid, "resolve", {"action": "convert"}).fails("WRONG_STATE")  # not blocked
-    engine.query(f"ALTER TABLE {table} DROP COLUMN name")
-    engine.query(f"ALTER TABLE {table} ADD COLUMN title String")
+    change = "DROP COLUMN name, ADD COLUMN title String" if engine.is_old else "RENAME COLUMN name TO title"
+    engine.query(f"ALTER TABLE {table} {change}")
     client.commit(xid).fails("BLOCKED")
     answer = post(client, xid, "resolve", {"action": "convert"}).fails("BLOCKED")
     assert "renamed" in answer.error["message"]

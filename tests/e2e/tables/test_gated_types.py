@@ -45,8 +45,7 @@ def test_it_is_converted(engine, client, xid):
     engine.query(f"ALTER TABLE {table} ADD INDEX i k TYPE minmax", settings={SETTING: 1})
     client.prepared(xid, insert(table), b"1\n")
     engine.query(f"ALTER TABLE {table} DROP INDEX i", settings={SETTING: 1})
-    client.commit(xid).fails("BLOCKED")
-    client.request("POST", client.path(xid, "resolve"), b'{"action": "convert"}').ok()
+    assert client.commit(xid).ok()["converted_to"]
     assert engine.count(table) == 1
 
 

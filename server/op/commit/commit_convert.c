@@ -1,0 +1,158 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What a commit does before and after a conversion (op/repair/convert.c). The step table is in
+ * commit.c.
+ *
+ *   block   If only lossless ALTERs stand in the way, the commit is not blocked. It starts the
+ *           conversion, and waits in "quiet". A branch's check makes a dry run instead, because only
+ *           its root may decide. That branch converts in its second pass.
+ *   follow  Commits <xid>:converted. The outcome of that one is part of ours.
+ */
+#include "op/commit/commit_private.h"
+
+#include "base/buf.h"
+#include "base/log.h"
+#include "base/mem.h"
+#include "op/commit/commit_state.h"
+#include "op/txn/saved.h"
+#include "op/txn/store_restored.h"
+#include "op/txn/txn_writes.h"
+#include "op/txn/upward.h"
+#include "record/record_delete.h"
+#include "tables/schema/table_lossless.h"
+
+#include <stdlib.h>
+
+#define FOLLOW_WAIT_MS  10000U
+#define FOLLOW_PAUSE_MS 100U
+
+/* ---- converting by itself ---- */
+
+static bool may_convert(const struct commit *commit)
+{
+    const struct txn *txn = commit->op.txn;
+    const struct chxa_record *record = &txn->record;
+    bool is_operators = txn->convert || txn->discard_asked || record->discarding;
+    if (!store_writes_record_format(txn->coord->store, CHXA_RECORD_FORMAT_CAUSES))
+        return false; /* the record could not say who has converted */
+    return txn->coord->config->auto_convert && !txn->coord->stopping && !is_operators &&
+           !txn->give_way && !commit->obey && commit->trouble.code == 0 &&
+           record->state != CHXA_INITIALIZED && record->converted_to == NULL &&
+           !(record->copy_of && commit->checks) && !chxa_record_removes(record) &&
+           !store_restored_reason(txn);
+}
+
+/* Returns the schemas of the tables, malloc'd. NULL if one has another trouble than a lossless
+ * ALTER. */
+static char *lossless_schemas(const struct commit *commit)
+{
+    struct buf schemas = {0};
+    for (size_t i = 0; i < commit->n_tables; i++) {
+        const struct commit_table *table = &commit->tables[i];
+        if (table->trouble.code &&
+            (table->trouble.code != CHXA_E_SCHEMA_CHANGED ||
+             table->trouble.causes != CAUSE_TABLE_ALTERED ||
+             !txn_schemas_pass(commit->op.txn, table->target, table_schema_is_lossless,
+                               table->now.schema))) {
+            buf_clear(&schemas);
+            return NULL;
+        }
+        if (table->now.schema)
+            buf_puts(&schemas, table->now.schema);
+    }
+    return buf_take(&schemas);
+}
+
+bool commit_converts(struct commit *commit)
+{
+    struct op *op = &commit->op;
+    char *schemas = may_convert(commit) ? lossless_schemas(commit) : NULL;
+    enum conversion conversion =
+        schemas ? convert_by_itself(op->txn, schemas, commit->checks, &commit->trouble)
+                : CONVERSION_FAILS;
+    free(schemas);
+    if (conversion == CONVERSION_WORKS) {
+        op_end(op, 0);
+    } else if (conversion == CONVERSION_RUNS) {
+        commit->converts = true;
+        commit_begin_attempt(commit);
+        txn_note(op->txn, "converting the staged rows, because a table was altered");
+        op_goto(op, commit_quiet);
+    }
+    return conversion != CONVERSION_FAILS;
+}
+
+/* ---- after a conversion ---- */
+
+void commit_take_converted(struct commit *commit, struct commit_table *table)
+{
+    const struct chxa_record *record = &commit->op.txn->record;
+    size_t n = 0;
+    for (size_t i = 0; record->converted_to && i < table->n_parts; i++) {
+        if (!chxa_record_discards(record, table->parts[i].part.number))
+            continue;
+        commit_lose(commit, &table->parts[i]);
+        n++;
+    }
+    table->done = n == table->n_parts;
+}
+
+/* <xid>:converted was prepared before our record named it, so only an operator can have rolled it
+ * back. */
+static void followed(void *arg, const struct coord_reply *reply)
+{
+    struct commit *commit = arg;
+    struct op *op = &commit->op;
+    const char *other = op->txn->record.converted_to;
+    bool is_committed = reply->code == 0 && !reply->pending;
+    commit->unfollowed = reply->code == CHXA_E_TXN_NOT_FOUND || reply->code == CHXA_E_WRONG_STATE;
+    if (commit->unfollowed)
+        log_error("hazard: the transaction with the converted rows was rolled back",
+                  "xid=%s other=%s", op->xid, other);
+    if (is_committed && reply->record->heuristic) {
+        commit->hazard = true;
+        free(commit->remark);
+        commit->remark = mem_printf("hazard: some converted rows may be missing: see %s", other);
+    }
+    if (commit->unfollowed || is_committed) {
+        txn_note(op->txn, NULL);
+        op_next(op);
+    } else if (reply->code == CHXA_E_BLOCKED) {
+        error_set(&commit->trouble, CHXA_E_BLOCKED,
+                  "its converted rows are in transaction %s: resolve that one. It says: %s", other,
+                  error_message(reply->error));
+        op_goto(op, commit_block);
+    } else {
+        txn_note(op->txn, "waiting for the converted rows, transaction %s: %s", other,
+                 reply->code ? error_message(reply->error) : "it is being committed");
+        if (reply->code)
+            commit_wait(commit, NULL);
+        else
+            op_retry(op, NULL, FOLLOW_PAUSE_MS);
+    }
+}
+
+/* From now on, restoring the old rows would duplicate them. Record the conversion beside them, in
+ * case the store is lost. */
+static void follow_work(struct op *op)
+{
+    op->work_code = saved_write(op->txn, NULL, &op->work_error);
+}
+
+static void follow_noted(struct op *op)
+{
+    if (op->work_code) {
+        txn_note(op->txn, "cannot record the conversion beside the staged rows yet: %s",
+                 error_message(&op->work_error));
+        commit_wait((struct commit *)op, NULL);
+        return;
+    }
+    coord_finish(op->coord, NULL, op->txn->record.converted_to, TXN_COMMIT,
+                 "it stands for converted parts", NULL, FOLLOW_WAIT_MS, followed, op);
+    op_sent(op);
+}
+
+void commit_follow(struct op *op)
+{
+    op_blocking(op, follow_work, follow_noted);
+}
