@@ -43,22 +43,15 @@ const char *advice_load_of(const char *sink);
  *   owner_live  true, false, or null if unknown or the transaction has ended
  *   passed      it is Prepared, and its sink has committed a later one since
  *   why         the reason for its state, or ""
- *   next        the safe next step, or "". Lines that begin with "chxa " are commands
+ *   next        what is safe to do, or "". Lines that begin with "chxa " are commands. A line that
+ *               begins with "1. " starts a choice, which lasts until the next one
  * live: an object keyed by the running nodes' names; NULL: unknown. sink: its SinkState, or NULL.
  */
 void advice_add(json_t *record, const json_t *live, const json_t *sink);
 
-/*
- * Merges records that look alike after advice_add, such as 64 dead subtasks of a job, and keeps the
- * order. A group has the summed rows and bytes, the longest times, "64 of job.*" as xid, the job as
- * sink, its own advice, and `members`. "more_rows" means that some rows are not counted. The caller
- * frees the result.
- */
-json_t *advice_group(const json_t *records);
-
-/* For records that are listed one by one. If a similar one came before, `next` only names that one.
- * told: an object that remembers them, empty at first. */
-void advice_say_once(json_t *record, json_t *told);
+/* After advice_add: rewrites `why` and `next` so that they fit every transaction like this one. They
+ * then have no counts, XID for its id, and this name for its sink, or none if that is "". */
+void advice_generalize(json_t *record, const char *sink);
 
 /* Advice for a node that is down; the caller frees it. `waiting` has its transactions "in_doubt",
  * their "rows", "more_rows" (some rows or transactions are not counted), and "longest_ms", the
@@ -82,5 +75,8 @@ bool advice_branch_awaits_person(const json_t *record);
 
 /* True for a branch that a restore has made an ordinary transaction, under its old id. */
 bool advice_was_branch(const json_t *record);
+
+/* Returns the length of the "1. " with which this line of advice starts a choice; else 0. */
+size_t advice_choice_bytes(const char *line);
 
 #endif

@@ -337,10 +337,9 @@ static int one_sink(struct tool *tool, const char *name)
     view_columns(&table);
     size_t i;
     const json_t *open = json_object_get(state, "open");
-    json_array_foreach (open, i, record) {
+    json_array_foreach (open, i, record)
         view_complete(&view, record);
-        view_add_row(&table, record);
-    }
+    view_add_rows(&table, open);
     view_clear(&view);
     bool unknown = member_number(state, "epoch") == 0 && json_array_size(open) == 0 &&
                    !json_is_object(json_object_get(state, "checkpoint"));

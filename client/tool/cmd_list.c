@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * chxa list: the cluster's transactions, page by page. A page is printed before the next is
- * requested, so a list of any length starts at once and needs memory for only one page.
+ * chxa list: the cluster's transactions. A table of unfinished ones is printed when all pages have
+ * come, so that it can begin with those that need an operator. Any other list is printed page by page,
+ * so that it starts at once and needs memory for only one page, however long it is.
  */
 #include "cmd_list.h"
 
 #include "ask.h"
 #include "proto/advice.h"
 #include "proto/advice_copies.h"
+#include "proto/advice_list.h"
 #include "text.h"
 #include "view.h"
 
@@ -30,6 +32,7 @@ struct listing {
     struct table table;
     struct totals totals;
     uint64_t limit; /* UINT64_MAX: none */
+    json_t *held;   /* the records that the table will show next */
 };
 
 /* ---- the filter ---- */
@@ -167,35 +170,52 @@ static void sort(json_t *records)
         json_array_set_new(records, i, sorted[i]);
 }
 
-/* Appends the command that lists the group's members to its advice. */
-static void point_to_members(json_t *group)
+static void complete(struct listing *listing, json_t *record)
 {
-    const char *next = member_text(group, "next"), *all = advice_finished(group) ? "--all " : "";
-    json_object_set_new(group, "next",
-                        json_sprintf("%s%sEach of them:\nchxa list %s--sink '%s'", next,
-                                     *next ? "\n" : "", all, member_text(group, "sink")));
+    view_complete(&listing->view, record);
+    listing->totals.single_rows += (uint64_t)advice_copies_single_rows(record);
+    listing->totals.has_copies |= member_number(record, "copies") > 1;
 }
 
-/* Adds a page's rows. Groups similar transactions, unless --sink is given. */
-static void add_rows(struct listing *listing, const json_t *records)
+/* Returns 0 for a blocked commit, 1 for another that is under way or has a reason, and else 2. */
+static int turn_of(const json_t *record)
 {
-    const json_t *rows =
-        listing->tool->options->sink ? records : tool_keep_json(advice_group(records));
-    json_t *record;
+    if (member_true(record, "blocked"))
+        return 0;
+    return advice_is(record, "Committing") || *advice_obstacle(record) ? 1 : 2;
+}
+
+/* Prints the held records. Groups similar transactions, unless --sink is given. */
+static void put_held(struct listing *listing)
+{
+    struct tool *tool = listing->tool;
+    json_t *held = listing->held, *record;
     size_t i;
-    json_array_foreach (rows, i, record) {
-        if (json_object_get(record, "members"))
-            point_to_members(record);
-        advice_say_once(record, listing->view.told);
-        view_add_row(&listing->table, record);
-    }
+    sort(held);
+    /* Only the first ones are looked up at their owners, so those with trouble go first. */
+    for (int turn = 0; turn <= 2; turn++)
+        json_array_foreach (held, i, record)
+            if (json_object_get(record, "next") == NULL && turn_of(record) == turn)
+                complete(listing, record);
+    view_add_rows(&listing->table, tool->options->sink ? held : tool_keep_json(advice_group(held)));
+    table_flush(&listing->table, stdout, tool->width, tool->colour);
+    json_array_clear(held);
+}
+
+static bool may_list_finished(const struct tool_options *options)
+{
+    bool is_named = false;
+    for (size_t i = 0; i < options->state.n; i++)
+        is_named |= strstr(options->state.items[i], "Committed") != NULL ||
+                    strstr(options->state.items[i], "Aborted") != NULL;
+    return !options->in_doubt && (options->state.n ? is_named : options->all);
 }
 
 static bool page_came(void *context, json_t *records)
 {
     struct listing *listing = context;
     struct tool *tool = listing->tool;
-    json_t *rows = tool_keep_json(json_array()), *record;
+    json_t *record;
     size_t i;
     sort(records);
     json_array_foreach (records, i, record) {
@@ -206,21 +226,18 @@ static bool page_came(void *context, json_t *records)
         listing->totals.n++;
         listing->totals.in_doubt += advice_in_doubt(record);
         listing->totals.blocked += member_true(record, "blocked");
-        if (tool->options->quiet && !tool->document) {
-            puts(text_safe(member_text(record, "xid")));
-            continue;
-        }
-        view_complete(&listing->view, record);
-        listing->totals.single_rows += (uint64_t)advice_copies_single_rows(record);
-        listing->totals.has_copies |= member_number(record, "copies") > 1;
-        if (tool->document) /* the JSON is streamed */
+        if (tool->document) { /* the JSON is streamed */
+            complete(listing, record);
             printf("%s\n    %s", listing->totals.n > 1 ? "," : "",
                    tool_json_text(record, JSON_COMPACT | JSON_ENSURE_ASCII));
-        else
-            json_array_append(rows, record);
+        } else if (tool->options->quiet) {
+            puts(text_safe(member_text(record, "xid")));
+        } else {
+            json_array_append(listing->held, record);
+        }
     }
-    add_rows(listing, rows);
-    table_flush(&listing->table, stdout, tool->width, tool->colour);
+    if (may_list_finished(tool->options))
+        put_held(listing);
     fflush(stdout);
     return listing->totals.n < listing->limit;
 }
@@ -316,7 +333,8 @@ static bool shows_waiting(const struct tool_options *options)
 
 int tool_cmd_list(struct tool *tool)
 {
-    struct listing listing = {.tool = tool, .limit = UINT64_MAX};
+    struct listing listing = {
+        .tool = tool, .limit = UINT64_MAX, .held = tool_keep_json(json_array())};
     int rc = check_states(tool->options);
     if (rc != TOOL_OK)
         return rc;
@@ -333,6 +351,8 @@ int tool_cmd_list(struct tool *tool)
     rc = list_pages(tool, query, page_came, &listing);
     if (rc == TOOL_OK && shows_waiting(tool->options))
         rc = list_waiting(&listing, query);
+    put_held(&listing);
+    fflush(stdout);
     bool is_plain = strcmp(query, "?unfinished=1") == 0;
     json_t *lost = rc == TOOL_OK && is_plain && shows_waiting(tool->options)
                        ? list_node_counts(tool, "lost_folders")

@@ -4,6 +4,7 @@
  */
 #include "text.h"
 
+#include "proto/advice.h"
 #include "tool.h"
 
 #include <langinfo.h>
@@ -134,20 +135,29 @@ static void wrap_line(FILE *file, const char *text, size_t indent, size_t room)
     }
 }
 
+static size_t room_beside(size_t indent, unsigned width)
+{
+    return width == 0 ? 0 : width > indent + 20 ? width - indent : 20;
+}
+
 void text_wrap(FILE *file, const char *label, const char *text, unsigned width)
 {
-    size_t indent = text_width(label);
-    size_t room = width == 0 ? 0 : width > indent + 20 ? width - indent : 20;
+    size_t margin = text_width(label), indent = margin;
     char *line = tool_strdup(text);
     fputs(label, file);
-    while (true) {
+    for (bool is_first = true;; is_first = false) {
         char *end = strchr(line, '\n');
         if (end != NULL)
             *end = '\0';
-        wrap_line(file, text_safe(line), indent, room);
+        size_t number = advice_choice_bytes(line);
+        if (!is_first)
+            fprintf(file, "%*s", (int)(number ? margin : indent), "");
+        if (number)
+            indent = margin + number;
+        fwrite(line, 1, number, file);
+        wrap_line(file, text_safe(line + number), indent, room_beside(indent, width));
         if (end == NULL || end[1 + strspn(end + 1, "\n")] == '\0')
             break;
         line = end + 1;
-        fprintf(file, "%*s", (int)indent, "");
     }
 }

@@ -24,8 +24,8 @@ size_t text_width(const char *safe);
 size_t text_fit(const char *safe, size_t width);
 
 /* Prints `label` and then text, wrapped at spaces to `width` columns (0: no wrapping); further
- * lines are indented to the width of the label. A newline in the text begins a line. Ends with a
- * newline. */
+ * lines are indented to the width of the label. A newline in the text begins a line. The numbered
+ * choices of advice.h are indented further. Ends with a newline. */
 void text_wrap(FILE *file, const char *label, const char *text, unsigned width);
 
 /* The formats of proto/human.h, as kept strings. */

@@ -8,6 +8,7 @@
 #include "cmd_list.h"
 #include "proto/advice.h"
 #include "proto/advice_copies.h"
+#include "proto/advice_list.h"
 #include "proto/advice_shards.h"
 #include "text.h"
 
@@ -27,8 +28,7 @@ static const struct table_column columns[] = {
 
 void view_init(struct view *view, struct tool *tool)
 {
-    *view = (struct view){
-        .tool = tool, .sinks = json_object(), .silent = json_object(), .told = json_object()};
+    *view = (struct view){.tool = tool, .sinks = json_object(), .silent = json_object()};
 }
 
 void view_clear(struct view *view)
@@ -36,7 +36,6 @@ void view_clear(struct view *view)
     json_decref(view->live);
     json_decref(view->sinks);
     json_decref(view->silent);
-    json_decref(view->told);
     json_decref(view->branches);
 }
 
@@ -179,10 +178,16 @@ static const char *owner_cell(const json_t *record)
                                                               : owner);
 }
 
-void view_add_row(struct table *table, const json_t *record)
+enum note { NOTE_MEMBERS, NOTE_WHY, NOTE_NEXT };
+
+static const char *note(const char *label, const char *text)
+{
+    return *text ? tool_printf("%-6s%s", label, text) : NULL;
+}
+
+static struct table_row *add_row(struct table *table, const json_t *record)
 {
     struct table_row *row = table_add(table);
-    const char *why = member_text(record, "why"), *next = member_text(record, "next");
     const char *rows = json_is_integer(json_object_get(record, "rows"))
                            ? text_count(member_number(record, "rows"))
                            : "";
@@ -196,6 +201,34 @@ void view_add_row(struct table *table, const json_t *record)
     row->cells[6] = text_safe(member_text(record, "sink"));
     row->cells[7] = text_duration(member_number(record, "age_ms"));
     row->colour = colour_of(record);
-    row->notes[0] = *why ? tool_printf("why:  %s", why) : NULL;
-    row->notes[1] = *next ? tool_printf("next: %s", next) : NULL;
+    if (json_object_get(record, "members"))
+        row->notes[NOTE_MEMBERS] =
+            tool_printf("each: chxa list %s--sink '%s'", advice_finished(record) ? "--all " : "",
+                        member_text(record, "sink"));
+    row->notes[NOTE_WHY] = note("why:", member_text(record, "why"));
+    return row;
+}
+
+static void add_section(struct table *table, const json_t *section)
+{
+    const json_t *entries = json_object_get(section, "entries");
+    const char *why = member_text(section, "why"), *next = member_text(section, "next");
+    size_t n = json_array_size(entries);
+    for (size_t i = 0; i + 1 < n; i++)
+        add_row(table, json_array_get(entries, i));
+    struct table_row *last = add_row(table, json_array_get(entries, n - 1));
+    const char *count = text_count(member_number(section, "transactions"));
+    if (*why)
+        last->notes[NOTE_WHY] =
+            note("why:", n > 1 ? tool_printf("for all %s: %s", count, why) : why);
+    if (*next && member_number(section, "transactions") > 1)
+        next = tool_printf("This applies to each of the %s transactions above.\n%s", count, next);
+    last->notes[NOTE_NEXT] = note("next:", next);
+}
+
+void view_add_rows(struct table *table, const json_t *entries)
+{
+    const json_t *sections = tool_keep_json(advice_sections(entries));
+    for (size_t i = 0; i < json_array_size(sections); i++)
+        add_section(table, json_array_get(sections, i));
 }

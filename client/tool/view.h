@@ -13,7 +13,6 @@ struct view {
     struct tool *tool;
     json_t *live;      /* live nodes by name; NULL: not fetched yet, or unreadable */
     json_t *sinks;     /* sink states by name; null marks a job whose sinks were fetched */
-    json_t *told;      /* for advice_say_once */
     json_t *silent;    /* owners that did not answer, by URL: not asked again */
     json_t *branches;  /* those in doubt, by xid; NULL: not fetched yet */
     bool has_branches; /* all of them */
@@ -34,8 +33,9 @@ void view_complete(struct view *view, json_t *record);
 /* Returns a sink's state with its last commit. NULL if the name is empty or the lookup failed. */
 json_t *view_sink(struct view *view, const char *name);
 
-/* Set up the table's columns, and add a record's row after view_complete. */
 void view_columns(struct table *table);
-void view_add_row(struct table *table, const json_t *record);
+/* Adds a row for each entry: a record after view_complete, or a group of advice_list.h. Those that
+ * need an operator come first, and rows with the same advice have it once, below the last. */
+void view_add_rows(struct table *table, const json_t *entries);
 
 #endif

@@ -10,7 +10,8 @@
  *
  *   nodes ──> the transactions named ──> each is ended ──> the results
  *
- * However many transactions there are, a page has at most PAGE_RECORDS of them.
+ * However many transactions there are, a page has at most PAGE_RECORDS of them. The first page of those
+ * in doubt adds at most as many blocked commits from later pages, so that they are not overlooked.
  */
 #include "api/api_private.h"
 #include "api/checked.h"
@@ -41,7 +42,8 @@ struct visit {
     size_t peers;                                   /* pending readiness checks */
     bool is_read;                                   /* everything but the peers has been read */
     struct error failure;                           /* sent instead of the page */
-    size_t asked;                                   /* pending store or coordinator requests */
+    bool seeks_blocked; /* the page is full; the list goes on for those */
+    size_t asked;       /* pending store or coordinator requests */
 
     /* for a form */
     struct http_head form; /* its fields are the params */
@@ -188,6 +190,12 @@ static void add_record(struct visit *visit, struct chxa_record *record, enum chx
     json_array_append_new(visit->page.records, checked_json(visit->call, record, shown));
 }
 
+static size_t room_left(const struct visit *visit)
+{
+    size_t most = visit->seeks_blocked ? 2 * (size_t)PAGE_RECORDS : PAGE_RECORDS;
+    return most - json_array_size(visit->page.records);
+}
+
 static void list_after(struct visit *visit, const char *token);
 
 /* The store scans a bounded number of records for one page of its own, which may then be empty. */
@@ -200,15 +208,24 @@ static void listed(void *arg, const struct store_result *result)
     }
     for (size_t i = 0; i < result->n_records; i++)
         add_record(visit, &result->records[i], CHXA_SHOWN_LISTED);
-    if (result->next && json_array_size(visit->page.records) < PAGE_RECORDS &&
-        !coord_not_ready(visit->call->api->coord)) {
+    bool can_go_on = result->next && !coord_not_ready(visit->call->api->coord);
+    if (can_go_on && room_left(visit) > 0) {
         list_after(visit, result->next);
         return;
     }
+    if (visit->seeks_blocked) {
+        ask_sinks(visit);
+        return;
+    }
+    bool is_first = visit->put == page_put_overview && strcmp(visit->page.show, "doubt") == 0 &&
+                    http_request_param(visit->call->request, "page") == NULL;
     visit->page.next = mem_strdup(result->next);
-    visit->page.is_whole = strcmp(visit->page.show, "doubt") == 0 && result->next == NULL &&
-                           http_request_param(visit->call->request, "page") == NULL;
-    ask_sinks(visit);
+    visit->page.is_whole = is_first && result->next == NULL;
+    visit->seeks_blocked = is_first && can_go_on;
+    if (visit->seeks_blocked)
+        list_after(visit, result->next);
+    else
+        ask_sinks(visit);
 }
 
 static void list_after(struct visit *visit, const char *token)
@@ -218,12 +235,12 @@ static void list_after(struct visit *visit, const char *token)
         .states = is_sink   ? 0
                   : is_open ? 1u << CHXA_INITIALIZED
                             : 1u << CHXA_PREPARED | 1u << CHXA_COMMITTING | 1u << CHXA_ABORTING,
-        .blocked = strcmp(visit->page.show, "blocked") == 0,
+        .blocked = visit->seeks_blocked || strcmp(visit->page.show, "blocked") == 0,
         .sink = is_sink ? visit->page.xid : NULL,
         .unfinished = true,
         .skip_unreadable = true, /* fsck reports them */
         .after = token,
-        .limit = PAGE_RECORDS - json_array_size(visit->page.records),
+        .limit = room_left(visit),
     };
     store_list(coord_store(visit->call->api->coord), &filter, listed, visit);
 }

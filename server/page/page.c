@@ -9,6 +9,7 @@
 #include "page/page_tables.h"
 #include "proto/advice.h"
 #include "proto/advice_copies.h"
+#include "proto/advice_list.h"
 #include "proto/advice_shards.h"
 #include "proto/json_exact.h"
 #include "proto/member.h"
@@ -23,6 +24,7 @@
 #define META_SHOWN   100u /* members */
 #define META_DEPTH   8u
 #define OPEN_SHOWN   4u /* transactions beside a sink's last commit */
+#define ALIKE_SHOWN  3u /* more entries with the same advice are folded */
 
 void page_clear(struct page *page)
 {
@@ -70,25 +72,30 @@ static void put_foot(struct buf *out)
 
 /* ---- pieces ---- */
 
-/* Renders a text from advice.h. Lines that begin with "chxa " are commands. */
-static void put_advice(struct buf *out, const char *text)
+/* Renders a text from advice.h, with its commands and its numbered choices. */
+static void put_advice_text(struct buf *out, const char *text)
 {
-    bool in_text = false;
-    html_put(out, "<div class=\"next\"><h4>What is safe to do</h4>\n");
+    bool in_list = false;
     while (*text) {
-        size_t len = strcspn(text, "\n");
-        char *line = mem_strndup(text, len);
-        bool is_command = strncmp(line, "chxa ", 5) == 0;
-        if (in_text && is_command)
-            html_put(out, "</p>\n");
-        else if (!in_text && !is_command)
-            html_put(out, "<p>");
-        html_put(out, is_command ? "<pre>%s</pre>\n" : in_text ? " %s" : "%s", line);
-        in_text = !is_command;
+        size_t number = advice_choice_bytes(text), len = strcspn(text, "\n");
+        char *line = mem_strndup(text + number, len - number);
+        if (number)
+            html_put(out, in_list ? "</li>\n<li>" : "<ol>\n<li>");
+        in_list = in_list || number;
+        html_put(out, chxa_has_prefix(text, "chxa ") ? "<pre>%s</pre>\n" : "<p>%s</p>\n", line);
         free(line);
         text += len + (text[len] == '\n');
     }
-    html_put(out, in_text ? "</p>\n</div>\n" : "</div>\n");
+    if (in_list)
+        html_put(out, "</li>\n</ol>\n");
+}
+
+static void put_advice(struct buf *out, const char *text, bool is_for_several)
+{
+    html_put(out, "<div class=\"next\"><h4>What is safe to do%s</h4>\n",
+             is_for_several ? " for each of them" : "");
+    put_advice_text(out, text);
+    html_put(out, "</div>\n");
 }
 
 static void put_tables(struct buf *out, const json_t *record)
@@ -177,8 +184,8 @@ static const struct {
     [PAGE_CONVERT] =
         {"convert", "Convert rows", "Convert the rows of", false,
          "The staged rows are rewritten to the table as it is now, and committed. "
-         "Dropped columns are left out, new ones get their defaults. If a value does not "
-         "fit, nothing is changed."},
+         "Dropped columns are left out, new ones get their defaults. A narrower type can "
+         "change values: a number that is too large wraps around."},
     [PAGE_DISCARD] = {"discard", "Give up rows", "Give up rows of", true,
                       "What can be committed is committed. All other rows are given up, at most "
                       "these. Afterwards, the transaction's page says which rows to load again."},
@@ -283,7 +290,7 @@ static void put_why(struct buf *out, const struct page *page, const json_t *reco
         html_put(out, "</p>\n");
     }
     if (*next)
-        put_advice(out, next);
+        put_advice(out, next, json_object_get(record, "members") != NULL);
 }
 
 /* ---- the list ---- */
@@ -303,6 +310,17 @@ static void put_members(struct buf *out, const json_t *members)
     html_put(out, "</ul>\n</details>\n");
 }
 
+/* "Prepared for 5m · db.t · 12 000 rows, 1.2 MB" */
+static void put_facts(struct buf *out, const json_t *record)
+{
+    put_state(out, record);
+    html_put(out, " for <b>%s</b> · ", DURATION(member_number(record, "in_state_ms")));
+    put_tables(out, record);
+    if (json_array_size(json_object_get(record, "tables")))
+        html_put(out, " · ");
+    put_size(out, record);
+}
+
 /* One transaction, or a group of similar ones. */
 static void put_entry(struct buf *out, const struct page *page, json_t *record)
 {
@@ -314,11 +332,7 @@ static void put_entry(struct buf *out, const struct page *page, json_t *record)
     else
         html_put(out, "<a href=\"/ui/transactions/%s\">%s</a>", xid, xid);
     html_put(out, "</h3>\n<p class=\"facts\">");
-    put_state(out, record);
-    html_put(out, " for <b>%s</b> · ", DURATION(member_number(record, "in_state_ms")));
-    put_tables(out, record);
-    html_put(out, " · ");
-    put_size(out, record);
+    put_facts(out, record);
     if (!members)
         page_put_spread(out, record);
     else if (*advice_copies_node(record))
@@ -335,12 +349,48 @@ static void put_entry(struct buf *out, const struct page *page, json_t *record)
     html_put(out, "</article>\n");
 }
 
-static int worse_first(const void *left, const void *right)
+/* Several entries with the same advice. Each keeps its own buttons, and a reason of its own. */
+static void put_section(struct buf *out, const struct page *page, const json_t *section)
 {
-    const json_t *a = *(json_t *const *)left, *b = *(json_t *const *)right;
-    int is_worse = (strcmp(kind_of(a), "alarm") == 0) - (strcmp(kind_of(b), "alarm") == 0);
-    int64_t older = member_number(a, "in_state_ms") - member_number(b, "in_state_ms");
-    return is_worse ? -is_worse : -(older > 0) + (older < 0);
+    const json_t *entries = json_object_get(section, "entries");
+    const char *why = member_text(section, "why");
+    bool has_own_reasons = false;
+    json_t *entry;
+    size_t i;
+    json_array_foreach (entries, i, entry)
+        has_own_reasons |= *member_text(entry, "why") != '\0';
+    html_put(out, "<article class=\"%s\">\n<h3>%s transactions</h3>\n<p class=\"facts\">",
+             kind_of(section), COUNT(member_number(section, "transactions")));
+    put_facts(out, section);
+    html_put(out, "</p>\n");
+    if (*why)
+        html_put(out, "<p class=\"why\"><b>Why:</b> %s</p>\n", why);
+    put_advice(out, member_text(section, "next"), true);
+    html_put(out, "<details%s><summary>Each of them</summary>\n",
+             has_own_reasons || json_array_size(entries) <= ALIKE_SHOWN ? " open" : "");
+    json_array_foreach (entries, i, entry)
+        put_entry(out, page, entry);
+    html_put(out, "</details>\n</article>\n");
+}
+
+static void put_entries(struct buf *out, const struct page *page, const json_t *entries)
+{
+    json_t *sections = advice_sections(entries), *section;
+    size_t i;
+    json_array_foreach (sections, i, section) {
+        if (json_array_size(json_object_get(section, "entries")) > 1)
+            put_section(out, page, section);
+        else
+            put_entry(out, page, section);
+    }
+    json_decref(sections);
+}
+
+static int older_first(const void *left, const void *right)
+{
+    int64_t a = member_number(*(json_t *const *)left, "in_state_ms");
+    int64_t b = member_number(*(json_t *const *)right, "in_state_ms");
+    return (a < b) - (a > b);
 }
 
 static bool has_record(const struct page *page, const char *xid)
@@ -370,10 +420,11 @@ static void put_list(struct buf *out, const struct page *page)
     size_t n = json_array_size(groups);
     json_t **sorted = mem_array(n, sizeof *sorted);
     for (size_t i = 0; i < n; i++)
-        sorted[i] = json_array_get(groups, i);
-    qsort(sorted, n, sizeof *sorted, worse_first);
+        sorted[i] = json_incref(json_array_get(groups, i));
+    qsort(sorted, n, sizeof *sorted, older_first);
     for (size_t i = 0; i < n; i++)
-        put_entry(out, page, sorted[i]);
+        json_array_set_new(groups, i, sorted[i]);
+    put_entries(out, page, groups);
     free(sorted);
     json_decref(groups);
     json_decref(listed);
@@ -437,7 +488,7 @@ static void put_node(struct buf *out, const struct page *page, const json_t *nod
         html_put(out, "<p><b>Why:</b> %s</p>\n", why);
     if (!is_live) {
         char *next = advice_node_down(waiting);
-        put_advice(out, next);
+        put_advice(out, next, false);
         free(next);
     }
     json_decref(waiting);
@@ -663,10 +714,7 @@ void page_put_sink(struct buf *out, const struct page *page)
     else
         put_sink_state(out, page);
     html_put(out, "</section>\n<section>\n<h2>Open transactions</h2>\n");
-    json_t *record;
-    size_t i;
-    json_array_foreach (page->records, i, record)
-        put_entry(out, page, record);
+    put_entries(out, page, page->records);
     if (n == 0)
         html_put(out, "<p class=\"summary calm\">None.</p>\n");
     html_put(out, "</section>\n");
@@ -839,11 +887,7 @@ void page_put_transaction(struct buf *out, const struct page *page)
     put_top(out, page);
     html_put(out, "<article class=\"%s\">\n<h2>%s</h2>\n<p class=\"facts\">", kind_of(record),
              page->xid);
-    put_state(out, record);
-    html_put(out, " for <b>%s</b> · ", DURATION(member_number(record, "in_state_ms")));
-    put_tables(out, record);
-    html_put(out, " · ");
-    put_size(out, record);
+    put_facts(out, record);
     page_put_spread(out, record);
     html_put(out, "</p>\n");
     put_why(out, page, record);
@@ -889,7 +933,7 @@ void page_put_results(struct buf *out, const struct page *page, enum page_action
     }
     html_put(out, "</table></div>\n");
     if (given_up)
-        html_put(out, "<p>%s.</p>\n", given_up);
+        put_advice_text(out, given_up);
     html_put(out, "<p><a href=\"/ui/\">Back to what is in doubt</a></p>\n</section>\n");
     put_foot(out);
     free(given_up);

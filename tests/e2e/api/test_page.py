@@ -281,7 +281,7 @@ def test_a_node_that_is_down(start_pair, browser):
             break
     text = browser.text()
     assert "2 transactions in doubt, 2 on a node that is down" in text and "last seen at work" in text
-    assert "start it again: 2 transactions in doubt wait for it" in text.replace("Start", "start")
+    assert "2 transactions in doubt wait for it" in text and "Start it again." in text
     shoot(browser, "down")
     browser.click("End without its rows")
     browser.click("Give up for lost node…")

@@ -31,7 +31,7 @@ NO_STORY = {
 }
 
 # Why an outcome differs without the owner. Then by story: the fields that differ, and of the advice some words.
-WAITS = {"state": "Prepared", "blocked": True, "advice": "it continues by itself when the reason is gone"}
+WAITS = {"state": "Prepared", "blocked": True, "advice": "It continues by itself when the reason is gone"}
 EXCEPTIONS = {
     "only the owner can convert or discard rows; the reason says what to do instead": {
         "table_altered": {"causes": [], "advice": WAITS["advice"]},
@@ -40,7 +40,7 @@ EXCEPTIONS = {
     },
     "before the decision, a stand-in stores no obstacle but a changed table; only its answer has the others": {
         "parts_unexplained": {"blocked": False, "causes": [], "advice": "any node can commit it"},
-        "folder_gone": {"blocked": False, "causes": ["folder_gone"], "advice": "start node n1 again"},
+        "folder_gone": {"blocked": False, "causes": ["folder_gone"], "advice": "Start node n1 again"},
         "branch_unsure": {"causes": [], "advice": "any node can commit it"},
         "disk_lost": {"blocked": False},
         "files_gone": {"blocked": False, "causes": ["files_gone"], "advice": "roll the transaction back"},

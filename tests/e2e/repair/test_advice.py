@@ -55,13 +55,14 @@ def blocked_by_an_alter(client, engine, tables):
     [
         ("plain", {}, "nobody will write the rows again", "will be written again"),
         ("xa1:0a:", {}, "the other databases have committed", "the other databases have rolled back"),
-        ("day", {"sink": "once:day", "epoch": 1}, "To publish its rows now", "they are not wanted"),
+        ("day", {"sink": "once:day", "epoch": 1}, "To publish its rows now", "the rows are not wanted"),
         ("job", {"sink": "job", "epoch": 1}, "resumes after these rows", "resumes before these rows"),
     ],
 )
 def test_prepared_without_its_client(client, operator, table, has_once, xid, fields, commit_if, roll_back_if):
     client.prepared(f"{xid}01", table, ROWS, **fields)
-    assert roll_back_if in operator.reads(f"{xid}01", "A rollback drops the rows (2 rows")
+    last = operator.reads(f"{xid}01", "It holds 2 rows").splitlines()[-1]
+    assert last.startswith("3. Only if") and roll_back_if in last and "A rollback drops the rows" in last
     operator.types(f"chxa rollback {xid}01")
     client.prepared(f"{xid}02", table, ROWS, **fields)
     operator.follows(f"{xid}02", commit_if)
@@ -71,7 +72,7 @@ def test_prepared_without_its_client(client, operator, table, has_once, xid, fie
 def test_the_next_run_of_a_script(engine, node, client, operator, table, has_once):
     for name in ("kept", "unwanted"):
         client.prepared(name, table, ROWS, sink=f"once:{name}", epoch=1)
-        assert "the script can then load again" in operator.reads(name, "the next run of its script commits it")
+        assert "The script can then load again" in operator.reads(name, "the next run of its script commits it")
         if name == "unwanted":
             operator.types(f"chxa rollback {name}")
         with chxa.transaction(connect(node.url, engine), name, compare=False) as txn:
@@ -88,7 +89,7 @@ def test_a_sink_starts_again(client, operator, table, has_once):
     client.prepared("passed", table, b"1\n", sink="job", epoch=2)
     client.prepared("later", table, b"2\n", sink="job", epoch=2)
     client.commit("later").ok()
-    operator.follows("passed", "commit it before you start its client")
+    operator.follows("passed", "Commit it before you start its client")
     assert client.recover("job", 3, ["later"]).ok()["complete"]
     has_once(table)
 
@@ -155,11 +156,11 @@ def test_rows_that_were_given_up_are_restored(engine, client, operator, other, h
     restored = operator.restores(client, "x")
     if was_loaded:
         operator.loads(other, ROWS)
-        operator.reads(restored, "If they are there, roll it back")
+        operator.reads(restored, "Only if they are all there, roll it back")
         operator.types(f"chxa rollback {restored}")
     else:
         operator.follows(restored, "If they are missing")
-    operator.reads("x", "unless they were restored or loaded since")
+    operator.reads("x", "Unless they were restored or loaded since")
     has_once(other)
 
 
@@ -167,7 +168,7 @@ def test_converted_rows_wait_for_their_transaction(engine, client, operator, tab
     blocked_by_an_alter(client, engine, [table, other])
     obstacle = engine.obstruct("t", client.get("x"))
     operator.follows("x", "convert the rows", status=3)
-    assert "fix what the reason says" in operator.follows("x:converted", "do not commit it").out
+    assert "Fix what the reason says" in operator.follows("x:converted", "Do not commit it").out
     obstacle.rmdir()
     operator.sees("x", "Committed")
     has_once(table, other)
@@ -177,10 +178,10 @@ def test_a_staged_part_is_gone(engine, client, operator, table, has_once):
     client.prepared("x", table, ROWS)
     shutil.rmtree(next((engine.roots()[0] / "chxa" / "t-x").glob("*/checksums.txt")).parent)
     client.commit("x").fails("BLOCKED")
-    advice = operator.reads("x", "fix what the reason says")
+    advice = operator.reads("x", "Fix what the reason says")
     assert "load only the others" in advice and "chxa rollback" not in advice
     operator.follows("x", "give up the rest")
-    parts = operator.follows("x", "This marks the parts").out
+    parts = operator.follows("x", "This command marks the parts").out
     (partition,) = re.findall(r"\b(\d)_\d+_\d+_0 .*given up$", parts, re.MULTILINE)
     operator.loads(table, f"{partition}\n".encode())
     has_once(table)
@@ -197,10 +198,10 @@ def test_a_quorum_is_awaited(engine, client, operator, table, end):
         engine.query(f"DROP TABLE {table} SYNC")
         client.commit("x").fails("BLOCKED")
         client.request("POST", client.path("x", "resolve", wait_ms=0), b'{"action": "discard", "reason": "r"}').ok(202)
-        operator.reads("x", "an operator gave up the rows")
+        operator.reads("x", "An operator gave up the rows")
     replicas.waits(client, "x")
     if end == "waived":
-        operator.follows("x", "If one never returns")
+        operator.follows("x", "If a replica never returns")
     else:
         command = operator.reads("x", "To wait for that").splitlines()[1]
         pair.fetch()
@@ -232,7 +233,7 @@ def test_the_store_has_forgotten_the_end(engine, node, client, operator, table, 
         operator.reads("x", "load only the others")
     else:
         operator.follows("x", "If none are there" if state == "Prepared" else "In either case")
-        operator.reads("x", "look there before anybody writes them again")
+        operator.reads("x", "Look there before anybody writes them again")
     if engine.count(table) == 0:
         operator.loads(table, ROWS)
     has_once(table)
@@ -243,7 +244,8 @@ def test_a_job_gets_its_advice_once(client, operator, table):
         client.prepared(f"x{number}", table, ROWS, sink=f"job.{number}", epoch=1)
     for options in ((), ("--sink", "job.*")):
         listed = operator("list", *options).out
-        assert (listed.count("start its client"), listed.count("next: as for x0 above")) == (1, 2)
+        assert (listed.count("start its client"), listed.count("each of the 3 transactions above")) == (1, 1)
+        assert re.search(r"^x0 .*\nx1 .*\nx2 .*\n +next: ", listed, re.MULTILINE), listed
     assert all("start its client" in record["next"] for record in operator.json("list")["transactions"])
 
 

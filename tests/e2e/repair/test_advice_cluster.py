@@ -56,7 +56,7 @@ def test_a_member_is_slow(spread):
     assert "chxa commit x" in operator.follows(branch, "part of a larger transaction").out
     shards.nodes[1].freeze()
     shards.client.commit("x", wait_ms=0).ok(202)
-    command = operator.reads("x", "Then look again").splitlines()[1]
+    command = operator.reads("x", "Look again later").splitlines()[1]
     shards.nodes[1].thaw()
     until(lambda: "Committed" in operator.types(command).out.split("SHARD")[0], pause=0.3)
     assert shards.counts("t_local") == [1, 1]
@@ -70,9 +70,9 @@ def test_a_member_is_started_again(spread, is_decided):
         shards.client.commit("x").fails("BLOCKED")
     bury(shards, 1)
     obstacle.rmdir()
-    operator.reads("x", "start node n2 again")
+    operator.reads("x", "Start node n2 again")
     for text in (operator("list").out, shards.client.request("GET", "/ui/").body.decode()):
-        assert "start node n2 again" in text
+        assert "Start node n2 again" in text
     shards.nodes[1].start()
     if not is_decided:
         operator.follows("x", "publish them")
@@ -104,7 +104,7 @@ def test_a_branch_is_blocked(spread):
     shards.engines[1].query(f"DETACH TABLE {shards.table('t_local')} SYNC")
     operator.follows(branch, "give up the rest")
     shards.engines[1].query(f"ATTACH TABLE {shards.table('t_local')}")
-    operator.reads("x", "run it also for each branch that the reason names")
+    operator.reads("x", "Run it also for each branch that the reason names")
     assert branch in operator.shown("x")["why"] and "given up" in operator("show", branch, "--parts").out
     operator.loads(shards.table("t"), b"1\n")
     assert shards.counts("t_local") == [1, 1]
@@ -123,11 +123,11 @@ def test_an_owner_is_started_again(pair):
     obstacle.rmdir()
     with stored.opened(owner.node.store) as store:  # as if it had died within the rollback
         store.set_text("unwanted", json.dumps({**stored.record(store, "unwanted"), "state": "Aborting"}))
-    operator.reads("unwanted", "nothing needs to be done: it is rolled back")
-    operator.reads("open", "nothing needs to be done: its client goes on")
+    operator.reads("unwanted", "Nothing needs to be done. It is rolled back")
+    operator.reads("open", "Nothing needs to be done. Its client continues")
     operator.reads("decided", "the commit then continues by itself")
     operator.reads("prepared", "only that node can commit")
-    assert "start it again: " in operator("nodes").out
+    assert "1. Start it again." in operator("nodes").out
     assert "when that node is back" in operator.types("chxa abandon abandoned --reason TEXT").out
 
     owner.node.start()
@@ -142,7 +142,8 @@ def test_an_owner_is_lost(pair):
     block_halfway(pair, "decided", copies=1)
     pair.prepared("prepared", ROWS, copies=1)
     operator = bury(pair.shards, 0)
-    assert "chxa list says for each" in operator("nodes").out
+    advice = operator.json("nodes")["nodes"][0]["next"]
+    assert "lost for good" in advice and "abandon the transaction" in operator.types(advice.splitlines()[-1]).out
     assert "load only the others" in (advice := operator.reads("decided", "abandon the transaction"))
     assert "write all its rows again" in operator.reads("prepared", "abandon the transaction")
     operator.types("chxa abandon decided prepared --reason TEXT")
@@ -150,7 +151,7 @@ def test_an_owner_is_lost(pair):
     missing = b"".join(row + b"\n" for row in rows().splitlines() if row not in there)
     operator.loads(pair.table, missing, re.search(r"--[\w-]+", advice)[0])
     operator.loads(pair.table, rows(ROWS))
-    assert "nothing in doubt waits for it" in operator("nodes").out
+    assert "Nothing in doubt waits for it" in operator("nodes").out
     pair.has(2 * ROWS, 1)
 
 
@@ -169,7 +170,7 @@ def test_the_node_of_a_copy_is_retired(pair):
     copy = pair.prepared("x")["copy"]["id"]
     operator = bury(pair.shards, 1)
     operator.follows("x", "publish them")
-    operator.types(re.search(r"\((chxa .*)\)", operator.reads(copy, "gone for good"))[1])
+    operator.types(operator.reads(copy, "gone for good").splitlines()[1])
     operator.sees(copy, "Aborted")
     pair.has(ROWS, 0)
 
@@ -203,7 +204,7 @@ def test_owner_and_copy_are_down(start_machines):
     operator = Operator(three[3 - keeper.place].node.url)
     for machine in (three[0], keeper):
         machine.node.bury()
-    operator.reads("x", f"start node n1 or node {keeper.node.node} again")
+    operator.reads("x", f"Start node n1 or node {keeper.node.node} again")
     keeper.node.start()
     operator.follows("x", "any node can commit it")
     three.has(ROWS, keeper.place)

@@ -44,7 +44,7 @@ def test_a_shard_that_is_down(shards, browser):  # noqa: F811
     shards.client.commit("load-1").fails("BLOCKED")
     shown = tool("show", "load-1").out
     assert re.search(r"^2 +n2 +Prepared, node down +2 ", shown, re.M), shown
-    assert "shard 2 (node n2)" in shown and "start node n2 again" in tool("list").out
+    assert "shard 2 (node n2)" in shown and "Start node n2 again" in tool("list").out
     assert [node["in_doubt"] for node in tool.json("nodes")["nodes"]] == [1, 1]
     until(lambda: shards.client.metrics('roots_waiting{node="n2"}') == [1])
     browser.open(owner.url + "/ui/")

@@ -68,7 +68,9 @@ def test_list_says_what_is_in_doubt(tool, make, client, engine):
     assert " 2 " in row and "n1" in row and "job.1" in row
     assert f"chxa commit {prepared}" in lines and f"{engine.database}.t" in row
     # What loses rows is told, with the rows, and is nothing to paste.
-    assert "A rollback drops the rows (2 rows, Prepared for" in " ".join(lines.split()) and "chxa rollback" not in lines
+    told = " ".join(lines.split())
+    assert "It holds 2 rows, and has been Prepared for" in told and "A rollback drops the rows" in told
+    assert "chxa rollback" not in told
     assert "2 transactions, 1 in doubt, 0 blocked" in lines
     assert "\x1b" not in lines
 
@@ -395,7 +397,7 @@ def test_a_dead_node(pair):
     assert dead["in_doubt"] == 1 and not dead["ready"]
     assert "DOWN" in tool("nodes").out
     entry = tool.json("list", "--owner", "n2")["transactions"][0]
-    assert entry["owner_live"] is False and "n2 is down" in entry["why"] and "start node n2 again" in entry["next"]
+    assert entry["owner_live"] is False and "n2 is down" in entry["why"] and "Start node n2 again" in entry["next"]
     # No command to paste that throws away what a node holds that may only be restarting.
     assert "1 transaction in doubt waits for it" in dead["next"] and "2 rows on its disk" in dead["next"]
     for words in (("nodes",), ("list",), ("show", "b")):
@@ -417,7 +419,7 @@ def test_a_dead_node(pair):
     record = tool.json("show", "b")["transactions"][0]
     assert record["given_reason"] == "its disk is gone" and record["abandoned_by"] == "n1"
     # It is no alarm any more.
-    assert "nothing in doubt waits for it" in wait_dead(tool, "n2")["next"]
+    assert "Nothing in doubt waits for it" in wait_dead(tool, "n2")["next"]
     assert "DOWN" in tool("nodes").out
 
     # The node comes back after all: its rows can be published as the answer said.
@@ -447,8 +449,8 @@ def test_a_job_is_one_row(tool, make):
     assert set(tool("list", "-q", "--sink", "clicks?1").out.split()) == {other}
     tool("commit", *alike)
     committed = tool("list", "--all").out.split("6 of clicks-job.*")[1]
-    assert " 12 " in committed.splitlines()[0] and "next: Each of them:" in committed
-    assert "chxa list --all --sink 'clicks-job.*'" in committed
+    assert " 12 " in committed.splitlines()[0] and "next:" not in committed.split("\nop:")[0]
+    assert "each: chxa list --all --sink 'clicks-job.*'" in committed
 
 
 @pytest.mark.own_account  # nobody asks the stopped ClickHouse for a login
@@ -506,7 +508,7 @@ def test_blocked(tool, make, client, engine, table):
     record = tool.json("list", "--blocked")["transactions"][0]
     assert record["xid"] == xid and record["blocked"] and record["why"]
     assert f"chxa commit {xid}" in record["next"] and "--force" not in record["next"]
-    assert "nothing of it is visible yet" in record["next"] and "2 rows, Prepared for" in record["next"]
+    assert "nothing of it is visible yet" in record["next"] and "2 rows, and has been Prepared for" in record["next"]
     assert "--convert" not in record["next"]  # there is no table to convert them for
     assert "Prepared, blocked" in tool("list").out
     assert "chxa commit" in tool("resolve", xid, exit=2).err

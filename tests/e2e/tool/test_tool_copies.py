@@ -41,7 +41,7 @@ def test_what_operators_see(pair):  # noqa: F811
 
     pair.gone.lose()
     one, two = sorted(chxa.json("list")["transactions"], key=lambda record: record["xid"])
-    assert "start node n1 again" in one["next"] and "any node can commit it" in two["next"]
+    assert "Start node n1 again" in one["next"] and "any node can commit it" in two["next"]
     assert chxa.json("list")["prepared_rows_one_copy"] == 20
     assert "1 transaction in doubt waits for it" in " ".join(chxa("nodes").out.split())
     assert "chxa commit two publishes its copy" in chxa(*load(pair, "two"), input=lines(0), exit=6).err
@@ -96,7 +96,7 @@ def test_each_shard_shows_its_copy(start_machines):
     holder.lose()
     listed = chxa.json("list")
     assert listed["prepared_rows_one_copy"] == 5 and " 5 prepared rows with only" in page(first)
-    assert "a commit needs it" not in listed["transactions"][0]["next"] + page(first)
+    assert "It needs node" not in listed["transactions"][0]["next"] + page(first)
     chxa("commit", "x", "--deadline", "4m")
     count = f"SELECT count() FROM {machines.shards.database}.t_local"
     assert [server.value(count) for server in (first.server, holder.sibling)] == ["5", "5"]

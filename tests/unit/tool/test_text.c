@@ -8,6 +8,7 @@
 #include "client/tool/tool.h"
 #include "lib/suite.h"
 #include "proto/advice.h"
+#include "proto/advice_list.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -59,6 +60,8 @@ static void wraps(const char *text, unsigned width, const char *wanted)
 
 START_TEST(wrapping)
 {
+    wraps("a\n1. one two three four five six:\nchxa x\n2. b", 28,
+          "why: a\n     1. one two three four\n        five six:\n        chxa x\n     2. b\n");
     wraps("short", 80, "why: short\n");
     wraps("", 80, "why: \n");
     wraps("one two three four five six", 25, "why: one two three four\n     five six\n");
@@ -185,15 +188,15 @@ START_TEST(advices)
             "chxa commit x");
     advised("{\"xid\":\"x\",\"state\":\"Prepared\",\"owner\":\"n\",\"rows\":12000,"
             "\"in_state_ms\":300000}",
-            true, NULL, "", "12 000 rows, Prepared for 5m");
+            true, NULL, "", "12 000 rows, and has been Prepared for 5m");
     advised("{\"xid\":\"x\",\"state\":\"Prepared\",\"owner\":\"n\",\"sink\":\"s\",\"epoch\":3}",
             true, "{\"epoch\":4}", "replaced by epoch 4", "sink s");
     advised("{\"xid\":\"x\",\"state\":\"Prepared\",\"owner\":\"n\",\"sink\":\"s\",\"epoch\":3,"
             "\"sink_number\":5}",
             true, "{\"epoch\":3,\"checkpoint\":{\"xid\":\"y\",\"sink_number\":6}}",
-            "committed a later one since (y)", "commit it before you start its client");
+            "committed a later one since (y)", "Commit it before you start its client");
     advised("{\"xid\":\"x\",\"state\":\"Prepared\",\"owner\":\"n\"}", false, NULL, "node n is down",
-            "start node n again");
+            "Start node n again");
     advised("{\"xid\":\"x\",\"state\":\"Committing\",\"blocked\":true,\"reason\":\"altered\"}",
             true, NULL, "altered", "chxa commit x");
     advised("{\"xid\":\"x\",\"state\":\"Prepared\",\"blocked\":true,\"reason\":\"altered\"}", true,
@@ -208,19 +211,23 @@ START_TEST(advices)
             "\"given_reason\":\"restored\"}",
             true, NULL, "", "chxa commit x");
     /* Made by chxad, from another one's rows: there is no client to start. */
-    advised("{\"xid\":\"x:restored\",\"state\":\"Prepared\",\"rows\":2}", true, NULL,
-            "no client knows it",
-            "loaded again since. If they are missing, publish them:\nchxa commit x:restored");
+    advised(
+        "{\"xid\":\"x:restored\",\"state\":\"Prepared\",\"rows\":2}", true, NULL,
+        "no client knows it",
+        "Look for the rows in its tables before you choose.\n1. If they are missing, publish them. "
+        "A commit doubles any that are there:\nchxa commit x:restored");
+    advised("{\"xid\":\"x:restored\",\"state\":\"Prepared\"}", true, NULL, "",
+            "loaded again since");
     advised("{\"xid\":\"x:converted\",\"state\":\"Prepared\"}", true, NULL,
             "no client knows it: it has the converted rows of x",
-            "Transaction x commits it, or converts the rows again. See what that one waits "
+            "transaction x, which commits it or converts the rows again. See what that one waits "
             "for:\nchxa show x\n");
     advised("{\"xid\":\"x:restored\",\"state\":\"Initialized\",\"reason\":\"being restored\","
             "\"given_reason\":\"being restored\"}",
             true, NULL, "being restored", "");
     /* Nothing of it was promised. */
     advised("{\"xid\":\"x\",\"state\":\"Initialized\"}", false, NULL, "node n is down",
-            "nothing needs to be done");
+            "Nothing needs to be done");
     advised("{\"xid\":\"x\",\"state\":\"Aborting\"}", true, NULL, "", "finishes by itself");
     advised("{\"xid\":\"x\",\"state\":\"Initialized\"}", true, NULL, "", "");
     advised("{\"xid\":\"x\",\"state\":\"Initialized\",\"reason\":\"rows are lost\"}", true, NULL,
@@ -267,13 +274,65 @@ START_TEST(advice_of_a_job)
     json_t *groups = advice_group(records);
     ck_assert_uint_eq(json_array_size(groups), 2);
     ck_assert_ptr_nonnull(strstr(member_text(json_array_get(groups, 0), "next"),
-                                 "commit it before you start its client (sink job.*)"));
-    ck_assert_ptr_nonnull(strstr(member_text(json_array_get(groups, 1), "next"),
-                                 "start its client (sink job.*): it commits or rolls back"));
+                                 "Commit it before you start its client (sink job.*)"));
+    ck_assert_ptr_nonnull(
+        strstr(member_text(json_array_get(groups, 1), "next"),
+               "start its client (sink job.*). The client commits or rolls back"));
     json_decref(groups);
     json_decref(records);
     json_decref(sink);
     json_decref(nodes);
+}
+
+/* Returns the sections as "a b | c", with the ids of their entries. */
+static const char *ids_of(const json_t *sections)
+{
+    const char *text = "";
+    for (size_t i = 0; i < json_array_size(sections); i++) {
+        const json_t *entries = json_object_get(json_array_get(sections, i), "entries");
+        for (size_t j = 0; j < json_array_size(entries); j++)
+            text = tool_printf("%s%s%s", text,
+                               j   ? " "
+                               : i ? " | "
+                                   : "",
+                               member_text(json_array_get(entries, j), "xid"));
+    }
+    return text;
+}
+
+START_TEST(urgent_first_and_equal_advice_once)
+{
+    static const char *const cases[][5] = {
+        /* xid, state, sink, owner, why it is blocked */
+        {"a", "Prepared", "orders:0", "n", ""},    {"open-1", "Initialized", "", "n", ""},
+        {"xa1:0a:", "Prepared", "", "n", ""},      {"plain", "Prepared", "", "n", ""},
+        {"x:restored", "Prepared", "", "n", ""},   {"b", "Prepared", "clicks", "n", ""},
+        {"open-2", "Initialized", "", "n", ""},    {"xa1:0b:", "Prepared", "", "n", ""},
+        {"far", "Prepared", "", "down", ""},       {"c", "Prepared", "", "n", "one"},
+        {"decided", "Committing", "", "n", "one"}, {"d", "Prepared", "job", "n", "two"},
+    };
+    json_t *nodes = tool_keep_json(json_pack("{s:b}", "n", 1)),
+           *records = tool_keep_json(json_array());
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        json_t *record =
+            json_pack("{s:s, s:s, s:s, s:s, s:s, s:b, s:i}", "xid", cases[i][0], "state",
+                      cases[i][1], "sink", cases[i][2], "owner", cases[i][3], "reason", cases[i][4],
+                      "blocked", *cases[i][4] != '\0', "rows", (int)i);
+        advice_add(record, nodes, NULL);
+        json_array_append_new(records, record);
+    }
+    const json_t *sections = tool_keep_json(advice_sections(records));
+    ck_assert_str_eq(ids_of(sections), "c d | decided | far | x:restored | a b | open-1 | "
+                                       "xa1:0a: xa1:0b: | plain | open-2");
+    const json_t *both = json_array_get(sections, 0), *alone = json_array_get(sections, 1);
+    ck_assert_ptr_nonnull(strstr(member_text(both, "next"), "\nchxa commit XID\n"));
+    ck_assert_int_eq(member_number(both, "rows"), 9 + 11);
+    ck_assert_str_eq(member_text(both, "why"), "");
+    ck_assert_str_eq(member_text(json_array_get(json_object_get(both, "entries"), 1), "why"),
+                     "two");
+    ck_assert_ptr_nonnull(strstr(member_text(alone, "next"), "\nchxa commit decided\n"));
+    ck_assert_str_eq(member_text(alone, "why"), "one");
+    ck_assert_ptr_null(strstr(member_text(json_array_get(sections, 4), "next"), "orders"));
 }
 
 /* What loses rows is printed only for a blocked commit, and never so that the tool would not ask. */
@@ -315,10 +374,10 @@ START_TEST(nodes_that_are_down)
     json_t *waiting = json_object();
     ck_assert(advice_node_idle(waiting) && advice_node_idle(NULL));
     ck_assert_str_eq(tool_keep(advice_node_down(waiting)),
-                     "nothing in doubt waits for it: start it when you need it");
+                     "Nothing in doubt waits for it. Start it when you need it.");
     json_object_set_new(waiting, "more_rows", json_true()); /* nobody has looked at all of them */
     ck_assert(!advice_node_idle(waiting));
-    ck_assert_str_eq(tool_keep(advice_node_down(waiting)), "start it again");
+    ck_assert_str_eq(tool_keep(advice_node_down(waiting)), "Start it again.");
     json_decref(waiting);
 }
 
@@ -343,13 +402,13 @@ START_TEST(what_was_given_up)
     gives_up("[" LOST("Committed", "\"discarded_rows\":2,\"converted_to\":\"y\"") "]", "", "");
     gives_up("[" LOST("Aborted", GONE) "," LOST("Aborted", GONE) "]",
              "24 000 rows in 2 transactions will not appear. They are on the disk of node n3. ",
-             "published later, when that node is back: chxa fsck names");
+             "Publish them later, when that node is back: chxa fsck names");
     gives_up("[" LOST("Committed", GONE ",\"heuristic\":\"hazard\",\"discarded_rows\":7") "]",
-             "up to 7 rows in 1 transaction will not appear", "chxa restore");
+             "Up to 7 rows in 1 transaction will not appear", "chxa restore");
     gives_up(
         "[" LOST("Committed", "\"heuristic\":\"mixed\",\"discarded_rows\":1") "]",
         "1 row in 1 transaction will not appear. What is left of them is in lost/ on node n3. ",
-        "published later: chxa fsck names");
+        "Publish them later: chxa fsck names");
 }
 
 int main(void)
@@ -358,5 +417,6 @@ int main(void)
     return suite_main(0, NULL, NULL, {harmless, 1}, {widths, 1}, {wrapping, 1}, {numbers, 1},
                       {tables, 1}, {notes, 1}, {progress, 1}, {advices, 1}, {advice_of_a_job, 1},
                       {only_sinks_have_checkpoints, 1}, {no_command_that_loses_rows, 1},
-                      {nodes_that_are_down, 1}, {what_was_given_up, 1});
+                      {nodes_that_are_down, 1}, {what_was_given_up, 1},
+                      {urgent_first_and_equal_advice_once, 1});
 }

@@ -1,0 +1,233 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See advice_list.h.
+ */
+#include "proto/advice_list.h"
+
+#include "proto/advice.h"
+#include "proto/advice_copies.h"
+#include "proto/advice_shards.h"
+#include "proto/member.h"
+
+#include <string.h>
+
+#define GROUP_MIN 4u /* this many similar transactions of a job form a group */
+
+/* Returns an array of arrays, each with the records that have one key, in their order. key_of
+ * returns a new string, or NULL for a record that stays alone. */
+static json_t *partition(const json_t *records, json_t *(*key_of)(json_t *record))
+{
+    json_t *parts = json_array(), *by_key = json_object(), *record;
+    size_t i;
+    json_array_foreach (records, i, record) {
+        json_t *key = key_of(record);
+        json_t *part = key ? json_object_get(by_key, json_string_value(key)) : NULL;
+        if (part == NULL) {
+            part = json_array();
+            json_array_append_new(parts, part);
+        }
+        if (key)
+            json_object_set(by_key, json_string_value(key), part);
+        json_array_append(part, record);
+        json_decref(key);
+    }
+    json_decref(by_key);
+    return parts;
+}
+
+static void keep_most(json_t *record, const json_t *other, const char *name)
+{
+    if (member_number(other, name) > member_number(record, name))
+        json_object_set(record, name, json_object_get(other, name));
+}
+
+static void add_tables(json_t *tables, const json_t *more)
+{
+    size_t i, at;
+    json_t *name;
+    json_array_foreach (more, i, name) {
+        for (at = 0; at < json_array_size(tables); at++)
+            if (json_equal(json_array_get(tables, at), name))
+                break;
+        if (at == json_array_size(tables))
+            json_array_append(tables, name);
+    }
+}
+
+/* Returns a copy of the first record, with the rows, bytes, tables and longest times of all. */
+static json_t *sum_up(const json_t *records)
+{
+    json_t *whole = json_copy(json_array_get(records, 0)), *tables = json_array();
+    const json_t *record;
+    int64_t rows = 0, bytes = 0;
+    size_t i;
+    json_array_foreach (records, i, record) {
+        rows += member_number(record, "rows");
+        bytes += member_number(record, "bytes");
+        if (!json_object_get(record, "rows") || member_true(record, "more_rows"))
+            json_object_set_new(whole, "more_rows", json_true());
+        keep_most(whole, record, "in_state_ms");
+        keep_most(whole, record, "age_ms");
+        add_tables(tables, json_object_get(record, "tables"));
+    }
+    json_object_set_new(whole, "rows", json_integer(rows));
+    json_object_set_new(whole, "bytes", json_integer(bytes));
+    json_object_set_new(whole, "tables", tables);
+    return whole;
+}
+
+/* Returns the `why` that all the records have; NULL if they differ. */
+static json_t *common_why(const json_t *records)
+{
+    json_t *why = json_object_get(json_array_get(records, 0), "why");
+    for (size_t i = 1; i < json_array_size(records); i++)
+        if (!json_equal(why, json_object_get(json_array_get(records, i), "why")))
+            return NULL;
+    return why;
+}
+
+/* ---- groups ---- */
+
+/* Returns "clicks-job.*" for "clicks-job.17", and other names unchanged, as a new string. */
+static json_t *job_of(const json_t *record)
+{
+    const char *sink = member_text(record, "sink"), *dot = strrchr(sink, '.');
+    if (dot && dot[1] && dot[1 + strspn(dot + 1, "0123456789")] == '\0')
+        return json_sprintf("%.*s.*", (int)(dot - sink), sink);
+    return json_string(sink);
+}
+
+/* The key of a job's records that look the same to a reader. */
+static json_t *likeness(json_t *record)
+{
+    if (*member_text(record, "sink") == '\0')
+        return NULL;
+    json_t *job = job_of(record);
+    json_t *key = json_sprintf("%s %s %s %d %s %s %s %d %d %d %s %s", json_string_value(job),
+                               member_text(advice_line_missing(record), "node"),
+                               advice_state(record), advice_copies_at_hand(record),
+                               member_text(record, "owner"), advice_copies_node(record),
+                               member_text(record, "picked"), member_true(record, "passed"),
+                               member_true(record, "blocked"), member_true(record, "discarding"),
+                               member_text(record, "heuristic"), member_text(record, "reason"));
+    json_decref(job);
+    return key;
+}
+
+static json_t *make_group(json_t *members)
+{
+    json_t *group = sum_up(members), *why = common_why(members);
+    json_object_set_new(group, "sink", job_of(group));
+    json_object_set(group, "members", members);
+    const char *job = member_text(group, "sink");
+    advice_generalize(group, job);
+    if (why)
+        json_object_set(group, "why", why);
+    json_object_set_new(group, "xid", json_sprintf("%zu of %s", json_array_size(members), job));
+    return group;
+}
+
+json_t *advice_group(const json_t *records)
+{
+    json_t *parts = partition(records, likeness), *entries = json_array(), *part;
+    size_t i;
+    json_array_foreach (parts, i, part) {
+        if (json_array_size(part) >= GROUP_MIN)
+            json_array_append_new(entries, make_group(part));
+        else
+            json_array_extend(entries, part);
+    }
+    json_decref(parts);
+    return entries;
+}
+
+/* ---- sections ---- */
+
+enum urgency {
+    URGENCY_BLOCKED,
+    URGENCY_STRANDED, /* a node that it needs is down, or it cannot end by itself otherwise */
+    URGENCY_UNUSUAL,  /* it is unfinished, and there is a reason */
+    URGENCY_NONE,
+    URGENCIES
+};
+
+/* Returns the record itself, or a group's first member. */
+static json_t *sample_of(json_t *entry)
+{
+    const json_t *members = json_object_get(entry, "members");
+    return members ? json_array_get(members, 0) : entry;
+}
+
+static enum urgency urgency_of(json_t *entry)
+{
+    entry = sample_of(entry);
+    if (advice_finished(entry))
+        return URGENCY_NONE;
+    if (member_true(entry, "blocked"))
+        return URGENCY_BLOCKED;
+    bool lacks_owner = json_is_false(json_object_get(entry, "owner_live")) &&
+                       (advice_is(entry, "Prepared") || advice_is(entry, "Committing")) &&
+                       !advice_copies_spare_owner(entry);
+    if (lacks_owner || advice_line_missing(entry) || advice_branch_awaits_person(entry) ||
+        advice_may_be_committed(entry) || advice_copies_files_gone(entry) ||
+        member_true(entry, "passed"))
+        return URGENCY_STRANDED;
+    return *member_text(entry, "why") ? URGENCY_UNUSUAL : URGENCY_NONE;
+}
+
+/* Returns the entry's advice without its own id, sink and counts, as a new string. */
+static json_t *general_advice(json_t *entry)
+{
+    json_t *record = json_copy(sample_of(entry));
+    advice_generalize(record, "");
+    json_t *next = json_incref(json_object_get(record, "next"));
+    json_decref(record);
+    return next;
+}
+
+static json_t *section_key(json_t *entry)
+{
+    if (*member_text(entry, "next") == '\0')
+        return NULL;
+    json_t *next = general_advice(entry);
+    json_t *key = json_sprintf("%d %s %s", (int)urgency_of(entry), advice_state(entry),
+                               json_string_value(next));
+    json_decref(next);
+    return key;
+}
+
+static json_t *make_section(const json_t *alike)
+{
+    json_t *first = json_array_get(alike, 0), *why = common_why(alike), *entry;
+    bool is_alone = json_array_size(alike) == 1;
+    json_t *section = is_alone ? json_copy(first) : sum_up(alike), *entries = json_array();
+    size_t i, n = 0;
+    json_array_foreach (alike, i, entry) {
+        const json_t *members = json_object_get(entry, "members");
+        json_t *rest = json_copy(entry);
+        n += members ? json_array_size(members) : 1;
+        json_object_del(rest, "next");
+        if (why)
+            json_object_del(rest, "why");
+        json_array_append_new(entries, rest);
+    }
+    if (!is_alone)
+        json_object_set_new(section, "next", general_advice(first));
+    if (why == NULL)
+        json_object_set_new(section, "why", json_string(""));
+    json_object_set_new(section, "entries", entries);
+    json_object_set_new(section, "transactions", json_integer((json_int_t)n));
+    return section;
+}
+
+json_t *advice_sections(const json_t *entries)
+{
+    json_t *parts = partition(entries, section_key), *sections = json_array(), *part;
+    size_t i;
+    for (enum urgency urgency = URGENCY_BLOCKED; urgency < URGENCIES; urgency++)
+        json_array_foreach (parts, i, part)
+            if (urgency_of(json_array_get(part, 0)) == urgency)
+                json_array_append_new(sections, make_section(part));
+    json_decref(parts);
+    return sections;
+}

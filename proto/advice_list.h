@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The part of advice.h that is about lists: what comes first, and what is said only once. Pure.
+ *
+ * All records have been through advice_add. An "entry" of a list is a record, or a group of them.
+ */
+#ifndef CHXA_PROTO_ADVICE_LIST_H
+#define CHXA_PROTO_ADVICE_LIST_H
+
+#include <jansson.h>
+
+/*
+ * Merges records that look alike, such as 64 dead subtasks of a job, and keeps the order. A group
+ * has the summed rows and bytes, the longest times, "64 of job.*" as xid, the job as sink, its own
+ * advice, and `members`. "more_rows" means that some rows are not counted. The caller frees the
+ * result.
+ */
+json_t *advice_group(const json_t *records);
+
+/*
+ * Puts entries with the same advice into one section, and returns the sections. Those that need an
+ * operator come first, beginning with blocked commits. Otherwise the order is kept. A section has
+ *   entries       one or more. They lack the `why` and `next` that the section has for them
+ *   why           what all its entries have as `why`, or ""
+ *   next          the advice, or "". XID stands for the id, if there are several transactions
+ *   transactions  their number, with all members of groups
+ * Its other members are those of its first entry, but summed up as in a group. The caller frees the
+ * result.
+ */
+json_t *advice_sections(const json_t *entries);
+
+#endif
