@@ -42,6 +42,9 @@
 #define PAUSE_MS      5000u
 #define EVICTED_MAX   16384u
 #define BULKY_BYTES   (256u << 20)
+#define SHORT_LOAN_MS 250u
+/* With fewer, the writes of a burst end one by one, and their prepares share fewer queries. */
+#define ENOUGH_COPIES 24u
 
 enum entry_state { ENTRY_CREATING, ENTRY_IDLE, ENTRY_LENT, ENTRY_RETIRED, ENTRY_DROPPING };
 
@@ -57,12 +60,13 @@ struct entry {
     enum entry_state state;
     uint64_t since_ms; /* when it entered the state */
     uint64_t loan; /* the pool's count at its last loan, or at that of the entry that it replaces */
-    uint64_t interval;  /* the most loans from one of its own to the next */
-    bool has_successor; /* its replacement has been started */
-    bool was_used;      /* since its grants were last checked */
-    bool promised;      /* in grow: reserved for a borrower, or unavailable */
-    size_t n_dropped;   /* DROP statements completed */
-    const void *asker;  /* of scratch_unbind, who waits for the DROP; only compared */
+    uint64_t interval;           /* the most loans from one of its own to the next */
+    bool has_successor;          /* its replacement has been started */
+    bool was_used;               /* since its grants were last checked */
+    bool promised;               /* in grow: reserved for a borrower, or unavailable */
+    size_t n_dropped;            /* DROP statements completed */
+    const void *asker;           /* of scratch_unbind, who waits for the DROP; only compared */
+    const struct entry *checker; /* whose running CHECK GRANT it waits for, perhaps its own */
     /* Its last statement or INSERT, or NULL. A retired entry is not dropped while that runs. */
     char *query_id;
     uint64_t retry_at_ms; /* RETIRED: when to try dropping it */
@@ -542,11 +546,27 @@ static bool evict(struct scratch_pool *pool)
     return true;
 }
 
+/* True if a borrower had better wait than get a new copy, which costs as much as several small
+ * writes. A long loan does not count, so nobody waits for a stalled upload. */
+static bool has_enough(const struct scratch_pool *pool, const struct view_graph *graph)
+{
+    const struct entry *entry;
+    uint64_t now = clock_monotonic_ms();
+    size_t n = 0;
+    TAILQ_FOREACH (entry, &pool->entries, link) {
+        bool is_free_soon = entry->state == ENTRY_CREATING || entry->state == ENTRY_IDLE ||
+                            (entry->state == ENTRY_LENT && now - entry->since_ms < SHORT_LOAN_MS);
+        n += is_free_soon && entry->home == NULL && same_graph(entry->graph, graph);
+    }
+    return n >= ENOUGH_COPIES;
+}
+
 /* Creates tables for the first n borrowers. If the pool is full, it makes room. */
 static void grow(struct scratch_pool *pool, size_t n)
 {
     struct borrower *borrower;
     struct entry *entry;
+    json_t *enough = mem_made(json_object()); /* its keys: the shapes that get no more copies */
     size_t leaving = 0;
     TAILQ_FOREACH (entry, &pool->entries, link) {
         entry->promised =
@@ -555,10 +575,16 @@ static void grow(struct scratch_pool *pool, size_t n)
     }
     TAILQ_FOREACH (borrower, &pool->waiting, link) {
         if (n-- == 0)
-            return;
+            break;
+        if (json_object_get(enough, borrower->graph->shape))
+            continue;
         TAILQ_FOREACH (entry, &pool->entries, link)
             if (!entry->promised && same_graph(entry->graph, borrower->graph))
                 break;
+        if (entry == NULL && has_enough(pool, borrower->graph)) {
+            json_object_set_new(enough, borrower->graph->shape, json_true());
+            continue;
+        }
         if (entry == NULL && pool->n_entries < pool->config.tables_max)
             entry = entry_create(pool, borrower->graph);
         if (entry) {
@@ -570,8 +596,9 @@ static void grow(struct scratch_pool *pool, size_t n)
             continue;
         }
         if (!evict(pool))
-            return;
+            break;
     }
+    json_decref(enough);
 }
 
 static void step_ended(struct scratch_pool *pool)
@@ -766,19 +793,35 @@ static bool has_expired(const struct entry *entry, uint64_t now)
            (entry->tables[0].binds && idle_ms >= BOUND_IDLE_MS);
 }
 
-/* Lends the table again, or retires it: the next write then makes a copy, and reports what is missing. */
+/* Lends the tables again, or retires them: the next write then makes a copy, and reports what is missing. */
 static void grants_checked(void *arg, const struct ch_answer *answer)
 {
-    struct entry *entry = arg;
-    struct scratch_pool *pool = entry->pool;
-    entry->request = NULL;
-    if (ch_grants(answer) && !pool->closing) {
-        entry_set_state(entry, ENTRY_IDLE);
-        entry->since_ms -= PAUSE_MS;
-    } else {
-        entry_retire(entry, NULL);
+    struct entry *checker = arg;
+    struct scratch_pool *pool = checker->pool;
+    struct entry *entry;
+    checker->request = NULL;
+    TAILQ_FOREACH (entry, &pool->entries, link) {
+        if (entry->checker != checker)
+            continue;
+        entry->checker = NULL;
+        if (ch_grants(answer) && !pool->closing) {
+            entry_set_state(entry, ENTRY_IDLE);
+            entry->since_ms -= PAUSE_MS;
+        } else {
+            entry_retire(entry, NULL);
+        }
     }
     step_ended(pool);
+}
+
+/* Returns the entry that is checking the grants on the same originals, or NULL. */
+static const struct entry *find_checker(const struct entry *entry)
+{
+    const struct entry *other;
+    TAILQ_FOREACH (other, &entry->pool->entries, link)
+        if (other->checker == other && same_graph(other->graph, entry->graph))
+            break;
+    return other;
 }
 
 /* Asks whether the account may still insert into the originals, which a commit needs. */
@@ -795,6 +838,12 @@ static void check_grants(struct entry *entry)
     if (grants.len == 0)
         return;
     entry_set_state(entry, ENTRY_CREATING);
+    entry->checker = find_checker(entry);
+    if (entry->checker) {
+        buf_clear(&grants);
+        return;
+    }
+    entry->checker = entry;
     entry->request =
         ch_run(entry->pool->client, NULL, grants_checked, entry, "CHECK GRANT %b", &grants);
 }
@@ -864,7 +913,7 @@ static void tick(uv_timer_t *timer)
             tend_idle(entry, now);
     }
     expire(pool, now);
-    try_close(pool);
+    step_ended(pool); /* a loan may have become a long one */
 }
 
 /* ---- startup: create the database, drop leftovers ---- */

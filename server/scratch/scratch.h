@@ -30,6 +30,9 @@
  * a table that holds much disk space is replaced, and the account's grants on the originals of any
  * other are checked again, as they would be for a new copy.
  *
+ * A burst of small writes takes turns on 24 copies. A write that keeps its copy for over 250 ms makes
+ * room for another, so slow uploads get one each.
+ *
  * A copy binds if it names a dictionary, a Join or a Set table: ClickHouse then refuses to drop
  * these, or their database. Such a copy stays idle only for a second, which serves a stream of
  * writes, and is dropped when a transaction that used it ends (scratch_unbind).

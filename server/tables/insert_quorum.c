@@ -7,6 +7,7 @@
 
 #include "base/mem.h"
 #include "ch/ch_ask.h"
+#include "ch/ch_shared.h"
 #include "tables/replica_quorum.h"
 
 #include <stdlib.h>
@@ -170,7 +171,11 @@ static void ask_settings(struct asking *asking)
         .n_params = params.n,
         .shape = CH_ROWS("tn"),
     };
-    ch_query(asking->client, &statement, settings_told, asking);
+    if (params.n)
+        ch_query(asking->client, &statement, settings_told, asking);
+    else
+        ch_select_shared(asking->client, statement.shape, settings_told, asking, "%s",
+                         statement.sql);
     ch_params_clear(&params);
 }
 

@@ -256,7 +256,10 @@ void replica_lists_load(struct ch_client *client, const struct replica *replica,
         sql_put(&sql, " UNION ALL SELECT %q, 0, 0, 0, 0, min(czxid), ''", id_folders[i]);
         from_zookeeper(replica, replica->path, id_folders[i], &sql);
     }
-    ch_select(client, CH_ROWS("tiiiiit"), lists_known, question, "%b", &sql);
+    if (oldest) /* nobody should wait for two of these */
+        ch_select(client, CH_ROWS("tiiiiit"), lists_known, question, "%b", &sql);
+    else
+        ch_select_shared(client, CH_ROWS("tiiiiit"), lists_known, question, "%b", &sql);
 }
 
 static void several_lists_known(void *arg, const struct ch_answer *answer)

@@ -16,6 +16,7 @@
 #include "base/mem.h"
 #include "ch/ch_ask.h"
 #include "ch/ch_bytes.h"
+#include "ch/ch_shared.h"
 #include "proto/member.h"
 #include "proto/text.h"
 #include "sql/sql.h"
@@ -1107,7 +1108,7 @@ static void table_answered(void *arg, const struct ch_answer *answer)
 static void load_alone(struct loading *loading)
 {
     char *sql = load_sql(loading->caps, &loading, 1);
-    ch_select_tables(loading->cache->client, CH_JSON_ROWS("ta"), table_answered, loading, "%s",
+    ch_select_shared(loading->cache->client, CH_JSON_ROWS("ta"), table_answered, loading, "%s",
                      sql);
     free(sql);
 }
@@ -1184,7 +1185,7 @@ static void load_views(struct loading *loading)
     }
     sql_put(&sql, " FROM system.tables WHERE database = %q AND name = %q", loading->table.database,
             loading->table.table);
-    ch_select_tables(loading->cache->client, CH_JSON_ROWS("a"), views_answered, loading, "%b",
+    ch_select_shared(loading->cache->client, CH_JSON_ROWS("a"), views_answered, loading, "%b",
                      &sql);
 }
 
@@ -1345,7 +1346,7 @@ static void looked(uv_work_t *work, int status)
     if (together->n > 1) {
         struct loading *first = loadings[0];
         char *sql = load_sql(first->caps, loadings, together->n);
-        ch_select_tables(first->cache->client, CH_JSON_ROWS("ta"), several_answered, together, "%s",
+        ch_select_shared(first->cache->client, CH_JSON_ROWS("ta"), several_answered, together, "%s",
                          sql);
         free(sql);
     } else {
