@@ -43,6 +43,12 @@ def story_delete(pair, fault):
         pair.transaction(f"delete:{next(serial)}", "prepare", "commit", deletes=deletes_of(pair))
 
 
+def story_one_phase(pair, fault):
+    forget_rows(pair)
+    with pair.fault(fault):
+        pair.transaction(f"delete:{next(serial)}", "commit", deletes=deletes_of(pair))
+
+
 @pytest.fixture
 def visits(pair, role):
     pair.stories, pair.only = {"shards-delete": story_delete}, {"shards-delete": STEPS[role]}
@@ -58,6 +64,14 @@ def test_sample(pair, role, visits):
 @pytest.mark.parametrize("kind", KINDS)
 def test_matrix(pair, visits, kind):
     tell_all(pair, "shards-delete", faults_of(visits, kind))
+
+
+@pytest.mark.big
+@pytest.mark.parametrize("kind", KINDS)
+def test_matrix_of_the_only_dry_run(pair, role, kind):
+    story = "shards-delete-one-phase"
+    pair.stories, pair.only = {story: story_one_phase}, {story: ("prepare.try", "dry_run.", "commit.try")}
+    tell_all(pair, story, faults_of(visited_by(pair, story, (role,)), kind))
 
 
 @pytest.mark.big

@@ -35,12 +35,13 @@ void commits_op_ended(struct txn *txn)
     free(txn->commit->waiver);
     json_decref(txn->commit->here);
     json_decref(txn->commit->on_shards);
-    *txn->commit = (struct txn_commit){0};
+    *txn->commit = (struct txn_commit){.tried = txn->commit->tried};
 }
 
 void commits_txn_free(struct txn *txn)
 {
     commits_op_ended(txn);
+    json_decref(txn->commit->tried);
     free(txn->commit);
 }
 

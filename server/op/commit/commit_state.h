@@ -16,8 +16,9 @@ struct coord_commits {
     size_t n_spent;
 };
 
-/* It lasts for one operation. */
+/* It lasts for one operation, except for `tried`. */
 struct txn_commit {
+    json_t *tried; /* {shape: monotonic ms} of the last prepare's dry runs (dry_run.h); or NULL */
     bool decide_anyway; /* an operator asked to discard: decide although it is blocked */
     struct quorum_wait *quorum_wait; /* the commit has come to wait for other replicas; or NULL */
     char *waiver;                    /* an operator's reason for ending that wait; or NULL */

@@ -88,7 +88,7 @@ static const struct op_step prepare_steps[] = {
     {"check", prepare_check, STEP_READS | STEP_CACHED, FOR_ALL},
     /* per target: merge the parts of each partition; back to check */
     {"compact", prepare_compact, STEP_LEADS, FOR_COMPACT},
-    /* per target with a DELETE: make a dry run, unless the commit follows at once */
+    /* per target with a DELETE: make a dry run, unless a commit without branches follows at once */
     {"try", prepare_try, STEP_LEADS, FOR_DELETE},
     /* per target: wait or refuse if it is full, or ATTACH would fail */
     {"limits", prepare_limits, STEP_LEADS | STEP_CACHED, FOR_ALL},
@@ -138,6 +138,7 @@ void prepare_start(struct txn *txn, bool one_phase)
     prepare->one_phase = one_phase;
     prepare->drain_until_ms = clock_monotonic_ms() + txn->coord->config->drain_timeout_ms;
     prepare->again = txn->noted != NULL;
+    json_object_clear(txn->commit->tried); /* more conditions may have come since */
     if (prepare->again && txn->new_meta == NULL)
         txn->new_meta = saved_meta(txn->noted); /* from the prepare that the store lost */
     if (txn->record.parent) /* the shares that count were answered before the root asked */
@@ -299,7 +300,8 @@ static int views_changed(const struct prepare *prepare, const char *what, struct
 static void table_good(struct prepare *prepare)
 {
     txn_note(prepare->op.txn, NULL);
-    bool tries = !prepare->one_phase && !prepare->again && prepare->table.n_disks &&
+    bool tries = (!prepare->one_phase || prepare->round) && !prepare->again &&
+                 prepare->table.n_disks &&
                  delete_find(&prepare->op.txn->record, prepare->targets[prepare->at]);
     op_goto(&prepare->op, prepare->merges ? prepare_compact : tries ? prepare_try : prepare_limits);
 }
@@ -496,8 +498,10 @@ static void prepare_compact(struct op *op)
 
 static void tried(void *arg, int code, struct error *error)
 {
-    struct op *op = arg;
+    struct prepare *prepare = arg;
+    struct op *op = &prepare->op;
     if (code == 0) {
+        dry_run_note(op->txn, &prepare->table);
         op_next(op);
         return;
     }

@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """DELETE through a Distributed table, and ON CLUSTER: every server loses its rows, or none does."""
 
+from concurrent.futures import ThreadPoolExecutor
+
 import pytest
 
 import versions
@@ -11,6 +13,7 @@ from native_clients import driver, port_of
 from python_package import chxa
 from rest import Client, until
 from sharded_days import held_by, make
+from skipping import Skipping
 from sql_session import Session
 from tool import Tool
 
@@ -175,6 +178,61 @@ def test_a_shard_that_cannot_delete_prevents_the_decision(shards):
     assert "shard 2" in client.commit(xid).fails("BLOCKED").error["message"]
     client.rollback(xid).ok()
     assert (held_by(shards, "t"), [mutations(engine) for engine in shards.engines]) == (UNTOUCHED, [0, 0])
+
+
+def dry_runs(shards):
+    """How many each node has ended."""
+    return [sum(client.metrics('step_seconds_count{op="dry_run",step="drop"')) for client in shards.clients]
+
+
+@pytest.fixture
+def timeless(start_shards):
+    """Its nodes' clocks stand still, so a dry run stays recent on a busy machine."""
+    shards = start_shards(connect=deleter, kind=Skipping)
+    for node in shards.nodes:
+        node.stop_clock()
+    return shards
+
+
+def test_one_phase_makes_one_dry_run_on_each_shard(timeless):
+    client, table = timeless.client, make(timeless, "t", engine=REPLICATED)
+    client.commit(reload(client, table)).ok()
+    assert (dry_runs(timeless), held_by(timeless, "t")) == ([1, 1], reloaded(1))
+
+    for place, server in enumerate(timeless.servers):  # between two phases, a row may come that the condition fails on
+        xid = begin(client)
+        client.write(xid, f"DELETE FROM {table} WHERE throwIf(run = {7 + place}) = 0 AND day = 1").ok()
+        client.prepare(xid).ok()
+        server.query(f"INSERT INTO {timeless.table('t_local')} VALUES (1, {7 + place}, 0)")
+        assert "code 395" in client.commit(xid).fails("BLOCKED").error["message"]
+        client.rollback(xid).ok()
+
+
+@pytest.mark.parametrize("meanwhile", ["altered", "long ago"])
+@pytest.mark.parametrize("place", [0, 1], ids=["root", "branch"])
+@pytest.mark.sample(2)
+def test_one_phase_repeats_a_dry_run_that_is_outdated(timeless, place, meanwhile):
+    client, table, local = timeless.client, make(timeless, "t"), timeless.table("t_local")
+    xid, other = reload(client, table), timeless.servers[1 - place]
+    with ThreadPoolExecutor(1) as pool:
+        other.freeze()
+        try:
+            commit = pool.submit(client.commit, xid)
+            until(lambda: dry_runs(timeless)[place])
+            if meanwhile == "altered":
+                timeless.servers[place].query(f"ALTER TABLE {local} ADD PROJECTION p (SELECT * ORDER BY run)")
+            else:
+                timeless.nodes[place].idle(6)
+        finally:
+            other.thaw()
+    if meanwhile == "altered":
+        assert "344" in commit.result().error["message"]  # SUPPORT_IS_DISABLED
+        client.rollback(xid).ok()
+        assert (held_by(timeless, "t"), [mutations(engine) for engine in timeless.engines]) == (UNTOUCHED, [0, 0])
+    else:
+        commit.result().ok()
+        assert held_by(timeless, "t") == reloaded(1)
+    assert dry_runs(timeless)[place] == 2
 
 
 @pytest.mark.parametrize("slow", [pytest.param(0, marks=pytest.mark.slow), 1])

@@ -156,19 +156,42 @@ static void tried(void *arg, int code, struct error *error)
         commit_next_table(commit);
 }
 
+static void start_dry_run(struct commit *commit)
+{
+    const struct commit_table *table = commit_table(commit);
+    dry_run_start(&commit->op, table->target, &table->now, tried, commit);
+}
+
+/* A root that commits in one phase is still Initialized. */
+static void root_read(void *arg, const struct store_result *result)
+{
+    if (result->record && result->record->state == CHXA_INITIALIZED)
+        tried(arg, 0, NULL);
+    else
+        start_dry_run(arg);
+}
+
 /* Runs a dry run of the DELETE, unless one has passed with the same definition. Repeating it after
- * a wait for another commit would let the next one slip in, so only its database is checked. */
+ * a wait for another commit would let the next one slip in, so only its database is checked.
+ *
+ * The prepare's run counts only in one phase. A client that has prepared may have changed rows or
+ * grants before its commit. */
 void commit_try(struct op *op)
 {
     struct commit *commit = (struct commit *)op;
     const struct commit_table *table = commit_table(commit);
     const struct commit_delete *deletion = table->deletion;
+    bool was_just_tried = dry_run_take_note(op->txn, &table->now) && !commit->blocks;
     if (!deletion->note.linked)
         refuse_without_journal(commit);
     else if (deletion->tried && strcmp(deletion->tried, table->now.shape) == 0 && !commit->blocks)
         ask_database(commit, database_tried);
+    else if (was_just_tried && commit->one_phase)
+        tried(commit, 0, NULL);
+    else if (was_just_tried && op->txn->record.parent)
+        store_get(op->coord->store, op->txn->record.parent, root_read, commit);
     else
-        dry_run_start(op, table->target, &table->now, tried, commit);
+        start_dry_run(commit);
 }
 
 /* ---- bar, hush ---- */

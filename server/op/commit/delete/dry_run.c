@@ -4,10 +4,12 @@
  */
 #include "op/commit/delete/dry_run.h"
 
+#include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "ch/ch_ask.h"
 #include "op/commit/commit_private.h"
+#include "op/commit/commit_state.h"
 #include "sql/table_engine.h"
 #include "staging/delete/staging_delete.h"
 #include "tables/delete/table_delete.h"
@@ -58,6 +60,25 @@ void dry_run_start(const struct op *user, const struct chxa_target *target,
     run->arg = arg;
     run->op.xid = mem_strdup(user->xid);
     op_start(&run->op, &dry_run_kind, user->coord, NULL, NULL);
+}
+
+#define NOTE_MS 5000U
+
+void dry_run_note(struct txn *txn, const struct ch_table *table)
+{
+    if (txn->commit->tried == NULL)
+        txn->commit->tried = mem_made(json_object());
+    json_object_set_new(txn->commit->tried, table->shape,
+                        json_integer((json_int_t)clock_monotonic_ms()));
+}
+
+bool dry_run_take_note(struct txn *txn, const struct ch_table *now)
+{
+    const json_t *noted_ms = json_object_get(txn->commit->tried, now->shape);
+    bool is_recent =
+        noted_ms && clock_monotonic_ms() - (uint64_t)json_integer_value(noted_ms) < NOTE_MS;
+    json_object_del(txn->commit->tried, now->shape);
+    return is_recent;
 }
 
 int delete_explain(const struct txn *txn, const struct chxa_target *target,
