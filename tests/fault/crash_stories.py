@@ -577,7 +577,7 @@ ONLY = {
     "undecided": "commit.",
     "discard": "commit.",
     "convert": ("convert.", "carrier.", "commit.follow"),
-    "lossless": ("convert.", "carrier.", "commit.block", "commit.quiet", "commit.follow", "commit.record", "commit.clear"),
+    "lossless": ("convert.", "carrier.", "commit.block", "commit.follow", "commit.record", "commit.clear"),
     "restore": "restore.",
     "abandon": ("abandon.", "sink_recover."),
     "fsck": "fsck.",

@@ -326,7 +326,7 @@ ONLY = {
         "restore.",
     ),
     "shards-convert": ("convert.branches", "convert.begin", "convert.record", "commit.gather"),
-    "shards-lossless": ("convert.begin", "convert.write", "convert.undo", "convert.record", "commit.gather", "commit.follow"),
+    "shards-lossless": ("convert.write", "convert.undo", "convert.record", "commit.gather", "commit.follow"),
     "shards-quorum": "quorum_request.",
 }
 

@@ -250,7 +250,7 @@ class Rig:
     def convert(self, client, xid, route):
         self.run(route, "ALTER TABLE @t MODIFY COLUMN b Int64")
         client.commit(xid, wait_ms=100)
-        until(lambda: (record := client.get(xid).ok())["blocked"] or record["converted_to"], "no conversion", pause=0.02)
+        until(lambda: (seen := client.get(xid).ok())["blocked"] or seen["converted_to"], "no conversion", pause=0.02)
         if not client.get(xid).ok()["converted_to"]:  # an operator's try has the error
             operator = Client(self.nodes[0].url, SECONDS, headers={**client.headers, "X-ClickHouse-User": self.account})
             accepted(operator.request("POST", client.path(xid, "resolve"), b'{"action": "convert"}'))

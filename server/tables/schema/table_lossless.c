@@ -8,8 +8,8 @@
 #include "base/mem.h"
 #include "proto/member.h"
 #include "proto/text.h"
-#include "sql/type_holds.h"
 #include "tables/schema/table_schema_private.h"
+#include "tables/schema/type_holds.h"
 #include "tables/table.h"
 
 #include <stdlib.h>

@@ -2,8 +2,9 @@
 """Only an ALTER that this test shows harmless may pass a commit (server/tables/schema/table_harmless.def).
 
 Each case has two equal tables. A transaction stages a compact and a wide part for one. Both are altered. Then the
-transaction commits, or is converted by chxad or an operator, and the other table gets the same rows from an INSERT. They must read
-alike on every replica: after the fetch, after a restart, and after a merge. CHECK TABLE must find nothing.
+transaction commits, or is converted by chxad or an operator, and the other table gets the same rows from an INSERT.
+They must read alike on every replica: after the fetch, after a restart, and after a merge. CHECK TABLE must find
+nothing.
 """
 import dataclasses
 import json

@@ -186,8 +186,8 @@ def test_the_next_alter_comes_during_the_conversion(engine, start_node, xid, wor
 
 def test_a_narrower_type_during_the_conversion(engine, start_node, xid):
     table = make(engine, "plain")
-    narrow = "MODIFY COLUMN b Int8"
-    proxy, client, arm = meddled(engine, start_node, b"SELECT count() FROM `chxa`", lambda: alter(engine, table, narrow))
+    words, narrow = b"SELECT count() FROM `chxa`", "MODIFY COLUMN b Int8"
+    proxy, client, arm = meddled(engine, start_node, words, lambda: alter(engine, table, narrow))
     client.prepared(xid, table, b"2\t1000\n")
     alter(engine, table, WIDEN)
     arm()

@@ -2,7 +2,7 @@
  *
  * Which types have all values of another.
  */
-#include "sql/type_holds.h"
+#include "tables/schema/type_holds.h"
 
 #include "lib/suite.h"
 

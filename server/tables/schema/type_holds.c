@@ -2,7 +2,7 @@
  *
  * See type_holds.h.
  */
-#include "sql/type_holds.h"
+#include "tables/schema/type_holds.h"
 
 #include "base/mem.h"
 #include "sql/table_text.h"

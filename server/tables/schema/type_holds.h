@@ -4,8 +4,8 @@
  *
  * Threads: pure.
  */
-#ifndef CHXA_SQL_TYPE_HOLDS_H
-#define CHXA_SQL_TYPE_HOLDS_H
+#ifndef CHXA_CH_TYPE_HOLDS_H
+#define CHXA_CH_TYPE_HOLDS_H
 
 #include <stdbool.h>
 
