@@ -407,6 +407,14 @@ tier_soak-copies() {
     return "$rc"
 }
 
+tier_soak-migrations() {
+    local rc=0
+    use_memory
+    /usr/bin/python3 -B tests/fault/soak_migrations.py --minutes "${CHXA_SOAK_MINUTES:-15}" || rc=$?
+    count_lines
+    return "$rc"
+}
+
 soak_store() {
     /usr/bin/python3 -B tests/fault/soak_store.py --minutes "${CHXA_SOAK_MINUTES:-5}" "$@" || { count_here 0 1 0; return 1; }
     count_here 1 0 0

@@ -17,7 +17,6 @@ import org.apache.kafka.common.serialization.StringSerializer;
 public final class Feed {
     public static void main(String[] args) throws Exception {
         BufferedReader in = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
-        List<String> lines = in.lines().collect(Collectors.toList());
         Properties settings = new Properties();
         settings.setProperty("bootstrap.servers", args[0]);
         settings.setProperty("linger.ms", "20");
@@ -26,9 +25,10 @@ public final class Feed {
         }
         try (KafkaProducer<String, String> producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer())) {
             if (args.length == 2) {
-                send(producer, args[1], lines);
+                send(producer, args[1], in.lines()::iterator);
                 return;
             }
+            List<String> lines = in.lines().collect(Collectors.toList());
             producer.initTransactions();
             int half = lines.size() / 2;
             for (List<String> part : List.of(lines.subList(0, half), lines.subList(half, lines.size()))) {
@@ -43,9 +43,10 @@ public final class Feed {
         }
     }
 
-    private static void send(KafkaProducer<String, String> producer, String topic, List<String> lines) {
-        for (int n = 0; n < lines.size(); n++) {
-            producer.send(new ProducerRecord<>(topic, Integer.toString(n), lines.get(n).isEmpty() ? null : lines.get(n)));
+    private static void send(KafkaProducer<String, String> producer, String topic, Iterable<String> lines) {
+        int n = 0;
+        for (String line : lines) {
+            producer.send(new ProducerRecord<>(topic, Integer.toString(n++), line.isEmpty() ? null : line));
         }
     }
 }
