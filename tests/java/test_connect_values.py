@@ -146,7 +146,9 @@ def test_same_as_direct_insert(engine, node, connect, seed):
 def check(engine, node, connect, cases, record, options=None):
     """cases: the column's type, the input, and what ClickHouse shows; None for a dead letter."""
     names = {name: f"c{i}" for i, name in enumerate(dict.fromkeys(case[0] for case in cases))}
-    table = engine.make("t", "n Int64, " + ", ".join(f"{column} {name}" for name, column in names.items()), BY_N)
+    table, columns = engine.table("t"), ", ".join(f"{column} {name}" for name, column in names.items())
+    settings = {"enable_time_time64_type": 1} if "Time" in names else {}
+    engine.query(f"CREATE TABLE {table} (n Int64, {columns}) {BY_N}", settings=settings)
     dead = connect.load(node, [record(n, names[case[0]], case[1]) for n, case in enumerate(cases)], options)
     rows = {int(row[0]): dict(zip(names, row[1:], strict=True)) for row in engine.rows(f"SELECT * FROM {table}")}
     assert sorted([*rows, *dead]) == list(range(len(cases)))
