@@ -6,25 +6,13 @@
 
 #include "base/mem.h"
 #include "proto/text.h"
-#include "sql/insert_lexer.h"
 #include "sql/sql.h"
 #include "sql/table_engine.h"
 #include "sql/table_text.h"
+#include "sql/walk.h"
 
-#include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
-
-/* A token that cannot be read as a name does not match. */
-static bool token_names(const struct insert_lexer *lexer, const struct token *token,
-                        const char *name)
-{
-    struct insert_lexer copy = *lexer;
-    char *text = token_name(&copy, token);
-    bool same = text && strcmp(text, name) == 0;
-    free(text);
-    return same;
-}
 
 /* `database` . `table`, or a table alone, which leaves the database NULL. */
 static bool read_names(struct insert_lexer *lexer, char **ret_database, char **ret_table)
@@ -106,36 +94,32 @@ const char *view_text_select(const char *attach)
 bool view_text_move(const char *select, const char *database, const char *table, const char *mirror,
                     struct buf *out, size_t *ret_reads)
 {
-    struct insert_lexer lexer = {.text = select, .len = strlen(select)};
-    struct token before = {0}, token = insert_lexer_next(&lexer);
+    struct walk walk = walk_of(select);
     size_t done = 0;
     *ret_reads = 0;
-    while (token.kind != TOKEN_END && token.kind != TOKEN_ERROR) {
-        struct insert_lexer ahead = lexer;
-        struct token dot = insert_lexer_next(&ahead), name = insert_lexer_next(&ahead);
-        struct token behind = insert_lexer_next(&ahead);
-        if (token_is_char(&lexer, &dot, '.') && !token_is_char(&lexer, &before, '.') &&
-            token_names(&lexer, &token, database) && token_names(&lexer, &name, table)) {
-            buf_append(out, select + done, token.begin - done);
+    while (walk_next(&walk)) {
+        struct insert_lexer ahead = walk.lexer;
+        if (walk_is_behind(&walk, ".") || !token_take_char(&ahead, '.'))
+            continue;
+        const struct token name = insert_lexer_next(&ahead);
+        if (walk_token_names(&walk, &walk.token, database) &&
+            walk_token_names(&walk, &name, table)) {
+            buf_append(out, select + done, walk.token.begin - done);
             sql_identifier(out, mirror);
-            done = token.end;
-            *ret_reads += !token_is_char(&lexer, &behind, '.');
+            done = walk.token.end;
+            *ret_reads += !token_take_char(&ahead, '.');
         }
-        before = token;
-        token = insert_lexer_next(&lexer);
     }
     buf_puts(out, select + done);
-    return token.kind == TOKEN_END;
+    return walk.token.kind == TOKEN_END;
 }
 
 /* ---- what a SELECT reaches ---- */
 
 bool view_text_has_name(const char *text, const char *name)
 {
-    struct insert_lexer lexer = {.text = text, .len = strlen(text)};
-    for (struct token token = insert_lexer_next(&lexer);
-         token.kind != TOKEN_END && token.kind != TOKEN_ERROR; token = insert_lexer_next(&lexer))
-        if (token_names(&lexer, &token, name))
+    for (struct walk walk = walk_of(text); walk_next(&walk);)
+        if (walk_token_names(&walk, &walk.token, name))
             return true;
     return false;
 }
@@ -143,34 +127,24 @@ bool view_text_has_name(const char *text, const char *name)
 /* How often the name stands alone: not as an alias, and not in a name with dots. */
 static size_t count_alone(const char *text, const char *name)
 {
-    struct insert_lexer lexer = {.text = text, .len = strlen(text)};
-    struct token before = {0};
     size_t n = 0;
-    for (struct token token = insert_lexer_next(&lexer);
-         token.kind != TOKEN_END && token.kind != TOKEN_ERROR; token = insert_lexer_next(&lexer)) {
-        const struct token next = insert_lexer_peek(&lexer);
-        n += token_names(&lexer, &token, name) && !token_is_word(&lexer, &before, "AS") &&
-             !token_is_char(&lexer, &before, '.') && !token_is_char(&lexer, &next, '.');
-        before = token;
-    }
+    for (struct walk walk = walk_of(text); walk_next(&walk);)
+        n += walk_token_names(&walk, &walk.token, name) && !walk_is_behind(&walk, "AS .") &&
+             !walk_is_before(&walk, ".");
     return n;
 }
 
 bool view_text_repeats_query(const char *select)
 {
-    struct insert_lexer lexer = {.text = select, .len = strlen(select)};
     bool repeats = false;
-    for (struct token token = insert_lexer_next(&lexer);
-         !repeats && token.kind != TOKEN_END && token.kind != TOKEN_ERROR;
-         token = insert_lexer_next(&lexer)) {
-        struct insert_lexer ahead = lexer;
+    for (struct walk walk = walk_of(select); !repeats && walk_next(&walk);) {
+        struct insert_lexer ahead = walk.lexer;
         if (!token_take_word(&ahead, "AS"))
             continue;
         token_take_word(&ahead, "MATERIALIZED");
-        const struct token opening = insert_lexer_next(&ahead);
-        if (!token_is_char(&ahead, &opening, '('))
+        if (!token_take_char(&ahead, '('))
             continue;
-        char *name = token_name(&ahead, &token);
+        char *name = token_name(&ahead, &walk.token);
         repeats = name == NULL || count_alone(select, name) > 2; /* its definition, and one use */
         free(name);
     }
@@ -186,51 +160,21 @@ static bool has_parameters(struct insert_lexer lexer)
     return token_is_char(&lexer, &opening, '(') && token_is_char(&lexer, &sign, '=');
 }
 
-/* Tells where a table may stand: behind FROM or JOIN, or behind a comma of that clause. */
-struct clause_walk {
-    uint64_t in_from; /* a bit for each open parenthesis */
-    unsigned depth;
-};
-
-static bool precedes_table(struct clause_walk *walk, const struct insert_lexer *lexer,
-                           const struct token *token)
-{
-    static const char *const others[] = {"SELECT", "BY", "WITH", "ARRAY", "SETTINGS"};
-    bool begins = token_is_word(lexer, token, "FROM") || token_is_word(lexer, token, "JOIN");
-    bool ends = token_is_char(lexer, token, '(');
-    walk->depth += (unsigned)ends - (unsigned)token_is_char(lexer, token, ')');
-    for (size_t i = 0; i < sizeof others / sizeof *others; i++)
-        ends = ends || token_is_word(lexer, token, others[i]);
-    uint64_t bit = UINT64_C(1) << walk->depth % 64;
-    walk->in_from = begins ? walk->in_from | bit : ends ? walk->in_from & ~bit : walk->in_from;
-    return begins || (token_is_char(lexer, token, ',') && (walk->in_from & bit));
-}
-
 bool view_text_joins(const char *select)
 {
-    struct insert_lexer lexer = {.text = select, .len = strlen(select)};
-    struct clause_walk walk = {0};
-    for (struct token token = insert_lexer_next(&lexer);
-         token.kind != TOKEN_END && token.kind != TOKEN_ERROR; token = insert_lexer_next(&lexer)) {
-        if (precedes_table(&walk, &lexer, &token) && !token_is_word(&lexer, &token, "FROM"))
+    for (struct walk walk = walk_of(select); walk_next(&walk);)
+        if (walk.place == PLACE_JOIN)
             return true;
-        if (token_is_word(&lexer, &token, "ARRAY"))
-            token_take_word(&lexer, "JOIN");
-    }
     return false;
 }
 
 void view_text_calls(const char *text, view_text_call_cb *found, void *arg)
 {
-    struct insert_lexer lexer = {.text = text, .len = strlen(text)};
-    struct clause_walk walk = {0};
-    for (struct token token = insert_lexer_next(&lexer);
-         token.kind != TOKEN_END && token.kind != TOKEN_ERROR; token = insert_lexer_next(&lexer)) {
-        if (!precedes_table(&walk, &lexer, &token))
+    for (struct walk walk = walk_of(text); walk_next(&walk);) {
+        if ((walk.place != PLACE_FROM && walk.place != PLACE_JOIN) || !walk_is_before(&walk, "("))
             continue;
-        struct insert_lexer ahead = lexer;
-        const struct token called = insert_lexer_next(&ahead), next = insert_lexer_peek(&ahead);
-        char *name = token_is_char(&ahead, &next, '(') ? token_name(&ahead, &called) : NULL;
+        struct insert_lexer ahead = walk.lexer;
+        char *name = token_name(&ahead, &walk.token);
         if (name)
             found(arg, name, has_parameters(ahead));
         free(name);

@@ -10,6 +10,7 @@
 #include "sql/user_functions.h"
 #include "sql/view_groups.h"
 #include "sql/view_rows.h"
+#include "sql/walk.h"
 
 #define SCHEMA                                                                                     \
     "{\"engine\":\"SummingMergeTree\",\"sorting_key\":\"k\","                                      \
@@ -47,6 +48,18 @@ static void check_safe_answers(const char *select)
     free(longer);
 }
 
+/* The wider answer has every place, and no text hides a join that follows it. */
+static void check_walk(const char *select)
+{
+    char *longer = mem_printf("%s\nFROM limit, j", select);
+    struct walk walk = walk_of(longer);
+    enum walk_place last = PLACE_NONE;
+    for (; walk_next(&walk); last = walk.place)
+        assert(walk.may_be_table || walk.place == PLACE_NONE);
+    assert(last == PLACE_JOIN || walk.token.kind == TOKEN_ERROR);
+    free(longer);
+}
+
 static void check_rows(const char *select)
 {
     json_t *types = json_pack("{s:s, s:s}", "k", "UInt64", "v", "UInt64");
@@ -79,6 +92,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     view_reads_clear(&reads);
     free(view_text_reached(select, find_create, create));
     check_safe_answers(select);
+    check_walk(select);
     check_rows(select);
     free(select);
     free(text);

@@ -13,6 +13,7 @@
 #include "sql/select_text.h"
 #include "sql/sql.h"
 #include "sql/user_functions.h"
+#include "sql/walk.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -105,13 +106,74 @@ static void add_tables_named_in(struct comparison *comparison, const char *text)
     }
 }
 
-/* True if the text may read a table: it has a SELECT, or an IN that is followed by a name. */
-static bool has_subquery(const char *text)
+/* True if the policy is on a table that the read may reach, including through a Merge pattern. */
+static bool policy_covers_read(const json_t *policy, const struct view_read *read)
 {
-    const char *in = strstr(text, " IN ");
-    while (in && strchr("(['", in[4]))
-        in = strstr(in + 1, " IN ");
-    return in || strcasestr(text, "SELECT");
+    const char *table = member_at(policy, POLICY_TABLE);
+    return view_policy_covers(policy, read->database, read->table) &&
+           (read->pattern == NULL || *table == '\0' || view_read_matches(read->pattern, table));
+}
+
+static const char *find_nothing(void *arg, const char *database, const char *table)
+{
+    (void)arg, (void)database, (void)table;
+    return "";
+}
+
+static bool list_nothing(void *arg, const char *database, const char *pattern, size_t *at,
+                         const char **ret_database, const char **ret_table)
+{
+    (void)arg, (void)database, (void)pattern, (void)at, (void)ret_database, (void)ret_table;
+    return false;
+}
+
+/* True if the read may reach a view, or an engine such as Merge, other than `own`. */
+static bool leads_on(const json_t *views, const json_t *own, struct view_read read)
+{
+    const json_t *view;
+    size_t i;
+    read.is_missing = false; /* it was not looked up */
+    json_array_foreach (views, i, view)
+        if (view != own && view_read_names(&read, member_at(view, 2), member_at(view, 0)))
+            return true;
+    return false;
+}
+
+/* Queues the tables with a policy behind each engine such as Merge that the text names. Behind a
+ * second one, or a view, that may be any. */
+static void add_tables_behind(struct comparison *comparison, const char *text)
+{
+    static const struct view_catalog empty = {find_nothing, find_nothing, list_nothing, NULL};
+    const json_t *views = json_array_get(comparison->sight->rules, RULES_PLAIN_VIEWS);
+    const json_t *view, *policy;
+    size_t i, k;
+    json_array_foreach (views, i, view) {
+        if (!view_text_has_name(text, member_at(view, 0)))
+            continue;
+        struct view_reads reads = view_reads_find(member_at(view, 3), NULL, NULL, &empty);
+        for (size_t n = 0; n < reads.n; n++) {
+            bool reads_any = leads_on(views, view, reads.items[n]);
+            json_array_foreach (comparison->policies, k, policy)
+                if (reads_any || policy_covers_read(policy, &reads.items[n]))
+                    add_table(comparison, policy, NULL);
+        }
+        view_reads_clear(&reads);
+    }
+}
+
+/* True if the text may read a table: it has a SELECT, or a name behind IN. */
+static bool may_read_table(const char *text)
+{
+    struct walk walk = walk_of(text);
+    while (walk_next(&walk)) {
+        bool is_literal =
+            walk_is_at(&walk, "NULL true false inf nan") && !walk_is_before(&walk, ".");
+        bool is_name =
+            walk.token.kind == TOKEN_QUOTED || (walk.token.kind == TOKEN_WORD && !is_literal);
+        if (walk_is_at(&walk, "SELECT") || (walk.place == PLACE_IN && is_name))
+            return true;
+    }
+    return walk.token.kind == TOKEN_ERROR;
 }
 
 /* True if the text has an engine or table function that reads other tables, such as Merge. remote()
@@ -142,12 +204,15 @@ static bool filter_differs(struct comparison *comparison, const char *filter)
 {
     const struct view_sight *sight = comparison->sight;
     char *text = with_definitions(sight->rules, filter);
-    if (strcasestr(text, "SELECT") || strcasestr(text, " IN "))
+    bool reads = may_read_table(text);
+    if (reads)
         add_tables_named_in(comparison, text);
+    if (reads && !sight->is_one_user)
+        add_tables_behind(comparison, text);
     bool differs =
         strstr(text, HEADER_FUNCTION) ||
         (!sight->is_one_user && (sight->read->knows_user || asks_user(text, sight->read) ||
-                                 (has_subquery(text) && reads_unseen_tables(text))));
+                                 (strcasestr(text, "SELECT") && reads_unseen_tables(text))));
     free(text);
     return differs;
 }
@@ -206,14 +271,6 @@ static const char *comparison_end(struct comparison *comparison, const char *fou
     return found;
 }
 
-/* True if the policy is on a table that the read may reach, including through a Merge pattern. */
-static bool policy_covers_read(const json_t *policy, const struct view_read *read)
-{
-    const char *table = member_at(policy, POLICY_TABLE);
-    return view_policy_covers(policy, read->database, read->table) &&
-           (read->pattern == NULL || *table == '\0' || view_read_matches(read->pattern, table));
-}
-
 /* Returns the name of any policy on the table, or NULL. */
 static const char *any_policy(const json_t *rules, const struct view_read *read)
 {
@@ -256,8 +313,8 @@ void view_policies_put_all(const json_t *rules, const struct view_read *read, st
 static bool is_common(const json_t *rules, const json_t *policy)
 {
     char *text = with_definitions(rules, member_at(policy, POLICY_FILTER));
-    bool varies = user_functions_in(text) || strstr(text, HEADER_FUNCTION) || has_subquery(text) ||
-                  view_text_has_name(text, "getSetting") ||
+    bool varies = user_functions_in(text) || strstr(text, HEADER_FUNCTION) ||
+                  may_read_table(text) || view_text_has_name(text, "getSetting") ||
                   view_text_has_name(text, "getSettingOrDefault");
     free(text);
     return !varies && json_integer_value(json_array_get(policy, RULE_TO_ALL)) &&
@@ -356,26 +413,13 @@ static char *with_reader_constants(const struct translation *translation, const 
 }
 
 /* Notes the tables that the filter may read, so that the views' filters do not limit those reads.
- * Any name after FROM, JOIN or IN counts, and after a comma once a FROM was seen. is_applied: we
- * add this filter to the INSERT, so it must not read a table that the write fills. */
+ * is_applied: we add this filter to the INSERT, so it must not read a table that the write fills. */
 static void note_reads(const struct translation *translation, const char *filter, bool is_applied)
 {
     char *text = with_definitions(translation->users[0].sight->rules, filter);
-    struct insert_lexer lexer = {.text = text, .len = strlen(text)};
-    bool is_in_from = false;
-    for (struct token token = insert_lexer_next(&lexer);
-         token.kind != TOKEN_END && token.kind != TOKEN_ERROR; token = insert_lexer_next(&lexer)) {
-        bool is_from =
-            token_is_word(&lexer, &token, "FROM") || token_is_word(&lexer, &token, "JOIN");
-        is_in_from = is_in_from || is_from;
-        if (!is_from && !token_is_word(&lexer, &token, "IN") &&
-            !(is_in_from && token_is_char(&lexer, &token, ',')))
-            continue;
-        struct insert_lexer ahead = lexer;
-        const struct token next = insert_lexer_peek(&ahead);
-        if (token_is_char(&ahead, &next, '('))
-            insert_lexer_next(&ahead);
-        char *path = select_path(&ahead);
+    for (struct walk walk = walk_of(text); walk_next(&walk);) {
+        struct insert_lexer ahead = walk_lexer(&walk);
+        char *path = walk.place ? select_path(&ahead) : NULL;
         const char *name = path && strchr(path, '.') ? strchr(path, '.') + 1 : path;
         if (name)
             view_filters_keep_bare(translation->filters, name);

@@ -24,7 +24,8 @@ static const char *const queries[] = {
                     " toUInt8(granted_role_is_default) FROM system.role_grants",
     [RULES_FUNCTIONS] = "SELECT name, create_query FROM system.functions WHERE create_query != ''",
     [RULES_PLAIN_VIEWS] =
-        "SELECT name, if(engine = 'View', as_select, concat(engine, '(')), database"
+        "SELECT name, if(engine = 'View', as_select, concat(engine, '(')), database,"
+        " engine_full"
         " FROM system.tables WHERE " CH_LOCAL_DATABASES
         " AND lower(database) != 'information_schema' AND"
         " engine IN ('View', 'Distributed', 'Merge', 'Buffer', 'Alias')",

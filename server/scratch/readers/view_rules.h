@@ -22,7 +22,7 @@ enum view_rules_part {
     RULES_POLICIES,      /* rows */
     RULES_ROLES,         /* rows */
     RULES_FUNCTIONS,     /* [name, definition] of those made in SQL, which a policy may call */
-    RULES_PLAIN_VIEWS,   /* [name, SELECT, database], which a policy may read; or "Merge(" etc. */
+    RULES_PLAIN_VIEWS,   /* [name, SELECT or "Merge(" etc., database, engine_full] */
     RULES_CLUSTER_USERS, /* [name]: with these, other servers insert into a shard */
     RULES_USERS,         /* [name] of all that this server knows */
     RULES_PROFILES,      /* rows */

@@ -8,6 +8,7 @@
 #include "proto/text.h"
 #include "sql/select_text.h"
 #include "sql/sql.h"
+#include "sql/walk.h"
 
 #include <ctype.h>
 #include <stdlib.h>
@@ -75,16 +76,10 @@ const char *condition_asks_server(const char *text)
     static const char *const names[] = {"getMacro", "shardNum",      "shardCount",  "hostName",
                                         "FQDN",     "fullHostName",  "displayName", "serverUUID",
                                         "tcpPort",  "getServerPort", "merge",       "loop"};
-    struct insert_lexer lexer = select_lexer(text);
-    struct token token = insert_lexer_next(&lexer);
-    while (!is_last(&token)) {
-        const struct token before = token;
-        token = insert_lexer_next(&lexer);
-        for (size_t i = 0; token_is_char(&lexer, &token, '(') && i < sizeof names / sizeof *names;
-             i++)
-            if (token_is_word(&lexer, &before, names[i]))
+    for (struct walk walk = walk_of(text); walk_next(&walk);)
+        for (size_t i = 0; walk_is_at(&walk, "(") && i < sizeof names / sizeof *names; i++)
+            if (walk_is_behind(&walk, names[i]))
                 return names[i];
-    }
     return NULL;
 }
 
@@ -289,22 +284,6 @@ int condition_prove(const char *printed, struct condition_calls *calls, struct e
 
 /* ---- names of tables ---- */
 
-static bool is_name(struct insert_lexer lexer, const struct token *token, const char *wanted)
-{
-    char *name = token_name(&lexer, token);
-    bool is_wanted = name && strcmp(name, wanted) == 0;
-    free(name);
-    return is_wanted;
-}
-
-/* True if a table's name may follow this token. That spares most columns of the same name. */
-static bool may_lead_table(const struct insert_lexer *lexer, const struct token *token)
-{
-    return token->kind == TOKEN_END || token_is_word(lexer, token, "FROM") ||
-           token_is_word(lexer, token, "JOIN") || token_is_word(lexer, token, "IN") ||
-           token_is_char(lexer, token, ',') || token_is_char(lexer, token, '(');
-}
-
 /* True if the lexer stands before "AS (SELECT", so that its last token names a subquery. */
 static bool defines_subquery(struct insert_lexer lexer)
 {
@@ -340,27 +319,21 @@ static void follow_namesake(struct namesake *namesake, const struct insert_lexer
 bool text_names_table(const char *text, size_t len, const char *database, const char *table,
                       bool is_current)
 {
-    struct insert_lexer lexer = {.text = text, .len = len};
+    struct walk walk = {.lexer = {.text = text, .len = len}};
     struct namesake namesake = {0};
-    struct token qualifier = {0};
-    struct token before = {0};
-    for (struct token token = insert_lexer_next(&lexer); !is_last(&token);
-         token = insert_lexer_next(&lexer)) {
-        follow_namesake(&namesake, &lexer, &token);
+    while (walk_next(&walk)) {
+        follow_namesake(&namesake, &walk.lexer, &walk.token);
+        if (!walk_token_names(&walk, &walk.token, table))
+            continue;
         /* A query parameter may stand for the database. */
-        bool is_there =
-            token_is_char(&lexer, &before, '.')
-                ? token_is_char(&lexer, &qualifier, '}') || is_name(lexer, &qualifier, database)
-                : is_current && namesake.state != NAMESAKE_HIDES && may_lead_table(&lexer, &before);
-        if (is_name(lexer, &token, table)) {
-            struct token next = insert_lexer_peek(&lexer);
-            if (defines_subquery(lexer))
-                namesake = (struct namesake){.state = NAMESAKE_BEGUN};
-            else if (is_there && !token_is_char(&lexer, &next, '.')) /* else a column follows */
-                return true;
-        }
-        qualifier = before;
-        before = token;
+        bool is_there = walk_is_behind(&walk, ".")
+                            ? walk_token_is(&walk, &walk.earlier, "}") ||
+                                  walk_token_names(&walk, &walk.earlier, database)
+                            : is_current && namesake.state != NAMESAKE_HIDES && walk.may_be_table;
+        if (defines_subquery(walk.lexer))
+            namesake = (struct namesake){.state = NAMESAKE_BEGUN};
+        else if (is_there && !walk_is_before(&walk, ".")) /* else a column follows */
+            return true;
     }
     return false;
 }

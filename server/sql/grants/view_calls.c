@@ -6,7 +6,7 @@
 
 #include "base/mem.h"
 #include "proto/text.h"
-#include "sql/select_text.h"
+#include "sql/walk.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -70,43 +70,30 @@ const char *view_calls_source(const struct insert_lexer *lexer, const struct tok
 
 bool view_calls_need_grant(const char *text)
 {
-    struct insert_lexer lexer = select_lexer(text);
-    for (;;) {
-        const struct token token = insert_lexer_next(&lexer);
-        if (token.kind == TOKEN_END)
-            return false;
-        if (token.kind == TOKEN_ERROR || view_calls_right(&lexer, &token) ||
-            view_calls_source(&lexer, &token))
+    struct walk walk = walk_of(text);
+    while (walk_next(&walk))
+        if (view_calls_right(&walk.lexer, &walk.token) ||
+            view_calls_source(&walk.lexer, &walk.token))
             return true;
-    }
+    return walk.token.kind == TOKEN_ERROR;
 }
 
 bool view_calls_constant(const char *text, const char *name, struct token *ret_string)
 {
-    struct insert_lexer lexer = select_lexer(text);
-    struct token opening = {0};
-    struct token value = {0};
-    struct token before = {0};
+    struct walk walk = walk_of(text);
     struct token string = {0};
     size_t n_strings = 0;
-    for (struct token token = insert_lexer_next(&lexer);
-         token.kind != TOKEN_END && token.kind != TOKEN_ERROR; token = insert_lexer_next(&lexer)) {
-        struct insert_lexer copy = lexer;
-        char *own = token_name(&copy, &token);
-        bool is_name = own && strcmp(own, name) == 0;
-        free(own);
-        if (is_name && !view_calls_right(&lexer, &value)) {
-            if (!token_is_word(&lexer, &before, "AS") || value.kind != TOKEN_STRING ||
-                !(token_is_word(&lexer, &opening, "WITH") || token_is_char(&lexer, &opening, ',')))
-                return false;
-            string = value;
-            n_strings++;
-        }
-        opening = value;
-        value = before;
-        before = token;
+    for (struct token opening = {0}; walk_next(&walk); opening = walk.earlier) {
+        if (!walk_token_names(&walk, &walk.token, name) ||
+            view_calls_right(&walk.lexer, &walk.earlier))
+            continue;
+        if (!walk_token_is(&walk, &opening, "WITH ,") || walk.earlier.kind != TOKEN_STRING ||
+            !walk_is_behind(&walk, "AS"))
+            return false;
+        string = walk.earlier;
+        n_strings++;
     }
-    if (n_strings != 1 || lexer.problem)
+    if (n_strings != 1 || walk.lexer.problem)
         return false;
     *ret_string = string;
     return true;

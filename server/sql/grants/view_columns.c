@@ -8,6 +8,7 @@
 #include "proto/text.h"
 #include "sql/select_text.h"
 #include "sql/sql.h"
+#include "sql/walk.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -17,21 +18,6 @@
     "SELECT DISTINCT ALL WITH FROM JOIN ON USING PREWHERE WHERE HAVING QUALIFY BY LIMIT OFFSET "   \
     "TO STEP STALENESS AS ALIAS APPLY REPLACE AND OR NOT IN LIKE ILIKE REGEXP BETWEEN DIV MOD "    \
     "CASE WHEN THEN ELSE INTERVAL"
-
-/* A token, with the two before it. */
-struct place {
-    struct insert_lexer lexer;
-    struct token earlier, before, token;
-};
-
-/* Moves to the next token. Returns false at the end, and at an error. */
-static bool advance(struct place *place)
-{
-    place->earlier = place->before;
-    place->before = place->token;
-    place->token = insert_lexer_next(&place->lexer);
-    return place->token.kind != TOKEN_END && place->token.kind != TOKEN_ERROR;
-}
 
 /* True if the token is one of these keywords. ClickHouse prints those in capitals. */
 static bool is_keyword(const struct insert_lexer *lexer, const struct token *token,
@@ -48,56 +34,52 @@ static bool is_keyword(const struct insert_lexer *lexer, const struct token *tok
 /* ---- all columns ---- */
 
 /* True if a value ends before the token. A number may end with its point. */
-static bool follows_value(const struct place *place)
+static bool follows_value(const struct walk *walk)
 {
-    const struct token *before = &place->before;
-    if (token_is_char(&place->lexer, before, '.'))
-        return place->earlier.kind == TOKEN_NUMBER && before->end < place->token.begin;
+    const struct token *before = &walk->before;
+    if (token_is_char(&walk->lexer, before, '.'))
+        return walk->earlier.kind == TOKEN_NUMBER && before->end < walk->token.begin;
     if (before->kind == TOKEN_CHAR)
-        return strchr(")]}", place->lexer.text[before->begin]) != NULL;
-    return before->kind != TOKEN_END && !is_keyword(&place->lexer, before, LEADING_WORDS);
+        return strchr(")]}", walk->lexer.text[before->begin]) != NULL;
+    return before->kind != TOKEN_END && !is_keyword(&walk->lexer, before, LEADING_WORDS);
 }
 
 /* True for a star, unless it multiplies two values or is that of count(*). */
-static bool is_wildcard(const struct place *place)
+static bool is_wildcard(const struct walk *walk)
 {
-    const struct insert_lexer *lexer = &place->lexer;
-    if (!token_is_char(lexer, &place->token, '*'))
+    const struct insert_lexer *lexer = &walk->lexer;
+    if (!token_is_char(lexer, &walk->token, '*'))
         return false;
     const struct token next = insert_lexer_peek(lexer);
-    if (token_is_word(lexer, &place->earlier, "count") && token_is_char(lexer, &place->before, '('))
+    if (token_is_word(lexer, &walk->earlier, "count") && token_is_char(lexer, &walk->before, '('))
         return !token_is_char(lexer, &next, ')');
     if (next.kind == TOKEN_CHAR && strchr("([{-", lexer->text[next.begin]) == NULL)
         return true;
-    return !follows_value(place) || next.kind == TOKEN_END ||
+    return !follows_value(walk) || next.kind == TOKEN_END ||
            is_keyword(lexer, &next, "FROM APPLY EXCEPT REPLACE");
 }
 
-/* True if the table's name is next, perhaps in parentheses. */
-static bool is_table_next(struct insert_lexer lexer, const struct view_read *read)
+/* True if the table's name begins at the walk's token. */
+static bool is_at_table(const struct walk *walk, const struct view_read *read)
 {
-    const struct token next = insert_lexer_peek(&lexer);
-    if (token_is_char(&lexer, &next, '('))
-        insert_lexer_next(&lexer);
+    struct insert_lexer lexer = walk_lexer(walk);
     char *path = select_path(&lexer);
     char *table = mem_printf("%s.%s", read->database, read->table);
-    bool is_next = path && strcmp(path, table) == 0;
+    bool is_at = path && strcmp(path, table) == 0;
     free(table);
     free(path);
-    return is_next;
+    return is_at;
 }
 
 bool view_columns_reads_all(const char *select, const struct view_read *read)
 {
-    struct place place = {.lexer = select_lexer(select)};
-    const struct insert_lexer *lexer = &place.lexer;
-    while (advance(&place))
-        if (is_wildcard(&place) || is_keyword(lexer, &place.token, "NATURAL") ||
-            (token_is_char(lexer, &place.token, '(') &&
-             is_keyword(lexer, &place.before, "COLUMNS")) ||
-            (token_is_word(lexer, &place.token, "IN") && is_table_next(*lexer, read)))
+    struct walk walk = walk_of(select);
+    while (walk_next(&walk))
+        if (is_wildcard(&walk) || is_keyword(&walk.lexer, &walk.token, "NATURAL") ||
+            (walk_is_at(&walk, "(") && is_keyword(&walk.lexer, &walk.before, "COLUMNS")) ||
+            (walk.place == PLACE_IN && is_at_table(&walk, read)))
             return true;
-    return place.token.kind == TOKEN_ERROR;
+    return walk.token.kind == TOKEN_ERROR;
 }
 
 /* ---- one column ---- */

@@ -107,6 +107,7 @@ def test_a_policy_that_hides_the_same_rows_from_everybody(engine, client, table,
             "USING k < 2 OR currentUser() = 'admin' TO ALL",
             "USING k < getSetting('max_threads') TO ALL",
             "USING k IN (SELECT k FROM dbshared.tenants) TO ALL",
+            "USING (k, 1) IN dbshared.tenants TO ALL",
         ):
             policy("live", text)
             assert "the row policy live" in refusal(client, table, condition), text

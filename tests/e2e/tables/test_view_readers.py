@@ -34,6 +34,9 @@ REFRESHED = (
     view(joined="r"),
 )
 POLICY = "the row policy p ON"
+KEYS = f"CREATE TABLE shown {PLAIN} AS SELECT k FROM cust"
+SHOWN = (KEYS, "CREATE ROW POLICY p ON shown USING k = 1 TO ann")
+SHOWN_BY = "CREATE ROW POLICY q ON cust USING {} TO ALL"
 DIFFERENT = {
     "the account's policy": (ALL, POLICY, ONLY + "ALL EXCEPT ann", view()),
     "behind Merge": (ANNS, POLICY, OWN, "CREATE TABLE m AS cust ENGINE = Merge({db}, '^cu')", view(joined="m")),
@@ -60,6 +63,24 @@ DIFFERENT = {
         f"CREATE TABLE shown {PLAIN} AS SELECT * FROM cust",
         "CREATE ROW POLICY p ON shown USING k = 1 TO ann",
         "CREATE ROW POLICY q ON cust USING k IN (SELECT k FROM {db}.shown) TO ALL",
+        view(),
+    ),
+    "behind a policy's nullIn": (ANNS, POLICY, *SHOWN, SHOWN_BY.format("nullIn(k, {db}.shown)"), view()),
+    "in a Merge table behind a policy's IN": (
+        ANNS,
+        POLICY,
+        *SHOWN,
+        "CREATE TABLE m AS shown ENGINE = Merge({db}, '^sho')",
+        SHOWN_BY.format("k IN {db}.m"),
+        view(),
+    ),
+    "in a view behind that Merge table": (
+        ANNS,
+        POLICY,
+        *SHOWN,
+        "CREATE VIEW w AS SELECT * FROM shown",
+        "CREATE TABLE m AS shown ENGINE = Merge({db}, '^w$')",
+        SHOWN_BY.format("k IN {db}.m"),
         view(),
     ),
     "the caller under a definer": (ANNS, POLICY, OWN, view("DEFINER = staging")),
@@ -89,6 +110,14 @@ EQUAL = {
         "ALTER USER dora SETTINGS join_use_nulls CONST",
         "ALTER USER ann SETTINGS join_use_nulls = 1",
         DORAS,
+    ),
+    "a Merge table without policies behind a policy's IN": (
+        ANNS,
+        KEYS + " WHERE k = 1",
+        "CREATE TABLE m AS shown ENGINE = Merge({db}, '^sho')",
+        "CREATE ROW POLICY p ON cust USING k IN {db}.m TO ann",
+        "CREATE ROW POLICY p ON mid USING 0 TO ann",
+        view(),
     ),
     "one filter for all": (ANNS, ONLY + "ALL", view()),
     "another user's policies": (ALL, ONLY + "dora", "CREATE ROW POLICY p ON ev USING 0 TO dora", view()),

@@ -47,6 +47,7 @@ static const struct {
     bool names; /* d.g, from the database d */
 } queries[] = {
     {"SELECT * FROM g", true},
+    {"g = 1", false},
     {"SELECT g.a, g.b FROM d.g", true},
     {"SELECT g.a, g.b FROM other.g", false},
     {"WITH g AS (SELECT * FROM other.g) SELECT * FROM (SELECT * FROM g)", false},

@@ -27,6 +27,7 @@ static const struct {
     {"SELECT k FROM d.t NATURAL JOIN d.j", true},
     {"SELECT (k, 1) IN (d.j) FROM d.t", true},
     {"SELECT k NOT IN d.`j` FROM d.t", true},
+    {"SELECT nullIn(k, d.j) FROM d.t", true},
     {"SELECT 'never closed", true},
     {"SELECT count(*), COUNT(*) FROM d.j", false},
     {"SELECT a * b, PRICE * -2, step * (a + 1), f(a) * 2, a[1] * `b`, a.1 * 2 FROM d.j", false},

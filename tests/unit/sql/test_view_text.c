@@ -133,6 +133,8 @@ static const struct {
      false},
     {"SELECT a FROM w.src LEFT ARRAY JOIN a LEFT JOIN w.j USING (a)", true, false},
     {"SELECT a FROM (SELECT a, b FROM w.src) AS s, w.j", true, false},
+    {"SELECT a FROM w.settings, w.j", true, false},
+    {"SELECT a FROM w.src LIMIT 1, 2", false, false},
     {"WITH c AS (SELECT * FROM w.src) SELECT c.a, 1 AS c FROM c", false, false},
     {"WITH c AS (SELECT * FROM w.src) SELECT 1 FROM c AS a INNER JOIN c AS b ON 1", true, true},
     {"WITH `c d` AS MATERIALIZED (SELECT a FROM w.src) SELECT a FROM `c d` WHERE -a IN (`c d`)",

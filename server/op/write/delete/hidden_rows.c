@@ -11,8 +11,8 @@
 #include "scratch/readers/view_policies.h"
 #include "sql/delete/condition.h"
 #include "sql/delete/monotone.h"
-#include "sql/select_text.h"
 #include "sql/sql.h"
+#include "sql/walk.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -79,34 +79,22 @@ static char *text_of(struct insert_lexer lexer, struct token token)
     return token_name(&lexer, &token);
 }
 
-static bool leads_table(const struct insert_lexer *lexer, const struct token *token)
-{
-    return token_is_word(lexer, token, "FROM") || token_is_word(lexer, token, "JOIN") ||
-           token_is_word(lexer, token, "IN") || token_is_word(lexer, token, "TO") ||
-           (token->kind == TOKEN_CHAR && strchr("(,.", lexer->text[token->begin]));
-}
-
 static void add_text(struct reach *reach, const char *text, const struct ch_params *params)
 {
-    struct insert_lexer lexer = select_lexer(text);
-    struct token before = {0};
     bool lacks_value = false; /* the last parameter is one of the session */
     reach->is_monotone = reach->is_monotone && monotone_query(text);
-    for (struct token token = insert_lexer_next(&lexer);
-         token.kind != TOKEN_END && token.kind != TOKEN_ERROR; token = insert_lexer_next(&lexer)) {
-        char *name = text_of(lexer, token);
-        char *key =
-            name && token_is_char(&lexer, &before, '{') ? mem_printf("param_%s", name) : NULL;
+    for (struct walk walk = walk_of(text); walk_next(&walk);) {
+        char *name = text_of(walk.lexer, walk.token);
+        char *key = name && walk_is_behind(&walk, "{") ? mem_printf("param_%s", name) : NULL;
         const char *value = key ? ch_params_find(params->items, params->n, key) : NULL;
+        bool is_target = walk_is_behind(&walk, "TO"); /* of a materialized view */
         if (name)
-            add_name(reach, value ? value : name, value || leads_table(&lexer, &before));
-        reach->reads_any |=
-            token_is_word(&lexer, &before, "merge") && token_is_char(&lexer, &token, '(');
-        reach->reads_any |= lacks_value && token_is_word(&lexer, &token, "Identifier");
+            add_name(reach, value ? value : name, value || walk.may_be_table || is_target);
+        reach->reads_any |= walk_is_behind(&walk, "merge") && walk_is_at(&walk, "(");
+        reach->reads_any |= lacks_value && walk_is_at(&walk, "Identifier");
         lacks_value = key ? value == NULL : lacks_value;
         free(key);
         free(name);
-        before = token;
     }
 }
 
@@ -215,19 +203,14 @@ static int check_files(const struct reach *reach, const struct hidden_rows *fact
 /* Reads {'table':'filter',…}, whose keys may also be aliases. */
 static int check_filters(const struct reach *reach, const char *filters, struct error *error)
 {
-    struct insert_lexer lexer = select_lexer(filters);
-    struct token before = {0};
     int code = 0;
-    for (struct token token = insert_lexer_next(&lexer);
-         code == 0 && token.kind != TOKEN_END && token.kind != TOKEN_ERROR;
-         token = insert_lexer_next(&lexer)) {
-        char *key = token_is_char(&lexer, &token, ':') ? text_of(lexer, before) : NULL;
+    for (struct walk walk = walk_of(filters); code == 0 && walk_next(&walk);) {
+        char *key = walk_is_at(&walk, ":") ? text_of(walk.lexer, walk.before) : NULL;
         const char *dot = key ? strchr(key, '.') : NULL;
         if (key && (reach->reads_any || strchr(key, '`') ||
                     json_object_get(reach->names, dot ? dot + 1 : key)))
             code = refuse("the setting additional_table_filters for", key, error);
         free(key);
-        before = token;
     }
     return code;
 }
