@@ -50,15 +50,22 @@ class Store:
             times.append((time.monotonic() - started) * 1000)
         return statistics.median(times)
 
-    def retention_ms(self):
-        """Of a round in which nothing expires."""
+    def retention_so_far(self, least):
+        """Waits for so many rounds since the start. Returns their number, and their milliseconds."""
         while True:
             page = self.ask("/metrics")
             rounds = re.search(r'^chxa_step_seconds_count\{[^}]*"retention"[^}]*"count"[^}]*\} (\d+)', page, re.M)
-            if rounds and int(rounds[1]) >= 2:
+            if rounds and int(rounds[1]) >= least:
                 seconds = re.findall(r'^chxa_step_seconds_sum\{[^}]*"retention"[^}]*\} (\S+)', page, re.M)
-                return sum(map(float, seconds)) * 1000 / int(rounds[1])
+                return int(rounds[1]), sum(map(float, seconds)) * 1000
             time.sleep(0.05)
+
+    def retention_ms(self):
+        """The mean of the first two rounds, in which nothing expires. Leaves that of the next in later_ms."""
+        first, first_ms = self.retention_so_far(2)
+        count, ms = self.retention_so_far(first + 1)
+        self.later_ms = (ms - first_ms) / (count - first)
+        return first_ms / first
 
 
 def history(lab, engine, store, size):
@@ -72,3 +79,5 @@ def history(lab, engine, store, size):
             return lambda: of.run(lambda: measure(of))
 
         yield Cell("history", engine, store, label, 1, side(large), side(small), unit="ms", more=False, processor=False)
+    later = lambda: large.later_ms, lambda: small.later_ms
+    yield Cell("history", engine, store, "a later round", 1, *later, unit="ms", more=False, processor=False)

@@ -37,6 +37,11 @@ class Figures:
         speed = cell["median"] if cell["more"] else 1 / cell["median"]
         return f"{speed:.2f}" if speed < 2 else f"{speed:.1f}"
 
+    def ratio(self, case, label):
+        """The cell's median as it is."""
+        (cell,) = self._take(case, label)
+        return f"{cell['median']:.1f}"
+
     def amount(self, case, label=".*"):
         """Our side's own figure, with its unit; a range if the label matches several cells."""
         cells = self._take(case, label)
@@ -68,6 +73,18 @@ def sinks(figures):
         ("99 of 100 commits end within", figures.amount("sinks-commit")),
         *((f"{name} uses", figures.amount("sinks-cpu", name)) for name in ("ClickHouse", "chxad", "ZooKeeper")),
     )
+
+
+def bursts(figures):
+    def row(subtasks, which):
+        label = f"{subtasks}, {which}"
+        ratios = (figures.ratio(case, label) for case in ("bursts", "bursts-cpu"))
+        return str(subtasks), which, figures.amount("bursts", label), *ratios, figures.ratio("bursts-requests", label)
+
+    rows = [row(subtasks, which) for subtasks in (16, 64, 256) for which in ("first", "later")]
+    rows.insert(4, row(64, "after a pause"))
+    heads = ("subtasks", "checkpoint", "takes", "time ÷ INSERTs", "processor time ÷ INSERTs", "requests for each")
+    return table(heads, *rows)
 
 
 def writes(figures):
@@ -154,7 +171,10 @@ def machine(figures):
     return text
 
 
-SECTIONS = {one.__name__: one for one in (checkpoints, sinks, writes, sql, days, large, reads, memory, pauses, machine)}
+SECTIONS = {
+    one.__name__: one
+    for one in (checkpoints, sinks, bursts, writes, sql, days, large, reads, memory, pauses, machine)
+}
 
 
 def other_tables(cells, titles):

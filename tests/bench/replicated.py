@@ -112,8 +112,8 @@ class Target:
         post(connection, "/", body, query=self.table.insert(), **settings)
         self.stored.append(ROWS)
 
-    def checkpoint(self, connection, body, sink=None):
-        """Returns the seconds of the commit."""
+    def prepare(self, connection, body, sink=None):
+        """Returns the transaction's path."""
         path = f"/v1/transactions/checkpoint-{next(self.site.lab.names)}"
         if sink:
             writer = {"sink": sink, "epoch": 1}
@@ -123,10 +123,18 @@ class Target:
             post(connection, path, method="PUT")
         post(connection, f"{path}/writes", body, query=self.table.insert(), **writer)
         post(connection, f"{path}/prepare")
+        return path
+
+    def commit(self, connection, path):
+        """Returns its seconds."""
         started = time.monotonic()
         post(connection, f"{path}/commit")
         self.stored.append(ROWS)
         return time.monotonic() - started
+
+    def checkpoint(self, connection, body, sink=None):
+        """Returns the seconds of the commit."""
+        return self.commit(connection, self.prepare(connection, body, sink))
 
     def median_ms(self, server, send, count):
         """Sends so many bodies in a steady stream. Returns the median milliseconds of one."""

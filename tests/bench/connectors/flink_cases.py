@@ -102,7 +102,7 @@ def speeds(results):
         (
             f"{setting['parallelism']} subtasks, {setting['interval']} s" + ", a view" * (setting["view"] == "yes"),
             f"{number(round(results.median(peer, setting, 'rate'), -3))} rows/s",
-            *(f"{results.speed(sink, peer, setting):.2f}" for sink in ours),
+            *(f"{results.speed(sink, peer, setting):.2f}" if results.of(sink, setting) else "" for sink in ours),
         )
         for setting in results.settings()
     )

@@ -20,7 +20,7 @@ def test_every_comparison(tmp_path):
     assert done.returncode == 0, done.stdout + done.stderr
     result = json.loads((tmp_path / "result.json").read_text())
     names = subprocess.run([BENCH, "--names"], check=True, capture_output=True, text=True).stdout.split()
-    assert {cell["case"].split("-")[0] for cell in result["cells"]} == set(names)
+    assert {cell["case"].split("-")[0] for cell in result["cells"]} == {name.split("-")[0] for name in names}
     for cell in result["cells"]:
         # A figure without another side may be nothing: what a transaction takes when there are few, say.
         assert cell["theirs"] is None or min(cell["ours"] + cell["theirs"]) > 0, cell
