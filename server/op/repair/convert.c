@@ -636,7 +636,8 @@ static void written(void *arg, const struct coord_reply *reply)
         convert_failed(convert, "%s", error_message(reply->error));
         return;
     }
-    if (is_lossy(convert, reply->write->target.schema))
+    const char *schema = reply->write->target.schema; /* NULL: as in an earlier round */
+    if (schema && is_lossy(convert, schema))
         return;
     if (strcmp(convert->now.engine, "MergeTree") == 0 && reply->write->rows != convert->rows) {
         convert_failed(convert, "%llu rows have become %llu", (unsigned long long)convert->rows,

@@ -156,6 +156,22 @@ def test_a_conversion_that_fails_blocks_and_decides_nothing(engine, start_node, 
     assert_clean(engine, client)
 
 
+def test_several_writes_into_engines_that_combine_rows(engine, client, xid):
+    """Each write is a round of the conversion, also in the table that was not altered."""
+    table = engine.make("t", "k UInt8, b Int32", "ENGINE = ReplacingMergeTree ORDER BY k")
+    sums = engine.make("sums", "k UInt8, n AggregateFunction(count)", "ENGINE = AggregatingMergeTree ORDER BY k")
+    select = f"SELECT k, countState() AS n FROM {table} GROUP BY k"
+    engine.query(f"CREATE MATERIALIZED VIEW {engine.table('v')} TO {sums} AS {select}")
+    client.begin(xid).ok(201)
+    for b in 3, 1, 2:
+        client.write(xid, f"INSERT INTO {table} FORMAT TSV", b"1\t%d\n" % b).ok()
+    client.prepare(xid).ok()
+    alter(engine, table, WIDEN)
+    assert_converted(client.commit(xid).ok())
+    assert engine.value(f"SELECT b FROM {table} FINAL") == "2"
+    assert engine.value(f"SELECT countMerge(n) FROM {sums}") == "3"
+
+
 def meddled(engine, start_node, words, hook):
     proxy = Proxy(engine.server.http_port, b"never", None)
     client = Client(start_node(engine, "sqlite", clickhouse=proxy.url).url)
