@@ -13,6 +13,7 @@
 #include "base/buf.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "op/commit/commit_overwrite.h"
 #include "op/commit/commit_state.h"
 #include "op/txn/saved.h"
 #include "op/txn/store_restored.h"
@@ -36,10 +37,9 @@ static bool may_convert(const struct commit *commit)
     if (!store_writes_record_format(txn->coord->store, CHXA_RECORD_FORMAT_CAUSES))
         return false; /* the record could not say who has converted */
     return txn->coord->config->auto_convert && !txn->coord->stopping && !is_operators &&
-           !txn->give_way && !commit->obey && commit->trouble.code == 0 &&
-           record->state != CHXA_INITIALIZED && record->converted_to == NULL &&
-           !(record->copy_of && commit->checks) && !chxa_record_removes(record) &&
-           !store_restored_reason(txn);
+           !commit->obey && commit->trouble.code == 0 && record->state != CHXA_INITIALIZED &&
+           record->converted_to == NULL && !(record->copy_of && commit->checks) &&
+           !chxa_record_removes(record) && !store_restored_reason(txn);
 }
 
 /* Returns the schemas of the tables, malloc'd. NULL if one has another trouble than a lossless
@@ -63,13 +63,30 @@ static char *lossless_schemas(const struct commit *commit)
     return buf_take(&schemas);
 }
 
+/* A conversion ends with the decision, so it waits for what "decide" waits for. Returns true if it
+ * has ended the step. */
+static bool awaits_turn(struct commit *commit)
+{
+    if (commit_is_decided(commit))
+        return false;
+    if (!commit->op.txn->give_way)
+        return !commit->checks && commit_is_held(commit);
+    txn_give_way(&commit->op);
+    return true;
+}
+
 bool commit_converts(struct commit *commit)
 {
     struct op *op = &commit->op;
     char *schemas = may_convert(commit) ? lossless_schemas(commit) : NULL;
+    if (schemas == NULL)
+        return false;
+    if (awaits_turn(commit)) {
+        free(schemas);
+        return true;
+    }
     enum conversion conversion =
-        schemas ? convert_by_itself(op->txn, schemas, commit->checks, &commit->trouble)
-                : CONVERSION_FAILS;
+        convert_by_itself(op->txn, schemas, commit->checks, &commit->trouble);
     free(schemas);
     if (conversion == CONVERSION_WORKS) {
         op_end(op, 0);

@@ -39,10 +39,12 @@
 #include "base/mem.h"
 #include "base/metrics.h"
 #include "ch/ch_ask.h"
+#include "ch/ch_version.h"
 #include "proto/member.h"
 #include "proto/text.h"
 #include "record/record_branch.h"
 #include "sql/sql.h"
+#include "sql/view_text.h"
 #include "tables/schema/table_convert.h"
 #include "tables/schema/table_lossless.h"
 #include "tables/schema/table_renames.h"
@@ -486,12 +488,20 @@ static void convert_look(struct op *op)
 
 /* ---- drops ---- */
 
+/* True if the column was dropped, and no backfill may have moved its values into another one first.
+ * That has missed the staged rows. */
 static bool lists_drop(const json_t *commands, const char *column)
 {
-    for (size_t i = 0; i < ch_row_count(commands); i++)
-        if (table_renames_is_drop(ch_text(commands, i, 0), column))
-            return true;
-    return false;
+    bool is_dropped = false;
+    for (size_t i = 0; i < ch_row_count(commands); i++) {
+        const char *command = ch_text(commands, i, 0);
+        const char *verb = command + (*command == '(');
+        if (chxa_has_prefix(verb, "MATERIALIZE ") ||
+            (chxa_has_prefix(verb, "UPDATE ") && view_text_has_name(verb, column)))
+            return false;
+        is_dropped = is_dropped || table_renames_is_drop(command, column);
+    }
+    return is_dropped;
 }
 
 static void drops_listed(void *arg, const struct ch_answer *answer)
@@ -507,7 +517,8 @@ static void drops_listed(void *arg, const struct ch_answer *answer)
         convert_failed(convert, "%s", error_message(answer->error));
     else if (convert->is_lossless && !convert->saw_drops)
         convert_failed(convert,
-                       "system.mutations lists no DROP of the column %s: it may have been renamed",
+                       "the column %s may have been renamed, or copied into another one: "
+                       "system.mutations lists no DROP of it, or also a backfill",
                        member_at(gone, n));
     else
         op_next(&convert->op);
@@ -521,7 +532,8 @@ static void convert_drops(struct op *op)
     char *since_s = mem_printf("%u", (uint32_t)(op->txn->record.created_ms / 1000));
     ch_select_tables(op->coord->client, CH_JSON_ROWS("t"), drops_listed, op,
                      "SELECT command FROM system.mutations WHERE database = %q AND table = %q"
-                     " AND toUInt32(create_time) >= %s AND match(command, '^[(]?DROP COLUMN ')",
+                     " AND toUInt32(create_time) >= %s AND"
+                     " match(command, '^[(]?(DROP COLUMN|MATERIALIZE COLUMN|UPDATE) ')",
                      convert->now.database, convert->now.table, since_s);
     free(since_s);
 }
@@ -677,7 +689,9 @@ static void convert_write(struct op *op)
     char *quorum = mem_printf("%llu", (unsigned long long)replicas);
     const struct ch_param settings[] = {{"insert_quorum", quorum},
                                         {"insert_allow_materialized_columns", "1"},
-                                        {"max_threads", "1"}}; /* keeps a part's rows in order */
+                                        {"max_threads", "1"}, /* keeps a part's rows in order */
+                                        {"max_partitions_per_insert_block", "0"}};
+    bool lacks_last = ch_version_compare(op->coord->caps.version, "19.5") < 0;
     struct coord_write_params params = {
         .xid = convert->other,
         .query = buf_str(&sql),
@@ -685,7 +699,7 @@ static void convert_write(struct op *op)
         .write_id = write_id,
         .skip_views = true,
         .settings = settings,
-        .n_settings = sizeof settings / sizeof *settings,
+        .n_settings = sizeof settings / sizeof *settings - lacks_last,
         .flow = flow,
     };
     convert->write = coord_write_start(op->coord, &params, written, convert);

@@ -228,9 +228,10 @@ bool table_schema_old_table(const char *staged, const struct ch_table *now, bool
     const char *gone = missing_column(old, new), *added = missing_column(new, old);
     *ret_why = find_renamed(before, after);
     if (*ret_why == NULL && gone && added && !saw_drops)
-        *ret_why = mem_printf("the column %s is gone and %s is new: the column may have been "
-                              "renamed. If it was not, add %s again until the commit has ended",
-                              gone, added, gone);
+        *ret_why =
+            mem_printf("the column %s is gone and %s is new: the column may have been "
+                       "renamed or copied. If it was not, add %s again until the commit has ended",
+                       gone, added, gone);
     if (*ret_why == NULL) {
         struct buf carried = {0};
         sql_put(ret_sql, "CREATE TABLE %t (", database, name);

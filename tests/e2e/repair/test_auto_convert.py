@@ -213,13 +213,43 @@ def test_a_narrower_type_during_the_conversion(engine, start_node, xid):
 
 
 def test_later_rows_of_a_sink_do_not_overtake(engine, client, xid):
+    """The first has the most to convert, and the last nothing."""
     table = engine.make("t", "k UInt8, b Int32", "ENGINE = ReplacingMergeTree ORDER BY k")
-    client.prepared(f"{xid}:1", table, b"1\t1\n", sink="s", epoch=1)
+    engine.query(f"SYSTEM STOP MERGES {table}")
+    xids = [f"{xid}:{b}" for b in range(4)]
+    for b, each in enumerate(xids):
+        if b == 3:
+            alter(engine, table, "MODIFY COLUMN b DEFAULT 9")
+        client.begin(each, sink="s", epoch=1).ok(201)
+        for _ in range(1 if b else 3):
+            client.write(each, f"INSERT INTO {table} FORMAT TSV", b"1\t%d\n" % b).ok()
+        client.prepare(each).ok()
+    assert client.recover("s", 2, commit=xids, wait_ms=300000).ok()["complete"]
+    assert engine.rows(f"SELECT b FROM {table} ORDER BY _block_number") == [[b] for b in "000123"]
+    assert client.sink("s").ok()["checkpoint"]["xid"] == xids[-1]
+
+
+def test_more_partitions_than_one_insert_may_have(engine, client, xid):
+    table = engine.make("t", "k UInt8, b Int32", "ENGINE = MergeTree PARTITION BY k ORDER BY k")
+    client.begin(xid).ok(201)
+    for keys in range(51), range(51, 102):
+        client.write(xid, f"INSERT INTO {table} FORMAT TSV", b"".join(b"%d\t1\n" % k for k in keys)).ok()
+    client.prepare(xid).ok()
     alter(engine, table, WIDEN)
-    client.prepared(f"{xid}:2", table, b"1\t2\n", sink="s", epoch=1)
-    assert client.recover("s", 2, commit=[f"{xid}:1", f"{xid}:2"]).ok()["complete"]
-    assert engine.value(f"SELECT b FROM {table} FINAL") == "2"
-    assert client.sink("s").ok()["checkpoint"]["xid"] == f"{xid}:2"
+    assert_converted(client.commit(xid, wait_ms=300000).ok())
+    assert engine.count(table) == 102
+
+
+@pytest.mark.parametrize("backfill", ["MATERIALIZE COLUMN x", "UPDATE x = b * 2 WHERE 1"])
+def test_a_column_that_was_copied_before_its_drop(engine, client, xid, backfill):
+    table = make(engine, "plain")
+    prepare_twins(engine, client, xid, table)
+    add, free = "ADD COLUMN x Int64 DEFAULT b * 2", "MODIFY COLUMN x REMOVE DEFAULT"
+    alter(engine, table, add, backfill, free, "DROP COLUMN b")
+    assert "copied into another" in client.commit(xid).fails("BLOCKED").error["message"]
+    alter(engine, table, "ADD COLUMN b Int32")
+    client.commit(xid).ok()
+    assert engine.value(f"SELECT b FROM {table} WHERE k = 2") == "7"
 
 
 @pytest.mark.parametrize("altered", [(0, 1), (0,), (1,)])
