@@ -823,6 +823,8 @@ static void put_timeline(struct buf *out, const struct page *page, const json_t 
 static void put_parts(struct buf *out, const json_t *record)
 {
     const json_t *write, *part;
+    bool is_converted = *member_text(record, "converted_to") && !*member_text(record, "heuristic");
+    const char *fate = is_converted ? " (converted)" : " (given up)";
     size_t i, j, n = 0;
     json_array_foreach (json_object_get(record, "writes"), i, write) {
         /* A finished record keeps only the number of parts. */
@@ -844,7 +846,7 @@ static void put_parts(struct buf *out, const json_t *record)
                 return;
             html_put(out, "<tr><td>%s.%s</td><td>%s%s</td><td>%s</td><td>%s</td></tr>\n",
                      member_text(write, "database"), member_text(write, "table"),
-                     member_text(part, "name"), member_true(part, "discarded") ? " (given up)" : "",
+                     member_text(part, "name"), member_true(part, "discarded") ? fate : "",
                      COUNT(member_number(part, "rows")), SIZE(member_number(part, "bytes")));
         }
     }

@@ -42,7 +42,7 @@
  *     a staged one that was copied, by its checksums.
  *   - ClickHouse only gets clones. The staged parts stay until Committed is recorded.
  *   - Committed is recorded only when every part is accounted for: durably in its table and done in
- *     the journal, or given up by an operator. A missing part or journal proves nothing.
+ *     the journal, converted, or given up by an operator. A missing part or journal proves nothing.
  *     That is the proof on which "clear" deletes the staged parts. commit_plain.c and
  *     commit_replica.c say when a part is in its table, and commit_identity.c asks again after a wait.
  *

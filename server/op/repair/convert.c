@@ -21,7 +21,7 @@
  *                    scratch tables, which are dropped at startup.
  *   after "record"   a commit that can continue. It never attaches the converted parts, even if the
  *                    table is altered back. It commits <xid>:converted before it records Committed
- *                    (commit_follow in commit_blocked.c).
+ *                    (commit_follow in commit_convert.c).
  *
  * A dry run jumps from the last "drop" to "undo". It prepares and records nothing, so a crash is
  * the same as one before "record". A prepared branch makes one for its root (branch_convert.h). No
@@ -39,7 +39,6 @@
 #include "base/mem.h"
 #include "base/metrics.h"
 #include "ch/ch_ask.h"
-#include "ch/ch_version.h"
 #include "proto/member.h"
 #include "proto/text.h"
 #include "record/record_branch.h"
@@ -687,25 +686,26 @@ static void convert_write(struct op *op)
     if (replicas < op->txn->new_quorum) /* the record gets it with the decision */
         replicas = op->txn->new_quorum;
     char *quorum = mem_printf("%llu", (unsigned long long)replicas);
-    const struct ch_param settings[] = {{"insert_quorum", quorum},
-                                        {"insert_allow_materialized_columns", "1"},
-                                        {"max_threads", "1"}, /* keeps a part's rows in order */
-                                        {"max_partitions_per_insert_block", "0"}};
-    bool lacks_last = ch_version_compare(op->coord->caps.version, "19.5") < 0;
+    struct ch_params settings = {0};
+    ch_params_add(&settings, "insert_quorum", quorum);
+    ch_params_add(&settings, "insert_allow_materialized_columns", "1");
+    ch_params_add(&settings, "max_threads", "1"); /* keeps a part's rows in order */
+    ch_params_append(&settings, &op->coord->caps.unlimited_params);
     struct coord_write_params params = {
         .xid = convert->other,
         .query = buf_str(&sql),
         .database = target->database, /* for short names: the writes' own is not recorded */
         .write_id = write_id,
         .skip_views = true,
-        .settings = settings,
-        .n_settings = sizeof settings / sizeof *settings - lacks_last,
+        .settings = settings.items,
+        .n_settings = settings.n,
         .flow = flow,
     };
     convert->write = coord_write_start(op->coord, &params, written, convert);
     op_sent(op);
     free(write_id);
     free(quorum);
+    ch_params_clear(&settings);
     buf_clear(&sql);
 }
 
