@@ -9,8 +9,8 @@
 #include "proto/member.h"
 #include "proto/text.h"
 #include "scratch/clock_keys.h"
+#include "sql/batch/view_rows.h"
 #include "sql/grants/view_columns.h"
-#include "sql/view_rows.h"
 #include "tables/schema/table_schema.h"
 
 #include <stdlib.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Asks ClickHouse which types the SELECT of each view with aggregates gives. Batching needs them
- * (sql/view_groups.h). A view's own list of columns cannot tell, because its author may have written it.
+ * (sql/batch/view_groups.h). A view's own list of columns cannot tell, because its author may have written it.
  * They also show whether a view leaves a column to a DEFAULT that needs a grant.
  *
  * Threads: the loop's.

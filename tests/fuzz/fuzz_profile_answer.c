@@ -6,9 +6,9 @@
  */
 #include "callers/profile_compare.h"
 #include "fuzz/target.h"
+#include "sql/batch/view_groups.h"
+#include "sql/batch/view_rows.h"
 #include "sql/insert_head.h"
-#include "sql/view_groups.h"
-#include "sql/view_rows.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {

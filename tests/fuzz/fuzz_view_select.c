@@ -5,11 +5,11 @@
  */
 #include "base/mem.h"
 #include "fuzz/target.h"
+#include "sql/batch/view_groups.h"
+#include "sql/batch/view_rows.h"
 #include "sql/grants/view_calls.h"
 #include "sql/grants/view_columns.h"
 #include "sql/user_functions.h"
-#include "sql/view_groups.h"
-#include "sql/view_rows.h"
 #include "sql/walk.h"
 
 #define SCHEMA                                                                                     \

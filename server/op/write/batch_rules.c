@@ -9,8 +9,8 @@
 #include "format/batch_values.h"
 #include "proto/text.h"
 #include "scratch/outbox.h"
-#include "sql/view_groups.h"
-#include "sql/view_rows.h"
+#include "sql/batch/view_groups.h"
+#include "sql/batch/view_rows.h"
 #include "sql/view_text.h"
 
 #include <stdlib.h>

@@ -6,7 +6,7 @@
 
 #include "base/mem.h"
 #include "proto/text.h"
-#include "sql/view_rows.h"
+#include "sql/batch/view_rows.h"
 #include "sql/view_text.h"
 #include "sql/walk.h"
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The lists of server/sql/view_rows.c, against the functions that this ClickHouse has.
+"""The lists of server/sql/batch/view_rows.c, against the functions that this ClickHouse has.
 
 Writes are not batched if a view's result depends on the other rows of its block. When a new version fails here, add
 each function to a list of that file if it looks at other rows, and else to a list below.

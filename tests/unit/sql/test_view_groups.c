@@ -3,7 +3,7 @@
  * Which tables merge a view's groups, however the source's rows are split into INSERTs.
  */
 #include "lib/suite.h"
-#include "sql/view_groups.h"
+#include "sql/batch/view_groups.h"
 
 #include <stdio.h>
 

@@ -3,7 +3,7 @@
  * Which views give the same rows, however their source's rows are split into INSERTs.
  */
 #include "lib/suite.h"
-#include "sql/view_rows.h"
+#include "sql/batch/view_rows.h"
 
 static const struct {
     const char *select;

@@ -2,7 +2,7 @@
  *
  * See view_rows.h.
  */
-#include "sql/view_rows.h"
+#include "sql/batch/view_rows.h"
 
 #include "base/mem.h"
 #include "proto/text.h"

@@ -2,14 +2,14 @@
  *
  * See view_groups.h.
  */
-#include "sql/view_groups.h"
+#include "sql/batch/view_groups.h"
 
 #include "base/buf.h"
 #include "base/mem.h"
 #include "proto/member.h"
 #include "proto/text.h"
+#include "sql/batch/view_rows.h"
 #include "sql/select_text.h"
-#include "sql/view_rows.h"
 #include "sql/view_text.h"
 
 #include <ctype.h>
