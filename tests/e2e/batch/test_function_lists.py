@@ -13,7 +13,7 @@ import servers
 
 pytestmark = [pytest.mark.versions, pytest.mark.both_pairs]
 
-SOURCE = (servers.ROOT / "server" / "sql" / "view_rows.c").read_text()
+SOURCE = (servers.ROOT / "server" / "sql" / "batch" / "view_rows.c").read_text()
 
 # These need OVER, which is a keyword of that file.
 WINDOW_FUNCTIONS = """
