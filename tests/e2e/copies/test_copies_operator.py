@@ -113,8 +113,7 @@ def test_the_copy_of_a_lost_owner_can_be_converted_after_an_alter(pair):  # noqa
     assert "the copy moves to lost/" in done.out + done.err
     until(lambda: any(f"restore --force t-{copy}" in finding["mend"] for finding in findings(other)))
     chxa("restore", "--force", f"t-{copy}", "--node", "n2")
-    other.client.commit(f"{copy}:restored").fails("BLOCKED")
-    chxa("resolve", f"{copy}:restored", "--convert")
+    assert other.client.commit(f"{copy}:restored").ok()["converted_to"]
     assert pair.seen(1) == (ROWS,) * 3
 
 
