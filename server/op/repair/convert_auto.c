@@ -63,7 +63,7 @@ void convert_drop_spare(const struct txn *txn)
     char *xid = mem_printf("%s" CHXA_TAIL_CONVERTED, txn_xid(txn));
     const struct txn *other = txn_find(txn->coord, xid);
     json_t *meta = other && other->record.meta ? json_loads(other->record.meta, 0, NULL) : NULL;
-    if (strcmp(member_text(meta, "converts"), txn_xid(txn)) == 0 &&
+    if (meta && strcmp(member_text(meta, "converts"), txn_xid(txn)) == 0 &&
         (other->record.state == CHXA_INITIALIZED || other->record.state == CHXA_PREPARED))
         coord_finish(txn->coord, NULL, xid, TXN_ROLLBACK,
                      "its transaction has ended without the conversion", NULL, 0, ignore_reply,
