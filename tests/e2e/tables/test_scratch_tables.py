@@ -338,8 +338,7 @@ def test_short_names_in_a_conversion(engine, client, lookups, xid):
     write(client, engine, xid).ok()
     client.prepare(xid).ok()
     run(engine, "ALTER TABLE t MODIFY COLUMN s LowCardinality(String)")
-    client.commit(xid).fails("BLOCKED")
-    client.request("POST", client.path(xid, "resolve"), b'{"action": "convert"}').ok()
+    assert client.commit(xid).ok()["converted_to"]
     converted = take_rows(engine)
     engine.query("INSERT INTO t (k, s) FORMAT CSV", ROWS, settings={"database": engine.database})
     assert converted == take_rows(engine) and len(converted["t"]) == 3

@@ -188,8 +188,7 @@ def test_rows_are_converted(engine, client, xid):
     client.prepared(xid, insert(table), OLD + NEW)
     engine.query(f"ALTER TABLE {table} MODIFY SETTING storage_policy = 'wide'")
     engine.query(f"ALTER TABLE {table} MODIFY {MOVES}")
-    client.commit(xid).fails("BLOCKED")
-    client.request("POST", client.path(xid, "resolve"), b'{"action": "convert"}').ok()
+    assert client.commit(xid).ok()["converted_to"]
     assert engine.count(table) == 3
 
 
