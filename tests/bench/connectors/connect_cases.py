@@ -184,7 +184,7 @@ def speeds(results):
             number(round(1e6 / results.median("chxa", setting, "parts"), -3)),
         )
 
-    peers = ("plain", "0.5.0")
+    peers = ("plain",)
     heads = ("records and commit interval", "chxa", *(f"÷ {peer}" for peer in peers), "rows in a part")
     return page.table(heads, *(row(setting) for setting in results.settings() if results.of("chxa", setting)))
 
