@@ -85,8 +85,16 @@ static bool ends_from(const struct walk *walk)
 {
     if (walk_is_at(walk, "BY"))
         return walk_is_behind(walk, "GROUP ORDER");
-    return walk->follows_value && (walk_is_at(walk, ENDS_FROM) ||
-                                   (walk_is_at(walk, "USING") && !walk_is_before(walk, "(")));
+    return walk->follows_value && walk_is_at(walk, ENDS_FROM);
+}
+
+/* True if the next token is in the list of a USING without parentheses. ClickHouse ends that list at
+ * the first item that is no expression, and joins it as a table: USING k, view(…). */
+static bool lists_columns(const struct walk *walk)
+{
+    if (walk->follows_value && walk_is_at(walk, "USING"))
+        return true;
+    return walk->in_using && !walk_is_at(walk, "( ) NOT JOIN FROM");
 }
 
 static bool is_in_from(enum walk_place place)
@@ -159,9 +167,11 @@ static enum walk_place pass_token(struct walk *walk)
     return walk_is_at(walk, "IN") ? PLACE_IN : PLACE_NONE;
 }
 
-/* True if the next token shows that the current one is no table: IN (a, b), IN (f(a)), or v(a = 1). */
+/* True if the current token is no table after all: IN (a, b), IN (f(a)), v(a = 1), or USING a, b. */
 static bool is_ruled_out(const struct walk *walk)
 {
+    if (walk->in_using && walk_is_behind(walk, ","))
+        return !walk_is_at(walk, "( NOT") && !walk_is_before(walk, "(");
     if (walk->place == PLACE_ARGUMENT)
         return walk_is_before(walk, "=");
     return walk->place == PLACE_IN && walk_is_behind(walk, "(") && walk->token.kind != TOKEN_CHAR &&
@@ -180,6 +190,7 @@ bool walk_next(struct walk *walk)
     enum walk_place place = pass_token(walk);
     walk->called = place_of_arguments(walk);
     walk->joins_array = walk->follows_value && walk_is_at(walk, "ARRAY");
+    walk->in_using = lists_columns(walk);
     walk->follows_value = ends_value(walk);
     walk->place = place;
     walk->may_be_table = place || walk_is_at(walk, "JOIN , . (");

@@ -40,6 +40,7 @@ struct walk {
     /* Private. */
     bool follows_value;     /* so a word there is a keyword or an alias, and no column or table */
     bool joins_array;       /* `before` is the keyword ARRAY */
+    bool in_using;          /* `token` may be in the list of USING a, b */
     enum walk_place called; /* of the arguments, if `token` opens a call */
     size_t depth;
     unsigned char behind_comma[WALK_DEPTH_MAX]; /* a place for each open bracket */
