@@ -229,9 +229,13 @@ static void put_statement(const struct coord_write *write, struct buf *sql)
     for (size_t i = 0; i < head->n_settings; i++)
         has_clause |= !head->settings[i].of_query &&
                       !insert_setting_is_left_out(&head->settings[i], unwanted);
-    for (size_t i = 0; repeats && i < caps->fill_params.n; i++)
-        sql_put(sql, "%s %s = %q ", i || has_clause ? "," : " SETTINGS",
-                caps->fill_params.items[i].name, caps->fill_params.items[i].value);
+    for (size_t i = 0; repeats && i < caps->fill_params.n; i++) {
+        const struct ch_param *setting = &caps->fill_params.items[i];
+        if (strcmp(setting->name, "compression") == 0)
+            continue; /* ClickHouse refuses it in a statement */
+        sql_put(sql, "%s %s = %q ", has_clause ? "," : " SETTINGS", setting->name, setting->value);
+        has_clause = true;
+    }
     buf_puts(sql, buf_str(&whole) + source);
     buf_clear(&whole);
 }

@@ -3,7 +3,7 @@
 
 import pytest
 
-from callers import PLAIN
+from callers import PLAIN, insert, refused
 from inbox_users import engine  # noqa: F401
 from sql_session import Session, keys
 
@@ -49,6 +49,15 @@ def test_a_job_stores_what_it_does_without_them(engine, node, tables, name, plac
     assert (keys(engine, table), keys(engine, source), keys(engine, copies)) == ([3, 5], [7], [7])
     session.begin().run(f"ALTER TABLE {table} DROP PARTITION 3", "COMMIT")
     assert keys(engine, table) == [5]
+
+
+@pytest.mark.parametrize("profile", ["compressed", "framed"])
+def test_a_named_profile_with_them_is_refused(engine, node, tables, profile):
+    """No parameter overrides such a profile, so chxad could not read the outcome of the INSERT."""
+    statement = f"INSERT INTO {tables[0]} SELECT 4"
+    refused(insert("writes", engine, node, statement, user="twin", profile=profile), "SETTING_REFUSED")
+    insert("writes", engine, node, statement, user="twin", profile="lossy").ok()
+    assert keys(engine, tables[0]) == [1, 2, 3, 4]
 
 
 def test_a_query_keeps_its_own(engine, node, tables):
