@@ -27,6 +27,7 @@ class Sample:
 OWN = {
     "DWARF": Sample("offset UInt64, size UInt32"),
     "Form": Sample(PAIR, b"k=1&s=a%20b"),
+    "Freeform": Sample("c0 UInt32, c1 String", b"1 a\n2 b\n"),
     "GeoJSON": Sample(
         "geometry Geometry",
         b'{"type": "FeatureCollection", "features": [{"type": "Feature", "properties": {},'

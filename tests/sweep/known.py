@@ -20,7 +20,10 @@ LEFT_OUT = {
     "states": {"timeSeriesPredictLinearToGrid": "25.8 refuses a column of the type that it names for this state"}
     if os.environ.get("CHXA_CLICKHOUSE") == "25.8"
     else {},
-    "formats": {"AvroConfluent": "it asks a schema registry"},
+    "formats": {
+        "AvroConfluent": "it asks a schema registry",
+        "Puffin(Metadata)?": "Iceberg's statistics, which ClickHouse cannot write, and which hold no rows",
+    },
     "callers": SETTINGS_LEFT_OUT
     | {
         "insert_quorum = auto on replicas": "with one replica, a direct INSERT hangs",

@@ -94,7 +94,7 @@ class Rig:
             server.users = user_xml(CALLER, "default", CALLER_GRANTS)
             server.users += "".join(user_xml(name, name, grants) for name in profiles)
             server.write_users()
-            if server.version == versions.USUAL:
+            if versions.is_patched(server.version):
                 server.kill()
             else:
                 server.query("SYSTEM RELOAD USERS")

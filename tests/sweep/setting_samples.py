@@ -45,7 +45,8 @@ TEXTS = {
     "temporary_files_codec": ["NONE"],
     "trace_profile_events_list": ["Query"],
 }
-BY_TYPE = {"String": ["x"], "Char": [";"], "BoolAuto": ["0", "1"], "FloatAuto": ["1"], "UInt64Auto": ["1"]}
+BY_TYPE = {"String": ["x"], "Char": [";"], "BoolAuto": ["0", "1"], "BoolForce": ["0", "1"]}
+BY_TYPE |= {"FloatAuto": ["1"], "DoubleAuto": ["1"], "UInt64Auto": ["1"]}
 NUMBERS = r"(NonZero)?U?Int\d+|MaxThreads|Float|Double|Seconds|Milliseconds"
 
 

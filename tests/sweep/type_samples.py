@@ -101,6 +101,7 @@ FAMILIES = {
     "Object": {"('json')": texts('{"a": 1}', '{"a": 2, "b": {"c": "x"}}')},
     "QBit": {"(Float32, 3)": ["[0., 0., 0.]", "[0.1, -1., 1e30]"]},
     "Point": {"": ["(0, 0)", "(0.1, -1e300)"]},
+    "MultiPoint": {"": ["[]", LINE]},
     "Ring": {"": ["[]", LINE]},
     "LineString": {"": ["[]", LINE]},
     "MultiLineString": {"": LINES},
