@@ -133,6 +133,7 @@ static const struct ch_param share_settings[] = {
     {"input_format_null_as_default", "0"},
     {"input_format_native_allow_types_conversion", "1"},
     {"input_format_native_decode_types_in_binary_format", "0"},
+    {"aggregate_function_input_format", "state"},
     /* These would override the statement's FORMAT. */
     {"format", ""},
     {"input_format", ""},

@@ -50,6 +50,14 @@ def test_a_silent_limit_of_the_account_cuts_no_share(rig):
     assert is_equal(direct, ours), ours
 
 
+@pytest.mark.versions(since="26.11")
+@pytest.mark.parametrize(("form", "rows"), [("value", b"0\t5\n1\t6\n"), ("array", b"0\t[2,3]\n1\t[6]\n")])
+def test_values_become_states_only_once_on_their_way_to_a_shard(rig, form, rows):
+    columns, writes = "k UInt32, s AggregateFunction(sum, UInt32)", [("INSERT INTO @t FORMAT TSV", rows)]
+    route = routes.shards(columns, writes, "finalizeAggregation(s)", settings={"aggregate_function_input_format": form})
+    assert rig.transaction(route).rows == rig.direct(route).rows == [(0, "local", b"5"), (1, "local", b"6")]
+
+
 def test_shards_are_no_partitions(rig):
     writes, limit = [("INSERT INTO @t FORMAT TSV", b"0\n1\n2\n3\n")], {"max_partitions_per_insert_block": 1}
     whole = routes.shards("k UInt32", writes, settings=limit)
