@@ -26,6 +26,7 @@ LEFT_OUT = {
     },
     "callers": SETTINGS_LEFT_OUT
     | {
+        "run_query_in_background": "chxad refuses the caller; a direct INSERT's rows come late, and spoil other cases",
         "insert_quorum = auto on replicas": "with one replica, a direct INSERT hangs",
         "max_network_bytes = 1 on shards": "ClickHouse keeps it on the pooled connection, so later direct INSERTs fail",
     },
@@ -35,6 +36,7 @@ LEFT_OUT = {
         "add_minmax_index_for_numeric_columns = 1 on convert": "25.8 forbids the ALTER of a column with that index",
         "enable_the_endpoint_id_with_zookeeper_name_prefix = 1 on replicas": "a direct INSERT is not fetched either",
         "shared_merge_tree_merge_coordinator_distribution_algorithm": "of ClickHouse Cloud; no other value is known",
+        "object_typed_shared_data_serialization_version": "it has only one value",
         "replicated_fetches_min_part_level = 1 on replicas": "the other replica waits for minutes, as it should",
     },
 }
@@ -53,12 +55,12 @@ NO_EFFECT = (
     f"dialect|implicit_transaction|limit|offset|additional_result_filter|use_query_cache|{UNSEEN}|parts_to_throw_insert|"
     "max_(memory_usage|sessions|concurrent_queries|temporary_data_on_disk_size)_for_(user|all_users)|"
     ".*_format_native_.*_types_in_binary_format|"  # chxad decides how a share travels
-    "min_chunk_bytes_for_parallel_parsing"  # a small body is parsed by one thread
+    "min_chunk_bytes_for_parallel_parsing|input_format_json_max_object_size"  # a small body is parsed by one thread
 )
 # Settings under which a direct INSERT fails on some route. This list only saves time.
 STRICT = {
     "callers": f"{ABSURD}|insert_quorum|max_partitions_per_insert_block|force_(primary_key|index_by_date)|"
-    "force_(optimize_projection.*|data_skipping_indices)|format_csv_delimiter|insert_shard_id|max_network_bytes|"
+    "force_(optimize_projection.*|data_skipping_ind(ic|ex)es)|format_csv_delimiter|insert_shard_id|max_network_bytes|"
     "insert_allow_materialized_columns|insert_distributed_one_random_shard|input_format_json_max_depth|"
     "format_binary_max_.*|input_format_binary_max_type_complexity|input_format_tsv_crlf_end_of_line|"
     "format_(csv|tsv)_null_representation|implicit_table_at_top_level|make_distributed_plan|"
@@ -71,12 +73,23 @@ STRICT = {
 NEVER_REFUSED = {"accounts", "types", "states", "formats"}
 
 # Names, what the refusal says, and why it is right.
-NO_SELECT = ("implicit_table_at_top_level|make_distributed_plan", "Unknown table|cannot distribute", "SELECT 1 fails")
+NO_SELECT = (
+    "implicit_table_at_top_level|make_distributed_plan|page",
+    "Unknown table|READ ON FILE|cannot distribute|Stateless worker client|requires `limit`",
+    "SELECT 1 fails",
+)
+# In a profile, these change the answer to every SELECT, so also to the one that reads the profile.
+RESHAPING = "compression|filter|(framing_output_|output_)?format|select"
 REFUSALS = {
     "accounts": [
         (ABSURD, r"Code: \d+|readonly", "no statement of chxad can keep to it"),
         NO_SELECT,
-        ("force_data_skipping_indices", "force_data_skipping|vector of identifiers", "no other value turns it off"),
+        (
+            f"{RESHAPING}|run_query_in_background",
+            "NOT_READY.*(answer cannot be read|did not report its version)",
+            "the node cannot learn which overrides its server has",
+        ),
+        ("force_data_skipping_ind(ic|ex)es", "force_data_skipping|vector of identifiers", "no value turns it off"),
         ("allow_python_table_function", "a constraint forbids", "chDB lets nobody turn it on again"),
         ("deduplicate_insert_select", "Deduplication for INSERT SELECT", "force_enable refuses chxad's test of views"),
         ("insert_quorum", "quorum of 2 cannot be reached", "it is the quorum of a caller who has none"),
@@ -85,6 +98,7 @@ REFUSALS = {
     "callers": [
         (ABSURD, r"Code: \d+", "chxad checks the login and reads the profile with a SELECT"),
         NO_SELECT,
+        (RESHAPING, "cannot read the profile|Unknown setting '\"", "a known limit"),
         ("max_(rows|bytes|result)_.*", "Limit for .* exceeded", "with break, the write fails and loses no rows"),
     ],
 }

@@ -213,7 +213,7 @@ class Rig:
         def send():
             try:
                 for statement, body in route.writes:
-                    self.server.query(self.fill(route, statement), body, SECONDS, settings)
+                    self.server.query(self.fill(route, statement), body, SECONDS, settings, raw=True)
             except servers.ClickHouseError as error:
                 raise Refused(error) from error
 
