@@ -175,7 +175,7 @@ class Matrix:
             f"system.replicas WHERE {here} AND (is_readonly OR queue_size OR log_pointer <= log_max_index)"
         )
         try:
-            until(lambda: not any(server.value(busy) for server in self.servers), pause=0.2)
+            until(lambda: not any(server.value(busy) for server in self.servers), seconds=300, pause=0.2)
         except AssertionError:
             self.failures.append(f"still busy: {[server.value(busy).split() for server in self.servers]}")
 
