@@ -140,8 +140,8 @@ def rounds(lab, strike):
         lab.drop(table)
 
 
-PAIRS = [("18.16", "zookeeper"), ("26.7", "sqlite")]
-ON_REPLICAS = [("18.16", "sqlite", True), ("26.7", "sqlite", True)]
+PAIRS = [("18.16", "zookeeper"), ("26.11", "sqlite")]
+ON_REPLICAS = [("18.16", "sqlite", True), ("26.11", "sqlite", True)]
 
 
 @pytest.mark.versions
@@ -250,7 +250,7 @@ class Replaced:
 @pytest.mark.big
 @pytest.mark.parametrize(
     "engine_name,store_name,replicated",
-    [("18.16", "zookeeper", False), ("26.7", "zookeeper", False), ("18.16", "zookeeper", True), ("26.7", "zookeeper", True)],
+    [("18.16", "zookeeper", False), ("26.11", "zookeeper", False), ("18.16", "zookeeper", True), ("26.11", "zookeeper", True)],
 )
 def test_chxad_replaced_while_it_sleeps(kill_lab):
     """What it had begun to attach goes in once, whoever ends it; the one that was replaced ends itself."""

@@ -17,7 +17,7 @@ from tables import is_ours
 _numbers = itertools.count(1)
 
 
-@pytest.fixture(scope="module", params=["18.16", "26.7"])
+@pytest.fixture(scope="module", params=["18.16", "26.11"])
 def engine_name(request):
     return request.param
 
@@ -84,14 +84,14 @@ def stay_away(lab):
     lab.proxy.tell("refuse")
     time.sleep(3)
     lab.proxy.tell("pass")
-    if lab.clickhouse.engine == "26.7":
+    if lab.clickhouse.engine == "26.11":
         time.sleep(1)
         kill(lab)
 
 
 def ask_less(lab):
     """By default 26.7 asks for minutes."""
-    if lab.clickhouse.engine == "26.7" and not lab.clickhouse.flags:
+    if lab.clickhouse.engine == "26.11" and not lab.clickhouse.flags:
         lab.clickhouse.flags = ("--insert_keeper_max_retries=2",)
         kill(lab)
 

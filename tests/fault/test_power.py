@@ -113,7 +113,7 @@ SAMPLES = {
     ("18.16", "zookeeper", True): ("commit.attach:after", "commit"),
     ("25.8", "sqlite", False): ("write", "prepare", "commit.move:after", "commit.attach:after", "commit"),
     ("25.8", "zookeeper", True): ("commit.attach:after", "commit"),
-    ("26.7", "sqlite", False): ("commit.attach:after",),
+    ("26.11", "sqlite", False): ("commit.attach:after",),
 }
 
 
@@ -130,14 +130,14 @@ def test_many_broken_parts(machine, replicated):
         cut_at(machine, replicated, place, names_first=True, partitions="a")
 
 
-@pytest.mark.parametrize("engine_name,store_name,replicated", [("26.7", "sqlite", False)])
+@pytest.mark.parametrize("engine_name,store_name,replicated", [("26.11", "sqlite", False)])
 def test_a_scratch_table_loads_however_broken_it_is(machine, replicated):
     """It has its target's settings. This limit stands for the defaults: 100 parts, or 1 GiB."""
     cut_at(machine, replicated, "write", names_first=True, settings="SETTINGS max_suspicious_broken_parts = 2")
 
 
 @pytest.mark.big
-@pytest.mark.parametrize("engine_name", ["18.16", "26.7"])
+@pytest.mark.parametrize("engine_name", ["18.16", "26.11"])
 @pytest.mark.parametrize("store_name,names_first", [("sqlite", True), ("zookeeper", False)])
 @pytest.mark.parametrize("replicated", [False, True])
 @pytest.mark.parametrize("operation", ANSWERS)
@@ -150,7 +150,7 @@ def test_matrix(machine, replicated, operation, names_first):
 
 @pytest.mark.versions
 @pytest.mark.slow
-@pytest.mark.parametrize("engine_name,store_name", [("26.7", "sqlite")])
+@pytest.mark.parametrize("engine_name,store_name", [("26.11", "sqlite")])
 @pytest.mark.parametrize("replicated", [False, True])
 def test_the_steps_that_touch_parts(machine, replicated):
     """For the tier versions: ATTACH writes other files into a part on each version."""

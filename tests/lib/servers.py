@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Real servers for tests: ClickHouse 18.16, 25.8 and 26.7, ZooKeeper 3.8, chxad. versions.py has others.
+"""Real servers for tests: ClickHouse 18.16, 25.8 and 26.11, ZooKeeper 3.8, chxad. versions.py has others.
 
 Each one listens on 127.0.0.1 only, on ports found free, lives in a folder of its own, ends with the
 process that started it (even when that one is killed), and is stopped by its own process id.
@@ -207,7 +207,7 @@ class ClickHouse(Server):
     """What all engines share: the HTTP port and how to ask."""
 
     engine = ""
-    version = ""  # the real one, where engine says "26.7"
+    version = ""  # the real one, where engine says "26.11"
     http_port = 0
     users = ""  # of a test's own, as in users.xml
     profiles = ""  # likewise
@@ -432,13 +432,13 @@ def documented_grants():
 
 
 class ClickHouse26(ClickHouse):
-    """ClickHouse 26.7 out of libchdb.so, run by tests/lib/chdb_launcher.c.
+    """ClickHouse 26.11 out of chDB's package, or the version that CHXA_CLICKHOUSE puts in its place.
 
     With a ZooKeeper it has replicated tables. Other replicas fetch from the first address that it listens on.
     """
 
     name = "clickhouse26"
-    engine = "26.7"
+    engine = "26.11"
     version = versions.CHOSEN
     flags = ()  # settings for every statement, as --name=value
 
@@ -474,7 +474,8 @@ class ClickHouse26(ClickHouse):
         default_grants = grants_xml(ORDINARY_GRANTS + opens_ports) if self.is_ordinary else ""
         grants, defaults = grants_xml(documented_grants()), versions.defaults(self.version)
         if versions.BINARY:
-            defaults = "".join("<{0}>{1}</{0}>".format(*flag[2:].split("=", 1)) for flag in self.flags)
+            defaults = ""
+        defaults += "".join("<{0}>{1}</{0}>".format(*flag[2:].split("=", 1)) for flag in self.flags)
         users = self.with_own(USERS_26.format(grants=grants, default_grants=default_grants, defaults=defaults))
         self.folder.joinpath("chxa.password").write_text("secret")
         self.folder.joinpath("users.xml").write_text(versions.users(self.version, users))
@@ -497,8 +498,7 @@ class ClickHouse26(ClickHouse):
     def command(self):
         if versions.BINARY:
             return [versions.BINARY, "server", f"--config-file={self.folder}/config.xml"]
-        if self.version != versions.USUAL:
-            assert not self.flags, f"{self.version} takes no flags: use a profile"
+        if self.version != versions.LIBRARY:
             return [*versions.command(self.version), LAUNCHER.with_name("chdb_replica.so")]
         return [
             LAUNCHER,
@@ -508,7 +508,6 @@ class ClickHouse26(ClickHouse):
             f"--tcp_port={self.tcp_port}",
             f"--config-file={self.folder}/config.xml",
             "--log-level=warning",  # the engine does not take it from the file
-            *self.flags,
             "--query",
             "SYSTEM START LISTEN HTTP; SYSTEM START LISTEN TCP; "
             "SELECT sleepEachRow(3) FROM numbers(100000000) SETTINGS max_block_size=1, interactive_delay=60000000 FORMAT Null",

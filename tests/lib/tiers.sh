@@ -92,7 +92,7 @@ contract_tests() {
     first_line=$(($(wc -l < "$log") + 1))
     # All at once, for they mostly wait.
     local pid pids=()
-    for engine in ${engines:-25.8 26.7}; do
+    for engine in ${engines:-25.8 26.11}; do
         /usr/bin/python3 -B tests/lib/servers.py --clickhouse "$engine" --zookeeper -- \
             tests/lib/contract "$engine" "${clickhouse[@]}" &
         pids+=($!)
@@ -112,7 +112,7 @@ tier_contract() {
 
 tier_contract-25.8() { engines=25.8 tier_contract; }
 
-tier_contract-26.7() { engines=26.7 tier_contract; }
+tier_contract-26.11() { engines=26.11 tier_contract; }
 
 # python_tests FOLDER ARGUMENT…
 python_tests() {
@@ -294,7 +294,7 @@ tier_newest() {
 tier_sweep() {
     local rc=0 version
     use_memory
-    for version in ${CHXA_CLICKHOUSE:-25.8 26.7}; do
+    for version in ${CHXA_CLICKHOUSE:-25.8 26.11}; do
         echo "-- ClickHouse $version"
         CHXA_CLICKHOUSE=$version PYTHONPATH=$root/tests/e2e/fixtures only_in sweep -n 2 --dist load \
             -p resume "$(continue_from "sweep-${version##*/}")" || rc=1

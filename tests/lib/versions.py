@@ -1,10 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """Other versions of ClickHouse, from chDB's packages on PyPI. Each is fetched when a test first needs it.
 
-25.8 is an engine of its own name. CHXA_CLICKHOUSE=24.8 puts that version in the place of 26.7, and the tests still call
-it "26.7". CHXA_CLICKHOUSE=18.16 replaces nothing: it chooses the tests that run on that engine.
+25.8 is an engine of its own name. CHXA_CLICKHOUSE=24.8 puts that version in the place of 26.11, and the tests still call
+it "26.11". CHXA_CLICKHOUSE=18.16 replaces nothing: it chooses the tests that run on that engine.
 
-CHXA_CLICKHOUSE=/usr/bin/clickhouse puts that binary in the place of both 25.8 and 26.7, and its Keeper in ZooKeeper's.
+CHXA_CLICKHOUSE=/usr/bin/clickhouse puts that binary in the place of both 25.8 and 26.11, and its Keeper in ZooKeeper's.
 """
 import dataclasses
 import functools
@@ -15,7 +15,8 @@ import subprocess
 import unittest
 
 LIB = pathlib.Path(__file__).resolve().parent
-OLDEST, WHOLE, USUAL = "18.16", "25.8", "26.7"
+OLDEST, WHOLE, USUAL = "18.16", "25.8", "26.11"  # USUAL is the newest that we have
+LIBRARY = "26.7"  # from npm, and not from PyPI
 ON_ARM = os.uname().machine == "aarch64"  # where only the quickstart and the short run work
 ASKED = os.environ.get("CHXA_CLICKHOUSE") or USUAL
 ONLY_OLDEST = ASKED == OLDEST
@@ -99,6 +100,9 @@ DEFAULTS = {
 
 def numbers(version):
     return tuple(int(number) for number in version.split("."))
+
+
+ALL = sorted([OLDEST, LIBRARY, *VERSIONS], key=numbers)
 
 
 def config(version, **values):
@@ -197,4 +201,4 @@ def is_wanted(item):
 
 
 if __name__ == "__main__":
-    print(OLDEST, *VERSIONS)
+    print(*ALL)

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A plugin of pytest that keeps the tests of the tier `versions`: those marked `versions`.
 
-They run on the engine "26.7", whose version CHXA_CLICKHOUSE chooses, and with SQLite: ClickHouse never sees the store.
+They run on the engine "26.11", whose version CHXA_CLICKHOUSE chooses, and with SQLite: ClickHouse never sees the store.
 """
 import pytest
 

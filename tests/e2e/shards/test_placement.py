@@ -377,7 +377,7 @@ def test_tables_that_are_refused(shards, twins):
     odd.refuses("TARGET_NOT_FOUND", "_nothing on shard", "INSERT INTO @hollow FORMAT TSV")
     if shards.is_old:
         twins(columns=f"{KS}, m Int64 MATERIALIZED k", local=f"{KS}, m Int64").refuses("TARGET_UNSUPPORTED", "DEFAULT")
-    if shards.is_old or shards.servers[0].version == versions.USUAL:  # the versions between have neither
+    if shards.is_old or shards.servers[0].version == versions.LIBRARY:  # the other versions have neither
         odd.run(f"CREATE TABLE @computed ({KS}) ENGINE = {engine}")
         odd.refuses("TARGET_UNSUPPORTED", "with plain names", "INSERT INTO @computed FORMAT TSV")
 

@@ -173,7 +173,7 @@ def test_join_and_set_tables(start_shards, engine_name):
     for asked in "joinGet('dbj.j', 'n', k)", "ifNull(joinGetOrNull(dbj.j, 'n', k), 0)", "k IN dbj.s":
         for security in "", "DEFINER = ann":
             engine.query(f"CREATE MATERIALIZED VIEW dbj.v TO dbj.seen {security} AS SELECT k, {asked} AS n FROM dbj.ev")
-            lacks = engine_name == "26.7" and "joinGet" in asked
+            lacks = engine_name == "26.11" and "joinGet" in asked
             for way in "direct", "writes":
                 reply = insert(way, engine, shards.nodes[0], "INSERT INTO dbj.ev FORMAT TSV", ROWS, user="ann")
                 assert refused(reply, "the grant SELECT", "dbj.j") if lacks else reply.ok()

@@ -163,7 +163,7 @@ def test_without_clickhouse_and_without_chxad(lonely):
 
 def test_the_tested_versions_are_those_that_the_tests_run():
     header = (servers.ROOT / "server" / "ch" / "ch_version.h").read_text()
-    tested = ", ".join(sorted(["18.16", versions.USUAL, *versions.VERSIONS], key=versions.numbers))
+    tested = ", ".join(versions.ALL)
     assert f'#define CH_VERSIONS_TESTED "{tested}"' in header
     page = (servers.ROOT / "deploy" / "docs" / "supported.md").read_text()
     rows = re.findall(r"^\| ([\d., ]+) \| .* \| `(?:versions|full|quick`, `full)` \|$", page, re.M)
@@ -221,7 +221,7 @@ def shard_lines(node, table, *words, exit=0):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("engine_name", ["26.7"])
+@pytest.mark.parametrize("engine_name", ["26.11"])
 def test_a_line_for_each_shard(shards):
     table, local = shards.make("t", COLUMNS), f"{shards.database}.t_local"
     owner, member = shards.nodes
@@ -246,7 +246,7 @@ GUEST = """<etl><password>secret</password><networks><ip>::/0</ip></networks><pr
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("engine_name", ["26.7"])
+@pytest.mark.parametrize("engine_name", ["26.11"])
 def test_grants_on_the_shards(start_shards, home):
     cluster = start_shards(users=GUEST)
     cluster.query_all("CREATE DATABASE db_guest")
