@@ -508,6 +508,9 @@ static bool is_yes(const struct question *question, const struct ch_answer *answ
 {
     if (question->guesses)
         return ch_refuses_login(answer->ch_code);
+    /* ClickHouse checks an INSERT's quorum after its rights. The step "quorum" judges that. */
+    if (question->table && answer->ch_code == CH_TOO_FEW_LIVE_REPLICAS)
+        return true;
     return answer->code == 0 && (!question->deletes || ch_grants(answer));
 }
 

@@ -237,6 +237,7 @@ def test_an_operator_waives_it(client, pair, xid):
 # ---- refusals ----
 
 
+@pytest.mark.both_pairs
 def test_what_cannot_be_reached(engine, client, pair, xid):
     plain = engine.make("plain", COLUMNS, "ENGINE = MergeTree ORDER BY k")
     client.begin(xid, quorum=2).ok(201)
@@ -245,6 +246,9 @@ def test_what_cannot_be_reached(engine, client, pair, xid):
     assert "only 2 replicas" in refused.error["message"]
     engine.query(f"DETACH TABLE {pair.there}")
     assert "1 of the 2 replicas" in client.write(xid, INSERT.format(pair.here), ROW).fails("BUSY").error["message"]
+    client.begin(f"{xid}:own").ok(201)
+    for quorum in 2, "auto":
+        client.write(f"{xid}:own", INSERT.format(pair.here), ROW, insert_quorum=quorum).fails("BUSY")
     engine.query(f"ATTACH TABLE {pair.there}")
     assert client.get(xid)["writes"] == []
 
