@@ -25,6 +25,10 @@
 /* Under this name, access_remember keeps a refusal. */
 #define ONLY_READS "a token that only reads"
 
+#define TABLES                                                                                     \
+    " FROM system.tables WHERE " CH_LOCAL_DATABASES                                                \
+    " AND lower(database) NOT IN ('system', 'information_schema')"
+
 /* Gives a row only if the user has a token: the user's roles, and the objects to try, each as
  * [database, table, column]. Those of the grants usually end the search at once. The tables serve a token
  * or a partial revoke that narrows a grant. */
@@ -32,16 +36,21 @@
     "SELECT (SELECT groupArray(granted_role_name) FROM system.role_grants WHERE user_name = %q),"  \
     " arrayConcat((SELECT groupUniqArray([database, table, column]) FROM system.grants"            \
     " WHERE toString(access_type) IN ('ALL', 'INSERT') AND ifNull(user_name = %q, 1)),"            \
-    " (SELECT groupArray([database, name]) FROM system.tables WHERE " CH_LOCAL_DATABASES           \
-    " AND lower(database) NOT IN ('system', 'information_schema')))"                               \
+    " (SELECT groupArray([database, name])" TABLES "))"                                            \
     " FROM system.users WHERE name = %q AND arrayExists(x -> x != '', auth_grants)"
+
+/* The same row for any user, if the account may not read the users. Then each may have a token. */
+#define GUESS_OBJECTS                                                                              \
+    "SELECT emptyArrayString(), arrayConcat([[]], groupUniqArray([database]), "                    \
+    "groupArray([database, name]))" TABLES
 
 struct check {
     struct coord *coord;
     struct access_caller *caller; /* a counted reference */
     struct ch_params roles;       /* all of the user's, since a write may choose any */
     json_t *objects;
-    size_t at; /* counts the pairs of an object and a right */
+    bool guesses; /* see GUESS_OBJECTS */
+    size_t at;    /* counts the pairs of an object and a right */
     access_cb *done;
     void *arg;
 };
@@ -65,8 +74,11 @@ static void refuse(struct check *check)
         &error, CHXA_E_ACCESS_DENIED,
         "this password of user %s may not insert into any table, or delete from one. So it may "
         "not change a transaction or a sink, or use a session that has a transaction. Use a "
-        "password that may",
-        check->caller->user);
+        "password that may%s",
+        check->caller->user,
+        check->guesses ? ". If the user has no token, let chxad's account read system.users, with "
+                         "SHOW USERS and SHOW ROLES"
+                       : "");
     check_end(check, &error);
 }
 
@@ -128,13 +140,30 @@ static void try_next(struct check *check)
     buf_clear(&sql);
 }
 
+static ch_answer_cb objects_found;
+
+static void find_objects(struct check *check)
+{
+    const char *user = check->caller->user;
+    struct buf sql = {0};
+    sql_put(&sql, check->guesses ? GUESS_OBJECTS : FIND_OBJECTS, user, user, user);
+    const struct ch_statement statement = {
+        .sql = buf_str(&sql), .shape = CH_JSON_ROWS("aa"), .timeout_ms = TIMEOUT_MS};
+    ch_query(check->coord->client, &statement, objects_found, check);
+    buf_clear(&sql);
+}
+
 static void objects_found(void *arg, const struct ch_answer *answer)
 {
     struct check *check = arg;
     const json_t *row = json_array_get(answer->rows, 0), *roles = json_array_get(row, 0);
-    /* A server without that column has no tokens. An account without the grant cannot tell. */
-    bool finds_none = answer->code == 0 || answer->ch_code == CH_UNKNOWN_IDENTIFIER ||
-                      answer->ch_code == CH_ACCESS_DENIED;
+    /* A server without that column has no tokens. */
+    bool finds_none = answer->code == 0 || answer->ch_code == CH_UNKNOWN_IDENTIFIER;
+    if (answer->ch_code == CH_ACCESS_DENIED && !check->guesses) {
+        check->guesses = true;
+        find_objects(check);
+        return;
+    }
     if (row == NULL) {
         if (finds_none)
             check_end(check, &(struct error){0});
@@ -155,12 +184,10 @@ static void objects_found(void *arg, const struct ch_answer *answer)
 static void entered(void *arg, int code, struct error *error)
 {
     struct check *check = arg;
-    const char *user = check->caller->user;
     if (code)
         check_end(check, error);
     else
-        ch_select(check->coord->client, CH_JSON_ROWS("aa"), objects_found, check, FIND_OBJECTS,
-                  user, user, user);
+        find_objects(check);
 }
 
 static bool has_passed(const struct coord *coord, const struct access_caller *caller)

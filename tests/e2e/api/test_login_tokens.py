@@ -204,6 +204,13 @@ def test_any_right_to_write_is_enough_and_is_shown_once(engine, proxy, newer, ta
     assert not any("GRANT" in statement.upper() for statement in proxy.take())
 
 
+def test_an_account_that_may_not_read_the_users(engine, newer):
+    engine.query("REVOKE SELECT ON system.users FROM account", settings=KEEPER)
+    login(newer, "wanda", "first").recover("job", 1).ok()
+    refusal = login(newer, "wanda", "token").recover("job", 2).fails("ACCESS_DENIED")
+    assert "system.users" in refusal.error["message"]
+
+
 def test_a_user_without_a_token_needs_no_right_to_write(newer):
     login(newer, "reading", "first").begin("reads").ok(201)
 

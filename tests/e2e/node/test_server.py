@@ -173,6 +173,7 @@ def test_clickhouse_falls_silent(engine, store_name, start_node):
     """/readyz says it after a while, and says when it is back; what needs no ClickHouse is served."""
     client = Client(start_node(engine, store_name, clickhouse_down_ms=1000).url)
     assert "chxa_clickhouse_up 1" in client.request("GET", "/metrics").body.decode()
+    client.begin("first").ok(201)  # where there are tokens, only ClickHouse knows whether this login may write
     engine.server.freeze()
     try:
         until(lambda: client.request("GET", "/readyz").status != 200)
