@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "ch/ch_ask.h"
+#include "ch/ch_version.h"
 #include "proto/text.h"
 #include "sql/sql.h"
 #include "sql/table_engine.h"
@@ -35,13 +36,19 @@ static struct defaults {
 struct load {
     struct ch_client *client;
     const struct ch_caps *caps;
-    char *sql; /* without the defaults */
+    char *sql;  /* without the defaults */
+    char *wake; /* makes a lazy database load the table; NULL once it is sent */
     bool asks_defaults;
     struct defaults defaults;
     const char *engine_full; /* in the answer */
     table_window_cb *done;
     void *arg;
 };
+
+bool table_window_may_be_unlisted(const struct ch_caps *caps)
+{
+    return caps->has_lazy_tables && ch_version_compare(caps->version, "26.11") < 0;
+}
 
 bool table_window_has_passed(const struct table_window *window,
                              const struct window_partition *partition, uint64_t block,
@@ -64,15 +71,18 @@ static void put_defaults(struct buf *sql, const struct ch_caps *caps)
 }
 
 static void put_table(struct buf *sql, const struct ch_caps *caps, const char *database,
-                      const char *table)
+                      const char *table, bool with_parts)
 {
+    const char *rows = with_parts && table_window_may_be_unlisted(caps)
+                           ? "if(engine LIKE '%MergeTree', ifNull(total_rows, 0), 0)"
+                           : "0";
     sql_put(sql,
             "SELECT 'table' AS kind, engine, toString(%s) AS identity, engine_full,"
-            " length(dependencies_table) AS a, toUInt32(now()) AS b, uptime() AS c, 0 AS d"
+            " length(dependencies_table) AS a, toUInt32(now()) AS b, uptime() AS c, %s AS d"
             " FROM system.tables WHERE database = %q AND name = %q"
             " UNION ALL SELECT 'queue', hex(zookeeper_path), '', '', queue_size, 0, 0, 0"
             " FROM system.replicas WHERE database = %q AND table = %q",
-            caps->has_uuid ? "uuid" : "toUInt32(metadata_modification_time)", database, table,
+            caps->has_uuid ? "uuid" : "toUInt32(metadata_modification_time)", rows, database, table,
             database, table);
 }
 
@@ -102,6 +112,7 @@ static void read_row(struct load *load, const json_t *rows, size_t row, struct t
         window->identity = b;
         window->n_views = n[0];
         window->started_s = n[1] - n[2];
+        window->is_unlisted = n[3] > 0;
         load->engine_full = ch_text(rows, row, 3);
     } else if (strcmp(kind, "setting") == 0) {
         for (size_t i = 0; i < SETTINGS; i++)
@@ -140,12 +151,28 @@ static void ask(struct load *load, bool with_defaults)
                      &defaults);
 }
 
+static void woken(void *arg, const struct ch_answer *answer)
+{
+    if (answer->code)
+        answered(arg, answer);
+    else
+        ask(arg, true);
+}
+
 static void answered(void *arg, const struct ch_answer *answer)
 {
     struct load *load = arg;
     struct table_window window = {.path = ""};
     for (size_t i = 0; i < ch_row_count(answer->rows); i++)
         read_row(load, answer->rows, i, &window);
+    window.is_unlisted &= window.n_partitions == 0;
+    if (load->wake && window.engine && strcmp(window.engine, "TableProxy") == 0) {
+        /* Until its first use, such a table shows neither its engine nor its parts. */
+        ch_select_tables(load->client, CH_ROWS("n"), woken, load, "%s", load->wake);
+        mem_replace(&load->wake, NULL);
+        free(window.partitions);
+        return;
+    }
     if (load->asks_defaults && window.engine) {
         kept = load->defaults;
         kept.started_s = window.started_s;
@@ -163,6 +190,7 @@ static void answered(void *arg, const struct ch_answer *answer)
     load->done(load->arg, answer->code, answer->error, &window);
     free(window.partitions);
     free(load->sql);
+    free(load->wake);
     free(load);
 }
 
@@ -172,10 +200,12 @@ void table_window_load(struct ch_client *client, const struct ch_caps *caps, con
 {
     struct load *load = mem_alloc(sizeof *load);
     struct buf sql = {0};
-    put_table(&sql, caps, database, table);
+    put_table(&sql, caps, database, table, n_partitions > 0);
     if (n_partitions)
         put_parts(&sql, database, table, partitions, n_partitions);
     *load = (struct load){
         .client = client, .caps = caps, .sql = buf_take(&sql), .done = done, .arg = arg};
+    sql_put(&sql, "SELECT 1 FROM %t LIMIT 0", database, table);
+    load->wake = buf_take(&sql);
     ask(load, clock_monotonic_ms() >= kept.until_ms);
 }

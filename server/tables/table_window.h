@@ -27,7 +27,11 @@ struct table_window {
     uint64_t last_block;                 /* of all partitions */
     struct window_partition *partitions; /* of those that were asked for, and have rows */
     size_t n_partitions;
+    bool is_unlisted; /* it has rows, but no parts to show: see table_window_may_be_unlisted */
 };
+
+/* True if system.parts may never list a table that a lazy database has loaded, as in 26.7. */
+bool table_window_may_be_unlisted(const struct ch_caps *caps);
 
 /* True if later INSERTs have pushed a block of that partition out of the window. */
 bool table_window_has_passed(const struct table_window *window,

@@ -219,6 +219,10 @@ static void window_read(void *arg, int code, struct error *error, const struct t
     judging->has_window |= window->blocks != 0;
     judging->is_ours &= !is_other_replica(tables, window);
     judging->may_lag = !judging->is_ours && window->queued;
+    if (window->is_unlisted && may_remember(judging, window)) {
+        table_judged(judging, DEDUP_UNKNOWN);
+        return;
+    }
     enum dedup_verdict verdict = judge_table(judging, window);
     const struct filled *filled = &tables->filled[tables->at];
     if (verdict == DEDUP_STORES && list_emptied(judging, window)) {

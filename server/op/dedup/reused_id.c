@@ -269,6 +269,8 @@ static void window_read(void *arg, int code, struct error *error, const struct t
         goto_count(check, REACH_TABLE);
     else if (window->engine == NULL || (check->is_another && !is_replica))
         table_judged(check, REUSED_NEW);
+    else if (window->is_unlisted)
+        table_judged(check, REUSED_RETRY);
     else
         ask_about_parts(check, window);
 }

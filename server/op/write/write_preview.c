@@ -29,6 +29,7 @@
 #include "scratch/view_swaps.h"
 #include "sql/setting.h"
 #include "sql/sql.h"
+#include "tables/table_window.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -385,6 +386,8 @@ static int add_committed(const struct coord_write *write, size_t i, const json_t
             why = "has parts on another disk than its first, which would have to be copied";
         } else if (strcmp(kind, "altered") == 0) {
             why = "has parts that an ALTER has yet to change";
+        } else if (strcmp(kind, "unlisted") == 0) {
+            why = "has parts that ClickHouse does not list, because of lazy_load_tables";
         } else if (chxa_has_prefix(id, "patch-")) {
             why = "has a lightweight UPDATE that is not yet merged";
         } else {
@@ -563,6 +566,18 @@ static void put_partitions_query(const struct coord_write *write, size_t i, stru
             " UNION ALL SELECT %s, 'held', '', 0, sum(rows) FROM system.parts"
             " WHERE active AND database = %q AND table = %q",
             table->database, table->table, number, preview->database, preview->name);
+    if (write->op.coord->caps.has_lazy_tables) /* it has no parts until a query names it */
+        sql_put(sql, " UNION ALL SELECT %s, '', '', 0, 0 FROM %t LIMIT 0", number, table->database,
+                table->table);
+    if (table_window_may_be_unlisted(&write->op.coord->caps))
+        sql_put(
+            sql,
+            " UNION ALL SELECT %s, 'unlisted', '', 0, 0 FROM system.tables WHERE database = %q"
+            " AND name = %q AND total_rows > 0"
+            " AND name NOT IN (SELECT table FROM system.parts WHERE database = %q AND table = %q)"
+            " AND database IN (SELECT name FROM system.databases"
+            " WHERE match(engine_full, 'lazy_load_tables = (1|true)'))",
+            number, table->database, table->table, table->database, table->table);
     if (write->op.coord->caps.has_mutations)
         sql_put(sql,
                 " UNION ALL SELECT %s, 'altered', '', 0, 0 FROM system.mutations WHERE NOT is_done"
