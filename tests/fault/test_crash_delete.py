@@ -31,7 +31,7 @@ MOMENTS = [
     for step in ("arm", "fence", "queue", "bar", "enter", "attach", "settle", "await", "persist")
 ]
 
-ENGINE = versions.WHOLE if versions.CHOSEN == versions.USUAL else versions.USUAL  # the tier `versions` chooses one
+ENGINE = versions.WHOLE if not versions.IS_NAMED or versions.FOR_WHOLE == versions.CHOSEN else versions.USUAL  # the tier `versions` chooses one
 
 pytestmark = [pytest.mark.own_account, pytest.mark.parametrize("engine_name,store_name", [(ENGINE, "sqlite")])]
 kinds = pytest.mark.parametrize("kind", [PLAIN, REPLICATED])

@@ -555,7 +555,7 @@ class ClickHouse25(ClickHouse26):
 
     name = "clickhouse25"
     engine = versions.WHOLE
-    version = versions.CHOSEN if versions.BINARY else versions.WHOLE
+    version = versions.FOR_WHOLE
     has_extras = True  # those two; chxad 0.4.0 and older cannot run beside them
     detaching = threading.Lock()
 

@@ -288,7 +288,12 @@ tier_versions() {
 }
 
 tier_newest() {
-    CHXA_CLICKHOUSE=$(/usr/bin/python3 -B tests/lib/versions.py | awk '{ print $NF }') tier_versions
+    local rc=0
+    CHXA_CLICKHOUSE=$(/usr/bin/python3 -B tests/lib/versions.py | awk '{ print $NF }')
+    export CHXA_CLICKHOUSE
+    tier_quick || rc=1
+    tier_versions || rc=1
+    return "$rc"
 }
 
 tier_sweep() {

@@ -32,6 +32,9 @@ def version_of(binary: str) -> str:
 
 
 CHOSEN = version_of(BINARY) if BINARY else USUAL if ONLY_OLDEST else ASKED
+IS_NAMED = bool(os.environ.get("CHXA_CLICKHOUSE"))
+# The short run has only the engine "25.8", so there a version that is named takes its place.
+FOR_WHOLE = CHOSEN if BINARY or (IS_NAMED and not ONLY_OLDEST and os.environ.get("CHXA_QUICK") == "only") else WHOLE
 
 
 @dataclasses.dataclass(frozen=True)
@@ -175,6 +178,8 @@ def skip_if_binary(needed: str) -> None:
 def skip_unless_possible(version, statement):
     if not replicates(version) and re.match(r"\s*(CREATE|ATTACH) .*ENGINE ?= ?Replicated", statement, re.S):
         raise unittest.SkipTest(f"chDB's package of {version} cannot replicate")
+    if version != OLDEST and not is_whole(version) and re.match(r"CREATE (USER|ROLE|ROW POLICY)\b", statement):
+        raise unittest.SkipTest(f"chDB's package of {version} has no users that SQL makes")
 
 
 def command(version):
@@ -196,8 +201,7 @@ def is_wanted(item):
         return True
     params = item.callspec.params if hasattr(item, "callspec") else {}
     engine = params.get("engine_name", USUAL)
-    is_chosen = engine == USUAL or (BINARY and engine == WHOLE)
-    return numbers(CHOSEN if is_chosen else engine) >= numbers(mark.kwargs["since"])
+    return numbers({USUAL: CHOSEN, WHOLE: FOR_WHOLE}.get(engine, engine)) >= numbers(mark.kwargs["since"])
 
 
 if __name__ == "__main__":

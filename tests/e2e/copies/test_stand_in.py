@@ -3,6 +3,7 @@
 
 import pytest
 
+import servers
 from rest import at_once, until
 from two_replicas import ROWS, pair, rows  # noqa: F401
 
@@ -69,9 +70,13 @@ def test_what_copies_do_not_combine_with_is_refused(pair):  # noqa: F811
 
     assert "it is not replicated" in refusal(plain)
     assert "it has one replica" in refusal(alone)
-    engine.query(f"ALTER TABLE {alone} ADD PROJECTION `a/b` (SELECT * ORDER BY v)")
-    assert "a slash in its name" in refusal(alone)
-    engine.query(f"ALTER TABLE {alone} DROP PROJECTION `a/b`")
+    try:
+        engine.query(f"ALTER TABLE {alone} ADD PROJECTION `a/b` (SELECT * ORDER BY v)")
+    except servers.ClickHouseError as error:  # newer versions refuse that name themselves
+        assert "cannot contain '/'" in str(error)
+    else:
+        assert "a slash in its name" in refusal(alone)
+        engine.query(f"ALTER TABLE {alone} DROP PROJECTION `a/b`")
     engine.query(f"CREATE MATERIALIZED VIEW {engine.table('into_plain')} TO {plain} AS SELECT * FROM {pair.table}")
     assert "plain cannot have copies" in refusal(pair.table)
     assert client.commit("x").ok()["rows"] == 0

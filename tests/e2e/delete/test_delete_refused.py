@@ -44,7 +44,8 @@ def test_a_condition_that_depends_on_more_than_the_row(engine, client):
         answer = client.write(xid, days.insert(table), days.rows(1, 1), delete=condition.format(db=db))
         assert answer.code == "INVALID_QUERY", (condition, answer)
     answer = client.write(xid, f"DELETE FROM {table} WHERE k IN merge('{db}', 'listed')", validate_mutation_query=0)
-    assert answer.code in ("INVALID_QUERY", "CLICKHOUSE_REJECTED") and "function merge" in answer.error["message"]
+    assert answer.code in ("INVALID_QUERY", "CLICKHOUSE_REJECTED")
+    assert any(words in answer.error["message"] for words in ("function merge", "name `merge` does not exist"))
     client.commit(xid).ok()
     assert (held(engine, table), mutations(engine)) == (old(1, 2, 3), 0)
 
