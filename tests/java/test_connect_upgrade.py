@@ -32,6 +32,7 @@ def released():
         ("b05027a", "0.4.0", 0),
         ("c4d4f8c", "0.5.0", 0),
         ("6897112c", "0.6.0", 0),
+        ("13e12d9e", "0.7.0", 0),
     ],
 )
 def test_released_offsets(revision, version, left_open, engine, start_node, connect, released):

@@ -66,6 +66,8 @@ def send(url, body="", method="POST"):
     ("c4d4f8c", "cluster", False),
     ("6897112c", "", True),
     ("6897112c", "cluster", False),
+    ("13e12d9e", "", True),
+    ("13e12d9e", "cluster", False),
 ])
 def test_folder_keeps_its_engine_and_its_data(quickstart, revision, words, left_running):
     url = quickstart(revision, *words.split())
