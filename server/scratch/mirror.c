@@ -15,6 +15,7 @@
 #include "base/mem.h"
 #include "ch/ch_ask.h"
 #include "ch/ch_codes.h"
+#include "proto/grants.h"
 #include "proto/member.h"
 #include "scratch/mirror_compare.h"
 #include "scratch/outbox.h"
@@ -698,12 +699,15 @@ static bool lacks_grant(struct making *making, const struct ch_answer *answer)
     const struct ch_table *table = making->statements[making->at].granted;
     if (table == NULL || !ch_denies(answer))
         return false;
-    struct buf name = {0};
-    sql_table(&name, table->database, table->table);
-    error_set(answer->error, CHXA_E_CLICKHOUSE_REJECTED,
-              "chxad's ClickHouse account could not commit these rows: GRANT INSERT ON %s to it",
-              buf_str(&name));
-    buf_clear(&name);
+    const struct grant_names names = {.user = ch_client_user(making->params.client),
+                                      .database = table->database};
+    char *grant = mem_made(grant_statement(GRANT_WRITE, &names));
+    /* Not CLICKHOUSE_REJECTED, which connectors take for bad rows, and may skip. */
+    error_set(answer->error, CHXA_E_TARGET_UNSUPPORTED,
+              "chxad's account %s may not insert into %s.%s, so it could not commit these rows. ",
+              names.user, table->database, table->table);
+    error_advise_grant(answer->error, grant);
+    free(grant);
     making_end(making, answer->error->code, answer->error, NULL);
     return true;
 }

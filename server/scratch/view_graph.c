@@ -14,6 +14,7 @@
 #include "ch/ch_shared.h"
 #include "proto/member.h"
 #include "scratch/clock_keys.h"
+#include "scratch/view_proof.h"
 #include "scratch/view_swaps.h"
 #include "sql/grants/view_calls.h"
 #include "sql/insert_lexer.h"
@@ -22,6 +23,8 @@
 #include "sql/table_text.h"
 #include "sql/view_text.h"
 #include "tables/table_file.h"
+#include "tables/table_unseen.h"
+#include "tables/view_count.h"
 
 #include <jansson.h>
 #include <stdlib.h>
@@ -56,6 +59,7 @@ struct graph_load {
     view_graph_ask_cb *ask_far; /* or NULL */
     char *traced;               /* the SELECT of view_graph_trace, or NULL */
     bool skips_views;
+    bool has_listed_unseen;
     struct slot *slots;
     size_t n_loading;
     uv_work_t work;
@@ -497,6 +501,7 @@ static void add_alias(struct view_graph *graph, const json_t *source)
                           .definition = buf_take(&text),
                           .select = select,
                           .reached = mem_strdup(""),
+                          .is_alias = true,
                           .identity = mem_strdup(member_at(source, IDENTITY)),
                           .target = ensure_table(graph, to_database, to_table)};
         free(to_database);
@@ -519,6 +524,17 @@ static bool source_at(const struct graph_load *load, size_t i, const char **ret_
     return true;
 }
 
+/* Forgets all definitions, so that the next walk asks for them again. */
+static void start_anew(struct graph_load *load)
+{
+    load->anew = true;
+    load->has_listed_unseen = false;
+    json_array_clear(load->definitions);
+    json_array_clear(load->patterns);
+    load->n_patterns_asked = 0;
+    want(load, load->root.database, load->root.table);
+}
+
 /* Handles a view that is listed as a dependency, but is missing from system.tables. */
 static int view_hidden(struct graph_load *load, const char *database, const char *name)
 {
@@ -526,13 +542,10 @@ static int view_hidden(struct graph_load *load, const char *database, const char
         return refuse(load, database, name, "whose name is not UTF-8", "");
     if (load->anew)
         return refuse(load, database, name,
-                      "which chxad's ClickHouse account cannot see: GRANT SHOW TABLES ON *.* to it",
+                      "which chxad's ClickHouse account cannot see: "
+                      "GRANT SHOW TABLES, SHOW COLUMNS ON *.* to it",
                       "");
-    load->anew = true;
-    json_array_clear(load->definitions);
-    json_array_clear(load->patterns);
-    load->n_patterns_asked = 0;
-    want(load, load->root.database, load->root.table);
+    start_anew(load);
     return 0;
 }
 
@@ -848,14 +861,76 @@ static void ask(struct graph_load *load)
     buf_clear(&sql);
 }
 
+/* A view or table may have come or gone since the walk, so the first refusal starts over. */
+static void proof_failed(struct graph_load *load, struct error *error)
+{
+    if (error->code == CHXA_E_TARGET_HAS_VIEWS && !load->anew) {
+        start_anew(load);
+        ask(load);
+    } else {
+        load->code = error->code;
+        error_move(&load->error, error);
+        load_end(load);
+    }
+}
+
+static void proven(void *arg, int code, struct error *error)
+{
+    if (code)
+        proof_failed(arg, error);
+    else
+        load_secrets(arg);
+}
+
+/* True if the walk's result may depend on tables that the account cannot see. */
+static bool needs_unseen(const struct graph_load *load)
+{
+    if (load->has_listed_unseen || load->ask_far || !table_unseen_may_exist(load->caps))
+        return false;
+    for (size_t i = 0; i < load->graph->n_views; i++) {
+        const struct view_reads *reads = &load->graph->views[i].reads;
+        for (const struct view_read *read = reads->items; read < reads->items + reads->n; read++)
+            if (load->traced ? read->is_missing : view_proof_is_pattern(read))
+                return true;
+    }
+    return false;
+}
+
+/* A trace goes on with those definitions, which go before the empty ones. Without the files, it knows
+ * only what the account sees. */
+static void unseen_listed(void *arg, const struct ch_answer *answer)
+{
+    struct graph_load *load = arg;
+    const json_t *row;
+    size_t i;
+    load->has_listed_unseen = true;
+    if ((answer->code && answer->code != CHXA_E_ACCESS_DENIED) ||
+        (!load->traced &&
+         view_proof_check_patterns(load->client, load->graph, answer->rows, answer->error))) {
+        proof_failed(load, answer->error);
+        return;
+    }
+    json_array_foreach (load->traced ? answer->rows : NULL, i, row)
+        json_array_insert_new(load->definitions, 0,
+                              json_pack("[O, O, O, s, O, []]", json_array_get(row, UNSEEN_DATABASE),
+                                        json_array_get(row, UNSEEN_NAME),
+                                        json_array_get(row, UNSEEN_UUID), "",
+                                        json_array_get(row, UNSEEN_CREATE)));
+    step(load);
+}
+
 static void step(struct graph_load *load)
 {
     if (walk(load))
         load_end(load);
     else if (load->n_wanted || load->n_patterns_asked < json_array_size(load->patterns))
         ask(load);
+    else if (needs_unseen(load))
+        table_unseen_list(load->client, load->caps, unseen_listed, load);
     else if (load->ask_far || load->traced)
         load_end(load);
+    else if (!load->skips_views && view_count_is_needed(load->caps))
+        view_proof_check(load->client, load->caps, load->graph, proven, load);
     else
         load_secrets(load);
 }

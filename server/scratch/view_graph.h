@@ -31,6 +31,7 @@ struct view {
     char *identity; /* changes when the view is dropped and created again */
     size_t target;  /* index into graph->tables */
     json_t *types;  /* of the SELECT's columns, by name; or NULL: see view_types.h */
+    bool is_alias;  /* it is made up, and stands for an Alias */
 };
 
 /* A column's rule, or a constraint, that needs a grant, as one with dictGet does. */

@@ -41,6 +41,7 @@ static const struct proxy {
 struct way {
     const char *definer, *cluster, *current;
     enum view_right right;
+    const char *databases;
     bool has_addresses, is_unread, is_direct, is_named;
 };
 
@@ -106,17 +107,18 @@ static void add_read(struct search *search, const char *database, const char *ta
     for (size_t i = 0; i < reads->n; i++) {
         const struct view_read *read = &reads->items[i];
         if (is_same(read->table, table) && is_same(read->database, database) &&
-            is_same(read->pattern, pattern) && is_same(read->definer, way.definer) &&
-            is_same(read->cluster, way.cluster) && is_same(read->current, way.current) &&
-            read->right == way.right && read->has_addresses == way.has_addresses &&
-            read->is_unread == way.is_unread && read->is_direct == way.is_direct &&
-            read->is_named == way.is_named)
+            is_same(read->pattern, pattern) && is_same(read->databases, way.databases) &&
+            is_same(read->definer, way.definer) && is_same(read->cluster, way.cluster) &&
+            is_same(read->current, way.current) && read->right == way.right &&
+            read->has_addresses == way.has_addresses && read->is_unread == way.is_unread &&
+            read->is_direct == way.is_direct && read->is_named == way.is_named)
             return;
     }
     reads->items = mem_grow(reads->items, reads->n, sizeof *reads->items);
     reads->items[reads->n++] = (struct view_read){.database = mem_strdup(database),
                                                   .table = mem_strdup(table),
                                                   .pattern = mem_strdup(pattern),
+                                                  .databases = mem_strdup(way.databases),
                                                   .definer = mem_strdup(way.definer),
                                                   .cluster = mem_strdup(way.cluster),
                                                   .current = mem_strdup(way.current),
@@ -223,8 +225,10 @@ static bool add_proxied(struct search *search, const struct proxy *proxy,
     if (proxy->where != HERE)
         set_remote_way(proxy, place, is_string, &way);
     way.is_direct = way.is_named = false;
+    way.databases = databases;
     add_read(search, database, proxy->has_pattern ? NULL : table, proxy->has_pattern ? table : NULL,
              way);
+    way.databases = NULL;
     if (table && proxy->has_pattern)
         add_matching(search, database, databases, table, way);
     bool is_read = table != NULL;
@@ -514,6 +518,7 @@ void view_reads_clear(struct view_reads *reads)
         free(reads->items[i].database);
         free(reads->items[i].table);
         free(reads->items[i].pattern);
+        free(reads->items[i].databases);
         free(reads->items[i].definer);
         free(reads->items[i].cluster);
         free(reads->items[i].current);

@@ -47,6 +47,8 @@ struct ch_caps {
     bool has_dependencies;        /* system.tables.loading_dependencies_database */
     bool limits_size;             /* the server's configuration sets a limit of table_size.h */
     bool asks_grants;       /* the account may not insert everywhere, and CHECK GRANT tells where */
+    bool sees_all_tables;   /* it has GRANT_SEE; false if unknown. health.c keeps this current */
+    bool hides_views;       /* without that, system.tables may not list all views of a table */
     bool checks_references; /* a table that a view names cannot be dropped */
     /* ATTACH PART into a replicated table may deduplicate equal parts (since 23.8). Also true for
      * some earlier versions. */
@@ -87,6 +89,7 @@ struct ch_caps {
     /* A view's rows fire the views that read from that view, not from its target. */
     bool views_fire_by_name;
     bool views_reread_table; /* a view that reads its source twice sees all rows, not just new */
+    bool plans_lack_views;   /* view_count.h has not found the views of the probe */
 };
 
 struct ch_disk {      /* where staged parts of tables on this disk live */
@@ -152,7 +155,7 @@ struct ch_table {
     bool chains_defaults;        /* see table_schema_chains_defaults */
     struct cluster_route *route; /* of a Distributed table; else NULL */
     char *structure;  /* of a Distributed table: its columns and constraints, for a CREATE */
-    size_t n_views;   /* materialized views that read from it */
+    size_t n_views;   /* materialized views that read from it; if all are hidden, just not 0 */
     bool is_recalled; /* ClickHouse was not asked (TABLE_KNOWN), so n_views may be stale */
     struct table_freshness fresh; /* what its load has asked for */
     char *definition;             /* absolute path of ClickHouse's definition file; NULL: unknown */

@@ -10,6 +10,7 @@
 #include "ch/ch_profile.h"
 #include "ch/ch_version.h"
 #include "sql/sql.h"
+#include "tables/view_count.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -374,6 +375,7 @@ static void caps_read(const json_t *rows, struct ch_caps *caps)
     caps->has_parallel_quorum = has_row(rows, "setting", "insert_quorum_parallel");
     caps->has_filter = has_row(rows, "setting", "filter");
     read_old_habits(caps);
+    caps->hides_views = !is_known_before(caps, "26.10");
     caps->has_lazy_tables =
         has_row(rows, "column databases", "engine_full") && caps->version &&
         ch_version_compare(caps->version, "25.9") >= 0; /* 25.8 has no such setting */
@@ -434,6 +436,15 @@ static void try_settings(void *arg, int code, struct error *error)
                        try_settings, probe);
 }
 
+static void sight_answered(void *arg, const struct ch_answer *answer)
+{
+    struct caps_probe *probe = arg;
+    probe->caps.sees_all_tables = ch_grants(answer);
+    if (answer->code == CHXA_E_CLICKHOUSE_REJECTED)
+        error_clear(answer->error);
+    try_settings(probe, answer->error->code, answer->error);
+}
+
 /* An older server does not know the statement. */
 static void grant_answered(void *arg, const struct ch_answer *answer)
 {
@@ -441,7 +452,10 @@ static void grant_answered(void *arg, const struct ch_answer *answer)
     probe->caps.asks_grants = ch_denies(answer);
     if (answer->code == CHXA_E_CLICKHOUSE_REJECTED)
         error_clear(answer->error);
-    try_settings(probe, answer->error->code, answer->error);
+    if (answer->code == 0)
+        ch_run(probe->client, NULL, sight_answered, probe, VIEW_COUNT_CHECK_GRANT);
+    else
+        try_settings(probe, answer->error->code, answer->error);
 }
 
 static void disks_answered(void *arg, const struct ch_answer *answer)

@@ -35,6 +35,7 @@ spec:
               - GRANT ALL ON chxa.*
               - GRANT ALL ON chxa_s_*.*
               - GRANT SELECT ON system.*
+              - GRANT SHOW TABLES, SHOW COLUMNS ON *.*
               - GRANT TABLE ENGINE ON *
         loader:
           password: {"@from_env": LOADER_PASSWORD}

@@ -398,6 +398,9 @@ static void prepare_checked(void *arg, int code, struct error *error, struct ch_
     } else if (code == CHXA_E_TARGET_NOT_FOUND ||
                (code == CHXA_E_TARGET_UNSUPPORTED && target->n_roots == 0)) { /* another route */
         error_set(&op->error, code = CHXA_E_SCHEMA_CHANGED, "%s", error_message(error));
+    } else if (error->causes & CAUSE_TABLE_READ_ONLY &&
+               unfit_ends_step(op, target->database, target->table)) {
+        return;
     } else {
         error_move(&op->error, error);
     }

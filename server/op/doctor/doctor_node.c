@@ -139,7 +139,8 @@ static void check_clickhouse(struct inspection *inspection)
 /* ---- the grants of the node's account ---- */
 
 /* What the account needs whatever its tables are. */
-static const enum grant_id needs[] = {GRANT_SCRATCH, GRANT_MIRRORS, GRANT_SYSTEM, GRANT_ENGINES};
+static const enum grant_id needs[] = {GRANT_SCRATCH, GRANT_MIRRORS, GRANT_SYSTEM, GRANT_SEE,
+                                      GRANT_ENGINES};
 #define N_NEEDS (sizeof needs / sizeof needs[0])
 
 static void ask_need(struct inspection *inspection);

@@ -211,7 +211,7 @@ static void views_loaded(void *arg, int code, struct error *error, struct view_g
     struct exam *exam = arg;
     view_graph_release(exam->graph);
     exam->graph = code ? NULL : view_graph_hold(graph);
-    if (code == 0)
+    if (code == 0 && graph->n_views)
         finding_set(exam->finding, DOCTOR_OK, "writable, with %zu materialized view%s",
                     graph->n_views, graph->n_views == 1 ? "" : "s");
     exam_next(exam, code ? error : NULL);
@@ -221,7 +221,7 @@ static void check_views(struct exam *exam)
 {
     struct coord *coord = exam->coord;
     const struct ch_table *table = &exam->graph->tables[0];
-    if (table->n_views)
+    if (table->n_views || table->is_recalled)
         view_graph_load(coord->client, coord->tables, &coord->caps, table, views_loaded, exam);
     else
         exam_next(exam, NULL);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Asks ClickHouse for its version every few seconds, to learn whether it answers.
+ * Asks ClickHouse for its version every few seconds, to learn whether it answers. Every second check
+ * asks instead whether the account still sees all tables (view_count.h, table_unseen.h).
  *
  *   down    No check has succeeded for clickhouse_down_ms. /readyz then says so.
  *   silent  Neither a check nor any other statement was answered for session_timeout_ms, and another
@@ -15,7 +16,10 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "ch/ch_ask.h"
+#include "ch/ch_version.h"
 #include "op/node/node_state.h"
+#include "tables/view_count.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -118,9 +122,12 @@ static void answered(void *arg, const struct ch_answer *answer)
     mem_replace(&node->missed, is_up ? NULL : error_message(answer->error));
     if (coord->stopping || node->seen_ms == 0) /* recovery says what it waits for */
         return;
-    if (answer->code == 0)
+    if (answer->code == 0 && node->asks_sight)
+        coord->caps.sees_all_tables = ch_grants(answer);
+    else if (answer->code == 0)
         check_version(coord, answer->body);
-    note_loading(coord, answer->code == 0 && strstr(answer->body, "\t1"));
+    if (!node->asks_sight || answer->code)
+        note_loading(coord, answer->code == 0 && strstr(answer->body, "\t1"));
     if (is_up)
         note_up(coord);
     else
@@ -152,13 +159,19 @@ static void send_check(struct coord *coord)
     uint64_t half_ms = coord->config->session_timeout_ms / 2;
     uint64_t timeout_ms = half_ms > ASK_MAX_MS ? half_ms : ASK_MAX_MS;
     bool may_load = coord->loading || ch_client_waited_ms(coord->client) >= WAITED_MS;
+    struct coord_node *node = coord->node;
+    bool has_check_grant =
+        coord->caps.version && ch_version_compare(coord->caps.version, "24.11") >= 0;
+    node->asks_sight = has_check_grant && !node->asks_sight && !node->missed;
     const struct ch_statement statement = {
-        .sql = may_load && coord->caps.has_loader ? LOADING_SQL : VERSION_SQL,
+        .sql = node->asks_sight                     ? VIEW_COUNT_CHECK_GRANT
+               : may_load && coord->caps.has_loader ? LOADING_SQL
+                                                    : VERSION_SQL,
         .is_health_check = true,
         .is_routine = true,
         .timeout_ms = down_ms ? least(down_ms, timeout_ms) : timeout_ms,
     };
-    coord->node->asking = true;
+    node->asking = true;
     ch_query(coord->client, &statement, answered, coord);
 }
 

@@ -133,7 +133,8 @@ static void target_loaded(void *arg, int code, struct error *error, struct ch_ta
     if (write_gave_up(write))
         return;
     const struct chxa_target *named = &write->write.target;
-    if (code == CHXA_E_TARGET_NOT_FOUND && write_finds_unfit(write, named->database, named->table))
+    if ((code == CHXA_E_TARGET_NOT_FOUND || (code && error->causes & CAUSE_TABLE_READ_ONLY)) &&
+        write_finds_unfit(write, named->database, named->table))
         return;
     if (code) {
         op_next_or_end(op, code, error);

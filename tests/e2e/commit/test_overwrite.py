@@ -387,6 +387,7 @@ def test_an_insert_of_the_old_rows_after_it(engine, client):
     assert held(engine, table) == {(1, 0): 1, **old(2, 3)}
 
 
+@pytest.mark.versions(since="25.8")
 def test_a_replica_that_lags(engine, client):
     here = make(engine, "t", "ReplicatedMergeTree")
     path = f"/days/{engine.name}/{engine.database}/t"

@@ -7,7 +7,7 @@ from advised import Operator
 from clickhouse_http import ask
 from meddling_proxy import Proxy
 from native_clients import driver, port_of, refusal, start_native  # noqa: F401
-from rest import Client
+from rest import Client, until
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("only_26")]
 REPLICATED = "ReplicatedMergeTree('/renamed/{database}/{table}', 'r')"
@@ -107,3 +107,18 @@ def test_clickhouses_clients_get_an_error(engine, start_native, way):  # noqa: F
     proxy.close()
     assert "had a column renamed" in message
     assert engine.count(table) == 2
+
+
+@pytest.mark.versions
+@pytest.mark.both_pairs
+def test_a_swap_that_has_left_the_history_loses_no_value(engine, client, xid):
+    """The row is then stored by the names of its columns, as by an INSERT after the renames."""
+    settings = "finished_mutations_to_keep = 1, cleanup_delay_period = 1, max_cleanup_delay_period = 1"
+    table = engine.make("swapped", "k UInt64, a UInt8, b UInt8", f"ENGINE = MergeTree ORDER BY k SETTINGS {settings}")
+    client.prepared(xid, f"INSERT INTO {table} (k, a, b) FORMAT TSV", b"1\t2\t3\n")
+    for old, new in ("ac", "ba", "cb"):
+        engine.query(f"ALTER TABLE {table} RENAME COLUMN {old} TO {new}")
+    engine.query(f"ALTER TABLE {table} DELETE WHERE k = 0 SETTINGS mutations_sync = 1")
+    until(lambda: engine.value(f"SELECT count() FROM system.mutations WHERE database = '{engine.database}'") == "1")
+    client.commit(xid).ok()
+    assert engine.rows(f"SELECT k, a, b FROM {table}") == [["1", "2", "3"]]

@@ -164,8 +164,8 @@ def test_the_account_may_not_insert(engine_name, home, start_node, xid):
         node = start_node(engine, "sqlite", clickhouse_user="chxa", clickhouse_password_file=home / "password")
         client = Client(node.url)
         client.begin(xid).ok(201)
-        answer = client.write(xid, f"INSERT INTO {table} FORMAT TSV", rows(1)).fails("CLICKHOUSE_REJECTED")
-        assert "GRANT INSERT ON `readable`.`t`" in answer.error["message"]
+        answer = client.write(xid, f"INSERT INTO {table} FORMAT TSV", rows(1)).fails("TARGET_UNSUPPORTED")
+        assert "GRANT SELECT, INSERT, dictGet ON `readable`.*" in answer.error["message"]
         node.stop()
     finally:
         server.stop()

@@ -61,6 +61,7 @@ def test_a_killed_mutation_is_a_hazard(engine, node, client, kind):
 
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("kind,returns", [(REPLICATED, True), (PLAIN, False)])
+@pytest.mark.versions(since="25.8")
 def test_a_detached_table_proves_nothing(engine, node, client, kind, returns):
     table = month(engine, kind=kind)
     xid = waiting(engine, client, table)

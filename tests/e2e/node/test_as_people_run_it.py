@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """chxad depends on nothing of the server but the tables that it writes, and names a cause that its user can change."""
+import concurrent.futures
 import contextlib
 import os
 
@@ -81,11 +82,13 @@ def own(lab, home, engine_name):
 
 
 @contextlib.contextmanager
-def loading(engine):
+def loading(engine, *statements, drops=True):
     """Restarts ClickHouse. A table of another database loads until the block ends: it writes into a pipe."""
     other = Engine(engine.server, f"{engine.database}_other")
     other.create()
     slow = other.make("slow", COLUMNS, DEFINITION)
+    for statement in statements:
+        engine.query(statement.format(other=other.database))
     file = other.paths("slow")[0] / "format_version.txt"
     engine.server.kill()
     file.unlink()
@@ -98,7 +101,8 @@ def loading(engine):
         pipe = os.open(file, os.O_RDWR)
         other.count(slow)
         os.close(pipe)
-        other.drop()
+        if drops:
+            other.drop()
 
 
 def test_tables_are_still_loading(own, start_node):
@@ -122,6 +126,19 @@ def test_tables_are_still_loading(own, start_node):
     until(lambda: client.get("replicated").ok()["state"] == "Committed", node.log_tail)
     until(lambda: client.request("GET", "/readyz").status == 200)
     assert keys(own, replicated) == [1]
+
+
+def test_a_view_that_is_still_loading_gets_its_rows(own, start_node):
+    source, out = own.make("source", COLUMNS, DEFINITION), own.make("out", COLUMNS, DEFINITION)
+    select = f"SELECT * FROM {source} WHERE k NOT IN {{other}}.slow"
+    client = Client(start_node(own, "sqlite", clickhouse_down_ms=2000).url)
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        with loading(own, f"CREATE MATERIALIZED VIEW {{other}}.v TO {out} AS {select}", drops=False):
+            writing = pool.submit(client.written, "x", source, b"1\n")
+            until(lambda: writing.done() or LOADING in client.request("GET", "/readyz").body.decode())
+        writing.result()
+    client.commit("x").ok()
+    assert keys(own, out) == [1]
 
 
 def test_a_renamed_column_is_still_noticed(engine, client):

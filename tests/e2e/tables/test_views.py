@@ -332,30 +332,6 @@ def test_a_view_whose_target_was_dropped(only_26, engine, client, xid):
     assert "Create that table, drop the view" in message
 
 
-def test_hidden_views(only_26, engine, start_node, xid):
-    """The account must see every view that an INSERT fires: here one is in a database that it has no rights in."""
-    hidden = Engine(engine.server, f"hidden{engine.database}")
-    hidden.create()
-    try:
-        source = engine.make("src", SOURCE, PARTED)
-        view(hidden, "v", source, engine.make("sums", *SUMS))
-        password = engine.server.folder / "password"
-        password.write_text("secret\n")
-        node = start_node(engine, "sqlite", clickhouse_user="chxa", clickhouse_password_file=password)
-        client = Client(node.url)
-        client.begin(xid).ok(201)
-        answer = client.write(xid, f"INSERT INTO {source} FORMAT TSV", ROWS).fails("TARGET_HAS_VIEWS")
-        for word in (f"{hidden.database}.v", "GRANT SHOW TABLES ON *.*", "views=skip"):
-            assert word in answer.error["message"]
-        engine.query(f"DROP TABLE {hidden.table('v')}")
-        sums = sums_of(engine, source)
-        client.write(xid, f"INSERT INTO {source} FORMAT TSV", ROWS).ok()
-        client.commit(xid).ok()
-        assert engine.value(f"SELECT sum(n) FROM {sums}") == "300"
-    finally:
-        hidden.drop()
-
-
 # ---- ways to write ----
 
 

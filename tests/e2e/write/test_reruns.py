@@ -99,6 +99,7 @@ def test_rows_that_are_left(engine, node, definition):
 @pytest.mark.slow
 @pytest.mark.both_pairs
 @KINDS
+@pytest.mark.versions(since="25.8")
 def test_long_after_merges_and_a_restart(engine, node, definition):
     eager = "old_parts_lifetime = 0, cleanup_delay_period = 1, max_cleanup_delay_period = 1"
     job = Job(engine, node, f"{definition} SETTINGS {eager}, cleanup_delay_period_random_add = 0")

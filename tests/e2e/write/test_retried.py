@@ -294,6 +294,7 @@ def test_a_first_try_that_only_another_shard_knows(start_shards, token):
 
 @pytest.mark.slow
 @pytest.mark.both_pairs
+@pytest.mark.versions(since="25.8")
 def test_a_direct_first_try_that_this_replica_lacks(engine, node):
     replicas = TwoReplicas(engine)
     settings = {"insert_deduplication_token": "a"} if hashes_blocks(engine) else {}

@@ -233,7 +233,7 @@ static struct check *check_new(struct coord *coord, const struct chxa_record *re
 void cluster_other_sources_check(struct coord *coord, const struct chxa_record *record,
                                  cluster_other_sources_cb *done, void *arg)
 {
-    other_sources_list(coord->client, coord->config->database, own_flows_listed,
+    other_sources_list(coord->client, &coord->caps, coord->config->database, own_flows_listed,
                        check_new(coord, record, done, arg));
 }
 
@@ -372,8 +372,8 @@ static void replicas_known(void *arg, const struct ch_answer *answer)
             }
     }
     if (json_object_size(reply->replicas))
-        other_sources_list(reply->coord->client, reply->coord->config->database, flows_listed,
-                           reply);
+        other_sources_list(reply->coord->client, &reply->coord->caps,
+                           reply->coord->config->database, flows_listed, reply);
     else
         reply_end(reply, answer->error);
 }

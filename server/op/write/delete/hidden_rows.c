@@ -118,6 +118,8 @@ static void add_definitions(struct reach *reach, const struct hidden_rows *facts
             bool is_named = *database ? may_read(reach, database, name)
                                       : *name && json_object_get(reach->names, name);
             if (is_named && !is_added[i]) {
+                /* A grant on single columns shows a view, but not its text. */
+                reach->reads_any |= *ch_text(facts->rows, i, ROW_TEXT) == '\0';
                 add_text(reach, ch_text(facts->rows, i, ROW_TEXT), facts->params);
                 is_added[i] = has_grown = true;
                 reach->query = NULL;
