@@ -31,7 +31,8 @@ MOMENTS = [
     for step in ("arm", "fence", "queue", "bar", "enter", "attach", "settle", "await", "persist")
 ]
 
-ENGINE = versions.WHOLE if not versions.IS_NAMED or versions.FOR_WHOLE == versions.CHOSEN else versions.USUAL  # the tier `versions` chooses one
+# The tier `versions` names a version.
+ENGINE = versions.WHOLE if not versions.IS_NAMED or versions.FOR_WHOLE == versions.CHOSEN else versions.USUAL
 
 pytestmark = [pytest.mark.own_account, pytest.mark.parametrize("engine_name,store_name", [(ENGINE, "sqlite")])]
 kinds = pytest.mark.parametrize("kind", [PLAIN, REPLICATED])

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Other versions of ClickHouse, from chDB's packages on PyPI. Each is fetched when a test first needs it.
 
-25.8 is an engine of its own name. CHXA_CLICKHOUSE=24.8 puts that version in the place of 26.11, and the tests still call
-it "26.11". CHXA_CLICKHOUSE=18.16 replaces nothing: it chooses the tests that run on that engine.
+25.8 is an engine of its own name. CHXA_CLICKHOUSE=24.8 puts that version in the place of 26.11, and the tests still
+call it "26.11". CHXA_CLICKHOUSE=18.16 replaces nothing: it chooses the tests that run on that engine.
 
 CHXA_CLICKHOUSE=/usr/bin/clickhouse puts that binary in the place of both 25.8 and 26.11, and its Keeper in ZooKeeper's.
 """
