@@ -9,6 +9,7 @@ import time
 
 import pytest
 
+import versions
 from kill_lab import Lab
 from proxy import PART_COMMIT
 from rest import until
@@ -84,7 +85,7 @@ def stay_away(lab):
     lab.proxy.tell("refuse")
     time.sleep(3)
     lab.proxy.tell("pass")
-    if lab.clickhouse.engine == "26.11":
+    if (24, 8) <= versions.numbers(lab.clickhouse.version) < (26, 8):
         time.sleep(1)
         kill(lab)
 
