@@ -456,6 +456,9 @@ def story_lossless(world, fault):
     answer = life.call(lambda c: c.commit(xid)).ok()
     assert (answer["converted_to"], answer["heuristic"]) == (f"{xid}:converted", None), answer
     world.expect(first)
+    if drop:  # they have the only copy of its values
+        until(lambda: {path.split("/")[0] for path in engine.staged()} == {"lost"}, world.log)
+        three_are_lost(engine, xid)
     until(lambda: not engine.staged(), world.log)
     assert not [path for root in engine.roots() for path in (root / "chxa" / "lost").glob("*")], world.log()
 

@@ -191,7 +191,8 @@ class Soak:
             for table in TABLES:
                 assert not list(filter(is_ours, engine.detached(table))), engine.detached(table)
             self.schema.check(engine)
-            until(lambda: not engine.staged(), engine.staged)
+            # After a DROP COLUMN, the old parts are kept.
+            until(lambda: all(path.split("/")[0] == "lost" for path in engine.staged()), engine.staged)
         self.watch()
         assert sum(self.conversions(site) for site in self.sites) > 0, "no commit was converted"
 

@@ -14,6 +14,8 @@ import json
 import random
 import threading
 
+from rest import until
+
 WRITERS = ("connect", "flink")
 REPLICATED = ("seen", "events")  # in the order in which they get a column, or a wider type
 TABLES = (*REPLICATED, "local")
@@ -191,7 +193,14 @@ class Schema:
         with self.lock:
             self.fields.append(Field(name, LADDERS[kind], len(self.lines)))
 
+    def await_older_rows(self):
+        """Rows that were staged before the last ADD COLUMN would not convert by themselves after a DROP."""
+        first = max(field.first for field in self.fields)
+        older = f"SELECT uniqExact(writer, n) FROM {self.events} WHERE n < {first}"
+        until(lambda: int(self.engines[0].value(older)) == first * len(WRITERS), "older rows are missing", 400, 1)
+
     def drop_column(self):
+        self.await_older_rows()
         field = min(self.fields, key=lambda field: len(field.ladder))
         for engine in self.engines:
             self.check_column(engine, field.name, field.ladder[0][0], field.first)

@@ -9,8 +9,8 @@
  *
  * An operator's conversion takes the tables that the parts do not fit. The commit's own (convert_auto.c)
  * takes all of its tables: a record names one conversion, so a part that is left behind could not follow
- * the next ALTER. It goes on only while every change is lossless, and a column counts as dropped only
- * if ClickHouse lists its DROP.
+ * the next ALTER. It goes on only while every change is lossless. It leaves out a dropped column only if
+ * no other one shows a sign of having got its values (table_drops.h), and the old parts then stay.
  *
  * A SELECT reads parts in any order. If the engine's merges go by the order of the rows, the parts
  * are therefore copied in rounds, each with at most one part of a partition.
@@ -43,10 +43,9 @@
 #include "proto/text.h"
 #include "record/record_branch.h"
 #include "sql/sql.h"
-#include "sql/view_text.h"
 #include "tables/schema/table_convert.h"
+#include "tables/schema/table_drops.h"
 #include "tables/schema/table_lossless.h"
-#include "tables/schema/table_renames.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -54,6 +53,8 @@
 #define HOLD_POLL_MS 20u
 #define END_WAIT_MS  60000u
 #define LOSSLESS     "chxad has converted the rows by itself, after an ALTER that loses no value"
+#define LEFT_OUT                                                                                   \
+    "chxad has converted the rows by itself, after a DROP COLUMN. lost/ has the old ones"
 
 struct convert {
     struct op op;
@@ -77,6 +78,7 @@ struct convert {
     bool tries;           /* dry run: always undo */
     bool is_lossless;     /* the commit has started it */
     bool saw_drops;       /* ClickHouse lists the DROP of each column that `now` lacks */
+    bool leaves_out;      /* one of the tables lacks a column */
     struct branch_trial trial;
 };
 
@@ -487,40 +489,41 @@ static void convert_look(struct op *op)
 
 /* ---- drops ---- */
 
-/* True if the column was dropped, and no backfill may have moved its values into another one first.
- * That has missed the staged rows. */
-static bool lists_drop(const json_t *commands, const char *column)
+/* Returns why the commit must not leave out the columns by itself (malloc'd), or NULL. */
+static char *doubt_drops(const struct convert *convert, const json_t *rows)
 {
-    bool is_dropped = false;
-    for (size_t i = 0; i < ch_row_count(commands); i++) {
-        const char *command = ch_text(commands, i, 0);
-        const char *verb = command + (*command == '(');
-        if (chxa_has_prefix(verb, "MATERIALIZE ") ||
-            (chxa_has_prefix(verb, "UPDATE ") && view_text_has_name(verb, column)))
-            return false;
-        is_dropped = is_dropped || table_renames_is_drop(command, column);
-    }
-    return is_dropped;
+    if (!convert->saw_drops)
+        return mem_strdup("system.mutations lists no DROP of it, or also a backfill");
+    char *staged = staged_schema(convert->op.txn, convert->targets[convert->at]);
+    char *doubt = table_drops_doubt(rows, staged, &convert->now);
+    free(staged);
+    return doubt;
 }
 
 static void drops_listed(void *arg, const struct ch_answer *answer)
 {
     struct convert *convert = arg;
+    if (answer->code) {
+        convert_failed(convert, "%s", error_message(answer->error));
+        return;
+    }
     json_t *gone = gone_columns(convert);
     size_t n = 0;
-    while (answer->code == 0 && n < json_array_size(gone) &&
-           lists_drop(answer->rows, member_at(gone, n)))
+    while (n < json_array_size(gone) && table_drops_lists(answer->rows, member_at(gone, n)))
         n++;
     convert->saw_drops = n == json_array_size(gone);
-    if (answer->code)
-        convert_failed(convert, "%s", error_message(answer->error));
-    else if (convert->is_lossless && !convert->saw_drops)
+    convert->leaves_out = true;
+    const char *column = member_at(gone, convert->saw_drops ? 0 : n);
+    char *doubt = convert->is_lossless ? doubt_drops(convert, answer->rows) : NULL;
+    if (doubt)
         convert_failed(convert,
-                       "the column %s may have been renamed, or copied into another one: "
-                       "system.mutations lists no DROP of it, or also a backfill",
-                       member_at(gone, n));
+                       "the column %s may have been renamed, or copied into another one: %s. If it "
+                       "was copied, add %s again, and repeat the backfill after the commit. If it "
+                       "was only dropped, use chxa resolve --convert",
+                       column, doubt, column);
     else
         op_next(&convert->op);
+    free(doubt);
     json_decref(gone);
 }
 
@@ -528,13 +531,9 @@ static void drops_listed(void *arg, const struct ch_answer *answer)
 static void convert_drops(struct op *op)
 {
     const struct convert *convert = (const struct convert *)op;
-    char *since_s = mem_printf("%u", (uint32_t)(op->txn->record.created_ms / 1000));
-    ch_select_tables(op->coord->client, CH_JSON_ROWS("t"), drops_listed, op,
-                     "SELECT command FROM system.mutations WHERE database = %q AND table = %q"
-                     " AND toUInt32(create_time) >= %s AND"
-                     " match(command, '^[(]?(DROP COLUMN|MATERIALIZE COLUMN|UPDATE) ')",
-                     convert->now.database, convert->now.table, since_s);
-    free(since_s);
+    struct buf sql = {0};
+    table_drops_put_query(&op->coord->caps, &convert->now, op->txn->record.created_ms, &sql);
+    ch_select_tables(op->coord->client, TABLE_DROPS_SHAPE, drops_listed, op, "%b", &sql);
 }
 
 /* ---- create, count ---- */
@@ -760,6 +759,11 @@ static void convert_prepare(struct op *op)
     op_sent(op);
 }
 
+static const char *own_reason(const struct convert *convert)
+{
+    return convert->leaves_out ? LEFT_OUT : LOSSLESS;
+}
+
 static void record_amend(struct op *op, struct chxa_record *record)
 {
     const struct convert *convert = (const struct convert *)op;
@@ -767,8 +771,11 @@ static void record_amend(struct op *op, struct chxa_record *record)
     if (convert->reason)
         chxa_record_give_reason(record, convert->reason, 0);
     if (convert->is_lossless) {
-        char *reason = mem_strdup(record->given_reason ? record->given_reason : LOSSLESS);
-        chxa_record_give_reason(record, reason, CAUSE_AUTO_CONVERTED);
+        char *reason =
+            mem_strdup(record->given_reason ? record->given_reason : own_reason(convert));
+        chxa_record_give_reason(record, reason,
+                                CAUSE_AUTO_CONVERTED |
+                                    (convert->leaves_out ? CAUSE_COLUMN_DROPPED : 0));
         free(reason);
     }
     chxa_record_set_discarded(record, &op->txn->record, convert->numbers, convert->n_numbers);
@@ -780,7 +787,7 @@ static void recorded(struct op *op, int code)
     if (code == 0) {
         log_warn("staged rows converted", "xid=%s to=%s parts=%zu reason=\"%s\"", op->xid,
                  convert->other, convert->n_numbers,
-                 convert->is_lossless ? LOSSLESS
+                 convert->is_lossless ? own_reason(convert)
                  : convert->reason    ? convert->reason
                                       : "");
         op->txn->stale = true; /* makes the commit reread the record and start over */

@@ -10,7 +10,7 @@
  *
  * So a promised part is deleted here on three proofs only: the journal has it as done and the store has
  * its transaction as finished; or the store says that this very transaction was rolled back; or that
- * it has committed a lossless conversion in the part's place.
+ * it has committed a lossless conversion of all columns in the part's place.
  */
 #ifndef CHXA_OP_TXN_SAVED_H
 #define CHXA_OP_TXN_SAVED_H
@@ -20,7 +20,7 @@
 /* True for a commit whose discarded parts were attached, to a table that may have lost them. */
 bool saved_has_orphans(const struct chxa_record *ended);
 
-/* True for a commit that has converted its rows by itself, and has all of them in their tables. */
+/* True for a commit that has converted its rows by itself, and has all their values in their tables. */
 bool saved_is_replaced(const struct chxa_record *ended);
 
 /* Saves the record, with its new meta, beside the staged rows, in case the store is lost.

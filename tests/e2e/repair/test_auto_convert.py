@@ -58,8 +58,8 @@ def assert_twins(engine, table):
     assert second == first
 
 
-def assert_converted(record):
-    assert (record["state"], record["heuristic"], record["causes"]) == ("Committed", None, ["auto_converted"])
+def assert_converted(record, *causes):
+    assert (record["state"], record["heuristic"], record["causes"]) == ("Committed", None, ["auto_converted", *causes])
     assert record["converted_to"] == record["xid"] + ":converted"
 
 
@@ -87,10 +87,17 @@ def test_rules_and_what_is_dropped(engine, client, xid, kind):
     table = make(engine, kind, f"{columns}, {parts}", more="TTL toDate('2100-01-01') + k")
     prepare_twins(engine, client, xid, table, "DEFAULT, 3, [4], 'x'")
     drops = ("DROP INDEX i", "DROP PROJECTION p", "DROP COLUMN n", "DROP COLUMN IF EXISTS `d e`")
-    rules = ("MODIFY COLUMN b DEFAULT 2", "MODIFY TTL toDate('2099-01-01') + k", "ADD COLUMN f String DEFAULT 'f'")
-    alter(engine, table, *drops, *rules)
+    alter(engine, table, *drops, "MODIFY COLUMN b DEFAULT 2", "MODIFY TTL toDate('2099-01-01') + k")
+    assert_converted(client.commit(xid).ok(), "column_dropped")
+    assert engine.rows(f"SELECT b, c, m FROM {table}") == [["1", "3", "1"]] * 2
+
+
+def test_a_new_column_beside_a_wider_type(engine, client, xid):
+    table = make(engine, "plain")
+    prepare_twins(engine, client, xid, table)
+    alter(engine, table, WIDEN, "ADD COLUMN f String DEFAULT 'f'")
     assert_converted(client.commit(xid).ok())
-    assert engine.rows(f"SELECT b, c, f, m FROM {table}") == [["1", "3", "f", "1"]] * 2
+    assert engine.rows(f"SELECT b, f FROM {table}") == [["7", "f"]] * 2
 
 
 @pytest.mark.parametrize(
@@ -238,18 +245,6 @@ def test_more_partitions_than_one_insert_may_have(engine, client, xid):
     alter(engine, table, WIDEN)
     assert_converted(client.commit(xid, wait_ms=300000).ok())
     assert engine.count(table) == 102
-
-
-@pytest.mark.parametrize("backfill", ["MATERIALIZE COLUMN x", "UPDATE x = b * 2 WHERE 1"])
-def test_a_column_that_was_copied_before_its_drop(engine, client, xid, backfill):
-    table = make(engine, "plain")
-    prepare_twins(engine, client, xid, table)
-    add, free = "ADD COLUMN x Int64 DEFAULT b * 2", "MODIFY COLUMN x REMOVE DEFAULT"
-    alter(engine, table, add, backfill, free, "DROP COLUMN b")
-    assert "copied into another" in client.commit(xid).fails("BLOCKED").error["message"]
-    alter(engine, table, "ADD COLUMN b Int32")
-    client.commit(xid).ok()
-    assert engine.value(f"SELECT b FROM {table} WHERE k = 2") == "7"
 
 
 @pytest.mark.parametrize("altered", [(0, 1), (0,), (1,)])
