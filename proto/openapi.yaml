@@ -911,7 +911,8 @@ paths:
       description: >-
         You may repeat this request at any time, even with the same epoch. The node ends only its own transactions.
         Those of other nodes are listed with the error NOT_OWNER and their `owner_url`: send the same request there.
-        With `forward`, one request reaches all running nodes.
+        With `forward`, one request reaches all running nodes. The commits run in the order of `sink_number`. Behind
+        one that has not finished, the rest are `pending` or have the error BUSY, and wait for a further request.
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: "#/components/schemas/SinkRecover"}}}
@@ -1928,7 +1929,7 @@ components:
           description: "`none`: it belongs to this epoch and was not listed, so nothing was done."
         pending:
           type: boolean
-          description: Still running after `wait_ms`.
+          description: Still running after `wait_ms`, or not started because an earlier commit is.
         state: {$ref: "#/components/schemas/State"}
         owner: {type: string}
         owner_url:

@@ -277,9 +277,10 @@ struct coord_sink_txn {
     char *xid;
     enum txn_event event;  /* TXN_COMMIT, TXN_ROLLBACK, or TXN_EVENT_COUNT: left alone */
     enum chxa_state state; /* UNKNOWN: there is no record */
+    uint64_t sink_number;  /* of that record */
     char *owner, *owner_url;
     struct error error; /* why it was not ended. NOT_OWNER: ask its owner */
-    bool pending;       /* still running after wait_ms */
+    bool pending;       /* still running after wait_ms, or behind such a commit */
 };
 struct coord_sink_reply {
     int code; /* the whole request failed: FENCED, ACCESS_DENIED or a store error */

@@ -6,6 +6,10 @@
  * The operation has no record of its own. "raise" is one change to the sink's entry, and the rest
  * are ordinary commits and rollbacks. After a crash, repeating the request finishes the job.
  *
+ * The commits run one after the other, in the order of their begins, because a later row may replace
+ * an earlier one of its key. If one does not finish, and may still do so later, the rest are not
+ * started. That includes one that another node owns, so the order holds between nodes too.
+ *
  * An unlisted transaction is rolled back only if an older epoch began it. A repeated or late
  * request must not touch transactions that the same writer has begun since. A writer that does not
  * know all of the sink's prepared transactions (a rescaled job) also lists the ones to roll back,
@@ -37,19 +41,23 @@ struct sink_recover {
     size_t n_txns, n_listed;
     const char **sorted; /* the listed xids, sorted for lookup */
     size_t in_flight;
+    struct coord_sink_txn **line; /* the commits that may still add rows, in their order */
+    size_t n_line, turn;
     char *after; /* page token */
     struct store_sink state;
 };
 
-static op_step_run sink_recover_raise, sink_recover_list, sink_recover_end, sink_recover_owners,
-    sink_recover_read;
+static op_step_run sink_recover_raise, sink_recover_list, sink_recover_look, sink_recover_end,
+    sink_recover_owners, sink_recover_read;
 
 static const struct op_step sink_recover_steps[] = {
     /* fence: older writers can no longer begin or prepare */
     {"raise", sink_recover_raise, STEP_SENDS, FOR_ALL},
     /* list the sink's unfinished transactions on all nodes */
     {"list", sink_recover_list, STEP_READS, FOR_ALL},
-    /* commit or roll back each of ours, wait for all */
+    /* read the records of those that the request lists */
+    {"look", sink_recover_look, STEP_LEADS, FOR_ALL},
+    /* commit ours one by one, roll back the others meanwhile, wait for all */
     {"end", sink_recover_end, STEP_LEADS | STEP_SENDS, FOR_ALL},
     /* look up the current URLs of the other owners */
     {"owners", sink_recover_owners, STEP_READS, FOR_ALL},
@@ -134,6 +142,16 @@ static enum txn_event other_event(const struct sink_recover *recover,
     return recover->others_stay ? TXN_EVENT_COUNT : TXN_ROLLBACK;
 }
 
+static void take_record(struct coord_sink_txn *txn, const struct chxa_record *record)
+{
+    if (record == NULL)
+        return;
+    txn->state = record->state;
+    txn->sink_number = record->sink_number;
+    mem_replace(&txn->owner, record->owner);
+    mem_replace(&txn->owner_url, record->owner_url);
+}
+
 static void take_other(struct sink_recover *recover, const struct chxa_record *record)
 {
     const char *xid = record->xid;
@@ -141,10 +159,7 @@ static void take_other(struct sink_recover *recover, const struct chxa_record *r
                                      sizeof *recover->sorted, mem_compare_texts))
         return;
     add_txn(recover, xid, other_event(recover, record));
-    struct coord_sink_txn *txn = &recover->txns[recover->n_txns - 1];
-    txn->state = record->state;
-    txn->owner = mem_strdup(record->owner);
-    txn->owner_url = mem_strdup(record->owner_url);
+    take_record(&recover->txns[recover->n_txns - 1], record);
 }
 
 static void listed(void *arg, const struct store_result *result)
@@ -173,39 +188,12 @@ static void sink_recover_list(struct op *op)
     store_list(op->coord->store, &filter, listed, recover);
 }
 
-/* ---- end ---- */
+/* ---- look ---- */
 
-static void take_record(struct coord_sink_txn *txn, const struct chxa_record *record)
-{
-    if (record == NULL)
-        return;
-    txn->state = record->state;
-    mem_replace(&txn->owner, record->owner);
-    mem_replace(&txn->owner_url, record->owner_url);
-}
-
-static void one_ended(struct sink_recover *recover)
+static void one_answered(struct sink_recover *recover)
 {
     if (--recover->in_flight == 0)
         op_next(&recover->op);
-}
-
-static void ended(void *arg, const struct coord_reply *reply)
-{
-    struct coord_sink_txn *txn = arg;
-    take_record(txn, reply->record);
-    txn->pending = reply->pending;
-    if (reply->code)
-        error_set(&txn->error, reply->code, "%s", error_message(reply->error));
-    one_ended(txn->recover);
-}
-
-static void finish_one(struct coord_sink_txn *txn)
-{
-    struct sink_recover *recover = txn->recover;
-    uint64_t now_ms = clock_monotonic_ms();
-    coord_finish(recover->op.coord, recover->caller, txn->xid, txn->event, NULL, NULL,
-                 recover->deadline_ms > now_ms ? recover->deadline_ms - now_ms : 0, ended, txn);
 }
 
 /* Checks that a listed transaction belongs to this sink. An unknown xid needs no rollback. */
@@ -214,36 +202,125 @@ static void looked(void *arg, const struct coord_reply *reply)
     struct coord_sink_txn *txn = arg;
     const struct chxa_record *record = reply->record;
     take_record(txn, record);
-    if (reply->code == CHXA_E_TXN_NOT_FOUND && txn->event == TXN_ROLLBACK) {
-        one_ended(txn->recover);
-    } else if (reply->code) {
-        error_set(&txn->error, reply->code, "%s", error_message(reply->error));
-        one_ended(txn->recover);
-    } else if (record->sink == NULL || strcmp(record->sink, txn->recover->sink) != 0) {
+    if (reply->code == 0 && (record->sink == NULL || strcmp(record->sink, txn->recover->sink) != 0))
         error_set(&txn->error, CHXA_E_INVALID_REQUEST, "transaction %s does not belong to sink %s",
                   txn->xid, txn->recover->sink);
-        one_ended(txn->recover);
-    } else {
-        finish_one(txn);
+    else if (reply->code && (reply->code != CHXA_E_TXN_NOT_FOUND || txn->event == TXN_COMMIT))
+        error_set(&txn->error, reply->code, "%s", error_message(reply->error));
+    one_answered(txn->recover);
+}
+
+static void sink_recover_look(struct op *op)
+{
+    struct sink_recover *recover = (struct sink_recover *)op;
+    recover->in_flight = recover->n_listed + 1; /* the last one until all are started */
+    for (size_t i = 0; i < recover->n_listed; i++)
+        coord_get(op->coord, recover->txns[i].xid, looked, &recover->txns[i]);
+    one_answered(recover);
+}
+
+/* ---- end ---- */
+
+/* True for a commit whose rows may yet reach their tables. One whose record could not be read counts. */
+static bool may_add_rows(const struct coord_sink_txn *txn)
+{
+    int code = txn->error.code;
+    return txn->event == TXN_COMMIT && txn->state != CHXA_ABORTING &&
+           chxa_state_kind(txn->state) != CHXA_KIND_FINAL && code != CHXA_E_TXN_NOT_FOUND &&
+           code != CHXA_E_INVALID_REQUEST && code != CHXA_E_FENCED;
+}
+
+static int by_begin(const void *a, const void *b)
+{
+    const struct coord_sink_txn *left = *(struct coord_sink_txn *const *)a;
+    const struct coord_sink_txn *right = *(struct coord_sink_txn *const *)b;
+    if (left->sink_number != right->sink_number)
+        return left->sink_number < right->sink_number ? -1 : 1;
+    return (left > right) - (left < right);
+}
+
+static void finish_one(struct coord_sink_txn *txn, coord_cb *done)
+{
+    struct sink_recover *recover = txn->recover;
+    uint64_t now_ms = clock_monotonic_ms();
+    recover->in_flight++;
+    coord_finish(recover->op.coord, recover->caller, txn->xid, txn->event, NULL, NULL,
+                 recover->deadline_ms > now_ms ? recover->deadline_ms - now_ms : 0, done, txn);
+}
+
+static void take_reply(struct coord_sink_txn *txn, const struct coord_reply *reply)
+{
+    take_record(txn, reply->record);
+    txn->pending = reply->pending;
+    if (reply->code)
+        error_set(&txn->error, reply->code, "%s", error_message(reply->error));
+}
+
+static void ended(void *arg, const struct coord_reply *reply)
+{
+    struct coord_sink_txn *txn = arg;
+    take_reply(txn, reply);
+    one_answered(txn->recover);
+}
+
+/* Leaves the commits behind `first` for the next request. They are pending only if that one is: an
+ * answer with 202 would tell the client that it only has to wait. */
+static void hold_the_rest(struct sink_recover *recover, const struct coord_sink_txn *first)
+{
+    while (recover->turn < recover->n_line) {
+        struct coord_sink_txn *txn = recover->line[recover->turn++];
+        if (txn->error.code)
+            continue;
+        txn->pending = first->pending;
+        if (!txn->pending)
+            error_set(&txn->error, CHXA_E_BUSY,
+                      "transaction %s must be committed first: see its error, and then send the "
+                      "request again",
+                      first->xid);
     }
+}
+
+static void committed(void *arg, const struct coord_reply *reply);
+
+static void commit_next(struct sink_recover *recover)
+{
+    if (recover->turn == recover->n_line)
+        return;
+    struct coord_sink_txn *txn = recover->line[recover->turn++];
+    if (txn->error.code)
+        hold_the_rest(recover, txn);
+    else
+        finish_one(txn, committed);
+}
+
+static void committed(void *arg, const struct coord_reply *reply)
+{
+    struct coord_sink_txn *txn = arg;
+    take_reply(txn, reply);
+    if ((reply->code || reply->pending) && may_add_rows(txn))
+        hold_the_rest(txn->recover, txn);
+    else
+        commit_next(txn->recover);
+    one_answered(txn->recover);
 }
 
 static void sink_recover_end(struct op *op)
 {
     struct sink_recover *recover = (struct sink_recover *)op;
     recover->in_flight = 1; /* until all are started */
+    recover->line = mem_array(recover->n_txns, sizeof(struct coord_sink_txn *));
     for (size_t i = 0; i < recover->n_txns; i++) {
         struct coord_sink_txn *txn = &recover->txns[i];
-        if (txn->event == TXN_EVENT_COUNT)
-            continue;
-        recover->in_flight++;
-        if (i < recover->n_listed)
-            coord_get(op->coord, txn->xid, looked, txn);
-        else
-            finish_one(txn);
+        if (may_add_rows(txn))
+            recover->line[recover->n_line++] = txn;
+        else if (txn->event != TXN_EVENT_COUNT && txn->state != CHXA_UNKNOWN && !txn->error.code)
+            finish_one(txn, ended);
     }
+    if (recover->n_line)
+        qsort(recover->line, recover->n_line, sizeof(struct coord_sink_txn *), by_begin);
+    commit_next(recover);
     op_sent(op);
-    one_ended(recover);
+    one_answered(recover);
 }
 
 /* ---- owners ---- */
@@ -333,6 +410,7 @@ static void sink_recover_release(struct op *op)
     }
     free(recover->txns);
     free(recover->sorted);
+    free(recover->line);
     free(recover->after);
     free(recover->sink);
     access_release(recover->caller);

@@ -9,9 +9,6 @@
  * one node in the order of their decisions. A branch waits only for work on its own server, which
  * waits for nobody. So there is no deadlock.
  *
- * A sink's commit also waits for the sink's earlier appends that may be converted. Those wait only for
- * decided commits, and for claims, which run out.
- *
  * So that a stream of appends cannot keep an overwrite waiting, it claims its partitions for a moment.
  * It does not if the wait may be long: for another overwrite, a blocked commit, or a quorum. An append
  * claims them likewise, but only against the appends that began to wait after it.
@@ -169,44 +166,12 @@ static bool must_wait(const struct commit *commit)
     return true;
 }
 
-/* True for a running commit whose rows may still reach their tables through a conversion. A root does
- * not know whether its branches convert. */
-static bool may_come_late(const struct txn *txn, const struct op_kind *commit_kind)
-{
-    const struct commit *commit = (const struct commit *)txn->op;
-    const struct chxa_record *record = &txn->record;
-    if (txn->op == NULL || txn->op->kind != commit_kind || record->state == CHXA_COMMITTED ||
-        record->blocked || removal_in(record))
-        return false;
-    return !commit_is_decided(commit) || txn->convert || record->converted_to ||
-           (record->branches && !commit->gathered);
-}
-
-/* Returns true, and says why, if the commit could overtake an earlier one of its sink. A recover asks
- * for all of them at once. */
-static bool follows_in_sink(const struct commit *commit)
-{
-    struct txn *txn = commit->op.txn;
-    const struct txn *other = NULL;
-    if (txn->record.sink == NULL)
-        return false;
-    TAILQ_FOREACH (other, &txn->coord->txns, link)
-        if (other->record.sink && other->record.sink_number < txn->record.sink_number &&
-            strcmp(other->record.sink, txn->record.sink) == 0 &&
-            may_come_late(other, commit->op.kind)) {
-            txn_note(txn, "waiting for the commit of transaction %s, which its sink began earlier",
-                     txn_xid(other));
-            return true;
-        }
-    return false;
-}
-
 bool commit_is_held(struct commit *commit)
 {
     struct op *op = &commit->op;
     if (op->txn->deciding) /* the store may have the decision */
         return false;
-    if (follows_in_sink(commit) || must_wait(commit) || runs_must_wait(commit)) {
+    if (must_wait(commit) || runs_must_wait(commit)) {
         commit->was_held = commit->has_waited = true;
         txn_pump(op->txn); /* a rollback need not wait */
         op_retry(op, NULL, POLL_MS);

@@ -325,7 +325,7 @@ public final class ChxaClient {
      * {@code rollback} lists, or everything else from older epochs if that is null.
      *
      * <p>A node ends its own transactions, and stands in for dead owners. Others are in the answer with the error {@code NOT_OWNER}: end them with
-     * {@link #transaction}.
+     * {@link #transaction}. Later commits wait for an earlier one, so repeat this call until the answer is {@code complete}.
      *
      * @return {@code SinkRecovered} in proto/openapi.yaml
      */
