@@ -456,7 +456,7 @@ static void session_known(struct native_statement *statement)
         parameters = parameters_of(statement);
     if (error.code || read_head(statement, &parameters, &error))
         statement_fail(statement, &error);
-    else if (!temporary_start(statement, &parameters) &&
+    else if (!temporary_start(statement) &&
              coord_may_change(node_of(statement)->coord, statement->caller, login_judged,
                               statement))
         start_lasting(statement);

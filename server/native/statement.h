@@ -92,7 +92,7 @@ struct native_statement {
     int64_t
         created_ms; /* of its implicit transaction; 0: another try with its token has begun that */
     bool has_forgotten;      /* … and was rolled back, so this one begins it anew */
-    ch_answer_cb *on_answer; /* for a subquery of its DELETE */
+    ch_answer_cb *on_answer; /* for a query of ours on its connection */
     void *on_answer_arg;
     bool is_filled; /* we have all rows; staging them may take as long again */
 };
@@ -123,10 +123,10 @@ int insert_refuse_bare(const struct native_statement *statement, struct error *e
 
 /* ---- temporary_tables.c ---- */
 
-/* Returns true, and runs or refuses the statement, if it is about a temporary table. parameters: its
- * query parameters, as in a URL. */
-bool temporary_start(struct native_statement *statement, struct ch_params *parameters);
-/* Lets the write's DELETE read the temporary tables that its condition names. */
+/* Returns true, and runs or refuses the statement, if it is about a temporary table. */
+bool temporary_start(struct native_statement *statement);
+/* Lets the write ask its connection, and its DELETE read the temporary tables that its condition names.
+ * parameters: the statement's query parameters, as in a URL. */
 void temporary_lend(struct native_statement *statement, struct ch_params *parameters,
                     struct coord_write_params *write);
 

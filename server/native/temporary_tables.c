@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The temporary tables of a native connection, which only statements on that connection can reach.
+ * The temporary tables and query parameters of a native connection, which only statements on that
+ * connection can reach.
  * See statement.h.
  */
 #include "native/statement.h"
@@ -10,6 +11,32 @@
 
 #include <stdlib.h>
 #include <string.h>
+
+/* ---- a query of ours on the connection ---- */
+
+static void answered(struct native_statement *statement)
+{
+    const struct ch_answer answer = exchange_answer(&statement->exchange);
+    statement->on_answer(statement->on_answer_arg, &answer);
+}
+
+static void ask(void *arg, const struct coord_fill *select, ch_answer_cb *done, void *done_arg)
+{
+    struct native_statement *statement = arg;
+    struct ch_params settings = {0};
+    for (size_t i = 0; statement->head.verb == HEAD_DELETE && i < statement->head.n_settings; i++)
+        ch_params_add(&settings, statement->head.settings[i].name,
+                      statement->head.settings[i].value);
+    ch_params_add_all(&settings, select->settings, select->n_settings);
+    statement->on_answer = done;
+    statement->on_answer_arg = done_arg;
+    exchange_select(statement,
+                    &(struct coord_fill){
+                        .sql = select->sql, .settings = settings.items, .n_settings = settings.n},
+                    answered);
+    ch_params_clear(&settings);
+    connection_advance(statement->connection);
+}
 
 /* ---- statements that change one ---- */
 
@@ -39,7 +66,7 @@ static void checked(void *arg, int code, struct error *error)
     connection_advance(statement->connection);
 }
 
-bool temporary_start(struct native_statement *statement, struct ch_params *parameters)
+bool temporary_start(struct native_statement *statement)
 {
     const struct sql_write write = {
         .text = statement->options.insert,
@@ -48,8 +75,8 @@ bool temporary_start(struct native_statement *statement, struct ch_params *param
         .options = &statement->options.own,
         .database = statement->session.database,
         .xid = statement->xid,
-        .parameter = session_find_parameter,
-        .parameter_arg = parameters,
+        .ask = ask,
+        .ask_arg = statement,
     };
     if (!sql_write_is_temporary(&write))
         return false;
@@ -59,36 +86,13 @@ bool temporary_start(struct native_statement *statement, struct ch_params *param
 
 /* ---- a DELETE that reads one ---- */
 
-static void answered(struct native_statement *statement)
-{
-    const struct ch_answer answer = exchange_answer(&statement->exchange);
-    statement->on_answer(statement->on_answer_arg, &answer);
-}
-
-static void ask(void *arg, const struct coord_fill *select, ch_answer_cb *done, void *done_arg)
-{
-    struct native_statement *statement = arg;
-    struct ch_params settings = {0};
-    for (size_t i = 0; statement->head.verb == HEAD_DELETE && i < statement->head.n_settings; i++)
-        ch_params_add(&settings, statement->head.settings[i].name,
-                      statement->head.settings[i].value);
-    ch_params_add_all(&settings, select->settings, select->n_settings);
-    statement->on_answer = done;
-    statement->on_answer_arg = done_arg;
-    exchange_select(statement,
-                    &(struct coord_fill){
-                        .sql = select->sql, .settings = settings.items, .n_settings = settings.n},
-                    answered);
-    ch_params_clear(&settings);
-    connection_advance(statement->connection);
-}
-
 void temporary_lend(struct native_statement *statement, struct ch_params *parameters,
                     struct coord_write_params *write)
 {
     const struct session *session = &statement->session;
     const char *database = statement->head.database;
     const char *text = statement->head.verb == HEAD_DELETE ? write->query : write->condition;
+    write->own.ask = ask;
     if (text == NULL || session->n_tables == 0)
         return;
     struct query_tables tables = {0};
@@ -98,6 +102,6 @@ void temporary_lend(struct native_statement *statement, struct ch_params *parame
     /* In a condition, another bare name is one of the table's database. The connection may have another. */
     statement->caller->has_temporary_tables =
         json_object_size(tables.bare) && database && strcmp(database, session->database) != 0;
-    write->own.ask = ask;
+    write->own.has_tables = true;
     query_tables_clear(&tables);
 }

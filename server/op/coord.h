@@ -353,14 +353,18 @@ struct coord_filler {
     void (*stop)(void *arg, const struct error *why);
 };
 
+/* Runs a SELECT of one string on a caller's native connection. */
+typedef void coord_ask(void *arg, const struct coord_fill *select, ch_answer_cb *done,
+                       void *done_arg);
+
 /* For a statement that runs with its caller's own login (op/write/write_inbox.h). */
 struct coord_own {
     const struct ch_param *params; /* all its settings, its session and its quota key */
     size_t n_params;
     bool reads;                        /* one of those settings reads data */
     const struct coord_filler *filler; /* static; NULL: the node sends the statement, over HTTP */
-    /* Or NULL. Runs a SELECT of one string on the filler's connection, for its temporary tables. */
-    void (*ask)(void *arg, const struct coord_fill *select, ch_answer_cb *done, void *done_arg);
+    coord_ask *ask;                    /* for the filler's connection; or NULL */
+    bool has_tables; /* a DELETE's subquery must run there, because of its temporary tables */
 };
 
 /* What a write says about its table's views. */

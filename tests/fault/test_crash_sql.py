@@ -126,9 +126,10 @@ def test_sample_of_a_job(life, engine):
         script = Script(life, engine, False, life.buried)
         engine.query(f"ALTER TABLE {script.table} MODIFY SETTING non_replicated_deduplication_window = 9")
         script.statements[1:2] = [
+            "SET param_one = 'one'",
             f"ALTER TABLE {script.table} DROP PARTITION tuple()",
             *[f"INSERT INTO {script.table} SETTINGS insert_deduplication_token = 'a' VALUES (1)"] * 2,
-            f"DELETE FROM {other} WHERE 1",
+            f"DELETE FROM {other} WHERE 1 IN (SELECT dummy FROM system.{{one:Identifier}})",
         ]
         life.arm(step and f"{step}:before")
         assert script.run() == (not step), step

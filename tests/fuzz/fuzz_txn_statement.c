@@ -41,6 +41,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct query_tables tables = {0};
     query_tables_add(&tables, text, size, any_name, NULL);
     query_tables_clear(&tables);
+    struct buf filled = {0};
+    query_tables_fill_in(text, size, any_name, NULL, &filled);
+    buf_clear(&filled);
     /* The start of a text neither passes nor controls. Only a heredoc's end can undo an INSERT. */
     for (size_t len = 0; size < STATEMENT_BYTES_MAX && len <= size; len += size / CUTS + 1) {
         enum txn_verb early = verb_of(text, len, false);

@@ -7,7 +7,10 @@
 
 #include "base/mem.h"
 #include "callers/session_apply.h"
+#include "op/write/batch.h"
+#include "op/write/job/as_caller.h"
 #include "op/write/job/missed_rows.h"
+#include "sql/job/table_parameters.h"
 #include "sql/job/temporary.h"
 
 #include <stdlib.h>
@@ -23,6 +26,10 @@ bool sql_write_is_temporary(const struct sql_write *write)
 }
 
 struct check {
+    struct as_caller asked;
+    const struct session *session;
+    char *text, *database, *xid;
+    json_t *names; /* see table_parameters.h */
     access_cb *done;
     void *arg;
 };
@@ -38,7 +45,38 @@ static void checked(void *arg, int code, struct error *error, const struct misse
                       "first. To read the old rows, send this statement before that change",
                       missed->table);
     check->done(check->arg, code, error);
+    json_decref(check->names);
+    free(check->text);
+    free(check->database);
+    free(check->xid);
     free(check);
+}
+
+/* Ends the check at once if `error` is set. */
+static void find_missed(struct check *check, struct error *error)
+{
+    const struct txn *txn = txn_find(check->asked.coord, check->xid);
+    struct query_tables tables = {0};
+    const struct missed_question question = {&tables, check->database, NULL};
+    query_tables_add(&tables, check->text, strlen(check->text), table_parameters_find,
+                     check->names);
+    for (size_t i = 0; i < check->session->n_tables; i++)
+        json_object_del(tables.bare, check->session->tables[i]);
+    if (error->code || txn == NULL || missed_rows_find(txn, &question, checked, check))
+        checked(check, error->code, error, &(struct missed){0});
+    query_tables_clear(&tables);
+    error_clear(error);
+}
+
+static void names_told(void *arg, const struct ch_answer *answer)
+{
+    struct check *check = arg;
+    struct error error = {0};
+    if (answer->code)
+        as_caller_explain(answer, &error);
+    else
+        table_parameters_take(check->names, answer->body, &error);
+    find_missed(check, &error);
 }
 
 void sql_temporary_check(struct coord *coord, const struct sql_write *write, access_cb *done,
@@ -47,25 +85,36 @@ void sql_temporary_check(struct coord *coord, const struct sql_write *write, acc
     const struct txn *txn = txn_find(coord, write->xid);
     const char *option = write->options->committed_reads;
     bool may_miss = coord->config->committed_reads || (option && strcmp(option, "1") == 0);
-    struct query_tables tables = {0};
-    const struct missed_question question = {&tables, write->database, NULL};
     struct error error = {0};
-    struct check *check = mem_alloc(sizeof *check);
-    *check = (struct check){done, arg};
     if (!session_has_target(write->session, write->head) &&
         (write->head->verb == HEAD_DDL || coord->caps.drops_any_as_temporary))
         error_set(
             &error, CHXA_E_WRONG_STATE,
             SQL_IRREVERSIBLE_TEXT
             ". For a temporary table that may not exist, write DROP TEMPORARY TABLE IF EXISTS");
-    query_tables_add(&tables, write->text, strlen(write->text), write->parameter,
-                     write->parameter_arg);
-    for (size_t i = 0; i < write->session->n_tables; i++)
-        json_object_del(tables.bare, write->session->tables[i]);
-    if (error.code || txn == NULL || may_miss || missed_rows_find(txn, &question, checked, check))
-        checked(check, error.code, &error, &(struct missed){0});
-    query_tables_clear(&tables);
-    error_clear(&error);
+    if (error.code || txn == NULL || may_miss ||
+        (txn->record.n_writes == 0 && batch_count(txn) == 0)) {
+        done(arg, error.code, &error);
+        error_clear(&error);
+        return;
+    }
+    struct check *check = mem_alloc(sizeof *check);
+    *check = (struct check){.asked = {.coord = coord, .caller = write->caller},
+                            .session = write->session,
+                            .text = mem_strdup(write->text),
+                            .database = mem_strdup(write->database),
+                            .xid = mem_strdup(write->xid),
+                            .done = done,
+                            .arg = arg};
+    table_parameters_add(&check->names, write->text, strlen(write->text));
+    if (!table_parameters_put_query(check->names, &check->asked.sql)) {
+        find_missed(check, &error);
+    } else if (write->ask) {
+        as_caller_send_connection(&check->asked, write->ask, write->ask_arg, names_told, check);
+    } else {
+        ch_params_append(&check->asked.params, write->params);
+        as_caller_send(&check->asked, names_told, check);
+    }
 }
 
 /* ---- removals ---- */

@@ -115,13 +115,17 @@ struct sql_write {
     const struct options *options;
     const char *database; /* the current one */
     const char *xid;      /* of its transaction; "": it has none */
-    insert_parameter *parameter;
-    void *parameter_arg;
+    /* To ask the session: on its native connection, or else with this caller and these URL parameters. */
+    coord_ask *ask;
+    void *ask_arg;
+    const struct access_caller *caller;
+    const struct ch_params *params;
 };
 /* True if it is no write after all, because its table is, or would have to be, a temporary one. */
 bool sql_write_is_temporary(const struct sql_write *write);
 /* Checks that such a statement may run at once: it changes only its session, and misses nothing of its
- * transaction. done may be called at once, and may move the error out. */
+ * transaction. done may be called at once, and may move the error out. The session and the caller must live
+ * until then. */
 void sql_temporary_check(struct coord *coord, const struct sql_write *write, access_cb *done,
                          void *arg);
 

@@ -58,6 +58,8 @@ static const struct op_step write_steps[] = {
     {"compare", write_compare, STEP_LEADS, FOR_SOME},
     /* check that the caller may insert into the table */
     {"access", write_access, STEP_LEADS, FOR_ALL},
+    /* if query parameters name tables that are checked: ask the session for them */
+    {"names", write_names, STEP_READS, FOR_SQL},
     /* ON CLUSTER: find the table that reaches all its servers */
     {"cluster", write_cluster, STEP_READS, FOR_DELETE},
     /* load the table's definition, unless it is as last seen */
@@ -80,7 +82,7 @@ static const struct op_step write_steps[] = {
     {"key", write_key, STEP_READS, FOR_OVERWRITE},
     /* after other writes: check that a DELETE's subqueries miss none of them */
     {"condition", write_condition, STEP_READS, FOR_SQL},
-    /* likewise for a query, or for VALUES */
+    /* likewise for a query, or for VALUES; and that it fits the keys of a DELETE on shards */
     {"query", write_query, STEP_READS, FOR_SQL},
     /* decide whether the statement needs an inbox */
     {"source", write_source, STEP_LEADS, FOR_ALL},
@@ -216,6 +218,7 @@ struct coord_write *coord_write_start(struct coord *coord, const struct coord_wr
     write->own.reads = params->own.reads;
     write->own.filler = params->own.filler;
     write->own.ask = params->own.ask;
+    write->own.has_tables = params->own.has_tables;
     write->created_ms = params->created_ms;
     if (params->token && *params->token) {
         write->token = (struct write_token){.insert = params->dedup, .hash = hash_new()};
@@ -421,6 +424,7 @@ static void write_release(struct op *op)
     struct coord_write *write = (struct coord_write *)op;
     ch_params_clear(&write->settings);
     ch_params_clear(&write->own.params);
+    json_decref(write->names);
     forward_free(write->forward);
     write_inbox_free(write->inbox);
     write_parts_free(op->coord, write->parts);

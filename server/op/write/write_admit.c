@@ -435,7 +435,7 @@ static bool is_unwritable(const struct error *error)
 
 static void access_granted(struct coord_write *write)
 {
-    op_goto(&write->op, write->spread.cluster ? write_cluster : write_target);
+    op_goto(&write->op, write_after_access(write));
 }
 
 static void access_told(void *arg, int code, struct error *error)

@@ -61,7 +61,8 @@ struct coord_write {
         struct ch_params params;
         bool reads;
         const struct coord_filler *filler;
-        void (*ask)(void *arg, const struct coord_fill *select, ch_answer_cb *done, void *done_arg);
+        coord_ask *ask;
+        bool has_tables;
     } own;               /* as struct coord_own */
     enum head_verb verb; /* of the statement as it was sent: see delete/write_delete.h */
     bool erases;         /* that was an ALTER TABLE … DELETE */
@@ -70,6 +71,7 @@ struct coord_write {
     char
         *partition; /* the id for its IN PARTITION, which "freeze" adds to the condition; or NULL */
     struct write_spread spread;
+    json_t *names; /* see job/write_names.c; or NULL */
     struct insert_head head;
     struct access_caller *caller; /* a counted reference; NULL: the node itself */
     struct coord_share share;     /* its view is owned */
@@ -105,7 +107,7 @@ struct coord_write {
     struct scratch *scratch; /* a scratch table for each table of the graph, then the previews */
     bool retire;             /* the scratch tables' contents are unknown: do not reuse them */
     char *query_id;          /* of the INSERT */
-    struct ch_request *freezing; /* a statement of "freeze" with the caller's login; or NULL */
+    struct ch_request *freezing; /* a statement of job/as_caller.h; or NULL */
     struct ch_request *upload;
     bool is_filling;             /* own.filler runs the statement, in the place of an upload */
     bool is_long;                /* its statement reads, so only the transaction limits its time */
@@ -243,7 +245,14 @@ struct ch_params write_caller_params(const struct coord_write *write, const char
 
 /* ---- job/ ---- */
 
-op_step_run write_condition, write_query, write_repeat;
+op_step_run write_names, write_condition, write_query, write_repeat;
+/* Returns the first of "names", "cluster" and "target" that the write needs. */
+op_step_run *write_after_access(const struct coord_write *write);
+/* Returns true if the session must first tell which tables the text's query parameters name. The write
+ * then goes to `next`, or fails. */
+bool write_asks_names(struct coord_write *write, const char *text, size_t len, op_step_run *next);
+/* Returns the value of such a parameter, from the session or the request. arg is the write. */
+insert_parameter write_find_name;
 /* Returns the first of "condition", "query" and "source" that the write needs. */
 op_step_run *write_first_check(const struct coord_write *write);
 /* True if the write, whose body has ended, may have the token and the rows of another. */

@@ -23,19 +23,57 @@ struct scan {
     json_t *seen; /* the bare names, also those of a WITH */
 };
 
+/* Takes {name:Identifier} or {name:String} if that comes next, and returns its value; or NULL. */
+static const char *take_parameter(const struct scan *scan, struct insert_lexer *lexer,
+                                  bool *ret_is_name)
+{
+    struct insert_lexer ahead = *lexer;
+    if (!token_take_char(&ahead, '{'))
+        return NULL;
+    const struct token name = insert_lexer_next(&ahead);
+    const struct token type = token_take_char(&ahead, ':') ? insert_lexer_next(&ahead) : name;
+    *ret_is_name = token_is_word(&ahead, &type, "Identifier");
+    if (name.kind != TOKEN_WORD || !(*ret_is_name || token_is_word(&ahead, &type, "String")) ||
+        !token_take_char(&ahead, '}'))
+        return NULL;
+    char *key = mem_strndup(ahead.text + name.begin, name.end - name.begin);
+    const char *value = scan->parameter(scan->arg, key);
+    free(key);
+    if (value)
+        *lexer = ahead;
+    return value;
+}
+
 /* Takes a name or {name:Identifier}, and returns it or its value (malloc'd); or NULL. */
 static char *take_name(const struct scan *scan, struct insert_lexer *lexer)
 {
-    bool is_parameter = token_take_char(lexer, '{');
+    bool is_name = false;
+    const char *value = take_parameter(scan, lexer, &is_name);
+    if (value)
+        return is_name ? mem_strdup(value) : NULL;
     struct token token = insert_lexer_next(lexer);
-    char *name = token_name(lexer, &token);
-    if (name == NULL || !is_parameter)
-        return name;
-    token_take_char(lexer, ':');
-    token = insert_lexer_next(lexer);
-    bool is_name = token_is_word(lexer, &token, "Identifier") && token_take_char(lexer, '}');
-    mem_replace(&name, is_name ? scan->parameter(scan->arg, name) : NULL);
-    return name;
+    return token_name(lexer, &token);
+}
+
+void query_tables_fill_in(const char *text, size_t len, insert_parameter *parameter, void *arg,
+                          struct buf *out)
+{
+    const struct scan scan = {.parameter = parameter, .arg = arg};
+    struct insert_lexer lexer = {.text = text, .len = len};
+    size_t copied = 0;
+    for (struct token token = insert_lexer_peek(&lexer);
+         token.kind != TOKEN_END && token.kind != TOKEN_ERROR; token = insert_lexer_peek(&lexer)) {
+        bool is_name = false;
+        const char *value = take_parameter(&scan, &lexer, &is_name);
+        if (value == NULL) {
+            insert_lexer_next(&lexer);
+            continue;
+        }
+        buf_append(out, text + copied, token.begin - copied);
+        sql_put(out, is_name ? "%i" : "%q", value);
+        copied = lexer.pos;
+    }
+    buf_append(out, text + copied, len - copied);
 }
 
 static void add_other(const struct scan *scan, struct buf *sql)
@@ -51,6 +89,10 @@ static void add_call(const struct scan *scan, struct insert_lexer lexer)
     bool may_name = false;
     int depth = token_take_char(&lexer, '(');
     for (size_t n = 0; depth && n < CALL_TOKENS_MAX; n++) {
+        if (take_parameter(scan, &lexer, &(bool){false})) {
+            may_name = true;
+            continue;
+        }
         struct token token = insert_lexer_next(&lexer);
         if (token.kind == TOKEN_END || token.kind == TOKEN_ERROR)
             return;
@@ -60,7 +102,7 @@ static void add_call(const struct scan *scan, struct insert_lexer lexer)
     if (!may_name)
         return;
     struct buf sql = {0};
-    buf_append(&sql, lexer.text + begin, lexer.pos - begin);
+    query_tables_fill_in(lexer.text + begin, lexer.pos - begin, scan->parameter, scan->arg, &sql);
     for (; depth; depth--)
         buf_puts(&sql, ")");
     add_other(scan, &sql);
@@ -120,6 +162,21 @@ void query_tables_add(struct query_tables *tables, const char *text, size_t len,
             break;
     }
     json_decref(scan.seen);
+}
+
+char *query_tables_select(const struct query_tables *tables, const char *database)
+{
+    json_t *bare = tables->bare;
+    json_t *others = tables->others;
+    struct buf select = {0};
+    if (json_object_size(bare) + json_object_size(others) == 0)
+        return NULL;
+    buf_puts(&select, "SELECT 1");
+    for (void *at = json_object_iter(bare); at; at = json_object_iter_next(bare, at))
+        sql_put(&select, ", %t", database, json_object_iter_key(at));
+    for (void *at = json_object_iter(others); at; at = json_object_iter_next(others, at))
+        sql_put(&select, ", %s", json_object_iter_key(at));
+    return buf_take(&select);
 }
 
 void query_tables_clear(struct query_tables *tables)

@@ -19,6 +19,12 @@ struct query_tables {
 /* Adds what the text names to *tables, which starts zeroed. It stops at some hundreds of names. */
 void query_tables_add(struct query_tables *tables, const char *text, size_t len,
                       insert_parameter *parameter, void *arg);
+/* Returns a SELECT for view_graph_trace that names them all (malloc'd), or NULL if there are none. */
+char *query_tables_select(const struct query_tables *tables, const char *database);
 void query_tables_clear(struct query_tables *tables);
+
+/* Appends the text, with the values in the place of its parameters of the types Identifier and String. */
+void query_tables_fill_in(const char *text, size_t len, insert_parameter *parameter, void *arg,
+                          struct buf *out);
 
 #endif

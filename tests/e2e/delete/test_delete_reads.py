@@ -1,8 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
-"""After a removal on shards, no node lets a query read the removed rows, whatever name it has for them."""
+"""After a removal on shards, no node lets a query read the removed rows, whatever name it has for them.
+
+Nor does it let a job take its DELETE's keys from one shard, and its new rows from all.
+"""
+
+import contextlib
 
 import pytest
 
+import versions
 from days import COLUMNS, deleter, old
 from deleting import REPLICATED
 from jobs import Job
@@ -42,3 +48,81 @@ def test_each_name_of_the_shards_table(start_shards):
     rewrite = "INSERT INTO t SELECT day, 2, k FROM t_read WHERE day = 4 SETTINGS chxa_delete = 'day = 4'"
     job.run("BEGIN", rewrite, "COMMIT")
     assert held_by(shards, "t") == [{**old(1, 2), (3, 1): 1, (4, 2): 1}, old(1, 2)]
+
+
+def with_native_port(shards, is_strict):
+    node = shards.nodes[0]
+    node.stop()
+    node.options.update(native_listen="127.0.0.1:0", clickhouse_native=shards.servers[0].address)
+    node.options["strict_transactions"] = str(is_strict).lower()
+    return node.start()
+
+
+@pytest.mark.parametrize("is_strict", [False, pytest.param(True, marks=pytest.mark.slow)], ids=["default", "strict"])
+def test_a_name_that_the_session_holds(start_shards, is_strict):
+    shards = start_shards(connect=deleter)
+    versions.skip_unless_ports(shards.servers[0].version)
+    for name in "t", "other":
+        make(shards, name, engine=REPLICATED)
+    node = with_native_port(shards, is_strict)
+    values = {"t": "t", "db": shards.database, "local": "t_local", "source": "other"}
+    newest = "(SELECT max(day) FROM {t:Identifier})"
+    # The native driver connects anew after an error.
+    begin = "SET " + ", ".join(f"param_{name} = '{value}'" for name, value in values.items()), "BEGIN"
+    for run, port in enumerate(("http", "native"), 1):
+        with contextlib.closing(Job(node, port, shards.database, "admin")) as job:
+            for name in (
+                "{t:Identifier}",
+                "{db:Identifier}.{local:Identifier}",
+                "cluster('all', {db:String}, {local:Identifier})",
+                "{source:Identifier} WHERE day IN (SELECT day FROM {t:Identifier})",
+            ):
+                job.run(*begin, REMOVALS[0]).fails(LOAD.format(name), "still see")
+            job.run(*begin, REMOVALS[0]).fails(f"CREATE TEMPORARY TABLE n AS SELECT {newest} AS day", "would miss")
+            job.run(*begin, REMOVALS[0]).fails(f"DELETE FROM t WHERE day IN {newest}", "would miss")
+            job.run(*begin, REMOVALS[0]).fails(LOAD.format("{unset:Identifier}"), "Substitution")
+            job.run(*begin).fails("DELETE FROM t WHERE k IN (SELECT k FROM {local:Identifier})", "this shard's rows")
+            job.run(*begin, "DELETE FROM t_local WHERE day >= 3")
+            job.fails(LOAD.format("{local:Identifier}").replace("INTO t", "INTO t_local"), "still see")
+            if port == "http":
+                job.run(*begin, REMOVALS[0]).fails(f"INSERT INTO t VALUES ({newest}, 1, 0)", "still see")
+
+            keys = "CREATE TEMPORARY TABLE keys AS SELECT DISTINCT k FROM {source:Identifier}"
+            load = f"INSERT INTO t SELECT DISTINCT day, {run}, k FROM {{source:Identifier}} WHERE day = 3 AND k IN keys"
+            job.run(*begin, REMOVALS[0], keys, load, "COMMIT")
+        assert held_by(shards, "t") == [{**old(1, 2), (3, run): 2}, {**old(1, 2), (3, run): 1}]
+
+
+@pytest.mark.parametrize("is_strict", [False, pytest.param(True, marks=pytest.mark.slow)], ids=["default", "strict"])
+def test_keys_of_one_shard_and_rows_of_all(start_shards, is_strict):
+    shards = start_shards(connect=deleter)
+    versions.skip_unless_ports(shards.servers[0].version)
+    for name, cluster in ("orders", "all"), ("stage", "{cluster}"):
+        shards.make(name, "k UInt8, run UInt8", cluster=cluster, engine=REPLICATED)
+    for statement in (
+        "INSERT INTO {db}.orders_local SELECT number * 2 + toUInt8(getMacro('shard')) - 1, 0 FROM numbers(5)",
+        "INSERT INTO {db}.stage_local SELECT k, 1 FROM {db}.orders_local",
+        "CREATE TABLE {db}.stage_here (k UInt8, run UInt8) ENGINE = Distributed('first', {db}, stage_local)",
+        *(f"CREATE VIEW {{db}}.over_{name} AS SELECT * FROM {{db}}.{name}" for name in ("stage", "stage_local")),
+    ):
+        shards.query_all(statement)
+    delete, load = "DELETE FROM orders WHERE k IN (SELECT k FROM {})", "INSERT INTO orders SELECT k, {} FROM {}"
+    advice = f"read the Distributed table over {shards.database}.stage_local"
+    job = Job(with_native_port(shards, is_strict), "http", shards.database, "admin")
+    job.run("SET param_keys = 'stage_local'", "SET param_rows = 'stage'")
+    for keys, rows in (
+        ("stage_local", "stage"),
+        ("over_stage_local", "over_stage"),
+        ("{keys:Identifier}", "{rows:Identifier}"),
+        ("stage_local", "cluster('all', currentDatabase(), stage_local) SETTINGS chxa_committed_reads = 1"),
+    ):
+        job.run("BEGIN", delete.format(keys)).fails(load.format(1, rows), advice)
+    both = load.format(1, "stage") + " SETTINGS chxa_delete = 'k IN (SELECT k FROM stage_local)'"
+    job.run("BEGIN").fails(both, advice)
+
+    runs = "SELECT groupArray(run) FROM (SELECT run FROM {db}.orders_local ORDER BY k)"
+    for run, (keys, rows, has_all) in enumerate(
+        (("stage_local", "stage_local", False), ("stage_local", "stage_here", False), ("stage", "stage", True)), 1
+    ):
+        job.run("BEGIN", delete.format(keys), load.format(run, rows), "COMMIT")
+        assert shards.query_all(runs) == [str([n] * 5).replace(" ", "") for n in (run, run * has_all)]

@@ -105,13 +105,8 @@ static bool has_failed(struct freeze *freeze, const struct ch_answer *answer)
         op_end(op, error_copy(&op->error, &freeze->write->abort));
     else if (answer->code == 0)
         return false;
-    else if (answer->code != CHXA_E_CLICKHOUSE_REJECTED) /* for the client, nothing has happened */
-        op_fail(op, CHXA_E_CLICKHOUSE_UNAVAILABLE, "%s", error_message(answer->error));
-    else if (answer->ch_code == CH_SESSION_IS_LOCKED ||
-             ch_may_repeat(answer->ch_code, error_message(answer->error), true))
-        op_fail(op, CHXA_E_BUSY, "ClickHouse is busy: try again. %s", error_message(answer->error));
     else
-        op_next_or_end(op, answer->code, answer->error);
+        op_end(op, as_caller_explain(answer, &op->error));
     return true;
 }
 
@@ -238,7 +233,7 @@ static void keep_subquery(struct freeze *freeze, const char *subquery)
                 "name each ordinary table with its database, or use no temporary ones");
     } else if (write_check_subquery(write, subquery)) {
         op_next_or_end(&freeze->op, write->op.error.code, &write->op.error);
-    } else if (write->own.ask) {
+    } else if (write->own.has_tables) {
         condition_put_keep_as_text(&freeze->asked.sql, subquery, DELETE_BYTES_MAX);
         as_caller_ask_connection(&freeze->asked, write, subquery_answered, freeze);
     } else {

@@ -10,7 +10,6 @@
 #include "op/write/delete/write_delete.h"
 
 #include "base/mem.h"
-#include "callers/session_apply.h"
 #include "proto/member.h"
 #include "record/record_branch.h"
 #include "record/record_overwrite.h"
@@ -54,14 +53,19 @@ static void add_qualified(json_t *reads, const char *text)
     free(table);
 }
 
-/* Returns [[database, table], …] that the write's condition reads. */
-static json_t *list_reads(struct coord_write *write)
+static struct query_tables tables_of_condition(struct coord_write *write)
 {
     const char *condition = write->condition ? write->condition : "";
     struct query_tables tables = {0};
+    query_tables_add(&tables, condition, strlen(condition), write_find_name, write);
+    return tables;
+}
+
+/* Returns [[database, table], …] that the write's condition reads. */
+static json_t *list_reads(struct coord_write *write)
+{
+    struct query_tables tables = tables_of_condition(write);
     json_t *reads = mem_made(json_array());
-    query_tables_add(&tables, condition, strlen(condition), session_find_parameter,
-                     &write->settings);
     for (void *at = json_object_iter(tables.bare); at; at = json_object_iter_next(tables.bare, at))
         json_array_append_new(
             reads, json_pack("[s, s]", write_named_database(write), json_object_iter_key(at)));
@@ -142,6 +146,15 @@ static int check_alike(struct coord_write *write, struct error *error)
     return code;
 }
 
+/* Keeps what the subqueries name, for shard_keys.c. */
+static void note_subqueries(struct coord_write *write)
+{
+    struct query_tables tables = tables_of_condition(write);
+    free(write->write.subqueries);
+    write->write.subqueries = query_tables_select(&tables, write_named_database(write));
+    query_tables_clear(&tables);
+}
+
 static void stored_loaded(void *arg, int code, struct error *error, struct ch_table *table)
 {
     struct coord_write *write = arg;
@@ -158,6 +171,8 @@ static void stored_loaded(void *arg, int code, struct error *error, struct ch_ta
     } else if (check_alike(write, &write->op.error)) {
         op_end(&write->op, write->op.error.code);
     } else {
+        if (route->n_shards > 1)
+            note_subqueries(write);
         ch_table_copy(table, &write->spread.stored);
         write_plan_removal(write);
     }

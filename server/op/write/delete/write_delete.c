@@ -160,21 +160,15 @@ int write_take_removal(struct coord_write *write)
 
 /* ---- reads of rows that have changed ---- */
 
-/* True if the text names the table, or has a query parameter that does. */
-static bool names_table(const struct coord_write *write, const char *text, size_t len,
+/* True if the text names the table, itself or through query parameters. */
+static bool names_table(struct coord_write *write, const char *text, size_t len,
                         const char *current, const struct chxa_target *table)
 {
-    bool is_named = text_names_table(text, len, table->database, table->table,
+    struct buf filled = {0};
+    query_tables_fill_in(text, len, write_find_name, write, &filled);
+    bool is_named = text_names_table(buf_str(&filled), filled.len, table->database, table->table,
                                      strcmp(current, table->database) == 0);
-    for (size_t i = 0; !is_named && i < write->settings.n; i++) {
-        const struct ch_param *param = &write->settings.items[i];
-        if (!chxa_has_prefix(param->name, "param_") || strcmp(param->value, table->table) != 0)
-            continue;
-        char *use = mem_printf("{%s:", param->name + strlen("param_"));
-        is_named = memmem(text, len, use, strlen(use)) &&
-                   memmem(text, len, "Identifier", strlen("Identifier"));
-        free(use);
-    }
+    buf_clear(&filled);
     return is_named;
 }
 
@@ -194,7 +188,7 @@ static const char *advice_for(const struct coord_write *write, const struct chxa
                             : OWN_ADVICE "chxa_overwrite = 'all' in place of the TRUNCATE";
 }
 
-static bool query_names(const struct coord_write *write, const struct chxa_target *table)
+static bool query_names(struct coord_write *write, const struct chxa_target *table)
 {
     const struct insert_head *head = &write->head;
     const char *current = write_current_database(write);
@@ -205,7 +199,7 @@ static bool query_names(const struct coord_write *write, const struct chxa_targe
 
 /* True if the write's query names the entry's table. For the transaction's Distributed tables, the
  * name of the shards' table counts too, and the other way round. */
-static bool query_reads(const struct coord_write *write, const struct chxa_write *entry)
+static bool query_reads(struct coord_write *write, const struct chxa_write *entry)
 {
     const struct txn_target *target = NULL;
     TAILQ_FOREACH (target, &write->op.txn->targets, link) {

@@ -7,12 +7,15 @@
  * overwrite=all. write_delete.c has the rules for them, and freeze.c freezes the condition.
  * A DROP PARTITION becomes an overwrite of the ids that drop_partition.c finds, and drop_limit.c checks
  * the size of what both remove.
- * on_shards.c has what ON CLUSTER and Distributed tables add.
+ * on_shards.c has what ON CLUSTER and Distributed tables add, and shard_keys.c compares what a DELETE
+ * there and the INSERTs read.
  */
 #ifndef CHXA_OP_WRITE_DELETE_WRITE_DELETE_H
 #define CHXA_OP_WRITE_DELETE_WRITE_DELETE_H
 
+#include "op/write/job/as_caller.h"
 #include "op/write/write_private.h"
+#include "sql/job/query_tables.h"
 
 op_step_run write_cluster, write_freeze, write_drops, write_size;
 
@@ -52,24 +55,12 @@ bool write_takes_condition(struct coord_write *write, const void **data, size_t 
 bool write_has_condition(struct coord_write *write);
 void write_spread_clear(struct write_spread *spread);
 
-/* A statement with the login, roles, session and settings of a write's caller. Start with it zeroed,
- * and fill `sql`. */
-struct as_caller {
-    struct buf sql;
-    struct ch_shape shape; /* of the answer, if its rows are wanted */
-    struct ch_params params;
-    struct session_turn turn;
-    struct coord_write *write;
-    ch_answer_cb *done;
-    void *arg;
-};
-/* Runs it, and clears `sql`. As in a mutation, a bare name is one of the table's database. */
-void as_caller_ask(struct as_caller *statement, struct coord_write *write, ch_answer_cb *done,
-                   void *arg);
-/* The same for a SELECT of one string, on the native connection of a write that has own.ask. */
-void as_caller_ask_connection(struct as_caller *statement, struct coord_write *write,
-                              ch_answer_cb *done, void *arg);
-bool as_caller_has_session(const struct coord_write *write);
+/* True for an INSERT with a query, if a DELETE on shards has a subquery in its transaction. */
+bool write_may_mix_keys(const struct coord_write *write);
+/* Ends the write if its query reads a table on several shards that such a subquery reads on one.
+ * Otherwise calls `passed`, perhaps at once. `tables` need not outlive the call. */
+void write_check_keys(struct coord_write *write, const struct query_tables *tables,
+                      void (*passed)(struct coord_write *write));
 
 /* Replaces write->condition by the frozen one. The error may be moved out. */
 typedef void freeze_cb(struct coord_write *write, int code, struct error *error);

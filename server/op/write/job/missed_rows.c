@@ -9,7 +9,6 @@
 #include "op/write/batch.h"
 #include "proto/member.h"
 #include "record/record_branch.h"
-#include "sql/sql.h"
 
 #include <stdlib.h>
 
@@ -133,24 +132,16 @@ static void traced(void *arg, int code, struct error *error, struct view_graph *
 bool missed_rows_find(const struct txn *txn, const struct missed_question *question,
                       missed_cb *done, void *arg)
 {
-    json_t *bare = question->tables->bare;
-    json_t *others = question->tables->others;
-    json_t *changed = json_object_size(bare) || json_object_size(others)
-                          ? list_changed(txn, question->own)
-                          : NULL;
-    if (json_object_size(changed) == 0) {
+    char *select = query_tables_select(question->tables, question->database);
+    json_t *changed = select ? list_changed(txn, question->own) : NULL;
+    bool is_clear = json_object_size(changed) == 0;
+    if (is_clear) {
         json_decref(changed);
-        return true;
+    } else {
+        struct search *search = mem_alloc(sizeof *search);
+        *search = (struct search){changed, mem_strdup(question->database), done, arg};
+        view_graph_trace(txn->coord->client, &txn->coord->caps, select, traced, search);
     }
-    struct buf select = {0};
-    buf_puts(&select, "SELECT 1");
-    for (void *at = json_object_iter(bare); at; at = json_object_iter_next(bare, at))
-        sql_put(&select, ", %t", question->database, json_object_iter_key(at));
-    for (void *at = json_object_iter(others); at; at = json_object_iter_next(others, at))
-        sql_put(&select, ", %s", json_object_iter_key(at));
-    struct search *search = mem_alloc(sizeof *search);
-    *search = (struct search){changed, mem_strdup(question->database), done, arg};
-    view_graph_trace(txn->coord->client, &txn->coord->caps, buf_str(&select), traced, search);
-    buf_clear(&select);
-    return false;
+    free(select);
+    return is_clear;
 }

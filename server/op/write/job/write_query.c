@@ -8,7 +8,6 @@
 #include "op/write/write_private.h"
 
 #include "base/mem.h"
-#include "callers/session_apply.h"
 #include "op/write/delete/write_delete.h"
 #include "op/write/job/missed_rows.h"
 #include "record/record_delete.h"
@@ -62,7 +61,7 @@ static bool may_select(const struct buf *rows)
 op_step_run *write_first_check(const struct coord_write *write)
 {
     if (!may_miss(write))
-        return write_source;
+        return write_may_mix_keys(write) ? write_query : write_source;
     if (write->condition)
         return write_condition;
     return write->head.reads || insert_head_has_values(&write->head) ? write_query : write_source;
@@ -75,8 +74,7 @@ void write_condition(struct op *op)
     struct coord_write *write = (struct coord_write *)op;
     struct query_tables tables = {0};
     const struct missed_question question = {&tables, write_named_database(write), NULL};
-    query_tables_add(&tables, write->condition, strlen(write->condition), session_find_parameter,
-                     &write->settings);
+    query_tables_add(&tables, write->condition, strlen(write->condition), write_find_name, write);
     if (missed_rows_find(op->txn, &question, take_result, write))
         op_next(op);
     query_tables_clear(&tables);
@@ -91,22 +89,48 @@ static void query_checked(void *arg, int code, struct error *error, const struct
     take_result(write, code, error, missed);
 }
 
+static struct query_tables tables_of_query(struct coord_write *write)
+{
+    bool has_values = insert_head_has_values(&write->head);
+    struct query_tables tables = {0};
+    query_tables_add(&tables, write->query,
+                     has_values ? strlen(write->query) : write->head.data_begin, write_find_name,
+                     write);
+    if (may_select(&write->kept))
+        query_tables_add(&tables, write->kept.data, write->kept.len, write_find_name, write);
+    return tables;
+}
+
+static void find_missed(struct coord_write *write)
+{
+    struct query_tables tables = tables_of_query(write);
+    const struct missed_question question = {&tables, write_current_database(write),
+                                             &write->write.target};
+    if (!may_miss(write) || missed_rows_find(write->op.txn, &question, query_checked, write))
+        op_next(&write->op);
+    query_tables_clear(&tables);
+}
+
+/* Returns true if the step has ended, or runs again when the VALUES and their tables are known. */
+static bool awaits_values(struct coord_write *write)
+{
+    const struct buf *rows = &write->kept;
+    if (write->own.filler == NULL && !write_collect(write))
+        return true;
+    return write_asks_names(write, write->query, strlen(write->query), write_query) ||
+           (may_select(rows) && write_asks_names(write, rows->data, rows->len, write_query));
+}
+
 void write_query(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
-    bool has_values = insert_head_has_values(&write->head);
-    if (write_gave_up(write) || (has_values && write->own.filler == NULL && !write_collect(write)))
+    if (write_gave_up(write) || (insert_head_has_values(&write->head) && awaits_values(write)))
         return;
-    struct query_tables tables = {0};
-    const struct missed_question question = {&tables, write_current_database(write),
-                                             &write->write.target};
-    query_tables_add(&tables, write->query,
-                     has_values ? strlen(write->query) : write->head.data_begin,
-                     session_find_parameter, &write->settings);
-    if (may_select(&write->kept))
-        query_tables_add(&tables, write->kept.data, write->kept.len, session_find_parameter,
-                         &write->settings);
-    if (missed_rows_find(op->txn, &question, query_checked, write))
-        op_next(op);
+    if (!write_may_mix_keys(write)) {
+        find_missed(write);
+        return;
+    }
+    struct query_tables tables = tables_of_query(write);
+    write_check_keys(write, &tables, find_missed);
     query_tables_clear(&tables);
 }

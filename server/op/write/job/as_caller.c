@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Runs the statements that have a caller's own text, for a write that removes rows. See
- * write_delete.h.
+ * See as_caller.h.
  */
-#include "op/write/delete/write_delete.h"
+#include "op/write/job/as_caller.h"
 
+#include "ch/ch_ask.h"
+#include "ch/ch_codes.h"
+#include "op/write/delete/write_delete.h"
 #include "proto/text.h"
 
 #define USUAL_QUERY_BYTES 262144U /* ClickHouse's default for max_query_size */
@@ -25,7 +27,8 @@ bool as_caller_has_session(const struct coord_write *write)
 static void answered(void *arg, const struct ch_answer *answer)
 {
     struct as_caller *statement = arg;
-    statement->write->freezing = NULL;
+    if (statement->running)
+        *statement->running = NULL;
     session_turn_leave(&statement->turn);
     statement->done(statement->arg, answer);
 }
@@ -34,7 +37,6 @@ static void answered(void *arg, const struct ch_answer *answer)
 static void send_now(void *arg)
 {
     struct as_caller *statement = arg;
-    struct coord_write *write = statement->write;
     struct ch_param account[ACCESS_ACCOUNT_HEADERS];
     if (session_turn_expects(&statement->turn))
         ch_params_add(&statement->params, "session_check", "1");
@@ -43,29 +45,24 @@ static void send_now(void *arg)
         .params = statement->params.items,
         .n_params = statement->params.n,
         .account = account,
-        .n_account = access_account(write->caller, account),
+        .n_account = access_account(statement->caller, account),
         .shape = statement->shape,
     };
-    write->freezing = ch_query(write->op.coord->client, &query, answered, statement);
+    struct ch_request *request = ch_query(statement->coord->client, &query, answered, statement);
+    if (statement->running)
+        *statement->running = request;
     buf_clear(&statement->sql);
     ch_params_clear(&statement->params);
     statement->shape = CH_UNREAD;
 }
 
-void as_caller_ask(struct as_caller *statement, struct coord_write *write, ch_answer_cb *done,
-                   void *arg)
+void as_caller_send(struct as_caller *statement, ch_answer_cb *done, void *arg)
 {
-    const struct ch_caps *caps = &write->op.coord->caps;
+    const struct ch_caps *caps = &statement->coord->caps;
     const struct ch_params *deleting = &caps->delete_params;
-    *statement = (struct as_caller){
-        .sql = statement->sql,
-        .shape = statement->shape,
-        .params = write_caller_params(write, write_named_database(write)),
-        .turn = {.go = send_now, .arg = statement},
-        .write = write,
-        .done = done,
-        .arg = arg,
-    };
+    statement->turn = (struct session_turn){.go = send_now, .arg = statement};
+    statement->done = done;
+    statement->arg = arg;
     ch_params_add_all(&statement->params, whole, sizeof whole / sizeof *whole);
     ch_params_add(&statement->params, "default_format", "TabSeparated"); /* for a CHECK GRANT */
     ch_params_append(&statement->params, &caps->answer_params);
@@ -74,14 +71,15 @@ void as_caller_ask(struct as_caller *statement, struct coord_write *write, ch_an
     if (statement->sql.len >= USUAL_QUERY_BYTES)
         ch_params_add(&statement->params, "max_query_size",
                       ch_params_find(deleting->items, deleting->n, "max_query_size"));
-    if (!as_caller_has_session(write) || session_turn_take(write->caller, &statement->turn))
+    if (ch_params_find(statement->params.items, statement->params.n, "session_id") == NULL ||
+        session_turn_take(statement->caller, &statement->turn))
         send_now(statement);
 }
 
-void as_caller_ask_connection(struct as_caller *statement, struct coord_write *write,
-                              ch_answer_cb *done, void *arg)
+void as_caller_send_connection(struct as_caller *statement, coord_ask *ask, void *ask_arg,
+                               ch_answer_cb *done, void *arg)
 {
-    const struct ch_caps *caps = &write->op.coord->caps;
+    const struct ch_caps *caps = &statement->coord->caps;
     struct ch_params settings = {0};
     ch_params_append(&settings, &caps->fill_params);
     ch_params_append(&settings, &caps->answer_params);
@@ -89,7 +87,34 @@ void as_caller_ask_connection(struct as_caller *statement, struct coord_write *w
     ch_params_add_all(&settings, whole, sizeof whole / sizeof *whole);
     const struct coord_fill select = {
         .sql = buf_str(&statement->sql), .settings = settings.items, .n_settings = settings.n};
-    write->own.ask(write->arg, &select, done, arg);
+    ask(ask_arg, &select, done, arg);
     ch_params_clear(&settings);
     buf_clear(&statement->sql);
+}
+
+int as_caller_explain(const struct ch_answer *answer, struct error *error)
+{
+    const char *message = error_message(answer->error);
+    if (answer->code != CHXA_E_CLICKHOUSE_REJECTED) /* for the client, nothing has happened */
+        return error_set(error, CHXA_E_CLICKHOUSE_UNAVAILABLE, "%s", message);
+    if (answer->ch_code == CH_SESSION_IS_LOCKED || ch_may_repeat(answer->ch_code, message, true))
+        return error_set(error, CHXA_E_BUSY, "ClickHouse is busy: try again. %s", message);
+    return error_copy(error, answer->error);
+}
+
+void as_caller_ask(struct as_caller *statement, struct coord_write *write, ch_answer_cb *done,
+                   void *arg)
+{
+    statement->coord = write->op.coord;
+    statement->caller = write->caller;
+    statement->params = write_caller_params(write, write_named_database(write));
+    statement->running = &write->freezing;
+    as_caller_send(statement, done, arg);
+}
+
+void as_caller_ask_connection(struct as_caller *statement, struct coord_write *write,
+                              ch_answer_cb *done, void *arg)
+{
+    statement->coord = write->op.coord;
+    as_caller_send_connection(statement, write->own.ask, write->arg, done, arg);
 }
