@@ -23,17 +23,16 @@ struct scan {
     json_t *seen; /* the bare names, also those of a WITH */
 };
 
-/* Takes {name:Identifier} or {name:String} if that comes next, and returns its value; or NULL. */
+/* Takes a query parameter of this type if one comes next, and returns its value; or NULL. */
 static const char *take_parameter(const struct scan *scan, struct insert_lexer *lexer,
-                                  bool *ret_is_name)
+                                  const char *wanted)
 {
     struct insert_lexer ahead = *lexer;
     if (!token_take_char(&ahead, '{'))
         return NULL;
     const struct token name = insert_lexer_next(&ahead);
     const struct token type = token_take_char(&ahead, ':') ? insert_lexer_next(&ahead) : name;
-    *ret_is_name = token_is_word(&ahead, &type, "Identifier");
-    if (name.kind != TOKEN_WORD || !(*ret_is_name || token_is_word(&ahead, &type, "String")) ||
+    if (name.kind != TOKEN_WORD || !token_is_word(&ahead, &type, wanted) ||
         !token_take_char(&ahead, '}'))
         return NULL;
     char *key = mem_strndup(ahead.text + name.begin, name.end - name.begin);
@@ -47,10 +46,9 @@ static const char *take_parameter(const struct scan *scan, struct insert_lexer *
 /* Takes a name or {name:Identifier}, and returns it or its value (malloc'd); or NULL. */
 static char *take_name(const struct scan *scan, struct insert_lexer *lexer)
 {
-    bool is_name = false;
-    const char *value = take_parameter(scan, lexer, &is_name);
+    const char *value = take_parameter(scan, lexer, "Identifier");
     if (value)
-        return is_name ? mem_strdup(value) : NULL;
+        return mem_strdup(value);
     struct token token = insert_lexer_next(lexer);
     return token_name(lexer, &token);
 }
@@ -63,14 +61,14 @@ void query_tables_fill_in(const char *text, size_t len, insert_parameter *parame
     size_t copied = 0;
     for (struct token token = insert_lexer_peek(&lexer);
          token.kind != TOKEN_END && token.kind != TOKEN_ERROR; token = insert_lexer_peek(&lexer)) {
-        bool is_name = false;
-        const char *value = take_parameter(&scan, &lexer, &is_name);
+        const char *name = take_parameter(&scan, &lexer, "Identifier");
+        const char *value = name ? name : take_parameter(&scan, &lexer, "String");
         if (value == NULL) {
             insert_lexer_next(&lexer);
             continue;
         }
         buf_append(out, text + copied, token.begin - copied);
-        sql_put(out, is_name ? "%i" : "%q", value);
+        sql_put(out, name ? "%i" : "%q", value);
         copied = lexer.pos;
     }
     buf_append(out, text + copied, len - copied);
@@ -89,7 +87,7 @@ static void add_call(const struct scan *scan, struct insert_lexer lexer)
     bool may_name = false;
     int depth = token_take_char(&lexer, '(');
     for (size_t n = 0; depth && n < CALL_TOKENS_MAX; n++) {
-        if (take_parameter(scan, &lexer, &(bool){false})) {
+        if (take_parameter(scan, &lexer, "Identifier") || take_parameter(scan, &lexer, "String")) {
             may_name = true;
             continue;
         }
