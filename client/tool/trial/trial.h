@@ -23,8 +23,9 @@
 
 enum trial_kind { TRIAL_PLAIN, TRIAL_REPLICATED, TRIAL_SHARDS, TRIAL_KINDS };
 enum trial_twin { TWIN_DIRECT, TWIN_TXN, TRIAL_TWINS };
-/* A twin's tables: one with rows, and one that a view fills with their sums. */
-enum trial_table { TABLE_ROWS, TABLE_SUMS, TRIAL_TABLES };
+/* A twin's tables. The first keeps every row that it gets, so a double shows. Views fill the others:
+ * with the rows' sums, and with the latest row of some ids, which shows the order of the INSERTs. */
+enum trial_table { TABLE_ROWS, TABLE_SUMS, TABLE_LATEST, TRIAL_TABLES };
 
 /* What a job does, as far as it takes a grant. */
 enum trial_need {
@@ -33,7 +34,7 @@ enum trial_need {
     NEED_CLUSTER = 4,
     NEED_DROP_PARTITION = 8,
     NEED_DELETE = 16,
-    NEED_REPORT = 32, /* no job waits for this one */
+    NEED_OPTIONAL = 32, /* no job waits for this one */
 };
 
 /* A job counts as skipped until it has run. */
@@ -65,6 +66,7 @@ struct trial_setup {
     struct trial_server *servers; /* by shard */
     size_t n_servers;
     bool has_tables; /* all of them were created */
+    bool sums_rows;  /* the user may not create a MergeTree: see trial_tables.c */
     struct trial_result results[TRIAL_JOBS];
 };
 
@@ -155,6 +157,10 @@ const char *trial_table_name(const struct trial *trial, enum trial_kind kind, en
 /* The same of the table that takes a twin's INSERTs. */
 const char *trial_entrance_name(const struct trial *trial, enum trial_kind kind,
                                 enum trial_twin twin);
+/* What a message calls the table. */
+const char *trial_table_title(enum trial_table table);
+/* True if the table's engine combines rows, so that only FINAL gives a stable result. */
+bool trial_table_combines(const struct trial_setup *setup, enum trial_table table);
 /* Creates both twins on the setup's servers. Returns the first failure. */
 struct trial_answer trial_create(struct trial *trial, enum trial_kind kind);
 

@@ -37,7 +37,7 @@ struct step {
 
 enum ending { COMMIT, ROLLBACK, TWO_PHASES };
 
-/* Where two INSERTs share ids, the later one must win. */
+/* Where two INSERTs share ids, the later one must win in TABLE_LATEST. */
 static const struct job {
     struct trial_job_info info;
     struct step steps[4];
@@ -133,7 +133,8 @@ static const char *table_of(const struct run *run, enum trial_twin twin, enum tr
     return trial_qualified(run->trial, trial_table_name(run->trial, run->kind, twin, table));
 }
 
-/* No two steps or rounds have the same rows, so that ClickHouse deduplicates none. */
+/* No two steps or rounds have the same rows, so that ClickHouse deduplicates none. No row has 0
+ * cents, so that a double changes their sum. */
 static const char *insert_sql(const struct run *run, const struct step *step, enum trial_twin twin)
 {
     const char *table =
@@ -144,13 +145,13 @@ static const char *insert_sql(const struct run *run, const struct step *step, en
             "INSERT INTO %s SELECT makeDate(%u, 1 + intDiv(number %% %u, 3), 1 + number %% %u %% "
             "3),"
             " number, number %% 997 + %u, concat('row ', toString(number)) FROM numbers(%u, %u)",
-            table, run->year, step->days, step->days, first, first, step->rows);
+            table, run->year, step->days, step->days, first + 1, first, step->rows);
     struct load_bytes rows = {0};
     for (unsigned id = first; id < first + step->rows; id++) {
         char row[80];
         unsigned day = id % step->days;
         int len = snprintf(row, sizeof row, "%u-0%u-0%u,%u,%u,row %u\n", run->year, 1 + day / 3,
-                           1 + day % 3, id, id % 997 + first, id);
+                           1 + day % 3, id, id % 997 + first + 1, id);
         load_bytes_add(&rows, row, (size_t)len);
     }
     load_bytes_put(&rows, '\0');
@@ -240,9 +241,12 @@ static const char *digests_sql(const struct run *run)
         if (run->setup->results[job].status != TRIAL_PASSED)
             years = tool_printf("%s, %u", years, FIRST_YEAR + job);
     for (unsigned i = 0; i < TRIAL_TWINS * TRIAL_TABLES; i++) {
-        const char *one = tool_printf("SELECT %u AS place, count() AS total, sum(cityHash64(*)) AS "
-                                      "hash FROM %s FINAL WHERE toYear(day) NOT IN (%s)",
-                                      i, table_of(run, i / TRIAL_TABLES, i % TRIAL_TABLES), years);
+        enum trial_table table = i % TRIAL_TABLES;
+        const char *one =
+            tool_printf("SELECT %u AS place, count() AS total, sum(cityHash64(*)) AS "
+                        "hash FROM %s%s WHERE toYear(day) NOT IN (%s)",
+                        i, table_of(run, i / TRIAL_TABLES, table),
+                        trial_table_combines(run->setup, table) ? " FINAL" : "", years);
         selects = selects ? tool_printf("%s UNION ALL %s", selects, one) : one;
     }
     return tool_printf("SELECT total, hash FROM (%s) ORDER BY place", selects);
@@ -294,12 +298,11 @@ static bool matches(struct run *run, const struct contents *found, const struct 
             const struct digest *wanted = &expected[i].of[twin][table];
             if (is_same(has, wanted))
                 continue;
-            run->difference = tool_printf("%s, %s at %s has %s rows%s", when,
-                                          table == TABLE_ROWS ? "the table" : "the view's table",
-                                          run->setup->servers[i].node, has->rows,
-                                          strcmp(has->rows, wanted->rows) == 0
-                                              ? ", but not the right ones"
-                                              : tool_printf(" instead of %s", wanted->rows));
+            run->difference = tool_printf(
+                "%s, %s at %s has %s rows%s", when, trial_table_title(table),
+                run->setup->servers[i].node, has->rows,
+                strcmp(has->rows, wanted->rows) == 0 ? ", but not the right ones"
+                                                     : tool_printf(" instead of %s", wanted->rows));
             return false;
         }
     return found != NULL;
@@ -426,11 +429,11 @@ static struct trial_result set_up(struct trial *trial, enum trial_kind kind)
     struct trial_setup *setup = &trial->setups[kind];
     unsigned needs = NEED_TABLES | (kind == TRIAL_PLAIN ? 0 : NEED_REPLICATION) |
                      (kind == TRIAL_SHARDS ? NEED_CLUSTER : 0);
-    unsigned all_needs = needs | NEED_DELETE | NEED_DROP_PARTITION;
+    unsigned all_needs = needs | NEED_DELETE | NEED_DROP_PARTITION | NEED_OPTIONAL;
     if (trial_is_stopped(trial))
         return (struct trial_result){.why = trial->stopped};
     if (!trial_grants_suffice(trial, kind, needs)) {
-        trial_grants_suffice(trial, kind, all_needs | NEED_REPORT);
+        trial_grants_suffice(trial, kind, all_needs);
         return (struct trial_result){.why = setup->obstacle ? setup->obstacle : TRIAL_LACKS_GRANT};
     }
     if (setup->obstacle)

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """chxa trial: it finds differences, passes only what it ran, prints grants that help, and removes only what it made."""
 import contextlib
+import functools
 import json
 import re
 import signal
@@ -133,8 +134,72 @@ def test_a_planted_difference_fails_its_job(engine, node):
     report = held.end(1)
     [(job, message)] = having(report, "failed").items()
     assert job == ("plain", "two_phases")
-    assert message == "after the commit, the table at n1 has 61001 rows instead of 61000"
+    assert message == "after the commit, the table at n1 has 72001 rows instead of 72000"
     assert len(having(report, "passed")) == 15 and report["grants"] == []
+    assert_nothing_left(engine, node)
+
+
+# For a job: its year, a fault in a table of the twin with transactions, and what the report must say.
+PLANTS = {
+    "load": (2001, "TRUNCATE TABLE {sums}", r"the summing view's table at {node} has 0 rows instead of \d+"),
+    "insert_select": (
+        2002,
+        "ALTER TABLE {rows} ATTACH PARTITION 200201 FROM {rows}",
+        r"the table at {node} has \d+ rows instead of \d+",
+    ),
+    "two_phases": (
+        2004,
+        "ALTER TABLE {rows} DELETE WHERE toYear(day) = 2004 AND id = {id}",
+        r"the table at {node} has \d+ rows instead of \d+",
+    ),
+    "reload": (
+        2005,
+        "ALTER TABLE {rows} UPDATE cents = cents + 1 WHERE toYear(day) = 2005 AND id = {id}",
+        r"the table at {node} has \d+ rows, but not the right ones",
+    ),
+    "replace_partition": (  # as if an older row had won
+        2006,
+        "INSERT INTO {latest} SELECT * REPLACE (cents - 1 AS cents) FROM {latest} WHERE toYear(day) = 2006 LIMIT 1",
+        r"the replacing view's table at {node} has \d+ rows, but not the right ones",
+    ),
+}
+
+
+def planting(url, engine, kind):
+    """Returns a way to `url` that plants each fault after its job's commit, when the direct twin gets its rows."""
+
+    def plant(year, statement):
+        rows = table_like(engine, f"{kind}_txn_rows")
+        names = {name: rows.replace("_txn_rows", f"_txn_{name}") for name in ("rows", "sums", "latest")}
+        some_id = engine.value(f"SELECT max(id) FROM {rows} WHERE toYear(day) = {year} AND toDayOfMonth(day) = 2")
+        engine.query(statement.format(**names, id=some_id), settings={"mutations_sync": 2})
+
+    entrance = f"{kind}_direct_rows{'_all' if kind == 'shards' else ''}"
+    for job, (year, statement, _) in PLANTS.items():
+        rows = f"SELECT makeDate({year}" if job == "insert_select" else f"FORMAT CSV\n{year}"
+        if job in ("reload", "replace_partition"):  # not their old rows
+            rows += "-01-01,2900," if job == "reload" else "-01-03,2900,"
+        way = Proxy(split_url(url)[1], f"{entrance} {rows}".encode(), functools.partial(plant, year, statement))
+        url = way.url
+    return way
+
+
+def assert_plants_reported(report, kind, node):
+    failed = having(report, "failed")
+    assert set(failed) == {(kind, job) for job in PLANTS}, failed
+    for job, (_, _, message) in PLANTS.items():
+        assert re.fullmatch("after the commit, " + message.format(node=node), failed[kind, job])
+    extra = {}
+    for job in "insert_select", "two_phases":
+        has, wanted = map(int, re.findall(r" (\d+)", failed[kind, job]))
+        extra[job] = has - wanted
+    assert extra["insert_select"] > 0 and extra["two_phases"] == -1
+    assert (kind, "rollback") in having(report, "passed")
+
+
+def test_each_kind_of_fault_is_reported(engine, node):
+    report = Held(planting(node.url, engine, "plain"), b"CSV\n2007").interrupt()
+    assert_plants_reported(report, "plain", "n1")
     assert_nothing_left(engine, node)
 
 
@@ -231,7 +296,7 @@ def test_a_difference_on_the_last_server(cluster):
     process.send_signal(signal.SIGCONT)
     report = json.loads(process.communicate()[0])
     assert process.returncode == 1 and report["passed"] >= 22
-    assert all("the view's table at n4" in message for message in having(report, "failed").values())
+    assert all("the summing view's table at n4" in message for message in having(report, "failed").values())
 
 
 @pytest.mark.slow
@@ -304,6 +369,27 @@ def test_the_printed_grants_make_the_jobs_run(start_shards):
     assert not [grant for grant in report["grants"] if f"`{shards.database}`.*" in grant]
     as_boss(*report["grants"])
     assert run(0)["passed"] == 24
+
+
+@pytest.mark.slow
+@pytest.mark.both_pairs
+def test_without_a_grant_on_merge_tree(start_shards, engine_name, only_26):
+    """The engines that 0.7.0 asked for are enough, also to find each fault."""
+    skip_unless_ordinary(servers.KINDS[engine_name].version)
+    older = [grant for grant in GRANTS if not re.fullmatch("TABLE ENGINE ON (Replicated)?MergeTree", grant)]
+    shards = start_shards(1, users=BOSS + user("ann", older), settings=ENGINES_NEED_GRANTS)
+    engine, node = Engine(shards.servers[0], DATABASE), shards.nodes[0]
+    engine.create()
+    try:
+        done = tool_of(planting(node.url, engine, "plain").url)("trial", DATABASE, "--json", exit=1, timeout=550)
+        report = json.loads(done.out)
+        assert set(having(report, "failed")) == {("plain", job) for job in PLANTS}
+        assert all(why.startswith("after the commit") for why in having(report, "failed").values())
+        assert report["passed"] == 2 * len(JOBS) - len(PLANTS)
+        assert "no grant on the engine MergeTree" in done.err and "on the engine ReplicatedMergeTree" in done.err
+        assert_nothing_left(engine, node)
+    finally:
+        engine.drop()
 
 
 @pytest.mark.slow
