@@ -17,6 +17,11 @@ static bool is_name(const char *text)
     return *text && chxa_utf8_valid(text);
 }
 
+static bool is_url(const char *text)
+{
+    return is_name(text) && strstr(text, "://");
+}
+
 int tool_cmd_trial(struct tool *tool)
 {
     struct trial trial = {
@@ -24,6 +29,7 @@ int tool_cmd_trial(struct tool *tool)
         .database = tool->n_operands ? tool->operands[0] : "",
         .cluster = tool->options->cluster,
         .setups = {{.name = "plain"}, {.name = "replicated"}, {.name = "shards"}},
+        .direct_urls = tool_keep_json(json_object()),
         .grants = tool_keep_json(json_object()),
         .began_ms = tool_clock_ms(CLOCK_BOOTTIME),
         .progress = {.shown = isatty(STDERR_FILENO)},
@@ -32,6 +38,9 @@ int tool_cmd_trial(struct tool *tool)
         return tool_usage_error("trial needs a database for its tables, as in: chxa trial shop");
     if (trial.cluster && !is_name(trial.cluster))
         return tool_usage_error("--cluster needs a name from system.clusters");
+    for (size_t i = 0; i < tool->options->clickhouse.n; i++)
+        if (!is_url(tool->options->clickhouse.items[i]))
+            return tool_usage_error("--clickhouse needs a URL, such as http://127.0.0.1:8123");
     uint64_t random;
     if (getrandom(&random, sizeof random, 0) != (ssize_t)sizeof random) {
         tool_complain("cannot make an id: %s", strerror(errno));

@@ -4,7 +4,8 @@
  * them. This header is shared by its files; cmd_trial.c calls them in order.
  *
  * It sends its SQL through chxad with the user's login. It reaches each server of a cluster through
- * that server's own node, so it needs no queue for ON CLUSTER.
+ * that server's own node, so it needs no queue for ON CLUSTER. If --clickhouse leads to a server, only
+ * the transactions go through its node, which may then forbid or stage other statements.
  *
  * Each trial has a random id, which is in the names of its tables, transactions and session. So two
  * trials never meet, and none writes into a table that it has not created.
@@ -53,6 +54,7 @@ struct trial_result {
 /* A ClickHouse server, and the node beside it. */
 struct trial_server {
     const char *node, *url;
+    const char *direct_url;         /* ClickHouse's own, from --clickhouse; or NULL */
     const char *chxad, *clickhouse; /* their versions */
     unsigned shard;
     bool is_replicated; /* its tables get the rows of the shard's other servers */
@@ -77,6 +79,7 @@ struct trial {
     const char *user;
     struct trial_server home; /* where the jobs are sent */
     const json_t *nodes;      /* of /v1/nodes */
+    json_t *direct_urls;      /* those of --clickhouse, by the identity of their servers */
     const char *store;        /* its kind */
     const char *replication;  /* what ClickHouse replicates through; NULL: not known */
     bool has_wildcards;       /* in grants */
@@ -106,15 +109,16 @@ struct trial_answer {
     char *text;        /* the rows that trial_next_row has not read */
 };
 
-/* Sends a statement outside of any transaction. `parameters` continue the URL, as in "&a=1". A
- * node that does not answer stops the trial. */
+/* Sends a statement. `session` begins with a trial's id, and names a session at the node for its
+ * transactions; with NULL, the statement is a direct one. `parameters` continue the URL, as in
+ * "&a=1". A server that does not answer stops the trial. */
 struct trial_answer trial_send(struct trial *trial, const struct trial_server *server,
-                               const char *parameters, const char *sql);
-/* The same for a SELECT, to which it adds the format. */
+                               const char *session, const char *parameters, const char *sql);
+/* The same for a direct SELECT, to which it adds the format. */
 struct trial_answer trial_select(struct trial *trial, const struct trial_server *server,
                                  const char *sql);
-/* The parameters of a statement in the session of the trial with this id. */
-const char *trial_session(const char *id);
+/* Sends a SELECT to this URL with none of the trial's settings, which an old ClickHouse would refuse. */
+struct trial_answer trial_select_at(struct trial *trial, const char *url, const char *sql);
 /* Reads a row of n fields, which stay escaped. False if there is no such row. */
 bool trial_next_row(struct trial_answer *answer, const char **ret_fields, size_t n);
 /* Quote a string, and a table of the trial's database. */
@@ -136,6 +140,8 @@ void trial_say(struct trial *trial, const char *label, const char *what);
 int trial_survey(struct trial *trial);
 /* Finds a running node by its name. */
 bool trial_find_node(const struct trial *trial, const char *name, struct trial_server *ret_server);
+/* Sets the server's direct_url, if one of --clickhouse leads to the same ClickHouse as its node. */
+void trial_find_direct_url(struct trial *trial, struct trial_server *server);
 /* False if the node refuses connections, or cuts them off. Unlike a request, this does not wait for
  * it to return. */
 bool trial_reaches(struct trial *trial, const char *url, struct chxa_error *ret_error);

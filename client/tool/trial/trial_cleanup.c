@@ -125,7 +125,7 @@ const char *trial_end_transactions(struct trial *trial, const char *id)
 
 void trial_free_session(struct trial *trial, const struct trial_server *server, const char *id)
 {
-    trial_send(trial, server, trial_session(id), "ROLLBACK");
+    trial_send(trial, server, id, "", "ROLLBACK");
 }
 
 /* ---- tables ---- */
@@ -138,7 +138,7 @@ static const char *drop_tables(struct trial *trial, const struct trial_server *s
     const char *error = tables.error;
     while (error == NULL && trial_next_row(&tables, row, FIELDS))
         error = trial_send(
-                    trial, server, "",
+                    trial, server, NULL, "",
                     tool_printf("DROP TABLE IF EXISTS %s SYNC", trial_qualified(trial, row[NAME])))
                     .error;
     return error;
@@ -150,6 +150,7 @@ static const char *clean_node(struct trial *trial, const char *node, const char 
     struct chxa_error error;
     const char *why = "its node does not answer";
     if (trial_find_node(trial, node, &server) && trial_reaches(trial, server.url, &error)) {
+        trial_find_direct_url(trial, &server);
         trial_free_session(trial, &server, id);
         why = drop_tables(trial, &server, id);
     }

@@ -57,7 +57,7 @@ static size_t note_denied(struct trial *trial, const struct trial_server *server
     for (const struct grant *grant = grants; grant < grants + N_GRANTS; grant++) {
         if ((grant->need & needs) == 0 || trial_is_stopped(trial))
             continue;
-        struct trial_answer answer = trial_send(trial, server, "&default_format=TSV",
+        struct trial_answer answer = trial_send(trial, server, NULL, "&default_format=TSV",
                                                 tool_printf("CHECK GRANT %s ON %s", grant->rights,
                                                             grant->object ? grant->object : table));
         if (strcmp(answer.text, "0\n") == 0 || (suspects && answer.code == CODE_SYNTAX_ERROR)) {

@@ -110,13 +110,36 @@ static double now_ms(void)
     return (double)now.tv_sec * 1e3 + (double)now.tv_nsec / 1e6;
 }
 
-static bool send_to(struct run *run, const struct trial_server *server, const char *parameters,
+/* True if replication brings this server what is done at an earlier one. */
+static bool follows(const struct trial_setup *setup, size_t i)
+{
+    return i && setup->servers[i].is_replicated &&
+           setup->servers[i].shard == setup->servers[i - 1].shard;
+}
+
+static bool has_replicas(const struct trial_setup *setup, size_t i)
+{
+    return follows(setup, i) || (i + 1 < setup->n_servers && follows(setup, i + 1));
+}
+
+/* Returns the parameter that turns off the user's insert_quorum, if a replicated table of the setup
+ * has only one replica. ClickHouse would refuse its INSERTs, or with 'auto' never answer. */
+static const char *quorum_of(const struct trial_setup *setup)
+{
+    for (size_t i = 0; i < setup->n_servers; i++)
+        if (setup->servers[i].is_replicated && !has_replicas(setup, i))
+            return "&insert_quorum=0";
+    return "";
+}
+
+/* Sends a statement of the job. `session` is as for trial_send. */
+static bool send_to(struct run *run, const struct trial_server *server, const char *session,
                     const char *sql)
 {
     if (trial_is_stopped(run->trial))
         return false;
     double began_ms = now_ms();
-    run->failure = trial_send(run->trial, server, parameters, sql);
+    run->failure = trial_send(run->trial, server, session, quorum_of(run->setup), sql);
     run->spent_ms += now_ms() - began_ms;
     if (run->failure.error == NULL && run->failure.was_repeated)
         run->failure.error = "a statement had to be sent twice, so the tables cannot be compared";
@@ -125,7 +148,7 @@ static bool send_to(struct run *run, const struct trial_server *server, const ch
 
 static bool send_in_session(struct run *run, const char *sql)
 {
-    return send_to(run, &run->trial->home, trial_session(run->trial->id), sql);
+    return send_to(run, &run->trial->home, run->trial->id, sql);
 }
 
 static const char *table_of(const struct run *run, enum trial_twin twin, enum trial_table table)
@@ -167,18 +190,11 @@ static const char *removal_sql(const struct run *run, enum verb verb, const char
         run->year);
 }
 
-/* True if replication brings this server what is done at an earlier one. */
-static bool follows(const struct trial_setup *setup, size_t i)
-{
-    return i && setup->servers[i].is_replicated &&
-           setup->servers[i].shard == setup->servers[i - 1].shard;
-}
-
 static bool remove_directly(struct run *run, enum verb verb, enum trial_table table)
 {
     const char *sql = removal_sql(run, verb, table_of(run, TWIN_DIRECT, table));
     for (size_t i = 0; i < run->setup->n_servers; i++)
-        if (!follows(run->setup, i) && !send_to(run, &run->setup->servers[i], "", sql))
+        if (!follows(run->setup, i) && !send_to(run, &run->setup->servers[i], NULL, sql))
             return false;
     return true;
 }
@@ -195,8 +211,9 @@ static bool add_old_rows(struct run *run)
 {
     const struct step *step = run->job->steps;
     const struct trial_server *home = &run->trial->home;
-    return step->verb != OLD_ROWS || (send_to(run, home, "", insert_sql(run, step, TWIN_DIRECT)) &&
-                                      send_to(run, home, "", insert_sql(run, step, TWIN_TXN)));
+    return step->verb != OLD_ROWS ||
+           (send_to(run, home, NULL, insert_sql(run, step, TWIN_DIRECT)) &&
+            send_to(run, home, NULL, insert_sql(run, step, TWIN_TXN)));
 }
 
 static bool send_steps(struct run *run, enum trial_twin twin)
@@ -207,8 +224,7 @@ static bool send_steps(struct run *run, enum trial_twin twin)
             for (enum trial_table table = 0; ok && table < TRIAL_TABLES; table++)
                 ok = (twin == TWIN_TXN ? remove_in_txn : remove_directly)(run, step->verb, table);
         else if (step->verb != OLD_ROWS)
-            ok = send_to(run, &run->trial->home,
-                         twin == TWIN_TXN ? trial_session(run->trial->id) : "",
+            ok = send_to(run, &run->trial->home, twin == TWIN_TXN ? run->trial->id : NULL,
                          insert_sql(run, step, twin));
     return ok;
 }
@@ -228,7 +244,7 @@ static bool finish(struct run *run)
 {
     if (run->job->ending != TWO_PHASES)
         return send_in_session(run, run->job->ending == COMMIT ? "COMMIT" : "ROLLBACK");
-    return send_to(run, &run->trial->home, tool_printf("%s-later", trial_session(run->trial->id)),
+    return send_to(run, &run->trial->home, tool_printf("%s-later", run->trial->id),
                    tool_printf("COMMIT PREPARED %s", run->xid));
 }
 
@@ -256,9 +272,8 @@ static bool read_server(struct run *run, size_t at, struct contents *ret_content
 {
     const struct trial_setup *setup = run->setup;
     const struct trial_server *server = &setup->servers[at];
-    bool has_replicas = follows(setup, at) || (at + 1 < setup->n_servers && follows(setup, at + 1));
-    for (unsigned i = 0; has_replicas && i < TRIAL_TWINS * TRIAL_TABLES; i++)
-        if (!send_to(run, server, "",
+    for (unsigned i = 0; has_replicas(setup, at) && i < TRIAL_TWINS * TRIAL_TABLES; i++)
+        if (!send_to(run, server, NULL,
                      tool_printf("SYSTEM SYNC REPLICA %s",
                                  table_of(run, i / TRIAL_TABLES, i % TRIAL_TABLES))))
             return false;
@@ -414,11 +429,12 @@ static struct trial_result run_job(struct trial *trial, enum trial_kind kind, un
 
 /* ---- setups ---- */
 
-/* True if the node stages an INSERT that names no transaction. Any other node refuses the option. */
+/* True if a direct INSERT would reach a node that stages it. Any other node refuses the option, and
+ * so does ClickHouse. */
 static bool stages_every_insert(struct trial *trial, enum trial_kind kind)
 {
     const char *table = trial_qualified(trial, trial_entrance_name(trial, kind, TWIN_DIRECT));
-    return trial_send(trial, &trial->home, "&chxa_views=skip",
+    return trial_send(trial, &trial->home, NULL, "&chxa_views=skip",
                       tool_printf("INSERT INTO %s FORMAT CSV\n", table))
                .error == NULL;
 }
@@ -451,8 +467,8 @@ static struct trial_result set_up(struct trial *trial, enum trial_kind kind)
     setup->has_tables = true;
     if (stages_every_insert(trial, kind))
         return (struct trial_result){
-            .why = "no INSERT is direct at a node with implicit_transactions = true. Turn that off "
-                   "for the trial, or run chxa doctor --self-test"};
+            .why = "no INSERT is direct at a node with implicit_transactions = true. Add "
+                   "--clickhouse with the URL of its ClickHouse"};
     return (struct trial_result){0};
 }
 

@@ -64,6 +64,40 @@ static bool find_address(const struct trial *trial, const char *address,
     return false;
 }
 
+/* ---- ClickHouse's own addresses ---- */
+
+/* Tells servers apart. The UUID alone would not, because a copied disk has the same one. */
+#define IDENTITY_SQL                                                                               \
+    "SELECT concat(toString(serverUUID()), ' ', hostName(), ' ', toString(tcpPort()))"
+
+/* Asks which server each URL of --clickhouse leads to. Returns why one does not say, or NULL. */
+static const char *identify_direct_urls(struct trial *trial)
+{
+    const struct tool_list *given = &trial->tool->options->clickhouse;
+    for (size_t i = 0; i < given->n; i++) {
+        const char *url = given->items[i], *identity;
+        struct chxa_error error;
+        if (!trial_reaches(trial, url, &error))
+            return tool_printf("--clickhouse %s cannot be reached: %s", url, error.message);
+        struct trial_answer answer = trial_select_at(trial, url, IDENTITY_SQL);
+        if (!trial_next_row(&answer, &identity, 1))
+            return tool_printf("--clickhouse %s does not run the trial's SQL: %s", url,
+                               answer.error ? answer.error : "its answer has no row");
+        json_object_set_new(trial->direct_urls, identity, json_string(url));
+    }
+    return NULL;
+}
+
+void trial_find_direct_url(struct trial *trial, struct trial_server *server)
+{
+    const char *identity;
+    if (server->direct_url || json_object_size(trial->direct_urls) == 0)
+        return;
+    struct trial_answer answer = trial_select_at(trial, server->url, IDENTITY_SQL);
+    if (trial_next_row(&answer, &identity, 1))
+        server->direct_url = json_string_value(json_object_get(trial->direct_urls, identity));
+}
+
 /* ---- the home ---- */
 
 /* Reports why no trial can run here. */
@@ -109,7 +143,10 @@ static int find_home(struct trial *trial, const char **ret_store)
         return ask_failed(tool, "trial", &error);
     if (!member_true(doctor, "ready"))
         return refuse(trial, tool_printf("%s is not ready: chxa doctor says why", url));
-    if (!is_at_least(finding_text(doctor, "clickhouse"), 24, 8))
+    /* If the node passes no SELECT on, `inspect` reports that. */
+    struct trial_answer answer = trial_select_at(trial, url, "SELECT version()");
+    const char *version;
+    if (trial_next_row(&answer, &version, 1) && !is_at_least(version, 24, 8))
         return refuse(trial, "a trial needs ClickHouse 24.8 or newer: run chxa doctor --self-test");
     if (ask(tool, url, "GET", "/v1/nodes", NULL, &nodes, &error) != TOOL_OK)
         return ask_failed(tool, "trial", &error);
@@ -127,11 +164,12 @@ static int find_home(struct trial *trial, const char **ret_store)
     return TOOL_OK;
 }
 
-/* Reads the server's version. Returns why the trial cannot run there, or NULL. */
+/* Finds the server's direct URL and version. Returns why the trial cannot run there, or NULL. */
 static const char *inspect(struct trial *trial, struct trial_server *server)
 {
     enum { VERSION, MAY_CREATE, ENGINE, FIELDS };
     const char *row[FIELDS];
+    trial_find_direct_url(trial, server);
     struct trial_answer answer = trial_select(
         trial, server,
         tool_printf(
@@ -142,8 +180,9 @@ static const char *inspect(struct trial *trial, struct trial_server *server)
         return tool_printf("%s does not run the trial's SQL: %s", server->node,
                            answer.error ? answer.error : "its answer has no row");
     if (strcmp(row[MAY_CREATE], "1") != 0)
-        return tool_printf("at %s, %s cannot create tables: chxad has proxy = reads, or the user's "
-                           "profile has readonly or allow_ddl = 0",
+        return tool_printf("at %s, %s cannot create tables: the user's profile has readonly or "
+                           "allow_ddl = 0, or chxad has proxy = reads. In that case, add "
+                           "--clickhouse with the URL of its ClickHouse",
                            server->node, trial->user);
     server->clickhouse = row[VERSION];
     if (*row[ENGINE] == '\0')
@@ -236,7 +275,10 @@ int trial_survey(struct trial *trial)
     int rc = find_home(trial, &store);
     if (rc != TOOL_OK)
         return rc;
-    const char *why = inspect(trial, &trial->home);
+    const char *why = identify_direct_urls(trial);
+    if (why)
+        return refuse(trial, why);
+    why = inspect(trial, &trial->home);
     trial->has_wildcards = trial->home.clickhouse && is_at_least(trial->home.clickhouse, 24, 10);
     /* Without any grant, the user cannot see the database. The report then has the GRANTs. */
     if (why && (!trial->has_wildcards || trial_grants_suffice(trial, TRIAL_PLAIN, NEED_TABLES)))

@@ -32,14 +32,14 @@ static const char *message_of(const char *exception)
     return message;
 }
 
-struct trial_answer trial_send(struct trial *trial, const struct trial_server *server,
-                               const char *parameters, const char *sql)
+/* Sends a statement. `whom` is the name of the URL in messages. */
+static struct trial_answer post(struct trial *trial, const char *whom, const char *url,
+                                const char *path, const char *sql)
 {
     static const char code[] = "Code: ";
     struct chxa_error error;
     char *body;
-    int rc = chxa_request(trial->tool->client, server->url, "POST",
-                          tool_printf(DIRECT_PATH "%s", parameters), sql, &body, NULL, &error);
+    int rc = chxa_request(trial->tool->client, url, "POST", path, sql, &body, NULL, &error);
     struct trial_answer answer = {.text = tool_strdup(body ? body : ""),
                                   .was_repeated = error.attempts > 1};
     chxa_free(body);
@@ -52,21 +52,32 @@ struct trial_answer trial_send(struct trial *trial, const struct trial_server *s
         answer.error = tool_strdup(error.message);
     }
     if (error.retryable && trial->stopped == NULL) /* it was tried until the deadline */
-        trial->stopped =
-            tool_printf("the trial stopped, because %s did not serve it", server->node);
+        trial->stopped = tool_printf("the trial stopped, because %s did not serve it", whom);
     *answer.text = '\0';
     return answer;
+}
+
+struct trial_answer trial_send(struct trial *trial, const struct trial_server *server,
+                               const char *session, const char *parameters, const char *sql)
+{
+    const char *path = tool_printf(DIRECT_PATH "%s", parameters);
+    if (session)
+        path =
+            tool_printf("%s&chxa_txn_required=1&session_id=" TRIAL_TXN_PREFIX "%s", path, session);
+    else if (server->direct_url)
+        return post(trial, server->direct_url, server->direct_url, path, sql);
+    return post(trial, server->node, server->url, path, sql);
 }
 
 struct trial_answer trial_select(struct trial *trial, const struct trial_server *server,
                                  const char *sql)
 {
-    return trial_send(trial, server, "", tool_printf("%s FORMAT TSV", sql));
+    return trial_send(trial, server, NULL, "", tool_printf("%s FORMAT TSV", sql));
 }
 
-const char *trial_session(const char *id)
+struct trial_answer trial_select_at(struct trial *trial, const char *url, const char *sql)
 {
-    return tool_printf("&chxa_txn_required=1&session_id=" TRIAL_TXN_PREFIX "%s", id);
+    return post(trial, url, url, "/", tool_printf("%s FORMAT TSV", sql));
 }
 
 bool trial_next_row(struct trial_answer *answer, const char **ret_fields, size_t n)

@@ -118,7 +118,7 @@ static struct trial_answer create_at(struct trial *trial, enum trial_kind kind,
     add_twin(trial, kind, TWIN_TXN, server, &statements);
     for (size_t i = 0; i < statements.n && answer.error == NULL; i++) {
         answer = trial_is_stopped(trial) ? (struct trial_answer){.error = trial->stopped}
-                                         : trial_send(trial, server, "", statements.items[i]);
+                                         : trial_send(trial, server, NULL, "", statements.items[i]);
         *n_created += answer.error == NULL;
     }
     return answer;

@@ -27,7 +27,16 @@ JOBS = ["load", "insert_select", "rollback", "two_phases", "reload", "replace_pa
 DOCUMENTED = [block for block in blocks("security.md", "sql") if "chxa_s_by_ann" in block]
 DOCUMENTED += [blocks(page, "sql", DATABASE)[-1] for page in ("install.md", "trial.md")]
 GRANTS = re.findall(r"^GRANT (.*) TO ann;", "".join(DOCUMENTED), re.M)
+QUORUMS = {"two": "2", "auto": "auto"}  # of the users with these names
+PROFILES = "".join(
+    f"<{name}><profile>default</profile><insert_quorum>{quorum}</insert_quorum></{name}>"
+    for name, quorum in QUORUMS.items()
+)
 USERS = BOSS + user("ann", GRANTS)
+USERS += "".join(
+    user(name, [grant.replace("_ann", f"_{name}") for grant in GRANTS]).replace(">default</pro", f">{name}</pro")
+    for name in QUORUMS
+)
 ENGINES_NEED_GRANTS = "<access_control_improvements>{}</access_control_improvements>".format(
     servers.PACKAGED["access_control_improvements"].replace(">false<", ">true<")
 )
@@ -40,7 +49,7 @@ def engine(lab, engine_name, only_26):
     def make():
         server = servers.clickhouse(engine_name, lab.folder / f"trial-{engine_name}", lab.zookeeper)
         skip_unless_ordinary(server.version)
-        server.users = USERS
+        server.users, server.profiles = USERS, PROFILES
         return server
 
     engine = Engine(lab._once(f"trial {engine_name}", make), DATABASE)
@@ -94,7 +103,7 @@ def assert_nothing_left(engine, node, kept=()):
 
 
 class Held:
-    """A trial whose first request with these words waits in front of the node."""
+    """A trial whose first request with these words waits in front of the node, or of a proxy that leads to it."""
 
     def __init__(self, node, words, *options):
         self.arrived, self.may_go = threading.Event(), threading.Event()
@@ -129,7 +138,8 @@ class Held:
 
 
 def test_a_planted_difference_fails_its_job(engine, node):
-    held = Held(node, b"COMMIT PREPARED")
+    """No other job fails, although the user has an insert_quorum that one replica cannot meet."""
+    held = Held(node, b"COMMIT PREPARED", "--user", "two")
     engine.query(f"INSERT INTO {table_like(engine, 'plain_txn_rows')} VALUES ('2004-03-01', 1, 1, 'planted')")
     report = held.end(1)
     [(job, message)] = having(report, "failed").items()
@@ -203,6 +213,29 @@ def test_each_kind_of_fault_is_reported(engine, node):
     assert_nothing_left(engine, node)
 
 
+NOT_DIRECT = [{"implicit_transactions": "true"}, {"proxy": "reads"}]
+
+
+@pytest.mark.parametrize("settings", NOT_DIRECT, ids=lambda settings: next(iter(settings)))
+def test_direct_statements_go_around_the_node(engine, store_of_engine, start_node, settings):
+    node = start_node(engine, store_of_engine, **settings)
+    held = Held(node, b"CSV\n2007", "--clickhouse", engine.server.url)
+    begun = [record["xid"] for record in Client(node.url).request("GET", "/v1/transactions").ok()["transactions"]]
+    assert len(begun) == 7 and all(xid.startswith("chxa-trial-") for xid in begun)
+    report = held.interrupt()
+    assert set(having(report, "passed")) == {("plain", job) for job in JOBS[:6]} and report["failed"] == 0
+    assert_nothing_left(engine, node)
+
+
+@pytest.mark.slow
+@pytest.mark.both_pairs
+@pytest.mark.parametrize("name", QUORUMS)
+def test_tables_with_one_replica_need_no_quorum(engine, node, name):
+    report = Held(node, b"replicated_direct_rows FORMAT CSV\n2007", "--user", name, "--deadline", "60s").interrupt()
+    assert report["passed"] == len(JOBS) + 6 and report["failed"] == 0 and report["remarks"] == [], report
+    assert_nothing_left(engine, node)
+
+
 @pytest.mark.parametrize(
     "words, state",
     [(b"COMMIT PREPARED", "Prepared"), pytest.param(b"COMMIT", "Initialized", marks=pytest.mark.slow)],
@@ -229,7 +262,17 @@ def test_a_trial_that_cannot_start(engine, node):
     assert "does not exist" in tool_of(node.url, "admin").json("trial", "db`'missing", exit=1)["reason"]
     unseen = tool.json("trial", "other", exit=7)
     assert unseen["passed"] == 0 and "ON `other`.chxa_trial_* TO `ann`;" in unseen["grants"][0]
-    Tool(f"http://127.0.0.1:{servers.refusing_socket().getsockname()[1]}").json("trial", DATABASE, exit=6)
+    nobody = f"http://127.0.0.1:{servers.refusing_socket().getsockname()[1]}"
+    Tool(nobody).json("trial", DATABASE, exit=6)
+    assert f"--clickhouse {nobody}" in trial(node.url, "--clickhouse", nobody, exit=1)["reason"]
+    tool("trial", DATABASE, "--clickhouse", "", exit=2)
+    assert tables(engine) == []
+
+
+@pytest.mark.slow
+def test_an_old_clickhouse_is_refused(lab, engine_name, only_18, start_node):
+    node = start_node(lab.clickhouse(engine_name), "sqlite")
+    assert "24.8 or newer" in trial(node.url, name="default", exit=1)["reason"]
 
 
 @pytest.mark.slow
@@ -257,7 +300,7 @@ def test_it_passes_on_one_node(engine, node, lab):
 @pytest.fixture
 def cluster(start_shards, engine_name, only_26):
     skip_unless_ordinary(servers.KINDS[engine_name].version)
-    made = start_shards(2, 2, users=USERS, each={0: {"strict_transactions": "true"}})
+    made = start_shards(2, 2, users=USERS, profiles=PROFILES, each={0: {"strict_transactions": "true"}})
     made.query_all(f"CREATE DATABASE {DATABASE}")
     yield made
     made.query_all(f"DROP DATABASE {DATABASE} SYNC")
@@ -284,6 +327,64 @@ def test_it_passes_on_shards_with_replicas(cluster):
     done = tool_of(cluster.nodes[0].url)("trial", DATABASE, "--cluster", "all", timeout=550)
     print(done.out)
     assert "all: 2 shards on 4 servers" in done.out and "All 24 jobs passed" in done.out
+    assert_nothing_left_in(cluster)
+
+
+@pytest.fixture
+def start_pair(start_shards, engine_name, only_26):
+    """Starts two shards with one server each."""
+    skip_unless_ordinary(servers.KINDS[engine_name].version)
+    with contextlib.ExitStack() as ends:
+
+        def start(**options):
+            made = start_shards(users=USERS, profiles=PROFILES, **options)
+            made.query_all(f"CREATE DATABASE {DATABASE}")
+            ends.callback(made.query_all, f"DROP DATABASE {DATABASE} SYNC")
+            return made
+
+        yield start
+
+
+@pytest.mark.slow
+@pytest.mark.both_pairs
+def test_each_kind_of_fault_is_reported_on_shards(start_pair):
+    """Neither node passes a direct INSERT on, and no shard has the replicas for the user's quorum."""
+    pair = start_pair(each=dict(enumerate(NOT_DIRECT)))
+    first, last = pair.servers
+    way = planting(first.url, Engine(last, DATABASE), "shards")
+    addresses = ("--clickhouse", last.url, "--clickhouse", way.url)
+    report = trial(pair.nodes[0].url, "--cluster", "all", *addresses, name="auto", exit=1)
+    assert_plants_reported(report, "shards", "n2")
+    assert report["passed"] == 3 * len(JOBS) - len(PLANTS)
+    assert_nothing_left_in(pair)
+
+
+@pytest.mark.slow
+@whole_server
+def test_the_address_of_another_server_is_not_used(start_pair):
+    pair = start_pair(proxy="reads")
+    reason = trial(pair.nodes[0].url, "--clickhouse", pair.servers[1].url, exit=1)["reason"]
+    assert "at n1, ann cannot create tables" in reason and "--clickhouse" in reason
+    assert_nothing_left_in(pair)
+
+
+@pytest.mark.slow
+@whole_server
+def test_shards_with_replicas_keep_the_quorum(cluster):
+    process = stopped_at(cluster.nodes[0], "shards tables, job 3", "--cluster", "all", "--user", "two")
+    last = Engine(cluster.servers[-1], DATABASE)
+    try:
+        [path] = last.query(
+            f"SELECT zookeeper_path FROM system.replicas WHERE database = '{DATABASE}' AND table LIKE '%direct_rows'"
+        ).split()
+        # Only an INSERT with a quorum changes this znode's children.
+        where = f"path = '{path}/quorum' AND name = 'parallel'"
+        changes = last.value(f"SELECT cversion FROM system.zookeeper WHERE {where}")
+    finally:
+        process.terminate()
+        process.send_signal(signal.SIGCONT)
+    report = json.loads(process.communicate()[0])
+    assert int(changes) > 0 and report["passed"] >= 18 and report["failed"] == 0
     assert_nothing_left_in(cluster)
 
 
@@ -424,8 +525,10 @@ def test_a_missing_grant_skips_only_its_jobs(engine, start_node, home, revoked, 
 @whole_server
 def test_without_direct_inserts_nothing_passes(engine, start_node):
     node = start_node(engine, "sqlite", implicit_transactions="true")
-    reasons = having(trial(node.url, exit=7), "skipped")
-    assert len(reasons) == 16 and all("implicit_transactions" in why for why in reasons.values())
+    for words in [], ["--clickhouse", node.url]:
+        reasons = having(trial(node.url, *words, exit=7), "skipped")
+        assert len(reasons) == 16
+        assert all("implicit_transactions" in why and "--clickhouse" in why for why in reasons.values())
     assert_nothing_left(engine, node)
 
 
