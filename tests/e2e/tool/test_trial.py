@@ -371,20 +371,21 @@ def test_the_address_of_another_server_is_not_used(start_pair):
 @pytest.mark.slow
 @whole_server
 def test_shards_with_replicas_keep_the_quorum(cluster):
+    def has_had_quorum(kind):
+        """Only an INSERT with a quorum changes the children of this znode."""
+        table = f"database = '{DATABASE}' AND table LIKE '%{kind}_direct_rows'"
+        path = cluster.servers[0].value(f"SELECT zookeeper_path FROM system.replicas WHERE {table}")
+        znode = f"path = '{path}/quorum' AND name = 'parallel'"
+        return int(cluster.servers[0].value(f"SELECT cversion FROM system.zookeeper WHERE {znode}")) > 0
+
     process = stopped_at(cluster.nodes[0], "shards tables, job 3", "--cluster", "all", "--user", "two")
-    last = Engine(cluster.servers[-1], DATABASE)
     try:
-        [path] = last.query(
-            f"SELECT zookeeper_path FROM system.replicas WHERE database = '{DATABASE}' AND table LIKE '%direct_rows'"
-        ).split()
-        # Only an INSERT with a quorum changes this znode's children.
-        where = f"path = '{path}/quorum' AND name = 'parallel'"
-        changes = last.value(f"SELECT cversion FROM system.zookeeper WHERE {where}")
+        assert has_had_quorum("shards") and not has_had_quorum("replicated")
     finally:
         process.terminate()
         process.send_signal(signal.SIGCONT)
-    report = json.loads(process.communicate()[0])
-    assert int(changes) > 0 and report["passed"] >= 18 and report["failed"] == 0
+        report = json.loads(process.communicate()[0])
+    assert report["passed"] >= 18 and report["failed"] == 0
     assert_nothing_left_in(cluster)
 
 
