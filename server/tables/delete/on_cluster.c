@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See on_cluster.h. One query returns four lists.
+ * See on_cluster.h. One query returns four lists. A table that our account cannot see comes from its file.
  */
 #include "tables/delete/on_cluster.h"
 
@@ -10,7 +10,8 @@
 #include "proto/text.h"
 #include "sql/distributed_engine.h"
 #include "sql/sql.h"
-#include "tables/table.h"
+#include "sql/table_engine.h"
+#include "tables/table_unseen.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -18,7 +19,8 @@
 #define IS_PLAIN_DATABASE                                                                          \
     "database IN (SELECT name FROM system.databases WHERE engine IN ('Atomic', 'Ordinary', "       \
     "'Replicated'))"
-#define SPREADERS "system.tables WHERE " IS_PLAIN_DATABASE " AND engine = 'Distributed'"
+#define ANY_REPLICAS "1000000"
+#define SPREADERS    "system.tables WHERE " IS_PLAIN_DATABASE " AND engine = 'Distributed'"
 
 enum { LIST_MACROS, LIST_CLUSTERS, LIST_TABLES, LIST_SPREADERS };
 enum { CLUSTER_NAME, CLUSTER_SERVERS, CLUSTER_N_SERVERS, CLUSTER_N_SHARDS, CLUSTER_N_LOCAL };
@@ -28,8 +30,11 @@ enum {
 }; /* the account sees its columns, not just its name */
 
 struct search {
+    struct ch_client *client;
+    const struct ch_caps *caps;
     struct on_cluster statement;
-    const json_t *lists;
+    json_t *unlisted; /* those of its reads that system.tables has not listed */
+    json_t *lists;
     const json_t *cluster;
     const json_t *spreader; /* the Distributed table; or NULL */
     bool has_shards;        /* the cluster has several, or that table's has */
@@ -168,18 +173,66 @@ static int judge(struct search *search, struct on_cluster_way *way, struct error
     return 0;
 }
 
-static void listed(void *arg, const struct ch_answer *answer)
+/* failure: or NULL. */
+static void search_end(struct search *search, struct error *failure)
 {
-    struct search *search = arg;
     struct on_cluster_way way = {0};
     struct error error = {0};
-    search->lists = json_array_get(answer->rows, 0);
-    if (answer->code)
-        search->done(search->arg, answer->code, answer->error, &way);
+    if (failure)
+        search->done(search->arg, failure->code, failure, &way);
     else
         search->done(search->arg, judge(search, &way, &error), &error, &way);
     error_clear(&error);
+    json_decref(search->unlisted);
+    json_decref(search->lists);
     free(search);
+}
+
+/* Removes the table from the unlisted reads. False: it is none of them. */
+static bool take_read(struct search *search, const char *database, const char *table)
+{
+    size_t before = json_array_size(search->unlisted);
+    for (size_t i = before; i-- > 0;) {
+        const json_t *read = json_array_get(search->unlisted, i);
+        if (strcmp(member_at(read, 0), database) == 0 && strcmp(member_at(read, 1), table) == 0)
+            json_array_remove(search->unlisted, i);
+    }
+    return json_array_size(search->unlisted) < before;
+}
+
+/* Nobody tells us how many replicas such a table has, so only its path can show that it is sharded.
+ * Without the files, the search goes by what the account sees. */
+static void unseen_listed(void *arg, const struct ch_answer *answer)
+{
+    struct search *search = arg;
+    for (size_t i = 0; i < json_array_size(answer->rows); i++) {
+        const json_t *row = json_array_get(answer->rows, i);
+        if (!take_read(search, member_at(row, UNSEEN_DATABASE), member_at(row, UNSEEN_NAME)))
+            continue;
+        char *engine = table_engine_of(member_at(row, UNSEEN_CREATE));
+        bool is_replicated = engine && chxa_has_prefix(engine, "Replicated");
+        json_array_append_new(json_array_get(search->lists, LIST_TABLES),
+                              json_pack("[O, O, o, s]", json_array_get(row, UNSEEN_DATABASE),
+                                        json_array_get(row, UNSEEN_NAME),
+                                        json_string_nocheck(engine ? engine : ""),
+                                        is_replicated ? ANY_REPLICAS : "0"));
+        free(engine);
+    }
+    search_end(search, answer->code && answer->code != CHXA_E_ACCESS_DENIED ? answer->error : NULL);
+}
+
+static void listed(void *arg, const struct ch_answer *answer)
+{
+    struct search *search = arg;
+    search->lists = json_incref(json_array_get(answer->rows, 0));
+    const json_t *tables = json_array_get(search->lists, LIST_TABLES);
+    for (size_t i = 0; i < json_array_size(tables); i++)
+        take_read(search, member_at(json_array_get(tables, i), TABLE_DATABASE),
+                  member_at(json_array_get(tables, i), TABLE_NAME));
+    if (!answer->code && json_array_size(search->unlisted) && table_unseen_may_exist(search->caps))
+        table_unseen_list(search->client, search->caps, unseen_listed, search);
+    else
+        search_end(search, answer->code ? answer->error : NULL);
 }
 
 /* Appends a condition for the statement's tables. Its first half spares ClickHouse other databases. */
@@ -196,13 +249,18 @@ static void put_tables(const struct on_cluster *statement, const char *column, s
             &databases, column, statement->database, statement->table, &tables);
 }
 
-void on_cluster_find(struct ch_client *client, const struct on_cluster *statement,
-                     on_cluster_cb *done, void *arg)
+void on_cluster_find(struct ch_client *client, const struct ch_caps *caps,
+                     const struct on_cluster *statement, on_cluster_cb *done, void *arg)
 {
     struct search *search = mem_alloc(sizeof *search);
     struct buf replicas = {0};
     struct buf tables = {0};
-    *search = (struct search){.statement = *statement, .done = done, .arg = arg};
+    *search = (struct search){.client = client,
+                              .caps = caps,
+                              .statement = *statement,
+                              .unlisted = json_deep_copy(statement->reads),
+                              .done = done,
+                              .arg = arg};
     put_tables(statement, "table", &replicas);
     put_tables(statement, "name", &tables);
     ch_select_tables(

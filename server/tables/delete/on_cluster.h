@@ -11,13 +11,13 @@
 #ifndef CHXA_TABLES_DELETE_ON_CLUSTER_H
 #define CHXA_TABLES_DELETE_ON_CLUSTER_H
 
-#include "ch/ch_http.h"
+#include "tables/table.h"
 
 /* Its texts must live until the callback. */
 struct on_cluster {
     const char *cluster; /* may have macros */
     const char *database, *table;
-    const json_t *reads; /* [[database, table], …] of its subqueries; only read during the call */
+    const json_t *reads; /* [[database, table], …] of its subqueries; copied */
 };
 
 /* Valid during the callback. */
@@ -29,7 +29,7 @@ struct on_cluster_way {
 /* Errors: as in ch_ask.h; TARGET_NOT_FOUND; TARGET_UNSUPPORTED, with the way out. */
 typedef void on_cluster_cb(void *arg, int code, struct error *error,
                            const struct on_cluster_way *way);
-void on_cluster_find(struct ch_client *client, const struct on_cluster *statement,
-                     on_cluster_cb *done, void *arg);
+void on_cluster_find(struct ch_client *client, const struct ch_caps *caps,
+                     const struct on_cluster *statement, on_cluster_cb *done, void *arg);
 
 #endif

@@ -103,7 +103,7 @@ static void find_way(struct coord_write *write)
     json_t *reads = list_reads(write);
     const struct on_cluster statement = {write->spread.cluster, write->write.target.database,
                                          write->write.target.table, reads};
-    on_cluster_find(write->op.coord->client, &statement, way_found, write);
+    on_cluster_find(write->op.coord->client, &write->op.coord->caps, &statement, way_found, write);
     json_decref(reads);
 }
 
