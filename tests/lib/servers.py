@@ -805,7 +805,9 @@ def main():
                 environment.update(given_store.describe(servers[-1].address), CHXA_TEST_ROOT="/chxa-test")
         if arguments.clickhouse:
             zookeeper = servers[0] if servers else None
-            servers.append(KINDS[arguments.clickhouse](folder.path / "clickhouse", zookeeper).start())
+            server = KINDS[arguments.clickhouse](folder.path / "clickhouse", zookeeper)
+            server.settings = f"<custom_local_disks_base_directory>{folder.path}/</custom_local_disks_base_directory>"
+            servers.append(server.start())
             environment["CHXA_TEST_CLICKHOUSE"] = servers[-1].url
         return subprocess.run(command, env=environment, check=False).returncode
     finally:

@@ -17,6 +17,8 @@ START_TEST(test_caps)
     ck_assert_int_eq(lab_caps.has_data_paths, lab_caps.has_disks);
     ck_assert_int_eq(lab_caps.has_uuid, lab_is_new());
     size_t n_if_new = ch_version_compare(lab_caps.version, "26.7") < 0 ? 4 : 6;
+    n_if_new += *lab_sql("SELECT count() FROM system.settings"
+                         " WHERE name = 'run_query_in_background' FORMAT TSVRaw") == '1';
     ck_assert_uint_eq(lab_caps.insert_params.n, lab_is_new() ? n_if_new : 1);
     ck_assert(lab_caps.has_mutations);
     ck_assert_ptr_nonnull(
