@@ -15,6 +15,7 @@ import java.util.Objects;
 import java.util.UUID;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
+import org.apache.flink.api.common.typeinfo.Types;
 import org.apache.flink.api.connector.sink2.Committer;
 import org.apache.flink.api.connector.sink2.CommitterInitContext;
 import org.apache.flink.api.connector.sink2.Sink;
@@ -22,9 +23,11 @@ import org.apache.flink.api.connector.sink2.StatefulSinkWriter;
 import org.apache.flink.api.connector.sink2.SupportsCommitter;
 import org.apache.flink.api.connector.sink2.SupportsWriterState;
 import org.apache.flink.api.connector.sink2.WriterInitContext;
+import org.apache.flink.api.java.functions.KeySelector;
 import org.apache.flink.core.io.SimpleVersionedSerializer;
 import org.apache.flink.streaming.api.connector.sink2.SupportsPreWriteTopology;
 import org.apache.flink.streaming.api.datastream.DataStream;
+import org.apache.flink.streaming.api.datastream.KeyedStream;
 import org.apache.flink.streaming.api.environment.CheckpointConfig;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -48,6 +51,8 @@ public final class ChxaSink<T>
     /** Those of the job that the sink is put into. The interval is not positive if it makes no checkpoints. */
     long checkpointIntervalMs;
     long checkpointTimeoutMs;
+    /** Whether all rows of a key are known to reach one subtask. */
+    boolean isKeyed;
 
     private ChxaSink(Builder<T> options) {
         this.options = options;
@@ -57,7 +62,7 @@ public final class ChxaSink<T>
         return new Builder<>();
     }
 
-    /** Called when the job is put together. The rows go on as they are. */
+    /** Called when the job is put together. The rows go on as they are, unless they need a {@link Shuffle}. */
     @Override
     public DataStream<T> addPreWriteTopology(DataStream<T> rows) {
         SinkNames.requireUnique(this, rows.getExecutionEnvironment());
@@ -68,7 +73,13 @@ public final class ChxaSink<T>
             LOG.warn("{}: this job makes no checkpoints, so its rows appear only when it ends. Set execution.checkpointing.interval",
                 options.sinkName);
         }
-        return rows;
+        if (options.keyHash != null && checkpoints.isUnalignedCheckpointsEnabled()) {
+            LOG.warn("{}: with unaligned checkpoints, an update can overtake a row that another subtask has read, and lose "
+                + "against it. Turn execution.checkpointing.unaligned.enabled off while the source reads its snapshot", options.sinkName);
+        }
+        DataStream<T> routed = options.keyHash == null ? rows : rows.keyBy(options.keyHash, Types.INT);
+        isKeyed = routed instanceof KeyedStream;
+        return routed;
     }
 
     @Override
@@ -108,6 +119,9 @@ public final class ChxaSink<T>
         private String[] columns = {};
         String versionColumn;
         Updates updates; // null: the sink sends none
+        KeySelector<T, Integer> keyHash; // null: the sink does not shuffle
+        /** Why the rows of a key may reach several subtasks, and what to do about that; null: they cannot. */
+        String whyUnkeyed = "the stream is not keyed. Put keyBy, with the columns of the table's ORDER BY, right before sinkTo";
         String format = "RowBinary";
         private WriteMode writeMode = WriteMode.RANDOM;
         Duration deadline = Duration.ofMinutes(2);
@@ -170,6 +184,8 @@ public final class ChxaSink<T>
         /**
          * A column that the sink fills by itself: {@code UInt64}, larger in a row that was written later. Tables of the engine
          * {@code ReplacingMergeTree} keep the latest row by it. The encoder does not write it, and {@link #columns} does not name it.
+         *
+         * <p>Only the versions of one subtask are in order, so give the sink a stream that is keyed by the table's ORDER BY.
          */
         public Builder<T> versionColumn(String name) {
             versionColumn = name;

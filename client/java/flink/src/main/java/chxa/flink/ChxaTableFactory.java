@@ -118,7 +118,8 @@ public final class ChxaTableFactory implements DynamicTableSinkFactory {
             }
         });
         return new ChxaTableSink(sink, format, context.getPhysicalRowDataType(), primaryKey(context), options.get(DELETED_COLUMN),
-            options.get(NULLS) == Nulls.DEFAULT, options.getOptional(FactoryUtil.SINK_PARALLELISM).orElse(null));
+            options.get(NULLS) == Nulls.DEFAULT, options.getOptional(FactoryUtil.SINK_PARALLELISM).orElse(null),
+            new Shuffle(context.getConfiguration()));
     }
 
     private static ChxaSink.Builder<RowData> builder(ReadableConfig options) {

@@ -35,9 +35,10 @@ final class ChxaTableSink implements DynamicTableSink {
     private final String deletedColumn; // null: the table takes inserts only
     private final boolean nullIsDefault;
     private final Integer parallelism;
+    private final Shuffle shuffle;
 
     ChxaTableSink(ChxaSink.Builder<RowData> sink, EncodingFormat<SerializationSchema<RowData>> format, DataType rowType,
-        Set<String> primaryKey, String deletedColumn, boolean nullIsDefault, Integer parallelism) {
+        Set<String> primaryKey, String deletedColumn, boolean nullIsDefault, Integer parallelism, Shuffle shuffle) {
         this.sink = sink;
         this.format = format;
         this.rowType = rowType;
@@ -45,6 +46,7 @@ final class ChxaTableSink implements DynamicTableSink {
         this.deletedColumn = deletedColumn;
         this.nullIsDefault = nullIsDefault;
         this.parallelism = parallelism;
+        this.shuffle = shuffle;
     }
 
     @Override
@@ -59,7 +61,7 @@ final class ChxaTableSink implements DynamicTableSink {
         if (format == null) {
             SqlRows rows = new SqlRows((RowType) rowType.getLogicalType(), fields, deletedColumn, nullIsDefault);
             sink.updates = deletedColumn == null ? null : new Updates(primaryKey, deletedColumn);
-            check(rows);
+            check(rows, context.isBounded());
             sink.rows = rows;
         } else {
             DataType written = Projection.of(fields).project(rowType);
@@ -85,7 +87,7 @@ final class ChxaTableSink implements DynamicTableSink {
 
     @Override
     public DynamicTableSink copy() {
-        return new ChxaTableSink(sink, format, rowType, primaryKey, deletedColumn, nullIsDefault, parallelism);
+        return new ChxaTableSink(sink, format, rowType, primaryKey, deletedColumn, nullIsDefault, parallelism, shuffle);
     }
 
     @Override
@@ -95,7 +97,7 @@ final class ChxaTableSink implements DynamicTableSink {
 
     // ---- the two tables ----
 
-    private void check(SqlRows rows) {
+    private void check(SqlRows rows, boolean isBatch) {
         try {
             sink.checkSinkName();
             ChxaClient client = sink.client(DEADLINE);
@@ -104,6 +106,7 @@ final class ChxaTableSink implements DynamicTableSink {
             TableSchema table = TableSchema.read(client, sink.databaseName, sink.tableName);
             if (sink.updates != null) {
                 sink.updates.check(client, table, sink);
+                route(client, isBatch);
             }
             sink.bind(rows, table);
         } catch (ChxaException e) {
@@ -111,6 +114,13 @@ final class ChxaTableSink implements DynamicTableSink {
         } catch (IllegalArgumentException e) {
             throw new ValidationException(e.getMessage());
         }
+    }
+
+    /** A batch job has only inserts, and they have no order that a shuffle could keep. */
+    private void route(ChxaClient client, boolean isBatch) throws ChxaException {
+        String whyNot = isBatch ? null : shuffle.whyNot(client, sink.sinkName);
+        sink.keyHash = isBatch || whyNot != null ? null : new KeyHash((RowType) rowType.getLogicalType(), primaryKey);
+        sink.whyUnkeyed = shuffle.isForced() ? null : whyNot;
     }
 
     /** Rows in one of Flink's own formats, a line each. */

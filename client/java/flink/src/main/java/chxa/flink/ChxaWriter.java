@@ -50,6 +50,8 @@ import org.slf4j.LoggerFactory;
 final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSinkWriter<T, Committable> {
     private static final Logger LOG = LoggerFactory.getLogger(ChxaWriter.class);
     private static final Duration ROLLBACK_DEADLINE = Duration.ofSeconds(5);
+    /** After a sink's name, it names the sink whose epoch counts the starts. */
+    static final String VERSIONS = ".version";
     private static final long KEEP_ALIVE_MS = 30_000;
     /** Well below chxad's limit for a transaction, also with materialized views. */
     private static final int WRITES_MAX = 100;
@@ -114,10 +116,17 @@ final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSi
                     takeOver(old.text("sink"), restored, lineages);
                 }
             }
+            if (options.keyHash != null) {
+                Shuffle.remember(client, options.sinkName);
+            }
             version = options.versionColumn == null ? 0 : takeVersions();
             buffer = new RowBuffer<>(options, client, context);
         } catch (ChxaException e) {
             throw failed(e);
+        }
+        if (options.versionColumn != null && parallelism > 1 && subtask == 0 && !sink.isKeyed && options.whyUnkeyed != null) {
+            LOG.warn("{}: if the rows of one key reach different subtasks, an older row can replace a newer one. The sink cannot "
+                + "prevent that, because {}", options.sinkName, options.whyUnkeyed);
         }
         pacer = new Pacer(sink);
         every(options.writeIdle.toMillis(), this::sendIfQuiet);
@@ -131,7 +140,7 @@ final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSi
      * the starts, so the clocks need not agree. The count begins with the time, for somebody may have made chxad forget the sink.
      */
     private long takeVersions() throws ChxaException {
-        String starts = options.sinkName + ".version";
+        String starts = options.sinkName + VERSIONS;
         for (;;) {
             long next = Math.max(System.currentTimeMillis() / 1000, client.sink(starts).number("epoch") + 1);
             try {

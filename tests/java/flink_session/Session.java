@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import java.io.BufferedReader;
+import java.io.InputStreamReader;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.Map;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
+import org.apache.flink.configuration.Configuration;
+import org.apache.flink.core.execution.JobClient;
+import org.apache.flink.core.execution.SavepointFormatType;
+import org.apache.flink.table.api.TableEnvironment;
+
+/**
+ * Starts SQL jobs and lets them run, as Flink's SQL client does. Each line of its input is "start SCRIPT", "cancel" or
+ * "stop FOLDER", which makes a savepoint there. It answers "-- done", or with the error and "-- refused".
+ */
+public final class Session {
+    private static final Pattern SET = Pattern.compile("SET '(.*)' = '(.*)'");
+    private static JobClient job;
+
+    private Session() {
+    }
+
+    public static void main(String[] args) throws Exception {
+        BufferedReader input = new BufferedReader(new InputStreamReader(System.in));
+        for (String line = input.readLine(); line != null; line = input.readLine()) {
+            String[] words = line.split(" ", 2);
+            try {
+                if (words[0].equals("start")) {
+                    start(Files.readString(Path.of(words[1])));
+                } else if (words[0].equals("stop")) {
+                    job.stopWithSavepoint(false, words[1], SavepointFormatType.CANONICAL).get();
+                    job.getJobExecutionResult().get();
+                } else {
+                    job.cancel().get();
+                    job.getJobExecutionResult().exceptionally(cancelled -> null).get();
+                }
+                System.out.println("-- done");
+            } catch (Exception e) {
+                e.printStackTrace(System.out);
+                System.out.println("-- refused");
+            }
+        }
+        System.exit(0);
+    }
+
+    private static void start(String script) {
+        TableEnvironment table = TableEnvironment.create(Configuration.fromMap(
+            Map.of("rest.bind-address", "127.0.0.1", "jobmanager.bind-host", "127.0.0.1")));
+        for (String statement : script.split(";\n")) {
+            Matcher setting = SET.matcher(statement.strip());
+            if (setting.matches()) {
+                table.getConfig().set(setting.group(1), setting.group(2));
+            } else if (!statement.isBlank()) {
+                table.executeSql(statement).getJobClient().ifPresent(Session::watch);
+            }
+        }
+    }
+
+    private static void watch(JobClient started) {
+        job = started;
+        job.getJobExecutionResult().whenComplete((result, error) -> {
+            if (error == null) {
+                System.out.println("-- the job has ended");
+            } else if (!error.toString().contains("JobCancellationException")) {
+                error.printStackTrace(System.out);
+                System.out.println("-- the job has failed");
+            }
+        });
+    }
+}
