@@ -2,6 +2,9 @@
 package chxa.connect;
 
 import chxa.client.ClickHouseType;
+import chxa.client.Destination;
+import chxa.client.Destinations;
+import chxa.client.FinalPromise;
 import chxa.client.TableSchema;
 import java.math.BigInteger;
 import java.util.ArrayList;
@@ -14,9 +17,12 @@ import java.util.function.Supplier;
 import java.util.stream.Collectors;
 import org.apache.kafka.connect.errors.ConnectException;
 import org.apache.kafka.connect.errors.DataException;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
 
 /** The columns of a table that say which row a change event replaces, and whether it deletes it. Thread-safe. */
 final class ChangeColumns {
+    private static final Logger LOG = LoggerFactory.getLogger("chxa.connect.FinalPromise"); // users may filter by it
     private static final String VERSION = "_version";
     private static final String DELETED = "is_deleted";
 
@@ -34,8 +40,8 @@ final class ChangeColumns {
     ChangeColumns(TableSchema schema, Destinations destinations) {
         table = schema.name();
         Map<String, ClickHouseType> columns = schema.columns();
-        Destination.Definition stored = destinations.all.get(schema.isDistributed() ? 1 : 0).table;
-        isLog = !stored.engine.matches(".*ReplacingMergeTree|Null");
+        Destination.Definition stored = destinations.all().get(schema.isDistributed() ? 1 : 0).table();
+        isLog = !stored.engine().matches(".*ReplacingMergeTree|Null");
         engineVersion = stored.version();
         engineVersionHasDefault = schema.hasDefault(engineVersion);
         boolean hasBoth = stored.mark() != null;
@@ -54,13 +60,13 @@ final class ChangeColumns {
                 required.add(name);
             }
         });
-        for (Destination one : destinations.all) {
-            if (one.table.engine.endsWith("ReplacingMergeTree")
-                && (!one.isBehindView || deleted != null && one.gets(deleted))) {
+        for (Destination one : destinations.all()) {
+            if (one.table().engine().endsWith("ReplacingMergeTree")
+                && (!one.isBehindView() || deleted != null && one.gets(deleted))) {
                 keys.add(new SortingKey(one));
             }
         }
-        promise = new FinalPromise(destinations, versions, deleted);
+        promise = new FinalPromise(destinations, versions, deleted, LOG::warn);
     }
 
     List<Object> names() {
@@ -79,7 +85,7 @@ final class ChangeColumns {
         LiveRows live) {
         promise.warnOnce(event.primaryKey(), fields.keySet());
         for (SortingKey key : keys) {
-            if (!key.destination.isBehindView && key.lacksPrimaryKey(fields, event) && key.engineDeletes
+            if (!key.destination.isBehindView() && key.lacksPrimaryKey(fields, event) && key.engineDeletes
                 && !live.add(event, key.values(fields))) {
                 throw new ConnectException("two rows of the source have the same ORDER BY in " + table + ", so one "
                     + "would replace the other. Add the primary key " + event.primaryKey() + " to it. To keep only the "
@@ -90,7 +96,7 @@ final class ChangeColumns {
             return null;
         }
         List<SortingKey> copies = new ArrayList<>(keys);
-        copies.removeIf(key -> key.destination.isBehindView && !key.isCopy(fields, event, versionFields()));
+        copies.removeIf(key -> key.destination.isBehindView() && !key.isCopy(fields, event, versionFields()));
         if (event.isDelete()) {
             if (deleted != null) {
                 copies.forEach(key -> key.checkDelete(fields, event, required, lacksOldRows));
@@ -127,7 +133,7 @@ final class ChangeColumns {
         if (deleted == null || keepsAll) {
             if (isCertain) {
                 throw new ConnectException("an update changes the ORDER BY of its row in "
-                    + moved.destination.table.name + ", and " + table + " cannot store the delete of the old row: "
+                    + moved.destination.table().name() + ", and " + table + " cannot store the delete of the old row: "
                     + (keepsAll ? "it keeps every event. Order the view's target by the primary key only"
                         : "add the column is_deleted UInt8"));
             }

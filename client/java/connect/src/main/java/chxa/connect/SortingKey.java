@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package chxa.connect;
 
+import chxa.client.Destination;
 import chxa.client.SqlText;
 import java.util.ArrayList;
 import java.util.HashSet;
@@ -43,13 +44,13 @@ final class SortingKey {
     enum Move { NO, KEPT, PERHAPS, YES }
 
     SortingKey(Destination destination) {
-        engineDeletes = destination.table.mark() != null;
+        engineDeletes = destination.table().mark() != null;
         this.destination = destination;
-        Destination.Definition table = destination.table;
-        SqlText.split(table.sortingKey).forEach(element -> elements.add(table.namedIn(element)));
+        Destination.Definition table = destination.table();
+        SqlText.split(table.sortingKey()).forEach(element -> elements.add(table.namedIn(element)));
         elements.forEach(columns::addAll);
-        bare = fields(new HashSet<>(SqlText.elements(table.sortingKey)));
-        Matcher ttl = TTL.matcher(Destinations.LITERAL.matcher(table.engineFull).replaceAll("''"));
+        bare = fields(new HashSet<>(SqlText.elements(table.sortingKey())));
+        Matcher ttl = TTL.matcher(table.clauses());
         if (ttl.find() && !ttl.group(1).contains(" GROUP BY ")) {
             SqlText.split(ttl.group(1)).stream().filter(rule -> !KEEPS_ROWS.matcher(rule).find())
                 .forEach(rule -> expiring.addAll(table.namedIn(rule)));
@@ -74,7 +75,7 @@ final class SortingKey {
     }
 
     boolean isPartitioned() {
-        return destination.table.engineFull.contains(" PARTITION BY ");
+        return destination.table().clauses().contains(" PARTITION BY ");
     }
 
     /** Equal for two tables that treat events alike. */
@@ -134,7 +135,7 @@ final class SortingKey {
      * @throws DataException if the delete would hit another row, or expire before its own
      */
     void checkDelete(Map<String, Object> fields, ChangeEvent delete, Set<String> required, boolean lacksOldRows) {
-        String owner = destination.isBehindView ? destination.table.name + "'s " : "the table's ";
+        String owner = destination.isBehindView() ? destination.table().name() + "'s " : "the table's ";
         for (String field : fields()) {
             if (fields.get(field) == null && required.contains(field)) {
                 throw new DataException("the delete lacks " + field + ", which is in " + owner + "ORDER BY" + ADVICE);

@@ -3,6 +3,7 @@ package chxa.connect;
 
 import chxa.client.Batch;
 import chxa.client.ClickHouseType;
+import chxa.client.Destinations;
 import chxa.client.Insert;
 import chxa.client.JsonRow;
 import chxa.client.TableSchema;

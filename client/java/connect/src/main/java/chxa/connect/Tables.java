@@ -4,6 +4,7 @@ package chxa.connect;
 import chxa.client.BatchWriter;
 import chxa.client.ChxaClient;
 import chxa.client.ChxaException;
+import chxa.client.Destinations;
 import chxa.client.ErrorCode;
 import chxa.client.Route;
 import chxa.client.TableSchema;

@@ -106,6 +106,7 @@ final class ChxaTableSink implements DynamicTableSink {
             TableSchema table = TableSchema.read(client, sink.databaseName, sink.tableName);
             if (sink.updates != null) {
                 sink.updates.check(client, table, sink);
+                sink.updates.warn(client, table, sink);
                 route(client, isBatch);
             }
             sink.bind(rows, table);

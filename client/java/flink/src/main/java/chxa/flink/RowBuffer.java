@@ -39,6 +39,7 @@ final class RowBuffer<T> {
     private final ChxaClient client;
     private final SinkWriterMetricGroup metrics;
     private final int batchBytes;
+    private final boolean isFirstSubtask; // it warns for all
     private final KeptRecords<T> kept; // null: there is no handler to keep them for
     private final Set<String> checkedLayouts = new HashSet<>(); // nodes may differ
     private TableSchema table; // null: it cannot be read
@@ -50,6 +51,7 @@ final class RowBuffer<T> {
         this.options = options;
         this.client = client;
         metrics = context.metricGroup();
+        isFirstSubtask = context.getTaskInfo().getIndexOfThisSubtask() == 0;
         kept = options.badRowHandler == null ? null : new KeptRecords<>(context.<T>createInputSerializer());
         batchBytes = Math.max(BATCH_BYTES_MIN, Math.min(options.replayBytes, BATCH_BYTES_MAX));
         bind(firstRead());
@@ -189,10 +191,14 @@ final class RowBuffer<T> {
         if (layout == null || checkedLayouts.contains(layout)) {
             return;
         }
+        TableSchema now = TableSchema.read(client, options.databaseName, options.tableName);
         try {
-            options.updates.check(client, TableSchema.read(client, options.databaseName, options.tableName), options);
+            options.updates.check(client, now, options);
         } catch (IllegalArgumentException e) {
             throw new IOException(e.getMessage(), e);
+        }
+        if (isFirstSubtask) {
+            options.updates.warn(client, now, options);
         }
         checkedLayouts.add(layout);
     }

@@ -3,17 +3,23 @@ package chxa.flink;
 
 import chxa.client.ChxaClient;
 import chxa.client.ChxaException;
+import chxa.client.Destinations;
+import chxa.client.FinalPromise;
 import chxa.client.Route;
 import chxa.client.TableSchema;
 import java.io.Serializable;
 import java.util.Arrays;
 import java.util.HashSet;
+import java.util.List;
 import java.util.Set;
 import java.util.regex.Pattern;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
 
 /** What a table must be like, so that an update or a delete replaces the old row. */
 final class Updates implements Serializable {
     private static final long serialVersionUID = 1;
+    private static final Logger LOG = LoggerFactory.getLogger(Updates.class);
 
     private final HashSet<String> primaryKey;
     private final String deletedColumn;
@@ -44,6 +50,18 @@ final class Updates implements Serializable {
         }
     }
 
+    /** Warns of this table, and of its views' targets, if FINAL may not show the source there. It never fails. */
+    void warn(ChxaClient client, TableSchema table, ChxaSink.Builder<?> sink) {
+        try {
+            Destinations destinations = new Destinations(client, List.of(sink.databaseName, sink.tableName), table,
+                table.isDistributed() ? Route.read(client, table) : null, !"skip".equals(sink.parameters.get("views")));
+            new FinalPromise(destinations, List.of(sink.versionColumn), deletedColumn, LOG::warn)
+                .warnOnce(primaryKey, Set.of());
+        } catch (ChxaException e) {
+            LOG.warn("{}: cannot check the shape of {}: {}", sink.sinkName, sink.table(), e.getMessage());
+        }
+    }
+
     /** ClickHouse replaces rows that are equal in ORDER BY; Flink updates those that are equal in the primary key. */
     private void checkReplacing(String engineFull, String orderBy, ChxaSink.Builder<?> sink) {
         String own = sink.versionColumn + ", " + deletedColumn;
@@ -52,7 +70,8 @@ final class Updates implements Serializable {
         Set<String> sortingKey = new HashSet<>(Arrays.asList(orderBy.replace("`", "").split(", ")));
         if (primaryKey.isEmpty() || !replaces || !primaryKey.equals(sortingKey)) {
             throw new IllegalArgumentException("Updates of " + sink.table() + " need ENGINE = ReplacingMergeTree(" + own
-                + ") and an ORDER BY of the columns that are the PRIMARY KEY here. The table has " + engine);
+                + ") and an ORDER BY of the columns that are the PRIMARY KEY here. To sort by more than the source's "
+                + "key, name those columns in both. The table has " + engine);
         }
     }
 }

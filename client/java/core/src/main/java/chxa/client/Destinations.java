@@ -1,14 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-package chxa.connect;
+package chxa.client;
 
-import chxa.client.ChxaClient;
-import chxa.client.ChxaException;
-import chxa.client.Json;
-import chxa.client.Route;
-import chxa.client.SqlText;
-import chxa.client.TableSchema;
 import java.util.ArrayList;
 import java.util.Collection;
+import java.util.Collections;
 import java.util.HashMap;
 import java.util.LinkedHashSet;
 import java.util.List;
@@ -19,7 +14,7 @@ import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 
 /** Finds the tables that the rows of an INSERT reach, through Distributed tables and views. Immutable once made. */
-final class Destinations {
+public final class Destinations {
     static final Pattern LITERAL = Pattern.compile("'(?:[^'\\\\]|\\\\.)*+'");
     private static final String NAME = "(?:`(?:[^`\\\\]|\\\\.)*+`|\\w++)";
     private static final Pattern VIEW_TO = Pattern.compile(
@@ -33,16 +28,20 @@ final class Destinations {
     private static final Pattern ALIASED = Pattern.compile("(.*) AS (" + NAME + ")");
     private static final int DEPTH_MAX = 16; // views may form a circle
 
-    /** The INSERT's table comes first. */
-    final List<Destination> all = new ArrayList<>();
+    private final List<Destination> all = new ArrayList<>();
     /** Why other tables that the rows reach are not among them. */
     final Set<String> unknown = new LinkedHashSet<>();
     private final ChxaClient client;
     private final boolean followsViews;
     private final Map<List<String>, List<Json>> asked = new HashMap<>(); // by database and name: each node's answer
 
-    /** route: of a Distributed table; else null. */
-    Destinations(ChxaClient client, List<String> name, TableSchema schema, Route route, boolean followsViews)
+    /**
+     * Asks ClickHouse.
+     *
+     * @param name the database and the name of the INSERT's table
+     * @param route of a Distributed table; else null
+     */
+    public Destinations(ChxaClient client, List<String> name, TableSchema schema, Route route, boolean followsViews)
         throws ChxaException {
         this.client = client;
         this.followsViews = followsViews;
@@ -58,8 +57,13 @@ final class Destinations {
         addViews(name, first, 1);
     }
 
+    /** The INSERT's table comes first. */
+    public List<Destination> all() {
+        return Collections.unmodifiableList(all);
+    }
+
     /** Its answer changes if one of these tables or views does, or gets another view. */
-    String definitionsQuery() {
+    public String definitionsQuery() {
         return "SELECT create_table_query, dependencies_database, dependencies_table FROM system.tables WHERE database "
             + "IN (" + literals(0) + ") AND name IN (" + literals(1) + ") ORDER BY database, name";
     }

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-package chxa.connect;
+package chxa.client;
 
-import chxa.client.SqlText;
 import java.util.HashMap;
 import java.util.HashSet;
 import java.util.LinkedHashSet;
@@ -13,7 +12,7 @@ import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 
 /** A table that the rows of an INSERT reach, and the fields of which it makes its columns. Immutable. */
-final class Destination {
+public final class Destination {
     final Definition table;
     final boolean isBehindView;
     private final Destination from; // null: the INSERT names this table
@@ -23,7 +22,7 @@ final class Destination {
     private final Set<String> filtered; // the columns of from by which a view selects rows
 
     /** What ClickHouse shows of a table. */
-    static final class Definition {
+    public static final class Definition {
         private static final String NAME = "(`[^`]+`|[\\w.]+)";
         private static final Pattern REPLACING = Pattern.compile(
             "\\w*ReplacingMergeTree\\((?:" + Destinations.LITERAL + ", )*" + NAME + "(?:, " + NAME + ")?\\)");
@@ -39,13 +38,33 @@ final class Destination {
         /** Of the columns that have a default or are computed. */
         final Map<String, String> expressions = new HashMap<>();
 
+        /** With its database, in quotes. */
+        public String name() {
+            return name;
+        }
+
+        /** Without its arguments. */
+        public String engine() {
+            return engine;
+        }
+
+        /** The engine with its arguments and clauses. Their strings are emptied, so a search finds no words in them. */
+        public String clauses() {
+            return Destinations.LITERAL.matcher(engineFull).replaceAll("''");
+        }
+
+        /** The expressions of ORDER BY, with commas between them. */
+        public String sortingKey() {
+            return sortingKey;
+        }
+
         /** The column that a ReplacingMergeTree names as its version; null: none. */
-        String version() {
+        public String version() {
             return argument(1);
         }
 
         /** Likewise, as the mark of a delete. */
-        String mark() {
+        public String mark() {
             return argument(2);
         }
 
@@ -60,7 +79,8 @@ final class Destination {
             return all;
         }
 
-        Set<String> namedIn(String expression) {
+        /** The columns that the expression names. */
+        public Set<String> namedIn(String expression) {
             return columns().stream().filter(column -> SqlText.names(expression, column))
                 .collect(Collectors.toCollection(LinkedHashSet::new));
         }
@@ -99,18 +119,28 @@ final class Destination {
         return found;
     }
 
+    /** What ClickHouse shows of it. */
+    public Definition table() {
+        return table;
+    }
+
+    /** Whether the rows reach it through a materialized view. */
+    public boolean isBehindView() {
+        return isBehindView;
+    }
+
     /** Equal for two that make their columns alike. */
-    List<Object> names() {
+    public List<Object> names() {
         return List.of(table.name, inputs, fed, copied, filtered);
     }
 
     /** The field whose value this column stores as it is; null: there is none. */
-    String field(String column) {
+    public String field(String column) {
         return from == null ? column : copied.containsKey(column) ? from.field(copied.get(column)) : null;
     }
 
     /** The fields of a row from which these columns get their values, also through defaults and expressions. */
-    Set<String> sources(Set<String> columns, Map<String, Object> fields) {
+    public Set<String> sources(Set<String> columns, Map<String, Object> fields) {
         Set<String> found = new LinkedHashSet<>();
         Set<String> seen = new HashSet<>();
         columns.forEach(column -> follow(column, fields, seen, found));
@@ -140,7 +170,7 @@ final class Destination {
     }
 
     /** Whether rows arrive with this field, whatever its value is. */
-    boolean gets(String field) {
+    public boolean gets(String field) {
         Map<String, Object> row = Map.of(field, 1);
         return !sources(table.columns(), row).isEmpty()
             && (from == null || from.gets(field) && from.sources(filtered, row).isEmpty());

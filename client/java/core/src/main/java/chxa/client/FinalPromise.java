@@ -1,25 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
-package chxa.connect;
+package chxa.client;
 
-import chxa.client.SqlText;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.Consumer;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import java.util.stream.Collectors;
-import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 
 /**
  * Warns of each table in which {@code FINAL} may not show the source. That is promised for one shape: a
  * ReplacingMergeTree with the connector's version and mark of a delete, whose ORDER BY is just the primary key, whose
  * PARTITION BY names no other column, and which has no TTL. Other tables get their events all the same. Thread-safe.
  */
-final class FinalPromise {
-    private static final Logger LOG = LoggerFactory.getLogger(FinalPromise.class);
+public final class FinalPromise {
     private static final Pattern PARTITION_BY = Pattern.compile(" PARTITION BY (.*?) (?:PRIMARY KEY|ORDER BY) ");
 
     private final String table;
@@ -27,19 +24,24 @@ final class FinalPromise {
     private final Set<String> unknown;
     private final List<String> versions;
     private final String deleted;
+    private final Consumer<String> log;
     private final Set<Set<String>> seenKeys = ConcurrentHashMap.newKeySet(); // several topics may fill one table
     private final Set<String> warned = ConcurrentHashMap.newKeySet();
 
     /**
-     * @param versions the fields that get the position in the source's log, unless the source has them
+     * The connectors for Flink and Kafka Connect share it, so that they warn alike.
+     *
+     * @param versions the fields that the connector fills with a version, unless the source has them
      * @param deleted the field that marks a delete; null: there is none
+     * @param log gets the warnings
      */
-    FinalPromise(Destinations destinations, List<String> versions, String deleted) {
-        this.versions = versions;
+    public FinalPromise(Destinations destinations, List<String> versions, String deleted, Consumer<String> log) {
+        this.versions = new ArrayList<>(versions); // which may be asked for null
+        this.log = log;
         this.deleted = deleted;
-        table = destinations.all.get(0).table.name;
+        table = destinations.all().get(0).table.name;
         unknown = destinations.unknown;
-        for (Destination one : destinations.all) {
+        for (Destination one : destinations.all()) {
             String engine = one.table.engine;
             if (one.isBehindView ? engine.endsWith("ReplacingMergeTree") : engine.endsWith("MergeTree")) {
                 judged.add(one);
@@ -48,14 +50,14 @@ final class FinalPromise {
     }
 
     /** Equal for two that give the same warnings. */
-    List<Object> names() {
+    public List<Object> names() {
         return List.of(unknown, judged.stream().map(one -> Arrays.asList(one.names(), one.table.version(),
             one.table.mark(), one.table.sortingKey, partitionColumns(one.table), one.table.hasTtl))
             .collect(Collectors.toList()));
     }
 
     private static Set<String> partitionColumns(Destination.Definition of) {
-        Matcher clause = PARTITION_BY.matcher(Destinations.LITERAL.matcher(of.engineFull).replaceAll("''"));
+        Matcher clause = PARTITION_BY.matcher(of.clauses());
         return clause.find() ? of.namedIn(clause.group(1)) : Set.of();
     }
 
@@ -64,7 +66,7 @@ final class FinalPromise {
      *
      * @param fields of the source's row
      */
-    void warnOnce(Set<String> primaryKey, Set<String> fields) {
+    public void warnOnce(Set<String> primaryKey, Set<String> fields) {
         if (!seenKeys.add(primaryKey)) {
             return;
         }
@@ -76,8 +78,8 @@ final class FinalPromise {
 
     private void warn(String where, String why) {
         if (why != null && warned.add(where)) {
-            LOG.warn("FINAL may not show the source in {}: {}. See \"Change data capture\" in the connector's README",
-                where, why);
+            log.accept("FINAL may not show the source in " + where + ": " + why
+                + ". See \"Mirror a database\" in chxa's manual");
         }
     }
 
