@@ -2,19 +2,16 @@
 """The tier cdc: PostgreSQL, Debezium, Kafka, two distributed workers, chxad, ClickHouse."""
 
 import json
-import os
-import pathlib
 import random
 import shutil
-import signal
-import subprocess
 
 import pytest
 
 import servers
-from conftest import resolve, run
+from conftest import resolve
 from connect_worker import DistributedWorker, sink
 from rest import Client, until
+from source_servers import Postgres
 
 pytestmark = pytest.mark.only_in("cdc")
 
@@ -76,46 +73,11 @@ COLUMNS = {
 ADDED = {"added": ("text", "Nullable(String)", "'new ' || r", "added", "added")}
 
 
-class Postgres(servers.Server):
-    """It refuses to run as root; its folder must then be one that its own user can reach."""
-
-    name = "postgres"
-
-    def __init__(self, folder):
-        super().__init__(folder)
-        found = sorted(pathlib.Path("/usr/lib/postgresql").glob("*/bin/postgres"))
-        assert found, "PostgreSQL is missing: tests/lib/install cdc"
-        self.bin, self.as_user, self.port = found[-1].parent, [], None
-        if os.getuid() == 0:
-            shutil.chown(folder, "postgres")
-            self.as_user = ["setpriv", "--reuid=postgres", "--regid=postgres", "--clear-groups", "--pdeathsig=KILL"]
-        run(
-            [*self.as_user, self.bin / "initdb", "-N", "-E", "UTF8", "--locale=C", "-U", "postgres", "data"], cwd=folder
-        )
-
-    def choose_ports(self):
-        self.port = servers.free_port()
-
-    def command(self):
-        settings = ["--wal_level=logical", "--fsync=off", "--unix_socket_directories="]
-        return [*self.as_user, self.bin / "postgres", "-D", "data", "-h", "127.0.0.1", "-p", self.port, *settings]
-
-    def is_up(self):
-        return subprocess.run([self.bin / "pg_isready", "-q", "-h", "127.0.0.1", "-p", str(self.port)]).returncode == 0
-
-    def query(self, statement):
-        address = ["-h", "127.0.0.1", "-p", self.port, "-U", "postgres"]
-        return run(
-            [self.bin / "psql", *address, "-XAtq", "-c", statement], env={**os.environ, "PGCLIENTENCODING": "UTF8"}
-        )
-
-
 @pytest.fixture
 def postgres():
     folder = servers.Folder("chxa-postgres-")
     server = Postgres(folder.path).start()
     yield server
-    server.process.send_signal(signal.SIGINT)  # SIGTERM would wait for its clients
     server.stop()
     folder.remove()
 

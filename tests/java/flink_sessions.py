@@ -21,7 +21,7 @@ def session_classes(connector):
 
 class Session(servers.Server):
     name = "flink"
-    java = JVM
+    java = [*JVM, "-Xms512m", "-XX:MetaspaceSize=256m"]  # growing to these takes a second of each start
 
     def __init__(self, folder, version, connector, *jars):
         super().__init__(folder)

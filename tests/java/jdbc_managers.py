@@ -8,8 +8,8 @@ import subprocess
 
 import pytest
 
-import connect_cdc
 import servers
+import source_servers
 from conftest import JAVA, JVM, OUT, compile_programs, converse, resolve, sources_in
 from fixtures import renew_time_limit
 from jdbc_servers import *  # noqa: F403
@@ -71,7 +71,7 @@ def test_every_value_in_every_column(calls, node):
 # ---- managers ----
 
 
-class Postgres(connect_cdc.Postgres):
+class Postgres(source_servers.Postgres):
     def command(self):
         return [*super().command(), "--max_prepared_transactions=10"]
 

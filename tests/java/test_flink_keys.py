@@ -44,11 +44,28 @@ COLUMNS = ", ".join(f"{name} {kind[1]}" for name, kind in KEY.items()) + ", v In
 ORDER = f"ORDER BY ({', '.join(KEY)}) SETTINGS allow_nullable_key = 1"
 
 
-@pytest.fixture(scope="module", params=[OLDEST, NEWEST])
-def shared_session(request, jars, folder):
-    session = Session(folder / f"keys-{request.param}", request.param, jars["flink"])
-    yield session
-    session.kill()
+@pytest.fixture(params=[OLDEST, NEWEST])
+def version(request):
+    return request.param
+
+
+def in_ci_on(version):
+    """CI has no time for the other Flink."""
+    both = [pytest.param(one, marks=[] if one == version else [pytest.mark.slow]) for one in (OLDEST, NEWEST)]
+    return pytest.mark.parametrize("version", both)
+
+
+@pytest.fixture(scope="module")
+def sessions(jars, folder):
+    sessions = {version: Session(folder / f"keys-{version}", version, jars["flink"]) for version in (OLDEST, NEWEST)}
+    yield sessions
+    for session in sessions.values():
+        session.kill()
+
+
+@pytest.fixture
+def shared_session(sessions, version):
+    return sessions[version]
 
 
 @pytest.fixture
@@ -160,6 +177,7 @@ def test_a_checkpoint_without_the_shuffle(mirror, session, tmp_path):
     assert mirror.is_equal() and mirror.writers() == [0, 1]
 
 
+@in_ci_on(NEWEST)
 def test_appends_are_not_shuffled(session, engine, node, tmp_path):
     engine.make("t", COLUMNS, "ENGINE = MergeTree ORDER BY n")
     appends = Mirror(session, engine, node, tmp_path, "json")
@@ -170,6 +188,7 @@ def test_appends_are_not_shuffled(session, engine, node, tmp_path):
     assert "cannot prevent" not in session.log()
 
 
+@in_ci_on(OLDEST)
 def test_a_data_stream_is_told(session, engine, node):
     table = engine.make("t", "n Int64, version UInt64", "ENGINE = MergeTree ORDER BY n")
     command = [

@@ -317,6 +317,7 @@ tier_s3() {
 
 tier_cdc() {
     (cd client/java && mvn -B -q -Dstyle.color=never package) || return 1
+    use_memory
     CHXA_JAVA_BUILT=1 only_in cdc
 }
 

@@ -10,6 +10,7 @@ import java.util.regex.Pattern;
 import org.apache.flink.configuration.Configuration;
 import org.apache.flink.core.execution.JobClient;
 import org.apache.flink.core.execution.SavepointFormatType;
+import org.apache.flink.runtime.client.JobCancellationException;
 import org.apache.flink.table.api.TableEnvironment;
 
 /**
@@ -59,12 +60,16 @@ public final class Session {
         }
     }
 
+    private static boolean isCancellation(Throwable error) {
+        return error != null && (error instanceof JobCancellationException || isCancellation(error.getCause()));
+    }
+
     private static void watch(JobClient started) {
         job = started;
         job.getJobExecutionResult().whenComplete((result, error) -> {
             if (error == null) {
                 System.out.println("-- the job has ended");
-            } else if (!error.toString().contains("JobCancellationException")) {
+            } else if (!isCancellation(error)) {
                 error.printStackTrace(System.out);
                 System.out.println("-- the job has failed");
             }
