@@ -401,10 +401,10 @@ def story_discard(world, fault):
     three_are_lost(engine, xid)
 
 
-def three_are_lost(engine, xid):
-    """Parts in lost/; then none."""
+def three_are_lost(engine, xid, n_tables=1):
+    """Parts of each table in lost/; then none."""
     lost = [path for root in engine.roots() for path in (root / "chxa" / "lost").glob(f"t-{xid}*")]
-    assert sum(part.name.isdigit() for path in lost for part in path.iterdir()) == 3, lost
+    assert sum(part.name.isdigit() for path in lost for part in path.iterdir()) == 3 * n_tables, lost
     for path in lost:
         shutil.rmtree(path)
         path.parent.rmdir()
@@ -458,7 +458,7 @@ def story_lossless(world, fault):
     world.expect(first)
     if drop:  # they have the only copy of its values
         until(lambda: {path.split("/")[0] for path in engine.staged()} == {"lost"}, world.log)
-        three_are_lost(engine, xid)
+        three_are_lost(engine, xid, len(world.tables))
     until(lambda: not engine.staged(), world.log)
     assert not [path for root in engine.roots() for path in (root / "chxa" / "lost").glob("*")], world.log()
 
