@@ -14,7 +14,7 @@
 #include "op/write/write_settings.h"
 #include "proto/member.h"
 #include "sql/insert_head.h"
-#include "tables/table_hidden.h"
+#include "tables/hidden/table_hidden.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -13,7 +13,7 @@
 #include "sql/select_text.h"
 #include "sql/sql.h"
 #include "sql/table_engine.h"
-#include "tables/table_unseen.h"
+#include "tables/hidden/table_unseen.h"
 
 #include <stdlib.h>
 #include <string.h>

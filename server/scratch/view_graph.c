@@ -22,9 +22,9 @@
 #include "sql/table_engine.h"
 #include "sql/table_text.h"
 #include "sql/view_text.h"
+#include "tables/hidden/table_unseen.h"
+#include "tables/hidden/view_count.h"
 #include "tables/table_file.h"
-#include "tables/table_unseen.h"
-#include "tables/view_count.h"
 
 #include <jansson.h>
 #include <stdlib.h>

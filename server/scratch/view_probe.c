@@ -9,7 +9,7 @@
 #include "base/mem.h"
 #include "ch/ch_ask.h"
 #include "sql/sql.h"
-#include "tables/view_count.h"
+#include "tables/hidden/view_count.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -9,8 +9,8 @@
 #include "proto/grants.h"
 #include "proto/member.h"
 #include "sql/sql.h"
-#include "tables/table_unseen.h"
-#include "tables/view_count.h"
+#include "tables/hidden/table_unseen.h"
+#include "tables/hidden/view_count.h"
 
 #include <stdlib.h>
 #include <string.h>

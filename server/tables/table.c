@@ -24,13 +24,13 @@
 #include "sql/view_reads.h"
 #include "sql/view_text.h"
 #include "staging/staging_lock.h"
+#include "tables/hidden/table_hidden.h"
+#include "tables/hidden/view_count.h"
 #include "tables/schema/table_schema.h"
 #include "tables/table_disks.h"
 #include "tables/table_file.h"
-#include "tables/table_hidden.h"
 #include "tables/table_mutations.h"
 #include "tables/table_signs.h"
-#include "tables/view_count.h"
 
 #include <assert.h>
 #include <errno.h>

@@ -10,7 +10,7 @@
 #include "ch/ch_profile.h"
 #include "ch/ch_version.h"
 #include "sql/sql.h"
-#include "tables/view_count.h"
+#include "tables/hidden/view_count.h"
 
 #include <stdlib.h>
 #include <string.h>

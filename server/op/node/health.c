@@ -19,7 +19,7 @@
 #include "ch/ch_ask.h"
 #include "ch/ch_version.h"
 #include "op/node/node_state.h"
-#include "tables/view_count.h"
+#include "tables/hidden/view_count.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -11,7 +11,7 @@
 #include "sql/distributed_engine.h"
 #include "sql/sql.h"
 #include "sql/table_engine.h"
-#include "tables/table_unseen.h"
+#include "tables/hidden/table_unseen.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -5,8 +5,8 @@
  *
  * Threads: the loop's. The callback comes exactly once, on a later turn.
  */
-#ifndef CHXA_TABLES_TABLE_HIDDEN_H
-#define CHXA_TABLES_TABLE_HIDDEN_H
+#ifndef CHXA_TABLES_HIDDEN_TABLE_HIDDEN_H
+#define CHXA_TABLES_HIDDEN_TABLE_HIDDEN_H
 
 #include "ch/ch_http.h"
 

@@ -3,7 +3,7 @@
  * See table_hidden.h. EXISTS TABLE needs the same grant as a row in system.tables, but fails
  * without it, whether the table exists or not.
  */
-#include "tables/table_hidden.h"
+#include "tables/hidden/table_hidden.h"
 
 #include "base/mem.h"
 #include "ch/ch_ask.h"

@@ -7,8 +7,8 @@
  *
  * Threads: the loop's, and a worker that reads. The callback comes exactly once, on a later turn.
  */
-#ifndef CHXA_TABLES_TABLE_UNSEEN_H
-#define CHXA_TABLES_TABLE_UNSEEN_H
+#ifndef CHXA_TABLES_HIDDEN_TABLE_UNSEEN_H
+#define CHXA_TABLES_HIDDEN_TABLE_UNSEEN_H
 
 #include "tables/table.h"
 

@@ -8,8 +8,8 @@
  *
  * Threads: the loop's. The callback comes exactly once, on a later turn.
  */
-#ifndef CHXA_TABLES_VIEW_COUNT_H
-#define CHXA_TABLES_VIEW_COUNT_H
+#ifndef CHXA_TABLES_HIDDEN_VIEW_COUNT_H
+#define CHXA_TABLES_HIDDEN_VIEW_COUNT_H
 
 #include "tables/table.h"
 

@@ -3,7 +3,7 @@
  * See table_unseen.h. The file metadata/<database>/<table>.sql has an ATTACH, with "_" and a UUID in
  * the place of the name. The folder counts as ClickHouse's only if it has a table that we do see.
  */
-#include "tables/table_unseen.h"
+#include "tables/hidden/table_unseen.h"
 
 #include "base/mem.h"
 #include "ch/ch_ask.h"

@@ -3,7 +3,7 @@
  * See view_count.h. The plan is a graph in DOT, with a line for each step. The INSERT has no SELECT,
  * because ClickHouse may turn that of a Distributed table into an INSERT into its shards.
  */
-#include "tables/view_count.h"
+#include "tables/hidden/view_count.h"
 
 #include "base/mem.h"
 #include "ch/ch_ask.h"
