@@ -21,7 +21,7 @@ static const char *note(void *arg, const char *name)
         *values = mem_made(json_object());
     if (json_object_get(*values, name) == NULL)
         json_object_set_new_nocheck(*values, name, json_null());
-    return name; /* any value lets the search go on */
+    return "any"; /* so that the search goes on */
 }
 
 void table_parameters_add(json_t **values, const char *text, size_t len)
