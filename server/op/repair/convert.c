@@ -518,9 +518,10 @@ static void drops_listed(void *arg, const struct ch_answer *answer)
     if (doubt)
         convert_failed(convert,
                        "the column %s may have been renamed, or copied into another one: %s. If it "
-                       "was copied, add %s again, and repeat the backfill after the commit. If it "
+                       "was copied, add %s again, and after the commit repeat the backfill only "
+                       "for this transaction's rows: all others have lost their %s. If it "
                        "was only dropped, use chxa resolve --convert",
-                       column, doubt, column);
+                       column, doubt, column, column);
     else
         op_next(&convert->op);
     free(doubt);

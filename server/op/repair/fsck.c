@@ -591,7 +591,8 @@ static struct fsck_finding *tell_lost_rows(struct fsck *fsck, const struct stagi
         mem_printf("look in the tables first: the rows may have been written again, or fetched "
                    "from a replica. If all are there, in each of their tables, chxa clear %s "
                    "--node %s removes these for good. Only if not: chxa restore %s --node %s makes "
-                   "them a transaction again",
+                   "them a transaction again. After a DROP COLUMN, only these may have that "
+                   "column's values, so keep them while you need those",
                    folder->name, node, folder->name, node));
 }
 

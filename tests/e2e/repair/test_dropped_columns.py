@@ -50,7 +50,7 @@ def assert_waits(engine, client, xid, table):
     assert engine.value(f"SELECT amount FROM {table}") == "2500"
     error = client.commit(xid).fails("BLOCKED").error
     assert error["causes"] == ["table_altered"]
-    assert "add cents again" in error["message"]
+    assert all(words in error["message"] for words in ("add cents again", "only for this transaction", "--convert"))
     assert (client.get(xid)["state"], engine.count(table)) == ("Prepared", 1)
     run(engine, table, f"{ALTER} ADD COLUMN cents Int64")
     until(lambda: client.commit(xid).status == 200)
