@@ -177,6 +177,40 @@ def test_a_checkpoint_without_the_shuffle(mirror, session, tmp_path):
     assert mirror.is_equal() and mirror.writers() == [0, 1]
 
 
+@pytest.mark.slow
+def test_a_sink_that_chxad_does_not_know(mirror, session, tmp_path):
+    """It counts as new, and Flink finds no state for its graph. The README has the way out."""
+    unshuffled = {"table.exec.sink.keyed-shuffle": "NONE"}
+    mirror.start(2, unshuffled)
+    mirror.change(0, range(30))
+    state = session.savepoint(tmp_path)
+    mirror.statements[1] = mirror.statements[1].replace("'sink.name' = 't'", "'sink.name' = 'unknown'")
+    with pytest.raises(AssertionError):
+        mirror.start(2, state)
+    assert "Cannot map checkpoint/savepoint state" in session.log()
+    mirror.start(2, {**unshuffled, **state})
+    mirror.change(0, range(30))
+    assert mirror.is_equal()
+
+
+@pytest.mark.slow
+def test_a_retired_name(mirror, session, node, tmp_path):
+    """Its next job must be remembered anew, or chxad would later take it for one without the shuffle."""
+    client = Client(node.url)
+
+    def names():
+        return {sink["sink"] for sink in client.sinks().ok()["sinks"]}
+
+    for _ in range(2):
+        mirror.start(1)
+        mirror.change(0, range(30))
+        session.savepoint(tmp_path)
+        assert names() == {"t.0", "t.version", "t.keyed"}
+        for name in names():
+            client.forget_sink(name).ok()
+        assert not names()
+
+
 @in_ci_on(NEWEST)
 def test_appends_are_not_shuffled(session, engine, node, tmp_path):
     engine.make("t", COLUMNS, "ENGINE = MergeTree ORDER BY n")

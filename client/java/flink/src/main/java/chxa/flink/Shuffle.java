@@ -3,6 +3,7 @@ package chxa.flink;
 
 import chxa.client.ChxaClient;
 import chxa.client.ChxaException;
+import chxa.client.ErrorCode;
 import java.util.List;
 import org.apache.flink.configuration.HighAvailabilityOptions;
 import org.apache.flink.configuration.ReadableConfig;
@@ -47,10 +48,17 @@ final class Shuffle {
         return null;
     }
 
-    /** A writer behind the shuffle calls this before it takes its versions. */
+    /**
+     * A writer behind the shuffle calls this before it takes its versions. It raises the epoch even if there is one,
+     * because a sink that was retired shows its epoch for a while, and then vanishes.
+     */
     static void remember(ChxaClient client, String sinkName) throws ChxaException {
-        if (!exists(client, mark(sinkName))) {
-            client.recover(mark(sinkName), 1, List.of(), List.of());
+        try {
+            client.recover(mark(sinkName), client.sink(mark(sinkName)).number("epoch") + 1, List.of(), List.of());
+        } catch (ChxaException e) {
+            if (e.code() != ErrorCode.FENCED) { // another subtask was faster
+                throw e;
+            }
         }
     }
 
