@@ -58,6 +58,23 @@ def worker(home, broker, jars):
     worker.stop()
 
 
+def test_a_list_of_beans(engine, node, feed, worker):
+    """The exporter reads its file again when that has changed."""
+    rules = worker.monitoring / "jmx-exporter.yml"
+    shipped = rules.read_text()
+    ours = re.search(r'add ("\S+") to it', shipped)[1]
+    assert f"add `{ours}` to it" in (JAVA / "connect" / "README.md").read_text()
+    engine.make("t", "n Int64", BY_N)
+    feed(f"listed{engine.database}", [{"n": 0}])
+    worker.create("listed", {**sink(node, engine, f"listed{engine.database}"), "table": "t"})
+    until(lambda: worker.value("inserted_records_total") == 1, worker.log_tail, 200, 0.3)
+    for key in "includeObjectNames", "whitelistObjectNames":
+        rules.write_text(f'{key}: ["kafka.connect:*"]\n{shipped}')
+        until(lambda: not worker.scrape(), worker.scrape, 200, 0.3)
+        rules.write_text(f'{key}: ["kafka.connect:*", {ours}]\n{shipped}')
+        until(lambda: worker.value("inserted_records_total") == 1, worker.log_tail, 200, 0.3)
+
+
 def test_alerts(engine, node, feed, worker):
     table, topic = engine.make("t", "n Int64", BY_N), f"watched{engine.database}"
     blockade = Blockade(engine, node)

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # Rules for Prometheus's JMX exporter. If your worker has rules already, put these before them.
+# If it has a list includeObjectNames or whitelistObjectNames, add "chxa:*" to it, or none of these metrics appears.
 rules:
   - pattern: 'chxa<type=sink-task, connector=([^,]+), task=(\d+)(?:, instance=(-?\d+))?><>ReceivedRecords:'
     name: chxa_connect_received_records_total
