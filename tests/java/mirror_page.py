@@ -11,6 +11,7 @@ from conftest import with_options
 from mirror_recipes import *  # noqa: F403
 from mirror_recipes import Recipe, await_connectors
 from rest import until
+from tables import Engine
 
 pytestmark = [pytest.mark.only_in("cdc"), pytest.mark.big, pytest.mark.parametrize("engine_name", ["25.8"])]
 
@@ -31,12 +32,12 @@ class Orders:
         for statement in self.recipe.statements(name):
             self.engine.query(statement)
 
-    def differences(self):
+    def differences(self, **settings):
         (query,) = self.recipe.statements("compare")
         if self.recipe.source.name == "postgres":
             other = re.search(r"`(FROM postgresql\(.*?\))`", PAGE)[1].replace("shop", self.engine.database)
             query = re.sub(r"FROM mysql\(.*\)", other.replace("5432", str(self.recipe.source.port)), query)
-        return [" ".join(row) for row in self.engine.rows(query)]
+        return self.engine.query(query, settings=settings).replace("\t", " ").splitlines()
 
     def follow(self, wait):
         """The snapshot, and then each kind of change."""
@@ -76,8 +77,19 @@ def session(cdc_flink, orders):
 of_postgres = pytest.mark.parametrize("orders", ["postgres"], indirect=True)
 
 
-def test_the_comparison(orders):
-    assert len(orders.differences()) == 4
+def test_the_comparison(orders, engine_name, home, request):
+    """On a ClickHouse of its own, which has a user with just the grants of the page."""
+    grants = re.search(r"needs the grants `(.*?)`, and `(\w+)` or `(\w+)`", PAGE)
+    grants = f"SELECT, {grants[1]}, {grants[2 if orders.recipe.source.name == 'mysql' else 3]}"
+    server = servers.KINDS[engine_name](home / "clickhouse")
+    server.users = (
+        "<comparer><password/><networks><ip>127.0.0.1</ip></networks><profile>default</profile>"
+        f"<grants><query>GRANT {grants} ON *.*</query></grants></comparer>"
+    )
+    request.addfinalizer(server.stop)
+    orders.engine = Engine(server.start(), orders.engine.database)
+    orders.run("mirror")
+    assert len(orders.differences(user="comparer")) == 4
     rows = (
         "(1, 'Ada', 9.99, 1, 0), (2, 'Bob', NULL, 1, 0), (3, 'Cy', 0.51, 1, 0), (4, 'Ada', 1, 1, 1), (5, 'X', 1, 1, 0)"
     )

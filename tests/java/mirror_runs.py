@@ -86,6 +86,7 @@ class FlinkMirror:
                 if seed % 2:
                     await_changes()
                 self.session.kill()
+                print(f"killed with {engine.count(table)} rows in the mirror, and {ROWS} in the source")
                 self.start(second, newest_state(self.folder))
                 await_changes()
                 state = self.session.savepoint(self.folder)
