@@ -18,19 +18,19 @@ from mirror_recipes import *  # noqa: F403
 from mirror_recipes import Recipe, await_connectors
 from mirror_shop import ROWS, Shop
 
-RANGES = [text.split("-") for text in os.environ.get("CHXA_SEEDS", "1").split(",")]
-SEEDS = [seed for ends in RANGES for seed in range(int(ends[0]), int(ends[-1]) + 1)]
-pytestmark = [
-    pytest.mark.only_in("cdc"),
-    pytest.mark.big,
-    pytest.mark.parametrize("engine_name", ["25.8"]),
-    pytest.mark.parametrize("seed", SEEDS),
-]
+pytestmark = [pytest.mark.only_in("cdc"), pytest.mark.big, pytest.mark.parametrize("engine_name", ["25.8"])]
 
+RANGES = [text.split("-") for text in os.environ.get("CHXA_SEEDS", "1-2").split(",")]
+SEEDS = [seed for ends in RANGES for seed in range(int(ends[0]), int(ends[-1]) + 1)]
 PAGE_FIELDS = "customer STRING NOT NULL, amount DECIMAL(12, 2)"
 REPLACING = "ReplacingMergeTree(_version, is_deleted)"
 SMALL_CHUNKS = {"scan.incremental.snapshot.chunk.size": ROWS // 8}
 PARTITIONS = {"topic.creation.default.partitions": 5, "topic.creation.default.replication.factor": 1}
+
+
+@pytest.fixture(params=SEEDS)
+def seed(request):
+    return request.param
 
 
 class FlinkMirror:
