@@ -81,7 +81,7 @@ class Session(servers.Server):
         """Stops the job, and returns the setting that restores it."""
         self._ask(f"stop {folder.as_uri()}")
         self.is_running = False
-        return newest_state(folder)
+        return newest_state(folder, "savepoint-*")  # Flink may still be deleting checkpoints beside it
 
     def cancel(self):
         if self.is_running and "-- the job has failed" not in self.log():
@@ -89,7 +89,7 @@ class Session(servers.Server):
         self.is_running = False
 
 
-def newest_state(folder):
-    """The setting that restores the newest checkpoint or savepoint below the folder."""
-    newest = max(folder.glob("**/_metadata"), key=lambda path: path.stat().st_mtime_ns)
+def newest_state(folder, pattern="*/chk-*"):
+    """The setting that restores the newest checkpoint below the folder."""
+    newest = max(folder.glob(f"{pattern}/_metadata"), key=lambda path: path.stat().st_mtime_ns)
     return {"execution.state-recovery.path": newest.parent.as_uri()}
