@@ -36,8 +36,8 @@ struct search {
     json_t *unlisted; /* those of its reads that system.tables has not listed */
     json_t *lists;
     const json_t *cluster;
-    const json_t *spreader; /* the Distributed table; or NULL */
-    bool has_shards;        /* the cluster has several, or that table's has */
+    json_t *spreader; /* the Distributed table; or NULL */
+    bool has_shards;  /* the cluster has several, or that table's has */
     on_cluster_cb *done;
     void *arg;
 };
@@ -93,9 +93,10 @@ static void choose_spreader(struct search *search)
 {
     const json_t *spreaders = json_array_get(search->lists, LIST_SPREADERS);
     int best = 0;
+    search->spreader = NULL;
     search->has_shards = number_at(search->cluster, CLUSTER_N_SHARDS) > 1;
     for (size_t i = 0; i < json_array_size(spreaders); i++) {
-        const json_t *spreader = json_array_get(spreaders, i);
+        json_t *spreader = json_array_get(spreaders, i);
         int rank = rank_of(search, spreader);
         if (rank > best && number_at(spreader, SPREADER_IS_USABLE)) {
             best = rank;
@@ -145,11 +146,9 @@ static int judge(struct search *search, struct on_cluster_way *way, struct error
     const struct on_cluster *statement = &search->statement;
     const json_t *tables = json_array_get(search->lists, LIST_TABLES);
     const json_t *named = NULL;
-    search->cluster = find_cluster(search, statement->cluster);
     if (search->cluster == NULL)
         return error_set(error, CHXA_E_TARGET_UNSUPPORTED,
                          "system.clusters does not list the cluster %.200s", statement->cluster);
-    choose_spreader(search);
     for (size_t i = 0; i < json_array_size(tables); i++) {
         const json_t *table = json_array_get(tables, i);
         if (is_named(search, member_at(table, TABLE_DATABASE), member_at(table, TABLE_NAME)))
@@ -188,6 +187,35 @@ static void search_end(struct search *search, struct error *failure)
     free(search);
 }
 
+static void choose(struct search *search);
+
+static void grant_checked(void *arg, const struct ch_answer *answer)
+{
+    struct search *search = arg;
+    if (ch_denies(answer)) {
+        json_array_set_new(search->spreader, SPREADER_IS_USABLE, json_string("0"));
+        choose(search);
+    } else {
+        search_end(search, answer->code ? answer->error : NULL);
+    }
+}
+
+/* An account that sees all tables also sees other people's Distributed tables, so ask about one from
+ * another database. */
+static void choose(struct search *search)
+{
+    search->cluster = find_cluster(search, search->statement.cluster);
+    if (search->cluster)
+        choose_spreader(search);
+    const char *database = member_at(search->spreader, TABLE_DATABASE);
+    if (search->spreader && search->caps->asks_grants &&
+        strcmp(database, search->statement.database) != 0)
+        ch_run(search->client, NULL, grant_checked, search, "CHECK GRANT SELECT ON %t", database,
+               member_at(search->spreader, TABLE_NAME));
+    else
+        search_end(search, NULL);
+}
+
 /* Removes the table from the unlisted reads. False: it is none of them. */
 static bool take_read(struct search *search, const char *database, const char *table)
 {
@@ -218,7 +246,10 @@ static void unseen_listed(void *arg, const struct ch_answer *answer)
                                         is_replicated ? ANY_REPLICAS : "0"));
         free(engine);
     }
-    search_end(search, answer->code && answer->code != CHXA_E_ACCESS_DENIED ? answer->error : NULL);
+    if (answer->code && answer->code != CHXA_E_ACCESS_DENIED)
+        search_end(search, answer->error);
+    else
+        choose(search);
 }
 
 static void listed(void *arg, const struct ch_answer *answer)
@@ -229,10 +260,12 @@ static void listed(void *arg, const struct ch_answer *answer)
     for (size_t i = 0; i < json_array_size(tables); i++)
         take_read(search, member_at(json_array_get(tables, i), TABLE_DATABASE),
                   member_at(json_array_get(tables, i), TABLE_NAME));
-    if (!answer->code && json_array_size(search->unlisted) && table_unseen_may_exist(search->caps))
+    if (answer->code)
+        search_end(search, answer->error);
+    else if (json_array_size(search->unlisted) && table_unseen_may_exist(search->caps))
         table_unseen_list(search->client, search->caps, unseen_listed, search);
     else
-        search_end(search, answer->code ? answer->error : NULL);
+        choose(search);
 }
 
 /* Appends a condition for the statement's tables. Its first half spares ClickHouse other databases. */

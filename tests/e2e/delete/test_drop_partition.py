@@ -31,7 +31,7 @@ def loader(name, *grants, profile="default"):
 
 
 ACCOUNT = [grant.removeprefix("GRANT ") for grant in servers.documented_grants()]
-USERS = user("node", (*ACCOUNT, "SHOW TABLES ON *.*")).replace("<password/>", "<password>secret</password>")
+USERS = user("node", ACCOUNT).replace("<password/>", "<password>secret</password>")
 USERS += loader("ann", "CLUSTER ON *.*") + loader("bob")
 USERS += "".join(loader(name, "CLUSTER ON *.*", profile=name) for name in ("careful", "bold", "homely"))
 EVERYWHERE = "{}_local ON CLUSTER 'all'"
@@ -246,7 +246,7 @@ def test_on_cluster_needs_what_it_needs_directly(start):
 
 
 def test_the_distributed_tables_of_others_do_no_harm(start):
-    """The account sees only the name of bi.t, and with this shard_access the user needs a grant on the one chosen."""
+    """The account may not read bi.t, and with this shard_access the user needs a grant on the one chosen."""
     shards = start(shard_access="node")
     twins(shards, key="")
     over = f"({COLUMNS}) ENGINE = Distributed('all', {{db}}, t_local, k)"

@@ -211,12 +211,14 @@ def test_a_delete_on_a_cluster_that_reads_a_hidden_table(start_as):
     make(shards, "t")
     shards.run(
         f"CREATE TABLE {{hid}}.gone {TABLE}",
-        "CREATE TABLE {hid}.all_gone AS {hid}.gone ENGINE = Distributed('all', {hid}, gone, k)",
+        *tables("gone"),
+        "CREATE TABLE {hid}.all_gone AS {db}.gone ENGINE = Distributed('all', {db}, gone, k)",
     )
-    shards.servers[1].query(f"INSERT INTO {shards.hidden}.gone VALUES (3)")
+    for database in shards.hidden, shards.database:
+        shards.servers[1].query(f"INSERT INTO {database}.gone VALUES (3)")
     job = Job(shards.nodes[0], "http", shards.database, "wide")
     removal = f"DELETE FROM t_local ON CLUSTER 'all' WHERE day IN (SELECT k FROM {shards.hidden}.{{}})"
-    job.run("BEGIN").fails(removal.format("gone"), "gone")
+    job.run("BEGIN").fails(removal.format("gone"), "Read a Distributed table over it")
     job.run("BEGIN", removal.format("all_gone"), "COMMIT")
     assert held_by(shards, "t") == [old(1, 2)] * 2
 
