@@ -234,6 +234,8 @@ def dies_in(life, place, xid):
 
 @pytest.mark.parametrize("engine_name,store_name", [(versions.WHOLE, "sqlite")])
 def test_old_parts_come_back_when_clickhouse_restarts(engine, life):
+    if versions.numbers(engine.server.version) >= (26, 6):
+        pytest.skip("an empty part covers the replaced ones, so they cannot come back")
     table = days.make(engine, "t")
     engine.query(f"SYSTEM STOP MERGES {table}")
     xid = days.staged(life.client, table, "1,2", days.rows(1, 1))
