@@ -6,6 +6,7 @@ import time
 import pytest
 
 import servers
+import versions
 from kill_lab import Lab
 from rest import until
 
@@ -69,9 +70,13 @@ def test_served_but_not_published(replica):
     replica.ends_well()
 
 
+@pytest.mark.versions
 def test_published_and_taken_from_detached(replica):
     """Its files are back in detached/, and somebody tidies up there before ClickHouse misses them."""
     replica.commit_loses_zookeeper("swallow-on")
+    if versions.numbers(replica.clickhouse.version) >= (26, 8):  # it keeps the part in the table
+        replica.ends_well()
+        return
     replica.reason_has("x", "are published, but")
     shutil.rmtree(replica.parts / "detached" / replica.part)
     time.sleep(1)
