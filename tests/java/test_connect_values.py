@@ -10,6 +10,7 @@ import uuid
 
 import pytest
 
+import versions
 from connect_driver import BY_N, connect  # noqa: F401
 from connect_schemas import struct, typed, with_schema
 from servers import ClickHouseError
@@ -177,13 +178,14 @@ def test_fractions_before_1970(engine, node, connect):
 def test_plain_values(engine, node, connect):
     """Also where the sink differs from JSONEachRow: it changes no number, and takes some more that lose nothing."""
     enum = "Enum8('a' = 1, 'b' = 2)"
+    reads_seconds = versions.numbers(engine.server.version) >= (26, 8)
     cases = [
         (enum, MISSING, "a"),
         (enum, None, "a"),
         (f"Array({enum})", ["b", None], "['b','a']"),
         ("Nullable(Int32) DEFAULT 5", MISSING, "5"),
         ("Nullable(Int32) DEFAULT 5", None, "\\N"),
-        ("DateTime64(3)", 1718000000.123, None),
+        ("DateTime64(3)", 1718000000.123, "2024-06-10 06:13:20.123" if reads_seconds else None),
         ("UUID", "61f0c404-5cb3-11e7-907b-a6006ad3", None),
         ("UUID", "61f0c4045cb311e7907ba6006ad3dba0", "61f0c404-5cb3-11e7-907b-a6006ad3dba0"),
         ("Tuple(Int32, Int32)", [1, 2, 3], None),
