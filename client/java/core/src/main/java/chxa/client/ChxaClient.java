@@ -511,6 +511,10 @@ public final class ChxaClient {
             String reason = record.text("reason");
             return new ChxaException(ErrorCode.PENDING, "still " + record.text("state") + (reason == null ? "" : ": " + reason), record, null);
         }
+        // Newer versions of ClickHouse take one of chxad's paths for the name of a table.
+        if (answer.status == 404 && answer.body.contains("There is no table at the HTTP URL path")) {
+            return foreign(answer);
+        }
         // At "/", errors have ClickHouse's own form. 18.16 has no header for them.
         if (answer.header("X-ClickHouse-Exception-Code") != null || answer.status >= 300 && answer.body.startsWith("Code: ")) {
             String own = answer.header("X-Chxa-Error");
