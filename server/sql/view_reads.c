@@ -500,11 +500,12 @@ struct view_reads view_reads_find(const char *select, const char *from_database,
         read->is_plain_view = chxa_has_prefix(create, "CREATE VIEW ");
         read->is_source = read->is_direct && is_same(read->database, from_database) &&
                           is_same(read->table, from_table);
+        read->is_set = has_engine(create, "Set");
         read->is_looked_up = read->is_unread && has_engine(create, "Join");
         if (read->is_missing && read->is_unread &&
             read->right) /* a dictionary that we cannot see */
             read->right = VIEW_DICT_GET;
-        else if (*create == '\0' || has_engine(create, "Set")) /* IN takes a Set without a grant */
+        else if (*create == '\0')
             read->right = VIEW_NO_RIGHT;
         if (!read->is_source && (!read->is_unread || read->is_dictionary))
             look_into(&search, i, create);

@@ -290,15 +290,16 @@ void write_check_grants(struct coord_write *write, const char *user, write_grant
 {
     struct coord *coord = write->op.coord;
     const char *account = coord->config->clickhouse_user;
-    const struct view_writer writer = {.graph = write->graph,
-                                       .account = account,
-                                       .user = {.name = user ? user : account},
-                                       .current = write_current_database(write),
-                                       .definers = write->share.definers,
-                                       .runs = runs_lookup,
-                                       .arg = write,
-                                       .checks_join_get =
-                                           ch_version_compare(coord->caps.version, "26.7") >= 0};
+    const struct view_writer writer = {
+        .graph = write->graph,
+        .account = account,
+        .user = {.name = user ? user : account},
+        .current = write_current_database(write),
+        .definers = write->share.definers,
+        .runs = runs_lookup,
+        .arg = write,
+        .checks_join_get = ch_version_compare(coord->caps.version, "26.7") >= 0,
+        .checks_sets = ch_version_compare(coord->caps.version, "26.11") >= 0};
     struct grant_check check = {.write = write, .done = done};
     if (!coord->caps.lacks_access_control)
         check.needs = view_needs_list(&writer);

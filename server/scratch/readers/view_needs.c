@@ -83,6 +83,7 @@ static void add_reads(struct listing *listing, struct view_need need,
         if (read->right && read->table && view_read_applies(read, listing->writer->current) &&
             (read->database ? !needs_no_grant(read) : read->right == VIEW_SOURCE) &&
             (!read->is_looked_up || listing->writer->checks_join_get) &&
+            (!read->is_set || listing->writer->checks_sets) &&
             !(has_no_database(&need) && read->database &&
               is_in_current(reads, read->table, listing->writer->current)) &&
             answers_for(listing->writer, &need))

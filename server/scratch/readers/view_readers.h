@@ -45,6 +45,7 @@ struct view_writer {
     const char *definers;           /* of a share: see view_readers_definers */
     const char *cluster_user; /* the cluster's own, with whose settings it would run; or NULL */
     bool checks_join_get;     /* the server demands SELECT on the table of a joinGet */
+    bool checks_sets;         /* IN needs SELECT on a Set table */
     /* Returns the value that the write or its caller's profile gives a setting, or NULL. */
     const char *(*setting)(const void *arg, const char *name);
     /* True if the write may run this lookup of its own table. Only for view_needs.h. */

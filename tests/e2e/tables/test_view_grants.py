@@ -159,7 +159,7 @@ def test_a_definer_on_a_shard(start_shards):
 @pytest.mark.own_account
 @pytest.mark.parametrize("engine_name", [versions.WHOLE, versions.USUAL])
 def test_join_and_set_tables(start_shards, engine_name):
-    """25.8 demands no grant for them; 26.7 does for joinGet."""
+    """25.8 demands no grant for them; 26.7 does for joinGet, and 26.11 for IN too."""
     shards = start_shards(n_shards=1, users=user("ann", ["INSERT ON *.*", "SELECT ON dbj.ev", "SELECT ON dbj.seen"]))
     engine = shards.engines[0]
     for statement in (
@@ -173,10 +173,11 @@ def test_join_and_set_tables(start_shards, engine_name):
     for asked in "joinGet('dbj.j', 'n', k)", "ifNull(joinGetOrNull(dbj.j, 'n', k), 0)", "k IN dbj.s":
         for security in "", "DEFINER = ann":
             engine.query(f"CREATE MATERIALIZED VIEW dbj.v TO dbj.seen {security} AS SELECT k, {asked} AS n FROM dbj.ev")
-            lacks = engine_name == "26.11" and "joinGet" in asked
+            table, since = ("dbj.j", (26, 7)) if "joinGet" in asked else ("dbj.s", (26, 11))
+            lacks = versions.numbers(engine.server.version) >= since
             for way in "direct", "writes":
                 reply = insert(way, engine, shards.nodes[0], "INSERT INTO dbj.ev FORMAT TSV", ROWS, user="ann")
-                assert refused(reply, "the grant SELECT", "dbj.j") if lacks else reply.ok()
+                assert refused(reply, "the grant SELECT", table) if lacks else reply.ok()
                 assert taken(engine, "dbj.seen") == ([] if lacks else [b"1\t1", b"2\t0", b"3\t0"])
             engine.query("DROP VIEW dbj.v")
     engine.query("DROP DATABASE dbj")
