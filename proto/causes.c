@@ -43,5 +43,7 @@ unsigned chxa_causes_of(const json_t *object)
 unsigned chxa_causes_inherited(unsigned causes)
 {
     return (causes & (CAUSE_TABLE_ALTERED | CAUSE_QUORUM_AWAITED | CAUSE_MUTATION_AWAITED)) |
+           (causes & CAUSE_TABLE_ALTERED ? causes & (CAUSE_TABLE_RECREATED | CAUSE_COLUMN_RENAMED)
+                                         : 0) |
            (causes & CAUSES_HAZARD ? CAUSE_ATTACH_UNKNOWN : 0);
 }

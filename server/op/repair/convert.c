@@ -127,6 +127,8 @@ static struct convert *start(struct txn *txn, bool tries)
     convert->other = mem_printf("%s" CHXA_TAIL_CONVERTED, txn_xid(txn));
     convert->tries = txn->repair->convert_tries = tries;
     txn->convert = &convert->op;
+    mem_replace(&txn->progress, tries ? "trying whether the staged rows can be converted"
+                                      : "converting the staged rows, because a table was altered");
     op_start(&convert->op, &convert_kind, txn->coord, txn, NULL);
     return convert;
 }
@@ -595,8 +597,8 @@ static void convert_create(struct op *op)
                        "structures cannot be converted together",
                        target->database, target->table);
     } else if (!table_schema_old_table(staged, &convert->now, convert->saw_drops,
-                                       op->coord->config->database, name, &sql, &convert->columns,
-                                       &why)) {
+                                       convert->is_lossless, op->coord->config->database, name,
+                                       &sql, &convert->columns, &why)) {
         convert_failed(convert, "%s.%s: %s", target->database, target->table, why);
         free(why);
     } else {
@@ -851,6 +853,7 @@ static void convert_finished(struct op *op, int code)
     struct txn *txn = op->txn;
     (void)code;
     branch_round_free(convert->trial.round);
+    mem_replace(&txn->progress, NULL);
     if (txn->op == op) {
         txn->convert = NULL;
         error_move(&op->error, &convert->failure);

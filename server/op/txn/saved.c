@@ -122,7 +122,8 @@ bool saved_has_parts(const char *root, const char *name)
 
 bool saved_has_orphans(const struct chxa_record *ended)
 {
-    return chxa_record_has_cause(ended, CAUSE_TABLE_RECREATED | CAUSE_PARTS_UNPROVEN |
+    return !chxa_record_has_cause(ended, CAUSE_TABLE_ALTERED) &&
+           chxa_record_has_cause(ended, CAUSE_TABLE_RECREATED | CAUSE_PARTS_UNPROVEN |
                                             CAUSE_COLUMN_RENAMED | CAUSE_ALTER_MISSED);
 }
 

@@ -9,6 +9,7 @@
 #include "proto/advice.h"
 #include "record/record_branch.h"
 #include "staging/part_files.h"
+#include "tables/schema/table_convert.h"
 #include "tables/schema/table_schema.h"
 
 #include <stdlib.h>
@@ -95,10 +96,15 @@ static int check_schema(const struct txn *txn, const struct chxa_target *target,
     char *copied = txn->is_from_backup ? table_schema_take_folder(schema, now->schema) : NULL;
     bool fits = table_schema_compatible_on(txn->coord->caps.version, copied ? copied : schema,
                                            now->schema, &why);
+    unsigned causes = CAUSE_TABLE_ALTERED;
+    if (!fits && !table_schema_same_table(copied ? copied : schema, now->schema))
+        causes |= CAUSE_TABLE_RECREATED;
+    else if (!fits && table_schema_has_renames(schema, now->schema, &why))
+        causes |= CAUSE_COLUMN_RENAMED;
     free(copied);
     if (fits)
         return 0;
-    error_set_caused(error, CHXA_E_SCHEMA_CHANGED, CAUSE_TABLE_ALTERED,
+    error_set_caused(error, CHXA_E_SCHEMA_CHANGED, causes,
                      "%s.%s was altered after rows were staged: %s", target->database,
                      target->table, why);
     free(why);
@@ -111,8 +117,8 @@ int txn_check_schema(const struct txn *txn, const struct chxa_target *target,
 {
     const struct chxa_record *record = &txn->record;
     if (now->moved_to)
-        return error_set(
-            error, CHXA_E_SCHEMA_CHANGED,
+        return error_set_caused(
+            error, CHXA_E_SCHEMA_CHANGED, CAUSE_TABLE_ALTERED | CAUSE_TABLE_RECREATED,
             "the table %s.%s was renamed: it is now %s, and another table has its old name",
             target->database, target->table, now->moved_to);
     for (size_t i = 0; i < record->n_writes; i++) {

@@ -154,7 +154,7 @@ static char *compare_columns(const json_t *staged, const json_t *now)
     return NULL;
 }
 
-static char *compare_alters(const json_t *staged, const json_t *now)
+char *schema_compare_alters(const json_t *staged, const json_t *now)
 {
     json_t *after = json_object_get(now, "alters"), *each;
     const char *alter;
@@ -180,7 +180,7 @@ char *schema_compare_rows(const json_t *before, const json_t *after)
         return mem_strdup("the recorded structure cannot be read");
     char *why = compare_texts(before, after);
     why = why ? why : compare_columns(before, after);
-    why = why ? why : compare_alters(before, after);
+    why = why ? why : schema_compare_alters(before, after);
     return why ? why : compare_folders(before, after);
 }
 

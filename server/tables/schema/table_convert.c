@@ -67,7 +67,7 @@ static const char *missing_column(json_t *from, const json_t *in)
     return NULL;
 }
 
-#define RENAMED "the column %s was renamed to %s: rename it back first"
+#define RENAMED "the column %s was renamed to %s"
 
 /* Returns a reason to refuse the conversion if a column was renamed, or NULL. The conversion goes
  * by names. So it would put a renamed column's values into the column that has its old name now, or
@@ -98,6 +98,22 @@ static char *find_renamed(const json_t *before, const json_t *after)
     }
     free(alters);
     return why;
+}
+
+bool table_schema_has_renames(const char *staged, const char *now, char **why)
+{
+    json_t *before = json_loads(staged, 0, NULL);
+    json_t *after = json_loads(now, 0, NULL);
+    char *alter = schema_compare_alters(before, after);
+    char *renamed = find_renamed(before, after);
+    bool has_renames = alter != NULL;
+    if (renamed)
+        mem_replace(why, renamed);
+    free(renamed);
+    free(alter);
+    json_decref(before);
+    json_decref(after);
+    return has_renames;
 }
 
 static void put_key(struct buf *sql, const char *clause, const char *key)
@@ -152,7 +168,8 @@ static void put_engine(struct buf *sql, const json_t *before, const struct ch_ta
     }
 }
 
-size_t schema_default_len(const char *rule)
+/* Returns the length of a column's rule without its TTL. */
+static size_t schema_default_len(const char *rule)
 {
     const char *end = rule + strlen(rule), *ttl = table_text_behind(rule, end, "TTL");
     return (size_t)((ttl ? ttl - strlen(" TTL") : end) - rule);
@@ -187,7 +204,7 @@ static bool is_computed_again(const json_t *before, const json_t *after, const c
 }
 
 static void put_columns(struct buf *sql, struct buf *carried, const json_t *before,
-                        const json_t *after)
+                        const json_t *after, bool keeps_values)
 {
     const json_t *added = json_object_get(before, "added"),
                  *new = json_object_get(after, "columns");
@@ -201,7 +218,7 @@ static void put_columns(struct buf *sql, struct buf *carried, const json_t *befo
         if (json_object_get(added, name))
             buf_printf(sql, " %s", member_at(column, COLUMN_RULE));
         separator = ", ";
-        if (now && !is_computed_again(before, after, name))
+        if (now && (keeps_values || !is_computed_again(before, after, name)))
             sql_put(carried, "%s%i", carried->len ? separator : "", name);
     }
 }
@@ -220,13 +237,15 @@ json_t *table_schema_gone(const char *staged, const char *now)
 }
 
 bool table_schema_old_table(const char *staged, const struct ch_table *now, bool saw_drops,
-                            const char *database, const char *name, struct buf *ret_sql,
-                            char **ret_columns, char **ret_why)
+                            bool keeps_values, const char *database, const char *name,
+                            struct buf *ret_sql, char **ret_columns, char **ret_why)
 {
     json_t *before = json_loads(staged, 0, NULL), *after = json_loads(now->schema, 0, NULL);
     json_t *old = json_object_get(before, "columns"), *new = json_object_get(after, "columns");
     const char *gone = missing_column(old, new), *added = missing_column(new, old);
-    *ret_why = find_renamed(before, after);
+    char *renamed = find_renamed(before, after);
+    *ret_why = renamed ? mem_printf("%s: rename it back first", renamed) : NULL;
+    free(renamed);
     if (*ret_why == NULL && gone && added && !saw_drops)
         *ret_why =
             mem_printf("the column %s is gone and %s is new: the column may have been "
@@ -235,7 +254,7 @@ bool table_schema_old_table(const char *staged, const struct ch_table *now, bool
     if (*ret_why == NULL) {
         struct buf carried = {0};
         sql_put(ret_sql, "CREATE TABLE %t (", database, name);
-        put_columns(ret_sql, &carried, before, after);
+        put_columns(ret_sql, &carried, before, after, keeps_values);
         buf_puts(ret_sql, ")");
         put_engine(ret_sql, before, now);
         put_settings(ret_sql, before, after, now);

@@ -18,16 +18,21 @@ char *table_schema_merge(const char *a, const char *b);
 /* Returns a new array with the stored columns of `staged` that `now` does not store. */
 json_t *table_schema_gone(const char *staged, const char *now);
 
+/* True if the table has had a RENAME COLUMN since `staged`. If a column must get its name back before
+ * a conversion, replaces the malloc'd *why with both its names. */
+bool table_schema_has_renames(const char *staged, const char *now, char **why);
+
 struct buf;
 struct ch_table;
 
 /* Appends the DDL of an empty table with the structure `staged`, and the disks of
  * `now`. *ret_columns lists the columns that an INSERT … SELECT from that table into `now` must
  * copy; some may be MATERIALIZED. If false, *ret_why gives the reason. Both strings are
- * malloc'd. saw_drops: the columns that are gone were dropped, and not renamed. */
+ * malloc'd. saw_drops: the columns that are gone were dropped, and not renamed. keeps_values: a
+ * MATERIALIZED column is copied even if its expression has changed. */
 bool table_schema_old_table(const char *staged, const struct ch_table *now, bool saw_drops,
-                            const char *database, const char *name, struct buf *ret_sql,
-                            char **ret_columns, char **ret_why);
+                            bool keeps_values, const char *database, const char *name,
+                            struct buf *ret_sql, char **ret_columns, char **ret_why);
 
 /* For rows that a Distributed table has sent: returns why `now` must not get them, malloc'd, or NULL.
  * Without internal_replication, each plain table of a shard gets them, but only one replica. */

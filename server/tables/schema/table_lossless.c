@@ -15,15 +15,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* A conversion computes a MATERIALIZED column again, which the ALTER does not. */
-static bool rule_may_change(const char *was, const char *is)
-{
-    if (!chxa_has_prefix(was, "MATERIALIZED ") && !chxa_has_prefix(is, "MATERIALIZED "))
-        return true;
-    size_t len = schema_default_len(was);
-    return len == schema_default_len(is) && strncmp(was, is, len) == 0;
-}
-
 static void take_columns(json_t *before, const json_t *after)
 {
     json_t *columns = json_copy(json_object_get(before, "columns"));
@@ -34,8 +25,7 @@ static void take_columns(json_t *before, const json_t *after)
         if (twin == NULL)
             json_object_del(columns, name);
         else if (find_column(columns, name) && json_is_true(json_array_get(twin, COLUMN_STORED)) &&
-                 type_holds(member_at(twin, COLUMN_TYPE), member_at(column, COLUMN_TYPE)) &&
-                 rule_may_change(member_at(column, COLUMN_RULE), member_at(twin, COLUMN_RULE)))
+                 type_holds(member_at(twin, COLUMN_TYPE), member_at(column, COLUMN_TYPE)))
             json_object_set(columns, name, twin);
     }
     json_object_set_new(before, "columns", columns);

@@ -63,6 +63,8 @@ enum piece_changes schema_harmless_changes(const char *piece);
 /* Compares two schemas as table_schema_compatible does, but only in what a SELECT from the parts
  * depends on. Returns the difference, malloc'd, or NULL. */
 char *schema_compare_rows(const json_t *before, const json_t *after);
+/* The same, but only for a RENAME COLUMN that the server has listed since. */
+char *schema_compare_alters(const json_t *staged, const json_t *now);
 /* True if the expression may name the column. */
 bool schema_names(const char *expression, const char *column);
 /* True for a projection's SELECT with * or COLUMNS(…), as opposed to a product. */
@@ -70,10 +72,5 @@ bool schema_selects_all(const char *projection);
 /* Returns the name of an ALIAS or EPHEMERAL column that the expression of `before` depends on, and
  * that `after` defines differently; or NULL. It points into `before`. */
 const char *schema_redefined(const json_t *before, const json_t *after, const char *expression);
-
-/* ---- table_convert.c ---- */
-
-/* Returns the length of a column's rule without its TTL. */
-size_t schema_default_len(const char *rule);
 
 #endif

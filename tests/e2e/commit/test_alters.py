@@ -45,10 +45,10 @@ def new(*statements, **options):
 STOP = "SYSTEM STOP MERGES {}"
 DROP_ADD = ("DROP COLUMN b", "ADD COLUMN b UInt32 AFTER a")
 ALTERS = {
-    "rename": new("RENAME COLUMN b TO x", reason="column b is gone", columns="a x c"),
-    "rename, unfinished": new(STOP, "RENAME COLUMN b TO x", reason="column b is gone", columns="a x c", waits=True),
+    "rename": new("RENAME COLUMN b TO x", reason="b was renamed to x", columns="a x c"),
+    "rename, unfinished": new(STOP, "RENAME COLUMN b TO x", reason="b was renamed to x", columns="a x c", waits=True),
     "swap names": new(
-        "RENAME COLUMN b TO x", "RENAME COLUMN c TO b", "RENAME COLUMN x TO c", reason="RENAME COLUMN b TO x"
+        "RENAME COLUMN b TO x", "RENAME COLUMN c TO b", "RENAME COLUMN x TO c", reason="b was renamed to c"
     ),
     "drop": Alter("DROP COLUMN b", reason="column b is gone", columns="a c"),
     "drop and add": Alter(*DROP_ADD),

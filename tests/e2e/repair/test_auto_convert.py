@@ -92,6 +92,27 @@ def test_rules_and_what_is_dropped(engine, client, xid, kind):
     assert engine.rows(f"SELECT b, c, m FROM {table}") == [["1", "3", "1"]] * 2
 
 
+@each_kind
+def test_another_materialized_expression_keeps_the_values(engine, client, xid, kind):
+    """The row must stay in its partition, and replace the older one with its key."""
+    computed = ", ".join(f"{name} UInt64 MATERIALIZED length(s)" for name in "pomr")
+    clause = f"ENGINE = {KINDS[kind].replace('Merge', 'ReplacingMerge')} PARTITION BY p ORDER BY o"
+    table = engine.make("t", f"k UInt8, s String, b Int32, {computed}", clause)
+    prepare_twins(engine, client, xid, table, "'äö', 7")
+    changes = [f"{name} MATERIALIZED lengthUTF8(s)" for name in "pom"] + ["r REMOVE MATERIALIZED", "b MATERIALIZED 5"]
+    alter(engine, table, ", ".join(f"MODIFY COLUMN {change}" for change in changes))
+    assert_converted(client.commit(xid).ok())
+    assert engine.rows(f"SELECT k, b, p, o, m, r, _partition_id FROM {table} FINAL") == [["2", "7", *"44444"]]
+
+
+def test_the_older_name_of_a_harmless_setting(engine, client, xid):
+    table = make(engine, "plain")
+    prepare_twins(engine, client, xid, table)
+    engine.query(f"ALTER TABLE {table} MODIFY SETTING allow_experimental_block_number_column = 1")
+    assert client.commit(xid).ok()["converted_to"] is None
+    assert_twins(engine, table)
+
+
 def test_a_new_column_beside_a_wider_type(engine, client, xid):
     table = make(engine, "plain")
     prepare_twins(engine, client, xid, table)
@@ -108,7 +129,7 @@ def test_a_new_column_beside_a_wider_type(engine, client, xid):
         ["RENAME COLUMN b TO x"],
         ["RENAME COLUMN b TO x", "ADD COLUMN b Int64"],
         ["DROP COLUMN c", "RENAME COLUMN b TO c"],
-        ["MODIFY COLUMN b Int64 MATERIALIZED 5"],
+        ["MODIFY COLUMN b Int16 MATERIALIZED 5"],
         [WIDEN, "MODIFY ORDER BY k"],
     ],
     ids=" ".join,
