@@ -48,13 +48,29 @@ bool advice_finished(const json_t *record)
     return advice_is(record, "Committed") || advice_is(record, "Aborted");
 }
 
+static bool removes_rows(const json_t *record)
+{
+    return member_true(record, "deletes") || member_true(record, "overwrites");
+}
+
 bool advice_converts(const json_t *record)
 {
-    /* A converted root has asked its branches already. Its reason names the one that could not. */
-    bool is_done = json_array_size(json_object_get(record, "branches")) &&
-                   *member_text(record, "converted_to");
-    return member_true(record, "blocked") && !is_done && !member_true(record, "deletes") &&
-           chxa_has_cause(record, CAUSE_TABLE_ALTERED);
+    /* A transaction is converted only once, and a converted root has asked its branches already. */
+    return member_true(record, "blocked") && *member_text(record, "converted_to") == '\0' &&
+           !removes_rows(record) && chxa_has_cause(record, CAUSE_TABLE_ALTERED);
+}
+
+bool advice_is_converting(const json_t *record)
+{
+    return (advice_is(record, "Prepared") || advice_is(record, "Committing")) &&
+           *member_text(record, "progress");
+}
+
+const char *advice_state_tail(const json_t *record)
+{
+    return advice_is_converting(record)     ? ", converting"
+           : member_true(record, "blocked") ? ", blocked"
+                                            : "";
 }
 
 const char *advice_obstacle(const json_t *record)
@@ -232,12 +248,13 @@ static void say_stake(struct advice *advice)
 static void say_reload(struct advice *advice, const char *when, bool is_unsure)
 {
     const json_t *record = advice->record;
-    if (member_true(record, "deletes")) {
+    if (removes_rows(record)) {
+        const char *removal = member_true(record, "deletes") ? "DELETE" : "overwrite";
         say(advice,
-            "%s, run the job again with its DELETE, which replaces whatever this run has left. But "
-            "first look in the tables where no DELETE covers its rows, because they may get those "
+            "%s, run the job again with its %s, which replaces whatever this run has left. But "
+            "first look in the tables where no %s covers its rows, because they may get those "
             "rows twice.",
-            when);
+            when, removal, removal);
         if (json_array_size(json_object_get(record, "branches")))
             say(advice,
                 "The new run waits until each branch of this one has finished or is abandoned.");
@@ -505,6 +522,74 @@ static void advise_superseded(struct advice *advice)
     command(advice, "commit", "");
 }
 
+#define CONVERSION_COSTS "Dropped columns are left out, and a narrower type can change values:"
+#define RENAME_BACK                                                                                \
+    "Pause the table's writers, and give each renamed column its old name, unless it has that "    \
+    "again."
+
+/* The choices that keep the rows of a commit for which advice_converts holds. */
+static void offer_conversion(struct advice *advice)
+{
+    bool is_renamed = chxa_has_cause(advice->record, CAUSE_COLUMN_RENAMED);
+    choice(advice);
+    if (is_renamed)
+        say(advice, RENAME_BACK);
+    if (chxa_has_cause(advice->record, CAUSE_TABLE_RECREATED)) {
+        say(advice,
+            "To put them into the table that has the name now, convert the rows. They get no "
+            "values that a migration has computed while it copied the table. " CONVERSION_COSTS);
+    } else if (is_renamed) {
+        say(advice, "Then convert the rows, if the commit is still blocked. " CONVERSION_COSTS);
+    } else {
+        say(advice, "Undo the ALTER, or do what the reason says. The commit then continues by "
+                    "itself. To try at once:");
+        command(advice, "commit", "");
+        choice(advice);
+        say(advice, "If the table is to stay as it is now, convert the rows to its new "
+                    "structure. " CONVERSION_COSTS);
+    }
+    command(advice, "resolve", "--convert");
+    if (is_renamed) {
+        say(advice, "When the commit has ended, repeat the RENAME COLUMN.");
+    } else if (chxa_has_cause(advice->record, CAUSE_TABLE_RECREATED)) {
+        choice(advice);
+        say(advice, "Only if you go back to the old table for good, give that table its name "
+                    "again. The rows then go into the old table, and the new one never gets them:");
+        command(advice, "commit", "");
+    }
+}
+
+/* The choice that keeps the rows of any other blocked commit. */
+static void offer_fix(struct advice *advice)
+{
+    const json_t *record = advice->record;
+    const char *fix = "Fix what the reason says.", *then = NULL;
+    bool must_undo = removes_rows(record) && chxa_has_cause(record, CAUSE_TABLE_ALTERED);
+    if (must_undo && chxa_has_cause(record, CAUSE_TABLE_RECREATED)) {
+        fix = "If the old table still exists, pause its writers, and give it its name again.";
+        then = "swap the names again. Then run the job again, because this commit has changed only "
+               "the old table";
+    } else if (must_undo) {
+        fix = chxa_has_cause(record, CAUSE_COLUMN_RENAMED) ? "Undo the ALTER. " RENAME_BACK
+                                                           : "Undo the ALTER.";
+        then = "repeat the ALTER";
+    }
+    choice(advice);
+    say(advice, "%s The commit then continues by itself%s. To try at once:", fix,
+        then ? ", with its new rows" : "");
+    command(advice, "commit", "");
+    if (then)
+        say(advice, "When the commit has ended, %s.", then);
+}
+
+static void advise_converting(struct advice *advice)
+{
+    explain(advice, "%s", member_text(advice->record, "progress"));
+    say(advice, "Nothing needs to be done while the conversion runs. If it fails, the commit is "
+                "blocked. Look again later:");
+    command(advice, "show", "");
+}
+
 /* A commit was requested, but is blocked. */
 static void advise_blocked(struct advice *advice)
 {
@@ -513,18 +598,20 @@ static void advise_blocked(struct advice *advice)
     explain_reason(advice);
     say(advice, "The commit is blocked%s.", nothing_visible(record));
     say_stake(advice);
-    choice(advice);
-    say(advice, "Fix what the reason says. The commit then continues by itself. To try at once:");
-    command(advice, "commit", "");
-    if (advice_converts(record)) {
-        choice(advice);
-        say(advice, "If the table is to stay as it is now, convert the rows to its new structure. "
-                    "Dropped columns are left out, and a narrower type can change values:");
-        command(advice, "resolve", "--convert");
+    bool can_run_again = advice_is(record, "Prepared") && removes_rows(record);
+    if (can_run_again && !is_unsure && chxa_has_cause(record, CAUSE_TABLE_ALTERED)) {
+        say(advice, "It deletes or overwrites rows, so it cannot be converted. Roll it back, and "
+                    "then run the job again. The old rows stay until then:");
+        command(advice, "rollback", "");
+        return;
     }
+    if (advice_converts(record))
+        offer_conversion(advice);
+    else
+        offer_fix(advice);
     choice(advice);
     say(advice, "Only if the cause cannot be fixed,");
-    if (advice_is(record, "Prepared") && member_true(record, "deletes")) {
+    if (can_run_again) {
         say(advice, "roll it back. That drops all its rows, so you must run the job again:");
         command(advice, "rollback", is_unsure ? "--reason TEXT" : "");
         return;
@@ -846,6 +933,8 @@ static void advise(struct advice *advice, json_t *record, const json_t *sink)
     advice->record = record;
     if (advice_finished(record))
         advise_finished(advice);
+    else if (advice_is_converting(record))
+        advise_converting(advice);
     else if (*member_text(record, "copy_of") && !member_true(record, "blocked"))
         advise_second_copy(advice);
     else if (advice_copies_files_gone(record) && !advice_may_be_committed(record))
@@ -895,9 +984,9 @@ void advice_add(json_t *record, const json_t *live, const json_t *sink)
            record, sink);
 }
 
-void advice_generalize(json_t *record, const char *sink)
+void advice_generalize(json_t *record, const char *xid, const char *sink)
 {
-    advise(&(struct advice){.xid = "XID", .sink = sink}, record, NULL);
+    advise(&(struct advice){.xid = xid, .sink = sink}, record, NULL);
 }
 
 /* ---- a node ---- */

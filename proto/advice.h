@@ -24,6 +24,10 @@ bool advice_finished(const json_t *record);
 
 /* True if an ALTER blocks the commit, so that chxa resolve --convert can rewrite the rows. */
 bool advice_converts(const json_t *record);
+/* True while its owner converts the rows. */
+bool advice_is_converting(const json_t *record);
+/* What follows the state's name: ", converting", ", blocked" or "". */
+const char *advice_state_tail(const json_t *record);
 
 /* Why the transaction is waiting or blocked, or "". A person's note, such as where it was restored
  * from, does not count. */
@@ -50,8 +54,8 @@ const char *advice_load_of(const char *sink);
 void advice_add(json_t *record, const json_t *live, const json_t *sink);
 
 /* After advice_add: rewrites `why` and `next` so that they fit every transaction like this one. They
- * then have no counts, XID for its id, and this name for its sink, or none if that is "". */
-void advice_generalize(json_t *record, const char *sink);
+ * then have no counts, `xid` for its id, and this name for its sink, or none if that is "". */
+void advice_generalize(json_t *record, const char *xid, const char *sink);
 
 /* Advice for a node that is down; the caller frees it. `waiting` has its transactions "in_doubt",
  * their "rows", "more_rows" (some rows or transactions are not counted), and "longest_ms", the

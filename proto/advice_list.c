@@ -8,14 +8,12 @@
 #include "proto/advice_copies.h"
 #include "proto/advice_shards.h"
 #include "proto/member.h"
+#include "proto/text.h"
 
+#include <ctype.h>
 #include <string.h>
 
-#define GROUP_MIN 4u /* this many similar transactions of a job form a group */
-
-/* Returns an array of arrays, each with the records that have one key, in their order. key_of
- * returns a new string, or NULL for a record that stays alone. */
-static json_t *partition(const json_t *records, json_t *(*key_of)(json_t *record))
+json_t *advice_partition(const json_t *records, json_t *(*key_of)(json_t *record))
 {
     json_t *parts = json_array(), *by_key = json_object(), *record;
     size_t i;
@@ -103,12 +101,12 @@ static json_t *likeness(json_t *record)
     if (*member_text(record, "sink") == '\0')
         return NULL;
     json_t *job = job_of(record);
-    json_t *key = json_sprintf("%s %s %s %d %s %s %s %d %d %d %s %s", json_string_value(job),
+    json_t *key = json_sprintf("%s %s %s %d %s %s %s %d %s %d %s %s", json_string_value(job),
                                member_text(advice_line_missing(record), "node"),
                                advice_state(record), advice_copies_at_hand(record),
                                member_text(record, "owner"), advice_copies_node(record),
                                member_text(record, "picked"), member_true(record, "passed"),
-                               member_true(record, "blocked"), member_true(record, "discarding"),
+                               advice_state_tail(record), member_true(record, "discarding"),
                                member_text(record, "heuristic"), member_text(record, "reason"));
     json_decref(job);
     return key;
@@ -120,7 +118,7 @@ static json_t *make_group(json_t *members)
     json_object_set_new(group, "sink", job_of(group));
     json_object_set(group, "members", members);
     const char *job = member_text(group, "sink");
-    advice_generalize(group, job);
+    advice_generalize(group, "XID", job);
     if (why)
         json_object_set(group, "why", why);
     json_object_set_new(group, "xid", json_sprintf("%zu of %s", json_array_size(members), job));
@@ -129,10 +127,10 @@ static json_t *make_group(json_t *members)
 
 json_t *advice_group(const json_t *records)
 {
-    json_t *parts = partition(records, likeness), *entries = json_array(), *part;
+    json_t *parts = advice_partition(records, likeness), *entries = json_array(), *part;
     size_t i;
     json_array_foreach (parts, i, part) {
-        if (json_array_size(part) >= GROUP_MIN)
+        if (json_array_size(part) >= ADVICE_GROUP_MIN)
             json_array_append_new(entries, make_group(part));
         else
             json_array_extend(entries, part);
@@ -176,10 +174,10 @@ static enum urgency urgency_of(json_t *entry)
 }
 
 /* Returns the entry's advice without its own id, sink and counts, as a new string. */
-static json_t *general_advice(json_t *entry)
+static json_t *general_advice(json_t *entry, const char *xid)
 {
     json_t *record = json_copy(sample_of(entry));
-    advice_generalize(record, "");
+    advice_generalize(record, xid, "");
     json_t *next = json_incref(json_object_get(record, "next"));
     json_decref(record);
     return next;
@@ -189,14 +187,51 @@ static json_t *section_key(json_t *entry)
 {
     if (*member_text(entry, "next") == '\0')
         return NULL;
-    json_t *next = general_advice(entry);
+    json_t *next = general_advice(entry, "XID");
     json_t *key = json_sprintf("%d %s %s", (int)urgency_of(entry), advice_state(entry),
                                json_string_value(next));
     json_decref(next);
     return key;
 }
 
-static json_t *make_section(const json_t *alike)
+/* Returns the length of a sink's name without its final number. */
+static size_t stem_bytes(const char *sink)
+{
+    size_t bytes = strlen(sink);
+    while (bytes > 0 && isdigit((unsigned char)sink[bytes - 1]))
+        bytes--;
+    return bytes;
+}
+
+/* Counts the blocked entries in the sample's state whose sinks begin with its stem. */
+static size_t count_selected(const json_t *entries, const json_t *sample)
+{
+    const char *sink = member_text(sample, "sink");
+    size_t n = 0;
+    for (size_t i = 0; i < json_array_size(entries); i++) {
+        const json_t *record = sample_of(json_array_get(entries, i));
+        n += member_true(record, "blocked") && advice_is(record, advice_state(sample)) &&
+             strncmp(member_text(record, "sink"), sink, stem_bytes(sink)) == 0;
+    }
+    return n;
+}
+
+/* Returns a new string that a shell expands to the ids of a job's blocked commits. NULL unless it
+ * selects just `alike` out of `all`. Other transactions get none, because a running job adds to them. */
+static json_t *selection_of(const json_t *alike, const json_t *all)
+{
+    const json_t *sample = sample_of(json_array_get(alike, 0));
+    const char *sink = member_text(sample, "sink");
+    size_t n = json_array_size(alike);
+    if (stem_bytes(sink) == 0 || advice_load_of(sink) || *member_text(sample, "parent") ||
+        *chxa_dashes(member_text(sample, "xid")) || count_selected(alike, sample) != n ||
+        count_selected(all, sample) != n)
+        return NULL;
+    return json_sprintf("$(chxa list -q --blocked --state %s --sink '%.*s*')", advice_state(sample),
+                        (int)stem_bytes(sink), sink);
+}
+
+static json_t *make_section(const json_t *alike, const json_t *all)
 {
     json_t *first = json_array_get(alike, 0), *why = common_why(alike), *entry;
     bool is_alone = json_array_size(alike) == 1;
@@ -211,8 +246,11 @@ static json_t *make_section(const json_t *alike)
             json_object_del(rest, "why");
         json_array_append_new(entries, rest);
     }
-    if (!is_alone)
-        json_object_set_new(section, "next", general_advice(first));
+    json_t *ids = n > 1 ? selection_of(alike, all) : NULL;
+    if (ids || !is_alone)
+        json_object_set_new(section, "next",
+                            general_advice(first, ids ? json_string_value(ids) : "XID"));
+    json_decref(ids);
     if (why == NULL)
         json_object_set_new(section, "why", json_string(""));
     json_object_set_new(section, "entries", entries);
@@ -222,12 +260,12 @@ static json_t *make_section(const json_t *alike)
 
 json_t *advice_sections(const json_t *entries)
 {
-    json_t *parts = partition(entries, section_key), *sections = json_array(), *part;
+    json_t *parts = advice_partition(entries, section_key), *sections = json_array(), *part;
     size_t i;
     for (enum urgency urgency = URGENCY_BLOCKED; urgency < URGENCIES; urgency++)
         json_array_foreach (parts, i, part)
             if (urgency_of(json_array_get(part, 0)) == urgency)
-                json_array_append_new(sections, make_section(part));
+                json_array_append_new(sections, make_section(part, entries));
     json_decref(parts);
     return sections;
 }

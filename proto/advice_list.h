@@ -9,6 +9,12 @@
 
 #include <jansson.h>
 
+#define ADVICE_GROUP_MIN 4U /* this many similar transactions or findings form a group */
+
+/* Returns a new array of arrays, each with the records that have one key, in their order. key_of
+ * returns a new string, or NULL for a record that stays alone. */
+json_t *advice_partition(const json_t *records, json_t *(*key_of)(json_t *record));
+
 /*
  * Merges records that look alike, such as 64 dead subtasks of a job, and keeps the order. A group
  * has the summed rows and bytes, the longest times, "64 of job.*" as xid, the job as sink, its own
@@ -22,7 +28,8 @@ json_t *advice_group(const json_t *records);
  * operator come first, beginning with blocked commits. Otherwise the order is kept. A section has
  *   entries       one or more. They lack the `why` and `next` that the section has for them
  *   why           what all its entries have as `why`, or ""
- *   next          the advice, or "". XID stands for the id, if there are several transactions
+ *   next          the advice, or "". XID stands for the id, if there are several transactions. But the
+ *                 commands for a job's blocked commits select them with $(chxa list -q …)
  *   transactions  their number, with all members of groups
  * Its other members are those of its first entry, but summed up as in a group. The caller frees the
  * result.

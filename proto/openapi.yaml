@@ -1473,7 +1473,9 @@ components:
         progress:
           type: string
           nullable: true
-          description: For people. How far its running INSERT … SELECT statements are. Only the owner knows.
+          description: >-
+            For people. How far its running INSERT … SELECT statements are, or after the prepare, that its rows are
+            being converted. Only the owner knows.
         age_ms:
           allOf: [{$ref: "#/components/schemas/Count"}]
           description: Time since the begin, by the clock of the node that responds. In GET and in lists.
@@ -2110,6 +2112,9 @@ components:
         mend:
           type: string
           description: How to fix it, with the command.
+        converted:
+          type: boolean
+          description: The set-aside folder has the old parts of a conversion, which cannot be restored.
         bytes: {$ref: "#/components/schemas/Count"}
         age_ms: {$ref: "#/components/schemas/Count"}
     NodeList:

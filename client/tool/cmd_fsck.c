@@ -6,6 +6,7 @@
  */
 #include "ask.h"
 #include "proto/advice.h"
+#include "proto/advice_list.h"
 #include "proto/text.h"
 #include "text.h"
 #include "tool.h"
@@ -69,6 +70,56 @@ static bool is_lost_branch(const json_t *finding)
            strncmp(folder_of(finding), "t-branch.", strlen("t-branch.")) == 0;
 }
 
+/* The key of findings that one piece of advice can cover. */
+static json_t *likeness(json_t *finding)
+{
+    if (member_true(finding, "converted"))
+        return json_string("");
+    if (strcmp(member_text(finding, "kind"), "blocked") != 0)
+        return NULL;
+    return json_sprintf("%s %s", member_text(finding, "message"), member_text(finding, "meaning"));
+}
+
+static void put_converted(const struct tool *tool, const char *node, const json_t *alike)
+{
+    json_t *names = tool_keep_json(json_object()); /* several disks can have the same folder */
+    const json_t *finding;
+    const char *name;
+    int64_t bytes = 0;
+    size_t i;
+    json_array_foreach (alike, i, finding) {
+        json_object_set_new(names, folder_of(finding), json_true());
+        bytes += member_number(finding, "bytes");
+    }
+    text_wrap(
+        stdout, "    fix it:  ",
+        tool_printf(
+            "this removes them for good (%s). It asks for each folder, unless you add --force:",
+            text_bytes(bytes)),
+        tool->width);
+    printf("             chxa clear --node %s", node);
+    json_object_foreach (names, name, finding)
+        if (chxa_set_aside_valid(name))
+            printf(" %s", text_safe(name));
+    putchar('\n');
+}
+
+static void put_group(const struct tool *tool, const char *node, const json_t *alike)
+{
+    const json_t *first = json_array_get(alike, 0);
+    bool is_converted = member_true(first, "converted");
+    put_finding(
+        tool, node,
+        tool_keep_json(json_pack(
+            "{s:s, s:s, s:s, s:s, s:s}", "kind", member_text(first, "kind"), "xid",
+            tool_printf("%zu %s", json_array_size(alike), is_converted ? "folders" : "commits"),
+            "meaning", member_text(first, "meaning"), "message",
+            is_converted ? "" : member_text(first, "message"), "mend",
+            is_converted ? "" : "see your choices with: chxa list --blocked")));
+    if (is_converted)
+        put_converted(tool, node, alike);
+}
+
 /* Checks one node, and adds its number of findings to *ret_n. Branches in lost/ go to `last`, so
  * that they are printed behind their roots. */
 static int check_node(struct tool *tool, const json_t *node, json_t *last, size_t *ret_n)
@@ -85,11 +136,20 @@ static int check_node(struct tool *tool, const json_t *node, json_t *last, size_
         json_array_append(json_object_get(tool->document, "nodes"), answer);
         return rc;
     }
-    json_array_foreach (findings, i, finding)
-        if (is_lost_branch(finding))
-            json_array_append_new(last, json_pack("{s:s,s:O}", "node", name, "finding", finding));
-        else
-            put_finding(tool, name, finding);
+    const json_t *groups = tool_keep_json(advice_partition(findings, likeness));
+    for (size_t at = 0; at < json_array_size(groups); at++) {
+        const json_t *alike = json_array_get(groups, at);
+        if (json_array_size(alike) >= ADVICE_GROUP_MIN) {
+            put_group(tool, name, alike);
+            continue;
+        }
+        json_array_foreach (alike, i, finding)
+            if (is_lost_branch(finding))
+                json_array_append_new(last,
+                                      json_pack("{s:s,s:O}", "node", name, "finding", finding));
+            else
+                put_finding(tool, name, finding);
+    }
     int64_t n = member_number(answer, "transactions"), folders = member_number(answer, "folders");
     if (json_array_size(findings) == 0)
         printf("%s: nothing out of order: %" PRId64 " transaction%s, %" PRId64

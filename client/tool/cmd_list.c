@@ -319,8 +319,8 @@ static void put_lost(json_t *lost)
             printf("node %s did not say whether it has rows in lost/: see chxa fsck\n",
                    text_safe(node));
         else if (n)
-            printf("node %s has %s folder%s in lost/ for you to restore or clear: see chxa fsck\n",
-                   text_safe(node), text_count(n), n == 1 ? "" : "s");
+            printf("node %s has %s folder%s in lost/: see chxa fsck\n", text_safe(node),
+                   text_count(n), n == 1 ? "" : "s");
     }
 }
 

@@ -172,9 +172,7 @@ static void put_record(const struct tool *tool, const json_t *record)
     put_field(tool, "xid", member_text(record, "xid"));
     put_field(tool, *member_text(record, "copy_of") ? "copy of" : "branch of",
               member_text(record, "parent"));
-    put_field(tool, "state",
-              tool_printf("%s%s", advice_state(record),
-                          member_true(record, "blocked") ? ", blocked" : ""));
+    put_field(tool, "state", tool_printf("%s%s", advice_state(record), advice_state_tail(record)));
     put_when(tool, "since", member_number(record, "changed_ms"),
              member_number(record, "in_state_ms"));
     put_when(tool, "begun", member_number(record, "created_ms"), member_number(record, "age_ms"));
@@ -208,7 +206,8 @@ static void put_record(const struct tool *tool, const json_t *record)
         put_field(tool, "quorum",
                   tool_printf("%" PRId64 " replica%s", quorum, quorum == 1 ? "" : "s"));
     put_sums(tool, record);
-    put_field(tool, "running", member_text(record, "progress"));
+    if (!advice_is_converting(record))
+        put_field(tool, "running", member_text(record, "progress"));
     put_who(tool, "ended by", member_text(record, "ended_by"), member_text(record, "ended_from"));
     put_field(tool, "reason", member_text(record, "given_reason"));
     put_field(tool, "heuristic", member_text(record, "heuristic"));

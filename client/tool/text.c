@@ -155,7 +155,10 @@ void text_wrap(FILE *file, const char *label, const char *text, unsigned width)
         if (number)
             indent = margin + number;
         fwrite(line, 1, number, file);
-        wrap_line(file, text_safe(line + number), indent, room_beside(indent, width));
+        /* A command that is broken into lines cannot be pasted. */
+        bool is_command = !is_first && strncmp(line, "chxa ", strlen("chxa ")) == 0;
+        wrap_line(file, text_safe(line + number), indent,
+                  is_command ? 0 : room_beside(indent, width));
         if (end == NULL || end[1 + strspn(end + 1, "\n")] == '\0')
             break;
         line = end + 1;

@@ -192,8 +192,7 @@ static struct table_row *add_row(struct table *table, const json_t *record)
                            ? text_count(member_number(record, "rows"))
                            : "";
     row->cells[0] = text_safe(member_text(record, "xid"));
-    row->cells[1] = tool_printf("%s%s", text_safe(advice_state(record)),
-                                member_true(record, "blocked") ? ", blocked" : "");
+    row->cells[1] = tool_printf("%s%s", text_safe(advice_state(record)), advice_state_tail(record));
     row->cells[2] = text_duration(member_number(record, "in_state_ms"));
     row->cells[3] = tool_printf("%s%s", rows, member_true(record, "more_rows") ? "+" : "");
     row->cells[4] = table_cell(record);

@@ -159,8 +159,7 @@ static void put_owner_link(struct buf *out, const json_t *record)
 static void put_state(struct buf *out, const json_t *record)
 {
     html_put(out, "<span class=\"state\">%s%s%s</span>", advice_state(record),
-             member_true(record, "blocked") ? ", blocked" : "",
-             owner_is_down(record) ? ", node down" : "");
+             advice_state_tail(record), owner_is_down(record) ? ", node down" : "");
 }
 
 /* ---- actions ---- */
@@ -205,6 +204,8 @@ bool page_allows(const struct page *page, const json_t *record, enum page_action
 {
     bool is_blocked = member_true(record, "blocked") && !member_true(record, "discarding");
     bool is_prepared = advice_is(record, "Prepared");
+    if (advice_is_converting(record))
+        return false;
     if (action == PAGE_ABANDON)
         return owner_is_down(record) && !is_here(page, record) && !advice_finished(record) &&
                !advice_copies_at_hand(record);
@@ -279,7 +280,7 @@ static void put_buttons(struct buf *out, const struct page *page, json_t *record
 static void put_why(struct buf *out, const struct page *page, const json_t *record)
 {
     const char *why = member_text(record, "why"), *next = member_text(record, "next");
-    if (*member_text(record, "progress"))
+    if (*member_text(record, "progress") && !advice_is_converting(record))
         html_put(out, "<p><b>Running:</b> %s</p>\n", member_text(record, "progress"));
     if (*why)
         html_put(out, "<p class=\"why\"><b>Why:</b> %s</p>\n", why);

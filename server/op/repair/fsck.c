@@ -387,17 +387,16 @@ static void compare_write(struct fsck *fsck, const struct chxa_record *record,
 static void compare_blocked(struct fsck *fsck, const struct chxa_record *record)
 {
     bool decided = record->state == CHXA_COMMITTING;
-    tell_about(fsck, record, "blocked",
-               decided ? "the commit is decided but cannot finish. chxad retries it; the rows "
-                         "that are not attached yet are still staged"
-               : chxa_record_has_cause(record, CAUSES_HAZARD)
-                   ? "the commit was requested but cannot start, and chxad retries it"
-                   : "the commit was requested but cannot start. Nothing of it is visible, "
-                     "and chxad retries it",
-               NULL, NULL, mem_strdup(record->reason ? record->reason : "blocked"),
-               mem_printf("fix what the reason says, then: chxa commit %s%s. If it "
-                          "cannot be fixed: " READ_ON "5",
-                          chxa_dashes(record->xid), record->xid));
+    tell_about(
+        fsck, record, "blocked",
+        decided ? "the commit is decided but cannot finish. chxad retries it; the rows "
+                  "that are not attached yet are still staged"
+        : chxa_record_has_cause(record, CAUSES_HAZARD)
+            ? "the commit was requested but cannot start, and chxad retries it"
+            : "the commit was requested but cannot start. Nothing of it is visible, "
+              "and chxad retries it",
+        NULL, NULL, mem_strdup(record->reason ? record->reason : "blocked"),
+        mem_printf("see your choices with: chxa show %s%s", chxa_dashes(record->xid), record->xid));
     for (size_t i = 0; decided && i < record->n_writes; i++)
         compare_write(fsck, record, &record->writes[i]);
 }
@@ -540,20 +539,33 @@ static void tell_newer(struct fsck *fsck, const struct staging_folder *folder)
          mem_strdup("run the version that wrote it"));
 }
 
-/* Returns the holder's xid if the set-aside folder is a copy's, malloc'd; else NULL. */
-static char *holder_of(const struct staging_folder *folder)
+/* Reads a set-aside folder's record, which stays empty if that fails. */
+static void read_set_aside(const struct staging_folder *folder, struct chxa_record *record)
 {
-    char *text = NULL, *holder = NULL;
+    char *text = NULL;
     bool is_there;
-    struct chxa_record record = {0};
     struct error ignored = {0}; /* a restore reports this error itself */
-    if (staged_record(folder->root, true, folder->name, &text, &is_there, &ignored) == 0 && text &&
-        saved_parse(text, &record) == 0)
-        holder = mem_strdup(record.copy_of);
-    chxa_record_clear(&record);
+    if (staged_record(folder->root, true, folder->name, &text, &is_there, &ignored) == 0 && text)
+        (void)saved_parse(text, record);
     error_clear(&ignored);
     free(text);
-    return holder;
+}
+
+static struct fsck_finding *tell_converted(struct fsck *fsck, const struct staging_folder *folder)
+{
+    struct fsck_finding *finding =
+        tell(fsck, "set_aside",
+             "the old parts of converted rows. They cannot be restored, because the rows would "
+             "double. Keep them only while their tables lack rows, or you need values that a DROP "
+             "COLUMN or a narrower type has lost",
+             NULL, area_path(folder),
+             mem_printf("%zu part%s set aside, %llu bytes", folder->n_items,
+                        folder->n_items == 1 ? "" : "s", (unsigned long long)folder->bytes),
+             mem_printf("chxa clear %s --node %s removes these for good", folder->name,
+                        fsck->op.coord->config->node));
+    if (finding)
+        json_object_set_new(finding->shown, "converted", json_true());
+    return finding;
 }
 
 static struct fsck_finding *tell_lost_copy(struct fsck *fsck, const struct staging_folder *folder,
@@ -580,7 +592,7 @@ static struct fsck_finding *tell_lost_rows(struct fsck *fsck, const struct stagi
     const char *node = fsck->op.coord->config->node;
     return tell(
         fsck, "set_aside",
-        "rows that an operator gave up or converted, whose record the store has lost, or whose "
+        "rows that an operator gave up, whose record the store has lost, or whose "
         "commit a restored disk or table has forgotten. They will not be attached",
         NULL, area_path(folder),
         mem_printf("%zu part%s set aside, %llu bytes%s", folder->n_items,
@@ -591,17 +603,18 @@ static struct fsck_finding *tell_lost_rows(struct fsck *fsck, const struct stagi
         mem_printf("look in the tables first: the rows may have been written again, or fetched "
                    "from a replica. If all are there, in each of their tables, chxa clear %s "
                    "--node %s removes these for good. Only if not: chxa restore %s --node %s makes "
-                   "them a transaction again. After a DROP COLUMN, only these may have that "
-                   "column's values, so keep them while you need those",
+                   "them a transaction again",
                    folder->name, node, folder->name, node));
 }
 
 static void tell_set_aside(struct fsck *fsck, const struct staging_folder *folder)
 {
-    char *holder = holder_of(folder);
-    struct fsck_finding *finding =
-        holder ? tell_lost_copy(fsck, folder, holder) : tell_lost_rows(fsck, folder);
-    free(holder);
+    struct chxa_record record = {0};
+    read_set_aside(folder, &record);
+    struct fsck_finding *finding = record.converted_to ? tell_converted(fsck, folder)
+                                   : record.copy_of ? tell_lost_copy(fsck, folder, record.copy_of)
+                                                    : tell_lost_rows(fsck, folder);
+    chxa_record_clear(&record);
     if (finding == NULL)
         return;
     int64_t age_ms = clock_wall_ms() - folder->modified_ms;

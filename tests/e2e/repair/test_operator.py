@@ -517,7 +517,7 @@ def test_fsck_finds_what_is_wrong(engine, table, client, xid):
     found = fsck(client)
     about = lambda kind: [finding.get("xid", "").split(".")[-1] for finding in found[kind]]
     assert about("missing_part") == ["missing"] and found["missing_part"][0]["path"] == str(held["missing"][0])
-    assert about("blocked") == ["stuck"] and "chxa commit" in found["blocked"][0]["mend"]
+    assert about("blocked") == ["stuck"] and f"chxa show {xid}.stuck" in found["blocked"][0]["mend"]
     assert about("detached_part") == ["detached"] * 2
     assert {finding["path"] for finding in found["detached_part"]} == {str(stray), str(old_syntax)}
     assert about("finished_folder") == ["aborted", "y" * 260]
