@@ -385,7 +385,7 @@ struct coord_overwrite {
     const char
         *value; /* one that overwrite_parse accepts (record/record_overwrite.h); NULL: none */
     enum coord_views views;
-    enum coord_statement by; /* only a share's is given */
+    enum coord_statement by; /* only a share's or a conversion's is given */
 };
 
 struct coord_write_params {

@@ -104,6 +104,13 @@ class Life:
         self.server.extra["CHXA_FAULT"] = f"@{self.faults}"
         self.faults.write_text("")
 
+    def dies_in(self, place, do):
+        """Lets a request kill it at that place, and leaves it dead."""
+        self.arm(place)
+        with contextlib.suppress(OSError, http.client.HTTPException):
+            do(self.client)
+        self.dead()
+
     def buried(self):
         self.dead()
         self.start()

@@ -5,6 +5,7 @@ The condition also matches the new rows. At the end they must be there once, and
 """
 
 import contextlib
+import functools
 import http.client
 import itertools
 import operator
@@ -14,6 +15,7 @@ import pytest
 
 import days
 import versions
+from altered import ALTERED_STEPS, alter_after_decision
 from crash_matrix import KINDS, ONLY_THESE, assert_visited, faults_of, sample_of, tell_all, visited_by
 from crash_stories import OneNode, life, rows_of  # noqa: F401
 from deleting import PLAIN, REPLICATED, month, mutations, reload, reloaded
@@ -39,12 +41,12 @@ kinds = pytest.mark.parametrize("kind", [PLAIN, REPLICATED])
 serial = itertools.count(1)
 
 
-def story_delete(world, fault):
+def story_delete(world, fault, alters=False):
     """The plain table loses the last story's rows by either kind of DELETE, and the replicated one by an option."""
     first = next(serial) * 20
     xid, rows, (plain, replicated) = f"delete:{first}", rows_of(first, 20), world.tables
     delete = f"ALTER TABLE {plain} ON CLUSTER test DELETE" if first % 40 else f"DELETE FROM {plain} ON CLUSTER test"
-    world.life.arm(fault)
+    world.life.arm("" if alters else fault)
     world.begin(xid)
     for request in (
         lambda c: c.write(xid, f"{delete} WHERE a > (SELECT 0)", b"", "w0"),
@@ -53,6 +55,8 @@ def story_delete(world, fault):
         lambda c: c.prepare(xid),
     ):
         world.life.call(request).ok()
+    if alters:
+        alter_after_decision(world.life, xid, fault, world.engine.query, world.tables)
     assert world.life.call(lambda c: c.commit(xid)).ok()["heuristic"] is None
     world.expected = []
     world.expect(first)
@@ -61,7 +65,9 @@ def story_delete(world, fault):
 @pytest.fixture
 def world(engine, store_name, lab, home):
     world = OneNode(engine, home, lambda folder: store_uri(store_name, lab, folder), f"{REPLICATED}('PATH', 'r1')")
-    world.stories, world.only = {"delete": story_delete}, {"delete": (*STEPS, "write.record", "commit.attach")}
+    world.stories = {"delete": story_delete, "altered-delete": functools.partial(story_delete, alters=True)}
+    world.only = {"delete": (*STEPS, "write.record", "commit.attach"), "altered-delete": ALTERED_STEPS}
+    world.dies = ("altered-delete",)
     yield world
     world.end_life()
     world.zookeeper.stop()
@@ -82,6 +88,16 @@ def test_sample(world):
 def test_matrix(world, heads, kind):
     faults = faults_of(visited_by(world, "delete", ()), kind)
     tell_all(world, "delete", [fault for fault in faults if fault.startswith(heads)])
+
+
+def test_sample_with_an_alter(world):
+    tell_all(world, "altered-delete", ["commit.queue:sent:crash:1", "commit.follow:after:crash:1"])
+
+
+@pytest.mark.big
+@pytest.mark.parametrize("kind", KINDS)
+def test_matrix_with_an_alter(world, kind):
+    tell_all(world, "altered-delete", faults_of(visited_by(world, "altered-delete", ()), kind))
 
 
 @pytest.mark.slow

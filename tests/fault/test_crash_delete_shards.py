@@ -8,6 +8,7 @@ import pytest
 
 import days
 import life
+from altered import alter_after_decision
 from crash_matrix import KINDS, ONLY_THESE, assert_visited, faults_of, tell_all, visited_by
 from fixtures import renew_time_limit
 from rest import until
@@ -72,6 +73,27 @@ def test_matrix_of_the_only_dry_run(pair, role, kind):
     story = "shards-delete-one-phase"
     pair.stories, pair.only = {story: story_one_phase}, {story: ("prepare.try", "dry_run.", "commit.try")}
     tell_all(pair, story, faults_of(visited_by(pair, story, (role,)), kind))
+
+
+@pytest.mark.parametrize("removal", ["DELETE FROM {} ON CLUSTER 'all' WHERE k > 0", "TRUNCATE TABLE {} ON CLUSTER 'all'"])
+@pytest.mark.sample(2)
+def test_an_alter_after_the_decision(pair, removal):
+    """Both nodes convert, and one dies before its converted rows are committed."""
+    local = pair.shards.table(f"{pair.name}_local")
+    pair.transaction("first", "commit")
+    forget_rows(pair)
+    pair.expected += pair.write("x", deletes=[removal.format(local)])
+    pair.owner.client.prepare("x").ok()
+    pair.member.arm("commit.decide:before")  # it would otherwise follow its dead root before the ALTER
+    alter_after_decision(pair.owner, "x", "commit.follow:before" * (pair.life is pair.owner), pair.shards.query_all, [local])
+    pair.member.dead()
+    pair.member.arm("commit.follow:before" * (pair.life is pair.member))
+    pair.member.start()
+    if pair.life.deaths < 2:
+        pair.life.buried()
+    assert pair.call(lambda c: c.commit("x")).ok()["heuristic"] is None
+    pair.check_rows()
+    assert all("staged rows converted" in one.server.log_tail(400) for one in pair.lives), pair.log()
 
 
 @pytest.mark.big

@@ -14,6 +14,7 @@ import pytest
 
 import days
 import versions
+from altered import ALTERED_STEPS, alter_after_decision
 from crash_matrix import KINDS, ONLY_THESE, assert_visited, faults_of, sample_of, tell_all, visited_by
 from crash_stories import (
     OneNode,
@@ -97,11 +98,34 @@ def story_drops(world, fault):
     world.expect(first)
 
 
+def story_altered(world, fault):
+    """One table is overwritten, and the other one loses two months. Both are altered after the decision."""
+    first = next(serial) * 20
+    xid, (plain, replicated), rows = f"altered:{first}", world.tables, rows_of(first, 20)
+    for table in world.tables:
+        world.engine.query(f"TRUNCATE TABLE {table}")
+        world.engine.query(f"INSERT INTO {table} VALUES ('2024-01-01', 1, 'old'), ('2024-04-01', 2, 'old')")
+    world.life.arm("")
+    world.begin(xid)
+    for request in (
+        lambda c: c.write(xid, f"INSERT INTO {plain} FORMAT CSV", rows, "w0", overwrite="all"),
+        lambda c: c.write(xid, f"ALTER TABLE {replicated} DROP PARTITION 202401, DROP PARTITION 202404", b"", "w1"),
+        lambda c: c.write(xid, f"INSERT INTO {replicated} FORMAT CSV", rows, "w2"),
+        lambda c: c.prepare(xid),
+    ):
+        world.life.call(request).ok()
+    alter_after_decision(world.life, xid, fault, world.engine.query, world.tables)
+    assert world.life.call(lambda c: c.commit(xid)).ok()["heuristic"] is None
+    world.expected = []
+    world.expect(first)
+
+
 @pytest.fixture
 def world(engine, store_name, lab, home, second):
     world = OneNode(engine, home, lambda folder: store_uri(store_name, lab, folder), second)
-    world.stories = {"overwrite": story_overwrite, "drops": story_drops}
-    world.only = {"overwrite": STEPS, "drops": DROP_STEPS}
+    world.stories = {"overwrite": story_overwrite, "drops": story_drops, "altered": story_altered}
+    world.only = {"overwrite": STEPS, "drops": DROP_STEPS, "altered": ALTERED_STEPS}
+    world.dies = ("altered",)
     yield world
     world.end_life()
     world.zookeeper.stop()
@@ -124,11 +148,16 @@ def test_sample_of_drops(world, engine_name, store_name, second):
     tell_all(world, "drops", ["write.record:after:crash:4", "commit.attach:sent:crash:1", "commit.seal:after:crash:1"])
 
 
+@pytest.mark.parametrize("engine_name,store_name,second", [(versions.WHOLE, "sqlite", REPLICATED)])
+def test_sample_with_an_alter(world, engine_name, store_name, second):
+    tell_all(world, "altered", ["convert.record:after:crash:1", "commit.replace:sent:crash:1"])
+
+
 @pytest.mark.big
 @pytest.mark.parametrize("engine_name,store_name", [(versions.WHOLE, "sqlite"), (versions.USUAL, "zookeeper")])
 @pytest.mark.parametrize("second", [REPLICATED])
 @pytest.mark.parametrize("kind", KINDS)
-@pytest.mark.parametrize("story", ["overwrite", "drops"])
+@pytest.mark.parametrize("story", ["overwrite", "drops", "altered"])
 def test_matrix(world, engine_name, store_name, second, kind, story):
     tell_all(world, story, faults_of(visited_by(world, story, (engine_name, store_name, second)), kind))
 
@@ -226,10 +255,7 @@ def test_power(machine, replicated, names_first):  # noqa: F811
 
 
 def dies_in(life, place, xid):
-    life.arm(place)
-    with pytest.raises((OSError, http.client.HTTPException)):
-        life.client.commit(xid)
-    life.dead()
+    life.dies_in(place, lambda c: c.commit(xid))
 
 
 @pytest.mark.parametrize("engine_name,store_name", [(versions.WHOLE, "sqlite")])

@@ -9,12 +9,14 @@
  * What may go wrong, FAULTS times in all:
  *   - chxad dies, or loses an answer; ClickHouse dies; the power fails, and takes what was not synced;
  *   - an operator kills the mutations.
- * A request may arrive at any later time, and more than once.
+ * A request may arrive at any later time, and more than once. A lossless ALTER may come at any time after the decision.
+ * The parts then no longer fit, and are converted. Anybody may ask for the commit of the converted rows.
  *
  * What is checked:
  *   - No mutation comes before the decision, or after the new rows.
  *   - From Committed on, the table has the new rows. Unless the outcome is `hazard`, it has no old row.
  *   - The outcome is `hazard` only after a KILL MUTATION.
+ *   - The new rows come once, and before the next run gets its turn.
  *   - The commit never gets stuck.
  *
  * Mistakes, which `run` makes one at a time to see that they are found:
@@ -25,11 +27,14 @@
  *   NO_ENTER      the journal does not say that the mutation is queued
  *   NO_AWAIT      a mutation that is gone counts as finished
  *   NO_PERSIST    the mutated parts are not synced
+ *   ALTER_BLOCKS  a commit with a DELETE is not converted
+ *   EARLY_FOLLOW  the converted rows do not wait for the DELETE
  */
 #define FAULTS 3
 #define BIT(n) (1 << (n))
 
-mtype = { Prepared, Committing, Committed, look, bar, hush, find, arm, fence, queue, answer, enter, attach, await, persist, record };
+mtype = { Prepared, Committing, Committed, look, bar, hush, find, arm, fence, queue, answer, enter, attach, convert, follow,
+          await, persist, record };
 
 mtype state = Prepared;
 mtype step = look;
@@ -37,16 +42,22 @@ byte attempt;            /* on chxad's disk: the last fence */
 bool is_queued, is_gone; /* in the journal */
 byte fences, wire, running, mutations, synced;
 bool has_old = true, disk_has_old = true, has_new;
+bool is_altered;
+bool is_converted, is_followed; /* in the store: converted_to, and the commit of that one */
 bool hazard, was_killed;
 byte faults;
 
 #define HAS_MUTATION (mutations & BIT(attempt))
+#define MISFITS (is_altered && !is_converted && !has_new)
 
 active proctype chxad()
 {
     do
     :: atomic { state == Prepared -> state = Committing }
-    :: atomic { state == Committing && step == look -> hazard = false; step = (is_queued -> attach : bar) }
+    :: atomic { state == Committing && step == look -> hazard = false; step = (MISFITS -> convert : (is_queued -> attach : bar)) }
+#ifndef ALTER_BLOCKS
+    :: atomic { step == convert -> is_converted = true; step = look }
+#endif
     :: atomic { step == bar -> fences = fences & ~BIT(attempt); step = hush }
 #ifdef NO_HUSH
     :: atomic { step == hush -> step = find }
@@ -71,7 +82,9 @@ active proctype chxad()
         is_queued = true;
 #endif
         step = attach }
-    :: atomic { step == attach -> has_new = true; step = (is_gone -> record : await) }
+    :: atomic { step == attach && MISFITS -> step = look }
+    :: atomic { step == attach && !MISFITS -> has_new = has_new || !is_converted; step = follow }
+    :: atomic { step == follow && is_followed == is_converted -> step = (is_gone -> record : await) }
     :: atomic { step == await && HAS_MUTATION && !has_old -> step = persist }
     :: atomic { step == await && !HAS_MUTATION ->
 #ifndef NO_AWAIT
@@ -108,6 +121,15 @@ active proctype world()
 end:
     do
     :: atomic { mutations && has_old -> has_old = false }
+    :: atomic { state == Committing && !is_altered -> is_altered = true }
+#ifdef EARLY_FOLLOW
+    :: atomic { is_converted && !is_followed ->
+#else
+    :: atomic { is_converted && !is_followed && step == follow ->
+#endif
+        assert(!has_new); has_new = true; is_followed = true }
+    :: atomic { timeout && state != Committed -> assert(state == Committed) }
+    :: atomic { step == await && !has_new -> assert(has_new) } /* the next run may go */
     :: atomic { faults < FAULTS -> faults++;
         if
         :: step = look

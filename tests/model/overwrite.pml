@@ -13,6 +13,9 @@
  * ClickHouse is one before 26.6: when it starts, every generation that has folders is active. A reader may hold the
  * folders of replaced ones for any time. chxad may shed them by what it saw before ClickHouse restarted.
  *
+ * A lossless ALTER may come after the decision. ClickHouse may then refuse a carrier of the old structure, or take it.
+ * The commit is converted, and drops its carriers. The transaction with the converted rows then runs the same steps.
+ *
  * What is checked:
  *   - The old rows stay until the decision.
  *   - While nothing fails, a reader sees exactly one generation. It never sees one that lacks rows.
@@ -29,12 +32,14 @@
  *   NO_FLUSH       the journal says done before the table's folder is synced
  *   NO_SEAL        recovery repeats the REPLACE although the journal says done
  *   NO_HOLD        this node's other commits do not wait
+ *   NO_CONVERT     an overwrite is not converted
+ *   OLD_CARRIER    the converted commit keeps its carriers
  */
 #define FAULTS 2
 #define BIT(n) (1 << (n))
 
 mtype = { Prepared, Committing, Committed, Aborted,
-          unload, carry, count, decide, mark, replace, await, outlive, shed, flush, seal, record, over };
+          unload, carry, count, decide, mark, replace, await, outlive, shed, flush, seal, record, convert, over };
 
 mtype state = Prepared;
 mtype step = unload;
@@ -52,6 +57,10 @@ byte carrier, named; /* the current one (0: none), and the last name that was us
 byte above, stale;
 bool answered, replaced;
 bool done;
+
+bool is_altered, is_converted;
+byte kept; /* the carriers of the converted commit that it has not dropped */
+#define MISFITS (is_altered && !is_converted)
 
 inline check()
 {
@@ -86,6 +95,7 @@ inline run_replace(from)
 inline restart_node()
 {
     carriers = 0;
+    kept = 0;
     carrier = 0;
     answered = false;
     replaced = false;
@@ -121,7 +131,16 @@ active proctype All()
     byte i;
     do
     /* ---- the steps ---- */
-    :: d_step { step == unload -> carriers = 0; carrier = 0; step = (replaced -> outlive : carry) }
+    :: d_step { step == unload && (replaced || !MISFITS) -> carriers = kept; carrier = 0; step = (replaced -> outlive : carry) }
+    :: d_step { MISFITS && ((step == unload && !replaced) || step == mark) -> step = convert }
+    :: d_step { MISFITS && step == await && (requests & BIT(carrier)) -> requests = requests & ~BIT(carrier); step = convert }
+#ifndef NO_CONVERT
+    :: d_step { step == convert ->
+#ifdef OLD_CARRIER
+        kept = carriers;
+#endif
+        is_converted = true; step = unload }
+#endif
     :: d_step { step == carry -> named++; carrier = named; carriers = carriers | BIT(carrier); step = count }
     :: d_step { step == count ->
 #ifdef NO_COUNT
@@ -136,7 +155,7 @@ active proctype All()
        }
     :: d_step { step == decide -> state = Committing; step = count }
     :: d_step { step == decide -> state = Aborted; step = over; check() }
-    :: d_step { step == mark -> above = made; step = replace }
+    :: d_step { step == mark && !MISFITS -> above = made; step = replace }
     :: d_step { step == replace -> requests = requests | BIT(carrier); answered = false; step = await }
     :: d_step { step == await && answered -> replaced = true; step = unload }
 #ifdef NO_OUTLIVE
@@ -161,7 +180,8 @@ active proctype All()
     :: d_step { step == record -> state = Committed; step = over; check() }
 
     /* ---- ClickHouse and the other writers ---- */
-    :: atomic { requests -> select(i : 1 .. 4); if :: requests & BIT(i) -> run_replace(i) :: else fi; i = 0 }
+    :: atomic { requests -> select(i : 1 .. 5); if :: requests & BIT(i) -> run_replace(i) :: else fi; i = 0 }
+    :: d_step { state == Committing && !is_altered -> is_altered = true }
     :: d_step { folders & ~served -> folders = folders & served }
 #ifdef NO_HOLD
     :: d_step { state == Committing && !must_stay -> must_stay = true }
@@ -178,6 +198,7 @@ active proctype All()
     :: d_step { faults < FAULTS -> faults++; folders = durable; restart_clickhouse(); restart_node(); check() }
     :: d_step { faults < FAULTS -> faults++; durable = folders; restart_clickhouse(); restart_node(); check() }
 
+    :: timeout -> assert(step == over)
     :: step == over && requests == 0 -> break
     od
 }

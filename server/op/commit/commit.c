@@ -21,9 +21,9 @@
  *   a table had trouble      end of a pass  block                   quiet, after a pause
  *   an operator discards     quiet          resolve, later discard  the next table
  *   a lossless ALTER         block          quiet, and convert.c    check
- *   the rows were converted  pass two       follow                  quorum
+ *   the rows were converted  pass two       follow                  gather or quorum
  *   root, undecided          explain        ask                     decide
- *   root, decided            pass two       gather                  follow or quorum
+ *   root, decided            pass two       gather                  quorum
  *   with a copy              decide         vet, perhaps part       clone
  *   the copy attaches        check, quiet   yield                   the end
  *   another node ended it    pass two       outlast                 clear
@@ -201,10 +201,10 @@ static const struct op_step commit_steps[] = {
     {"resolve", commit_resolve, STEP_SENDS, FOR_SOME},
     /* give up the unattachable parts; continue with the rest */
     {"discard", commit_discard, STEP_CHANGES, FOR_SOME},
-    /* a root: wait until its branches have finished */
-    {"gather", commit_gather, STEP_LEADS, FOR_SHARDS},
     /* after a conversion: commit <xid>:converted */
     {"follow", commit_follow, STEP_SENDS, FOR_SOME},
+    /* a root: wait until its branches have finished */
+    {"gather", commit_gather, STEP_LEADS, FOR_SHARDS},
     /* with a quorum: wait until enough replicas have the parts */
     {"quorum", commit_quorum, STEP_READS, FOR_SOME},
     /* record Committed */
@@ -283,6 +283,7 @@ void commit_forget_tables(struct commit *commit)
     commit->chunk = NULL;
     commit->n_tables = commit->at = commit->n_chunk = 0;
     commit->n_lost = 0;
+    commit->follow = FOLLOW_DUE;
     commit->hazard = commit->explained = commit->asked = commit->recheck = false;
     error_clear(&commit->trouble);
 }
@@ -329,6 +330,7 @@ static void read_tables(struct commit *commit)
             struct commit_table *table = add_table(commit, targets[i], parts, n_first);
             table->overwrite = overwrite;
             table->deletion = deletion;
+            commit_take_converted(commit, table);
         }
         if (n_first < n_parts)
             commit_take_converted(
@@ -378,6 +380,8 @@ void commit_continue_pass(struct commit *commit)
         op_goto(op, commit_may_have_rivals(commit) ? commit_rivals : commit_decide);
     else if (commit->obey)
         op_goto(op, op->txn->record.ended_by_node ? commit_outlast : commit_clear);
+    else if (commit_must_follow(commit))
+        op_goto(op, commit_follow);
     else if (commit_must_place(commit))
         op_goto(op, commit_place);
     else if (!commit_awaits_attaching(commit) && commit_find_awaited(commit))
@@ -385,7 +389,7 @@ void commit_continue_pass(struct commit *commit)
     else if (op->txn->record.branches && !commit->gathered)
         op_goto(op, commit_gather);
     else
-        op_goto(op, op->txn->record.converted_to ? commit_follow : commit_quorum);
+        op_goto(op, commit_quorum);
 }
 
 void commit_next_table(struct commit *commit)
@@ -436,7 +440,7 @@ static void table_found(struct commit *commit, const struct ch_table *found)
     ch_table_clear(&table->now);
     ch_table_copy(found, &table->now);
     table->altered = table->vetted = false;
-    table->catches_up = found->metadata_version != TABLE_VERSION_NONE &&
+    table->catches_up = table->overwrite == NULL && found->metadata_version != TABLE_VERSION_NONE &&
                         ch_version_compare(commit->op.coord->caps.version, "26.2") >= 0;
     table->rewrites_columns = ch_version_compare(commit->op.coord->caps.version, "24.8") < 0;
 }

@@ -27,6 +27,11 @@ void rollback_start(struct txn *txn, struct chxa_reason reason);
  * reason does so by itself. */
 void rollback_warn_unasked(const struct chxa_record *record, const char *reason);
 
+/* False for a transaction that removes rows, unless it is decided and may still change its tables. */
+bool commit_can_convert(const struct txn *txn);
+/* Returns this node's unfinished commit whose rows were converted to `xid`, or NULL. */
+const struct txn *commit_origin_of(struct coord *coord, const char *xid);
+
 /* Lets a blocked commit store its decision, because an operator has asked to discard. */
 void commit_decide_anyway(struct txn *txn);
 /* True once the commit has come to wait for other replicas. */

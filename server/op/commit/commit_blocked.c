@@ -672,7 +672,7 @@ void commit_outcome(struct op *op, struct chxa_record *record)
         record->heuristic = CHXA_HEURISTIC_HAZARD;
     if (commit->n_lost == 0)
         return;
-    bool converted = record->converted_to && !commit->unfollowed;
+    bool converted = record->converted_to && commit->follow != FOLLOW_LOST;
     struct chxa_totals sum = chxa_record_totals(now);
     if (commit->hazard || commit->unexplained)
         record->heuristic = CHXA_HEURISTIC_HAZARD;

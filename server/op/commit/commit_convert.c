@@ -6,13 +6,19 @@
  *   block   If only lossless ALTERs stand in the way, the commit is not blocked. It starts the
  *           conversion, and waits in "quiet". A branch's check makes a dry run instead, because only
  *           its root may decide. That branch converts in its second pass.
- *   follow  Commits <xid>:converted. The outcome of that one is part of ours.
+ *   follow  Commits <xid>:converted. The outcome of that one is part of ours. Commits that clash
+ *           with ours wait until then (order/commit_hold.c).
+ *
+ * A commit that removes rows is converted only after its decision; until then, its job can run again.
+ * It still queues its DELETEs itself, before "follow". But an overwrite passes to <xid>:converted
+ * together with its parts, so that one REPLACE still swaps the old rows for the new.
  */
 #include "op/commit/commit_private.h"
 
 #include "base/buf.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "op/commit/commit.h"
 #include "op/commit/commit_overwrite.h"
 #include "op/commit/commit_state.h"
 #include "op/txn/saved.h"
@@ -23,9 +29,37 @@
 #include "tables/schema/table_lossless.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #define FOLLOW_WAIT_MS  10000U
 #define FOLLOW_PAUSE_MS 100U
+
+const struct txn *commit_origin_of(struct coord *coord, const char *xid)
+{
+    const char *tail = strrchr(xid, ':');
+    if (tail == NULL || strcmp(tail, CHXA_TAIL_CONVERTED) != 0)
+        return NULL;
+    char *head = mem_strndup(xid, (size_t)(tail - xid));
+    const struct txn *origin = txn_find(coord, head);
+    free(head);
+    return origin && origin->record.state == CHXA_COMMITTING && origin->record.converted_to ? origin
+                                                                                            : NULL;
+}
+
+bool commit_completes_removal(const struct txn *txn)
+{
+    do
+        txn = commit_origin_of(txn->coord, txn_xid(txn));
+    while (txn && !chxa_record_removes(&txn->record));
+    return txn != NULL;
+}
+
+bool commit_can_convert(const struct txn *txn)
+{
+    const struct chxa_record *record = &txn->record;
+    return !chxa_record_removes(record) || (record->state == CHXA_COMMITTING && !record->placed) ||
+           commit_completes_removal(txn);
+}
 
 /* ---- converting by itself ---- */
 
@@ -39,7 +73,7 @@ static bool may_convert(const struct commit *commit)
     return txn->coord->config->auto_convert && !txn->coord->stopping && !is_operators &&
            !commit->obey && commit->trouble.code == 0 && record->state != CHXA_INITIALIZED &&
            record->converted_to == NULL && !(record->copy_of && commit->checks) &&
-           !chxa_record_removes(record) && !store_restored_reason(txn);
+           commit_can_convert(txn) && !store_restored_reason(txn);
 }
 
 /* Returns the schemas of the tables, malloc'd. NULL if one has another trouble than a lossless
@@ -111,7 +145,23 @@ void commit_take_converted(struct commit *commit, struct commit_table *table)
         commit_lose(commit, &table->parts[i]);
         n++;
     }
-    table->done = n == table->n_parts;
+    table->done = n == table->n_parts && table->overwrite == NULL && table->deletion == NULL;
+}
+
+/* A table that gets no part has nothing to fit. But after a lossy change, a condition or a partition's
+ * id may mean other rows, so that needs a conversion too. */
+int commit_check_removal(struct commit *commit)
+{
+    const struct txn *txn = commit->op.txn;
+    const struct commit_table *table = commit_table(commit);
+    bool only_removes = commit_is_decided(commit);
+    for (size_t i = 0; i < table->n_parts; i++)
+        only_removes = only_removes && table->parts[i].fate == FATE_GIVEN_UP;
+    if (only_removes &&
+        (txn->record.converted_to ||
+         txn_schemas_pass(txn, table->target, table_schema_is_lossless, table->now.schema)))
+        return 0;
+    return txn_check_schema(txn, table->target, &table->now, &commit->op.error);
 }
 
 /* <xid>:converted was prepared before our record named it, so only an operator can have rolled it
@@ -122,8 +172,8 @@ static void followed(void *arg, const struct coord_reply *reply)
     struct op *op = &commit->op;
     const char *other = op->txn->record.converted_to;
     bool is_committed = reply->code == 0 && !reply->pending;
-    commit->unfollowed = reply->code == CHXA_E_TXN_NOT_FOUND || reply->code == CHXA_E_WRONG_STATE;
-    if (commit->unfollowed)
+    bool is_lost = reply->code == CHXA_E_TXN_NOT_FOUND || reply->code == CHXA_E_WRONG_STATE;
+    if (is_lost)
         log_error("hazard: the transaction with the converted rows was rolled back",
                   "xid=%s other=%s", op->xid, other);
     if (is_committed && reply->record->heuristic) {
@@ -131,9 +181,10 @@ static void followed(void *arg, const struct coord_reply *reply)
         free(commit->remark);
         commit->remark = mem_printf("hazard: some converted rows may be missing: see %s", other);
     }
-    if (commit->unfollowed || is_committed) {
+    if (is_lost || is_committed) {
+        commit->follow = is_lost ? FOLLOW_LOST : FOLLOW_DONE;
         txn_note(op->txn, NULL);
-        op_next(op);
+        commit_continue_pass(commit);
     } else if (reply->code == CHXA_E_BLOCKED) {
         error_set(&commit->trouble, CHXA_E_BLOCKED,
                   "its converted rows are in transaction %s: resolve that one. It says: %s", other,

@@ -67,7 +67,7 @@ static void before_replace(const struct commit *commit)
     const struct commit_table *table = table_to_change(commit);
     assert(commit_can_replace(table));
     for (size_t i = 0; i < table->n_parts; i++)
-        assert(table->parts[i].place.staged);
+        assert(table->parts[i].place.staged && table->parts[i].fate != FATE_GIVEN_UP);
 }
 
 static void after_replace(const struct commit *commit)
@@ -83,8 +83,11 @@ static void before_delete(const struct commit *commit)
     assert(commit_owes_delete(table) && table->deletion->note.linked);
     assert(json_object_get(commit->carriers, table->deletion->fence));
     assert(table->deletion->joined.condition.len > 0);
-    for (size_t i = 0; i < table->n_parts; i++)
-        assert(table->parts[i].todo == PART_MOVE && !table->parts[i].place.note.sent);
+    assert(commit->follow == FOLLOW_DUE);
+    for (size_t i = 0; i < table->n_parts; i++) {
+        assert(table->parts[i].todo == PART_MOVE || table->parts[i].fate == FATE_GIVEN_UP);
+        assert(!table->parts[i].place.note.sent);
+    }
 }
 
 static void after_delete(const struct commit *commit)
@@ -113,12 +116,14 @@ static void after_all_tables(const struct commit *commit)
 static void before_place(const struct commit *commit)
 {
     after_all_tables(commit);
+    assert(!commit_must_follow(commit));
     assert(record_of(commit)->branches == NULL || commit->branches_attached);
 }
 
 static void before_outcome(const struct commit *commit)
 {
     after_all_tables(commit);
+    assert(!commit_must_follow(commit));
     assert(record_of(commit)->branches == NULL || commit->gathered);
     for (size_t i = 0; i < commit->n_tables; i++) {
         const struct commit_delete *deletion = commit->tables[i].deletion;
@@ -144,6 +149,7 @@ static const struct {
     {commit_queue, before_delete},      {commit_enter, after_delete},
     {commit_discard, before_discard},   {commit_place, before_place},
     {commit_record, before_outcome},    {commit_clear, before_clear},
+    {commit_follow, after_all_tables},
 };
 
 void commit_guard(struct op *op)

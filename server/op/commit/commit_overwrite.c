@@ -17,6 +17,7 @@
  *   - The journal says done only when no REPLACE can arrive late, because its carrier is dropped;
  *     when no old row can come back; and when the new ones are durable.
  *   - The table gets all of its parts or none. An operator can give up only the whole table.
+ *   - Once its parts are converted, <xid>:converted overwrites it, and we only drop our carriers.
  *
  * After a crash in   recovery finds
  *   survey … mark    the old rows, and perhaps a carrier, which it drops.
@@ -55,6 +56,7 @@ struct commit_overwrite {
     struct table_partitions found; /* the partitions to replace */
     void *next;                    /* iterates over them, from one ALTER to the next */
     char *carrier, *shape;         /* its name, and the definition that it copies; or NULL */
+    char *failed_shape;            /* the definition at the last refusal; or NULL */
     uint64_t above;                /* the table's highest block before the REPLACE */
     struct replaced_parts old;     /* as "outlive" last found them */
     bool is_sized;                 /* each of its writes has checked its own limit */
@@ -110,6 +112,7 @@ void commit_overwrite_free(struct commit_overwrite *overwrite)
     free(overwrite->parts);
     free(overwrite->carrier);
     free(overwrite->shape);
+    free(overwrite->failed_shape);
     free(overwrite);
 }
 
@@ -133,6 +136,25 @@ static struct commit_overwrite *overwrite_of(const struct op *op)
 static void let_carrier_go(struct commit_overwrite *overwrite)
 {
     mem_replace(&overwrite->carrier, NULL);
+}
+
+static bool is_converted(const struct commit_table *table)
+{
+    return table->n_parts && table->parts[0].fate == FATE_GIVEN_UP;
+}
+
+/* ClickHouse also refuses a carrier if an ALTER has come since "check". So after the first refusal
+ * with a definition, this checks the table again, and returns true. */
+static bool recheck_ends_step(struct commit *commit)
+{
+    struct commit_table *table = commit_table(commit);
+    char **failed = &table->overwrite->failed_shape;
+    if (*failed && strcmp(*failed, table->now.shape) == 0)
+        return false;
+    mem_replace(failed, table->now.shape);
+    table->unsure = true;
+    op_goto(&commit->op, commit_quiet);
+    return true;
 }
 
 /* Returns true, and ends the step, if a statement has failed. */
@@ -196,8 +218,7 @@ static int check_survey(struct commit *commit)
             "hazard: the transaction's journal under %s/chxa is gone, so it is not "
             "known whether %s.%s was overwritten",
             table->overwrite->entry->target.roots[0], target->database, target->table);
-    if (txn_check_schema(op->txn, target, &table->now, &op->error) ||
-        overwrite_check(&op->txn->record, &op->error))
+    if (commit_check_removal(commit) || overwrite_check(&op->txn->record, &op->error))
         return op->error.code;
     return commit_is_decided(commit)
                ? 0
@@ -239,6 +260,8 @@ void commit_survey(struct op *op)
     struct commit *commit = (struct commit *)op;
     if (commit->obey || overwrite_of(op)->replaced)
         commit_next_table(commit);
+    else if (is_converted(commit_table(commit)))
+        op_goto(op, commit_unload);
     else
         op_blocking(op, survey_work, surveyed);
 }
@@ -286,7 +309,7 @@ static void listed(void *arg, const struct ch_answer *answer)
     json_decref(overwrite->found.bytes);
     overwrite->found = table_partitions_read(answer->rows, &overwrite->folders, overwrite->wanted);
     if (!commit_is_decided(commit) && !overwrite->is_sized &&
-        check_sizes(commit, &commit->op.error)) {
+        !commit_completes_removal(commit->op.txn) && check_sizes(commit, &commit->op.error)) {
         commit_trouble(commit, &commit->op.error);
         return;
     }
@@ -364,6 +387,9 @@ void commit_unload(struct op *op)
     if (spent) {
         carrier_drop(op->coord, spent, unloaded, commit);
         op_sent(op);
+    } else if (is_converted(commit_table(commit))) {
+        commit_table(commit)->done = true;
+        commit_next_table(commit);
     } else {
         op_goto(op, overwrite->replaced ? commit_outlive : commit_carry);
     }
@@ -394,6 +420,8 @@ static void carried(void *arg, int code, struct error *error)
     struct commit *commit = arg;
     if (code)
         let_carrier_go(overwrite_of(&commit->op));
+    if (code == CHXA_E_CLICKHOUSE_REJECTED && recheck_ends_step(commit))
+        return;
     if (!has_failed(commit, code, error))
         op_next(&commit->op);
 }
@@ -513,6 +541,8 @@ static void replaced(void *arg, const struct ch_answer *answer)
         commit_wait_for_clickhouse(commit, answer->error);
         return;
     }
+    if (recheck_ends_step(commit))
+        return;
     error_set(&op->error, CHXA_E_BLOCKED, "cannot replace the partitions of %s.%s: %s",
               table->target->database, table->target->table, error_message(answer->error));
     commit_cannot_overwrite(commit, &op->error);

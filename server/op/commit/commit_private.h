@@ -97,9 +97,10 @@ struct commit {
     uint64_t next_ms; /* monotonic: time of the next retry */
     char *block;      /* the reason that was last reported */
     unsigned block_causes, outcome_causes;
-    bool converts;   /* it has started txn->convert, and waits for that in "quiet" */
-    bool unfollowed; /* <xid>:converted was rolled back, so the converted rows are lost */
-    uint64_t *lost;  /* numbers of the given-up parts, across all tables */
+    bool converts; /* it has started txn->convert, and waits for that in "quiet" */
+    /* <xid>:converted may be unfinished, is committed, or was rolled back */
+    enum { FOLLOW_DUE, FOLLOW_DONE, FOLLOW_LOST } follow;
+    uint64_t *lost; /* numbers of the given-up parts, across all tables */
     size_t n_lost;
     bool hazard;  /* a given-up part may be in its table */
     char **roots; /* disks with staged parts */
@@ -183,6 +184,17 @@ op_step_run commit_follow;
 bool commit_converts(struct commit *commit);
 /* Marks the table's converted parts as given up, so that they are never attached. */
 void commit_take_converted(struct commit *commit, struct commit_table *table);
+/* Like txn_check_schema, before the current table loses rows. Sets op.error. */
+int commit_check_removal(struct commit *commit);
+/* True if the transaction has the converted rows of a decided commit that removes rows. It then acts
+ * in that commit's turn, and nothing may refuse it that could not refuse a decided one. */
+bool commit_completes_removal(const struct txn *txn);
+
+/* True until the converted rows, if any, are in their tables. */
+static inline bool commit_must_follow(const struct commit *commit)
+{
+    return commit->op.txn->record.converted_to && commit->follow == FOLLOW_DUE;
+}
 
 /* ---- commit_damage.c ---- */
 

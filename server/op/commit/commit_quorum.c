@@ -29,7 +29,7 @@ static bool has_changed(const struct commit_table *table)
     return any && table->now.table;
 }
 
-static void watch_changes(struct replica_watch *watch, const char *xid,
+static void watch_changes(struct replica_watch *watch, const struct chxa_record *record,
                           const struct commit_table *table)
 {
     for (size_t i = 0; i < table->n_parts; i++) {
@@ -37,9 +37,11 @@ static void watch_changes(struct replica_watch *watch, const char *xid,
         if (part->fate != FATE_GIVEN_UP)
             replica_watch_add(watch, part->part.partition_id,
                               part->place.active ? part->place.active : part->place.note.seen);
+        else if (table->deletion && record->converted_to) /* that has not awaited the active ones */
+            replica_watch_add(watch, part->part.partition_id, NULL);
     }
     if (table->deletion && table->deletion->note.gone)
-        replica_watch_add_mutation(watch, commit_delete_tag_of(xid));
+        replica_watch_add_mutation(watch, commit_delete_tag_of(record->xid));
 }
 
 /* Returns a new wait for the tables that have a quorum, or NULL if none has. */
@@ -56,7 +58,7 @@ static struct quorum_wait *tables_to_await(const struct commit *commit)
         if (table->overwrite)
             quorum_wait_add_log(wait, &table->now, quorum);
         else
-            watch_changes(quorum_wait_add(wait, &table->now, quorum), record->xid, table);
+            watch_changes(quorum_wait_add(wait, &table->now, quorum), record, table);
         quorum_wait_relax(wait, quorum_least_of(record, table->target));
         if (quorum_awaits_active(record, table->target))
             quorum_wait_add_active(wait);

@@ -337,7 +337,7 @@ static void answer_resolve(struct waiter *waiter)
         waiter_answer_error(waiter, CHXA_E_WRONG_STATE,
                             "transaction %s is not blocked: there is nothing to %s", txn_xid(txn),
                             discards ? "give up" : "convert");
-    } else if (chxa_record_removes(record) && (converts || (discards && waits))) {
+    } else if (!commit_can_convert(txn) && (converts || (discards && waits))) {
         waiter_answer_error(waiter, CHXA_E_BLOCKED,
                             "transaction %s %s, so its rows cannot be %s: %s, "
                             "and run the job again",

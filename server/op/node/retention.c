@@ -15,11 +15,13 @@
  * were abandoned, ended by a stand-in, converted or partly discarded: the owner may still have their parts, and needs
  * the records to set them aside when it returns.
  *
- * The record of a root or a branch stays while the other is unfinished (branch.h).
+ * The record of a root or a branch stays while the other is unfinished (branch.h). So does that
+ * of converted rows, whose commit would take them for lost.
  *
  * Time is measured by the store's age (store.h), which only grows while a node is running. So no
  * change to a wall clock can expire a record early.
  */
+#include "op/commit/commit.h"
 #include "op/node/growth/growth.h"
 #include "op/node/node.h"
 #include "op/node/node_state.h"
@@ -162,10 +164,10 @@ static bool runs(const struct retention *retention, const char *node)
 static bool is_to_go(const struct retention *retention, const struct chxa_record *record)
 {
     if (strcmp(record->owner, retention->op.coord->config->node) == 0)
-        return true;
-    return !runs(retention, record->owner) && record->abandoned_by == NULL &&
-           record->ended_by_node == NULL && record->converted_to == NULL &&
-           record->n_discarded == 0;
+        return commit_origin_of(retention->op.coord, record->xid) == NULL;
+    return !runs(retention, record->owner) && strstr(record->xid, CHXA_TAIL_CONVERTED) == NULL &&
+           record->abandoned_by == NULL && record->ended_by_node == NULL &&
+           record->converted_to == NULL && record->n_discarded == 0;
 }
 
 static void listed(void *arg, const struct store_result *result)

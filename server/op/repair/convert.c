@@ -12,6 +12,8 @@
  * the next ALTER. It goes on only while every change is lossless. It leaves out a dropped column only if
  * no other one shows a sign of having got its values (table_drops.h), and the old parts then stay.
  *
+ * commit_convert.c says what becomes of a DELETE or an overwrite.
+ *
  * A SELECT reads parts in any order. If the engine's merges go by the order of the rows, the parts
  * are therefore copied in rounds, each with at most one part of a partition.
  *
@@ -28,9 +30,11 @@
  * commit runs on it then, so the dry run is its exclusive operation.
  */
 #include "op/commit/carrier.h"
+#include "op/commit/commit.h"
 #include "op/commit/commit_private.h"
 #include "op/commit/quorum.h"
 #include "op/repair/branch_convert.h"
+#include "op/repair/convert_overwrite.h"
 #include "op/repair/repair.h"
 #include "op/repair/repair_state.h"
 #include "op/txn/txn_writes.h"
@@ -42,6 +46,8 @@
 #include "proto/member.h"
 #include "proto/text.h"
 #include "record/record_branch.h"
+#include "record/record_delete.h"
+#include "record/record_overwrite.h"
 #include "sql/sql.h"
 #include "tables/schema/table_convert.h"
 #include "tables/schema/table_drops.h"
@@ -71,6 +77,7 @@ struct convert {
     size_t n_paths;
     char *name; /* the temporary table with the old schema, or NULL */
     char *columns;
+    struct convert_overwrite overwrite; /* of the target */
     struct coord_write *write;
     uint64_t *numbers; /* numbers of all converted parts */
     size_t n_numbers;
@@ -79,6 +86,7 @@ struct convert {
     bool is_lossless;     /* the commit has started it */
     bool saw_drops;       /* ClickHouse lists the DROP of each column that `now` lacks */
     bool leaves_out;      /* one of the tables lacks a column */
+    bool frees_removal;   /* an altered table gets no parts, but is to lose rows */
     struct branch_trial trial;
 };
 
@@ -203,12 +211,9 @@ static void convert_hold(struct op *op)
         op_end(op, 0); /* the commit ended meanwhile */
     else if (txn->record.converted_to)
         op_end(op, 0); /* already converted */
-    else if (txn->record.overwrites)
-        convert_failed(
-            convert,
-            "a conversion would append the rows, but this transaction must overwrite partitions");
-    else if (txn->record.deletes)
-        convert_failed(convert, "a conversion would append the rows without the DELETE");
+    else if (!commit_can_convert(txn))
+        convert_failed(convert,
+                       "the transaction removes rows: roll it back, and run the job again");
     else if (strlen(convert->other) > CHXA_XID_BYTES_MAX)
         convert_failed(convert, "the transaction id is too long: the converted rows need one that "
                                 "is longer by \"" CHXA_TAIL_CONVERTED "\"");
@@ -307,6 +312,7 @@ static void paths_clear(struct convert *convert)
 static void target_clear(struct convert *convert)
 {
     paths_clear(convert);
+    convert_overwrite_clear(&convert->overwrite);
     free(convert->parts);
     free(convert->columns);
     ch_table_clear(&convert->now);
@@ -354,6 +360,7 @@ static void target_loaded(void *arg, int code, struct error *error, struct ch_ta
         return;
     }
     error_clear(&why);
+    convert->frees_removal |= convert->n_parts == 0;
     convert->now = *table;
     *table = (struct ch_table){0};
     convert->table_paths = table_paths_by_root(&convert->now, target);
@@ -378,14 +385,16 @@ static void convert_target(struct op *op)
     if (convert->at < convert->n_targets) {
         const struct chxa_target *target = convert->targets[convert->at];
         convert->parts = record_parts(&op->txn->record, target, &convert->n_parts);
-        if (convert->n_parts == 0) { /* nothing to convert: the table need not even exist */
+        bool loses_rows = target->n_roots && (delete_find(&op->txn->record, target) ||
+                                              overwrite_find(&op->txn->record, target));
+        if (convert->n_parts == 0 && !loses_rows) { /* the table need not even exist */
             convert->at++;
             op_goto(op, convert_target);
             return;
         }
         table_cache_load(op->coord->tables, &op->coord->caps, TABLE_ANEW, target->database,
                          target->table, target->schema, target_loaded, convert);
-    } else if (convert->n_numbers == 0 && !is_for_branches(convert)) {
+    } else if (convert->n_numbers == 0 && !convert->frees_removal && !is_for_branches(convert)) {
         convert_failed(convert, "the staged rows fit their tables: there is nothing to convert");
     } else {
         op_goto(op, convert->tries ? convert_undo : convert_prepare);
@@ -401,10 +410,14 @@ static void look_work(struct op *op)
     op->work_code =
         part_places_read(op->xid, convert->parts, convert->n_parts, convert->table_paths,
                          target->roots, target->n_roots, places, &op->work_error);
+    if (op->work_code == 0)
+        op->work_code = convert_overwrite_read(&op->txn->record, target, &convert->now,
+                                               &convert->overwrite, &op->work_error);
     size_t n = 0;
     for (size_t i = 0; op->work_code == 0 && i < convert->n_parts; i++) {
         enum part_todo todo = part_todo(&places[i]);
-        if (places[i].active || todo == PART_DONE)
+        bool replaces = convert_overwrite_take(&convert->overwrite, &convert->parts[i]);
+        if (!replaces && (places[i].active || todo == PART_DONE))
             continue;
         if (todo == PART_DOUBTED || (places[i].untold && op->txn->record.state != CHXA_PREPARED))
             op->work_code =
@@ -693,12 +706,17 @@ static void convert_write(struct op *op)
     ch_params_add(&settings, "insert_allow_materialized_columns", "1");
     ch_params_add(&settings, "max_threads", "1"); /* keeps a part's rows in order */
     ch_params_append(&settings, &op->coord->caps.unlimited_params);
+    struct coord_overwrite overwrite = {0};
+    if (convert->first == 0)
+        overwrite = convert_overwrite_option(&convert->overwrite, &settings);
     struct coord_write_params params = {
         .xid = convert->other,
         .query = buf_str(&sql),
         .database = target->database, /* for short names: the writes' own is not recorded */
         .write_id = write_id,
         .skip_views = true,
+        .committed_reads = true, /* a column may have the name of a table that loses rows */
+        .overwrite = overwrite,
         .settings = settings.items,
         .n_settings = settings.n,
         .flow = flow,

@@ -236,6 +236,19 @@ json_t *table_schema_gone(const char *staged, const char *now)
     return gone;
 }
 
+/* ClickHouse lets no ALTER change the ids. */
+bool table_schema_same_partitions(const char *staged, const char *now)
+{
+    json_t *before = json_loads(staged, 0, NULL);
+    json_t *after = json_loads(now, 0, NULL);
+    const char *key = member_text(before, "partition_key");
+    bool is_same = strcmp(key, member_text(after, "partition_key")) == 0 &&
+                   !schema_names_retyped(before, after, key);
+    json_decref(before);
+    json_decref(after);
+    return is_same || table_schema_same_table(staged, now);
+}
+
 bool table_schema_old_table(const char *staged, const struct ch_table *now, bool saw_drops,
                             bool keeps_values, const char *database, const char *name,
                             struct buf *ret_sql, char **ret_columns, char **ret_why)

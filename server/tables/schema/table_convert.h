@@ -22,6 +22,9 @@ json_t *table_schema_gone(const char *staged, const char *now);
  * a conversion, replaces the malloc'd *why with both its names. */
 bool table_schema_has_renames(const char *staged, const char *now, char **why);
 
+/* True if a partition's id means the same rows in both. */
+bool table_schema_same_partitions(const char *staged, const char *now);
+
 struct buf;
 struct ch_table;
 

@@ -51,8 +51,7 @@ bool table_schema_is_lossless(const char *staged, const char *now)
     return is_lossless;
 }
 
-/* True if the index or projection may have files of a column's old type. */
-static bool has_retyped(const json_t *before, const json_t *after, const char *definition)
+bool schema_names_retyped(const json_t *before, const json_t *after, const char *definition)
 {
     const char *name = NULL;
     json_t *column = NULL;
@@ -76,7 +75,7 @@ bool table_schema_reads_missed(const char *staged, const char *now)
         const json_t *is = json_object_get(json_object_get(after, "indexes"), name);
         if (is)
             reads = reads && json_equal(was, is) &&
-                    !has_retyped(before, after, json_string_value(was)) &&
+                    !schema_names_retyped(before, after, json_string_value(was)) &&
                     !schema_redefined(before, after, json_string_value(was));
         else if (chxa_has_prefix(name, "PROJECTION ")) /* a fetch fails, and all replicas drop it */
             reads = reads && !member_true(after, "replicated");

@@ -73,4 +73,9 @@ bool schema_selects_all(const char *projection);
  * that `after` defines differently; or NULL. It points into `before`. */
 const char *schema_redefined(const json_t *before, const json_t *after, const char *expression);
 
+/* ---- table_lossless.c ---- */
+
+/* True if the key, index or projection may name a column whose type has changed. */
+bool schema_names_retyped(const json_t *before, const json_t *after, const char *definition);
+
 #endif

@@ -17,7 +17,8 @@
  *   - The disk has a fence's name before the fence exists. It gets the next name only after "hush".
  *   - The journal says done only when the mutation is durable, its fence is dropped, and no statement
  *     that has passed the fence is running. After that, no DELETE is ever sent.
- *   - No part is sent before that. Until then, an operator can give up only the whole table.
+ *   - No part is sent before that, and no converted one (commit_convert.c). Until then, an operator can
+ *     give up only the whole table.
  *
  * After a crash in  recovery finds
  *   try             the old state.
@@ -201,7 +202,8 @@ static bool is_untouched(const struct commit_table *table)
 {
     const struct commit_delete *deletion = table->deletion;
     for (size_t i = 0; i < table->n_parts; i++)
-        if (table->parts[i].todo != PART_MOVE || table->parts[i].place.note.sent)
+        if ((table->parts[i].todo != PART_MOVE && table->parts[i].fate != FATE_GIVEN_UP) ||
+            table->parts[i].place.note.sent)
             return false;
     return deletion->note.linked &&
            (!deletion->note.sent || (deletion->fence && scratch_owns(deletion->fence)));
@@ -224,7 +226,7 @@ void commit_bar(struct op *op)
     const struct commit_table *table = commit_table(commit);
     if (!is_untouched(table)) {
         refuse_without_journal(commit);
-    } else if (txn_check_schema(op->txn, table->target, &table->now, &op->error)) {
+    } else if (commit_check_removal(commit)) {
         fail(commit, &op->error);
     } else if (table->deletion->fence == NULL) {
         op_goto(op, commit_find);

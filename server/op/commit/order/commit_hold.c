@@ -9,14 +9,18 @@
  * one node in the order of their decisions. A branch waits only for work on its own server, which
  * waits for nobody. So there is no deadlock.
  *
+ * A converted commit keeps its turn until <xid>:converted has ended. If it removes rows, that one
+ * waits for nobody else.
+ *
  * So that a stream of appends cannot keep an overwrite waiting, it claims its partitions for a moment.
- * It does not if the wait may be long: for another overwrite, a blocked commit, or a quorum. An append
- * claims them likewise, but only against the appends that began to wait after it.
+ * It does not if the wait may be long: for another overwrite, a blocked or converted commit, or a
+ * quorum. An append claims them likewise, but only against the appends that began to wait after it.
  */
 #include "op/commit/commit_overwrite.h"
 
 #include "base/clock.h"
 #include "base/mem.h"
+#include "op/commit/commit.h"
 #include "op/commit/commit_state.h"
 #include "op/commit/order/commit_runs.h"
 #include "op/commit/order/footprint.h"
@@ -65,12 +69,18 @@ static void add_obstacle(struct obstacle *worst, enum hold hold, const struct tx
                          const json_t *footprint, const char *table)
 {
     bool is_overwrite = footprint_replaces(footprint, table);
-    if (is_overwrite || other->record.blocked)
+    if (is_overwrite || other->record.blocked || other->record.converted_to)
         hold = HOLD_LONG;
     if (hold <= worst->hold)
         return;
     free(worst->table);
     *worst = (struct obstacle){hold, other, mem_strdup(table), is_overwrite};
+}
+
+/* Returns the other transaction's running commit, or NULL. */
+static const struct commit *commit_of(const struct commit *own, const struct txn *other)
+{
+    return other->op && other->op->kind == own->op.kind ? (const struct commit *)other->op : NULL;
 }
 
 /* True if that commit is done with the table. The commit may be NULL. */
@@ -84,7 +94,7 @@ static bool has_finished(const struct commit *commit, const struct chxa_target *
             return false;
         is_listed = true;
     }
-    return is_listed;
+    return is_listed && !commit_must_follow(commit);
 }
 
 /* True if the other commit appends to the table, and its rows must stay until they have their
@@ -106,8 +116,7 @@ static void find_clashes(const struct commit *commit, const struct txn *other,
 {
     const struct txn_commit *own = with_footprints(commit->op.txn);
     const struct txn_commit *its = with_footprints(other);
-    const struct commit *theirs =
-        other->op && other->op->kind == commit->op.kind ? (const struct commit *)other->op : NULL;
+    const struct commit *theirs = commit_of(commit, other);
     for (size_t i = 0; i < commit->n_tables; i++) {
         const struct chxa_target *target = commit->tables[i].target;
         char *table = mem_printf("%s.%s", target->database, target->table);
@@ -143,6 +152,21 @@ static bool is_ahead(const struct txn *other, const struct txn *txn, bool overwr
            txn_is_ours(other) && (overwrites || are_roots || removal_in(&other->record));
 }
 
+/* Returns true, and says so, until the commit whose converted rows these are is done with its tables.
+ * Somebody else may have asked for this commit, and a later DELETE would take its rows. */
+static bool awaits_origin(const struct commit *commit)
+{
+    const struct txn *origin = commit_origin_of(commit->op.coord, commit->op.xid);
+    const struct commit *theirs = commit_of(commit, origin);
+    bool is_done = theirs && theirs->tables;
+    for (size_t i = 0; is_done && i < theirs->n_tables; i++)
+        is_done = theirs->tables[i].done;
+    if (!is_done)
+        txn_note(commit->op.txn, "waiting for the commit of transaction %s, whose rows it has",
+                 txn_xid(origin));
+    return !is_done;
+}
+
 /* Returns true, and says why, if another transaction goes first. */
 static bool must_wait(const struct commit *commit)
 {
@@ -150,6 +174,8 @@ static bool must_wait(const struct commit *commit)
     const struct txn *other = NULL;
     struct obstacle worst = {0};
     bool overwrites = removal_in(&txn->record);
+    if (commit_completes_removal(txn))
+        return awaits_origin(commit);
     TAILQ_FOREACH (other, &txn->coord->txns, link)
         if (is_ahead(other, txn, overwrites))
             find_clashes(commit, other, &worst);

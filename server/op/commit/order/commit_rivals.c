@@ -46,7 +46,7 @@ struct search {
 bool commit_may_have_rivals(const struct commit *commit)
 {
     const struct chxa_record *record = &commit->op.txn->record;
-    if (record->parent || !removal_in(record))
+    if (record->parent || !removal_in(record) || commit_completes_removal(commit->op.txn))
         return false;
     for (size_t i = 0; i < commit->n_tables; i++)
         if ((commit->tables[i].overwrite || commit->tables[i].deletion) &&

@@ -30,7 +30,7 @@ static bool is_undecided_run(const struct txn *txn)
 {
     enum chxa_state state = txn->record.state;
     return txn->asked_ms && (state == CHXA_INITIALIZED || state == CHXA_PREPARED) &&
-           txn->record.parent == NULL && removal_in(&txn->record);
+           txn->record.parent == NULL && removal_in(&txn->record) && !commit_completes_removal(txn);
 }
 
 /* Returns a table that `txn` contests with an earlier, undecided run, malloc'd; or NULL. */
