@@ -53,11 +53,19 @@ static bool removes_rows(const json_t *record)
     return member_true(record, "deletes") || member_true(record, "overwrites");
 }
 
+/* True for a DELETE or overwrite before its decision, which can be neither converted nor discarded.
+ * Converted rows belong to a commit that is decided. */
+static bool is_undecided_removal(const json_t *record)
+{
+    return advice_is(record, "Prepared") && removes_rows(record) &&
+           !advice_copy_of(record, CHXA_TAIL_CONVERTED);
+}
+
 bool advice_converts(const json_t *record)
 {
     /* A transaction is converted only once, and a converted root has asked its branches already. */
     return member_true(record, "blocked") && *member_text(record, "converted_to") == '\0' &&
-           !removes_rows(record) && chxa_has_cause(record, CAUSE_TABLE_ALTERED);
+           !is_undecided_removal(record) && chxa_has_cause(record, CAUSE_TABLE_ALTERED);
 }
 
 bool advice_is_converting(const json_t *record)
@@ -523,9 +531,6 @@ static void advise_superseded(struct advice *advice)
 }
 
 #define CONVERSION_COSTS "Dropped columns are left out, and a narrower type can change values:"
-#define RENAME_BACK                                                                                \
-    "Pause the table's writers, and give each renamed column its old name, unless it has that "    \
-    "again."
 
 /* The choices that keep the rows of a commit for which advice_converts holds. */
 static void offer_conversion(struct advice *advice)
@@ -533,7 +538,8 @@ static void offer_conversion(struct advice *advice)
     bool is_renamed = chxa_has_cause(advice->record, CAUSE_COLUMN_RENAMED);
     choice(advice);
     if (is_renamed)
-        say(advice, RENAME_BACK);
+        say(advice, "Pause the table's writers, and give each renamed column its old name, unless "
+                    "it has that again.");
     if (chxa_has_cause(advice->record, CAUSE_TABLE_RECREATED)) {
         say(advice,
             "To put them into the table that has the name now, convert the rows. They get no "
@@ -544,6 +550,7 @@ static void offer_conversion(struct advice *advice)
         say(advice, "Undo the ALTER, or do what the reason says. The commit then continues by "
                     "itself. To try at once:");
         command(advice, "commit", "");
+        say(advice, "When the commit has ended, you can repeat the ALTER.");
         choice(advice);
         say(advice, "If the table is to stay as it is now, convert the rows to its new "
                     "structure. " CONVERSION_COSTS);
@@ -557,29 +564,6 @@ static void offer_conversion(struct advice *advice)
                     "again. The rows then go into the old table, and the new one never gets them:");
         command(advice, "commit", "");
     }
-}
-
-/* The choice that keeps the rows of any other blocked commit. */
-static void offer_fix(struct advice *advice)
-{
-    const json_t *record = advice->record;
-    const char *fix = "Fix what the reason says.", *then = NULL;
-    bool must_undo = removes_rows(record) && chxa_has_cause(record, CAUSE_TABLE_ALTERED);
-    if (must_undo && chxa_has_cause(record, CAUSE_TABLE_RECREATED)) {
-        fix = "If the old table still exists, pause its writers, and give it its name again.";
-        then = "swap the names again. Then run the job again, because this commit has changed only "
-               "the old table";
-    } else if (must_undo) {
-        fix = chxa_has_cause(record, CAUSE_COLUMN_RENAMED) ? "Undo the ALTER. " RENAME_BACK
-                                                           : "Undo the ALTER.";
-        then = "repeat the ALTER";
-    }
-    choice(advice);
-    say(advice, "%s The commit then continues by itself%s. To try at once:", fix,
-        then ? ", with its new rows" : "");
-    command(advice, "commit", "");
-    if (then)
-        say(advice, "When the commit has ended, %s.", then);
 }
 
 static void advise_converting(struct advice *advice)
@@ -598,17 +582,21 @@ static void advise_blocked(struct advice *advice)
     explain_reason(advice);
     say(advice, "The commit is blocked%s.", nothing_visible(record));
     say_stake(advice);
-    bool can_run_again = advice_is(record, "Prepared") && removes_rows(record);
+    bool can_run_again = is_undecided_removal(record);
     if (can_run_again && !is_unsure && chxa_has_cause(record, CAUSE_TABLE_ALTERED)) {
         say(advice, "It deletes or overwrites rows, so it cannot be converted. Roll it back, and "
                     "then run the job again. The old rows stay until then:");
         command(advice, "rollback", "");
         return;
     }
-    if (advice_converts(record))
+    if (advice_converts(record)) {
         offer_conversion(advice);
-    else
-        offer_fix(advice);
+    } else {
+        choice(advice);
+        say(advice,
+            "Fix what the reason says. The commit then continues by itself. To try at once:");
+        command(advice, "commit", "");
+    }
     choice(advice);
     say(advice, "Only if the cause cannot be fixed,");
     if (can_run_again) {
