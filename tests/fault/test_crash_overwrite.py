@@ -150,7 +150,7 @@ def test_sample_of_drops(world, engine_name, store_name, second):
 
 @pytest.mark.parametrize("engine_name,store_name,second", [(versions.WHOLE, "sqlite", REPLICATED)])
 def test_sample_with_an_alter(world, engine_name, store_name, second):
-    tell_all(world, "altered", ["convert.record:after:crash:1", "commit.replace:sent:crash:1"])
+    tell_all(world, "altered", ["convert.record:sent:crash:1", "commit.replace:sent:crash:1"])
 
 
 @pytest.mark.big

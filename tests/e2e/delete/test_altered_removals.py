@@ -12,6 +12,7 @@ from advised import Operator
 from deleting import PLAIN, REPLICATED
 from fixtures import sqlite as store_name  # noqa: F401
 from fixtures import store_uri
+from inbox_users import engine  # noqa: F401
 from life import Life
 from meddling_proxy import Proxy
 from operator_calls import post
@@ -154,7 +155,7 @@ def test_the_next_alter_and_the_next_run(engine, life, name):
     job = Job(engine, life, name)
     with job.down():
         job.alter(WIDEN)
-        life.arm("convert.record:after")
+        life.arm("commit.follow:before")
         life.server.spawn()
         life.dead()
         job.alter("MODIFY COLUMN v Int128")
