@@ -138,6 +138,7 @@ void ch_table_clear(struct ch_table *table)
     free(table->structure);
     free(table->definition);
     free(table->moved_to);
+    json_decref(table->views);
     *table = (struct ch_table){0};
 }
 
@@ -161,6 +162,7 @@ void ch_table_copy(const struct ch_table *from, struct ch_table *ret)
     copy.structure = mem_strdup(from->structure);
     copy.definition = mem_strdup(from->definition);
     copy.moved_to = mem_strdup(from->moved_to);
+    json_incref(copy.views);
     copy.disks = mem_array(from->n_disks, sizeof *copy.disks);
     for (size_t i = 0; i < from->n_disks; i++)
         copy.disks[i] =
@@ -173,6 +175,13 @@ void ch_table_copy(const struct ch_table *from, struct ch_table *ret)
     for (size_t i = 0; i < from->n_columns; i++)
         copy.columns[i] = mem_strdup(from->columns[i]);
     *ret = copy;
+}
+
+void ch_table_set_views(struct ch_table *table, const json_t *names)
+{
+    json_decref(table->views);
+    table->views = json_deep_copy(names);
+    table->n_views = json_array_size(names);
 }
 
 bool ch_table_same_disks(const struct ch_table *a, const struct ch_table *b)
@@ -272,7 +281,7 @@ static char *load_sql(const struct ch_caps *caps, struct loading *const *loading
                 " AND zookeeper_name != 'default'))",
                 database, name);
     sql_put(&sql,
-            "]), ('paths', %s), ('views', [toString(length(dependencies_table))])]) AS row FROM "
+            "]), ('paths', %s), ('views', dependencies_table)]) AS row FROM "
             "system.tables WHERE ",
             caps->has_data_paths ? "data_paths" : "[data_path]");
     put_which(&sql, loadings, n, "name");
@@ -618,7 +627,7 @@ static int read_rows(struct loading *loading, const json_t *rows)
             table->database, table->table);
     if (texts == NULL)
         return refuse_missing(loading);
-    table->n_views = strtoul(member_at(row_of(rows, "views"), 0), NULL, 10);
+    ch_table_set_views(table, row_of(rows, "views"));
     int code = read_engine(loading, texts);
     if (code != 0)
         return code;
@@ -1197,7 +1206,7 @@ static void views_answered(void *arg, const struct ch_answer *answer)
         load_alone(loading); /* the full query shows what happened to the table */
     } else {
         if (known->signs.seen[SIGN_DEFINITION].moment < loading->moment) /* answers may overtake */
-            known->table.n_views = json_array_size(json_array_get(row, 0));
+            ch_table_set_views(&known->table, json_array_get(row, 0));
         take_known(loading, known);
     }
 }

@@ -156,6 +156,7 @@ struct ch_table {
     struct cluster_route *route; /* of a Distributed table; else NULL */
     char *structure;  /* of a Distributed table: its columns and constraints, for a CREATE */
     size_t n_views;   /* materialized views that read from it; if all are hidden, just not 0 */
+    json_t *views;    /* their names without databases, as far as they are listed; or NULL */
     bool is_recalled; /* ClickHouse was not asked (TABLE_KNOWN), so n_views may be stale */
     struct table_freshness fresh; /* what its load has asked for */
     char *definition;             /* absolute path of ClickHouse's definition file; NULL: unknown */
@@ -169,6 +170,8 @@ struct ch_table {
 void ch_caps_clear(struct ch_caps *caps);
 void ch_table_clear(struct ch_table *table);
 void ch_table_copy(const struct ch_table *from, struct ch_table *ret);
+/* Sets `views` and n_views from system.tables.dependencies_table. */
+void ch_table_set_views(struct ch_table *table, const json_t *names);
 /* Also compares the order, because parts refer to disks by index. */
 bool ch_table_same_disks(const struct ch_table *a, const struct ch_table *b);
 

@@ -224,7 +224,7 @@ static void take_extras(const json_t *row, unsigned sign, struct ch_table *table
 {
     if (sign == SIGN_DEFINITION) {
         const json_t *quorum = json_array_get(row, DEFINITION_QUORUM);
-        table->n_views = json_array_size(json_array_get(row, DEFINITION_VIEWS));
+        ch_table_set_views(table, json_array_get(row, DEFINITION_VIEWS));
         table->account_has_no_quorum =
             table->replicated && json_is_integer(quorum) && json_integer_value(quorum) == 0;
     } else if (sign == SIGN_REPLICA) {

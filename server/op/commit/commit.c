@@ -42,9 +42,10 @@
  *     a staged one that was copied, by its checksums.
  *   - ClickHouse only gets clones. The staged parts stay until Committed is recorded.
  *   - Committed is recorded only when every part is accounted for: durably in its table and done in
- *     the journal, converted, or given up by an operator. A missing part or journal proves nothing.
- *     That is the proof on which "clear" deletes the staged parts. commit_plain.c and
- *     commit_replica.c say when a part is in its table, and commit_identity.c asks again after a wait.
+ *     the journal, converted, given up by an operator, or for a retired table (commit_views.c). A missing
+ *     part or journal proves nothing. That is the proof on which "clear" deletes the staged parts.
+ *     commit_plain.c and commit_replica.c say when a part is in its table, and commit_identity.c asks
+ *     again after a wait.
  *
  * A table that is overwritten has other steps, and its own invariants: see commit_overwrite.c.
  * For one that gets a DELETE, see delete/commit_delete.c.
@@ -282,7 +283,7 @@ void commit_forget_tables(struct commit *commit)
     commit->tables = NULL;
     commit->chunk = NULL;
     commit->n_tables = commit->at = commit->n_chunk = 0;
-    commit->n_lost = 0;
+    commit->n_lost = commit->n_retired = 0;
     commit->follow = FOLLOW_DUE;
     commit->hazard = commit->explained = commit->asked = commit->recheck = false;
     error_clear(&commit->trouble);
@@ -431,6 +432,20 @@ static void table_lost(struct commit *commit, struct error *error)
         commit_trouble(commit, error);
 }
 
+/* A retired table blocks nothing. It is given up last, because it may come back with the others. */
+static void missing_judged(struct op *op, bool is_retired)
+{
+    struct commit *commit = (struct commit *)op;
+    if (!is_retired) {
+        table_lost(commit, &op->error);
+        return;
+    }
+    error_clear(&op->error);
+    if (commit_is_decided(commit) && !any_trouble(commit))
+        commit_retire_table(commit);
+    commit_next_table(commit);
+}
+
 static void table_found(struct commit *commit, const struct ch_table *found)
 {
     struct commit_table *table = commit_table(commit);
@@ -477,6 +492,11 @@ static void commit_checked(void *arg, int code, struct error *error, struct ch_t
         return;
     }
     commit->away_ms = 0;
+    if (code == CHXA_E_TARGET_NOT_FOUND && !commit->obey) {
+        error_move(&op->error, error);
+        commit_ask_retired(op, table->target, missing_judged);
+        return;
+    }
     if (code == CHXA_E_TARGET_NOT_FOUND || code == CHXA_E_TARGET_UNSUPPORTED) {
         table_lost(commit, error);
         return;
@@ -489,6 +509,7 @@ static void commit_checked(void *arg, int code, struct error *error, struct ch_t
      * They are consistent once two checks in a row see the same version. */
     bool is_new = table->refused || table->now.metadata_version != found->metadata_version;
     table_found(commit, found);
+    commit_tell_new_views(commit);
     const char *lost = lost_disk(table);
     if (lost) {
         error_set(error, CHXA_E_BLOCKED, "%s.%s is no longer on the disk at %s",

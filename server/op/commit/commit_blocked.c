@@ -676,7 +676,7 @@ void commit_outcome(struct op *op, struct chxa_record *record)
     struct chxa_totals sum = chxa_record_totals(now);
     if (commit->hazard || commit->unexplained)
         record->heuristic = CHXA_HEURISTIC_HAZARD;
-    else if (!converted || commit->n_lost > sum.discarded_parts)
+    else if (commit->n_lost - commit->n_retired > (converted ? sum.discarded_parts : 0))
         record->heuristic = !converted && !chxa_record_removes(now) && commit->n_lost == sum.parts
                                 ? CHXA_HEURISTIC_ROLLED_BACK
                                 : CHXA_HEURISTIC_MIXED;

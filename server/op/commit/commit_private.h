@@ -64,7 +64,7 @@ struct commit_table {
     bool suspect;                 /* at "record": another table may have its name by now */
     uint64_t upset_s;             /* … as in replica_view */
     bool unproven;                /* … its replica may have lost attached parts since */
-    bool given_up;                /* an operator has given up its overwrite or DELETE */
+    bool given_up;                /* its overwrite or DELETE is given up, or it is retired */
     struct error trouble;         /* why the table is blocked; code 0: it is not */
 };
 
@@ -102,8 +102,9 @@ struct commit {
     enum { FOLLOW_DUE, FOLLOW_DONE, FOLLOW_LOST } follow;
     uint64_t *lost; /* numbers of the given-up parts, across all tables */
     size_t n_lost;
-    bool hazard;  /* a given-up part may be in its table */
-    char **roots; /* disks with staged parts */
+    size_t n_retired; /* so many of them were for retired tables (commit_views.c) */
+    bool hazard;      /* a given-up part may be in its table */
+    char **roots;     /* disks with staged parts */
     size_t n_roots;
     uint64_t spent;       /* at "clear": the number that its folder gets (spent.h); or 0 */
     json_t *carriers;     /* the names of those that may exist, as keys; or NULL */
@@ -243,6 +244,17 @@ bool commit_reads_missed(const struct commit *commit, const struct commit_table 
  * that an ALTER has missed, and goes on with commit_identify_tables. */
 bool commit_checks_renames(struct commit *commit, struct commit_table *table,
                            const struct ch_table *now);
+
+/* ---- commit_views.c ---- */
+
+/* Finds out whether a table that ClickHouse does not list is retired. Sends no query. */
+typedef void commit_retired_cb(struct op *op, bool is_retired);
+void commit_ask_retired(struct op *op, const struct chxa_target *target, commit_retired_cb *done);
+/* Gives up the current table, which is retired. */
+void commit_retire_table(struct commit *commit);
+/* Names in the outcome each view that the current table has got since the prepare, if its check has
+ * happened to list them. That of a replicated table always does. */
+void commit_tell_new_views(struct commit *commit);
 
 /* ---- commit_branches.c ---- */
 

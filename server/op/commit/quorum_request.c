@@ -212,6 +212,13 @@ static void table_loaded(void *arg, int code, struct error *error, struct ch_tab
 {
     struct quorum_request *request = arg;
     struct coord *coord = request->op.coord;
+    bool may_be_retired = request->seen.state == CHXA_PREPARED ||
+                          chxa_record_has_cause(&request->seen, CAUSE_VIEW_DROPPED);
+    if (code == CHXA_E_TARGET_NOT_FOUND && may_be_retired) { /* the commit judges that */
+        request->at++;
+        op_goto(&request->op, quorum_request_check);
+        return;
+    }
     if (code) {
         op_next_or_end(&request->op, code, error);
         return;

@@ -344,11 +344,27 @@ static bool is_misplaced(struct convert *convert, const struct chxa_target *targ
     return true;
 }
 
+static void missing_judged(struct op *op, bool is_retired)
+{
+    struct convert *convert = (struct convert *)op;
+    if (is_retired) {
+        convert->at++;
+        op_goto(op, convert_target);
+    } else {
+        convert_failed(convert, "%s", error_message(&op->work_error));
+    }
+}
+
 static void target_loaded(void *arg, int code, struct error *error, struct ch_table *table)
 {
     struct convert *convert = arg;
     struct op *op = &convert->op;
     const struct chxa_target *target = convert->targets[convert->at];
+    if (code == CHXA_E_TARGET_NOT_FOUND) {
+        error_move(&op->work_error, error);
+        commit_ask_retired(op, target, missing_judged);
+        return;
+    }
     if (code) {
         convert_failed(convert, "%s", error_message(error));
         return;

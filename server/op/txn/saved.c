@@ -130,7 +130,7 @@ bool saved_has_orphans(const struct chxa_record *ended)
 bool saved_is_replaced(const struct chxa_record *ended)
 {
     return ended->state == CHXA_COMMITTED && chxa_record_has_cause(ended, CAUSE_AUTO_CONVERTED) &&
-           !chxa_record_has_cause(ended, CAUSE_COLUMN_DROPPED) &&
+           !chxa_record_has_cause(ended, CAUSE_COLUMN_DROPPED | CAUSE_VIEW_DROPPED) &&
            ended->heuristic == CHXA_HEURISTIC_NONE && ended->abandoned_by == NULL;
 }
 

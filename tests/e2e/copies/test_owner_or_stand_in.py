@@ -20,7 +20,7 @@ STORIES = {}  # by name: its function, and the outcome with the owner
 
 NO_STORY = {
     "the commit has ended": "table_recreated parts_unproven column_renamed alter_missed",
-    "it stops no commit": "auto_converted column_dropped",
+    "it stops no commit": "auto_converted column_dropped view_dropped",
     "the transaction is rolled back": "timed_out left_empty left_with_rows",
     "a restored transaction has no copy, so nobody stands in": "restoring restored before_root",
     "only an error has it, and no record": "clickhouse_away table_read_only table_unshown replicas_lacking "

@@ -1,0 +1,213 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A part of the commit step "check": materialized views that were dropped or created since the prepare.
+ *
+ * A table is *retired* if only views have staged rows for it, and it was dropped together with them.
+ * Its rows then go with it, as they would have after a direct INSERT. The outcome has no heuristic, and
+ * the parts move to lost/, for an UNDROP. Nothing is stored before that, so recovery looks again.
+ *
+ * ClickHouse's lists prove no DROP: they also lack a table that is detached, hidden or still loading.
+ * Its files do. A table keeps its folder store/<uuid> under every name. A DROP moves its definition to
+ * metadata_dropped/, and removes that only after the folder.
+ */
+#include "op/commit/commit_private.h"
+
+#include "base/log.h"
+#include "base/mem.h"
+#include "op/commit/commit.h"
+#include "op/txn/txn_writes.h"
+#include "proto/member.h"
+#include "staging/part_dirs.h"
+#include "tables/schema/table_schema.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+/* Adds the text to the outcome's reason and to the log, once. Takes the text. */
+static void tell(struct commit *commit, const char *message, char *text)
+{
+    char *before = commit->remark;
+    if (before == NULL || strstr(before, text) == NULL) {
+        log_warn(message, "xid=%s reason=\"%s\"", commit->op.xid, text);
+        commit->remark = mem_printf("%s%s%s", before ? before : "", before ? "; " : "", text);
+        free(before);
+    }
+    free(text);
+}
+
+/* True if a view of this server has made the entry. That of a share's first entry is on another one. */
+static bool is_of_view(const struct chxa_record *record, const struct chxa_write *entry)
+{
+    return entry->view && entry > record->writes &&
+           strcmp(entry[-1].write_id, entry->write_id) == 0;
+}
+
+/* ---- dropped views ---- */
+
+/* Returns the views that have staged rows for the table, each with a comma behind it; malloc'd. NULL if
+ * anybody else has. */
+static char *views_into(const struct txn *txn, const struct chxa_target *target)
+{
+    for (const struct txn *origin = txn; origin;
+         origin = commit_origin_of(txn->coord, txn_xid(txn)))
+        txn = origin;
+    struct buf views = {0};
+    for (size_t i = 0; i < txn->record.n_writes; i++) {
+        const struct chxa_write *entry = &txn->record.writes[i];
+        if (!target_equal(&entry->target, target))
+            continue;
+        if (!is_of_view(&txn->record, entry)) {
+            buf_clear(&views);
+            return NULL;
+        }
+        buf_printf(&views, "%s, ", entry->view);
+    }
+    return buf_take(&views);
+}
+
+/* Takes the path. */
+static bool is_gone(char *path)
+{
+    bool lacks = access(path, F_OK) != 0 && errno == ENOENT;
+    free(path);
+    return lacks;
+}
+
+static bool are_dropped(const char *server_path, const char *views)
+{
+    bool are = true;
+    for (const char *end = NULL; are && (end = strstr(views, ", ")); views = end + strlen(", ")) {
+        char *name = mem_strndup(views, (size_t)(end - views));
+        for (char *dot = strchr(name, '.'); are && dot; dot = strchr(dot + 1, '.')) {
+            *dot = '\0'; /* any of them may end the database's name */
+            are = is_gone(table_definition_path(server_path, name, dot + 1));
+            *dot = '.';
+        }
+        free(name);
+    }
+    return are;
+}
+
+static int has_uuid(void *uuid, int dir, const struct dirent64 *entry)
+{
+    (void)dir;
+    return strstr(entry->d_name, uuid) != NULL;
+}
+
+static bool is_dropped(const char *server_path, const struct chxa_target *target, char *uuid)
+{
+    char *path = mem_printf("%s/metadata_dropped", server_path);
+    int dir = dirs_open(path);
+    free(path);
+    if (dir < 0) /* this is not where ClickHouse keeps its definitions */
+        return false;
+    if (dirs_each(dir, has_uuid, uuid) == 1)
+        return true;
+    for (size_t i = 0; i < target->n_roots; i++)
+        if (is_gone(mem_printf("%s/store", target->roots[i])) ||
+            !is_gone(mem_printf("%s/store/%.3s/%s", target->roots[i], uuid, uuid)))
+            return false;
+    return true;
+}
+
+struct retirement {
+    uv_work_t work;
+    char *server_path, *views;
+    const struct chxa_target *target;
+    bool is_proven;
+    struct op *op;
+    commit_retired_cb *done;
+};
+
+static void prove(uv_work_t *work)
+{
+    struct retirement *retirement = (struct retirement *)work;
+    const struct chxa_target *target = retirement->target;
+    const char *path = retirement->server_path;
+    char *uuid = table_schema_uuid(target->schema ? target->schema : "");
+    /* A new view under the old name has an inner table of its own. */
+    retirement->is_proven =
+        retirement->views && *uuid && is_dropped(path, target, uuid) &&
+        (chxa_has_prefix(target->table, ".inner_id.") || are_dropped(path, retirement->views));
+    free(uuid);
+}
+
+static void proven(uv_work_t *work, int status)
+{
+    struct retirement *retirement = (struct retirement *)work;
+    retirement->done(retirement->op, status == 0 && retirement->is_proven);
+    free(retirement->server_path);
+    free(retirement->views);
+    free(retirement);
+}
+
+void commit_ask_retired(struct op *op, const struct chxa_target *target, commit_retired_cb *done)
+{
+    struct retirement *retirement = mem_alloc(sizeof *retirement);
+    *retirement = (struct retirement){.server_path = mem_strdup(op->coord->caps.roots[0]),
+                                      .views = views_into(op->txn, target),
+                                      .target = target,
+                                      .op = op,
+                                      .done = done};
+    uv_queue_work(op->coord->loop, &retirement->work, prove, proven);
+}
+
+void commit_retire_table(struct commit *commit)
+{
+    struct commit_table *table = commit_table(commit);
+    for (size_t i = 0; i < table->n_parts; i++)
+        if (table->parts[i].fate != FATE_SURE && table->parts[i].fate != FATE_GIVEN_UP) {
+            commit_lose(commit, &table->parts[i]);
+            commit->n_retired++;
+        }
+    table->done = table->given_up = true;
+    commit->outcome_causes |= CAUSE_VIEW_DROPPED;
+    tell(commit, "a view was dropped before the commit",
+         mem_printf("%s.%s was dropped with its materialized view, so lost/ keeps the rows for it",
+                    table->target->database, table->target->table));
+}
+
+/* ---- new views ---- */
+
+/* False if the list of an entry's views, as in "db.a, db.b and 2 more", lacks this name. */
+static bool may_list(const char *views, const char *name)
+{
+    size_t len = strlen(name);
+    for (const char *dot = strchr(views, '.'); dot; dot = strchr(dot + 1, '.'))
+        if (strncmp(dot + 1, name, len) == 0 && strchr(", ", dot[1 + len]))
+            return true;
+    return strstr(views, " more") != NULL;
+}
+
+/* True if the writes were to feed the table's views, and none has met this one. */
+static bool has_missed(const struct txn *txn, const struct chxa_target *target, const char *view)
+{
+    bool feeds = false;
+    for (size_t i = 0; i < txn->record.n_writes; i++) {
+        const struct chxa_write *entry = &txn->record.writes[i];
+        bool chains = is_of_view(&txn->record, entry) && !txn->coord->caps.views_fire_by_name;
+        if (entry->view && may_list(entry->view, view))
+            return false;
+        feeds |= target_equal(&entry->target, target) && (entry->target.views || chains);
+    }
+    return feeds;
+}
+
+void commit_tell_new_views(struct commit *commit)
+{
+    const struct txn *txn = commit->op.txn;
+    const struct commit_table *table = commit_table(commit);
+    bool lacks_entries =
+        txn->record.copy_of || chxa_record_has_cause(&txn->record, CAUSES_OF_RESTORE);
+    if (table->now.is_recalled || table->n_parts == 0 || commit->checks || lacks_entries)
+        return;
+    for (size_t i = 0; i < json_array_size(table->now.views); i++)
+        if (has_missed(txn, table->target, member_at(table->now.views, i)))
+            tell(commit, "a new view has missed rows",
+                 mem_printf("the materialized view %s was created after the prepare, so it did not "
+                            "get these rows of %s.%s",
+                            member_at(table->now.views, i), table->target->database,
+                            table->target->table));
+}

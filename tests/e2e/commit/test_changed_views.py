@@ -1,0 +1,169 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A materialized view is dropped or created between the prepare and the commit."""
+
+import contextlib
+
+import pytest
+
+import days
+from advised import Operator
+from meddling_proxy import Proxy
+from operator_calls import post
+from rest import Client, until
+from sql_session import Session
+from two_replicas import ROWS, pair  # noqa: F401
+
+pytestmark = pytest.mark.usefixtures("only_26")
+
+RETIRE = "DROP VIEW {db}.mv; DROP TABLE {db}.d"
+WIDEN = "ALTER TABLE {db}.e MODIFY COLUMN v Int64"
+LATER = {"database_atomic_wait_for_drop_and_detach_synchronously": 0}
+
+
+def run(engine, statements):
+    for statement in statements.format(db=engine.database).split("; "):
+        engine.query(statement, settings=LATER)
+
+
+@pytest.fixture
+def live(engine):
+    """The table e, whose views mv and stays fill d and kept."""
+    clause = f"ENGINE = ReplicatedMergeTree('/views/{engine.name}/{{database}}/{{table}}', 'r') ORDER BY k"
+    table = engine.make("e", "k UInt8, v Int32", clause)
+    for view, target in ("mv", "d"), ("stays", "kept"):
+        engine.make(target, "k UInt8", clause)
+        run(engine, f"CREATE MATERIALIZED VIEW {{db}}.{view} TO {{db}}.{target} AS SELECT k FROM {table}")
+    return table
+
+
+def assert_committed(engine, client, xid):
+    record = client.commit(xid).ok()
+    assert record["heuristic"] is None, record
+    assert [engine.count(engine.table(name)) for name in ("e", "kept")] == [1, 1]
+    return record
+
+
+def parts_in_lost(engine):
+    until(lambda: {path.split("/")[0] for path in engine.staged()} == {"lost"}, engine.staged)
+    return len(list((engine.roots()[0] / "chxa" / "lost").glob("*/[0-9]*")))
+
+
+@pytest.mark.both_pairs
+def test_a_retired_view_and_its_undrop(engine, node, client, xid, live):
+    client.prepared(xid, live, b"1\t1\n")
+    run(engine, RETIRE)
+    Session(node).run(f"COMMIT PREPARED '{xid}'")
+    record = assert_committed(engine, client, xid)
+    assert record["causes"] == ["view_dropped"] and ".d was dropped" in record["reason"]
+    assert parts_in_lost(engine) == 1
+    run(engine, "UNDROP TABLE {db}.d")
+    assert_committed(engine, client, Operator(node.url).restores(client, xid))
+    assert engine.count(engine.table("d")) == 1
+
+
+@pytest.mark.parametrize(
+    "migration,kept",
+    [(f"{RETIRE} SYNC", 1), (f"{RETIRE}; {WIDEN}", 3), ("RENAME TABLE {db}.d TO {db}.d_old; " + RETIRE + "_old", 1)],
+    ids=["sync", "wider", "renamed first"],
+)
+def test_other_ways_to_retire_it(engine, client, xid, live, migration, kept):
+    client.prepared(xid, live, b"1\t1\n")
+    run(engine, migration)
+    assert "view_dropped" in assert_committed(engine, client, xid)["causes"]
+    assert parts_in_lost(engine) == kept
+
+
+def test_a_view_with_an_inner_table(engine, client, xid, live):
+    create = "CREATE MATERIALIZED VIEW {db}.own ENGINE = MergeTree ORDER BY k AS SELECT k FROM {db}.e"
+    run(engine, create)
+    client.prepared(xid, live, b"1\t1\n")
+    run(engine, "DROP VIEW {db}.own; " + create)
+    assert assert_committed(engine, client, xid)["causes"] == ["view_dropped"]
+
+
+def test_an_operator_converts_the_rest(engine, client, xid, live):
+    client.prepared(xid, live, b"1\t1\n")
+    run(engine, RETIRE + "; ALTER TABLE {db}.e MODIFY COLUMN v Int8")
+    client.commit(xid).fails("BLOCKED")
+    post(client, xid, "resolve", {"action": "convert"}).ok()
+    assert_committed(engine, client, xid)
+
+
+def test_it_is_retired_after_the_conversion(engine, start_node, xid, live):
+    with contextlib.closing(Proxy(engine.server.http_port, b"`e` ATTACH PART", lambda: run(engine, RETIRE))) as proxy:
+        client = Client(start_node(engine, "sqlite", clickhouse=proxy.url).url)
+        client.prepared(xid, live, b"1\t1\n")
+        run(engine, WIDEN)
+        assert_committed(engine, client, xid)
+        assert client.get(f"{xid}:converted")["causes"] == ["view_dropped"]
+
+
+def test_an_overwrite_of_the_views(engine, node, live):
+    client = days.deleter(node.url)
+    engine.query(f"INSERT INTO {live} VALUES (7, 7), (8, 8)")
+    xid = days.staged(client, live, "all", b"1\t1\n", views="overwrite")
+    client.prepare(xid).ok()
+    run(engine, RETIRE)
+    assert_committed(engine, client, xid)
+
+
+@pytest.mark.parametrize(
+    "away,back",
+    [
+        ("DROP VIEW {db}.mv; DETACH TABLE {db}.d PERMANENTLY SYNC", "ATTACH TABLE {db}.d"),
+        ("DROP VIEW {db}.mv; RENAME TABLE {db}.d TO {db}.x", "RENAME TABLE {db}.x TO {db}.d"),
+        ("DROP TABLE {db}.d", "UNDROP TABLE {db}.d"),
+        ("DETACH VIEW {db}.mv SYNC; DROP TABLE {db}.d", "UNDROP TABLE {db}.d; ATTACH TABLE {db}.mv"),
+    ],
+    ids=["detached", "renamed", "the view stays", "the view is detached"],
+)
+def test_without_proof_the_commit_waits(engine, client, xid, live, away, back):
+    client.prepared(xid, live, b"1\t1\n")
+    run(engine, away)
+    client.commit(xid).fails("BLOCKED")
+    run(engine, back)
+    until(lambda: client.commit(xid).status == 200)
+    assert assert_committed(engine, client, xid)["causes"] == [] and engine.count(engine.table("d")) == 1
+
+
+def test_a_table_that_the_client_has_written_too(engine, client, xid, live):
+    client.written(xid, live, b"1\t1\n")
+    client.write(xid, f"INSERT INTO {engine.table('d')} VALUES (2)").ok()
+    client.prepare(xid).ok()
+    run(engine, RETIRE)
+    client.commit(xid).fails("BLOCKED")
+    assert engine.count(live) == 0
+
+
+def test_shards(shards):
+    table = shards.make("e", "k UInt8")
+    shards.query_all("CREATE MATERIALIZED VIEW {db}.mv ENGINE = MergeTree ORDER BY k AS SELECT k FROM {db}.e_local")
+    shards.client.prepared("x", table, b"0\n1\n")
+    shards.query_all("DROP VIEW {db}.mv")
+    assert shards.client.commit("x").ok()["heuristic"] is None
+    assert shards.counts("e_local") == [1, 1]
+
+
+@pytest.mark.slow
+def test_copies_and_a_quorum(pair):  # noqa: F811
+    pair.prepared("x")
+    pair.shards.query_all("DROP VIEW {db}.v")
+    pair.shards.query_all(f"DROP TABLE {pair.sums} SYNC")
+    assert pair[0].client.request("POST", Client.path("x", "commit", quorum=2, wait_ms=300000)).ok()["heuristic"] is None
+    assert pair.shards.counts("t_local") == [ROWS] * 2
+    until(lambda: not pair[0].client.list(unfinished=1, branches=1).ok()["transactions"], seconds=150, pause=0.5)
+
+
+@pytest.mark.parametrize("source,then", [("e", "SELECT 1"), ("d", "SELECT 1"), ("e", WIDEN)], ids=["table", "chain", "converted"])
+def test_a_new_view_is_named(engine, node, client, xid, live, source, then):
+    client.prepared(xid, live, b"1\t1\n")
+    client.begin("skips").ok(201)
+    client.write("skips", f"INSERT INTO {live} VALUES (2, 2)", views="skip").ok()
+    client.prepare("skips").ok()
+    run(engine, f"CREATE MATERIALIZED VIEW {{db}}.m ENGINE = MergeTree ORDER BY k POPULATE AS SELECT k FROM {{db}}.{source}; {then}")
+    reason = assert_committed(engine, client, xid)["reason"]
+    assert reason.startswith("the materialized view m was created") and reason.endswith(f"{engine.database}.{source}")
+    assert node.log_tail(100).count(f'"a new view has missed rows" xid={xid} reason="{reason}"') == 1
+    client.prepared("next", live, b"3\t3\n")
+    for other in "skips", "next":
+        assert "view" not in (client.commit(other).ok()["reason"] or "")
