@@ -141,6 +141,10 @@ paths:
         the record goes after `retention_ms`, not counting time in which no node runs.
       parameters:
         - {$ref: "#/components/parameters/OfSink"}
+        - name: created_ms
+          in: query
+          description: Forget only the record with this `created_ms`. For a later one of the same id, the error is TXN_NOT_FOUND.
+          schema: {type: integer, minimum: 1}
       responses:
         "200":
           description: The record that was removed. The id is unknown from now on.
