@@ -180,6 +180,7 @@ int ask_failed(struct tool *tool, const char *what, const struct chxa_error *err
 {
     if (atomic_load(&waiting_is_stopped))
         return TOOL_INTERRUPTED;
+    tool->failure = error->code;
     if (tool->document)
         json_object_set_new(tool->document, "error", ask_error_json(error));
     tool_complain("%s: %s: %s%s", what, chxa_error_name(error->code), error->message,

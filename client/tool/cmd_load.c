@@ -82,10 +82,12 @@ static const char *make_xid(const struct load_plan *plan)
 static int begin(struct load *load)
 {
     const struct tool_options *options = load->tool->options;
+    const char *meta =
+        load->stamp ? tool_keep(json_dumps(load->stamp, JSON_COMPACT)) : options->meta;
     const struct chxa_start_options start = {.timeout_ms = options->timeout.value,
                                              .sink = options->sink,
                                              .epoch = options->epoch.value,
-                                             .meta = options->meta,
+                                             .meta = meta,
                                              .quorum = (unsigned)options->quorum.value,
                                              .compact = options->compact,
                                              .copies = (unsigned)options->copies.value,
@@ -102,27 +104,47 @@ static int begin(struct load *load)
     return TOOL_OK;
 }
 
-/* Discards the load, unless its commit is already decided. */
-static void roll_back(struct load *load)
+/* Discards the load, unless its commit is already decided. True if it is rolled back. */
+static bool roll_back(struct load *load)
 {
     struct chxa_error error;
     progress_say(&load->progress, "rolling back");
     load_waits_resume();
-    int code = chxa_rollback(load->tool->client, load->xid, load->owner_url,
-                             load_interrupted ? "chxa load was interrupted" : "chxa load failed",
-                             load_interrupted ? INTERRUPTED_MS : 0, &error);
+    int code =
+        chxa_rollback(load->tool->client, load->xid, load->owner_url,
+                      load_interrupted ? LOAD_REASON "was interrupted" : LOAD_REASON "failed",
+                      load_interrupted ? INTERRUPTED_MS : 0, &error);
     progress_end(&load->progress);
-    /* A later run may bring the missing rows or options. */
-    if (code == CHXA_OK && load->must_start_over &&
-        chxa_forget(load->tool->client, load->xid, &error))
-        tool_complain("%s; before you use this id again, free it: chxa forget %s%s", error.message,
-                      chxa_dashes(load->xid), load->xid);
+    if (code == CHXA_OK && load->must_start_over)
+        load_anew_free_id(load, &error); /* on failure, the next run does it */
     if (code == CHXA_OK)
         tool_complain("%s is rolled back; nothing was loaded", load->xid);
     else
         tool_complain("%s is not rolled back: %s: %s; chxa show %s%s tells its state", load->xid,
                       chxa_error_name(error.code), error.message, chxa_dashes(load->xid),
                       load->xid);
+    return code == CHXA_OK;
+}
+
+/* Ends a load that can never commit. */
+static int start_over(struct load *load)
+{
+    load->must_start_over = true;
+    if (!roll_back(load))
+        return TOOL_UNKNOWN;
+    tool_complain("the same command starts over");
+    json_object_set_new(json_object_get(load->tool->document, "error"), "outcome",
+                        json_string("known"));
+    return TOOL_REFUSED;
+}
+
+/* Beside a scheduler that repeats the command, a load under another id would double the rows. */
+static void tell_rolled_back(const struct load *load)
+{
+    tool_complain("%s was rolled back: load the files again, with the same command%s", load->xid,
+                  load->tool->options->txn == NULL || load_anew_ask(load)
+                      ? ""
+                      : tool_printf(", after chxa forget %s%s", chxa_dashes(load->xid), load->xid));
 }
 
 static int send_writes(struct load *load)
@@ -171,9 +193,13 @@ static int publish(struct load *load)
 {
     struct chxa_error error;
     progress_say(&load->progress, "committing");
+    load_waits_watch_commit(load);
     (void)!chxa_commit_quorum(load->tool->client, load->xid, load->owner_url, load->is_unprepared,
                               (unsigned)load->tool->options->quorum.value, 0, &error);
+    load_waits_watch_commit(NULL);
     progress_end(&load->progress);
+    if (load->must_start_over)
+        return start_over(load);
     if (error.code == CHXA_OK) {
         if (load_interrupted)
             tool_complain("too late to stop: %s is committed", load->xid);
@@ -181,7 +207,7 @@ static int publish(struct load *load)
     }
     int rc = ask_failed(load->tool, load->xid, &error);
     if (error.state == CHXA_STATE_ABORTING || error.state == CHXA_STATE_ABORTED)
-        tool_complain("%s was rolled back: load the files again, under another id", load->xid);
+        tell_rolled_back(load);
     else if (error.state == CHXA_STATE_INITIALIZED && error.code != CHXA_ERR_PENDING)
         end_failed(load, rc);
     else if (error.code != CHXA_ERR_HEURISTIC && error.code != CHXA_ERR_ROLLED_BACK)
@@ -263,7 +289,9 @@ static void end_failed(struct load *load, int rc)
     if (rc == TOOL_INTERRUPTED || load->must_start_over || load->tool->options->txn == NULL)
         roll_back(load);
     else if ((rc == TOOL_REFUSED || ask_urls(load->tool).n > 1) && is_rolled_back(load))
-        tool_complain("%s was rolled back: load the files again, under another id", load->xid);
+        tell_rolled_back(load);
+    else if (rc == TOOL_REFUSED && load_anew_ask(load))
+        start_over(load);
     else if (load->is_over_limit || rc == TOOL_REFUSED)
         tool_complain("%s is still open: chxa rollback %s%s ends it", load->xid,
                       chxa_dashes(load->xid), load->xid);
@@ -278,6 +306,8 @@ static int run(struct load *load)
     int rc;
     if (*load->past) {
         rc = compare(load);
+        if (load->differs && load_anew_ask(load))
+            rc = start_over(load);
     } else {
         load_waits_catch_signals();
         rc = begin(load);

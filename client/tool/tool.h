@@ -44,6 +44,7 @@ struct tool {
     bool colour;               /* standard output supports colours */
     unsigned width;            /* columns of the terminal; 0: not a terminal, no limit */
     json_t *document;          /* with --json, printed at the end; else NULL */
+    int failure;               /* the code of the last error that ask_failed has reported */
     bool is_streaming;         /* the command has printed its document itself */
     json_t *ended;             /* records that resolve or abandon has ended, for advice_given_up */
     int64_t now_ms;            /* when the command began, Unix milliseconds */

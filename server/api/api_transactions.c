@@ -202,5 +202,8 @@ void api_get(struct api_call *call)
 
 void api_forget(struct api_call *call)
 {
-    coord_forget(call->api->coord, call->caller, call->xid, api_answered, call);
+    uint64_t created_ms = 0;
+    if (api_param_number(call, "created_ms", 1, INT64_MAX, &created_ms))
+        coord_forget_seen(call->api->coord, call->caller, call->xid, (int64_t)created_ms,
+                          api_answered, call);
 }

@@ -31,6 +31,9 @@ struct load {
     const char *past;  /* if already closed for writes: "was committed at …"; otherwise "" */
     bool is_spent;     /* it has ended without a row, so its id may be freed */
     bool needs_rows;   /* only its rows, staged again, can show whether they were deleted */
+    json_t *stamp;     /* of the table's columns, as the meta of a named load has it; or NULL */
+    bool has_other_columns; /* than when an earlier run began the transaction */
+    bool differs;           /* from the writes of a transaction that is closed for writes */
     struct progress progress;
     /* the node's limits; 0: none */
     uint64_t writes_max, body_bytes_max;
@@ -40,7 +43,7 @@ struct load {
     json_t *notes;          /* lines to print when all files are staged; NULL: none */
     json_t *headers;        /* for load_siblings.h */
     bool is_over_limit;     /* of parts: the same files would fail again */
-    bool must_start_over;   /* the tool has refused it: roll it back, and free its id */
+    bool must_start_over;   /* it can never commit: roll it back, and free its id */
     bool is_unprepared;     /* it commits in one phase */
     bool is_left;           /* its node has rolled it back, and another one may take the files */
     /* totals */
@@ -53,6 +56,19 @@ struct load {
 
 /* Fills load->reading.table and the limits. */
 int load_target_ask(struct load *load);
+/* Sets load->stamp, if the node answers soon. Reports nothing. */
+void load_target_stamp(struct load *load);
+
+/* Each reason that the tool gives for a rollback begins so. */
+#define LOAD_REASON "chxa load "
+/* True if the load's transaction can never commit, and has put no row into a table. */
+bool load_anew_is_due(const struct load *load, const json_t *record);
+/* The same for the record as it is now. False without an answer. */
+bool load_anew_ask(const struct load *load);
+/* Removes the record if it shows a clean rollback. Reports nothing. */
+int load_anew_free_id(struct load *load, struct chxa_error *error);
+/* Rolls back an earlier run, and frees its id. Its commit may win, so look again afterwards. */
+int load_anew_clear(struct load *load, const json_t *record);
 
 /* With --txn, the transaction may already exist. Only the same load may resume it. */
 int load_resume_look(struct load *load);
@@ -110,6 +126,9 @@ int load_condition_check_views(struct load *load);
 /* Returns NULL, or says which DELETEs only one of this run and the record's has. */
 const char *load_condition_differs(const struct load *load, const json_t *record);
 
+/* Continues an FNV-1a hash with a text and its NUL. */
+#define LOAD_HASH_START UINT64_C(0xcbf29ce484222325)
+uint64_t load_hash(uint64_t hash, const char *text);
 /* "standard input", or the path. */
 const char *load_name_of(const struct load_file *file);
 /* `detected` is from load_input_describe, or NULL. */

@@ -101,7 +101,7 @@ static void plan_csv(struct load_input *input, json_t *settings)
     const struct load_csv *csv = &input->csv;
     const struct load_table *table = &input->reading->table;
     enum load_quoting quoting = csv->layout.dialect.quoting;
-    bool is_usual = csv->n_sent == table->n_expected;
+    bool is_usual = (csv->n_sent == table->n_expected) != input->reading->had_other_width;
     for (size_t i = 0; i < csv->n_sent; i++) {
         size_t column = csv->layout.columns[csv->order[i]];
         tool_list_add(&input->columns, table->columns[column].name);

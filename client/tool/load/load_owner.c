@@ -37,7 +37,8 @@ enum load_owner load_owner_settle(struct load *load, const json_t *record)
         return LOAD_OWNER_KEPT;
     if (!advice_is(record, "Initialized"))
         return LOAD_OWNER_LOST;
-    int code = chxa_rollback(load->tool->client, load->xid, NULL, "its node is down", 0, &error);
+    int code = chxa_rollback(load->tool->client, load->xid, NULL,
+                             LOAD_REASON "found that its node is down", 0, &error);
     return code == CHXA_OK ? LOAD_OWNER_ROLLED_BACK : LOAD_OWNER_KEPT;
 }
 

@@ -43,6 +43,9 @@ struct load_reading {
     bool has_options;      /* --delimiter or the like is given */
     bool has_several;      /* there is more than one file */
     bool is_joining;       /* files share writes, so their rows must have one shape */
+    /* The statement lists the columns unless the file has them all. This inverts that, to match a
+     * write from before an ADD COLUMN or a DROP COLUMN. */
+    bool had_other_width;
 };
 
 /* Returns the family and the header that one of ClickHouse's format names stands for. */

@@ -44,6 +44,12 @@ int load_resume_refuse(struct load *load, const char *why)
  * columns, so the file itself may be the same. */
 int load_resume_refuse_changed(struct load *load, const char *name)
 {
+    load->differs = true;
+    if (load->has_other_columns && strcmp(load->state, "Prepared") == 0)
+        return refuse(
+            load,
+            tool_printf("%s %s, and the table's columns have changed since", load->xid, load->past),
+            tool_printf("%s cannot be compared with it", name));
     return refuse(
         load,
         tool_printf("%s %s; %s differs from what was loaded then (rows, table or format), "
@@ -54,15 +60,20 @@ int load_resume_refuse_changed(struct load *load, const char *name)
 
 /* ---- shared writes ---- */
 
-/* Returns "files:<hash>:", with the FNV-1a hash of the ids of all files that may share a write. */
+uint64_t load_hash(uint64_t hash, const char *text)
+{
+    for (size_t i = 0, n = strlen(text); i <= n; i++)
+        hash = (hash ^ (unsigned char)text[i]) * UINT64_C(0x100000001b3);
+    return hash;
+}
+
+/* Returns "files:<hash>:", with the hash of the ids of all files that may share a write. */
 static const char *shared_prefix(const struct load_plan *plan)
 {
-    uint64_t hash = UINT64_C(0xcbf29ce484222325);
-    for (size_t i = 0; i < plan->n_files; i++) {
-        const char *id = plan->files[i].write_id;
-        for (size_t j = 0, n = strlen(id); j <= n && load_file_may_share(&plan->files[i]); j++)
-            hash = (hash ^ (unsigned char)id[j]) * UINT64_C(0x100000001b3);
-    }
+    uint64_t hash = LOAD_HASH_START;
+    for (size_t i = 0; i < plan->n_files; i++)
+        if (load_file_may_share(&plan->files[i]))
+            hash = load_hash(hash, plan->files[i].write_id);
     return tool_printf("files:%016" PRIx64 ":", hash);
 }
 
@@ -152,7 +163,7 @@ static const char *judge(struct load *load, const json_t *record)
     if (strcmp(member_text(record, "sink"), sink) != 0)
         return tool_printf("belongs to sink '%s'", member_text(record, "sink"));
     if (strncmp(load->state, "Abort", 5) == 0)
-        return load->past;
+        return load_anew_is_due(load, record) ? NULL : load->past;
     if (load->tool->options->compact && !member_true(record, "compact") &&
         (*load->past == '\0' || advice_is(record, "Prepared")))
         return "was begun without --compact";
@@ -181,7 +192,15 @@ static const char *judge(struct load *load, const json_t *record)
     return NULL;
 }
 
-int load_resume_look(struct load *load)
+static bool has_other_columns(const json_t *stamp, const json_t *meta)
+{
+    return stamp && strcmp(member_text(meta, "table"), member_text(stamp, "table")) == 0 &&
+           strcmp(member_text(meta, "database"), member_text(stamp, "database")) == 0 &&
+           strcmp(member_text(meta, "columns"), member_text(stamp, "columns")) != 0;
+}
+
+/* Sets *ret_record if the transaction exists. */
+static int look(struct load *load, json_t **ret_record)
 {
     struct chxa_error error;
     json_t *record;
@@ -199,10 +218,16 @@ int load_resume_look(struct load *load)
         rc = ask(load->tool, NULL, "GET", path, NULL, &record, &error);
     if (rc == TOOL_OK && advice_is(record, "Initialized")) /* only its owner knows the writes */
         rc = ask(load->tool, member_text(record, "owner_url"), "GET", path, NULL, &record, &error);
+    const struct tool_options *options = load->tool->options;
+    /* A sink's meta is its checkpoint. */
+    if ((rc == TOOL_OK || rc == TOOL_NOT_FOUND) && !options->meta && !options->sink)
+        load_target_stamp(load);
     if (rc == TOOL_NOT_FOUND)
         return TOOL_OK;
     if (rc != TOOL_OK)
         return ask_failed(load->tool, load->xid, &error);
+    *ret_record = record;
+    load->has_other_columns = has_other_columns(load->stamp, json_object_get(record, "meta"));
     load->state = advice_state(record);
     load->past = past_of(record);
     load->owner_url = member_text(record, "owner_url");
@@ -212,4 +237,20 @@ int load_resume_look(struct load *load)
                      (advice_is(record, "Aborted") || (advice_is(record, "Committed") && is_empty));
     const char *why = judge(load, record);
     return why ? load_resume_refuse(load, tool_printf("%s %s", load->xid, why)) : TOOL_OK;
+}
+
+int load_resume_look(struct load *load)
+{
+    const struct load fresh = *load;
+    json_t *record = NULL;
+    int rc = look(load, &record);
+    if (rc != TOOL_OK || record == NULL || load->tool->options->dry_run ||
+        !load_anew_is_due(load, record))
+        return rc;
+    rc = load_anew_clear(load, record);
+    *load = fresh;
+    json_object_clear(load->unmatched);
+    for (size_t i = 0; i < load->plan.n_files; i++)
+        load->plan.files[i].is_staged = false;
+    return rc == TOOL_OK ? look(load, &record) : rc;
 }

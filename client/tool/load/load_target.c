@@ -5,6 +5,7 @@
 #include "client/tool/ask.h"
 #include "load.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 
 static bool needs_table(const struct load *load)
@@ -69,6 +70,32 @@ static int ask_target(struct load *load, json_t **ret_answer, struct chxa_error 
     if ((database || role) && error->code == CHXA_ERR_INVALID_REQUEST)
         return ask_node(load, bare, ret_answer, error);
     return rc;
+}
+
+void load_target_stamp(struct load *load)
+{
+    if (load->plan.is_select || !needs_table(load))
+        return;
+    struct tool quick = *load->tool;
+    struct load asking = *load;
+    struct chxa_error error;
+    json_t *answer = NULL;
+    quick.client = ask_quick(load->tool);
+    asking.tool = &quick;
+    if (ask_target(&asking, &answer, &error) != TOOL_OK)
+        return;
+    const json_t *column = NULL;
+    uint64_t hash = LOAD_HASH_START;
+    size_t i = 0;
+    json_array_foreach (json_object_get(answer, "columns"), i, column) {
+        hash = load_hash(hash, member_text(column, "name"));
+        hash = load_hash(hash, member_text(column, "type"));
+        hash = load_hash(hash, member_text(column, "default_expression"));
+    }
+    const char *database = load_table_given(&load->reading.table, "database");
+    load->stamp = tool_keep_json(json_pack("{s:s, s:s*, s:s}", "table", load->reading.query.target,
+                                           "database", database, "columns",
+                                           tool_printf("%016" PRIx64, hash)));
 }
 
 int load_target_ask(struct load *load)

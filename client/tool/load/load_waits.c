@@ -5,8 +5,10 @@
 #include "load_waits.h"
 
 #include "client/src/watch.h"
+#include "client/tool/ask.h"
 #include "client/tool/waiting.h"
 #include "input/load_source.h"
+#include "load.h"
 
 #include <ctype.h>
 #include <signal.h>
@@ -15,7 +17,8 @@
 
 #define PATIENCE_MS 5000U
 
-static atomic_int told_code; /* of the last error that was printed */
+static atomic_int told_code;    /* of the last error that was printed */
+static struct load *committing; /* NULL outside of its commit */
 
 /* Prints each kind of error once. It may run on a thread, so it uses none of the tool's memory. */
 static void tell_reason(const struct chxa_error *error, uint64_t waited_ms)
@@ -30,9 +33,25 @@ static void tell_reason(const struct chxa_error *error, uint64_t waited_ms)
             chxa_error_name(shown.code), shown.message);
 }
 
+static void before_retry(const struct chxa_error *error, uint64_t waited_ms)
+{
+    if (committing && error->code == CHXA_ERR_BLOCKED && load_anew_ask(committing)) {
+        committing->must_start_over = true;
+        ask_failed(committing->tool, committing->xid, error);
+        atomic_store(&waiting_is_stopped, true);
+    } else {
+        tell_reason(error, waited_ms);
+    }
+}
+
+void load_waits_watch_commit(struct load *load)
+{
+    committing = load;
+}
+
 void load_waits_explain(struct tool *tool)
 {
-    cx_client_watch(tool->client, (struct cx_watch){&waiting_is_stopped, tell_reason});
+    cx_client_watch(tool->client, (struct cx_watch){&waiting_is_stopped, before_retry});
 }
 
 static void on_signal(int number)

@@ -19,4 +19,9 @@ void load_waits_resume(void);
 /* From now on, a signal ends no call. For the commit. */
 void load_waits_hold(void);
 
+struct load;
+/* Until it is called with NULL: if the load's commit is blocked for good, reports that, sets
+ * must_start_over, and ends the wait. */
+void load_waits_watch_commit(struct load *load);
+
 #endif

@@ -352,6 +352,12 @@ static int write_body(struct body *body)
     }
     if (code == CHXA_ERR_WRITE_ID_REUSED && body->reading->notation.reads_freely)
         code = send_as(body, load_reading_without_months(body->reading), &written, &error);
+    if (code == CHXA_ERR_WRITE_ID_REUSED && body->input.csv.n_sent) {
+        struct load_reading *other = tool_alloc(sizeof *other);
+        *other = body->load->reading;
+        other->had_other_width = true;
+        code = send_as(body, other, &written, &error);
+    }
     progress_end(&body->load->progress);
     if (code != CHXA_OK)
         return report_failure(body, &error);
