@@ -51,10 +51,8 @@ bool load_anew_is_due(const struct load *load, const json_t *record)
 bool load_anew_ask(const struct load *load)
 {
     struct chxa_error error;
-    struct tool quick = *load->tool;
     json_t *record = NULL;
-    quick.client = ask_quick(load->tool);
-    return ask(&quick, NULL, "GET", ask_txn_path(load->xid, ""), NULL, &record, &error) ==
+    return ask(load->tool, NULL, "GET", ask_txn_path(load->xid, ""), NULL, &record, &error) ==
                TOOL_OK &&
            load_anew_is_due(load, record);
 }

@@ -8,6 +8,8 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#define STAMP_TRIES 3U
+
 static bool needs_table(const struct load *load)
 {
     for (size_t i = 0; i < load->plan.n_files; i++)
@@ -82,8 +84,9 @@ void load_target_stamp(struct load *load)
     json_t *answer = NULL;
     quick.client = ask_quick(load->tool);
     asking.tool = &quick;
-    if (ask_target(&asking, &answer, &error) != TOOL_OK)
-        return;
+    for (unsigned tries = 1; ask_target(&asking, &answer, &error) != TOOL_OK; tries++)
+        if (!error.retryable || tries == STAMP_TRIES)
+            return;
     const json_t *column = NULL;
     uint64_t hash = LOAD_HASH_START;
     size_t i = 0;

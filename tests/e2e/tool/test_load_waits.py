@@ -79,7 +79,8 @@ def test_the_node_is_silent(engine, node, client, load, request_):
     node.stop()
     node.options["advertise"] = proxy.url
     node.start()
-    with contextlib.closing(proxy), running(proxy.url, *load, "--txn", "day") as process:
+    # With --meta, the first request for the target comes after the begin.
+    with contextlib.closing(proxy), running(proxy.url, *load, "--txn", "day", "--meta", "{}") as process:
         started.append(process)
         assert ("too late to stop" if is_commit else "is rolled back") in process.stderr.read()
         assert process.wait() == (0 if is_commit else INTERRUPTED)
