@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import hashlib
 import uuid
+from collections.abc import Iterable
 from types import EllipsisType
 from typing import TYPE_CHECKING, Any
 
@@ -28,9 +29,25 @@ if TYPE_CHECKING:
 NAME_LENGTH_MAX = 250  # leaves room for an epoch in an id
 
 
-def _sha256(writes: set[tuple[str, str]]) -> str:
+def _sha256(digests: Iterable[str]) -> str:
     """Sorted, because threads and workers write in any order."""
-    return hashlib.sha256("".join(sorted(digest for _, digest in writes)).encode()).hexdigest()
+    return hashlib.sha256("".join(sorted(digests)).encode()).hexdigest()
+
+
+def _digests(writes: set[tuple[str, str]]) -> dict[str, str]:
+    """Sums up each part of Rows.digest. A write without types is its own outline."""
+    parts = [digest.split(".") for _, digest in writes]
+    return {
+        "sha256": _sha256(one[0] for one in parts),
+        "outline": _sha256(one[1] if one[1:] else one[0] for one in parts)[:16],
+        "types": _sha256("".join(one[1:]) for one in parts)[:16],
+    }
+
+
+def _is_blocked_for_good(record: Json) -> bool:
+    """After an ALTER, nothing can convert a transaction that removes rows."""
+    removes = record.get("deletes") or record.get("overwrites")
+    return bool(removes and record["blocked"] and record.get("causes") == ["table_altered"])
 
 
 class _Attempt(Transaction):
@@ -39,7 +56,7 @@ class _Attempt(Transaction):
         self._shown = {} if sink == f"once:{name}" else {"name": name}  # for people, where the id differs
 
     def _meta(self) -> Any:
-        return {"sha256": _sha256(self._writes), **self._shown}
+        return {**_digests(self._writes), **self._shown}
 
 
 class _Unnamed(Transaction):
@@ -76,8 +93,9 @@ class _Replay(Transaction):
             super()._stage(write_id, rows, settings)
 
     def _meta(self) -> Any:
-        earlier = self._earlier_meta.get("sha256") if isinstance(self._earlier_meta, dict) else None
-        is_same = earlier == _sha256(self._writes)
+        earlier = self._earlier_meta if isinstance(self._earlier_meta, dict) else {}
+        same = {name for name, digest in _digests(self._writes).items() if earlier.get(name) == digest}
+        is_same = "sha256" in same
         if self._deleted and self._deleted.are_gone(same_bytes=is_same):
             raise errors.WriteIdReused(
                 f"an earlier run has committed {self.xid}, but its rows in a table have been deleted, dropped or "
@@ -87,7 +105,9 @@ class _Replay(Transaction):
                 f"txn.overwrite, in a transaction without a name"
             )
         if self._compare and self._writes and not is_same:
-            raise errors.WriteIdReused(self._explain(earlier == _sha256(set())))
+            if same != {"outline"}:
+                raise errors.WriteIdReused(self._explain(earlier.get("sha256") == _sha256(())))
+            log.warning("cannot compare the values with those of %s, because a column's type has changed", self.xid)
         return self._earlier_meta
 
     def _explain(self, without_writes: bool) -> str:
@@ -99,7 +119,8 @@ class _Replay(Transaction):
         else:
             rows = "other"
             advice = (
-                f"use a new name for new rows, or pass compare=False to keep the earlier rows. To replace those, "
+                f"if these are the same rows, as after an ALTER, pass compare=False, because a new name would double "
+                f"them. Use a new name only for new rows. To replace the earlier ones, "
                 f"delete them from the tables, free the name with {retire}, and run again"
             )
         earlier = f"an earlier run has {self._state} {self.xid} with {rows} rows"
@@ -158,6 +179,9 @@ def transaction(
     if entry["checkpoint"]:
         return _Replay(node, sink, entry["checkpoint"], quorum, compare, accept_deleted)
     epoch, prepared = take_over(node, sink, entry["epoch"], quorum)
+    if prepared and _is_blocked_for_good(prepared[0]):
+        reason = {"reason": "a table was altered, and a newer run starts over"}
+        node.operate(f"transactions/{prepared.pop(0)['xid']}/rollback", reason, decided=True)
     if earlier := prepared[0] if prepared else node.get(f"sinks/{sink}")["checkpoint"]:
         return _Replay(node, sink, earlier, quorum, compare, accept_deleted)
     first = node.find(xid)

@@ -28,7 +28,7 @@ class Receipts:
 
     def add(self, write_id: str, rows: _rows.Rows, settings: Mapping[str, object] | None) -> None:
         """Before the rows were read, this announces the write."""
-        parameters = {**(settings or {}), "chxa_txn": self.xid, "chxa_write_id": f"{write_id}:{rows.sha256}"}
+        parameters = {**(settings or {}), "chxa_txn": self.xid, "chxa_write_id": f"{write_id}:{rows.digest}"}
         parameters.pop("decompress", None)  # an empty body is not compressed
         parameters.pop("chxa_delete", None)  # its subqueries would run again
         try:

@@ -35,7 +35,10 @@ class Rows:
     compress: bool = False  # the chunks are not compressed yet
     count: int | None = None  # of the rows, if the library or the node has told it
     context: str = ""  # what else decides their meaning
-    sha256: str = ""  # of the context, the statement and the chunks, once all were read
+    types: Sequence[str] = ()  # of the columns, if the chunks are encoded for them
+    # Once all chunks were read: the SHA-256 of the context, the statement and the chunks. With `types`, short hashes
+    # of the outline and of the types follow, each after a dot. The outline is what an ALTER of a type leaves as it is.
+    digest: str = ""
     failure: Exception | None = None  # why they could not be read
     maybe_staged: bool = False  # the answer to an attempt was lost
     is_query: bool = False  # ClickHouse computes the rows: in the user's session, and perhaps for hours
@@ -55,7 +58,11 @@ class Rows:
         except Exception as error:
             self.failure = error  # an HTTP library would take an OSError for one of the network
             raise
-        self.sha256 = digest.hexdigest()
+        self.digest = digest.hexdigest()
+        if self.types:
+            outline = (self.context, self.table, list(self.column_names or ()), self.count)
+            for one in (outline, self.types):  # a receipt's id has room for no more
+                self.digest += "." + hashlib.sha256(repr(one).encode()).hexdigest()[:5]
 
     def body(self) -> Iterator[bytes]:
         if not (self.compress and self.encoding):
@@ -156,7 +163,8 @@ def native(client: HttpClient, table: str, data: Any, **options: Any) -> Rows:
     if context.empty:
         return Rows(context.table, context.column_names, None, chunks).without_rows()
     encoding, count = client.write_compression, context.row_count
-    return Rows(context.table, context.column_names, None, chunks, encoding, compress=True, count=count)
+    types = [kind.name for kind in context.column_types]
+    return Rows(context.table, context.column_names, None, chunks, encoding, compress=True, count=count, types=types)
 
 
 def library_of(df: Any) -> str | None:

@@ -147,7 +147,7 @@ class Transaction(Writer):
             return given_id or str(next(self._write_ids))
 
     def _staged(self, write_id: str, rows: _rows.Rows, settings: Settings) -> None:
-        self._writes.add((write_id, rows.sha256))
+        self._writes.add((write_id, rows.digest))
 
     # ---- workers ----
 
