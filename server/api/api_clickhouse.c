@@ -225,9 +225,11 @@ static void let_in(void *arg, int code, struct error *refusal)
 static void check_login(struct proxy *proxy)
 {
     struct access_caller *caller = proxy->call->caller; /* NULL: the request needs no login */
+    /* A GET stages nothing, so ClickHouse says whether it needs a login. */
+    bool only_passes = proxy->implicit && !*proxy->write_id && proxy_is_get(proxy->request);
     if (caller == NULL || proxy->sql.is_bound ||
-        (proxy_is_staged(proxy) ? access_enter(caller, let_in, proxy)
-                                : access_proxy(caller, let_in, proxy)))
+        (proxy_is_staged(proxy) && !only_passes ? access_enter(caller, let_in, proxy)
+                                                : access_proxy(caller, let_in, proxy)))
         let_in(proxy, 0, NULL);
 }
 

@@ -281,7 +281,7 @@ static void make_key(const struct access_caller *caller, struct question *questi
 {
     struct hash *hash = hash_new();
     hash_update(hash, caller->access->secret, sizeof caller->access->secret);
-    hash_text(hash, caller->user);
+    hash_text(hash, caller->login);
     hash_text(hash, caller->password);
     hash_text(hash, caller->address);
     hash_text(hash, question->sql);

@@ -6,7 +6,9 @@
 
 #include "base/clock.h"
 #include "base/metrics.h"
+#include "callers/caller_readonly.h"
 #include "ch/ch_codes.h"
+#include "ch/ch_version.h"
 #include "http/reply.h"
 #include "sql/insert_head.h"
 #include "sql/setting.h"
@@ -22,7 +24,7 @@ static bool is_ours_to_answer(const struct proxy *proxy, long ch_code)
     if (proxy->may_begin)
         return ch_code == CH_NOT_IMPLEMENTED || ch_code == CH_SYNTAX_ERROR ||
                ch_code == CH_UNKNOWN_SETTING;
-    return ch_code == CH_READONLY;
+    return ch_code == CH_READONLY && !(proxy->readonly && strcmp(proxy->readonly, "1") == 0);
 }
 
 /* Resumes reading ClickHouse's response, because the client has caught up. */
@@ -144,19 +146,19 @@ static void client_gone(struct http_request *request, void *arg)
 }
 
 /* Returns the path and query string for ClickHouse (malloc'd): without the chxa_ parameters, and
- * with readonly=2 if reads_only is set. */
-static char *make_target(const struct http_head *head, bool reads_only, bool drops_implicit)
+ * with this value of readonly, unless it is NULL. */
+static char *make_target(const struct http_head *head, const char *readonly, bool drops_implicit)
 {
     const char *target = head->target;
     size_t path = strcspn(target, "?"), n = 0;
     struct buf out = {0};
     buf_append(&out, target, path);
-    if (reads_only)
-        buf_puts(&out, "?readonly=2");
+    if (readonly)
+        buf_printf(&out, "?readonly=%s", readonly);
     for (const char *pair = target + path; *pair;) {
         size_t len = strcspn(++pair, "&");
         const char *name = len ? head->params[n++].name : ""; /* decoded */
-        if (strncmp(name, "chxa_", 5) != 0 && !(reads_only && strcmp(name, "readonly") == 0) &&
+        if (strncmp(name, "chxa_", 5) != 0 && !(readonly && strcmp(name, "readonly") == 0) &&
             !(drops_implicit && strcmp(name, INSERT_IMPLICIT) == 0)) {
             buf_puts(&out, out.len == path ? "?" : "&");
             buf_append(&out, pair, len);
@@ -168,7 +170,7 @@ static char *make_target(const struct http_head *head, bool reads_only, bool dro
 
 bool proxy_is_ping(const struct http_request *request)
 {
-    char *target = make_target(http_request_head(request), false, false);
+    char *target = make_target(http_request_head(request), NULL, false);
     bool plain = strcmp(target, "/ping") == 0 || strcmp(target, "/") == 0;
     free(target);
     return plain && proxy_is_get(request) && http_request_body_bytes(request) == 0;
@@ -182,9 +184,13 @@ static const char *refusal(const struct proxy *proxy)
         return *proxy->xid ? "inside a transaction only INSERTs are allowed here (proxy = none)"
                            : "only INSERTs with a transaction (chxa_txn) are allowed here "
                              "(proxy = none)";
-    /* 18.16 lets a form's parameter override the URL's. */
-    if (proxy->api->config->proxy == API_PROXY_READS && proxy_has_form(request))
-        return "multipart forms are not allowed here, because they could change data "
+    /* 18.16 lets a form's field override the URL's readonly. The other tested versions take no
+     * setting from a form. */
+    const char *version = coord_caps(proxy->api->coord)->version;
+    if (proxy->api->config->proxy == API_PROXY_READS && proxy_has_form(request) &&
+        (version == NULL || ch_version_compare(version, "24.8") < 0))
+        return "multipart forms are not allowed here, because before ClickHouse 24.8 they may "
+               "change data "
                "(proxy = reads)";
     return NULL;
 }
@@ -267,14 +273,7 @@ static void forward_now(void *arg)
         if (strncasecmp(head->headers[i].name, "X-Chxa-", 7) != 0 &&
             strcasecmp(head->headers[i].name, FORWARDED_FOR) != 0)
             headers[n++] = (struct ch_param){head->headers[i].name, head->headers[i].value};
-    /* Other sites' pages can trigger HEAD and OPTIONS, and ClickHouse runs the statement in their
-     * URL too. It already treats a GET as read-only. */
-    bool from_anywhere = head->n_params && (strcmp(head->method, "HEAD") == 0 ||
-                                            strcmp(head->method, "OPTIONS") == 0);
-    bool reads_only =
-        (proxy->api->config->proxy == API_PROXY_READS || proxy->reads_only || from_anywhere) &&
-        strcmp(head->method, "GET") != 0 && !proxy_is_ping(request);
-    char *target = make_target(head, reads_only, proxy->implicit_setting == IMPLICIT_DROPPED);
+    char *target = make_target(head, proxy->readonly, proxy->implicit_setting == IMPLICIT_DROPPED);
     struct ch_proxy_request to = {
         .method = head->method,
         .target = target,
@@ -327,8 +326,34 @@ static void own_known(void *arg, int code, struct error *error, bool has_own)
     proxy_forward(proxy);
 }
 
+static bool needs_readonly(const struct proxy *proxy)
+{
+    const struct http_head *head = http_request_head(proxy->request);
+    /* Other sites' pages can trigger HEAD and OPTIONS, and ClickHouse runs the statement in their
+     * URL too. It already treats a GET as read-only. */
+    bool from_anywhere = head->n_params && (strcmp(head->method, "HEAD") == 0 ||
+                                            strcmp(head->method, "OPTIONS") == 0);
+    return (proxy->api->config->proxy == API_PROXY_READS || proxy->reads_only || from_anywhere) &&
+           strcmp(head->method, "GET") != 0 && !proxy_is_ping(proxy->request);
+}
+
+static void readonly_known(void *arg, const char *readonly)
+{
+    struct proxy *proxy = arg;
+    proxy->readonly = readonly;
+    proxy_forward(proxy);
+}
+
 void proxy_forward(struct proxy *proxy)
 {
+    if (proxy->readonly == NULL && needs_readonly(proxy)) {
+        proxy->readonly =
+            caller_readonly(proxy->api->clickhouse, proxy->call->caller, readonly_known, proxy);
+        if (proxy->readonly == NULL) {
+            proxy_begin_waiting(proxy);
+            return;
+        }
+    }
     const char *query = http_request_param(proxy->request, "query");
     const char *text = proxy->text.len || query == NULL ? buf_str(&proxy->text) : query;
     size_t len = proxy->text.len ? proxy->text.len : strlen(text);

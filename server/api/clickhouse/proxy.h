@@ -31,7 +31,8 @@ struct proxy {
     bool implicit;                    /* none was named, so an INSERT gets its own */
     bool begun_anew;                  /* begun again, because the earlier one was rolled back */
     bool needs_txn;                   /* none was named, and an INSERT without one is refused */
-    bool reads_only;                  /* forwarded with readonly=2 */
+    bool reads_only;                  /* forwarded with the setting readonly */
+    const char *readonly; /* the value of it that the caller may send; NULL: not asked yet */
     char write_id[CHXA_XID_BYTES_MAX + 1];
     char *query_id;          /* returned in the answer; owned */
     const char *not_batched; /* of the write that is being answered; borrowed */

@@ -423,11 +423,10 @@ public final class Local {
             insert.setString(1, "1");
             insert.setTimestamp(2, new Timestamp(0));
             insert.execute();
-            Setup.fails(SQLException.class, "proxy = all",
-                () -> Setup.run(connection, "INSERT INTO a VALUES (identity(2), '')"));
+            Setup.run(connection, "INSERT INTO a VALUES (identity(2), '')");
             connection.commit();
         }
-        expectRows("[1]", "a");
+        expectRows("[1, 2]", "a");
     }
 
     static void abortsHaveReasons() throws Exception {
