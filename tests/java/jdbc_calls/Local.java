@@ -426,7 +426,7 @@ public final class Local {
             Setup.run(connection, "INSERT INTO a VALUES (identity(2), '')");
             connection.commit();
         }
-        expectRows("[1, 2]", "a");
+        expectRows("[1,2]", "a");
     }
 
     static void abortsHaveReasons() throws Exception {
