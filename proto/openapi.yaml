@@ -1889,6 +1889,9 @@ components:
             more:
               type: boolean
               description: There are more; `GET /v1/transactions?unfinished=1&sink=…` lists all.
+            strict:
+              type: boolean
+              description: Present if the node has `strict_transactions`. A writer should then fail a replay that has other rows.
     SinkRecover:
       type: object
       required: [epoch]
