@@ -134,6 +134,8 @@ static void open_listed(void *arg, const struct store_result *result)
         list_open(look, result->next);
         return;
     }
+    if (call->api->config->strict_transactions && !look->forgets)
+        json_object_set_new(call->answer, "strict", json_true());
     json_object_set_new(call->answer, "more", json_boolean(more));
     if (code) {
         api_answer_code(call, code);

@@ -31,7 +31,8 @@ def classpath(jars):
     return compile_programs("spark", f"{jars['spark']}:{resolve('spark.xml', 'spark')}", *sources_in("spark"))
 
 
-def test_quick_job(engine, node, classpath, tmp_path):
+def test_quick_job(engine, start_node, classpath, tmp_path):
+    node = start_node(engine, "sqlite", strict_transactions="true")
     table = engine.make("t", "n UInt32, s String, twice Int64 DEFAULT 2 * n", "ENGINE = MergeTree ORDER BY n")
     run([*JVM, *OPENS, "-cp", classpath, "QuickJob", tmp_path, node.url, table], env=ENVIRONMENT)
     right = "countIf(s = concat('row ', toString(n)) AND twice = 2 * n)"

@@ -63,6 +63,11 @@ final class Fingerprint {
             IntStream.range(0, fields.size()).filter(i -> !rowsVary && !varying.contains(fields.get(i))).toArray();
     }
 
+    /** True if chance or the clock chooses the rows. */
+    boolean rowsVary() {
+        return rowsVary;
+    }
+
     long ofQuery() {
         return shape + objects;
     }

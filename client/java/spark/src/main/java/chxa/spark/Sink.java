@@ -47,6 +47,8 @@ final class Sink {
     /** Where a second write under the name is no new run of a job: a stream's run, or a statement. "": nowhere. */
     private String scope = "";
     private Fingerprint fingerprint; // only in foreachBatch
+    private LogicalPlan query; // null: not found
+    private boolean isStrict; // the node is
     private long place; // in the statement's text
     private String batchTime = ""; // as in the id, with its dot; "": not known
     private String lastBatchTime = "";
@@ -77,6 +79,7 @@ final class Sink {
         Sink sink = new Sink("once:" + id, false, options);
         V2WriteCommand statement = Execution.findStatement(write);
         if (statement != null) {
+            sink.query = statement.query();
             sink.findScope(statement, session);
         }
         return sink;
@@ -142,7 +145,9 @@ final class Sink {
      * @throws IllegalArgumentException if the name belongs to another job, whose commit says nothing about this one
      */
     long lastBatch(ChxaClient client, String overwrite) throws ChxaException {
-        Json checkpoint = client.sink(name).object("checkpoint");
+        Json state = client.sink(name);
+        isStrict = state.flag("strict");
+        Json checkpoint = state.object("checkpoint");
         if (checkpoint.isEmpty()) {
             return -1;
         }
@@ -273,7 +278,7 @@ final class Sink {
     /**
      * Compares a replay with the last commit. Returns a sentence with both numbers of rows, or "" if one is not known.
      *
-     * @throws IllegalStateException with the option compare, if the rows differ
+     * @throws IllegalStateException if the rows differ, with the option compare or at a strict node
      */
     String compare(long rows, long checksum) {
         if (lastMeta.get("rows") == null) {
@@ -282,14 +287,26 @@ final class Sink {
         long earlier = lastMeta.number("rows");
         String hashes = lastMeta.text("row_hashes");
         String numbers = "That run had " + earlier + " rows, and this one has " + rows;
-        if (options.compare && (earlier != rows || hashes != null && !hashes.equals(Long.toHexString(checksum)))) {
+        boolean differs = earlier != rows || hashes != null && !hashes.equals(Long.toHexString(checksum));
+        if (options.compare ? differs : earlier != rows && rows > 0 && countMustHold()) {
             throw new IllegalStateException("an earlier run has committed " + name + " with other rows, and nothing of "
-                + "this run was loaded. " + numbers + ". Use a new name for new rows, or leave out the option compare "
+                + "this run was loaded. " + numbers + ". Use a new name for new rows, or give the option compare=false "
                 + "to keep the earlier rows. To replace those, "
                 + (lastOverwrite == null && earlier > 0 ? "delete them from " + options.tableName() + ", " : "")
                 + "free the name with `chxa retire " + name + "`, and run again");
         }
         return ". " + numbers;
+    }
+
+    /**
+     * A strict node must let a true replay pass. Its values may differ, as with a load time, so only their number
+     * counts. Even that may differ in a sample, or in a micro-batch that Spark computes again. And a job that selects
+     * what its table lacks has no rows at all.
+     */
+    private boolean countMustHold() {
+        boolean isSameMicroBatch = !batchTime.isEmpty() && batchTime.equals(lastBatchTime);
+        return isStrict && !options.has("compare") && !isSameMicroBatch
+            && query != null && !new Fingerprint(query).rowsVary();
     }
 
     /** The fields that the checksum covers, out of this many. Null: the tasks need no checksum. */
