@@ -27,7 +27,8 @@ def test_python(engine, node):
 
 
 def test_java(engine, node):
-    check_driver(["java", "-cp", f"{java_client()}/target/dependency/*", CLIENTS / "reader/Dashboard.java"], engine, node)
+    program = CLIENTS / "reader" / "Dashboard.java"
+    check_driver(["java", "-cp", f"{java_client()}/target/dependency/*", program], engine, node)
 
 
 def test_a_request_without_a_statement_needs_no_login(engine, node):
