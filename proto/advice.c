@@ -587,6 +587,7 @@ static void advise_blocked(struct advice *advice)
         say(advice, "It deletes or overwrites rows, so it cannot be converted. Roll it back, and "
                     "then run the job again. The old rows stay until then:");
         command(advice, "rollback", "");
+        say(advice, "If the new run is refused for its id, free that with chxa forget.");
         return;
     }
     if (advice_converts(record)) {
