@@ -547,15 +547,21 @@ static bool evict(struct scratch_pool *pool)
 }
 
 /* True if a borrower had better wait than get a new copy, which costs as much as several small
- * writes. A long loan does not count, so nobody waits for a stalled upload. */
+ * writes. A long loan does not count, so nobody waits for a stalled upload. Loans share
+ * ClickHouse's processors, so more of them may last longer: else each new copy would call for more. */
 static bool has_enough(const struct scratch_pool *pool, const struct view_graph *graph)
 {
     const struct entry *entry;
     uint64_t now = clock_monotonic_ms();
-    size_t n = 0;
+    size_t n = 0, n_lent = 0;
+    TAILQ_FOREACH (entry, &pool->entries, link)
+        n_lent +=
+            entry->state == ENTRY_LENT && entry->home == NULL && same_graph(entry->graph, graph);
+    uint64_t short_ms =
+        n_lent > ENOUGH_COPIES ? SHORT_LOAN_MS * n_lent / ENOUGH_COPIES : SHORT_LOAN_MS;
     TAILQ_FOREACH (entry, &pool->entries, link) {
         bool is_free_soon = entry->state == ENTRY_CREATING || entry->state == ENTRY_IDLE ||
-                            (entry->state == ENTRY_LENT && now - entry->since_ms < SHORT_LOAN_MS);
+                            (entry->state == ENTRY_LENT && now - entry->since_ms < short_ms);
         n += is_free_soon && entry->home == NULL && same_graph(entry->graph, graph);
     }
     return n >= ENOUGH_COPIES;

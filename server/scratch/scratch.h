@@ -31,7 +31,7 @@
  * other are checked again, as they would be for a new copy.
  *
  * A burst of small writes takes turns on 24 copies. A write that keeps its copy for over 250 ms makes
- * room for another, so slow uploads get one each.
+ * room for another, so slow uploads get one each. That time grows with the copies in use: 500 ms for 48.
  *
  * A copy binds if it names a dictionary, a Join or a Set table: ClickHouse then refuses to drop
  * these, or their database. Such a copy stays idle only for a second, which serves a stream of

@@ -119,6 +119,23 @@ def test_stalled_uploads_hold_up_no_other_write(engine, start_node):
     assert job.keys(job.table) == [1, *(key + 100 for key in stalled[1::2])]
 
 
+def test_more_loans_may_last_longer(engine, start_node):
+    job, most = Job(engine, start_node, replicated=False), 5 * COPIES  # so many may last 1.25 s
+    waiting = 'scratch_tables{condition="waiting"'
+    job.node.stop_clock()
+    with contextlib.ExitStack() as stack:
+        for key in range(most + 1):
+            job.client.begin(f"x{key}").ok(201)
+            path = job.client.path(f"x{key}", "writes", query=f"INSERT INTO {job.table} FORMAT TSV")
+            upload = stack.enter_context(job.client.raw())
+            upload.sendall(f"POST {path} HTTP/1.1\r\nHost: x\r\nContent-Length: 4\r\n\r\n1".encode())
+        for lent in (*range(COPIES, most + 1, COPIES), most, most + 1):
+            until(lambda lent=lent: job.client.metrics(LENT_TABLES) == [lent])
+            until(lambda lent=lent: job.client.metrics(waiting) == [most + 1 - lent])
+            job.node.idle(1)
+    job.node.start_clock()
+
+
 @pytest.mark.parametrize("change", ["view", "column"])
 @pytest.mark.parametrize(("replicated", "is_first"), [(True, True), (False, False), (True, False), (False, True)])
 @pytest.mark.sample(4)
