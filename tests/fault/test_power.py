@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A power cut before, during and after each step of write, prepare and commit, and right after each answer.
+"""A power cut before, during and after each step of write, prepare, commit and conversion, and after each answer.
 
 ClickHouse must start again. What was prepared can be committed, and what was committed is there once. Anything else is
 rolled back, and leaves nothing. The whole matrix is marked big; the ordinary run has test_sample.
@@ -39,6 +39,12 @@ class TableTransaction:
         machine.disk.sync()
         self.answered = []
 
+    def arm(self, fault):
+        self.machine.life.arm(fault)
+
+    def prepared(self):
+        """Between the prepare and the commit."""
+
     def tell(self, last="commit"):
         """Until the answer to `last`, or until chxad dies."""
         client = self.machine.life.client
@@ -56,6 +62,8 @@ class TableTransaction:
             self.answered.append(name)
             if name == last:
                 return
+            if name == "prepare":
+                self.prepared()
 
     def commit_ends(self):
         """The cut can take away a part that a replica has published, and nobody knows whether another one has fetched
@@ -89,23 +97,44 @@ class TableTransaction:
         assert self.engine.detached(self.name) == []
 
 
-def cut_at(machine, replicated, place, names_first, **table):
+class Conversion(TableTransaction):
+    """Its table gets a wider type after the prepare, so chxad converts the rows by itself."""
+
+    def prepared(self):
+        self.engine.query(f"ALTER TABLE {self.table} MODIFY COLUMN s Nullable(String)")
+        self.machine.disk.sync()  # ClickHouse does not sync the parts of a mutation
+        self.machine.life.arm(self.fault)
+
+    def arm(self, fault):
+        """Only the conversion's own write and prepare are to meet it."""
+        self.fault = fault
+
+    def check(self):
+        super().check()
+        assert self.machine.life.client.get(self.xid).ok()["converted_to"] == f"{self.xid}:converted"
+        found = self.engine.query(f"SELECT * FROM {self.table} WHERE a < 1000 ORDER BY a FORMAT CSV", raw=True)
+        assert found.replace(b'"', b"") == rows_of(0, ROWS)
+
+
+def cut_at(machine, replicated, place, names_first, kind=TableTransaction, **table):
     """place: a fault point, or the request whose answer has just come."""
     print(f"cut at {place}, {names_first=}")
-    story = TableTransaction(machine, replicated, **table)
-    machine.life.arm("" if place in ANSWERS else place)
+    story = kind(machine, replicated, **table)
+    story.arm("" if place in ANSWERS else place)
     story.tell(place)
     assert place in ANSWERS or machine.life.fired(), f"{place} was not visited"
     machine.cut(names_first)
     story.check()
 
 
-def places_of(machine, replicated, operation):
-    machine.life.arm("")
-    TableTransaction(machine, replicated).tell()
+def places_of(machine, replicated, operation, kind=TableTransaction):
+    story = kind(machine, replicated)
+    story.arm("")
+    story.tell()
     visited = [name for name in machine.life.visits() if name.startswith(f"{operation}.") and name.endswith(PLACES)]
     assert len(visited) > 10, visited
-    return [place for place in (*visited, operation) if ONLY_THESE.match(place)]
+    answer = [operation] if operation in ANSWERS else []
+    return [place for place in visited + answer if ONLY_THESE.match(place)]
 
 
 SAMPLES = {
@@ -146,6 +175,26 @@ def test_matrix(machine, replicated, operation, names_first):
     for place in places_of(machine, replicated, operation):
         renew_time_limit()
         cut_at(machine, replicated, place, names_first)
+
+
+@pytest.mark.parametrize("engine_name,store_name,replicated", [("25.8", "zookeeper", False)])
+def test_conversion_sample(machine, replicated):
+    """Before and after the converted rows take the place of the old ones, and when both are gone from staging."""
+    for place in ("convert.write:after", "commit.follow:before", "commit"):
+        cut_at(machine, replicated, place, names_first=True, kind=Conversion)
+
+
+@pytest.mark.big
+@pytest.mark.parametrize(
+    "engine_name,store_name,names_first,replicated",
+    [("25.8", "zookeeper", False, True), ("26.11", "sqlite", True, False)],
+)
+@pytest.mark.parametrize("operation", ["convert", "carrier", "prepare", "commit"])
+def test_conversion_matrix(machine, replicated, operation, names_first):
+    """The prepare, and the steps of the commit that attach, are those of the converted rows."""
+    for place in places_of(machine, replicated, operation, Conversion):
+        renew_time_limit()
+        cut_at(machine, replicated, place, names_first, Conversion)
 
 
 @pytest.mark.versions
