@@ -1,8 +1,10 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
-"""The soak with migrations: a Connect worker and a Flink job write, while their table is altered every few seconds.
+"""The soak with migrations: connectors and then jobs write, while their tables are altered every few seconds.
 
-    tests/fault/soak_migrations.py [--minutes N] [--seed S]
+    tests/fault/soak_migrations.py [--minutes N] [--seed S] [--only connectors|jobs] [--engines 25.8,26.11]
+
+Each part takes N minutes. soak_together.py describes the jobs. The connectors are a Connect worker and a Flink job.
 
 Two replicas of ClickHouse 25.8 have a chxad each. Both writers read one topic, and write it as an ordinary user into
 the same table, each at its own replica. One of the two replicas answers its chxad slowly, and they swap every minute.
@@ -39,6 +41,7 @@ from rest import Client, until  # noqa: E402
 from soak import ended_early  # noqa: E402
 from soak_schema import REPLICATED, TABLES, WRITERS, Schema  # noqa: E402
 from soak_sinks import Ledger  # noqa: E402
+from soak_together import run_jobs  # noqa: E402
 from tables import Engine, is_ours  # noqa: E402
 
 TOPIC = "events"
@@ -210,21 +213,13 @@ class Soak:
         self.ledger.count("records", len(self.schema.lines))
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--minutes", type=float, default=15)
-    parser.add_argument("--seed", default=str(random.SystemRandom().randrange(1, 10**6)))
-    arguments = parser.parse_args()
-    signal.signal(signal.SIGTERM, ended_early)
-    faulthandler.register(signal.SIGUSR1)  # where each thread is
-    folder = servers.Folder("chxa-soak-")
-    print(f"soak with migrations: {arguments.minutes} minutes, seed {arguments.seed}, in {folder.path}", flush=True)
-    with open(folder.path / "soak.log", "w", encoding="utf-8") as log, contextlib.ExitStack() as stack:
-        ledger = Ledger(arguments.seed, log)
+def run_connectors(folder, seed, seconds):
+    with open(folder / "soak.log", "w", encoding="utf-8") as log, contextlib.ExitStack() as stack:
+        ledger = Ledger(seed, log)
         try:
-            soak = Soak(folder.path, ledger, stack)
+            soak = Soak(folder, ledger, stack)
             stack.callback(soak.count)
-            soak.run(arguments.minutes * 60)
+            soak.run(seconds)
             soak.check()
         except Exception:
             ledger.fault(traceback.format_exc())
@@ -233,9 +228,28 @@ def main():
         print(f"  {count:7} {what}")
     for text in ledger.faults[:20]:
         print(f"  FAULT {text[-4000:]}")
-    if ledger.faults:
+    return not ledger.faults
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--minutes", type=float, default=15)
+    parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(1, 10**6))
+    parser.add_argument("--only", choices=("connectors", "jobs"))
+    parser.add_argument("--engines", default="25.8,26.11", help="of the jobs")
+    arguments = parser.parse_args()
+    signal.signal(signal.SIGTERM, ended_early)
+    faulthandler.register(signal.SIGUSR1)  # where each thread is
+    folder = servers.Folder("chxa-soak-")
+    print(f"soak with migrations: {arguments.minutes} minutes, seed {arguments.seed}, in {folder.path}", flush=True)
+    passed, seconds = True, arguments.minutes * 60
+    if arguments.only != "jobs":
+        passed &= run_connectors(folder.path, str(arguments.seed), seconds)
+    if arguments.only != "connectors":
+        passed &= run_jobs(folder.path, arguments.seed, seconds, arguments.engines.split(","))
+    if not passed:
         os.environ["CHXA_TEST_KEEP"] = "1"
-    return 1 if ledger.faults else 0
+    return 0 if passed else 1
 
 
 if __name__ == "__main__":

@@ -114,6 +114,8 @@ class Field:
 class Schema:
     """One thread migrates and checks. Another one may ask for records."""
 
+    migrated = REPLICATED  # the tables that have the fields
+
     def __init__(self, engines, ledger):
         self.engines, self.ledger = engines, ledger
         self.random = random.Random(ledger.seed)
@@ -124,7 +126,10 @@ class Schema:
         self.fields_added = 0
         self.extras = set()
         self.events, self.view = engines[0].table("events"), engines[0].table("copy")
-        for engine in engines:
+        self.create()
+
+    def create(self):
+        for engine in self.engines:
             engine.create()
             for table in REPLICATED:
                 replicated = f"ENGINE = ReplicatedMergeTree('/tables/{table}', '{{replica}}')"
@@ -137,13 +142,16 @@ class Schema:
         for _ in range(FIELDS_MAX):
             self.add_column()
 
+    def record(self, n, **values):
+        """As a line of JSON. The caller holds the lock."""
+        fields = {field.name: field.ladder[0][1](n) for field in self.fields}
+        return json.dumps({"n": n, **values, "tier_when_sent": self.tier, **fields}) + "\n"
+
     def records(self, count):
         """The next ones, as lines of JSON."""
         with self.lock:
             for n in range(len(self.lines), len(self.lines) + count):
-                record = {"n": n, "day": f"2024-05-0{n % 2 + 1}", "note": f"note {n}", "tier_when_sent": self.tier}
-                record |= {field.name: field.ladder[0][1](n) for field in self.fields}
-                self.lines.append(json.dumps(record) + "\n")
+                self.lines.append(self.record(n, day=f"2024-05-0{n % 2 + 1}", note=f"note {n}"))
             return "".join(self.lines[-count:])
 
     # ---- migrations ----
@@ -223,8 +231,8 @@ class Schema:
         with self.lock:
             self.tier += 1
 
-    def change_ttl(self):
-        self.alter(self.random.choice(TABLES), f"MODIFY TTL day + INTERVAL {self.random.randrange(50, 80)} YEAR")
+    def change_ttl(self, tables=TABLES):
+        self.alter(self.random.choice(tables), f"MODIFY TTL day + INTERVAL {self.random.randrange(50, 80)} YEAR")
 
     # ---- checks ----
 
@@ -239,7 +247,7 @@ class Schema:
         direct = engine.make("direct", f"n UInt64, {name} {kind}", "ENGINE = Memory")
         engine.query(f"INSERT INTO {direct} FORMAT JSONEachRow", "".join(lines).encode())
         value = f"toString(tuple({name}))"  # NULL is a value too
-        for table in REPLICATED:
+        for table in self.migrated:
             self.expect_none(
                 engine,
                 f"{table}.{name} is not what a direct INSERT stores",
@@ -248,6 +256,13 @@ class Schema:
             )
         engine.query(f"DROP TABLE {direct}")
         self.ledger.count("columns compared with a direct INSERT")
+
+    def check_values(self, engine):
+        for name, kind in (("day", "Date"), ("note", "String"), ("tier_when_sent", "UInt32")):
+            self.check_column(engine, name, kind, 0)
+        for field in self.fields:
+            self.check_column(engine, field.name, field.ladder[0][0], field.first)
+        self.expect_none(engine, "a default is older than its record", f"{self.select([])} WHERE tier < tier_when_sent")
 
     def check(self, engine):
         """After the last record has arrived. A replica has the name of its writer."""
@@ -258,12 +273,8 @@ class Schema:
             writers = WRITERS if table in REPLICATED else [engine.server.replica]
             if found != [[writer, count, count] for writer in writers]:
                 self.ledger.fault(f"{engine.server.replica}: {table} has {found} for {count} records")
-        for name, kind in (("day", "Date"), ("note", "String"), ("tier_when_sent", "UInt32")):
-            self.check_column(engine, name, kind, 0)
-        for field in self.fields:
-            self.check_column(engine, field.name, field.ladder[0][0], field.first)
+        self.check_values(engine)
         rows = self.select([])
-        self.expect_none(engine, "a default is older than its record", f"{rows} WHERE tier < tier_when_sent")
         for table in ("seen", "local"):  # a default that is computed a second time differs from the views' copies
             copies = f"SELECT {FIXED} FROM {engine.table(table)}"
             self.expect_none(engine, f"{table} differs from events", f"{copies} WHERE ({FIXED}) NOT IN ({rows})")

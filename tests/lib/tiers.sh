@@ -416,7 +416,7 @@ tier_soak-copies() {
 tier_soak-migrations() {
     local rc=0
     use_memory
-    /usr/bin/python3 -B tests/fault/soak_migrations.py --minutes "${CHXA_SOAK_MINUTES:-15}" || rc=$?
+    /usr/bin/python3 -B tests/fault/soak_migrations.py --minutes "${CHXA_SOAK_MINUTES:-15}" "${pytest_words[@]}" || rc=$?
     count_lines
     return "$rc"
 }
