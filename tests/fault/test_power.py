@@ -60,10 +60,10 @@ class TableTransaction:
             except (OSError, http.client.HTTPException):
                 return
             self.answered.append(name)
-            if name == last:
-                return
             if name == "prepare":
                 self.prepared()
+            if name == last:
+                return
 
     def commit_ends(self):
         """The cut can take away a part that a replica has published, and nobody knows whether another one has fetched
@@ -131,7 +131,8 @@ def places_of(machine, replicated, operation, kind=TableTransaction):
     story = kind(machine, replicated)
     story.arm("")
     story.tell()
-    visited = [name for name in machine.life.visits() if name.startswith(f"{operation}.") and name.endswith(PLACES)]
+    steps = ("convert.", "carrier.") if operation == "convert" else f"{operation}."
+    visited = [name for name in machine.life.visits() if name.startswith(steps) and name.endswith(PLACES)]
     assert len(visited) > 10, visited
     answer = [operation] if operation in ANSWERS else []
     return [place for place in visited + answer if ONLY_THESE.match(place)]
@@ -189,7 +190,7 @@ def test_conversion_sample(machine, replicated):
     "engine_name,store_name,names_first,replicated",
     [("25.8", "zookeeper", False, True), ("26.11", "sqlite", True, False)],
 )
-@pytest.mark.parametrize("operation", ["convert", "carrier", "prepare", "commit"])
+@pytest.mark.parametrize("operation", ["convert", "prepare", "commit"])
 def test_conversion_matrix(machine, replicated, operation, names_first):
     """The prepare, and the steps of the commit that attach, are those of the converted rows."""
     for place in places_of(machine, replicated, operation, Conversion):
