@@ -137,7 +137,8 @@ class Removals(Job):
             failure = attempt(txn, statements, prepares)
             if not failure:
                 break
-            self.ledger.count("removals that were rolled back, and run again")
+            self.ledger.count(f"removals repeated after {failure[0]}")
+            assert failure[0] != "INTERNAL", failure
             self.pause_after(f"{txn.xid} is rolled back after {failure}")
             self.look()
         self.committed(txn.xid, kind, new, removes)
@@ -167,7 +168,7 @@ class Removals(Job):
         return True
 
     def by_rest(self, txn, statements, prepares):
-        """Returns why it was rolled back, or None after its commit."""
+        """Returns the name and the text of the error after which it was rolled back, or None after its commit."""
 
         def commit(client):
             answer = client.commit(txn.xid)
@@ -184,7 +185,7 @@ class Removals(Job):
             self.call(txn, "commit", commit)
         except Final as final:
             assert self.rolls_back(txn), f"{txn.xid} is decided, after {final}"
-            return str(final)
+            return final.answer.code, final.answer.error["message"]
         return None
 
     def send(self, txn, statement):
