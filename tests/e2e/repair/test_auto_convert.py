@@ -327,7 +327,8 @@ def test_an_alter_that_misses_the_attached_part(start_shards, change):
     record = client.commit("x").ok()
     proxy.close()
     assert proxy.hook is None
-    if change == "DROP PROJECTION p":  # ClickHouse loses such a part when another replica fetches it
+    # ClickHouse loses such a part when another replica fetches it. A commit that sees this in time converts the rows.
+    if change == "DROP PROJECTION p" and not record["converted_to"]:
         assert record["heuristic"] == "hazard"
         assert client.request("GET", "/v1/fsck").ok()["findings"]
         return
