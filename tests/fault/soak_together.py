@@ -116,7 +116,8 @@ class Round:
     def aim(self):
         """Returns the first node that reaches a drawn place, and that place. It stays there for a while."""
         steps = [step for step in steps_in_code() if step.startswith(AIMED_AT)]
-        places = self.random.sample([f"{step}:{when}" for step in steps for when in ("before", "after")], len(steps))
+        places = [f"{step}:{when}" for step in steps for when in ("before", "after")]
+        random.Random(self.random.random()).shuffle(places)  # so that a new step changes no other draw
         anywhere = self.random.choice(self.nodes), None
         if self.random.random() < 0.2:
             return anywhere

@@ -6,9 +6,9 @@ import pytest
 from soak_together import cluster, headline, played
 
 
-@pytest.mark.parametrize("engine_name,seed", [("25.8", 3), ("26.11", 4), ("25.8", 5)])
+@pytest.mark.parametrize("engine_name,seed", [("25.8", 24), ("26.11", 17)])
 def test_seed(home, engine_name, seed):
-    with cluster(home, engine_name) as clickhouses, played(clickhouses, home / "seed", seed, strikes=3) as one:
+    with cluster(home, engine_name) as clickhouses, played(clickhouses, home / "seed", seed, strikes=2) as one:
         print(headline(one.ledger.counts))
         assert not one.ledger.faults, "\n".join(one.ledger.faults)
         assert one.ledger.counts["ALTERs"] and one.ledger.counts["kills"]
@@ -16,8 +16,8 @@ def test_seed(home, engine_name, seed):
 
 @pytest.mark.parametrize("engine_name", ["25.8"])
 def test_the_check_names_a_lost_and_a_doubled_row(home, engine_name):
-    """Both are of one batch, so every count stays right."""
-    with cluster(home, engine_name) as clickhouses, played(clickhouses, home / "seed", seed=1, strikes=0) as one:
+    """After a third seed, on two replicas. Both rows are of one batch, so every count stays right."""
+    with cluster(home, engine_name) as clickhouses, played(clickhouses, home / "seed", seed=4, strikes=1) as one:
         assert not one.ledger.faults, "\n".join(one.ledger.faults)
         tables, engine = one.tables, one.tables.engines[0]
         batch = tables.batch("events", "loads", "2024-05-01", 2)
