@@ -218,6 +218,8 @@ def test_the_advice_after_another_change(engine, life, name, change):
     person = Operator(life.server.url)
     command = next(line for line in person.reads(job.xid, words).splitlines() if line.startswith("chxa "))
     job.alter(*first)
+    if change == "undone":  # it continues by itself; a request could join a try from before the ALTER
+        person.sees(job.xid, "Committed")
     person.types(command)
     job.assert_ends()
 
