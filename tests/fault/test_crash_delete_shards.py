@@ -75,7 +75,9 @@ def test_matrix_of_the_only_dry_run(pair, role, kind):
     tell_all(pair, story, faults_of(visited_by(pair, story, (role,)), kind))
 
 
-@pytest.mark.parametrize("removal", ["DELETE FROM {} ON CLUSTER 'all' WHERE k > 0", "TRUNCATE TABLE {} ON CLUSTER 'all'"])
+@pytest.mark.parametrize(
+    "removal", ["DELETE FROM {} ON CLUSTER 'all' WHERE k > 0", "TRUNCATE TABLE {} ON CLUSTER 'all'"]
+)
 @pytest.mark.sample(2)
 def test_an_alter_after_the_decision(pair, removal):
     """Both nodes convert, and one dies before its converted rows are committed."""
@@ -85,9 +87,10 @@ def test_an_alter_after_the_decision(pair, removal):
     pair.expected += pair.write("x", deletes=[removal.format(local)])
     pair.owner.client.prepare("x").ok()
     pair.member.arm("commit.decide:before")  # it would otherwise follow its dead root before the ALTER
-    alter_after_decision(pair.owner, "x", "commit.follow:before" * (pair.life is pair.owner), pair.shards.query_all, [local])
+    faults = {one: "commit.follow:before" if one is pair.life else "" for one in pair.lives}
+    alter_after_decision(pair.owner, "x", faults[pair.owner], pair.shards.query_all, [local])
     pair.member.dead()
-    pair.member.arm("commit.follow:before" * (pair.life is pair.member))
+    pair.member.arm(faults[pair.member])
     pair.member.start()
     if pair.life.deaths < 2:
         pair.life.buried()

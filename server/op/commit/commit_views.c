@@ -50,8 +50,8 @@ static bool is_of_view(const struct chxa_record *record, const struct chxa_write
  * anybody else has. */
 static char *views_into(const struct txn *txn, const struct chxa_target *target)
 {
-    for (const struct txn *origin = txn; origin;
-         origin = commit_origin_of(txn->coord, txn_xid(txn)))
+    const struct txn *origin = NULL;
+    while ((origin = commit_origin_of(txn->coord, txn_xid(txn))))
         txn = origin;
     struct buf views = {0};
     for (size_t i = 0; i < txn->record.n_writes; i++) {

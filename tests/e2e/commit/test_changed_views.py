@@ -149,18 +149,22 @@ def test_copies_and_a_quorum(pair):  # noqa: F811
     pair.prepared("x")
     pair.shards.query_all("DROP VIEW {db}.v")
     pair.shards.query_all(f"DROP TABLE {pair.sums} SYNC")
-    assert pair[0].client.request("POST", Client.path("x", "commit", quorum=2, wait_ms=300000)).ok()["heuristic"] is None
+    answer = pair[0].client.request("POST", Client.path("x", "commit", quorum=2, wait_ms=300000))
+    assert answer.ok()["heuristic"] is None
     assert pair.shards.counts("t_local") == [ROWS] * 2
     until(lambda: not pair[0].client.list(unfinished=1, branches=1).ok()["transactions"], seconds=150, pause=0.5)
 
 
-@pytest.mark.parametrize("source,then", [("e", "SELECT 1"), ("d", "SELECT 1"), ("e", WIDEN)], ids=["table", "chain", "converted"])
+@pytest.mark.parametrize(
+    "source,then", [("e", "SELECT 1"), ("d", "SELECT 1"), ("e", WIDEN)], ids=["table", "chain", "converted"]
+)
 def test_a_new_view_is_named(engine, node, client, xid, live, source, then):
     client.prepared(xid, live, b"1\t1\n")
     client.begin("skips").ok(201)
     client.write("skips", f"INSERT INTO {live} VALUES (2, 2)", views="skip").ok()
     client.prepare("skips").ok()
-    run(engine, f"CREATE MATERIALIZED VIEW {{db}}.m ENGINE = MergeTree ORDER BY k POPULATE AS SELECT k FROM {{db}}.{source}; {then}")
+    create = "CREATE MATERIALIZED VIEW {db}.m ENGINE = MergeTree ORDER BY k POPULATE AS SELECT k FROM {db}"
+    run(engine, f"{create}.{source}; {then}")
     reason = assert_committed(engine, client, xid)["reason"]
     assert reason.startswith("the materialized view m was created") and reason.endswith(f"{engine.database}.{source}")
     assert node.log_tail(100).count(f'"a new view has missed rows" xid={xid} reason="{reason}"') == 1

@@ -21,12 +21,17 @@ from rest import Client, until
 pytestmark = pytest.mark.usefixtures("only_26")
 
 ERASER = {"X-ClickHouse-User": "eraser"}
-COLUMNS = "day UInt8, k UInt8, v Int32, e Enum8('a' = 1), spare UInt8, INDEX i spare TYPE minmax, PROJECTION p (SELECT max(k))"
+COLUMNS = (
+    "day UInt8, k UInt8, v Int32, e Enum8('a' = 1), spare UInt8, "
+    "INDEX i spare TYPE minmax, PROJECTION p (SELECT max(k))"
+)
 LAYOUT = (
     "PARTITION BY day ORDER BY k TTL toDate('2090-01-01') + day "
     "SETTINGS lightweight_mutation_projection_mode = 'rebuild', deduplicate_merge_projection_mode = 'rebuild'"
 )
-NEW, NEWER, BESIDE = (f"INSERT INTO {{t}} (day, k, v) VALUES {rows}" for rows in ("(1, 1, 5)", "(1, 1, 4)", "(3, 7, 6)"))
+NEW, NEWER, BESIDE = (
+    f"INSERT INTO {{t}} (day, k, v) VALUES {rows}" for rows in ("(1, 1, 5)", "(1, 1, 4)", "(3, 7, 6)")
+)
 DROP = "ALTER TABLE {t} DROP PARTITION 1"
 JOBS = {
     "delete": ["DELETE FROM {t} WHERE day = 1", NEW, NEWER],
@@ -38,7 +43,13 @@ JOBS = {
     "empty": ["TRUNCATE TABLE {t}"],
 }
 WIDEN, NARROW = "MODIFY COLUMN v Int64", "MODIFY COLUMN v Int16"
-LOSSLESS = [WIDEN, "MODIFY COLUMN e Enum8('a' = 1, 'b' = 2)", "MODIFY COLUMN v DEFAULT 9", "DROP INDEX i", "DROP PROJECTION p"]
+LOSSLESS = [
+    WIDEN,
+    "MODIFY COLUMN e Enum8('a' = 1, 'b' = 2)",
+    "MODIFY COLUMN v DEFAULT 9",
+    "DROP INDEX i",
+    "DROP PROJECTION p",
+]
 LATER_TTL = "MODIFY TTL toDate('2099-01-01') + day"
 serial = itertools.count(1)
 
