@@ -320,19 +320,26 @@ class Node:
         seconds: float | None = None,
         writes: int | None = None,
         leaves: str | None = None,
+        is_final: Callable[[], bool] | None = None,
         **parameters: object,
     ) -> Json:
         """POSTs /v1/`path` until it has finished. A 202 is no failure, so only `wait_seconds` limits those.
 
         With `writes`, a node that has fewer refuses a prepare or a commit. The transaction `leaves` may still be open,
-        and does not wait for an owner without ClickHouse.
+        and does not wait for an owner without ClickHouse. `is_final` can end the retries of a blocked commit.
         """
         headers = {} if writes is None else {"X-Chxa-Writes": str(writes)}
         ends = time.monotonic() + (self.wait_seconds if seconds is None else seconds)
 
         def send(url: str) -> tuple[int, Json]:
             wait_ms = int(1000 * max(0.5, min(_WAIT_SECONDS, ends - time.monotonic())))
-            return self._json("POST", url, f"/v1/{path}", {**parameters, "wait_ms": wait_ms}, body, headers)
+            try:
+                return self._json("POST", url, f"/v1/{path}", {**parameters, "wait_ms": wait_ms}, body, headers)
+            except errors.Blocked as error:
+                if is_final and "table_altered" in error.causes and is_final():
+                    error.retryable = False
+                    error.args = (f"{error.args[0]}. Run the job again: it then starts over",)
+                raise
 
         status, attempt = 0, send if leaves is None else self._moving(leaves, send)
         while True:

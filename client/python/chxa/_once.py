@@ -20,7 +20,7 @@ from ._deleted import DeletedRows
 from ._names import as_id
 from ._node import Json, Node, as_node, log
 from ._sink import take_over
-from ._transaction import Phase, Transaction
+from ._transaction import Phase, Transaction, is_blocked_for_good
 from ._writer import Settings
 
 if TYPE_CHECKING:
@@ -42,12 +42,6 @@ def _digests(writes: set[tuple[str, str]]) -> dict[str, str]:
         "outline": _sha256(one[1] if one[1:] else one[0] for one in parts)[:16],
         "types": _sha256("".join(one[1:]) for one in parts)[:16],
     }
-
-
-def _is_blocked_for_good(record: Json) -> bool:
-    """After an ALTER, nothing can convert a transaction that removes rows."""
-    removes = record.get("deletes") or record.get("overwrites")
-    return bool(removes and record["blocked"] and record.get("causes") == ["table_altered"])
 
 
 class _Attempt(Transaction):
@@ -179,7 +173,7 @@ def transaction(
     if entry["checkpoint"]:
         return _Replay(node, sink, entry["checkpoint"], quorum, compare, accept_deleted)
     epoch, prepared = take_over(node, sink, entry["epoch"], quorum)
-    if prepared and _is_blocked_for_good(prepared[0]):
+    if prepared and is_blocked_for_good(prepared[0]):
         reason = {"reason": "a table was altered, and a newer run starts over"}
         node.operate(f"transactions/{prepared.pop(0)['xid']}/rollback", reason, decided=True)
     if earlier := prepared[0] if prepared else node.get(f"sinks/{sink}")["checkpoint"]:

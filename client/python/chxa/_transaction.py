@@ -47,11 +47,24 @@ class Phase(enum.Enum):
     ROLLED_BACK = "rolled back"
 
 
+def is_blocked_for_good(record: Json) -> bool:
+    """After an ALTER, nothing can convert an undecided transaction that removes rows."""
+    removes = record.get("deletes") or record.get("overwrites")
+    causes = set(record.get("causes") or ()) - {"table_recreated", "column_renamed"}
+    return bool(removes and record["state"] == "Prepared" and record["blocked"] and causes == {"table_altered"})
+
+
 def commit_record(node: Node, xid: str, sink: str, body: Json, quorum: int, writes: int | None = None) -> Json | None:
     """Commits, or waits for a commit. None: it was committed, and the node has removed its record since."""
     try:
         record = node.operate(
-            f"transactions/{xid}/commit", body, decided=True, writes=writes, leaves=xid, quorum=quorum or None
+            f"transactions/{xid}/commit",
+            body,
+            decided=True,
+            writes=writes,
+            leaves=xid,
+            is_final=lambda: sink.startswith("once:") and is_blocked_for_good(node.find(xid) or {}),
+            quorum=quorum or None,
         )
     except errors.TxnNotFound:
         if sink and (node.get(f"sinks/{sink}")["checkpoint"] or {}).get("xid") == xid:

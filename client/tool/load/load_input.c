@@ -105,7 +105,8 @@ static void plan_csv(struct load_input *input, json_t *settings)
     for (size_t i = 0; i < csv->n_sent; i++) {
         size_t column = csv->layout.columns[csv->order[i]];
         tool_list_add(&input->columns, table->columns[column].name);
-        is_usual = is_usual && column == i;
+        bool ascends = i == 0 || column > csv->layout.columns[csv->order[i - 1]];
+        is_usual = is_usual && (input->reading->had_other_width ? ascends : column == i);
     }
     if (is_usual)
         input->columns = input->reading->query.columns;

@@ -33,7 +33,7 @@
  *   DELETE, decided          look           bar … enter             clone
  *   … and at the end         pass two       place … persist         quorum
  *
- * Invariants, which commit_guard.c asserts
+ * Invariants (server/README.md says which of them commit_guard.c asserts)
  *   - Every table is checked before the decision. No row is visible before the decision.
  *   - Committing only moves forward. No step leads to Aborting.
  *   - After the decision, a blocked table does not hold up the other tables.

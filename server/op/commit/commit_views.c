@@ -54,6 +54,7 @@ static char *views_into(const struct txn *txn, const struct chxa_target *target)
     while ((origin = commit_origin_of(txn->coord, txn_xid(txn))))
         txn = origin;
     struct buf views = {0};
+    const char *last = "";
     for (size_t i = 0; i < txn->record.n_writes; i++) {
         const struct chxa_write *entry = &txn->record.writes[i];
         if (!target_equal(&entry->target, target))
@@ -62,7 +63,9 @@ static char *views_into(const struct txn *txn, const struct chxa_target *target)
             buf_clear(&views);
             return NULL;
         }
-        buf_printf(&views, "%s, ", entry->view);
+        if (strcmp(last, entry->view) != 0)
+            buf_printf(&views, "%s, ", entry->view);
+        last = entry->view;
     }
     return buf_take(&views);
 }
@@ -164,9 +167,13 @@ void commit_retire_table(struct commit *commit)
         }
     table->done = table->given_up = true;
     commit->outcome_causes |= CAUSE_VIEW_DROPPED;
-    tell(commit, "a view was dropped before the commit",
-         mem_printf("%s.%s was dropped with its materialized view, so lost/ keeps the rows for it",
-                    table->target->database, table->target->table));
+    char *views = views_into(commit->op.txn, table->target);
+    tell(
+        commit, "a view was dropped before the commit",
+        mem_printf("%s.%s was dropped with the materialized view %sso lost/ keeps the rows for it. "
+                   "A new view of that name does not get them",
+                   table->target->database, table->target->table, views ? views : ""));
+    free(views);
 }
 
 /* ---- new views ---- */

@@ -607,11 +607,25 @@ static struct fsck_finding *tell_lost_rows(struct fsck *fsck, const struct stagi
                    folder->name, node, folder->name, node));
 }
 
+static struct fsck_finding *tell_retired(struct fsck *fsck, const struct staging_folder *folder,
+                                         const struct chxa_record *record)
+{
+    const char *node = fsck->op.coord->config->node;
+    return tell(fsck, "set_aside",
+                "rows for the table of a dropped view. The other tables have theirs", NULL,
+                area_path(folder), mem_strdup(record->reason ? record->reason : ""),
+                mem_printf("chxa clear %s --node %s removes these for good. Only after an UNDROP "
+                           "TABLE: chxa restore %s --node %s makes them a transaction again",
+                           folder->name, node, folder->name, node));
+}
+
 static void tell_set_aside(struct fsck *fsck, const struct staging_folder *folder)
 {
     struct chxa_record record = {0};
     read_set_aside(folder, &record);
+    bool is_retired = chxa_record_has_cause(&record, CAUSE_VIEW_DROPPED) && !record.heuristic;
     struct fsck_finding *finding = record.converted_to ? tell_converted(fsck, folder)
+                                   : is_retired        ? tell_retired(fsck, folder, &record)
                                    : record.copy_of ? tell_lost_copy(fsck, folder, record.copy_of)
                                                     : tell_lost_rows(fsck, folder);
     chxa_record_clear(&record);

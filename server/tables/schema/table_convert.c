@@ -83,13 +83,16 @@ static char *find_renamed(const json_t *before, const json_t *after)
     json_object_foreach (listed, key, each)
         if (known && !json_object_get(known, key)) /* the first release's schemas have no list */
             alters[n++] = key;
+    /* A rebuilt table's own column may take the name that the staged rows have for it. */
+    bool is_rebuilt = strcmp(member_text(before, "uuid"), member_text(after, "uuid")) != 0;
     char *why = NULL;
     json_object_foreach (old, key, each) {
         char *name = table_renames_follow(alters, n, key);
         char *origin = table_renames_origin(alters, n, key);
         if (name && strcmp(name, key) != 0 && find_column(new, name))
             why = mem_printf(RENAMED, key, name);
-        else if (origin && strcmp(origin, key) != 0 && find_column(new, key))
+        else if (origin && strcmp(origin, key) != 0 && find_column(new, key) &&
+                 (!is_rebuilt || find_column(old, origin)))
             why = mem_printf(RENAMED, origin, key);
         free(name);
         free(origin);
@@ -260,10 +263,10 @@ bool table_schema_old_table(const char *staged, const struct ch_table *now, bool
     *ret_why = renamed ? mem_printf("%s: rename it back first", renamed) : NULL;
     free(renamed);
     if (*ret_why == NULL && gone && added && !saw_drops)
-        *ret_why =
-            mem_printf("the column %s is gone and %s is new: the column may have been "
-                       "renamed or copied. If it was not, add %s again until the commit has ended",
-                       gone, added, gone);
+        *ret_why = mem_printf("the column %s is gone and %s is new: the column may have been "
+                              "renamed or copied. If it was not, add %s again until the commit has "
+                              "ended. If it was renamed, rename it back until then",
+                              gone, added, gone);
     if (*ret_why == NULL) {
         struct buf carried = {0};
         sql_put(ret_sql, "CREATE TABLE %t (", database, name);

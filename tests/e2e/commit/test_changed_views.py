@@ -56,6 +56,7 @@ def test_a_retired_view_and_its_undrop(engine, node, client, xid, live):
     record = assert_committed(engine, client, xid)
     assert record["causes"] == ["view_dropped"] and ".d was dropped" in record["reason"]
     assert parts_in_lost(engine) == 1
+    assert b"a dropped view" in client.request("GET", "/v1/fsck").body
     run(engine, "UNDROP TABLE {db}.d")
     assert_committed(engine, client, Operator(node.url).restores(client, xid))
     assert engine.count(engine.table("d")) == 1
@@ -78,7 +79,7 @@ def test_a_view_with_an_inner_table(engine, client, xid, live):
     run(engine, create)
     client.prepared(xid, live, b"1\t1\n")
     run(engine, "DROP VIEW {db}.own; " + create)
-    assert assert_committed(engine, client, xid)["causes"] == ["view_dropped"]
+    assert f"view {engine.database}.own," in assert_committed(engine, client, xid)["reason"]
 
 
 def test_an_operator_converts_the_rest(engine, client, xid, live):

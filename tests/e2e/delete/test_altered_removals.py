@@ -64,9 +64,9 @@ class Job:
             engine.query(f"INSERT INTO {table} (day, k) SELECT number % 3 + 1, number FROM numbers(9)")
         self.prepare(self.xid, name)
 
-    def make(self, name, kind=PLAIN, layout=LAYOUT):
+    def make(self, name, kind=PLAIN, layout=LAYOUT, columns=COLUMNS):
         path = f"('/altered/{self.engine.name}/{{database}}/{name}', 'r')" if "Replicated" in kind else ""
-        return self.engine.make(name, COLUMNS, f"ENGINE = {kind}{path} {layout}")
+        return self.engine.make(name, columns, f"ENGINE = {kind}{path} {layout}")
 
     @property
     def client(self):
@@ -90,8 +90,8 @@ class Job:
         for command in commands:
             self.engine.query(f"ALTER TABLE {self.table} {command} SETTINGS alter_sync = 2, mutations_sync = 2")
 
-    def rebuild(self, layout):
-        new = self.make(f"{self.xid}_new", layout=layout)
+    def rebuild(self, layout, columns=COLUMNS):
+        new = self.make(f"{self.xid}_new", layout=layout, columns=columns)
         self.engine.query(f"INSERT INTO {new} SELECT * FROM {self.table}")
         self.engine.query(f"EXCHANGE TABLES {self.table} AND {new}")
         return new
@@ -245,4 +245,37 @@ def test_a_table_with_other_partitions_is_not_overwritten(engine, life, name):
     refusal = post(life.client, job.xid, "resolve", {"action": "convert"}).fails("BLOCKED")
     assert "its name again" in refusal.error["message"] and engine.count(job.table) == 9
     engine.query(f"EXCHANGE TABLES {job.table} AND {old}")
+    job.assert_ends()
+
+
+def test_the_column_of_the_condition_is_dropped(engine, life):
+    job = Job(engine, life, "erasure")
+    with job.down():
+        job.alter("DROP COLUMN v")
+    assert "do not add it again" in job.client.commit(job.xid).fails("BLOCKED").error["message"]
+    assert post(life.client, job.xid, "resolve", {"action": "discard", "reason": "test"}).ok()["heuristic"] == "hazard"
+    assert engine.count(job.table) == 9
+
+
+def test_a_rebuild_while_the_mutation_runs(engine, life):
+    job = Job(engine, life, "delete")
+    engine.query(f"SYSTEM STOP MERGES {job.table}")
+    days.waits(job.client, job.xid, "waiting for the mutation")
+    job.rebuild(LAYOUT)
+    until(lambda: "If it was rebuilt" in life.client.get(job.xid)["reason"])
+    post(life.client, job.xid, "resolve", {"action": "discard", "reason": "test"}).ok()
+    assert engine.count(job.table) == 11
+    job.prepare("again", "delete")
+    job.assert_ends("again")
+
+
+def test_a_rebuild_with_another_name_for_a_column(engine, life):
+    job = Job(engine, life, "delete")
+    with job.down():
+        job.rebuild(LAYOUT, COLUMNS.replace("v Int32", "w Int32"))
+    job.client.commit(job.xid).fails("BLOCKED")
+    refusal = post(life.client, job.xid, "resolve", {"action": "convert"}).fails("BLOCKED")
+    assert "rename it back" in refusal.error["message"]
+    job.alter("RENAME COLUMN w TO v")
+    post(life.client, job.xid, "resolve", {"action": "convert"}).ok((200, 202))
     job.assert_ends()

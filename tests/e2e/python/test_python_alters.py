@@ -39,7 +39,8 @@ def test_a_replay_under_other_types(engine, node, table, change, end, caplog):
 
 
 @pytest.mark.own_account
-def test_a_blocked_reload_starts_over(engine, node, client, table):
+@pytest.mark.parametrize("changes", [[WIDER], ["RENAME COLUMN e TO f", "RENAME COLUMN f TO e"]], ids=["type", "name"])
+def test_a_blocked_reload_starts_over(engine, node, table, changes):
     def run():
         txn = chxa.transaction(connect(node.url, engine), "day")
         txn.delete("p", "id < 9")
@@ -48,7 +49,9 @@ def test_a_blocked_reload_starts_over(engine, node, client, table):
 
     engine.query(f"INSERT INTO {table} VALUES (1, 'a')")
     run().prepare()
-    engine.query(f"ALTER TABLE {table} {WIDER}")
-    client.commit("day").fails("BLOCKED")
+    for change in changes:
+        engine.query(f"ALTER TABLE {table} {change}")
+    with pytest.raises(chxa.errors.Blocked, match="Run the job again"):
+        run().commit()
     run().commit()
     assert engine.rows(f"SELECT id FROM {table}") == [["2"]]

@@ -10,7 +10,7 @@ from rest import until
 from tool import Tool
 
 COLUMNS = "k UInt8, v Int32, note String"
-WIDER, DROP, ADD = "MODIFY COLUMN v Int64", "DROP COLUMN note", "ADD COLUMN more UInt8"
+WIDER, DROP, ADD = "MODIFY COLUMN v Int64", "DROP COLUMN note", "ADD COLUMN more UInt8 AFTER k"
 PIPED = b"k,v,note\n3,30,c\n4,40,d\n"
 OLD, NEW = [9], [10, 20, 30, 40]
 REMOVALS = [("--delete", "k < 100"), ("--overwrite", "all")]

@@ -103,7 +103,10 @@ static void searched(struct op *op)
     } else {
         error_set(&op->error, CHXA_E_BLOCKED,
                   "system.mutations does not list the DELETE for %s.%s: the table may be detached, "
-                  "renamed or dropped%s%s",
+                  "renamed or dropped. If it was rebuilt, the copy may have old rows beside the "
+                  "new ones: "
+                  "end this wait with chxa resolve --discard, which removes no row, and run the "
+                  "job again%s%s",
                   table->target->database, table->target->table, op->work_code ? "; " : "",
                   op->work_code ? error_message(&op->work_error) : "");
         block(commit, &op->error);

@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "ch/ch_ask.h"
+#include "ch/ch_codes.h"
 #include "op/commit/commit_private.h"
 #include "op/commit/commit_state.h"
 #include "sql/table_engine.h"
@@ -96,6 +97,13 @@ int delete_explain(const struct txn *txn, const struct chxa_target *target,
         return error_set(error, code, "cannot delete from %s.%s: %s", target->database,
                          target->table, text);
     log_warn("ClickHouse refuses a DELETE", "xid=%s error=\"%.2000s\"", txn_xid(txn), text);
+    if (answer->ch_code == CH_UNKNOWN_IDENTIFIER && txn->record.state == CHXA_COMMITTING)
+        return error_set(
+            error, code,
+            "the DELETE names a column that %s.%s has lost. If it was renamed, rename it back. "
+            "If it was dropped, do not add it again, because the DELETE would test its default: "
+            "use chxa resolve --discard, and run a corrected job",
+            target->database, target->table);
     return error_set(error, code,
                      "cannot delete from %s.%s: ClickHouse answers with code %d. The log of node "
                      "%s has its message",
