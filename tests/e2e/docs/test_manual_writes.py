@@ -10,7 +10,7 @@ import pytest
 from fixtures import sqlite as store_name  # noqa: F401
 from manual_pages import blocks, shell
 from replicas import TwoReplicas
-from rest import until
+from rest import Client, until
 from sql_session import Session
 from tiered_tables import Tiered
 from tool import Tool
@@ -121,9 +121,10 @@ def test_a_retried_batch(engine, examples, start_node):
     run(engine, start_node(engine, "sqlite", **options("proxy.md")[2]), *examples("proxy.md"))
 
 
-def test_batching(engine, examples, node, client):
+def test_batching(engine, examples, start_node):
+    node = start_node(engine, "sqlite", batch_idle_ms=20000, batch_age_ms=600000)  # a busy machine closes no batch
     run(engine, node, *examples("batching.md"))
-    assert client.metrics("batched_writes_total") == [2]
+    assert Client(node.url).metrics("batched_writes_total") == [2]
     columns = "k UInt8, updated DateTime DEFAULT now()"
     table = engine.make("t", columns, "ENGINE = ReplacingMergeTree(updated) ORDER BY k")
     reply = Session(node).run("BEGIN TRANSACTION SETTINGS chxa_batch = 1", f"INSERT INTO {table} (k) VALUES (1)")

@@ -149,7 +149,7 @@ def test_a_renamed_column_is_still_noticed(engine, client):
     for old, new in ("ac", "ba", "cb"):
         engine.query(f"ALTER TABLE {table} RENAME COLUMN {old} TO {new}")
     engine.query(f"ALTER TABLE {table} MODIFY COLUMN a UInt8 AFTER k")
-    assert "RENAME COLUMN" in client.commit("x").error["message"]
+    assert "the column a was renamed to b" in client.commit("x").error["message"]
     assert engine.count(table) == 0
 
 
