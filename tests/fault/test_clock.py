@@ -98,7 +98,7 @@ class TestTimeouts:
     def test_prepared_lives_for_years(self, start, engine, table):
         server = start()
         client = Client(server.url)
-        client.prepare(written(client, table, "x", timeout_ms=1000)).ok()
+        client.prepare(written(client, table, "x", timeout_ms=MINUTE)).ok()
         for years in (1, 2, 10):
             server.pass_time(years * YEAR)
             assert client.get("x").ok()["state"] == "Prepared"

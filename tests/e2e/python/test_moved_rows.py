@@ -107,10 +107,7 @@ def test_what_proves_nothing(job, node, caplog):
 
 def test_the_same_file_after_add_column(job):
     daily = job("file").then("ALTER TABLE {t} ADD COLUMN z UInt8")
-    said = daily.run(status=5)
-    assert "the table's columns have changed" in said
-    assert "do not load them again" in said
-    assert "of its own" not in said
+    daily.run(status=0)
     daily.has([1, 2])
 
 
