@@ -576,7 +576,7 @@ void commit_check(struct op *op)
         op_goto(op, commit_decide);
         return;
     }
-    if (is_first && commit_loads_ahead(commit))
+    if (is_first && commit_ahead_ends_step(commit))
         return;
     if (commit->at >= commit->n_tables ||
         commit_table(commit)->done) { /* no rows, or all converted */
@@ -860,7 +860,7 @@ void commit_decide(struct op *op)
 {
     struct commit *commit = (struct commit *)op;
     bool is_blocked = op->txn->commit->decide_anyway;
-    if (promise_delays(op) || (!op->txn->give_way && commit_is_held(commit)))
+    if (promise_ends_step(op) || (!op->txn->give_way && commit_hold_ends_step(commit)))
         return;
     if (op->txn->give_way) {
         txn_give_way(op);
@@ -1283,7 +1283,7 @@ static bool lacks_disks(const struct txn *txn)
 void commit_clear(struct op *op)
 {
     struct commit *commit = (struct commit *)op;
-    if (promise_delays(op))
+    if (promise_ends_step(op))
         return;
     const struct chxa_record *record = &op->txn->record;
     commit_find_roots(commit, lacks_disks(op->txn) || record->heuristic == CHXA_HEURISTIC_HAZARD);

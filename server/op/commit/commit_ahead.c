@@ -97,7 +97,7 @@ static void load_more(struct ahead *ahead)
     table_cache_request(coord->tables, &coord->caps, &request, wanted, n, table_loaded);
 }
 
-bool commit_loads_ahead(struct commit *commit)
+bool commit_ahead_ends_step(struct commit *commit)
 {
     if (commit->n_tables < 2 || commit_is_decided(commit) || commit->blocks)
         return false;

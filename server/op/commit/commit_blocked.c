@@ -170,7 +170,7 @@ void commit_wait_for_clickhouse(struct commit *commit, const struct error *error
     look_again(commit);
     if (!is_long || commit->op.txn->record.copy == NULL || commit->op.txn->note == NULL)
         txn_note(commit->op.txn, "waiting for ClickHouse: %s", error_message(error));
-    if (!is_long || !commit_yields(commit, commit_quiet))
+    if (!is_long || !commit_yield_ends_step(commit, commit_quiet))
         commit_wait(commit, commit_quiet);
 }
 
@@ -473,13 +473,13 @@ void commit_block(struct op *op)
 {
     struct commit *commit = (struct commit *)op;
     const struct chxa_record *record = &op->txn->record;
-    if (promise_delays(op) || commit_converts(commit))
+    if (promise_ends_step(op) || commit_convert_ends_step(commit))
         return;
     if (record->state == CHXA_INITIALIZED || commit->checks) {
         refuse_one_phase(commit);
         return;
     }
-    if (commit_is_unable(commit) && commit_yields(commit, commit_block))
+    if (commit_is_unable(commit) && commit_yield_ends_step(commit, commit_block))
         return;
     char *reason = whole_reason(commit);
     if (commit->obey) {

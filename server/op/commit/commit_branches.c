@@ -134,7 +134,7 @@ void commit_ask(struct op *op)
         start_checks(commit);
         op_sent(op);
     }
-    if (commit->round && branch_round_awaits(commit->round, op))
+    if (commit->round && branch_round_ends_step(commit->round, op))
         return;
     bool pending;
     int code = judge_checks(commit->round, &pending);
@@ -282,7 +282,7 @@ void commit_gather(struct op *op)
         send_look(commit);
     struct branch_round *round = commit->round;
     op_sent(op);
-    if (round && branch_round_awaits(round, op))
+    if (round && branch_round_ends_step(round, op))
         return;
     bool blocked = false, finished = true, attached = commit_awaits_attaching(commit);
     commit->sent = SENT_NOTHING;

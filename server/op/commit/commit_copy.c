@@ -122,7 +122,7 @@ bool commit_is_unable(const struct commit *commit)
     return any;
 }
 
-bool commit_yields(struct commit *commit, op_step_run *or_else)
+bool commit_yield_ends_step(struct commit *commit, op_step_run *or_else)
 {
     const struct txn *txn = commit->op.txn;
     bool has_tried = commit->or_else != NULL;
@@ -188,7 +188,7 @@ static void stood_in(void *arg, const struct coord_reply *reply)
 void commit_yield(struct op *op)
 {
     struct txn *txn = op->txn;
-    if (promise_delays(op))
+    if (promise_ends_step(op))
         return;
     if (txn->give_way && !txn->deciding && txn->record.state == CHXA_PREPARED) {
         txn_give_way(op);

@@ -158,7 +158,7 @@ static bool recheck_ends_step(struct commit *commit)
 }
 
 /* Returns true, and ends the step, if a statement has failed. */
-static bool has_failed(struct commit *commit, int code, struct error *error)
+static bool failure_ends_step(struct commit *commit, int code, struct error *error)
 {
     if (code == CHXA_E_CLICKHOUSE_UNAVAILABLE || code == CHXA_E_CLICKHOUSE_UNKNOWN ||
         code == CHXA_E_CANCELLED)
@@ -297,7 +297,7 @@ static void listed(void *arg, const struct ch_answer *answer)
     struct commit *commit = arg;
     const struct commit_table *table = commit_table(commit);
     struct commit_overwrite *overwrite = table->overwrite;
-    if (has_failed(commit, answer->code, answer->error))
+    if (failure_ends_step(commit, answer->code, answer->error))
         return;
     const char *why = table_partitions_obstacle(answer->rows);
     if (why) {
@@ -329,7 +329,7 @@ static void list_partitions(struct op *op)
 static void synced(void *arg, int code, struct error *error)
 {
     struct commit *commit = arg;
-    if (!has_failed(commit, code, error))
+    if (!failure_ends_step(commit, code, error))
         list_partitions(&commit->op);
 }
 
@@ -371,7 +371,7 @@ static const char *find_spent(const struct commit *commit)
 static void unloaded(void *arg, const struct ch_answer *answer)
 {
     struct commit *commit = arg;
-    if (has_failed(commit, answer->code, answer->error))
+    if (failure_ends_step(commit, answer->code, answer->error))
         return;
     json_object_del(commit->carriers, find_spent(commit));
     op_goto(&commit->op, commit_unload);
@@ -422,7 +422,7 @@ static void carried(void *arg, int code, struct error *error)
         let_carrier_go(overwrite_of(&commit->op));
     if (code == CHXA_E_CLICKHOUSE_REJECTED && recheck_ends_step(commit))
         return;
-    if (!has_failed(commit, code, error))
+    if (!failure_ends_step(commit, code, error))
         op_next(&commit->op);
 }
 
@@ -463,7 +463,7 @@ static void counted(void *arg, const struct ch_answer *answer)
     struct commit *commit = arg;
     struct op *op = &commit->op;
     const struct commit_table *table = commit_table(commit);
-    if (has_failed(commit, answer->code, answer->error))
+    if (failure_ends_step(commit, answer->code, answer->error))
         return;
     if (!carrier_has_rows(answer, table->overwrite->rows)) {
         error_set(&op->error, CHXA_E_BLOCKED,
@@ -632,7 +632,7 @@ static void active_known(void *arg, const struct ch_answer *answer)
     struct commit_table *table = commit_table(commit);
     struct commit_overwrite *overwrite = table->overwrite;
     struct replaced_parts *old = &overwrite->old;
-    if (has_failed(commit, answer->code, answer->error))
+    if (failure_ends_step(commit, answer->code, answer->error))
         return;
     table_replaced_clear(old);
     *old = table_replaced_judge(answer->rows, &overwrite->folders, overwrite->found.bytes,

@@ -174,7 +174,7 @@ void commit_find_roots(struct commit *commit, bool with_node);
 
 /* Call it in "check", with the tables just read. Returns false if there is nothing to gain.
  * Otherwise it loads what the first pass needs, and runs the step again. */
-bool commit_loads_ahead(struct commit *commit);
+bool commit_ahead_ends_step(struct commit *commit);
 
 /* ---- commit_convert.c ---- */
 
@@ -182,7 +182,7 @@ op_step_run commit_follow;
 
 /* Call it in "block". Returns true if it has ended the step, because the rows can be converted.
  * Otherwise it may add why they cannot to commit->trouble. */
-bool commit_converts(struct commit *commit);
+bool commit_convert_ends_step(struct commit *commit);
 /* Marks the table's converted parts as given up, so that they are never attached. */
 void commit_take_converted(struct commit *commit, struct commit_table *table);
 /* Like txn_check_schema, before the current table loses rows. Sets op.error. */
@@ -282,7 +282,7 @@ bool commit_must_vet(const struct commit *commit);
 bool commit_is_unable(const struct commit *commit);
 /* Returns true if it has ended the step with "yield". or_else: commit_block, whose next call
  * returns false; or commit_quiet, after a pause. */
-bool commit_yields(struct commit *commit, op_step_run *or_else);
+bool commit_yield_ends_step(struct commit *commit, op_step_run *or_else);
 
 /* ---- commit_settle.c ---- */
 

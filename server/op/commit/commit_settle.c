@@ -93,7 +93,7 @@ static bool is_newly_attached(const struct commit_part *part)
     return part->fate == FATE_SURE && !part->place.note.done;
 }
 
-static bool work_failed(struct commit *commit)
+static bool failure_ends_step(struct commit *commit)
 {
     if (commit->op.work_code) { /* neither may carry over to the next table */
         error_clear(&commit->doubt);
@@ -139,7 +139,7 @@ static void sync_work(struct op *op)
 
 static void synced(struct op *op)
 {
-    if (!work_failed((struct commit *)op))
+    if (!failure_ends_step((struct commit *)op))
         op_next(op);
 }
 
@@ -245,7 +245,7 @@ static void settled(struct op *op)
     struct commit *commit = (struct commit *)op;
     struct commit_table *table = commit_table(commit);
     bool left = false, progress = false, recheck = commit->recheck;
-    if (work_failed(commit))
+    if (failure_ends_step(commit))
         return;
     commit->recheck = false;
     for (size_t i = 0; i < table->n_parts; i++) {

@@ -191,7 +191,7 @@ static void start_targets(struct prepare *prepare)
 static void drained(struct prepare *prepare)
 {
     struct op *op = &prepare->op;
-    if (unbind_delays(op))
+    if (unbind_ends_step(op))
         return;
     mem_replace(&op->txn->encoded, NULL); /* left by a failed prepare; may be outdated */
     if (op->txn->named || shares_matter(op->txn))
@@ -824,7 +824,7 @@ static void prepare_branches(struct op *op)
         branches_prepare_again(prepare->round);
     prepare->ask_again = false;
     op_sent(op);
-    if (branch_round_awaits(prepare->round, op))
+    if (branch_round_ends_step(prepare->round, op))
         return;
     int code =
         branches_prepared(op->txn, prepare->round, prepare->again, &prepare->ask_again, &op->error);

@@ -282,7 +282,7 @@ static void quorum_request_branches(struct op *op)
                                                        .quorum = request->quorum});
     }
     struct branch_round *round = request->round;
-    if (round && branch_round_awaits(round, op))
+    if (round && branch_round_ends_step(round, op))
         return;
     int code = 0;
     bool reached = true;

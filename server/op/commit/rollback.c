@@ -152,7 +152,7 @@ static void rollback_branches(struct op *op)
         if (rollback->round)
             branch_round_read(rollback->round);
     }
-    if (rollback->round && branch_round_awaits(rollback->round, op))
+    if (rollback->round && branch_round_ends_step(rollback->round, op))
         return;
     enum txn_doubt doubt;
     int code = judge_branches(op, rollback->round, &doubt);
@@ -269,7 +269,7 @@ static void rollback_clear(struct op *op)
 {
     struct rollback *rollback = (struct rollback *)op;
     assert(op->txn->record.state == CHXA_ABORTING);
-    if (promise_delays(op) || unbind_delays(op))
+    if (promise_ends_step(op) || unbind_ends_step(op))
         return;
     if (saved_is_moving_back(op->coord, op->xid)) {
         op_retry(op, NULL, RESTORE_POLL_MS);

@@ -9,7 +9,7 @@
 /* A DROP takes ClickHouse some milliseconds. */
 #define POLL_MS 2u
 
-bool unbind_delays(struct op *op)
+bool unbind_ends_step(struct op *op)
 {
     bool waits = false;
     const struct txn_target *target;

@@ -84,7 +84,7 @@ static void note_number(const struct copy_make *make, const char *name, uint64_t
     json_object_set_new(current_table(make), name, json_integer((json_int_t)number));
 }
 
-static bool note_failed(struct copy_make *make, int code, const struct error *error)
+static bool failure_ends_step(struct copy_make *make, int code, const struct error *error)
 {
     if (code)
         op_fail(&make->op, CHXA_E_CLICKHOUSE_UNAVAILABLE, "cannot make a copy: %s",
@@ -99,7 +99,7 @@ static void view_known(void *arg, int code, struct error *error, const struct re
     if (code == 0 && (view->readonly || view->born == 0))
         code = error_set(error, CHXA_E_CLICKHOUSE_UNAVAILABLE, "%s.%s is read-only",
                          replica->database, replica->table);
-    if (note_failed(make, code, error))
+    if (failure_ends_step(make, code, error))
         return;
     json_object_set_new(current_table(make), "replica", json_string(replica_name(replica)));
     note_number(make, "born", view->born);
@@ -111,7 +111,7 @@ static void view_known(void *arg, int code, struct error *error, const struct re
 static void lists_known(void *arg, int code, struct error *error, const struct replica_lists *lists)
 {
     struct copy_make *make = arg;
-    if (note_failed(make, code, error))
+    if (failure_ends_step(make, code, error))
         return;
     note_number(make, "log", lists->now.log);
     note_number(make, "ids", lists->now.ids);
@@ -122,7 +122,7 @@ static void replica_known(void *arg, int code, struct error *error, struct repli
 {
     struct copy_make *make = arg;
     const struct coord *coord = make->op.coord;
-    if (note_failed(make, code, error))
+    if (failure_ends_step(make, code, error))
         return;
     replica_free(make->replica);
     make->replica = replica;
@@ -180,7 +180,7 @@ static void place_known(void *arg, const char *node, const struct error *why)
         return;
     }
     if (why && why->code == CHXA_E_CLICKHOUSE_UNAVAILABLE) { /* no reason to do with one copy */
-        note_failed(make, why->code, why);
+        failure_ends_step(make, why->code, why);
         return;
     }
     if (op->error.code == 0 && (why == NULL || why->code == CHXA_E_TARGET_UNSUPPORTED))
@@ -310,7 +310,7 @@ static void copy_make_send(struct op *op)
         op_next_or_end(op, make->sent.code, &make->sent);
     else if (make->sent.code == CHXA_E_CLICKHOUSE_UNAVAILABLE ||
              make->sent.code == CHXA_E_CLICKHOUSE_UNKNOWN) /* no reason to do with one copy */
-        note_failed(make, make->sent.code, &make->sent);
+        failure_ends_step(make, make->sent.code, &make->sent);
     else
         try_elsewhere(make, &make->sent);
 }

@@ -187,7 +187,7 @@ void copy_send_cancel(struct copy_send *send)
 }
 
 /* Returns true, and ends the operation, if it has failed. */
-static bool gave_up(struct copy_send *send)
+static bool failure_ends_step(struct copy_send *send)
 {
     int code = send->failure.code;
     if (code)
@@ -237,7 +237,7 @@ static void copy_send_table(struct op *op)
 {
     struct copy_send *send = (struct copy_send *)op;
     struct coord *coord = op->coord;
-    if (gave_up(send))
+    if (failure_ends_step(send))
         return;
     if (send->at == send->n_targets) {
         op_end(op, 0);
@@ -292,7 +292,8 @@ static void pump(struct copy_send *send)
             transfer->piece = PIECE_READING;
             op_blocking(&send->op, read_work, piece_read);
         }
-    } else if (transfer->upload == NULL && transfer->piece != PIECE_READING && !gave_up(send)) {
+    } else if (transfer->upload == NULL && transfer->piece != PIECE_READING &&
+               !failure_ends_step(send)) {
         transfer_clear(transfer);
         send->at++;
         op_goto(&send->op, copy_send_table);
@@ -350,7 +351,7 @@ static void copy_send_stream(struct op *op)
 {
     struct copy_send *send = (struct copy_send *)op;
     struct transfer *transfer = &send->transfer;
-    if (gave_up(send))
+    if (failure_ends_step(send))
         return;
     if (transfer->head.path == NULL) {
         op_fail(op, CHXA_E_TARGET_UNSUPPORTED,

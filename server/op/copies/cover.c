@@ -298,7 +298,7 @@ static void next_table(struct pass *pass)
     continue_pass(pass);
 }
 
-static bool has_failed(struct pass *pass, int code, struct error *error)
+static bool failure_ends_step(struct pass *pass, int code, struct error *error)
 {
     if (code)
         op_next_or_end(&pass->op, code, error);
@@ -383,7 +383,7 @@ static void read_work(struct op *op)
 static void was_read(struct op *op)
 {
     struct pass *pass = (struct pass *)op;
-    if (has_failed(pass, op->work_code, &op->work_error))
+    if (failure_ends_step(pass, op->work_code, &op->work_error))
         return;
     pass->cover->is_read = true;
     begin_tables(pass);
@@ -421,7 +421,7 @@ static void folders_known(void *arg, int code, struct error *error, const json_t
 {
     struct pass *pass = arg;
     struct cover_table *table = current(pass);
-    if (has_failed(pass, code, error))
+    if (failure_ends_step(pass, code, error))
         return;
     for (; pass->from < pass->until; pass->from++) {
         struct cover_part *part = &table->parts[pass->from];
@@ -453,7 +453,7 @@ static void cover_find(struct op *op)
 static void replica_known(void *arg, int code, struct error *error, struct replica *replica)
 {
     struct pass *pass = arg;
-    if (has_failed(pass, code, error))
+    if (failure_ends_step(pass, code, error))
         return;
     current(pass)->replica = replica;
     current(pass)->gone_ms = 0;
@@ -471,7 +471,7 @@ static void names_known(void *arg, int code, struct error *error, const char *da
     struct pass *pass = arg;
     struct coord *coord = pass->op.coord;
     const struct store_node *source = source_node(pass);
-    if (has_failed(pass, code, error))
+    if (failure_ends_step(pass, code, error))
         return;
     if (name) {
         replica_load(coord->client, &coord->caps, database, name, replica_known, pass);
@@ -510,7 +510,7 @@ static void table_known(void *arg, int code, struct error *error, struct ch_tabl
         lose_table(pass);
         return;
     }
-    if (has_failed(pass, code, error))
+    if (failure_ends_step(pass, code, error))
         return;
     table->paths = table_paths_by_root(found, &table->target);
     table->fits = txn && txn_check_schema(txn, &table->target, found, error) == 0;
@@ -541,14 +541,14 @@ static void load_view(struct pass *pass, replica_view_cb *done)
                       done, pass);
 }
 
-static bool view_failed(struct pass *pass, int code, struct error *error,
-                        const struct replica_view *view)
+static bool view_failure_ends_step(struct pass *pass, int code, struct error *error,
+                                   const struct replica_view *view)
 {
     const struct cover_table *table = current(pass);
     if (code == 0 && view->readonly)
         code = error_set(error, CHXA_E_CLICKHOUSE_UNAVAILABLE, "%s.%s is read-only",
                          table->target.database, table->target.table);
-    return has_failed(pass, code, error);
+    return failure_ends_step(pass, code, error);
 }
 
 static uint64_t noted_number(const struct pass *pass, const char *name)
@@ -613,7 +613,7 @@ static void source_known(void *arg, int code, struct error *error, const struct 
         op_goto(&pass->op, cover_offer);
         return;
     }
-    if (view_failed(pass, code, error, view))
+    if (view_failure_ends_step(pass, code, error, view))
         return;
     take_view(pass, view);
     bool waits_for_owner = table->served && holder->state == CHXA_COMMITTING && !holder->picked;
@@ -633,7 +633,7 @@ static void counts_known(void *arg, int code, struct error *error,
 {
     struct pass *pass = arg;
     struct cover_table *table = current(pass);
-    if (has_failed(pass, code, error))
+    if (failure_ends_step(pass, code, error))
         return;
     table->replica->newer_ids = lists->newer_ids;
     table->next_counts = lists->now;
@@ -656,7 +656,7 @@ static void traces_known(void *arg, int code, struct error *error,
 {
     struct pass *pass = arg;
     struct cover_table *table = current(pass);
-    if (has_failed(pass, code, error))
+    if (failure_ends_step(pass, code, error))
         return;
     for (size_t at = 0; at < n; pass->from++) {
         struct cover_part *part = &table->parts[pass->from];
@@ -705,7 +705,7 @@ static void gap_known(void *arg, int code, struct error *error, const struct rep
 {
     struct pass *pass = arg;
     struct cover_table *table = current(pass);
-    if (has_failed(pass, code, error))
+    if (failure_ends_step(pass, code, error))
         return;
     bool early = table->counted_ms &&
                  clock_monotonic_ms() - table->counted_ms < table->replica->ids_kept_ms / 2;
@@ -735,7 +735,7 @@ static void log_known(void *arg, int code, struct error *error, const struct rep
 {
     struct pass *pass = arg;
     struct cover_table *table = current(pass);
-    if (view_failed(pass, code, error, view))
+    if (view_failure_ends_step(pass, code, error, view))
         return;
     if (cover_count(table, STANDING_AWAITED) == 0) {
         cover_set_standing(table, STANDING_PUBLISHED, STANDING_AWAITED);
@@ -762,7 +762,7 @@ static void fetches_known(void *arg, int code, struct error *error, uint64_t fir
 {
     struct pass *pass = arg;
     struct cover_table *table = current(pass);
-    if (has_failed(pass, code, error))
+    if (failure_ends_step(pass, code, error))
         return;
     table->last_fetch = table->last_fetch ? table->last_fetch : last;
     bool is_over = first == 0 || first > table->last_fetch;
@@ -802,7 +802,7 @@ static void proofs_known(void *arg, int code, struct error *error,
         op_goto(&pass->op, cover_source);
         return;
     }
-    if (has_failed(pass, code, error))
+    if (failure_ends_step(pass, code, error))
         return;
     table->moves = replica_proof_awaits_moves(seen);
     table->mutated = table->mutated || may_follow_prepare(pass, replica_proof_patched(seen));
@@ -851,7 +851,7 @@ static void losses_known(void *arg, int code, struct error *error, const struct 
         op_goto(&pass->op, cover_source);
         return;
     }
-    if (view_failed(pass, code, error, view))
+    if (view_failure_ends_step(pass, code, error, view))
         return;
     if (table->viewed && (!is_same_replica(view, &table->view) || view->lost != table->view.lost)) {
         continue_pass(pass); /* the same table, from the start */
@@ -884,7 +884,7 @@ static void offer_work(struct op *op)
 static void offered(struct op *op)
 {
     struct pass *pass = (struct pass *)op;
-    if (has_failed(pass, op->work_code, &op->work_error))
+    if (failure_ends_step(pass, op->work_code, &op->work_error))
         return;
     current(pass)->may_have_offers = is_to_offer(pass);
     next_table(pass);
@@ -915,7 +915,7 @@ static void was_noted(struct op *op)
 {
     struct pass *pass = (struct pass *)op;
     struct cover *cover = pass->cover;
-    if (has_failed(pass, op->work_code, &op->work_error))
+    if (failure_ends_step(pass, op->work_code, &op->work_error))
         return;
     if (is_decided(pass)) {
         cover_judge(cover, pass->holder, pass->copy);

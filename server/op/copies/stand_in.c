@@ -117,7 +117,7 @@ static void leave_to_owner(struct stand_in *stand_in)
     op_end(&stand_in->op, record_is_elsewhere(&stand_in->record, &stand_in->op.error));
 }
 
-static bool read_failed(struct stand_in *stand_in, int code)
+static bool read_failure_ends_step(struct stand_in *stand_in, int code)
 {
     if (code)
         op_fail(&stand_in->op, code, "cannot read transaction %s from the store: %s",
@@ -247,7 +247,7 @@ static void was_read(void *arg, const struct store_result *result)
     struct op *op = &stand_in->op;
     struct chxa_record *record = &stand_in->record;
     chxa_record_clear(record);
-    if (read_failed(stand_in, result->code))
+    if (read_failure_ends_step(stand_in, result->code))
         return;
     *record = *result->record;
     record->version = result->version;
@@ -318,7 +318,7 @@ static void parent_read(void *arg, const struct store_result *result)
 {
     struct stand_in *stand_in = arg;
     const struct chxa_record none = {.state = CHXA_UNKNOWN};
-    if (result->code != CHXA_E_TXN_NOT_FOUND && read_failed(stand_in, result->code))
+    if (result->code != CHXA_E_TXN_NOT_FOUND && read_failure_ends_step(stand_in, result->code))
         return;
     if (stand_in->record.copy_of)
         judge_copy(stand_in, result->record ? result->record : &none);
@@ -341,7 +341,7 @@ static void stand_in_parent(struct op *op)
 static void history_read(void *arg, const struct store_result *result)
 {
     struct stand_in *stand_in = arg;
-    if (read_failed(stand_in, result->code))
+    if (read_failure_ends_step(stand_in, result->code))
         return;
     if (stand_in->record.created_ms < result->version ||
         store_restored_is_noted(&stand_in->record)) {
@@ -363,11 +363,11 @@ static void stand_in_branches(struct op *op)
 {
     struct stand_in *stand_in = (struct stand_in *)op;
     struct branch_round *round = stand_in->round;
-    if (round && branch_round_awaits(round, op))
+    if (round && branch_round_ends_step(round, op))
         return;
     for (size_t i = 0; round && i < round->n_replies; i++) {
         const struct branch_reply *reply = &round->replies[i];
-        if (read_failed(stand_in, reply->error.code))
+        if (read_failure_ends_step(stand_in, reply->error.code))
             return;
         if (reply->missing || reply->state == CHXA_COMMITTING || reply->state == CHXA_COMMITTED) {
             leave_to_owner(stand_in);
@@ -390,7 +390,7 @@ static void stand_in_branches(struct op *op)
 /* ---- ask, gather ---- */
 
 /* Sends the request, unless it is out. Returns true, and ends the step, while answers are missing. */
-static bool awaits(struct stand_in *stand_in, const struct branch_request *request)
+static bool round_ends_step(struct stand_in *stand_in, const struct branch_request *request)
 {
     if (stand_in->round == NULL)
         return false;
@@ -398,7 +398,7 @@ static bool awaits(struct stand_in *stand_in, const struct branch_request *reque
         branch_round_send(stand_in->round, request);
         op_sent(&stand_in->op);
     }
-    stand_in->is_sent = branch_round_awaits(stand_in->round, &stand_in->op);
+    stand_in->is_sent = branch_round_ends_step(stand_in->round, &stand_in->op);
     return stand_in->is_sent;
 }
 
@@ -456,7 +456,7 @@ static void stand_in_ask(struct op *op)
         .quorum = stand_in->quorum > record->quorum ? stand_in->quorum : record->quorum,
         .tries_copies = record->copies > 0,
     };
-    if (awaits(stand_in, &request))
+    if (round_ends_step(stand_in, &request))
         return;
     int code = 0;
     bool pending = false;
@@ -537,7 +537,7 @@ static void end_unfinished(struct stand_in *stand_in, bool blocked)
 
 /* Sends an operator's waiver of the quorum, if there is one, to the copy and the branches. Returns
  * true, and ends the step, while answers are missing. The look after it shows the result. */
-static bool passes_waiver(struct stand_in *stand_in)
+static bool waiver_ends_step(struct stand_in *stand_in)
 {
     if (stand_in->waiver == NULL || stand_in->round == NULL)
         return false;
@@ -545,7 +545,7 @@ static bool passes_waiver(struct stand_in *stand_in)
         branch_round_waive(stand_in->round, stand_in->waiver);
         op_sent(&stand_in->op);
     }
-    stand_in->is_sent = branch_round_awaits(stand_in->round, &stand_in->op);
+    stand_in->is_sent = branch_round_ends_step(stand_in->round, &stand_in->op);
     if (!stand_in->is_sent)
         mem_replace(&stand_in->waiver, NULL);
     return stand_in->is_sent;
@@ -557,9 +557,9 @@ static void stand_in_gather(struct op *op)
     struct branch_round *round = stand_in->round;
     const struct branch_request request = {
         .action = "look", .wait_ms = BRANCH_COMMIT_WAIT_MS, .reads = true};
-    if (passes_waiver(stand_in))
+    if (waiver_ends_step(stand_in))
         return;
-    if (awaits(stand_in, &request))
+    if (round_ends_step(stand_in, &request))
         return;
     bool finished = true, blocked = false, picks = false;
     for (size_t i = 0; round && i < round->n_replies; i++) {

@@ -63,7 +63,7 @@ static void table_loaded(void *arg, int code, struct error *error, struct ch_tab
 {
     struct search *search = arg;
     struct txn *txn = txn_find(search->op.coord, search->question.xid);
-    if (dedup_step_failed(&search->op, code, error))
+    if (dedup_failure_ends_step(&search->op, code, error))
         return;
     if (txn == NULL) {
         op_end(&search->op, 0);
@@ -94,7 +94,7 @@ static void ids_found(void *arg, int code, struct error *error, json_t *ids, boo
 {
     struct search *search = arg;
     const struct block_ids_question *question = &search->question;
-    if (dedup_step_failed(&search->op, code, error))
+    if (dedup_failure_ends_step(&search->op, code, error))
         return;
     json_t *matched = json_object(), *part;
     const char *id;
@@ -138,7 +138,7 @@ static void find_ids(struct op *op)
 static void fate_found(void *arg, int code, struct error *error, enum part_fate fate)
 {
     struct search *search = arg;
-    if (dedup_step_failed(&search->op, code, error))
+    if (dedup_failure_ends_step(&search->op, code, error))
         return;
     if (fate == FATE_KEPT || fate == FATE_UNKNOWN)
         search->left = LEFT_ALL;

@@ -213,7 +213,7 @@ static void window_read(void *arg, int code, struct error *error, const struct t
 {
     struct judging *judging = arg;
     const struct filled_tables *tables = &judging->tables;
-    if (dedup_step_failed(&judging->op, code, error))
+    if (dedup_failure_ends_step(&judging->op, code, error))
         return;
     judging->has_new_view = has_new_view(tables, window);
     judging->has_window |= window->blocks != 0;
@@ -261,7 +261,7 @@ static void read_window(struct op *op)
 static void emptied_checked(void *arg, int code, struct error *error, enum part_fate fate)
 {
     struct judging *judging = arg;
-    if (!dedup_step_failed(&judging->op, code, error))
+    if (!dedup_failure_ends_step(&judging->op, code, error))
         table_judged(judging, fate == FATE_DROPPED ? DEDUP_STORES : DEDUP_UNKNOWN);
 }
 
@@ -277,7 +277,7 @@ static void check_emptied(struct op *op)
 static void fate_found(void *arg, int code, struct error *error, enum part_fate fate)
 {
     struct judging *judging = arg;
-    if (dedup_step_failed(&judging->op, code, error))
+    if (dedup_failure_ends_step(&judging->op, code, error))
         return;
     if (fate == FATE_KEPT)
         table_judged(judging, judging->by_blocks);
@@ -298,7 +298,7 @@ static void find_fate(struct op *op)
 static void rows_found(void *arg, int code, struct error *error, enum rows_left left)
 {
     struct judging *judging = arg;
-    if (dedup_step_failed(&judging->op, code, error))
+    if (dedup_failure_ends_step(&judging->op, code, error))
         return;
     if (left == LEFT_ALL)
         table_judged(judging, judging->by_blocks);
@@ -339,7 +339,7 @@ static void view_checked(void *arg, int code, struct error *error,
                          const struct table_window *window)
 {
     struct judging *judging = arg;
-    if (dedup_step_failed(&judging->op, code, error))
+    if (dedup_failure_ends_step(&judging->op, code, error))
         return;
     if (has_new_view(&judging->tables, window))
         judging->verdict = DEDUP_UNKNOWN;

@@ -45,7 +45,7 @@ static void window_read(void *arg, int code, struct error *error, const struct t
 {
     struct noting *noting = arg;
     struct filled_tables *tables = &noting->tables;
-    if (dedup_step_failed(&noting->op, code, error))
+    if (dedup_failure_ends_step(&noting->op, code, error))
         return;
     json_t *blocks = json_object();
     for (size_t i = 0; i < window->n_partitions; i++)

@@ -8,7 +8,7 @@
 #include "op/txn/txn.h"
 
 /* If code is not 0, ends the operation with a copy of the error, and returns true. */
-static inline bool dedup_step_failed(struct op *op, int code, const struct error *error)
+static inline bool dedup_failure_ends_step(struct op *op, int code, const struct error *error)
 {
     if (code == 0)
         return false;

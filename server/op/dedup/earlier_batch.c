@@ -73,12 +73,12 @@ static void end_in_doubt(struct search *search, const char *doubt)
 
 /* True if the reply has no record to go by; the operation has then ended. `if_missing` is the
  * result if the transaction does not exist. */
-static bool lacks_record(struct search *search, const struct coord_reply *reply,
-                         enum earlier_state if_missing)
+static bool missing_record_ends_step(struct search *search, const struct coord_reply *reply,
+                                     enum earlier_state if_missing)
 {
     if (reply->code == CHXA_E_TXN_NOT_FOUND)
         end_with(search, if_missing);
-    else if (!dedup_step_failed(&search->op, reply->code, reply->error) && reply->pending)
+    else if (!dedup_failure_ends_step(&search->op, reply->code, reply->error) && reply->pending)
         end_with(search, EARLIER_RUNNING);
     return reply->code || reply->pending;
 }
@@ -94,7 +94,7 @@ static void claim_read(void *arg, const struct coord_reply *reply)
 {
     struct search *search = arg;
     const struct chxa_record *record = reply->record;
-    if (lacks_record(search, reply, EARLIER_UNCLAIMED))
+    if (missing_record_ends_step(search, reply, EARLIER_UNCLAIMED))
         return;
     if (!staged_batch_has_user_of(search->batch, record)) {
         end_with(search, EARLIER_FORGED);
@@ -150,7 +150,7 @@ static void tables_judged(void *arg, int code, struct error *error, enum dedup_v
 {
     struct search *search = arg;
     (void)is_unpartitioned, (void)has_window;
-    if (dedup_step_failed(&search->op, code, error))
+    if (dedup_failure_ends_step(&search->op, code, error))
         return;
     /* A replica that has not read its log yet has no tasks, so DEDUP_LAGS misses it. */
     search->earlier.may_lag = verdict == DEDUP_UNKNOWN && !is_ours(search, &search->earlier.record);
@@ -174,7 +174,7 @@ static void tables_judged(void *arg, int code, struct error *error, enum dedup_v
 static void shards_judged(void *arg, int code, struct error *error, enum reused_id_verdict verdict)
 {
     struct search *search = arg;
-    if (dedup_step_failed(&search->op, code, error))
+    if (dedup_failure_ends_step(&search->op, code, error))
         return;
     if (verdict == REUSED_NEW)
         end_with(search, EARLIER_GONE);
@@ -220,7 +220,7 @@ static void claimant_read(void *arg, const struct coord_reply *reply)
 {
     struct search *search = arg;
     const struct chxa_record *record = reply->record;
-    if (lacks_record(search, reply, EARLIER_GONE))
+    if (missing_record_ends_step(search, reply, EARLIER_GONE))
         return;
     if (!is_earlier(search, record) || record->heuristic == CHXA_HEURISTIC_ROLLED_BACK ||
         record->state == CHXA_ABORTING || record->state == CHXA_ABORTED) {
@@ -268,7 +268,7 @@ static bool own_shard_can_tell(const struct search *search, const char *key)
 static void sharding_key_read(void *arg, int code, struct error *error, struct ch_table *table)
 {
     struct search *search = arg;
-    if (dedup_step_failed(&search->op, code, error))
+    if (dedup_failure_ends_step(&search->op, code, error))
         return;
     if (table->route && own_shard_can_tell(search, table->route->key))
         op_next(&search->op);
@@ -287,7 +287,7 @@ static void read_sharding_key(struct op *op)
 static void own_rows_found(void *arg, int code, struct error *error, enum rows_left left)
 {
     struct search *search = arg;
-    if (dedup_step_failed(&search->op, code, error))
+    if (dedup_failure_ends_step(&search->op, code, error))
         return;
     if (left == LEFT_NONE)
         end_with(search, EARLIER_GONE);

@@ -189,7 +189,7 @@ static void list_staged(struct op *op)
 static void lag_read(void *arg, const struct ch_answer *answer)
 {
     struct search *search = arg;
-    if (!dedup_step_failed(&search->op, answer->code, answer->error))
+    if (!dedup_failure_ends_step(&search->op, answer->code, answer->error))
         op_goto(&search->op, ch_number(answer->rows, 0, 0) ? load_replica : list_parts);
 }
 
@@ -205,7 +205,7 @@ static void read_lag(struct op *op)
 static void replica_loaded(void *arg, int code, struct error *error, struct replica *replica)
 {
     struct search *search = arg;
-    if (dedup_step_failed(&search->op, code, error))
+    if (dedup_failure_ends_step(&search->op, code, error))
         return;
     search->replica = replica;
     op_next(&search->op);
@@ -222,7 +222,7 @@ static void fetches_checked(void *arg, int code, struct error *error,
                             const struct replica_parts_seen *seen)
 {
     struct search *search = arg;
-    if (dedup_step_failed(&search->op, code, error))
+    if (dedup_failure_ends_step(&search->op, code, error))
         return;
     const char *key;
     json_t *unused;
@@ -313,7 +313,7 @@ static void claims_read(void *arg, int code, const struct error *error)
 {
     struct search *search = arg;
     bool has_all = json_object_size(search->matched) == json_object_size(search->staged);
-    if (dedup_step_failed(&search->op, code, error))
+    if (dedup_failure_ends_step(&search->op, code, error))
         return;
     if (json_array_size(search->earlier) == 0 || (search->needs_all && !has_all))
         op_goto(&search->op, take_claims);
@@ -360,7 +360,7 @@ static const struct window_partition *partition_in(const struct table_window *wi
 static void window_read(void *arg, int code, struct error *error, const struct table_window *window)
 {
     struct search *search = arg;
-    if (dedup_step_failed(&search->op, code, error))
+    if (dedup_failure_ends_step(&search->op, code, error))
         return;
     bool have_all_passed = true;
     for (size_t i = json_array_size(search->earlier); i-- > 0;) {
@@ -403,7 +403,7 @@ static void read_window(struct op *op)
 static void fate_found(void *arg, int code, struct error *error, enum part_fate fate)
 {
     struct search *search = arg;
-    if (dedup_step_failed(&search->op, code, error))
+    if (dedup_failure_ends_step(&search->op, code, error))
         return;
     if (fate == FATE_DROPPED)
         all_ruled_out(search);
@@ -426,7 +426,7 @@ static void find_fate(struct op *op)
 static void rows_found(void *arg, int code, struct error *error, enum rows_left left)
 {
     struct search *search = arg;
-    if (dedup_step_failed(&search->op, code, error))
+    if (dedup_failure_ends_step(&search->op, code, error))
         return;
     if (left == LEFT_NONE)
         all_ruled_out(search);
@@ -445,7 +445,7 @@ static void find_rows(struct op *op)
 static void claims_taken(void *arg, int code, const struct error *error)
 {
     struct search *search = arg;
-    if (!dedup_step_failed(&search->op, code, error))
+    if (!dedup_failure_ends_step(&search->op, code, error))
         op_next(&search->op);
 }
 

@@ -165,10 +165,10 @@ static void read_next(struct cursor *cursor)
 
 /* True if the reply has no record. It has then gone on to the next part, or ended with the
  * error. */
-static bool lacks_record(struct cursor *cursor, const struct coord_reply *reply)
+static bool missing_record_ends_step(struct cursor *cursor, const struct coord_reply *reply)
 {
     if (reply->code != CHXA_E_TXN_NOT_FOUND)
-        return dedup_step_failed(&cursor->op, reply->code, reply->error);
+        return dedup_failure_ends_step(&cursor->op, reply->code, reply->error);
     read_next(cursor);
     return true;
 }
@@ -178,7 +178,7 @@ static void claim_read(void *arg, const struct coord_reply *reply)
     struct cursor *cursor = arg;
     const struct part_claims *claims = cursor->claims;
     const struct chxa_record *record = reply->record;
-    if (lacks_record(cursor, reply))
+    if (missing_record_ends_step(cursor, reply))
         return;
     current(cursor)->state = record->user ? CLAIM_FORGED : CLAIM_FOUND;
     json_decref(cursor->found);
@@ -235,7 +235,7 @@ static void claimant_read(void *arg, const struct coord_reply *reply)
 {
     struct cursor *cursor = arg;
     const struct chxa_record *record = reply->record;
-    if (lacks_record(cursor, reply))
+    if (missing_record_ends_step(cursor, reply))
         return;
     bool counts = record->created_ms == member_number(cursor->found, "created_ms") &&
                   record->state != CHXA_ABORTING && record->state != CHXA_ABORTED &&
@@ -310,7 +310,7 @@ static void forget_old(struct op *op)
 static void claim_begun(void *arg, const struct coord_reply *reply)
 {
     struct cursor *cursor = arg;
-    if (dedup_step_failed(&cursor->op, reply->code, reply->error))
+    if (dedup_failure_ends_step(&cursor->op, reply->code, reply->error))
         return;
     if (reply->record->meta && strcmp(reply->record->meta, cursor->claims->meta) == 0)
         op_next(&cursor->op);
@@ -328,7 +328,7 @@ static void begin_claim(struct op *op)
 static void claim_committed(void *arg, const struct coord_reply *reply)
 {
     struct cursor *cursor = arg;
-    if (dedup_step_failed(&cursor->op, reply->code, reply->error))
+    if (dedup_failure_ends_step(&cursor->op, reply->code, reply->error))
         return;
     cursor->at++;
     op_goto(&cursor->op, choose_claim);

@@ -119,7 +119,7 @@ static void window_read(void *arg, int code, struct error *error, const struct t
 {
     struct search *search = arg;
     struct destination *table = &search->tables[search->at];
-    if (dedup_step_failed(&search->op, code, error))
+    if (dedup_failure_ends_step(&search->op, code, error))
         return;
     table->window = window->blocks;
     if (table->window == 0) {
@@ -173,7 +173,7 @@ static void equal_parts_found(void *arg, int code, const struct error *error,
                               enum equal_parts found)
 {
     struct search *search = arg;
-    if (dedup_step_failed(&search->op, code, error))
+    if (dedup_failure_ends_step(&search->op, code, error))
         return;
     if (found == EQUAL_NONE)
         next_table(search);

@@ -74,7 +74,7 @@ void partial_repeat_find(struct coord *coord, const struct partial_repeat_questi
 static void checked(void *arg, int code, const struct error *error, enum partial_repeat found)
 {
     struct round *round = arg;
-    if (dedup_step_failed(&round->op, code, error))
+    if (dedup_failure_ends_step(&round->op, code, error))
         return;
     round->found = found;
     if (found != REPEAT_NONE || round->n_asked == json_array_size(round->branches))

@@ -165,7 +165,7 @@ static void tidied(void *arg, const struct coord_reply *reply)
 }
 
 /* Starts the checks again after a pause. Returns false if the batch has waited long enough. */
-static bool retry_later(struct batch_check *check)
+static bool pause_ends_step(struct batch_check *check)
 {
     if (check->n_pauses++ >= PAUSES_MAX)
         return false;
@@ -187,12 +187,12 @@ static void retry_or_end(struct batch_check *check, int code, const char *cause)
 {
     bool is_transient =
         code == CHXA_E_BUSY || code == CHXA_E_NOT_OWNER || code == CHXA_E_WRONG_STATE;
-    if (!is_transient || !retry_later(check))
+    if (!is_transient || !pause_ends_step(check))
         end_busy(check, cause);
 }
 
 /* True if a request has failed or is still running; the step is then over. */
-static bool has_failed(struct batch_check *check, const struct coord_reply *reply)
+static bool failure_ends_step(struct batch_check *check, const struct coord_reply *reply)
 {
     if (reply->code)
         retry_or_end(check, reply->code, error_message(reply->error));
@@ -367,7 +367,7 @@ static void earlier_found(void *arg, int code, struct error *error,
         break;
     case EARLIER_DOUBTFUL:
         set_committed(check, &earlier->record);
-        if (!earlier->may_lag || !retry_later(check))
+        if (!earlier->may_lag || !pause_ends_step(check))
             refuse(check, earlier->doubt);
         break;
     case EARLIER_RUNNING:
@@ -398,7 +398,7 @@ static void find_earlier(struct op *op)
 static void old_claim_forgotten(void *arg, const struct coord_reply *reply)
 {
     struct batch_check *check = arg;
-    if (reply->code == CHXA_E_TXN_NOT_FOUND || !has_failed(check, reply))
+    if (reply->code == CHXA_E_TXN_NOT_FOUND || !failure_ends_step(check, reply))
         op_next(&check->op);
 }
 
@@ -411,7 +411,7 @@ static void forget_old_claim(struct op *op)
 static void claim_begun(void *arg, const struct coord_reply *reply)
 {
     struct batch_check *check = arg;
-    if (has_failed(check, reply))
+    if (failure_ends_step(check, reply))
         return;
     if (strcmp(reply->record->owner, check->op.coord->config->node) != 0)
         retry_or_end(check, CHXA_E_BUSY, "Another node is storing equal rows");

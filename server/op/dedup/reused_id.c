@@ -160,8 +160,8 @@ static void table_judged(struct reused_id_check *check, enum reused_id_verdict v
 /* True if a query has failed; the step is then over. If ClickHouse has rejected it because it is
  * too old, or for a load, the table gets the verdict `otherwise`. Any other error ends with
  * BUSY. */
-static bool has_failed(struct reused_id_check *check, int code, const struct error *error,
-                       enum reused_id_verdict otherwise)
+static bool failure_ends_step(struct reused_id_check *check, int code, const struct error *error,
+                              enum reused_id_verdict otherwise)
 {
     if (code == CHXA_E_CLICKHOUSE_REJECTED && (!check->op.coord->caps.has_uuid || is_load(check))) {
         log_warn("cannot look for the rows of an earlier INSERT", "xid=%s error=\"%s\"",
@@ -254,7 +254,7 @@ static void ask_about_parts(struct reused_id_check *check, const struct table_wi
 static void window_read(void *arg, int code, struct error *error, const struct table_window *window)
 {
     struct reused_id_check *check = arg;
-    if (has_failed(check, code, error, REUSED_RETRY))
+    if (failure_ends_step(check, code, error, REUSED_RETRY))
         return;
     const json_t *noted = filled_tables_noted(&check->tables);
     const char *identity = member_text(noted, "identity");
@@ -308,7 +308,7 @@ static void tasks_read(void *arg, const struct ch_answer *answer)
     enum { UNREAD, UNREAD_DROPS, FETCHES, DROPS };
     struct reused_id_check *check = arg;
     const json_t *rows = answer->rows;
-    if (has_failed(check, answer->code, answer->error, REUSED_RETRY))
+    if (failure_ends_step(check, answer->code, answer->error, REUSED_RETRY))
         return;
     check->is_behind = !check->is_ours && ch_number(rows, 0, UNREAD);
     check->fetches = ch_number(rows, 0, FETCHES) != 0;
@@ -346,7 +346,7 @@ static void read_tasks(struct op *op)
 static void fate_found(void *arg, int code, struct error *error, enum part_fate fate)
 {
     struct reused_id_check *check = arg;
-    if (has_failed(check, code, error, REUSED_RETRY))
+    if (failure_ends_step(check, code, error, REUSED_RETRY))
         return;
     bool lacks_parts = fate == FATE_DROPPED || fate == FATE_SPLIT;
     if (fate == FATE_KEPT || (lacks_parts && check->fetches) ||
@@ -392,7 +392,7 @@ static void goto_compare(struct reused_id_check *check)
 static void rows_counted(void *arg, const struct ch_answer *answer)
 {
     struct reused_id_check *check = arg;
-    if (has_failed(check, answer->code, answer->error, REUSED_SPLIT))
+    if (failure_ends_step(check, answer->code, answer->error, REUSED_SPLIT))
         return;
     if (ch_number(answer->rows, 0, 0) == 0) {
         table_judged(check, REUSED_NEW);

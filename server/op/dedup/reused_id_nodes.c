@@ -117,7 +117,7 @@ static void judged_here(void *arg, int code, struct error *error, enum reused_id
 {
     struct round *round = arg;
     bool is_owner = strcmp(round->record.owner, round->op.coord->config->node) == 0;
-    if (dedup_step_failed(&round->op, code, error))
+    if (dedup_failure_ends_step(&round->op, code, error))
         return;
     if (verdict != REUSED_UNSEEN)
         judged(round, verdict);

@@ -227,7 +227,7 @@ static void table_loaded(void *arg, int code, struct error *error, struct ch_tab
 {
     struct search *search = arg;
     struct coord *coord = search->op.coord;
-    if (dedup_step_failed(&search->op, code, error))
+    if (dedup_failure_ends_step(&search->op, code, error))
         return;
     copy_parts(search, table);
     if (search->n_parts == 0) {

@@ -36,7 +36,7 @@ static bool judge(struct branch_trial *trial, struct error *error)
     return open && !refused;
 }
 
-bool branch_trial_runs(struct branch_trial *trial, struct op *op, struct error *error)
+bool branch_trial_ends_step(struct branch_trial *trial, struct op *op, struct error *error)
 {
     if (trial->round == NULL) {
         trial->round = branch_round_new(op->coord, chxa_branches_elsewhere(&op->txn->record));
@@ -46,5 +46,5 @@ bool branch_trial_runs(struct branch_trial *trial, struct op *op, struct error *
     }
     if (trial->round->n_running == 0 && judge(trial, error))
         send_next(trial);
-    return branch_round_awaits(trial->round, op);
+    return branch_round_ends_step(trial->round, op);
 }

@@ -231,7 +231,7 @@ static void convert_branches(struct op *op)
 {
     struct convert *convert = (struct convert *)op;
     struct error error = {0};
-    if (is_stopping(convert) || branch_trial_runs(&convert->trial, op, &error))
+    if (is_stopping(convert) || branch_trial_ends_step(&convert->trial, op, &error))
         return;
     if (error.code)
         convert_failed(convert, "%s", error_message(&error));

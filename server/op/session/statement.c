@@ -545,7 +545,7 @@ static void begun(void *arg, const struct coord_reply *reply)
 
 /* Ends the statement and returns true if the node takes no requests, because it has begun to stop
  * or has lost its store. */
-static bool is_held_up(struct statement *statement)
+static bool hold_up_ends_step(struct statement *statement)
 {
     const char *not_ready = statement->op.coord->not_ready;
     if (not_ready == NULL)
@@ -562,7 +562,7 @@ static void statement_begin(struct op *op)
     const struct sql_request *request = &statement->request;
     const struct coord_begin params = {.options = request->statement.options,
                                        .caller = request->caller};
-    if (is_held_up(statement))
+    if (hold_up_ends_step(statement))
         return;
     memcpy(statement->xid, statement->request.statement.xid, sizeof statement->xid);
     if (*statement->xid == '\0') {
@@ -594,7 +594,7 @@ static void forgotten(void *arg, const struct coord_reply *reply)
 static void statement_forget(struct op *op)
 {
     struct statement *statement = (struct statement *)op;
-    if (!is_held_up(statement))
+    if (!hold_up_ends_step(statement))
         coord_forget_seen(op->coord, statement->request.caller, statement->xid,
                           statement->earlier_ms, forgotten, statement);
 }
@@ -644,7 +644,7 @@ static void statement_end(struct op *op)
     struct access_caller *caller = statement->request.caller;
     uint64_t wait_ms = op->coord->config->wait_ms_default;
     uint64_t n_writes = statement->created_ms ? statement->turn->binding->n_writes : 0;
-    if (is_held_up(statement))
+    if (hold_up_ends_step(statement))
         return;
     if (statement->ruling.action == SQL_PREPARE) {
         coord_prepare(op->coord, caller, statement->xid, (struct coord_stated){.count = n_writes},

@@ -378,7 +378,7 @@ static bool is_awaited(const struct branch_reply *reply)
     return reply->round->n_running ? reply->running : !reply->settled;
 }
 
-bool branch_round_awaits(struct branch_round *round, struct op *op)
+bool branch_round_ends_step(struct branch_round *round, struct op *op)
 {
     round->sleeper = round->n_running ? op : NULL;
     if (round->sleeper == NULL)

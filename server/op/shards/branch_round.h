@@ -88,7 +88,7 @@ void branch_round_outcome(const struct branch_round *round, bool counts,
 bool branch_round_has_failed(const struct branch_round *round);
 /* Returns false if all have answered. Otherwise it ends the step, which runs again when they have,
  * or earlier. The operation sleeps meanwhile, so a rollback can overtake it. */
-bool branch_round_awaits(struct branch_round *round, struct op *op);
+bool branch_round_ends_step(struct branch_round *round, struct op *op);
 /* Names the branches that are not settled, each with its error or reason. The caller frees it. */
 char *branch_round_explain(const struct branch_round *round);
 /* Returns the causes that go with that text. */

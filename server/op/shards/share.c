@@ -115,7 +115,7 @@ void share_cancel(struct share *share)
 }
 
 /* Returns true, and ends the step, if the share was cancelled. */
-static bool share_gave_up(struct share *share)
+static bool cancel_ends_step(struct share *share)
 {
     if (share->cancelled)
         op_fail(&share->op, CHXA_E_CANCELLED, "%s", chxa_error_text(CHXA_E_CANCELLED));
@@ -172,7 +172,7 @@ static void share_choose(struct op *op)
     struct share *share = (struct share *)op;
     const struct share_rows *rows = share->rows;
     struct error error = {0};
-    if (share_gave_up(share))
+    if (cancel_ends_step(share))
         return;
     if (share->origin->as_share.hop == COORD_HOPS_MAX) {
         op_fail(op, CHXA_E_TARGET_UNSUPPORTED,
@@ -223,7 +223,7 @@ static void share_grant(struct op *op)
 static void share_branch(struct op *op)
 {
     struct share *share = (struct share *)op;
-    if (share_gave_up(share))
+    if (cancel_ends_step(share))
         return;
     if (is_own(share) || branch_begin(op->txn, share->attempt.node, member_asked, share))
         op_next(op);
@@ -232,8 +232,8 @@ static void share_branch(struct op *op)
 static void share_turn(struct op *op)
 {
     struct share *share = (struct share *)op;
-    if (!share_gave_up(share) &&
-        slot_take(&share->slot, op, SLOT_SHARE, share->origin->as_share.hop))
+    if (!cancel_ends_step(share) &&
+        !slot_wait_ends_step(&share->slot, op, SLOT_SHARE, share->origin->as_share.hop))
         op_next(op);
 }
 
@@ -606,7 +606,7 @@ static void share_send(struct op *op)
 {
     struct share *share = (struct share *)op;
     const struct share_origin *origin = share->origin;
-    if (share_gave_up(share))
+    if (cancel_ends_step(share))
         return;
     struct buf insert = {0};
     const struct cluster_route *route = share->rows->table->route;

@@ -39,7 +39,7 @@ static struct slot_line *line_of(struct coord *coord, enum slot_kind kind, unsig
     return &coord->shards->slots[kind * LINES_PER_KIND + hop];
 }
 
-bool slot_take(struct slot *slot, struct op *op, enum slot_kind kind, unsigned hop)
+bool slot_wait_ends_step(struct slot *slot, struct op *op, enum slot_kind kind, unsigned hop)
 {
     uint64_t now_ms = clock_monotonic_ms();
     if (slot->line == NULL) {
@@ -53,14 +53,14 @@ bool slot_take(struct slot *slot, struct op *op, enum slot_kind kind, unsigned h
             TAILQ_INSERT_TAIL(&slot->line->waiting, slot, link);
     }
     if (slot->held)
-        return true;
+        return false;
     if (now_ms < slot->deadline_ms)
         op_retry(op, NULL, slot->deadline_ms - now_ms);
     else
         op_fail(op, CHXA_E_BUSY,
                 "too many writes into Distributed tables are running (%s): try again",
                 kind == SLOT_OUTBOX ? "scratch_tables_max" : "clickhouse_connections_max");
-    return false;
+    return true;
 }
 
 void slot_leave(struct slot *slot)

@@ -101,7 +101,7 @@ void promise_take_back(struct txn *txn)
         promise_start(txn, NULL);
 }
 
-bool promise_delays(struct op *op)
+bool promise_ends_step(struct op *op)
 {
     if (op->txn->promise)
         op_retry(op, NULL, POLL_MS);

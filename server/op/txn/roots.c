@@ -103,7 +103,7 @@ static void claim_start(struct op *op, const char *root)
     op_blocking(op, claim_work, claimed);
 }
 
-bool roots_are_locked(struct op *op, const struct ch_table *table)
+bool roots_locking_ends_step(struct op *op, const struct ch_table *table)
 {
     struct coord *coord = op->coord;
     for (size_t i = 0; i < table->n_disks; i++) {
@@ -118,7 +118,7 @@ bool roots_are_locked(struct op *op, const struct ch_table *table)
                     table->table, COORD_ROOTS_MAX);
         else
             claim_start(op, root);
-        return false;
+        return true;
     }
-    return true;
+    return false;
 }

@@ -17,8 +17,8 @@
 
 /* Appends a copy of the root, unless it is listed or the list is full. */
 void roots_add(struct coord *coord, const char *root);
-/* Returns true if all disks of the table are locked. Otherwise it starts to lock one, and then ends
- * the step: the step runs again, or the operation fails. */
-bool roots_are_locked(struct op *op, const struct ch_table *table);
+/* Returns false if all disks of the table are locked. Otherwise it starts to lock one, and then
+ * ends the step: the step runs again, or the operation fails. */
+bool roots_locking_ends_step(struct op *op, const struct ch_table *table);
 
 #endif

@@ -390,7 +390,7 @@ void write_compare(struct op *op)
     if (known.body_hash == NULL && op->txn->record.state != CHXA_INITIALIZED) {
         refuse_for_state(op, op->txn, CHXA_E_WRONG_STATE);
     } else if (known.body_hash == NULL) {
-        if (!write_has_condition(write))
+        if (write_condition_ends_step(write))
             return;
         name_target(write);
         if (write_take_removal(write))

@@ -300,7 +300,7 @@ static char *find_odd_id(const struct coord_write *write, const char *existing)
 }
 
 /* Returns true, and ends the step, if the write cannot go on. */
-static bool has_failed(struct coord_write *write, const struct ch_answer *answer)
+static bool failure_ends_step(struct coord_write *write, const struct ch_answer *answer)
 {
     if (write_gave_up(write))
         return true;
@@ -323,7 +323,7 @@ static void partitions_known(void *arg, const struct ch_answer *answer)
 {
     struct coord_write *write = arg;
     const struct ch_table *table = checked_table(write);
-    if (has_failed(write, answer))
+    if (failure_ends_step(write, answer))
         return;
     const char *ids = ch_text(answer->rows, 0, 0);
     const char *key = write->keys[write->n_overwrites_checked].text;
@@ -352,7 +352,7 @@ static void key_known(void *arg, const struct ch_answer *answer)
 {
     struct coord_write *write = arg;
     const struct ch_table *table = checked_table(write);
-    if (has_failed(write, answer))
+    if (failure_ends_step(write, answer))
         return;
     if (!partition_key_finish(&write->keys[write->n_overwrites_checked], answer->rows)) {
         op_fail(&write->op, CHXA_E_CLICKHOUSE_REJECTED,

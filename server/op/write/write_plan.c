@@ -232,16 +232,17 @@ static char *views_into(const struct view_graph *graph, size_t table)
     return buf_take(&names);
 }
 
-/* Gives the rules to the write, and keeps them in its target for later writes. Returns false if it
+/* Gives the rules to the write, and keeps them in its target for later writes. Returns true if it
  * has ended the step. */
-static bool take_rules(struct coord_write *write, int code, struct error *error, json_t *rules)
+static bool taking_rules_ends_step(struct coord_write *write, int code, struct error *error,
+                                   json_t *rules)
 {
     struct txn_target *target = write->target;
     json_decref(write->rules);
     write->rules = rules;
     write->has_old_rules = false;
     if (write_gave_up(write))
-        return false;
+        return true;
     if (code) {
         op_next_or_end(&write->op, code, error);
     } else if (target->graph == write->graph) {
@@ -249,12 +250,12 @@ static bool take_rules(struct coord_write *write, int code, struct error *error,
         target->rules = json_incref(rules);
         target->rules_until_ms = clock_monotonic_ms() + write->op.coord->config->access_cache_ms;
     }
-    return code == 0;
+    return code != 0;
 }
 
 static void rules_loaded(void *arg, int code, struct error *error, json_t *rules)
 {
-    if (take_rules(arg, code, error, rules))
+    if (!taking_rules_ends_step(arg, code, error, rules))
         tables_known(arg);
 }
 
@@ -431,12 +432,12 @@ static int plan_views(struct coord_write *write, const struct caller_profile *pr
 static void rules_renewed(void *arg, int code, struct error *error, json_t *rules)
 {
     struct coord_write *write = arg;
-    if (take_rules(write, code, error, rules))
+    if (!taking_rules_ends_step(write, code, error, rules))
         op_goto(&write->op, write_profile);
 }
 
-/* Gives the write what its views need. False: it has ended the step, or will. */
-static bool follow_readers(struct coord_write *write, const struct caller_profile *profile)
+/* Gives the write what its views need. True: it has ended the step, or will. */
+static bool view_planning_ends_step(struct coord_write *write, const struct caller_profile *profile)
 {
     const struct ch_params *planned = &write->plan.settings;
     name_writer(write);
@@ -446,17 +447,17 @@ static bool follow_readers(struct coord_write *write, const struct caller_profil
         (write->has_old_rules || json_is_true(json_array_get(write->rules, RULES_ARE_KEPT)))) {
         error_clear(&write->op.error);
         ask_rules(write, true, rules_renewed);
-        return false;
+        return true;
     }
     if (code) {
         op_end(&write->op, code);
-        return false;
+        return true;
     }
     for (size_t i = write->settings.n; i-- > 0;)
         if (ch_params_find(planned->items, planned->n, write->settings.items[i].name))
             ch_params_remove(&write->settings, i);
     ch_params_append(&write->settings, planned);
-    return true;
+    return false;
 }
 
 /* Fails if the INSERT has run with other filters than it would get now. Sets op.error. */
@@ -568,7 +569,7 @@ static void use_profile(struct coord_write *write, const struct caller_profile *
         op_end(op, op->error.code);
         return;
     }
-    if (!follow_readers(write, profile))
+    if (view_planning_ends_step(write, profile))
         return;
     if (profile)
         write_settings_merge(profile, &write->settings);
@@ -621,7 +622,7 @@ void write_profile(struct op *op)
     const struct caller_profile *profile;
     struct caller_profile_key key;
     if (write->batches) { /* its writes have brought their settings along */
-        if (follow_readers(write, NULL))
+        if (!view_planning_ends_step(write, NULL))
             write_find_reads(write);
     } else if (!write_settings_key(&insert, write->caller, &key) && !follows_batches(write) &&
                !outbox_in(write->graph))

@@ -243,7 +243,7 @@ int write_previews_check_again(struct coord_write *write)
                      error_message(&write->previews->trouble));
 }
 
-bool write_previews_fail(struct coord_write *write, int code, struct error *error)
+bool write_preview_failure_ends_step(struct coord_write *write, int code, struct error *error)
 {
     bool lasts = code == CHXA_E_CLICKHOUSE_REJECTED || code == CHXA_E_TARGET_HAS_VIEWS ||
                  code == CHXA_E_TARGET_UNSUPPORTED || code == CHXA_E_TARGET_NOT_FOUND;
@@ -256,7 +256,7 @@ bool write_previews_fail(struct coord_write *write, int code, struct error *erro
 
 /* Ends the step and returns true if the statement has failed, or the write was aborted. A failed
  * statement may still be running, so the mirror is not reused. */
-static bool has_failed(struct coord_write *write, const struct ch_answer *answer)
+static bool failure_ends_step(struct coord_write *write, const struct ch_answer *answer)
 {
     int code = answer->code;
     write->retire |= code != 0;
@@ -265,7 +265,7 @@ static bool has_failed(struct coord_write *write, const struct ch_answer *answer
     if (code == CHXA_E_CLICKHOUSE_UNKNOWN || scratch_is_missing(write->scratch, answer) ||
         (code == CHXA_E_CLICKHOUSE_REJECTED && ch_refusal_passes(answer->ch_code)))
         op_fail(&write->op, CHXA_E_CLICKHOUSE_UNAVAILABLE, "%s", error_message(answer->error));
-    else if (code && !write_previews_fail(write, code, answer->error))
+    else if (code && !write_preview_failure_ends_step(write, code, answer->error))
         op_next_or_end(&write->op, code, answer->error);
     return code != 0;
 }
@@ -285,7 +285,7 @@ static void tables_loaded(struct coord_write *write)
             give_up_previews(write);
         else
             op_retry(&write->op, NULL, 0);
-    } else if (!write_previews_fail(write, error.code, &error)) {
+    } else if (!write_preview_failure_ends_step(write, error.code, &error)) {
         op_next_or_end(&write->op, error.code, &error);
     }
     error_clear(&error);
@@ -517,7 +517,7 @@ static void partitions_found(void *arg, const struct ch_answer *answer)
 {
     struct coord_write *write = arg;
     struct write_previews *previews = write->previews;
-    if (has_failed(write, answer))
+    if (failure_ends_step(write, answer))
         return;
     for (size_t i = 0; previews->trouble.code == 0 && i < previews->n_tables; i++)
         plan_preview(write, i, answer->rows);
@@ -620,7 +620,7 @@ void write_preview_lend(struct op *op)
 static void attached(void *arg, const struct ch_answer *answer)
 {
     struct coord_write *write = arg;
-    if (!has_failed(write, answer))
+    if (!failure_ends_step(write, answer))
         op_goto(&write->op, write_preview_fill);
 }
 

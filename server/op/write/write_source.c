@@ -79,7 +79,7 @@ static void judge_values(struct coord_write *write)
 
 /* Returns true, and ends the step, if the node may be unfit for one of the write's tables. The
  * transaction may have loaded its tables before one of them became read-only. */
-static bool meets_unfit_table(struct coord_write *write)
+static bool unfit_table_ends_step(struct coord_write *write)
 {
     for (size_t i = 0; i < write->graph->n_tables; i++) {
         const struct ch_table *table = &write->graph->tables[i];
@@ -94,7 +94,7 @@ void write_source(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
     const struct access_caller *caller = write->caller;
-    if (write_gave_up(write) || meets_unfit_table(write))
+    if (write_gave_up(write) || unfit_table_ends_step(write))
         return;
     bool is_guest = caller && !caller->is_node;
     write->is_long = is_guest || write->own.filler || write->own.reads;

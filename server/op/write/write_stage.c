@@ -47,12 +47,12 @@ static op_step_run *after_announce(const struct coord_write *write)
     return write->forward ? root_announce : write_inbox;
 }
 
-static bool disks_are_locked(struct coord_write *write)
+static bool disk_locking_ends_step(struct coord_write *write)
 {
     for (size_t i = 0; i < write->graph->n_tables; i++)
-        if (!roots_are_locked(&write->op, &write->graph->tables[i]))
-            return false;
-    return true;
+        if (roots_locking_ends_step(&write->op, &write->graph->tables[i]))
+            return true;
+    return false;
 }
 
 /* Returns the root of the disk for the journal: the table's first, or the node's first if the table
@@ -68,7 +68,7 @@ void write_journal(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
     struct txn *txn = op->txn;
-    if (write_gave_up(write) || !disks_are_locked(write))
+    if (write_gave_up(write) || disk_locking_ends_step(write))
         return;
     if (txn->record.batch && write->reads && write_check_reads(write)) {
         op_end(op, op->error.code);
@@ -117,7 +117,8 @@ void write_announce(struct op *op)
 void write_turn(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
-    if (!write_gave_up(write) && slot_take(&write->slot, op, SLOT_OUTBOX, write->share.hop))
+    if (!write_gave_up(write) &&
+        !slot_wait_ends_step(&write->slot, op, SLOT_OUTBOX, write->share.hop))
         op_next(op);
 }
 
@@ -150,7 +151,7 @@ static void scratch_lent(void *arg, int code, struct error *error, struct scratc
 {
     struct coord_write *write = arg;
     if (code) {
-        if (!write_previews_fail(write, code, error))
+        if (!write_preview_failure_ends_step(write, code, error))
             op_next_or_end(&write->op, code, error);
         return;
     }

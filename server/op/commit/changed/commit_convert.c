@@ -99,23 +99,23 @@ static char *lossless_schemas(const struct commit *commit)
 
 /* A conversion ends with the decision, so it waits for what "decide" waits for. Returns true if it
  * has ended the step. */
-static bool awaits_turn(struct commit *commit)
+static bool turn_wait_ends_step(struct commit *commit)
 {
     if (commit_is_decided(commit))
         return false;
     if (!commit->op.txn->give_way)
-        return !commit->checks && commit_is_held(commit);
+        return !commit->checks && commit_hold_ends_step(commit);
     txn_give_way(&commit->op);
     return true;
 }
 
-bool commit_converts(struct commit *commit)
+bool commit_convert_ends_step(struct commit *commit)
 {
     struct op *op = &commit->op;
     char *schemas = may_convert(commit) ? lossless_schemas(commit) : NULL;
     if (schemas == NULL)
         return false;
-    if (awaits_turn(commit)) {
+    if (turn_wait_ends_step(commit)) {
         free(schemas);
         return true;
     }

@@ -128,7 +128,7 @@ static void tell_wait(const struct commit *commit, const json_t *rows)
 }
 
 /* Ends the step and returns true if the query has failed. */
-static bool has_failed(struct commit *commit, const struct ch_answer *answer)
+static bool failure_ends_step(struct commit *commit, const struct ch_answer *answer)
 {
     if (answer->code == CHXA_E_CLICKHOUSE_REJECTED)
         block(commit, answer->error);
@@ -143,7 +143,7 @@ static void progress_known(void *arg, const struct ch_answer *answer)
 {
     struct commit *commit = arg;
     struct op *op = &commit->op;
-    if (has_failed(commit, answer))
+    if (failure_ends_step(commit, answer))
         return;
     if (*ch_text(answer->rows, 0, COLUMN_ID) == '\0') {
         commit_search_mutation(commit, searched);
@@ -195,7 +195,7 @@ static void reviewed(void *arg, const struct ch_answer *answer)
     struct op *op = &commit->op;
     const struct chxa_target *target = commit_table(commit)->target;
     const char *old_part = commit_table(commit)->deletion->old_part;
-    if (has_failed(commit, answer))
+    if (failure_ends_step(commit, answer))
         return;
     if (ch_number(answer->rows, 0, 0) == 0) {
         txn_note_caused(op->txn, CAUSE_MUTATION_AWAITED,

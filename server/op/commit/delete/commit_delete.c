@@ -97,7 +97,7 @@ static void fail(struct commit *commit, struct error *error)
 }
 
 /* Ends the step and returns true if the statement has failed. */
-static bool has_failed(struct commit *commit, const struct ch_answer *answer)
+static bool failure_ends_step(struct commit *commit, const struct ch_answer *answer)
 {
     if (answer->code == 0)
         return false;
@@ -121,10 +121,10 @@ static void refuse_without_journal(struct commit *commit)
 }
 
 /* Ends the step and returns true unless the answer to table_replace_ask allows the DELETE. */
-static bool database_refuses(struct commit *commit, const struct ch_answer *answer)
+static bool database_refusal_ends_step(struct commit *commit, const struct ch_answer *answer)
 {
     if (ch_row_count(answer->rows) == 0)
-        return has_failed(commit, answer);
+        return failure_ends_step(commit, answer);
     delete_refuse_table(commit_table(commit)->target, ch_text(answer->rows, 0, 0),
                         &commit->op.error);
     fail(commit, &commit->op.error);
@@ -141,7 +141,7 @@ static void ask_database(struct commit *commit, ch_answer_cb *done)
 
 static void database_tried(void *arg, const struct ch_answer *answer)
 {
-    if (!database_refuses(arg, answer))
+    if (!database_refusal_ends_step(arg, answer))
         commit_next_table(arg);
 }
 
@@ -212,7 +212,7 @@ static bool is_untouched(const struct commit_table *table)
 static void fence_dropped(void *arg, const struct ch_answer *answer)
 {
     struct commit *commit = arg;
-    if (has_failed(commit, answer))
+    if (failure_ends_step(commit, answer))
         return;
     json_object_del(commit->carriers, deletion_of(&commit->op)->fence);
     op_next(&commit->op);
@@ -240,7 +240,7 @@ void commit_bar(struct op *op)
 static void hush_answered(void *arg, const struct ch_answer *answer)
 {
     struct op *op = arg;
-    if (has_failed(arg, answer))
+    if (failure_ends_step(arg, answer))
         return;
     if (ch_number(answer->rows, 0, 0)) {
         txn_note(op->txn, "waiting for a DELETE that is still running");
@@ -314,7 +314,7 @@ void commit_search_mutation(struct commit *commit, op_step_run *searched)
 
 static void database_known(void *arg, const struct ch_answer *answer)
 {
-    if (!database_refuses(arg, answer))
+    if (!database_refusal_ends_step(arg, answer))
         op_next(arg);
 }
 
@@ -413,7 +413,7 @@ void commit_arm(struct op *op)
 
 static void fenced(void *arg, const struct ch_answer *answer)
 {
-    if (!has_failed(arg, answer))
+    if (!failure_ends_step(arg, answer))
         op_next(arg);
 }
 
@@ -435,7 +435,7 @@ void commit_fence(struct op *op)
  * success, a proxy may deliver the request a second time. */
 static void queued(void *arg, const struct ch_answer *answer)
 {
-    if (has_failed(arg, answer))
+    if (failure_ends_step(arg, answer))
         return;
     deletion_of(arg)->is_confirmed = true;
     op_goto(arg, commit_bar);

@@ -192,7 +192,7 @@ static bool must_wait(const struct commit *commit)
     return true;
 }
 
-bool commit_is_held(struct commit *commit)
+bool commit_hold_ends_step(struct commit *commit)
 {
     struct op *op = &commit->op;
     if (op->txn->deciding) /* the store may have the decision */
@@ -203,7 +203,7 @@ bool commit_is_held(struct commit *commit)
         op_retry(op, NULL, POLL_MS);
         return true;
     }
-    if (runs_hold_superseded(commit))
+    if (runs_superseded_ends_step(commit))
         return true;
     if (!commit->was_held)
         return false;

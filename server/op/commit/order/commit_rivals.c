@@ -203,7 +203,7 @@ static void listed(void *arg, const struct store_result *result)
  * request. */
 void commit_rivals(struct op *op)
 {
-    if (promise_delays(op))
+    if (promise_ends_step(op))
         return;
     if (op->txn->give_way) {
         txn_give_way(op);

@@ -108,7 +108,7 @@ static void give_up(struct commit *commit)
     }
 }
 
-bool runs_hold_superseded(struct commit *commit)
+bool runs_superseded_ends_step(struct commit *commit)
 {
     struct txn *txn = commit->op.txn;
     int64_t later_ms = txn->commit->later_ms;

@@ -98,7 +98,7 @@ void freeze_start(struct coord_write *write, freeze_cb *done)
 }
 
 /* Ends the operation and returns true if the statement has failed, or the write was aborted. */
-static bool has_failed(struct freeze *freeze, const struct ch_answer *answer)
+static bool failure_ends_step(struct freeze *freeze, const struct ch_answer *answer)
 {
     struct op *op = &freeze->op;
     if (freeze->write->abort.code)
@@ -140,7 +140,7 @@ static void database_known(void *arg, const struct ch_answer *answer)
         op_fail(&freeze->op, CHXA_E_TARGET_UNSUPPORTED,
                 "a transaction cannot delete from %s.%s: %s", freeze->table->database,
                 freeze->table->table, ch_text(answer->rows, 0, 0));
-    else if (!has_failed(freeze, answer))
+    else if (!failure_ends_step(freeze, answer))
         op_next(&freeze->op);
 }
 
@@ -170,7 +170,7 @@ static void freeze_account(struct op *op)
 static void zone_known(void *arg, const struct ch_answer *answer)
 {
     struct freeze *freeze = arg;
-    if (has_failed(freeze, answer))
+    if (failure_ends_step(freeze, answer))
         return;
     mem_replace(&freeze->write->spread.zone, ch_text(answer->rows, 0, 1));
     if (ch_number(answer->rows, 0, 0))
@@ -216,7 +216,7 @@ static void subquery_answered(void *arg, const struct ch_answer *answer)
                                      : freeze->kept.len + 2 * answer->body_bytes > DELETE_BYTES_MAX;
     if (is_too_large) {
         op_end(op, delete_refuse_size(&freeze->target, &op->error));
-    } else if (!has_failed(freeze, answer)) {
+    } else if (!failure_ends_step(freeze, answer)) {
         condition_put_kept(&freeze->kept, answer->body, answer->body_bytes);
         op_goto(op, freeze_keep);
     }
@@ -289,7 +289,7 @@ static void filters_known(void *arg, const struct ch_answer *answer)
 {
     struct freeze *freeze = arg;
     const struct coord_write *write = freeze->write;
-    if (has_failed(freeze, answer))
+    if (failure_ends_step(freeze, answer))
         return;
     const struct hidden_rows facts = {
         .condition = write->condition,
@@ -360,7 +360,7 @@ static void rehearsed(void *arg, const struct ch_answer *answer)
         op_fail(&freeze->op, answer->code,
                 "%s. In a transaction, a DELETE names its columns without their table",
                 error_message(answer->error));
-    else if (!has_failed(freeze, answer))
+    else if (!failure_ends_step(freeze, answer))
         op_next(&freeze->op);
 }
 
@@ -384,7 +384,7 @@ static void command_read(void *arg, const struct ch_answer *answer)
 {
     struct freeze *freeze = arg;
     struct op *op = &freeze->op;
-    if (has_failed(freeze, answer))
+    if (failure_ends_step(freeze, answer))
         return;
     bool is_alone = ch_number(answer->rows, 0, 0) == 1;
     freeze->printed = condition_of_command(ch_text(answer->rows, 0, 2));
@@ -416,7 +416,7 @@ static void calls_known(void *arg, const struct ch_answer *answer)
     struct op *op = arg;
     if (ch_row_count(answer->rows))
         op_end(op, condition_refuse(ch_text(answer->rows, 0, 0), &op->error));
-    else if (!has_failed(arg, answer))
+    else if (!failure_ends_step(arg, answer))
         op_next(op);
 }
 
@@ -477,7 +477,7 @@ static void probed(void *arg, const struct ch_answer *answer)
         answer->ch_code == CH_QUERY_CACHE_USED_WITH_NONDETERMINISTIC_FUNCTIONS;
     if (op->coord->caps.cache_refuses_rand)
         op_next(op);
-    else if (!has_failed(arg, answer))
+    else if (!failure_ends_step(arg, answer))
         op_fail(op, CHXA_E_TARGET_UNSUPPORTED,
                 "this ClickHouse does not tell which functions are deterministic, so a transaction "
                 "cannot delete: turn its query cache on, or use an overwrite");

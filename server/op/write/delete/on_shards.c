@@ -274,15 +274,15 @@ bool write_takes_condition(struct coord_write *write, const void **data, size_t 
     return *len == 0;
 }
 
-bool write_has_condition(struct coord_write *write)
+bool write_condition_ends_step(struct coord_write *write)
 {
     if (write->share.condition_bytes == 0)
-        return true;
-    if (!write_collect(write))
         return false;
+    if (!write_collect(write))
+        return true;
     mem_replace(&write->condition, buf_str(&write->spread.arriving));
     if (strlen(write->condition) == write->share.condition_bytes)
-        return true;
+        return false;
     op_fail(&write->op, CHXA_E_BODY_TRUNCATED, "the share ends within the condition of its DELETE");
-    return false;
+    return true;
 }

@@ -51,8 +51,8 @@ const char *write_named_database(const struct coord_write *write);
 int write_check_reach(const struct coord_write *write, struct error *error);
 /* Takes a share's condition from the front of its body. True: nothing else is left of these bytes. */
 bool write_takes_condition(struct coord_write *write, const void **data, size_t *len);
-/* False if the step has ended, or runs again when a share's condition has come. */
-bool write_has_condition(struct coord_write *write);
+/* True if the step has ended, or runs again when a share's condition has come. */
+bool write_condition_ends_step(struct coord_write *write);
 void write_spread_clear(struct write_spread *spread);
 
 /* True for an INSERT with a query, if a DELETE on shards has a subquery in its transaction. */

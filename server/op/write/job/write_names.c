@@ -48,7 +48,8 @@ static bool has_session(const struct coord_write *write)
     return write->own.ask || as_caller_has_session(write);
 }
 
-bool write_asks_names(struct coord_write *write, const char *text, size_t len, op_step_run *next)
+bool write_names_ends_step(struct coord_write *write, const char *text, size_t len,
+                           op_step_run *next)
 {
     struct buf sql = {0};
     if (has_session(write))
@@ -83,6 +84,6 @@ void write_names(struct op *op)
     struct coord_write *write = (struct coord_write *)op;
     if (write->condition)
         table_parameters_add(&write->names, write->condition, strlen(write->condition));
-    if (!write_asks_names(write, write->query, write->head.data_begin, after_names(write)))
+    if (!write_names_ends_step(write, write->query, write->head.data_begin, after_names(write)))
         op_goto(op, after_names(write));
 }

@@ -112,19 +112,20 @@ static void find_missed(struct coord_write *write)
 }
 
 /* Returns true if the step has ended, or runs again when the VALUES and their tables are known. */
-static bool awaits_values(struct coord_write *write)
+static bool values_wait_ends_step(struct coord_write *write)
 {
     const struct buf *rows = &write->kept;
     if (write->own.filler == NULL && !write_collect(write))
         return true;
-    return write_asks_names(write, write->query, strlen(write->query), write_query) ||
-           (may_select(rows) && write_asks_names(write, rows->data, rows->len, write_query));
+    return write_names_ends_step(write, write->query, strlen(write->query), write_query) ||
+           (may_select(rows) && write_names_ends_step(write, rows->data, rows->len, write_query));
 }
 
 void write_query(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
-    if (write_gave_up(write) || (insert_head_has_values(&write->head) && awaits_values(write)))
+    if (write_gave_up(write) ||
+        (insert_head_has_values(&write->head) && values_wait_ends_step(write)))
         return;
     if (!write_may_mix_keys(write)) {
         find_missed(write);
