@@ -433,6 +433,7 @@ static void question_send(struct question *question)
         .account = account,
         .n_account = n_account,
         .timeout_ms = TIMEOUT_MS,
+        .is_patient = true,
     };
     ch_query(caller->access->client, &statement, answered, question);
 }
@@ -452,8 +453,9 @@ static void make_operators(struct access *access, struct question *question)
     sql_put(&sql, "CREATE TABLE IF NOT EXISTS %t (user String) ENGINE = Null", question->database,
             question->table);
     question->made = true;
-    ch_query(access->client, &(struct ch_statement){.sql = buf_str(&sql), .timeout_ms = TIMEOUT_MS},
-             operators_made, question);
+    const struct ch_statement statement = {
+        .sql = buf_str(&sql), .timeout_ms = TIMEOUT_MS, .is_patient = true};
+    ch_query(access->client, &statement, operators_made, question);
     buf_clear(&sql);
 }
 

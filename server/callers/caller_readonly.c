@@ -37,7 +37,8 @@ const char *caller_readonly(struct ch_client *client, const struct access_caller
     const struct ch_statement statement = {.sql = "SELECT getSetting('readonly') FORMAT TSV",
                                            .account = account,
                                            .n_account = access_account(caller, account),
-                                           .timeout_ms = TIMEOUT_MS};
+                                           .timeout_ms = TIMEOUT_MS,
+                                           .is_patient = true};
     struct trial *trial = mem_alloc(sizeof *trial);
     *trial = (struct trial){caller, done, arg};
     ch_query(client, &statement, answered, trial);

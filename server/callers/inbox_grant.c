@@ -54,6 +54,7 @@ static void ask(struct check *check)
         .account = account,
         .n_account = access_account(check->caller, account),
         .timeout_ms = TIMEOUT_MS,
+        .is_patient = true,
     };
     ch_query(check->client, &statement, answered, check);
     buf_clear(&sql);

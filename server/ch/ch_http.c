@@ -96,6 +96,7 @@ struct ch_request {
     uint64_t started_us;
     bool is_call; /* see ch_call */
     bool is_health_check;
+    bool is_patient;
     bool limits_retries;
     struct ch_shape shape;
 
@@ -165,7 +166,8 @@ struct ch_client {
     size_t n_running[REQUEST_KINDS], n_queued;
     size_t n_requests; /* not freed yet */
     uint64_t n_answers;
-    char *given_up; /* see ch_client_give_up */
+    uint64_t queue_moved_ms; /* when the last query left the queue, by uv_now */
+    char *given_up;          /* see ch_client_give_up */
     bool closing;
     void (*on_closed)(void *arg);
     void *on_closed_arg;
@@ -292,7 +294,12 @@ static void on_request_timeout(uv_timer_t *timer)
 {
     struct ch_request *request = timer->data;
     unsigned long long ms = request->timeout_ms;
+    uint64_t stood_ms = uv_now(timer->loop) - request->client->queue_moved_ms;
 
+    if (request->state == REQUEST_QUEUED && request->is_patient && stood_ms < ms) {
+        uv_timer_start(timer, on_request_timeout, ms - stood_ms, 0);
+        return;
+    }
     if (request->state == REQUEST_QUEUED)
         request->code = error_set(&request->error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
                                   "waited %llu ms for other requests to ClickHouse to end "
@@ -977,6 +984,7 @@ static struct ch_request *statement_new(struct ch_client *client, enum request_k
     request->shape = statement->shape;
     request->verb = sql_verb(statement->sql);
     request->is_health_check = statement->is_health_check;
+    request->is_patient = statement->is_patient;
     request->end = fault_effect_starts(FAULT_CLICKHOUSE);
     if (kind != REQUEST_QUERY && request->end == FAULT_OVERTAKEN)
         request->end = FAULT_ANSWER_LOST;
@@ -1150,6 +1158,10 @@ static void start_queued(struct ch_client *client)
         request_start(request);
     while ((request = next_queued(client))) {
         request_start(request);
+        if (request->kind == REQUEST_QUERY)
+            client->queue_moved_ms = uv_now(client->loop);
+        if (request->is_patient)
+            give_time(request);
         if (request->blocked) {
             request_make_due(request);
             client_kick(client);

@@ -132,6 +132,9 @@ struct ch_statement {
     /* For the whole request, including time in the queue; 0: the client's. An upload gets this long
      * in the queue, and again as described at ch_upload. */
     uint64_t timeout_ms;
+    /* ch_query only: its time starts anew whenever the queue of queries moves. So a short timeout
+     * finds a ClickHouse that hangs, and does not end a wait behind a crowd. */
+    bool is_patient;
 };
 #define CH_NO_TIMEOUT UINT64_MAX
 

@@ -135,6 +135,7 @@ static void try_next(struct check *check)
         .account = account,
         .n_account = access_account(check->caller, account),
         .timeout_ms = TIMEOUT_MS,
+        .is_patient = true,
     };
     ch_query(check->coord->client, &statement, grant_checked, check);
     buf_clear(&sql);
@@ -147,8 +148,10 @@ static void find_objects(struct check *check)
     const char *user = check->caller->user;
     struct buf sql = {0};
     sql_put(&sql, check->guesses ? GUESS_OBJECTS : FIND_OBJECTS, user, user, user);
-    const struct ch_statement statement = {
-        .sql = buf_str(&sql), .shape = CH_JSON_ROWS("aa"), .timeout_ms = TIMEOUT_MS};
+    const struct ch_statement statement = {.sql = buf_str(&sql),
+                                           .shape = CH_JSON_ROWS("aa"),
+                                           .timeout_ms = TIMEOUT_MS,
+                                           .is_patient = true};
     ch_query(check->coord->client, &statement, objects_found, check);
     buf_clear(&sql);
 }

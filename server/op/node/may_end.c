@@ -122,6 +122,7 @@ static void ask(struct check *check)
         .account = account,
         .n_account = access_account(caller, account),
         .timeout_ms = TIMEOUT_MS,
+        .is_patient = true,
     };
     ch_query(check->coord->client, &statement, grant_checked, check);
     buf_clear(&sql);

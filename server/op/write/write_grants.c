@@ -105,6 +105,7 @@ static void ask_as_caller(struct grant_check *check, const char *sql, ch_answer_
         .account = account,
         .n_account = access_account(caller, account),
         .timeout_ms = TIMEOUT_MS,
+        .is_patient = true,
     };
     ch_query(check->write->op.coord->client, &statement, done, check);
 }

@@ -35,27 +35,23 @@ class SlowServer(Relay):
         return super().passed(way, data, source, to)
 
 
-@pytest.mark.parametrize("n_clients, seconds", [(40, 0.2), pytest.param(200, 0.1, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("n_clients, seconds", [(40, 0.2), pytest.param(200, 0.5, marks=pytest.mark.slow)])
 def test_all_clients_proceed(engine, start_node, table, n_clients, seconds):
+    """The node knows no rights yet. Behind 200 clients, its question about them waits longer than its time-out."""
     with contextlib.closing(SlowServer(split_url(engine.server.url))) as server:
-        options = {"clickhouse_connections_max": 8, "access_cache_ms": 3_600_000}
-        node = start_node(engine, "sqlite", clickhouse=server.url, **options)
+        node = start_node(engine, "sqlite", clickhouse=server.url, clickhouse_connections_max=8)
+        server.seconds = seconds
 
         def script(key):
             statement = insert(table, key) if key % 4 else f"INSERT INTO {table} SELECT {key}"
             Session(node).begin().run(statement, "COMMIT")
 
-        # A question about the user's rights may only wait 10 seconds, and on a busy machine the queue is longer.
-        script(n_clients)
-        script(n_clients + 1)
-        server.counts.clear()
-        server.seconds = seconds
         begun = time.monotonic()
         at_once(n_clients, script)
         took = time.monotonic() - begun
         print(f"{took:.0f} s, {dict(server.counts)}")
         node.stop()
-    assert keys(engine, table) == [*range(n_clients + 2)]
+    assert keys(engine, table) == [*range(n_clients)]
     # BEGIN and COMMIT touch the session, and so does a waiting statement every 20 seconds.
     assert n_clients <= server.counts["touches"] <= n_clients * (4 + took / 20), server.counts
     assert server.counts["polls"] <= 6 * (took + 1), "only a running statement has progress"

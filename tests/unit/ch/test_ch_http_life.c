@@ -215,6 +215,26 @@ START_TEST(time_runs_out)
     finish(2);
 }
 
+/* Nothing is answered. Three queries hold the only connection, each for 200 ms or for 400. */
+START_TEST(patient_query_waits_while_the_queue_moves)
+{
+    static const struct fake_step step = {"", KEEP, 0, false};
+    const struct ch_statement patient = {.sql = "SELECT 3", .timeout_ms = 300, .is_patient = true};
+    bool moves = _i == 0;
+    start_with(&step, 1, 1, 10);
+    uint64_t begun_ms = uv_now(&loop);
+    for (unsigned i = 0; i < 3; i++)
+        query((int)i, "SELECT 1", (i + 1) * (moves ? 200UL : 400UL));
+    ch_query(client, &patient, on_answer, &results[3]);
+    run_until(3);
+    ck_assert_int_eq(results[3].code,
+                     moves ? CHXA_E_CLICKHOUSE_UNKNOWN : CHXA_E_CLICKHOUSE_UNAVAILABLE);
+    ck_assert_uint_ge(uv_now(&loop) - begun_ms, moves ? 900 : 300);
+    ck_assert_int_eq(results[0].calls, moves);
+    run_until(2);
+    finish(4);
+}
+
 START_TEST(upload_time_counts_from_its_end)
 {
     START({"", KEEP, 0, false});
@@ -338,7 +358,8 @@ int main(void)
         {upload_without_rows_is_never_sent_twice, 2}, {uploads_wait_for_memory_and_hold_none, 1},
         {one_upload_runs_whatever_others_hold, 1}, {an_upload_waits_for_memory_of_others, 1},
         {queue_is_bounded_and_in_order, 1}, {uploads_leave_room_for_queries, 1}, {time_runs_out, 1},
-        {upload_time_counts_from_its_end, 1}, {cancelled_upload_has_no_end, 1},
-        {cancelled_query, 1}, {close_cancels_what_runs_and_waits, 1}, {close_from_a_callback, 1},
+        {patient_query_waits_while_the_queue_moves, 2}, {upload_time_counts_from_its_end, 1},
+        {cancelled_upload_has_no_end, 1}, {cancelled_query, 1},
+        {close_cancels_what_runs_and_waits, 1}, {close_from_a_callback, 1},
         {answer_over_its_limit, 1});
 }
