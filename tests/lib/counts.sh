@@ -45,7 +45,7 @@ count_lines() {
 count_pytest() {
     local line word
     settle_log
-    line=$(grep -E '^(=+ )?[0-9]+ (passed|failed|skipped|error|deselected).* in [0-9.]+s' "$log" | tail -n 1)
+    line=$(grep -E '^(=+ )?([0-9]+ (passed|failed|skipped|error|deselected|warning)|no tests ran).* in [0-9.]+s' "$log" | tail -n 1)
     local -A number=()
     for word in passed failed skipped error; do
         number[$word]=$(grep -oE "[0-9]+ $word" <<< "$line" | grep -oE '[0-9]+' || echo 0)

@@ -123,7 +123,7 @@ def has_passed(tier: Tier) -> bool:
 
 def continues(tier: Tier) -> bool:
     """Whether it will leave out the tests that an earlier run has passed: see e2e/fixtures/resume.py."""
-    return any(any((BUILD / "logs").glob(f"{tier.name}{version}.passed")) for version in ("", "-*"))
+    return (BUILD / "logs" / f"{tier.name}.passed").exists()
 
 
 def begin(tier: Tier) -> None:

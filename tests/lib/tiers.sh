@@ -2,13 +2,17 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # The commands of each tier of tests/tiers.txt, for tests/run. A tier prints as it goes, and returns 0 when all is well.
-# shellcheck disable=SC2154 # tests/run sets root, build, logs, log and pytest_words
+# shellcheck disable=SC2154 # tests/run sets root, build, logs, log, this_tier and pytest_words
 
 pytest=(/usr/bin/python3 -B -m pytest -p no:cacheprovider -c tests/e2e/pytest.ini --rootdir tests)
 
 # Tests by their markers.
 unmarked='not (slow or big or sanitized or only_in)'
 slow='slow and not (big or only_in)'
+
+# Until such a tier has passed, it leaves out the tests that its earlier runs have passed.
+continuing='upgrade versions asan e2e-full java-full fault sweep'
+pytest_runs=0
 
 tier_install() {
     local group
@@ -116,8 +120,12 @@ tier_contract-26.11() { engines=26.11 tier_contract; }
 
 # python_tests FOLDER ARGUMENT…
 python_tests() {
-    local rc=0
+    local rc=0 version=${CHXA_CLICKHOUSE:-usual}
     [[ -x $CHXA_BUILD/chxad ]] || { echo "chxad was not built"; return 1; }
+    if [[ " $continuing " == *" $this_tier "* ]]; then
+        local -x PYTHONPATH=$root/tests/e2e/fixtures${PYTHONPATH:+:$PYTHONPATH}
+        set -- "$@" -p resume "--continue-from=$(passed_lists "$this_tier")/$((++pytest_runs))-${version##*/}"
+    fi
     "${pytest[@]}" "$@" || rc=$?
     count_pytest
     return "$rc"
@@ -130,11 +138,6 @@ only_in() {
     mapfile -t paths < <(grep -rlE --include='*.py' "^[^#\"']*mark\.only_in\(\"$1\"\)" tests | sed 's|/conftest\.py$||' | sort)
     [[ ${#paths[@]} -gt 0 ]] || { echo "no test is marked only_in(\"$1\")"; return 1; }
     python_tests "${paths[@]}" "${@:2}" "${pytest_words[@]}"
-}
-
-# continue_from NAME: pytest's option for the list of the tests that have passed. A partial run has a list of its own.
-continue_from() {
-    echo "--continue-from=$logs/$1.${CHXA_PARTIAL:+partly-}passed"
 }
 
 # The servers' folders go into memory, if there is room. Then nobody waits for a disk.
@@ -202,8 +205,7 @@ tier_slow() {
 }
 
 tier_fault() {
-    CHXA_ALL_PAIRS=1 PYTHONPATH=$root/tests/e2e/fixtures fault_tests tests/fault --ignore tests/fault/test_kill_clickhouse.py -n 5 --dist load \
-        -m "not only_in" -p resume "$(continue_from fault)"
+    CHXA_ALL_PAIRS=1 fault_tests tests/fault --ignore tests/fault/test_kill_clickhouse.py -n 5 --dist load -m "not only_in"
 }
 
 # The tests of Flink and Connect build their own jars.
@@ -301,8 +303,7 @@ tier_sweep() {
     use_memory
     for version in ${CHXA_CLICKHOUSE:-25.8 26.11}; do
         echo "-- ClickHouse $version"
-        CHXA_CLICKHOUSE=$version PYTHONPATH=$root/tests/e2e/fixtures only_in sweep -n 2 --dist load \
-            -p resume "$(continue_from "sweep-${version##*/}")" || rc=1
+        CHXA_CLICKHOUSE=$version only_in sweep -n 2 --dist load || rc=1
     done
     /usr/bin/python3 -B tests/sweep/report.py "$logs/sweep"
     return "$rc"

@@ -155,10 +155,13 @@ def test_a_pass_on_mixed_code_is_of_neither(project):
     project.let("fault", 'touch "$logs/fault.passed"; false')
     project.run("fault", code=1)
     project.write("server/a.c", "first")
-    project.let("fault", 'rm "$logs/fault.passed"')
+    project.let("fault", 'test -e "$logs/fault.passed"')
     project.run("fault")
     assert project.status("e2e").startswith("passed on other code")
     assert project.status("fault").startswith("passed on other code")
+    project.let("fault", 'test ! -e "$logs/fault.passed"')
+    project.run("fault")
+    assert project.status("fault").startswith("passed on this code")
 
 
 def test_the_oldest_long_pass_is_renewed_first(project):

@@ -37,4 +37,6 @@ def test_only_what_has_not_passed_runs_again(tmp_path):
     assert run() == (1, ["good", "untidy", "bad"])
     (tmp_path / "mended").touch()
     assert run() == (0, ["untidy", "bad"])
-    assert run() == (0, ["good", "untidy", "bad"])
+    assert run() == (0, [])
+    failures = [line for line in (tmp_path / "passed.failures").read_text().splitlines() if line.startswith("FAILED")]
+    assert [line.partition("::")[2] for line in failures] == ["test_untidy", "test_bad"]
