@@ -15,6 +15,7 @@ pytestmark = pytest.mark.parametrize("engine_name", ["26.11"])
 
 
 @pytest.mark.slow
+@pytest.mark.own_account  # input() needs a grant
 def test_once_under_a_name(engine, node):
     table, tool = engine.make("t", "k UInt8", PLAIN), Tool(node.url)
     load = ("load", "--txn", "day", "--query", f"INSERT INTO {table} SELECT * FROM numbers({{n:UInt8}})")
