@@ -166,7 +166,7 @@ struct ch_client {
     size_t n_running[REQUEST_KINDS], n_queued;
     size_t n_requests; /* not freed yet */
     uint64_t n_answers;
-    uint64_t queue_moved_ms; /* when the last query left the queue, by uv_now */
+    uint64_t queue_moved_ms; /* when the last query left the queue (monotonic) */
     char *given_up;          /* see ch_client_give_up */
     bool closing;
     void (*on_closed)(void *arg);
@@ -294,7 +294,7 @@ static void on_request_timeout(uv_timer_t *timer)
 {
     struct ch_request *request = timer->data;
     unsigned long long ms = request->timeout_ms;
-    uint64_t stood_ms = uv_now(timer->loop) - request->client->queue_moved_ms;
+    uint64_t stood_ms = clock_monotonic_ms() - request->client->queue_moved_ms;
 
     if (request->state == REQUEST_QUEUED && request->is_patient && stood_ms < ms) {
         uv_timer_start(timer, on_request_timeout, ms - stood_ms, 0);
@@ -1159,7 +1159,7 @@ static void start_queued(struct ch_client *client)
     while ((request = next_queued(client))) {
         request_start(request);
         if (request->kind == REQUEST_QUERY)
-            client->queue_moved_ms = uv_now(client->loop);
+            client->queue_moved_ms = clock_monotonic_ms();
         if (request->is_patient)
             give_time(request);
         if (request->blocked) {
