@@ -407,11 +407,15 @@ def test_a_cached_table_is_altered(shards, twins):
     def selects():
         return sum(shards.client.metrics('clickhouse_statements_total\\{kind="(?:select|other)"'))
 
+    def cost():
+        before = selects()
+        loaded.load()
+        return selects() - before
+
     loaded = twins(*FEED, cluster="last")
     cached(loaded)
-    before = selects()
-    loaded.load()
-    assert selects() - before <= 4  # the views and shards at the write and at the prepare, the rows, and a spare one
+    # The views and shards at the write and at the prepare, and the rows. The node's timers add queries to some loads.
+    assert any(cost() == 3 for _ in range(20))
     loaded.run("ALTER TABLE @t ADD COLUMN x UInt8 DEFAULT 1", "ALTER TABLE @d ADD COLUMN x UInt8 DEFAULT 2")
     assert loaded.load().same("SELECT x, count() FROM @t GROUP BY x") == [0, 2]
 
