@@ -134,13 +134,17 @@ class Soak:
     def transact(self, node, xid, sink, commits):
         """Returns whether it is committed. Until it is prepared, a node that was away may roll it back."""
         rows = "".join(f"{xid}\t{n}\n" for n in range(ROWS)).encode()
+        process = node.process
         for send in (
             lambda c: c.begin(xid, sink=sink, epoch=1),
             lambda c: c.write(xid, "INSERT INTO db.t FORMAT TSV", rows, write_id="w"),
             lambda c: c.prepare(xid),
         ):
             if (answer := self.ask(node, xid, send)).code:
-                assert answer.code == "WRONG_STATE" and "Prepared" not in self.told[xid], answer
+                # A kill may have hidden an error of the prepare's fsync.
+                was_syncing = process.poll() is not None and "made the staged parts" in answer.error["message"]
+                assert answer.code == ("PARTS_LOST" if was_syncing else "WRONG_STATE"), answer
+                assert "Prepared" not in self.told[xid], answer
                 commits = False
                 break
         state = self.ask(node, xid, lambda c: c.commit(xid) if commits else c.rollback(xid)).ok()["state"]
