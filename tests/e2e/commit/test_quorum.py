@@ -247,7 +247,7 @@ def test_what_cannot_be_reached(engine, client, pair, xid):
     engine.query(f"DETACH TABLE {pair.there}")
     assert "1 of the 2 replicas" in client.write(xid, INSERT.format(pair.here), ROW).fails("BUSY").error["message"]
     client.begin(f"{xid}:own").ok(201)
-    for quorum in 2, "auto":
+    for quorum in [2] if engine.is_old else [2, "auto"]:
         client.write(f"{xid}:own", INSERT.format(pair.here), ROW, insert_quorum=quorum).fails("BUSY")
     engine.query(f"ATTACH TABLE {pair.there}")
     assert client.get(xid)["writes"] == []
