@@ -92,13 +92,13 @@ def test_an_alter_during_the_upload_to_shards(sharded):
 
 @pytest.mark.own_account
 @pytest.mark.parametrize("removal", REMOVALS)
-def test_a_blocked_removal(job, removal):
+def test_a_blocked_removal(only_26, job, removal):
     alter_after_the_prepare(job, removal)
 
 
 @pytest.mark.own_account
 @pytest.mark.parametrize("removal", REMOVALS)
-def test_a_removal_that_the_other_shard_blocks(sharded, removal):
+def test_a_removal_that_the_other_shard_blocks(only_26, sharded, removal):
     sharded.run(*removal, "--prepare-only")
     sharded.engines[1].query(f"ALTER TABLE {sharded.tables[0]} {WIDER}")
     sharded.client.commit("day").fails("BLOCKED")
