@@ -72,6 +72,8 @@ def kept_parts(engine, xid):
 @pytest.mark.sample(4)
 def test_a_backfill_blocks_the_commit(engine, client, xid, kind, name):
     columns, settings, *migration = BACKFILLS[name]
+    if engine.server.version == "26.3" and name == "a lightweight UPDATE of a new column":
+        migration[0] += " DEFAULT 0"  # without one, this version's merge itself loses the updated values
     table = prepare_twins(engine, client, xid, kind, columns, settings)
     run(engine, table, *migration, DROP)
     assert_waits(engine, client, xid, table)
