@@ -3,6 +3,7 @@
 
 import pytest
 
+import versions
 from callers import new_name
 from clickhouse_http import ask
 from rest import Client, until
@@ -110,6 +111,7 @@ def test_long_after_merges_and_a_restart(engine, node, definition):
     node.stop()
     node.start()
     job.repeats()
+    versions.skip_unless_users(engine.server.version)  # chxad's account must be allowed to read system.row_policies
     job.then("DELETE FROM {t} WHERE k < 10").stores()
 
 
