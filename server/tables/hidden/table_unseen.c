@@ -205,12 +205,14 @@ void table_unseen_list(struct ch_client *client, const struct ch_caps *caps, ch_
                                 .rows = mem_made(json_array()),
                                 .done = done,
                                 .arg = arg};
-    /* A detached table keeps its file. Where views can be hidden, so can a listed table's text. */
+    /* A detached table keeps its file. Where views can be hidden, so can a listed table's text.
+     * system.detached_tables fails for a database that has no files, such as a Dictionary. */
     ch_select_tables(client, CH_ROWS("tt"), seen_listed, listing,
                      "SELECT database, name FROM system.tables WHERE " CH_LOCAL_DATABASES "%s%s",
                      caps->hides_views ? " AND create_table_query != ''" : "",
                      ch_version_compare(caps->version, "24.8") < 0
                          ? ""
                          : " UNION ALL SELECT database, table FROM system.detached_tables "
-                           "WHERE " CH_LOCAL_DATABASES);
+                           "WHERE database IN (SELECT name FROM system.databases "
+                           "WHERE engine IN ('Atomic', 'Ordinary', 'Replicated', 'Lazy'))");
 }

@@ -182,7 +182,11 @@ def test_an_overwrite_keeps_the_rows_of_a_hidden_source(start_as, account):
     )
     job = Job(shards.nodes[0], "http", shards.database, "wide")
     overwrite = "INSERT INTO t SETTINGS chxa_overwrite = 'written', chxa_views = 'overwrite' VALUES (1, 1, 1)"
-    job.run("BEGIN", overwrite, "COMMIT")
+    shards.run("CREATE DATABASE {db}_odd ENGINE = Dictionary")  # system.detached_tables fails for such an engine
+    try:
+        job.run("BEGIN", overwrite, "COMMIT")
+    finally:
+        shards.run("DROP DATABASE {db}_odd")
     shards.run("CREATE MATERIALIZED VIEW {hid}.v TO {db}.out AS SELECT * FROM {hid}.t")
     shards.run("INSERT INTO {hid}.t VALUES (1, 0, 7)")
     job.run("BEGIN", overwrite).fails("COMMIT", "also gets rows from", f"{shards.hidden}.v")
