@@ -51,6 +51,7 @@ LOSSLESS = [
     "DROP PROJECTION p",
 ]
 LATER_TTL = "MODIFY TTL toDate('2099-01-01') + day"
+FENCE = b"(n UInt8) ENGINE = Null"  # created after the decision, unlike the table of operators
 serial = itertools.count(1)
 
 
@@ -149,9 +150,7 @@ def test_after_a_kill_at_a_later_step(engine, life, name, place):
     assert_needed_nobody(job)
 
 
-@pytest.mark.parametrize(
-    "name,words", [("delete", b"ENGINE = Null"), ("erasure", b"ENGINE = Null"), ("overwrite", b"REPLACE PARTITION")]
-)
+@pytest.mark.parametrize("name,words", [("delete", FENCE), ("erasure", FENCE), ("overwrite", b"REPLACE PARTITION")])
 @pytest.mark.parametrize("kind", [pytest.param(PLAIN, marks=pytest.mark.slow), REPLICATED])
 def test_without_a_kill(engine, life, proxy, name, words, kind):
     job = Job(engine, life, name, kind)
