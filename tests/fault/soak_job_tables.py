@@ -134,7 +134,7 @@ class JobTables(Schema):
         super().add_or_drop_column()
         self.reshaped = time.monotonic()
 
-    def await_older_rows(self):
+    def await_rows_before(self, first):
         """add_or_drop_column has seen that there are none."""
 
     def change_extra(self):

@@ -124,6 +124,7 @@ class Schema:
         self.fields = []
         self.tier = 0
         self.fields_added = 0
+        self.first_after_drop = 0  # the first record since the last DROP COLUMN
         self.extras = set()
         self.events, self.view = engines[0].table("events"), engines[0].table("copy")
         self.create()
@@ -192,6 +193,7 @@ class Schema:
             self.drop_column()
 
     def add_column(self):
+        self.await_rows_before(self.first_after_drop)
         kind = self.random.choice(sorted(LADDERS))
         self.fields_added += 1
         name = f"{kind}_{self.fields_added}"
@@ -201,14 +203,13 @@ class Schema:
         with self.lock:
             self.fields.append(Field(name, LADDERS[kind], len(self.lines)))
 
-    def await_older_rows(self):
-        """Rows that were staged before the last ADD COLUMN would not convert by themselves after a DROP."""
-        first = max(field.first for field in self.fields)
+    def await_rows_before(self, first):
+        """Staged rows that meet both an ADD and a DROP COLUMN, in either order, do not convert by themselves."""
         older = f"SELECT uniqExact(writer, n) FROM {self.events} WHERE n < {first}"
         until(lambda: int(self.engines[0].value(older)) == first * len(WRITERS), "older rows are missing", 400, 1)
 
     def drop_column(self):
-        self.await_older_rows()
+        self.await_rows_before(max(field.first for field in self.fields))
         field = min(self.fields, key=lambda field: len(field.ladder))
         for engine in self.engines:
             self.check_column(engine, field.name, field.ladder[0][0], field.first)
@@ -217,6 +218,7 @@ class Schema:
         self.change_view()
         for table in reversed(REPLICATED):
             self.alter(table, f"DROP COLUMN {field.name}")
+        self.first_after_drop = len(self.lines)
 
     def change_extra(self):
         self.toggle(self.random.choice(EXTRAS))
