@@ -27,6 +27,7 @@ final class JsonTimes {
     private static final Pattern ZERO_DATE = Pattern.compile("0000-00-00([ T]00:00:00([.]0+)?Z?)?");
     private static final LocalDateTime DATETIME_FIRST = LocalDateTime.parse("1970-01-02T00:00"); // in every zone
     private static final int DATETIME_YEAR_MAX = 2106;
+    private static final int DATETIME64_YEAR_MAX = 2299;
 
     private final TableSchema table;
     private final String format; // the user's date_time_input_format
@@ -102,7 +103,7 @@ final class JsonTimes {
             return since1970(time);
         }
         LocalDateTime clock = clockAt(time, timeIn(type));
-        return clock == null ? quoted(time) : quoted(wallClock(clock));
+        return clock == null ? quoted(time) : clockFor(clock, timeIn(type));
     }
 
     /** What a clock in the column's time zone shows. ClickHouse reads the text, for Java's zones have other rules. */
@@ -116,8 +117,21 @@ final class JsonTimes {
         if (isInferredAsTime(type) && isBeyond && clock.getNano() == 0) {
             return quoted(wallClock(clock) + ".0");
         }
-        ClickHouseType column = timeIn(type);
-        return quoted(wallClock(column != null && column.name().equals("DateTime") ? clock.withNano(0) : clock));
+        return clockFor(clock, timeIn(type));
+    }
+
+    /**
+     * Without a fraction, the parser {@code basic} of 25.8 takes a time from 2300 on, in UTC, for milliseconds. West of
+     * Greenwich, 9999-12-31 23:59:59 would become a day in 1970.
+     *
+     * @param column null if it is no time
+     */
+    private static String clockFor(LocalDateTime clock, ClickHouseType column) {
+        if (column != null && column.name().equals("DateTime")) {
+            return quoted(wallClock(clock.withNano(0)));
+        }
+        boolean needsFraction = column != null && clock.getYear() >= DATETIME64_YEAR_MAX && clock.getNano() == 0;
+        return quoted(wallClock(clock) + (needsFraction ? ".0" : ""));
     }
 
     /** Beside a column of times, a time of Java has always become a time where ClickHouse infers the type. */
