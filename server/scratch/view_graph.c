@@ -660,7 +660,8 @@ static int table_refused(struct graph_load *load, size_t table, int code, struct
                        error_set(&load->error, CHXA_E_TARGET_HAS_VIEWS,
                                  "rows for %s.%s cannot be staged, because they feed the "
                                  "materialized view %s.%s, whose target cannot take them: %s. "
-                                 "Create that table, drop the view, or write with views=skip",
+                                 "Create or attach that table, drop the view, or write with "
+                                 "views=skip",
                                  load->root.database, load->root.table, view->database, view->name,
                                  error_message(error));
         return refuse(load, view->database, view->name,

@@ -329,7 +329,7 @@ def test_a_view_whose_target_was_dropped(only_26, engine, client, xid):
     client.begin(xid).ok(201)
     message = client.write(xid, f"INSERT INTO {source} FORMAT TSV", ROWS).fails("TARGET_HAS_VIEWS").error["message"]
     assert f"{engine.database}.sums does not exist" in message
-    assert "Create that table, drop the view" in message
+    assert "Create or attach that table, drop the view" in message
 
 
 # ---- ways to write ----
