@@ -65,7 +65,7 @@ static const struct ch_param fixed[] = {
 /* Overridden if the profile sets them: there are too many to send them all with each statement. */
 #define IF_SET                                                                                     \
     "^output_format_|_output_format$|^query_plan_|parallel_re(plicas|ading)|^ignore_drop_|"        \
-    "^(filter|order|sort)$|^inject_random_order_|^rewrite_in_to_join$|"                            \
+    "^(filter|order|sort|default_format)$|^inject_random_order_|^rewrite_in_to_join$|"             \
     "^max_((rows|bytes)_(to|in)_|result_|.*_columns$|partitions_to_read$)"
 
 /* A DateTime column without a zone keeps the one in which its table was created or loaded, and a

@@ -89,6 +89,7 @@ REFUSALS = {
             "NOT_READY.*(answer cannot be read|did not report its version)",
             "the node cannot learn which overrides its server has",
         ),
+        ("database", "NOT_READY.*Database x does not exist", "the profile names a database that is missing"),
         ("force_data_skipping_ind(ic|ex)es", "force_data_skipping|vector of identifiers", "no value turns it off"),
         ("allow_python_table_function", "a constraint forbids", "chDB lets nobody turn it on again"),
         ("deduplicate_insert_select", "Deduplication for INSERT SELECT", "force_enable refuses chxad's test of views"),
