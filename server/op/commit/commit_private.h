@@ -30,6 +30,7 @@ struct commit_part {
     enum replica_proof proof;   /* also read before them, for a published part not in its place */
     struct part_room room;      /* where a plain table may have it by now */
     bool shared;                /* after a reboot: its files have other links */
+    bool is_covered;            /* 18.16: its clone is in the table, hidden by a merged part */
     bool is_from_backup;        /* it was restored from files; part.inode is the new one */
     bool damaged;               /* its staged files differ from their checksums */
     bool hopeless;              /* this attempt showed that the part cannot be attached */

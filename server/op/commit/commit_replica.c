@@ -269,11 +269,15 @@ static void parts_known(void *arg, int code, struct error *error, const struct r
         commit_wait_for_clickhouse(commit, error);
         return;
     }
-    for (size_t i = 0; i < table->n_parts; i++)
-        if (commit_is_in_doubt(&table->parts[i]))
-            commit_give_verdict(&table->parts[i],
-                                judge_by_name(&table->parts[i].place, known, table->replica),
-                                tallies);
+    for (size_t i = 0; i < table->n_parts; i++) {
+        struct commit_part *part = &table->parts[i];
+        const char *name = part->place.active;
+        if (!commit_is_in_doubt(part))
+            continue;
+        part->is_covered =
+            name && !replica_has(known->active, name) && replica_covers(known->active, name);
+        commit_give_verdict(part, judge_by_name(&part->place, known, table->replica), tallies);
+    }
     commit_tell_doubts(commit, tallies);
     op_next(&commit->op);
 }

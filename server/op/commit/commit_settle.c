@@ -162,7 +162,8 @@ static bool goes_again(const struct commit_part *part)
 }
 
 /* Cancels the retry of each part whose missing clone has turned up. ClickHouse may have detached it
- * since we searched for it. Such a part is not lost, and the next "look" finds it. */
+ * since we searched for it. Such a part is not lost, and the next "look" finds it.
+ * A covered clone does not count: it stays until ZooKeeper's parts no longer prove anything. */
 static int keep_what_came_back(struct commit *commit, struct error *error)
 {
     struct commit_table *table = commit_table(commit);
@@ -179,7 +180,7 @@ static int keep_what_came_back(struct commit *commit, struct error *error)
         struct commit_part *part = &table->parts[i];
         if (!goes_again(part))
             continue;
-        if (part->place.waits == NULL && (now[at].waits || now[at].active))
+        if (part->place.waits == NULL && (now[at].waits || (now[at].active && !part->is_covered)))
             part->fate = FATE_OPEN;
         part_place_clear(&now[at++]);
     }
