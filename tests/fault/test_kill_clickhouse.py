@@ -73,6 +73,15 @@ class Killed(Lab):
         time.sleep(self.random.random() * self.span())
         return time.monotonic() - began
 
+    def kill_before_zookeeper_knows(self, xid, name):
+        """Starts the commit, and kills ClickHouse when its first part is in the table but not in ZooKeeper."""
+        self.proxy.tell(f"drop-on /log/log- /tables/{name}/replicas/r1/parts/")
+        self.client.commit(xid, wait_ms=0).ok(202)
+        self.proxy.wait_for_trigger("drop")
+        self.clickhouse.kill()
+        self.proxy.tell("pass")
+        self.proxy.tell("cut")
+
     def span(self):
         """How long a commit takes here; measured once."""
         if self.attach_ms is None:
@@ -127,9 +136,9 @@ def kill_lab(folder, engine_name, store_name, replicated):
     lab.stop()
 
 
-def rounds(lab, strike):
+def rounds(lab, strike, count=ROUNDS):
     """Each round: stage, commit, strike at a random moment of it; in the end all rows are there."""
-    for _ in range(ROUNDS):
+    for _ in range(count):
         number = next(_numbers)
         name, table = lab.make(number)
         xid = f"kill:{number}"
@@ -264,10 +273,8 @@ def test_chxad_replaced_while_it_sleeps(kill_lab):
 @pytest.mark.parametrize("engine_name,store_name,replicated", ON_REPLICAS)
 def test_replica_killed_between_rename_and_zookeeper(kill_lab):
     """ZooKeeper stops, so that ATTACH stays between its rename and its commit; there ClickHouse is killed."""
-    ignored = 0
 
-    def strike(xid, name):
-        nonlocal ignored
+    def strike(xid, _name):
         kill_lab.attach_soon(xid)
         kill_lab.zookeeper.freeze()
         time.sleep(0.3)
@@ -275,16 +282,19 @@ def test_replica_killed_between_rename_and_zookeeper(kill_lab):
         kill_lab.zookeeper.thaw()
         kill_lab.chxad.freeze()
         kill_lab.back(kill_lab.clickhouse)
-        ignored += any(entry.startswith("ignored_") for entry in kill_lab.engines[0].detached(name))
         kill_lab.chxad.thaw()
 
-    for _ in range(4):  # on a busy machine, all rounds may miss the window
-        rounds(kill_lab, strike)
-        if ignored or ROUNDS < 4:
-            break
-    print(f"{ignored} rounds left a part in detached/ignored_…")
-    # The window is most of an ATTACH's time: a run that never meets it does not test it.
-    assert ignored > 0 or ROUNDS < 4
+    def aimed_strike(xid, name):
+        """A thawed ZooKeeper may still run the commit that it was sent. This one never arrives."""
+        kill_lab.kill_before_zookeeper_knows(xid, name)
+        kill_lab.chxad.freeze()
+        kill_lab.back(kill_lab.clickhouse)
+        detached = kill_lab.engines[0].detached
+        until(lambda: any(entry.startswith("ignored_") for entry in detached(name)), "no part is ignored", seconds=60)
+        kill_lab.chxad.thaw()
+
+    rounds(kill_lab, strike)
+    rounds(kill_lab, aimed_strike, 1)
 
 
 @pytest.mark.big
@@ -304,18 +314,32 @@ def test_replica_cut_off_from_zookeeper_while_it_attaches(kill_lab):
 
 
 @pytest.mark.big
-@pytest.mark.parametrize("engine_name,store_name,replicated", ON_REPLICAS)
+@pytest.mark.parametrize("engine_name,store_name,replicated", [("26.11", "sqlite", True)])
+def test_table_that_does_not_load(kill_lab):
+    """The part that ZooKeeper does not know is most of the table. A newer ClickHouse starts, and leaves the table
+    read-only. The operator does what the commit's reason says, and chxad finishes."""
+    name, table = kill_lab.make(next(_numbers), own_rows=False)
+    kill_lab.stage("not-loaded", table)
+    kill_lab.kill_before_zookeeper_knows("not-loaded", name)
+    kill_lab.back(kill_lab.clickhouse)
+    kill_lab.reason_has("not-loaded", "it does not load the table")
+    advice = r"has run for (\d+) s, then rename (\S+)/(\S+) to (\S+) and run (SYSTEM RESTART REPLICA \S+)\. "
+    seconds, folder, part, to, restart = re.search(advice, kill_lab.client.get("not-loaded")["reason"]).groups()
+    time.sleep(int(seconds))
+    os.rename(f"{folder}/{part}", f"{folder}/{to}")
+    kill_lab.clickhouse.query(restart)
+    kill_lab.committed("not-loaded")
+    kill_lab.check(name, table)
+
+
+@pytest.mark.big
+@pytest.mark.parametrize("engine_name,store_name,replicated", [("18.16", "sqlite", True)])
 def test_replica_that_does_not_load(kill_lab):
     """The part that ZooKeeper does not know is most of the table: ClickHouse does not start (it says
     code 231, and with it ends) until the operator tells it to. chxad waits, says so, and then finishes."""
     name, table = kill_lab.make(next(_numbers), own_rows=False)
     kill_lab.stage("not-loaded", table)
-    kill_lab.proxy.tell("drop-on /log/log-")
-    kill_lab.client.commit("not-loaded", wait_ms=0).ok(202)
-    time.sleep(kill_lab.span())
-    kill_lab.clickhouse.kill()
-    kill_lab.proxy.tell("pass")
-    kill_lab.proxy.tell("cut")
+    kill_lab.kill_before_zookeeper_knows("not-loaded", name)
     with pytest.raises(servers.ServerFailed):
         kill_lab.back(kill_lab.clickhouse)
     assert "doesn't look like the set of parts in ZooKeeper" in kill_lab.clickhouse.log_path.read_text(errors="replace")
