@@ -10,7 +10,7 @@
     <maven.compiler.source>17</maven.compiler.source>
     <maven.compiler.target>17</maven.compiler.target>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
-    <clickhouse.version>0.10.0</clickhouse.version>
+    <clickhouse.version>0.11.2</clickhouse.version>
   </properties>
   <dependencies>
     <dependency>
