@@ -9,6 +9,7 @@ import struct
 import pytest
 
 import servers
+import versions
 from fixtures import sqlite as store_name  # noqa: F401
 
 COLUMNS = "k UInt32, s String"
@@ -224,6 +225,8 @@ WHOLE_BLOCKS = [
     [*WHOLE_BLOCKS[:3], *(pytest.param(*case, marks=pytest.mark.slow) for case in WHOLE_BLOCKS[3:])],
 )
 def test_a_view_gives_the_rows_of_separate_inserts(only_26, engine, client, xid, select, target, settings, joins):
+    if "SETTINGS limit" in select and versions.numbers(engine.server.version) >= (26, 8):
+        pytest.skip("ClickHouse refuses such a view")
     source = engine.make("t", "k UInt32, u UInt8", "ENGINE = Null")
     known = engine.make("known", "u UInt8", "ENGINE = MergeTree ORDER BY u")
     seen = engine.make("seen", f"k UInt32, {target[0]}", target[1])
