@@ -3,6 +3,7 @@
 
 import pytest
 
+import servers
 from meddling_proxy import Proxy
 from rest import Client, at_once, until
 from tenants import fixture_tenants  # noqa: F401
@@ -125,14 +126,21 @@ def test_a_replica_that_has_become_read_only(kept, engine, xid):
     assert "read-only" in kept.client.prepare(xid).fails("CLICKHOUSE_UNAVAILABLE").error["message"]
 
 
-@pytest.mark.parametrize("grants", ["ALL", "SELECT, INSERT, ALTER"])
+@pytest.mark.parametrize(
+    ("grants", "state"),
+    [("ALL", "Prepared"), ("SELECT, INSERT, ALTER, SHOW", "Prepared"), ("SELECT, INSERT, ALTER", "Committing")],
+)
 @pytest.mark.slow
-def test_a_grant_of_the_nodes_account(tenants, xid, grants):
+def test_a_grant_of_the_nodes_account(tenants, xid, grants, state):
+    """If the account can still see the table, only its ATTACH meets the missing grant."""
     kept = Kept(tenants.engine, tenants.node)
     kept.client.prepared(xid, kept.here, ROW)
     tenants.run(f"REVOKE {grants} ON db*.* FROM staging")
     kept.client.commit(xid).fails("BLOCKED")
-    assert kept.client.get(xid)["state"] == "Prepared"
+    assert (kept.client.get(xid)["state"], tenants.engine.count(kept.here)) == (state, WARM)
+    tenants.run(*(f"{grant} TO staging" for grant in servers.documented_grants()))
+    until(lambda: kept.client.get(xid)["state"] == "Committed", seconds=60)
+    assert tenants.engine.count(kept.here) == WARM + 1
 
 
 @pytest.mark.slow
@@ -141,7 +149,7 @@ def test_a_kept_scratch_table_needs_the_grant_too(tenants, xid):
     tenants.run("REVOKE INSERT ON db*.* FROM staging")
     scratch = "SELECT count() FROM system.tables WHERE database = 'chxa' AND startsWith(name, 's_')"
     until(lambda: tenants.engine.value(scratch) == "0", seconds=60)
-    assert "GRANT INSERT" in kept.write(xid).error["message"]
+    assert "GRANT SELECT, INSERT" in kept.write(xid).error["message"]
 
 
 def test_jobs_that_share_their_queries(kept, engine):
