@@ -17,6 +17,7 @@
 
 #define DIGITS     "0123456789"
 #define HASH_BYTES 32U
+#define ZONE_STEP  900 /* zones differ by quarters of an hour */
 
 /* ---- the key ---- */
 
@@ -141,6 +142,22 @@ static bool may_be_date(const char *expression, long long number)
     return !is_call(expression, "toStartOfMonth") || date.tm_mday == 1;
 }
 
+/* True for toStartOfInterval with weeks or a longer unit. Newer servers give a DateTime for it. */
+static bool starts_long_interval(const char *expression)
+{
+    static const char *const units[] = {"toIntervalWeek", "toIntervalMonth", "toIntervalQuarter",
+                                        "toIntervalYear"};
+    char *list = arguments_of(expression, "toStartOfInterval");
+    size_t n = 0;
+    char **arguments = list ? select_split(list, &n) : NULL;
+    bool found = false;
+    for (size_t i = 0; n == 2 && i < sizeof units / sizeof units[0]; i++)
+        found = found || is_call(arguments[1], units[i]);
+    mem_free_texts(arguments, n);
+    free(list);
+    return found;
+}
+
 /* Returns N for `… % N`, or 0. ClickHouse prints brackets around an operator within another. */
 static long long modulus_of(const char *expression)
 {
@@ -165,9 +182,8 @@ static bool may_return(const char *expression, long long number)
         {"toDayOfMonth", 1, 31, 1},
         {"toDayOfWeek", 0, 7, 1},
         {"toHour", 0, 23, 1},
-        /* Zones differ by quarters of an hour. */
-        {"toStartOfDay", 0, UINT32_MAX, 900},
-        {"toStartOfHour", 0, UINT32_MAX, 900},
+        {"toStartOfDay", 0, UINT32_MAX, ZONE_STEP},
+        {"toStartOfHour", 0, UINT32_MAX, ZONE_STEP},
     };
     struct tm date;
     for (size_t i = 0; i < sizeof ranges / sizeof ranges[0]; i++)
@@ -239,6 +255,8 @@ static bool may_give_number(const char *expression, const char *type, long long 
     long long modulus = modulus_of(expression);
     if (strcmp(type, "Date") == 0)
         return may_be_date(expression, number);
+    if (is_one_of(type, "DateTime") && starts_long_interval(expression) && number % ZONE_STEP)
+        return false;
     if (modulus)
         return number < modulus && (*unwrapped(type) == 'U' ? number >= 0 : number > -modulus);
     return may_hold(type, number) && may_return(expression, number);

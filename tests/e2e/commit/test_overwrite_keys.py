@@ -39,6 +39,7 @@ NO_IDS = {
     "date_trunc('month', at)": ["20261203"],
     "date_trunc('week', at)": ["20261201"],
     "toStartOfInterval(at, INTERVAL 1 MONTH)": ["20261203"],
+    "toStartOfInterval(at, INTERVAL 2 WEEK)": ["202612"],
     "toStartOfQuarter(day)": ["20261201"],
     "toStartOfYear(day)": ["20261201"],
     "toLastDayOfMonth(day)": ["20261201"],
