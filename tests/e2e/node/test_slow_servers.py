@@ -82,7 +82,7 @@ def test_a_slow_check_is_joined(shards, gate_at, quorum):
 
 
 @pytest.mark.slow
-def test_the_tables_of_a_commit_are_checked_together(engine, start_node, gate_at, xid):
+def test_the_tables_of_a_commit_are_checked_together(only_26, engine, start_node, gate_at, xid):
     path = f"/together/{engine.server.folder.name}/{engine.database}"
     tables = [
         engine.make(f"t{i}", COLUMNS, f"ENGINE = ReplicatedMergeTree('{path}/{i}', 'a') ORDER BY k") for i in range(4)

@@ -190,9 +190,9 @@ def test_a_refused_write_leaves_no_rows(shop):
     assert shop.numbers() == [1]
 
 
-def test_a_refusal_arrives_while_a_url_node_still_sends(node):
+def test_a_refusal_arrives_while_a_url_node_still_sends(node, engine):
     with pytest.raises(errors.TargetNotFound), chxa.transaction(chxa.Node(node.url, retry_seconds=0), "day-1") as txn:
-        txn.raw_insert("nowhere", insert_block=b"7,row 7\n" * 8_000_000, fmt="CSV")
+        txn.raw_insert(f"{engine.database}.nowhere", insert_block=b"7,row 7\n" * 8_000_000, fmt="CSV")
 
 
 def test_a_refused_commit_is_rolled_back(shop, engine, client):
