@@ -296,7 +296,8 @@ def test_views_can_be_skipped_on_the_shards(shards, twins):
     assert sum(map(len, loaded.read("SELECT * FROM @t"))) == 240 and loaded.read(MERGED) == [[], []]
 
 
-def test_aliases(only_26, twins):
+@pytest.mark.versions(since="26.7")
+def test_aliases(twins):
     loaded = twins()
     allowed = " SETTINGS allow_experimental_alias_table_engine = 1"
     loaded.run(
