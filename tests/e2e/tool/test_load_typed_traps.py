@@ -2,6 +2,7 @@
 """chxa load with JSON and Parquet files that ClickHouse would misread without a word."""
 import pytest
 
+import versions
 from fixtures import sqlite as store_name  # noqa: F401 (a fixture)
 from loading import PEOPLE, Loader
 
@@ -29,10 +30,13 @@ def test_a_document_is_not_taken_for_a_row(make):
     people.refuses("a.json", '{"name": ["Ann", "Bo"], "city": ["Oslo", "Rome"]}', 1, "whole columns")
 
 
-def test_numbers_for_dates_in_json(make):
+def test_numbers_for_dates_in_json(make, engine):
     times = make("times", "at DateTime64(3, 'UTC')")
     times.loads("a.json", '{"at": 1735084800000}', [["2024-12-25 00:00:00.000"]])
-    times.refuses("a.json", '{"at": 1735084800}', 1, "would be in 1970")
+    if versions.numbers(engine.server.version) < (26, 8):
+        times.refuses("a.json", '{"at": 1735084800}', 1, "would be in 1970")
+    else:  # ClickHouse reads seconds
+        times.loads("b.json", '{"at": 1735084800}', [["2024-12-25 00:00:00.000"]])
 
 
 @pytest.mark.slow

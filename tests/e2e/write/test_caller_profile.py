@@ -121,6 +121,8 @@ def test_time_zones_in_keys_and_views(only_26, engine, start_node, account):
 
 @pytest.mark.slow
 def test_callers_do_not_share_a_batch(only_26, engine, node, xid):
+    if versions.numbers(engine.server.version) <= (25, 8):
+        pytest.skip("ClickHouse parses times without session_timezone, so the callers' rows are equal")
     table = engine.make("t", "k UInt8, t DateTime", PLAIN)
     client_of(node, "tokyo").begin(xid, batch=True).ok(201)
     for user in ("tokyo", "default", "tokyo"):
