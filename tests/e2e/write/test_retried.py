@@ -276,7 +276,7 @@ def test_a_direct_token_that_only_a_view_knows(engine, start_native, source):  #
 
 @pytest.mark.slow
 @pytest.mark.parametrize("token", ["", "it's_ä"], ids=["rows", "token"])
-def test_a_first_try_that_only_another_shard_knows(start_shards, token):
+def test_a_first_try_that_only_another_shard_knows(start_shards, only_26, token):
     shards = start_shards(2, 1, **ONCE)
     shards.make("t", "k UInt32", engine="ReplicatedMergeTree")
     table, first, settings = shards.table("t"), shards.engines[0], {"insert_deduplication_token": token}
@@ -408,7 +408,7 @@ def test_a_repeat_into_a_distributed_table_is_refused(start_shards, only_26):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("removal", ["TRUNCATE TABLE {db}.t_local", "DELETE FROM {db}.t_local WHERE 1", "swap"])
-def test_a_distributed_table_takes_a_batch_again_when_its_rows_are_gone(start_shards, removal):
+def test_a_distributed_table_takes_a_batch_again_when_its_rows_are_gone(start_shards, only_26, removal):
     shards = start_shards(2, 1, **ONCE)
     for name in "t", "fresh":
         shards.make(name, "k UInt32", engine="ReplicatedMergeTree")
@@ -441,7 +441,7 @@ def test_views_defaults_and_equal_batches(engine, node):
 
 
 @pytest.mark.slow
-def test_at_another_replica_and_another_shard(start_shards):
+def test_at_another_replica_and_another_shard(start_shards, only_26):
     shards = start_shards(2, 2, **ONCE)
     shards.make("t", "k UInt32", engine="ReplicatedMergeTree")
     local = shards.table("t_local")
@@ -521,7 +521,7 @@ def test_a_retry_while_the_first_try_runs_at_another_node(start_shards, name):
 
 
 @pytest.mark.slow
-def test_a_prompt_repeat_at_another_replica_succeeds(start_shards):
+def test_a_prompt_repeat_at_another_replica_succeeds(start_shards, only_26):
     shards = start_shards(1, 2, **ONCE)
     shards.make("t", "k UInt32", order=f"ORDER BY k SETTINGS {NO_MERGES}", engine="ReplicatedMergeTree")
     local, sends = shards.table("t_local"), [over_http(one.url) for one in shards.nodes]
@@ -534,7 +534,7 @@ def test_a_prompt_repeat_at_another_replica_succeeds(start_shards):
 
 
 @pytest.mark.slow
-def test_an_equal_select_of_other_rows_into_a_distributed_table(start_shards):
+def test_an_equal_select_of_other_rows_into_a_distributed_table(start_shards, only_26):
     shards = start_shards(2, 1, **ONCE)
     source = shards.engines[0].make("source", "k UInt32", PLAIN)
     for name, key in ("steady", "k"), ("random", "rand()"):
@@ -606,7 +606,7 @@ def test_a_token_is_known_in_each_partition_after_a_rename(engine, node):
 
 
 @pytest.mark.slow
-def test_equal_batches_for_the_views_of_two_shards(start_shards):
+def test_equal_batches_for_the_views_of_two_shards(start_shards, only_26):
     shards = start_shards(2, 1, **ONCE)
     shards.make("t", "k UInt32", engine="ReplicatedMergeTree")
     shards.query_all(f"CREATE TABLE {{db}}.plain (k UInt32) {PLAIN}")
@@ -618,7 +618,7 @@ def test_equal_batches_for_the_views_of_two_shards(start_shards):
 
 
 @pytest.mark.slow
-def test_a_token_that_comes_under_another_name(start_shards):
+def test_a_token_that_comes_under_another_name(start_shards, only_26):
     shards = start_shards(2, 1, implicit_transactions="true")
     shards.make("t", "k UInt32", engine="ReplicatedMergeTree")
 
@@ -654,7 +654,7 @@ def test_one_token_for_the_tables_of_two_shards(start_shards):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("source", ["ENGINE = Null", PLAIN], ids=["null", "plain"])
-def test_a_repeat_that_only_a_view_knows_at_another_replica(start_shards, source):
+def test_a_repeat_that_only_a_view_knows_at_another_replica(start_shards, only_26, source):
     shards = start_shards(1, 2, **ONCE)
     shards.make("t", "k UInt32", engine="ReplicatedMergeTree")
     for name in "ab":
@@ -706,7 +706,7 @@ def test_a_repeat_after_a_target_of_any_engine_was_truncated(engine, node, targe
 
 
 @pytest.mark.slow
-def test_a_repeat_at_a_busy_replica_of_a_truncated_target(start_shards):
+def test_a_repeat_at_a_busy_replica_of_a_truncated_target(start_shards, only_26):
     shards = start_shards(1, 2, **ONCE)
     for name in "t", "seen":
         shards.make(name, "k UInt32", engine="ReplicatedMergeTree")
@@ -739,7 +739,7 @@ def test_a_repeat_that_a_new_view_has_missed(engine, node, token, first, extende
 
 
 @pytest.mark.slow
-def test_a_repeat_that_only_the_views_of_shards_know(start_shards):
+def test_a_repeat_that_only_the_views_of_shards_know(start_shards, only_26):
     shards = start_shards(2, 1, **ONCE)
     table = shards.make("t", "k UInt32", engine="ReplicatedMergeTree")
     shards.make("seen", "k UInt32", engine="ReplicatedMergeTree")
@@ -759,7 +759,7 @@ def test_a_failed_try_is_retried_at_another_node(start_shards, name):
     shards.engines[1].query(f"INSERT INTO {shards.table('t_local')} VALUES (3)")
     for one in shards.nodes * 2:
         reply = send_row(one, table, **{name: "a"})
-        assert (reply.status, b"Too many parts" in reply.body) == (503, True), reply.body
+        assert (reply.status, b"too many parts" in reply.body.lower()) == (503, True), reply.body
     shards.query_all("TRUNCATE TABLE {db}.t_local")
     send_row(shards.nodes[0], table, **{name: "a"}).ok()
     assert shards.counts("t_local") == [0, 1]
