@@ -282,21 +282,31 @@ static void next_table(struct coord_write *write)
 }
 
 /* Returns a named id that the key cannot give, for the caller to free; or NULL. existing: those of the
- * table's partitions, with commas between them. */
+ * table's partitions, with commas between them. An id that only misses a midnight passes beside a
+ * right one: a job may name a month in the forms of old and new servers at once. */
 static char *find_odd_id(const struct coord_write *write, const char *existing)
 {
     const struct partition_key *key = &write->keys[write->n_overwrites_checked];
     json_t *ids = mem_made(json_object());
-    char *odd = NULL;
+    const char *odd = NULL, *no_midnight = NULL;
+    bool has_right_id = false;
     if (strcmp(write->overwrite.value, OVERWRITE_WRITTEN) != 0)
         overwrite_ids_add(ids, write->overwrite.value);
     for (void *at = json_object_iter(ids); at && !odd; at = json_object_iter_next(ids, at)) {
         const char *id = json_object_iter_key(at);
-        if (!partition_key_may_give(key, id) && !chxa_has_word(existing, id, strncmp))
-            odd = mem_strdup(id);
+        bool exists = chxa_has_word(existing, id, strncmp);
+        if (!exists && !partition_key_may_give(key, id))
+            odd = id;
+        else if (!exists && partition_key_misses_midnight(key, id))
+            no_midnight = id;
+        else
+            has_right_id = true;
     }
+    if (odd == NULL && !has_right_id)
+        odd = no_midnight;
+    char *copy = mem_strdup(odd);
     json_decref(ids);
-    return odd;
+    return copy;
 }
 
 /* Returns true, and ends the step, if the write cannot go on. */

@@ -255,8 +255,6 @@ static bool may_give_number(const char *expression, const char *type, long long 
     long long modulus = modulus_of(expression);
     if (strcmp(type, "Date") == 0)
         return may_be_date(expression, number);
-    if (is_one_of(type, "DateTime") && starts_long_interval(expression) && number % ZONE_STEP)
-        return false;
     if (modulus)
         return number < modulus && (*unwrapped(type) == 'U' ? number >= 0 : number > -modulus);
     return may_hold(type, number) && may_return(expression, number);
@@ -287,4 +285,19 @@ bool partition_key_may_give(const struct partition_key *key, const char *id)
         if (!is_one_of(key->types[i], NUMBERED) || strstr(key->types[i], "Nullable("))
             return true;
     return may_be_numbers(key, id);
+}
+
+bool partition_key_misses_midnight(const struct partition_key *key, const char *id)
+{
+    if (!may_be_numbers(key, id))
+        return false;
+    for (size_t i = 0; i < key->n; i++) {
+        char *end;
+        long long number = strtoll(id, &end, 10);
+        if (is_one_of(key->types[i], "DateTime") && starts_long_interval(key->expressions[i]) &&
+            number % ZONE_STEP)
+            return true;
+        id = end + 1;
+    }
+    return false;
 }

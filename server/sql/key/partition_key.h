@@ -33,5 +33,8 @@ void partition_key_clear(struct partition_key *key);
 
 /* False if no ordinary value has this id. A date outside its type's range may still give it. */
 bool partition_key_may_give(const struct partition_key *key, const char *id);
+/* True if the key gives the start of a week, month, quarter or year as a DateTime, and the id has
+ * no midnight of any zone in that place. Older servers give a Date there. */
+bool partition_key_misses_midnight(const struct partition_key *key, const char *id);
 
 #endif

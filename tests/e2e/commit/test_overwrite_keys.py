@@ -97,6 +97,20 @@ def test_an_odd_partition_can_be_named_if_it_exists(engine, client):
     assert engine.count(table) == 0
 
 
+@pytest.mark.slow
+@pytest.mark.both_pairs
+def test_a_month_can_be_named_in_the_forms_of_old_and_new_servers_at_once(engine, client):
+    month = "toStartOfInterval(at, INTERVAL 1 MONTH)"
+    table = engine.make("t", "k UInt8, at DateTime", f"ENGINE = MergeTree PARTITION BY (k, {month}) ORDER BY at")
+    engine.query(f"INSERT INTO {table} VALUES (1, '2026-12-03 10:00:00'), (1, '2026-11-03 10:00:00')")
+    december = engine.value(f"SELECT max(_partition_id) FROM {table}")
+    xid = begin(client)
+    client.write(xid, insert(table), overwrite="1-20261202,1-20261203").fails("OUTSIDE_OVERWRITE")
+    client.write(xid, insert(table), overwrite=f"1-20261201,{december}").ok()
+    client.commit(xid).ok()
+    assert engine.value(f"SELECT groupArray(toMonth(at)) FROM {table}") == "[11]"
+
+
 # ---- views ----
 
 # The source's key, the view's SELECT, and the columns (besides n) and the key of its table.
