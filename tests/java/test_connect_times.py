@@ -82,6 +82,21 @@ def test_beside_inferred_types(engine, node, connect, route):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("route", ROUTES)
+def test_an_offset_that_leaves_the_years_of_four_digits(engine, node, connect, route):
+    texts = ["0001-01-01T00:00:00+01:00", "9999-12-31T23:59:59-05:00", "9999-12-31T23:59:59.9999999-08:00"]
+    columns = "a DateTime64(3, 'UTC'), b DateTime64(6, 'America/New_York'), c DateTime64(0, 'Asia/Tokyo')"
+    records = [{"n": n, **dict.fromkeys("abc", text)} for n, text in enumerate(texts)]
+    if engine.value("SELECT getSetting('date_time_input_format')") != "basic":
+        compare(engine, node, connect, columns, [(record, FREELY) for record in records], ROUTES[route])
+        return
+    table = engine.make("t", f"n Int64, {columns}", BY_N)  # a direct INSERT refuses an offset
+    assert not connect.load(node, records, ROUTES[route])
+    ends = ", ".join(f"multiIf({name} < '1900-01-03', 'first', {name} > '2299-12-29', 'last', '')" for name in "abc")
+    assert engine.rows(f"SELECT {ends} FROM {table} ORDER BY n") == [["first"] * 3, ["last"] * 3, ["last"] * 3]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("route", ROUTES)
 def test_users_profile(start_shards, connect, route):
     setting = {"date_time_input_format": "best_effort_us"}
     profile = "<us><date_time_input_format>best_effort_us</date_time_input_format></us>"

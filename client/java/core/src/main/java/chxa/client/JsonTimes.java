@@ -28,6 +28,9 @@ final class JsonTimes {
     private static final LocalDateTime DATETIME_FIRST = LocalDateTime.parse("1970-01-02T00:00"); // in every zone
     private static final int DATETIME_YEAR_MAX = 2106;
     private static final int DATETIME64_YEAR_MAX = 2299;
+    // In a text, ClickHouse takes the year 0000 for a recent one, and refuses the year 10000.
+    private static final Instant TEXT_FIRST = Instant.parse("0001-01-01T00:00:00Z");
+    private static final Instant TEXT_LAST = Instant.parse("9999-12-31T23:59:59.999999999Z");
 
     private final TableSchema table;
     private final String format; // the user's date_time_input_format
@@ -72,11 +75,17 @@ final class JsonTimes {
             }
             return null;
         } else if (time instanceof Instant) {
-            return instant((Instant) time, type);
+            return needsItsOffset((Instant) time, type) ? null : instant((Instant) time, type);
         } else if (column.name().equals("DateTime") && ((LocalDateTime) time).getYear() > DATETIME_YEAR_MAX) {
             return instant(Instant.MAX, type); // ClickHouse would wrap it around: the year 9999 becomes 2027
         }
         return local((LocalDateTime) time, type);
+    }
+
+    /** Whether we have no text for this time, while the user's parser reads the original one, with its offset. */
+    private boolean needsItsOffset(Instant time, ClickHouseType type) {
+        return !format.equals("basic") && timeIn(type).name().equals("DateTime64")
+            && (time.isAfter(TEXT_LAST) || time.isBefore(TEXT_FIRST) && !needsTicks(type));
     }
 
     /** For any type. A DateTime gets the nearest time that it can hold. */
@@ -160,7 +169,8 @@ final class JsonTimes {
             LocalDateTime clock = LocalDateTime.ofInstant(time, zone(type));
             if (!BinaryTimes.isOrdinary(time)) {
                 boolean hasFourDigits = clock.getYear() >= 1 && clock.getYear() <= 9999;
-                return hasFourDigits ? clock : LocalDateTime.ofInstant(time, ZoneOffset.UTC);
+                Instant nearest = time.isBefore(TEXT_FIRST) ? TEXT_FIRST : time.isAfter(TEXT_LAST) ? TEXT_LAST : time;
+                return hasFourDigits ? clock : LocalDateTime.ofInstant(nearest, ZoneOffset.UTC);
             }
             String zone = type.timeZone(table.timeZone());
             clock = clock.plusSeconds(time.getEpochSecond() - table.zones().instant(clock, zone).getEpochSecond());
