@@ -282,13 +282,13 @@ static void next_table(struct coord_write *write)
 }
 
 /* Returns a named id that the key cannot give, for the caller to free; or NULL. existing: those of the
- * table's partitions, with commas between them. An id that only misses a midnight passes beside a
- * right one: a job may name a month in the forms of old and new servers at once. */
+ * table's partitions, with commas between them. A date in the place of a time passes beside a right
+ * id, because such a job can store the right rows, and released versions accept it. */
 static char *find_odd_id(const struct coord_write *write, const char *existing)
 {
     const struct partition_key *key = &write->keys[write->n_overwrites_checked];
     json_t *ids = mem_made(json_object());
-    const char *odd = NULL, *no_midnight = NULL;
+    const char *odd = NULL, *date = NULL;
     bool has_right_id = false;
     if (strcmp(write->overwrite.value, OVERWRITE_WRITTEN) != 0)
         overwrite_ids_add(ids, write->overwrite.value);
@@ -297,13 +297,13 @@ static char *find_odd_id(const struct coord_write *write, const char *existing)
         bool exists = chxa_has_word(existing, id, strncmp);
         if (!exists && !partition_key_may_give(key, id))
             odd = id;
-        else if (!exists && partition_key_misses_midnight(key, id))
-            no_midnight = id;
+        else if (!exists && partition_key_has_date_for_time(key, id))
+            date = id;
         else
             has_right_id = true;
     }
     if (odd == NULL && !has_right_id)
-        odd = no_midnight;
+        odd = date;
     char *copy = mem_strdup(odd);
     json_decref(ids);
     return copy;

@@ -17,7 +17,6 @@
 
 #define DIGITS     "0123456789"
 #define HASH_BYTES 32U
-#define ZONE_STEP  900 /* zones differ by quarters of an hour */
 
 /* ---- the key ---- */
 
@@ -142,20 +141,12 @@ static bool may_be_date(const char *expression, long long number)
     return !is_call(expression, "toStartOfMonth") || date.tm_mday == 1;
 }
 
-/* True for toStartOfInterval with weeks or a longer unit. Newer servers give a DateTime for it. */
-static bool starts_long_interval(const char *expression)
+/* True for YYYYMMDD or YYYYMM, up to the last year that ClickHouse's calendar has. */
+static bool reads_as_date(long long number)
 {
-    static const char *const units[] = {"toIntervalWeek", "toIntervalMonth", "toIntervalQuarter",
-                                        "toIntervalYear"};
-    char *list = arguments_of(expression, "toStartOfInterval");
-    size_t n = 0;
-    char **arguments = list ? select_split(list, &n) : NULL;
-    bool found = false;
-    for (size_t i = 0; n == 2 && i < sizeof units / sizeof units[0]; i++)
-        found = found || is_call(arguments[1], units[i]);
-    mem_free_texts(arguments, n);
-    free(list);
-    return found;
+    struct tm date;
+    return number > 0 && number <= 22991231 &&
+           read_date(number <= 229912 ? number * 100 + 1 : number, &date);
 }
 
 /* Returns N for `… % N`, or 0. ClickHouse prints brackets around an operator within another. */
@@ -182,8 +173,9 @@ static bool may_return(const char *expression, long long number)
         {"toDayOfMonth", 1, 31, 1},
         {"toDayOfWeek", 0, 7, 1},
         {"toHour", 0, 23, 1},
-        {"toStartOfDay", 0, UINT32_MAX, ZONE_STEP},
-        {"toStartOfHour", 0, UINT32_MAX, ZONE_STEP},
+        /* Zones differ by quarters of an hour. */
+        {"toStartOfDay", 0, UINT32_MAX, 900},
+        {"toStartOfHour", 0, UINT32_MAX, 900},
     };
     struct tm date;
     for (size_t i = 0; i < sizeof ranges / sizeof ranges[0]; i++)
@@ -287,15 +279,16 @@ bool partition_key_may_give(const struct partition_key *key, const char *id)
     return may_be_numbers(key, id);
 }
 
-bool partition_key_misses_midnight(const struct partition_key *key, const char *id)
+bool partition_key_has_date_for_time(const struct partition_key *key, const char *id)
 {
     if (!may_be_numbers(key, id))
         return false;
     for (size_t i = 0; i < key->n; i++) {
         char *end;
         long long number = strtoll(id, &end, 10);
-        if (is_one_of(key->types[i], "DateTime") && starts_long_interval(key->expressions[i]) &&
-            number % ZONE_STEP)
+        const char *expression = key->expressions[i];
+        if (is_one_of(key->types[i], "DateTime") && reads_as_date(number) &&
+            (is_call(expression, "toStartOfInterval") || is_call(expression, "dateTrunc")))
             return true;
         id = end + 1;
     }

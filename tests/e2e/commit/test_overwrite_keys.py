@@ -40,6 +40,10 @@ NO_IDS = {
     "date_trunc('week', at)": ["20261201"],
     "toStartOfInterval(at, INTERVAL 1 MONTH)": ["20261203"],
     "toStartOfInterval(at, INTERVAL 2 WEEK)": ["202612"],
+    "toStartOfInterval(at, INTERVAL 1 MONTH, 'Europe/Berlin')": ["202612"],
+    "toStartOfInterval(at, INTERVAL 1 DAY)": ["20261201"],
+    "toStartOfInterval(toDateTime(k * 100000), INTERVAL 1 MONTH, 'Africa/Monrovia')": ["197001"],
+    "date_trunc('day', at)": ["20261201"],
     "toStartOfQuarter(day)": ["20261201"],
     "toStartOfYear(day)": ["20261201"],
     "toLastDayOfMonth(day)": ["20261201"],
@@ -99,7 +103,7 @@ def test_an_odd_partition_can_be_named_if_it_exists(engine, client):
 
 @pytest.mark.slow
 @pytest.mark.both_pairs
-def test_a_month_can_be_named_in_the_forms_of_old_and_new_servers_at_once(engine, client):
+def test_a_date_passes_beside_the_right_id_of_a_month(engine, client):
     month = "toStartOfInterval(at, INTERVAL 1 MONTH)"
     table = engine.make("t", "k UInt8, at DateTime", f"ENGINE = MergeTree PARTITION BY (k, {month}) ORDER BY at")
     engine.query(f"INSERT INTO {table} VALUES (1, '2026-12-03 10:00:00'), (1, '2026-11-03 10:00:00')")
