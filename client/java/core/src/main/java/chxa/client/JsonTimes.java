@@ -82,7 +82,7 @@ final class JsonTimes {
         return local((LocalDateTime) time, type);
     }
 
-    /** Whether we have no text for this time, while the user's parser reads the original one, with its offset. */
+    /** Whether to send the original text: in UTC its year is out of range, and the user's parser reads offsets. */
     private boolean needsItsOffset(Instant time, ClickHouseType type) {
         return !format.equals("basic") && timeIn(type).name().equals("DateTime64")
             && (time.isAfter(TEXT_LAST) || time.isBefore(TEXT_FIRST) && !needsTicks(type));
