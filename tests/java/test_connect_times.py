@@ -5,6 +5,7 @@ import json
 
 import pytest
 
+import versions
 from connect_driver import BY_N, connect  # noqa: F401
 from servers import ClickHouseError
 
@@ -125,3 +126,24 @@ def test_instants_where_types_are_inferred(engine, node, connect):
     assert engine.rows(f"SELECT {milliseconds}, {types} FROM {table} ORDER BY t") == [
         [*[str(ms)] * 4, "1"] for ms in moments
     ]
+
+
+@pytest.mark.parametrize("counts_ticks", [False, pytest.param(True, marks=pytest.mark.slow)])
+def test_numbers_in_the_columns_unit(engine, node, connect, counts_ticks):
+    """From 26.8 on, a number that is a time as seconds stays that time, unless a setting says otherwise."""
+    is_new = versions.numbers(engine.server.version) >= (26, 8)
+    options = {"sink.settings.input_format_read_datetime_number_as_raw_value": 1} if is_new and counts_ticks else {}
+    table = engine.make("t", "n Int64, a DateTime64(3), b Array(DateTime64(6)), c Nullable(DateTime64(9))", BY_N)
+    large = [
+        (1718000000123, 1718000000123456, 1718000000123456789),
+        (-382879444027, -382879444027001, -382879444027000001),
+        (253402300800, 253402300800, 253402300800),
+        (-62167219201, -62167219201, -62167219201),
+    ]
+    small = [(253402300799, 1718000000, 1), (-62135596800, -1, 0)]
+    records = [{"n": n, "a": a, "b": [b], "c": c} for n, (a, b, c) in enumerate(large + small)]
+    assert not connect.load(node, records, options)
+    if is_new and not counts_ticks:
+        small = [(a * 10**3, b * 10**6, c * 10**9) for a, b, c in small]
+    ticks = "toUnixTimestamp64Milli(a), toUnixTimestamp64Micro(b[1]), toUnixTimestamp64Nano(c)"
+    assert [tuple(map(int, row)) for row in engine.rows(f"SELECT {ticks} FROM {table} ORDER BY n")] == large + small
