@@ -283,7 +283,8 @@ static void next_table(struct coord_write *write)
 
 /* Returns a named id that the key cannot give, for the caller to free; or NULL. existing: those of the
  * table's partitions, with commas between them. A date in the place of a time passes beside a right
- * id, because such a job can store the right rows, and released versions accept it. */
+ * id, because such a job can store the right rows, and released versions accept it. So it always
+ * passes in a DROP PARTITION, where the next statement may name that id. */
 static char *find_odd_id(const struct coord_write *write, const char *existing)
 {
     const struct partition_key *key = &write->keys[write->n_overwrites_checked];
@@ -302,7 +303,7 @@ static char *find_odd_id(const struct coord_write *write, const char *existing)
         else
             has_right_id = true;
     }
-    if (odd == NULL && !has_right_id)
+    if (odd == NULL && !has_right_id && write->overwrite.by == COORD_BY_OPTION)
         odd = date;
     char *copy = mem_strdup(odd);
     json_decref(ids);
@@ -342,10 +343,11 @@ static void partitions_known(void *arg, const struct ch_answer *answer)
     if (odd)
         op_fail(&write->op, CHXA_E_OUTSIDE_OVERWRITE,
                 "%s.%s has PARTITION BY %.200s, which never gives the id %s. Name the partitions "
-                "as in system.parts.partition_id%s%.*s. An overwrite removes all rows of a "
-                "partition%s. To keep some, see \"Replace a part of a partition\" in overwrite.md",
-                table->database, table->table, key, odd, len ? ", such as " : "", len, ids,
-                span_of(key));
+                "as in system.parts.partition_id, which has a Date as YYYYMMDD and a DateTime as "
+                "seconds since 1970%s%.*s. An overwrite removes all rows of a partition%s. To keep "
+                "some, see \"Replace a part of a partition\" in overwrite.md",
+                table->database, table->table, key, odd,
+                len ? "; another partition has the id " : "", len, ids, span_of(key));
     else
         next_table(write);
     free(odd);

@@ -286,9 +286,7 @@ bool partition_key_has_date_for_time(const struct partition_key *key, const char
     for (size_t i = 0; i < key->n; i++) {
         char *end;
         long long number = strtoll(id, &end, 10);
-        const char *expression = key->expressions[i];
-        if (is_one_of(key->types[i], "DateTime") && reads_as_date(number) &&
-            (is_call(expression, "toStartOfInterval") || is_call(expression, "dateTrunc")))
+        if (is_one_of(key->types[i], "DateTime") && reads_as_date(number))
             return true;
         id = end + 1;
     }

@@ -33,8 +33,8 @@ void partition_key_clear(struct partition_key *key);
 
 /* False if no ordinary value has this id. A date outside its type's range may still give it. */
 bool partition_key_may_give(const struct partition_key *key, const char *id);
-/* True if the id has a date where the key gives the start of an interval as a DateTime. As seconds,
- * that number would be an odd moment of 1970. */
+/* True if the id has a date where the key gives a DateTime. As seconds, that number would be an odd
+ * moment of 1970. */
 bool partition_key_has_date_for_time(const struct partition_key *key, const char *id);
 
 #endif

@@ -3,7 +3,8 @@
 
 import pytest
 
-from days import begin, deleter, insert, staged
+from days import DELETER, begin, deleter, insert, staged
+from jobs import Job
 from rest import Client
 
 pytestmark = pytest.mark.usefixtures("only_26")
@@ -11,7 +12,8 @@ pytestmark = pytest.mark.usefixtures("only_26")
 HASH = "0123456789abcdef" * 2
 COLUMNS = (
     "day Date, at DateTime, tokyo DateTime('Asia/Tokyo'), exact DateTime64(3), k UInt16, i Int32, s String, n UInt64, "
-    "made Date MATERIALIZED toDate(at), given Date DEFAULT toDate(at)"
+    "made Date MATERIALIZED toDate(at), given Date DEFAULT toDate(at), "
+    "midnight DateTime MATERIALIZED toStartOfDay(at)"
 )
 
 
@@ -73,6 +75,7 @@ NO_IDS = {
     "toDecimal32(k, 0)": ["1"],
     "toUInt128(k)": ["1"],
     "made": ["1"],
+    "midnight": ["20261201", "202612"],
     "tuple()": ["0", HASH],
 }
 
@@ -109,10 +112,26 @@ def test_a_date_passes_beside_the_right_id_of_a_month(engine, client):
     engine.query(f"INSERT INTO {table} VALUES (1, '2026-12-03 10:00:00'), (1, '2026-11-03 10:00:00')")
     december = engine.value(f"SELECT max(_partition_id) FROM {table}")
     xid = begin(client)
-    client.write(xid, insert(table), overwrite="1-20261202,1-20261203").fails("OUTSIDE_OVERWRITE")
+    answer = client.write(xid, insert(table), overwrite="1-20261202,1-20261203").fails("OUTSIDE_OVERWRITE")
+    assert "as seconds since 1970; another partition has the id 1-" in answer.error["message"]
     client.write(xid, insert(table), overwrite=f"1-20261201,{december}").ok()
     client.commit(xid).ok()
     assert engine.value(f"SELECT groupArray(toMonth(at)) FROM {table}") == "[11]"
+
+
+@pytest.mark.slow
+@pytest.mark.both_pairs
+@pytest.mark.parametrize("order", [1, -1])
+def test_a_date_is_dropped_as_without_a_transaction(engine, node, order):
+    """A later statement may name the right id, so no single one is refused."""
+    day = "toStartOfInterval(at, INTERVAL 1 DAY)"
+    table = engine.make("t", "k UInt8, at DateTime", f"ENGINE = MergeTree PARTITION BY {day} ORDER BY at")
+    engine.query(f"INSERT INTO {table} VALUES (1, '2026-12-01 10:00:00'), (2, '2026-12-02 10:00:00')")
+    ids = ["20261201", engine.value(f"SELECT min(_partition_id) FROM {table}")][::order]
+    drops = [f"ALTER TABLE {table} DROP PARTITION ID '{one}'" for one in ids]
+    job = Job(node, "http", engine.database, user=DELETER["X-ClickHouse-User"])
+    job.run("BEGIN TRANSACTION", *drops, f"INSERT INTO {table} VALUES (3, '2026-12-01 11:00:00')", "COMMIT")
+    assert engine.rows(f"SELECT k FROM {table} ORDER BY k") == [["2"], ["3"]]
 
 
 # ---- views ----
