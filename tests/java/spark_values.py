@@ -128,11 +128,12 @@ def test_odd_texts(spark, engine, node):
 
 def test_values_that_do_not_fit(spark, engine, node):
     """ClickHouse would store another value for most of them. A UUID beside them makes the rows JSON."""
+    beyond = "10000-01-01" if engine.value("SELECT toDate32('9999-12-31')") == "9999-12-31" else "2300-01-01"
     cases = [
         ("UInt8", "256S", "256 does not fit"), ("UInt32", "-1L", "-1 does not fit"), ("UInt64", "-1L", "does not fit"),
         ("UInt64", "18446744073709551616BD", "does not fit"), ("Int32", "4294967301L", "OVERFLOW"),
         ("Decimal(4, 2)", "100.5", "OVERFLOW"), ("Int32", "'1'", "CANNOT_SAFELY_CAST"),
-        ("Date", "date'1960-01-01'", "1960-01-01"), ("Date32", "date'2300-01-01'", "2300-01-01"),
+        ("Date", "date'1960-01-01'", "1960-01-01"), ("Date32", f"date'{beyond}'", beyond),
         ("DateTime", "timestamp'1960-01-01'", "1960-01-01"), ("DateTime64(3)", "timestamp'9999-12-31'", "9999-12-31"),
         ("Int64", "bigint(NULL)", "not Nullable"), ("Array(String)", "array('a', NULL)", "not Nullable"),
         ("Tuple(a Int32)", "named_struct('a', int(NULL))", "not Nullable"),

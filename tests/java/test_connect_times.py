@@ -7,6 +7,7 @@ import pytest
 
 import versions
 from connect_driver import BY_N, connect  # noqa: F401
+from connect_schemas import struct, typed, with_schema
 from servers import ClickHouseError
 
 pytestmark = [pytest.mark.both_pairs, pytest.mark.versions, pytest.mark.usefixtures("only_26")]
@@ -94,6 +95,28 @@ def test_an_offset_that_leaves_the_years_of_four_digits(engine, node, connect, r
     assert not connect.load(node, records, ROUTES[route])
     ends = ", ".join(f"multiIf({name} < '1900-01-03', 'first', {name} > '2299-12-29', 'last', '')" for name in "abc")
     assert engine.rows(f"SELECT {ends} FROM {table} ORDER BY n") == [["first"] * 3, ["last"] * 3, ["last"] * 3]
+
+
+@pytest.mark.slow
+def test_first_and_last_days_with_a_schema(engine, node, connect):
+    """They arrive as objects of java.time. Only a server with the years 0 to 9999 stores them exactly."""
+    is_wide = engine.value("SELECT toDate32('9999-12-31')") == "9999-12-31"
+    table = engine.make("t", "n Int64, t DateTime64(3, 'UTC'), d Date32", BY_N)
+    texts, days = ["0001-01-01T00:00:00+01:00", "9999-12-31T23:59:59-05:00"], [-719162, 2932896]
+    fields = [{"t": typed("string", "io.debezium.time.ZonedTimestamp", text)} for text in texts]
+    fields += [{"d": typed("int32", "org.apache.kafka.connect.data.Date", day)} for day in (*days, days[1] + 1)]
+    records = [with_schema(struct(n=typed("int64", None, n), **one)) for n, one in enumerate(fields)]
+    assert sorted(connect.load(node, records, {"test.converter": "schema"})) == ([4] if is_wide else [2, 3, 4])
+    if not is_wide:
+        ends = engine.rows(f"SELECT t < '1900-01-03', t > '2299-12-29' FROM {table} ORDER BY n")
+        assert ends == [["1", "0"], ["0", "1"]]
+        return
+    direct = engine.make("direct", "n Int64, t DateTime64(3, 'UTC'), d Date32", BY_N)
+    values = [{"t": text} for text in texts] + [{"d": "0001-01-01"}, {"d": "9999-12-31"}]
+    body = "\n".join(json.dumps({"n": n, **one}) for n, one in enumerate(values))
+    engine.query(f"INSERT INTO {direct} FORMAT JSONEachRow", body.encode())
+    ours, right = (engine.rows(f"SELECT toUnixTimestamp64Milli(t), d FROM {one} ORDER BY n") for one in (table, direct))
+    assert ours == right
 
 
 @pytest.mark.slow

@@ -324,9 +324,10 @@ def test_values_of_the_official_sink(engine, node, connect, official):
         ("DateTime", ten, "1970-01-01 10:00:00"),
         ("DateTime64(3)", zoned, "2024-05-01 10:00:00.000"),
         ("DateTime", zoned, "2024-05-01 10:00:00"),
-        ("Date32", typed("int32", data + "Date", 2932896), last_day),
     ]
     cases = [(column, value, shown if official else None) for column, value, shown in cases]
+    is_stored = official or last_day == "9999-12-31"
+    cases += [("Date32", typed("int32", data + "Date", 2932896), last_day if is_stored else None)]
     cases += [("UInt32", huge, None), ("DateTime", typed("string", None, "[]"), None), ("String", zoned, zoned[1])]
     check(
         engine,

@@ -60,8 +60,8 @@ final class BinaryTimes {
         return time.isAfter(FIRST) && time.isBefore(END);
     }
 
-    private static LocalDate requireDate32(LocalDate day) {
-        if (day.getYear() < 1900 || day.getYear() > 2299) {
+    private LocalDate requireDate32(LocalDate day) {
+        if (!table.fitsIntoDate32(day)) {
             throw new ArithmeticException(day + " does not fit into Date32");
         }
         return day;

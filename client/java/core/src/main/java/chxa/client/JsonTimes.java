@@ -31,6 +31,8 @@ final class JsonTimes {
     // In a text, ClickHouse takes the year 0000 for a recent one, and refuses the year 10000.
     private static final Instant TEXT_FIRST = Instant.parse("0001-01-01T00:00:00Z");
     private static final Instant TEXT_LAST = Instant.parse("9999-12-31T23:59:59.999999999Z");
+    private static final ZoneOffset EAST = ZoneOffset.ofHours(14);
+    private static final ZoneOffset WEST = ZoneOffset.ofHours(-12);
 
     private final TableSchema table;
     private final String format; // the user's date_time_input_format
@@ -112,7 +114,19 @@ final class JsonTimes {
             return since1970(time);
         }
         LocalDateTime clock = clockAt(time, timeIn(type));
-        return clock == null ? quoted(time) : clockFor(clock, timeIn(type));
+        return clock == null ? quoted(withOffset(time)) : clockFor(clock, timeIn(type));
+    }
+
+    /** Whether its year is between 1 and 9999 in some time zone. */
+    static boolean hasText(Instant time) {
+        return !time.isBefore(TEXT_FIRST.minusSeconds(EAST.getTotalSeconds()))
+            && !time.isAfter(TEXT_LAST.minusSeconds(WEST.getTotalSeconds()));
+    }
+
+    /** In UTC, unless the year is out of range there. */
+    private static String withOffset(Instant time) {
+        ZoneOffset offset = time.isBefore(TEXT_FIRST) ? EAST : time.isAfter(TEXT_LAST) ? WEST : null;
+        return offset == null ? time.toString() : DateTimeFormatter.ISO_OFFSET_DATE_TIME.format(time.atOffset(offset));
     }
 
     /** What a clock in the column's time zone shows. ClickHouse reads the text, for Java's zones have other rules. */

@@ -43,6 +43,7 @@ final class Literals {
     private static final long DATE_DAYS_MAX = 0xffff;
     private static final int EXPONENT_MAX = 400;
 
+    private final TableSchema table;
     private final boolean floatsAreExact;
     private final JsonTimes times;
 
@@ -54,6 +55,7 @@ final class Literals {
     }
 
     Literals(TableSchema table, JsonTimes times) {
+        this.table = table;
         floatsAreExact = table.parsesFloatsExactly();
         this.times = times;
     }
@@ -209,7 +211,7 @@ final class Literals {
         if (isDate(type)) {
             return date(day, type);
         }
-        require(!isDateTime(type) || day.getYear() >= 1 && day.getYear() <= 9999, value, type);
+        require(!isDateTime(type) || JsonTimes.hasText(value), value, type);
         return times.instant(value, type);
     }
 
@@ -236,7 +238,7 @@ final class Literals {
         }
         require(!type.name().equals("Date") || value.toEpochDay() >= 0 && value.toEpochDay() <= DATE_DAYS_MAX, value,
             type);
-        require(!type.name().equals("Date32") || value.getYear() >= 1900 && value.getYear() <= 2299, value, type);
+        require(!type.name().equals("Date32") || table.fitsIntoDate32(value), value, type);
         return quoted(value);
     }
 

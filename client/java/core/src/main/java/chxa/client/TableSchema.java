@@ -2,6 +2,7 @@
 package chxa.client;
 
 import java.net.URI;
+import java.time.LocalDate;
 import java.util.Collections;
 import java.util.Comparator;
 import java.util.HashMap;
@@ -18,6 +19,7 @@ import java.util.Set;
 public final class TableSchema {
     private static final String DISTRIBUTED = "Distributed";
     private static final int ACCESS_DENIED = 497;
+    private static final String LAST_DAY = "9999-12-31";
 
     private final String name;
     private final Map<String, ClickHouseType> columns = new LinkedHashMap<>();
@@ -38,7 +40,7 @@ public final class TableSchema {
             if (!column.text("default_type").isEmpty()) {
                 expressions.put(columnName, column.text("default_expression"));
             }
-            if (column.text("default_type").matches("MATERIALIZED|ALIAS")) {
+            if (isComputed(column)) {
                 computed.add(columnName);
                 continue;
             }
@@ -63,8 +65,10 @@ public final class TableSchema {
     public static TableSchema read(ChxaClient client, String database, String table) throws ChxaException {
         String name = ChxaClient.quote(database) + "." + ChxaClient.quote(table);
         HttpExchange.Answer described = describe(client, null, name);
+        boolean hasDate32 = rowsOf(described).stream() // or else the server may lack the function
+            .anyMatch(column -> !isComputed(column) && ClickHouseType.parse(column.text("type")).contains("Date32"));
         String statement = "SELECT timezone() AS zone, version() AS version, engine, engine_full, sorting_key, "
-            + "database, name, "
+            + "database, name, " + (hasDate32 ? "toDate32OrZero('" + LAST_DAY + "')" : "''") + " AS last_day, "
             + "(SELECT count() FROM system.settings WHERE " + TypedRows.unusualSettings() + ") AS unusual, "
             + "(SELECT count() FROM system.settings WHERE name = 'precise_float_parsing' AND value = '1') AS precise, "
             + "(SELECT any(value) FROM system.settings WHERE name = 'date_time_input_format') AS times "
@@ -90,6 +94,10 @@ public final class TableSchema {
                 null, null);
         }
         return new TableSchema(name, rowsOf(described), about.get(0), new ServerZones(client));
+    }
+
+    private static boolean isComputed(Json column) {
+        return column.text("default_type").matches("MATERIALIZED|ALIAS");
     }
 
     private static List<Json> rowsOf(HttpExchange.Answer answer) {
@@ -293,6 +301,12 @@ public final class TableSchema {
     /** See {@link EarlyTimes}. */
     boolean parsesEarlyTimesExactly() {
         return isServerAtLeast(26, 3);
+    }
+
+    /** Newer servers have the years 0 to 9999, and the others 1900 to 2299. */
+    boolean fitsIntoDate32(LocalDate day) {
+        return day.getYear() >= 1900 && day.getYear() <= 2299
+            || day.getYear() >= 0 && day.getYear() <= 9999 && LAST_DAY.equals(about.text("last_day"));
     }
 
     ServerZones zones() {
