@@ -285,6 +285,7 @@ final class Evaluation {
     private QuerySettings forReading(ClickHouseFormat format) {
         QuerySettings with = copy().setFormat(format).setQueryId(UUID.randomUUID().toString()).waitEndOfQuery(true);
         with.resetOption("clickhouse_setting_max_result_rows"); // of setMaxRows
+        with.setOption("compress", false); // the client cannot read a compressed 403, which 26.11 sends for a grant
         return with.resetOption(Work.WRITE_ID);
     }
 
