@@ -10,6 +10,7 @@ As a program it starts servers, puts their addresses into the environment and ru
 """
 import argparse
 import atexit
+import collections
 import concurrent.futures
 import contextlib
 import functools
@@ -58,16 +59,26 @@ class ServerFailed(Exception):
     """A server did not start; the message ends with its log's last lines."""
 
 
+_claims = collections.deque()
+
+
 def free_port():
-    """A port nobody listens on, below the range the kernel picks client ports from."""
+    """A port nobody listens on, below the range the kernel picks client ports from.
+
+    Its server may start later. So an abstract socket with its number keeps all tests from getting it meanwhile.
+    """
     for _ in range(1000):
         port = random.randrange(10240, 32000)
-        with socket.socket() as probe:
+        with socket.socket() as probe, socket.socket(socket.AF_UNIX) as claim:
             try:
                 probe.bind(("127.0.0.1", port))
+                claim.bind(f"\0chxa-test-port-{port}")
             except OSError:
                 continue
-            return port
+            _claims.append(claim.dup())
+        if len(_claims) > 100:
+            _claims.popleft().close()
+        return port
     raise ServerFailed("no free port")
 
 
