@@ -525,6 +525,7 @@ static void read_schema(struct loading *loading, const json_t *rows, const json_
     loading->table.schema = table_schema_encode(&schema);
     assert(loading->table.schema); /* read_engine has parsed the same text */
     loading->table.chains_defaults = table_schema_chains_defaults(&schema);
+    loading->table.has_time_of_day = table_schema_has_time_of_day(&schema);
     if (is_distributed(&loading->table))
         loading->table.structure = table_schema_structure(&schema);
     free(schema.columns);

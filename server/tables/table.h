@@ -153,6 +153,7 @@ struct ch_table {
     char **columns;    /* the default column list of an INSERT, in order */
     size_t n_columns;
     bool chains_defaults;        /* see table_schema_chains_defaults */
+    bool has_time_of_day;        /* see table_schema_has_time_of_day */
     struct cluster_route *route; /* of a Distributed table; else NULL */
     char *structure;  /* of a Distributed table: its columns and constraints, for a CREATE */
     size_t n_views;   /* materialized views that read from it; if all are hidden, just not 0 */

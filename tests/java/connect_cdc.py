@@ -226,4 +226,4 @@ def test_change_data_capture(engine, node, postgres, workers):
         return sum(one["checkpoint"]["meta"]["next"] for one in sinks)
 
     until(lambda: engine.count(table) == offsets(), lambda: (engine.count(table), offsets()))
-    assert [task["state"] for task in workers[0].tasks("orders")] == ["RUNNING"] * 2
+    assert [task["state"] for task in workers[0].tasks("orders")] == ["RUNNING"] * 2, told()

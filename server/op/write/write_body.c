@@ -385,11 +385,13 @@ static void inserted(void *arg, const struct ch_answer *answer)
 /* ClickHouse gains nothing by splitting such a body among threads. */
 #define SMALL_BODY_BYTES (1u << 20)
 
+/* One thread rejects a Time or Time64 that spans two of its buffers. Several get whole rows. */
 static bool needs_one_thread(const struct coord_write *write)
 {
     uint64_t bytes = write->body_ended ? write->write.body_bytes : write->body_bytes_told;
     return bytes > 0 && bytes <= SMALL_BODY_BYTES && write->graph->n_views == 0 &&
-           write->head.source != INSERT_SELECT && !write->inbox;
+           write->head.source != INSERT_SELECT && !write->inbox &&
+           !write->graph->tables[0].has_time_of_day;
 }
 
 /* True if the INSERT's blocks must become parts in their order. A client's SELECT gets the threads

@@ -137,6 +137,20 @@ bool table_schema_chains_defaults(const struct table_schema *schema)
     return false;
 }
 
+bool table_schema_has_time_of_day(const struct table_schema *schema)
+{
+    for (size_t i = 0; i < schema->n_columns; i++) {
+        const char *type = schema->columns[i].type;
+        struct insert_lexer lexer = {.text = type, .len = strlen(type)};
+        for (struct token token = insert_lexer_next(&lexer);
+             token.kind != TOKEN_END && token.kind != TOKEN_ERROR;
+             token = insert_lexer_next(&lexer))
+            if (token_is_word(&lexer, &token, "TIME") || token_is_word(&lexer, &token, "TIME64"))
+                return true;
+    }
+    return false;
+}
+
 char *table_schema_structure(const struct table_schema *schema)
 {
     static const char constraint[] = "CONSTRAINT ";

@@ -34,6 +34,8 @@ struct table_schema {
 char *table_schema_encode(const struct table_schema *schema);
 /* True if a DEFAULT may read a column that has a default itself. */
 bool table_schema_chains_defaults(const struct table_schema *schema);
+/* True if a column's type may contain Time or Time64. */
+bool table_schema_has_time_of_day(const struct table_schema *schema);
 /* The table's UUID, malloc'd; "": it has none. */
 char *table_schema_uuid(const char *schema);
 /* Returns a malloc'd copy of schema with the inode of the table's folder added. Without UUIDs, the

@@ -44,6 +44,21 @@ def test_a_small_write_has_one_thread_unless_its_client_says_otherwise(only_26, 
     assert engine.server.rows(f"SELECT parallel FROM {table} ORDER BY k") == [["0"], ["1"], ["1"]]
 
 
+@pytest.mark.both_pairs
+@pytest.mark.parametrize("kind", ["Time", pytest.param("Array(Nullable(Time64(3)))", marks=pytest.mark.slow)])
+def test_a_time_of_day_at_the_end_of_a_buffer(only_26, engine, client, xid, kind):
+    """With one thread, ClickHouse rejects such a value. The padding moves each of its bytes to that place."""
+    table, value = engine.table("t"), "12:34:56" if kind == "Time" else "['12:34:56.789']"
+    create = f"CREATE TABLE {table} (pad String, c {kind}) ENGINE = MergeTree ORDER BY tuple()"
+    engine.query(create, settings={"enable_time_time64_type": 1})
+    row = f"\t{value}\n".encode()
+    client.begin(xid).ok(201)
+    for padding in range(len(row)):
+        client.write(xid, f"INSERT INTO {table} FORMAT TSV", b"x" * padding + row * 50_000).ok()
+    client.commit(xid).ok()
+    assert engine.server.rows(f"SELECT c, count() FROM {table} GROUP BY c") == [[value, str(len(row) * 50_000)]]
+
+
 def test_a_time_limit_is_named(engine, start_node, xid):
     table = engine.make("t", "k UInt64", "ENGINE = MergeTree ORDER BY k")
     client = Client(start_node(engine, "sqlite", clickhouse_user="hasty").url, headers={"X-ClickHouse-User": "hasty"})
