@@ -148,7 +148,8 @@ def test_every_row_once(folder, engine_name, store_name):
         for writer in writers:
             writer.start()
         trouble, until = Trouble(clickhouse, chxad, proxy, chance), time.monotonic() + SECONDS
-        while time.monotonic() < until:
+        # On a busy machine, the first commit can take longer than that.
+        while time.monotonic() < until + (0 if any(writer.commits for writer in writers) else STUCK_SECONDS):
             time.sleep(chance.choice((0.05, 0.3, 1)))
             trouble.next()
         clickhouse.wait_up()
