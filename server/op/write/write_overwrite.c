@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The steps of a write with `overwrite` (record/record_overwrite.h). They refuse, before the body is
- * read, whatever the commit could not do or the caller may not.
+ * The steps of a write with `overwrite` (record/record_overwrite.h). They refuse whatever the
+ * commit could not do or the caller may not, if possible before the body is read.
  */
 #include "op/write/write_private.h"
 
@@ -337,17 +337,20 @@ static void partitions_known(void *arg, const struct ch_answer *answer)
     if (failure_ends_step(write, answer))
         return;
     const char *ids = ch_text(answer->rows, 0, 0);
-    const char *key = write->keys[write->n_overwrites_checked].text;
+    const struct partition_key *key = &write->keys[write->n_overwrites_checked];
     char *odd = find_odd_id(write, ids);
     int len = (int)strcspn(ids, ",");
+    bool is_date = odd && partition_key_may_give(key, odd);
     if (odd)
-        op_fail(&write->op, CHXA_E_OUTSIDE_OVERWRITE,
-                "%s.%s has PARTITION BY %.200s, which never gives the id %s. Name the partitions "
-                "as in system.parts.partition_id, which has a Date as YYYYMMDD and a DateTime as "
-                "seconds since 1970%s%.*s. An overwrite removes all rows of a partition%s. To keep "
-                "some, see \"Replace a part of a partition\" in overwrite.md",
-                table->database, table->table, key, odd,
-                len ? "; another partition has the id " : "", len, ids, span_of(key));
+        error_set(is_date ? &write->unless_rows : &write->op.error, CHXA_E_OUTSIDE_OVERWRITE,
+                  "%s.%s has PARTITION BY %.200s, which never gives the id %s. Name the partitions "
+                  "as in system.parts.partition_id, which has a Date as YYYYMMDD and a DateTime as "
+                  "seconds since 1970%s%.*s. An overwrite removes all rows of a partition%s. To "
+                  "keep some, see \"Replace a part of a partition\" in overwrite.md",
+                  table->database, table->table, key->text, odd,
+                  len ? "; another partition has the id " : "", len, ids, span_of(key->text));
+    if (odd && !is_date)
+        op_end(&write->op, CHXA_E_OUTSIDE_OVERWRITE);
     else
         next_table(write);
     free(odd);
@@ -412,6 +415,7 @@ void write_overwrite_clear(struct coord_write *write)
     for (size_t i = 0; write->keys && i < n_filled(write); i++)
         partition_key_clear(&write->keys[i]);
     free(write->keys);
+    error_clear(&write->unless_rows);
     free(write->born);
     replica_free(write->replica);
     mem_free_text(write->overwrite.value);
@@ -419,9 +423,19 @@ void write_overwrite_clear(struct coord_write *write)
 
 /* ---- for "record" ---- */
 
+/* A date in the place of a time may also be a moment of 1970. Rows settle that: they are either in
+ * the named partitions, or refused as outside. */
+static int check_dates(struct coord_write *write)
+{
+    for (size_t i = 0; i < n_filled(write); i++)
+        if (loses_rows(entry_at(write, i)) && entry_at(write, i)->rows)
+            return 0;
+    return write->unless_rows.code ? error_copy(&write->op.error, &write->unless_rows) : 0;
+}
+
 int write_check_overwrites(struct coord_write *write)
 {
-    int code = 0;
+    int code = check_dates(write);
     /* The client has its answer to a batched write, so the prepare must tell. */
     for (size_t i = 0; code == 0 && !write->batches && !write->share.batched && i < n_filled(write);
          i++)

@@ -96,6 +96,7 @@ struct coord_write {
     struct partition_key *keys;      /* one for each of them, if an overwrite needs any; or NULL */
     uint64_t *born;                  /* likewise, for op/shards/share_replicas.h */
     struct replica *replica;         /* of the last table that "born" has asked for */
+    struct error unless_rows;        /* refuses an overwrite that turns out to have no rows */
     uint64_t drop_bytes_max;         /* the caller's limit for an overwrite; 0: none */
     unsigned n_aliases;              /* that it has followed to its target */
     struct view_graph *graph;        /* a counted reference: the target and its views' targets */

@@ -119,6 +119,22 @@ def test_a_date_passes_beside_the_right_id_of_a_month(engine, client):
     assert engine.value(f"SELECT groupArray(toMonth(at)) FROM {table}") == "[11]"
 
 
+@pytest.mark.both_pairs
+def test_rows_prove_that_an_id_is_no_date(engine, client):
+    """As seconds, 20261220 is a minute of August 1970."""
+    minute = "toStartOfMinute(at)"
+    layout = f"ENGINE = ReplicatedMergeTree('/tables/{engine.database}/t', 'r1') PARTITION BY {minute} ORDER BY at"
+    table = engine.make("t", "at DateTime('UTC')", layout)
+    xid, statement = begin(client), insert(table)
+    answer = client.write(xid, statement, overwrite="20261220").fails("OUTSIDE_OVERWRITE")
+    assert "as seconds since 1970" in answer.error["message"]
+    answer = client.write(xid, statement, b"2026-12-20 00:00:00\n", overwrite="20261220").fails("OUTSIDE_OVERWRITE")
+    assert "does not replace: 1797724800." in answer.error["message"]
+    client.write(xid, statement, b"1970-08-23 12:07:00\n", overwrite="20261220").ok()
+    client.commit(xid).ok()
+    assert engine.rows(f"SELECT at, _partition_id FROM {table}") == [["1970-08-23 12:07:00", "20261220"]]
+
+
 @pytest.mark.slow
 @pytest.mark.both_pairs
 @pytest.mark.parametrize("order", [1, -1])

@@ -68,6 +68,16 @@ def test_copies_and_what_is_refused(shards):
 
 
 @pytest.mark.slow
+def test_a_date_is_no_id_of_a_time(shards):
+    table = shards.make("t", "k UInt64, at DateTime", "PARTITION BY toStartOfHour(at) ORDER BY at")
+    xid = begin(shards.client)
+    for body in (b"", b"1\t2026-12-20 00:00:00\n"):
+        shards.client.write(xid, insert(table), body, overwrite="20261220").fails("OUTSIDE_OVERWRITE")
+    shards.client.rollback(xid).ok()
+    until(lambda: not shards.staged(), shards.staged)
+
+
+@pytest.mark.slow
 def test_replicas_with_a_quorum(start_shards):
     shards = start_shards(n_shards=2, n_replicas=2, connect=deleter)
     table = shards.make("t", COLUMNS, LAYOUT, engine="ReplicatedMergeTree")
