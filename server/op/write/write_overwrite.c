@@ -330,25 +330,35 @@ static const char *span_of(const char *key)
     return strstr(key, "toYear(") || strstr(key, "toStartOfYear(") ? ", here a whole year" : "";
 }
 
+/* Gives no id as an example, because whoever pastes that loses another partition. */
+static void refuse_id(const struct ch_table *table, const char *key, const char *id,
+                      struct error *error)
+{
+    struct buf query = {0};
+    sql_put(&query,
+            "SELECT DISTINCT partition, partition_id FROM system.parts WHERE database = %q AND "
+            "table = %q",
+            table->database, table->table);
+    error_set(error, CHXA_E_OUTSIDE_OVERWRITE,
+              "%s.%s has PARTITION BY %.200s, which never gives the id %s. An id has a Date as "
+              "YYYYMMDD, a Date32 as days since 1970, and a DateTime as seconds since 1970. To "
+              "list the ids: %s. An overwrite removes all rows of a partition%s. To keep some, see "
+              "\"Replace a part of a partition\" in overwrite.md",
+              table->database, table->table, key, id, buf_str(&query), span_of(key));
+    buf_clear(&query);
+}
+
 static void partitions_known(void *arg, const struct ch_answer *answer)
 {
     struct coord_write *write = arg;
-    const struct ch_table *table = checked_table(write);
     if (failure_ends_step(write, answer))
         return;
-    const char *ids = ch_text(answer->rows, 0, 0);
     const struct partition_key *key = &write->keys[write->n_overwrites_checked];
-    char *odd = find_odd_id(write, ids);
-    int len = (int)strcspn(ids, ",");
+    char *odd = find_odd_id(write, ch_text(answer->rows, 0, 0));
     bool is_date = odd && partition_key_may_give(key, odd);
     if (odd)
-        error_set(is_date ? &write->unless_rows : &write->op.error, CHXA_E_OUTSIDE_OVERWRITE,
-                  "%s.%s has PARTITION BY %.200s, which never gives the id %s. Name the partitions "
-                  "as in system.parts.partition_id, which has a Date as YYYYMMDD and a DateTime as "
-                  "seconds since 1970%s%.*s. An overwrite removes all rows of a partition%s. To "
-                  "keep some, see \"Replace a part of a partition\" in overwrite.md",
-                  table->database, table->table, key->text, odd,
-                  len ? "; another partition has the id " : "", len, ids, span_of(key->text));
+        refuse_id(checked_table(write), key->text, odd,
+                  is_date ? &write->unless_rows : &write->op.error);
     if (odd && !is_date)
         op_end(&write->op, CHXA_E_OUTSIDE_OVERWRITE);
     else
@@ -378,7 +388,7 @@ static void key_known(void *arg, const struct ch_answer *answer)
     char *odd = is_first_key(write) ? find_odd_id(write, "") : NULL;
     if (odd)
         ch_select_tables(write->op.coord->client, CH_ROW("t"), partitions_known, write,
-                         "SELECT arrayStringConcat(arraySort(groupUniqArray(partition_id)), ',')"
+                         "SELECT arrayStringConcat(groupUniqArray(partition_id), ',')"
                          " FROM system.parts WHERE active AND database = %q AND table = %q",
                          table->database, table->table);
     else

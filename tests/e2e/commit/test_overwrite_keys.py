@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """What an overwrite concludes from partition keys: which ids there can be, and which views cut the rows alike."""
 
+import re
+
 import pytest
 
 from days import DELETER, begin, deleter, insert, staged
@@ -113,7 +115,8 @@ def test_a_date_passes_beside_the_right_id_of_a_month(engine, client):
     december = engine.value(f"SELECT max(_partition_id) FROM {table}")
     xid = begin(client)
     answer = client.write(xid, insert(table), overwrite="1-20261202,1-20261203").fails("OUTSIDE_OVERWRITE")
-    assert "as seconds since 1970; another partition has the id 1-" in answer.error["message"]
+    query = re.search(r"To list the ids: (.*?')\. ", answer.error["message"])[1]
+    assert december in [row[1] for row in engine.rows(query)]
     client.write(xid, insert(table), overwrite=f"1-20261201,{december}").ok()
     client.commit(xid).ok()
     assert engine.value(f"SELECT groupArray(toMonth(at)) FROM {table}") == "[11]"
