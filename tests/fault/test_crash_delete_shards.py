@@ -39,9 +39,13 @@ def forget_rows(pair):
 
 
 def story_delete(pair, fault):
+    """The member outlasts the owner's first look, so that commit.gather always sends a request of its own."""
+    run = next(serial)
     forget_rows(pair)
+    if pair.life is pair.owner:
+        pair.member.arm(f"commit.attach:before:delay={300 + run}")  # an unchanged fault would not fire again
     with pair.fault(fault):
-        pair.transaction(f"delete:{next(serial)}", "prepare", "commit", deletes=deletes_of(pair))
+        pair.transaction(f"delete:{run}", "prepare", "commit", deletes=deletes_of(pair))
 
 
 def story_one_phase(pair, fault):
