@@ -507,6 +507,18 @@ def min_and_max(world):
     return min(zip(world.names, world.tables)), max(zip(world.names, world.tables))
 
 
+def abandon_twice(client, xid):
+    """At once, and when n2 has lost its lock. Asking in between would make the last visit of a step a matter of luck."""
+
+    def is_gone():
+        answer = client.request("GET", "/v1/nodes")
+        return answer.status == 200 and not any(each["live"] for each in answer.ok()["nodes"] if each["node"] == "n2")
+
+    client.request("POST", client.path(xid, "abandon", reason="gone"))
+    until(is_gone, seconds=30)
+    return abandon(client, xid)
+
+
 def story_abandon(world, fault):
     """Another node began for a sink and is gone for good. Only it could commit that, so an operator ends it here."""
     run, life = next(serial), world.life
@@ -519,7 +531,7 @@ def story_abandon(world, fault):
     life.start()
     answer = life.call(lambda c: c.recover(name, 2, [xid])).ok()
     assert not answer["complete"] and answer["transactions"][0]["error"]["code"] == "NOT_OWNER", answer
-    assert life.call(lambda c: abandon(c, xid)).ok()["state"] == "Aborted"
+    assert life.call(lambda c: abandon_twice(c, xid)).ok()["state"] == "Aborted"
 
 
 def story_fsck(world, fault):
