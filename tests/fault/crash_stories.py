@@ -508,7 +508,7 @@ def min_and_max(world):
 
 
 def abandon_twice(client, xid):
-    """At once, and when n2 has lost its lock. Asking in between would make the last visit of a step a matter of luck."""
+    """At once, and when n2 has lost its lock. Asking in between would leave the number of visits to the clock."""
 
     def is_gone():
         answer = client.request("GET", "/v1/nodes")
