@@ -237,6 +237,7 @@ BATCHED_KINDS = {kind: 0.1 for kind in KINDS} | {"stat": 1.1, "all": 14}
 
 
 @pytest.mark.parametrize("store_name", ("sqlite",))
+@pytest.mark.memory
 def test_system_calls_of_a_batched_write(engine, store_name, start_node, xid):
     """It touches no file, but a worker looks whether the table's definition is still the same."""
     node = start_node(engine, store_name, sync_files_max=0)
