@@ -32,17 +32,21 @@ def test_after_a_kill_the_rows_of_one_run_are_there_once(shop, engine, client, t
             if prepare:
                 txn.prepare()
 
-    for place in itertools.count(prepare, STEP):
-        name, first, second = f"day-{place}", [10 * place, 10 * place + 1], [10 * place + 1, 10 * place + 2]
+    place = int(prepare)
+    for run in range(120):
+        name, first, second = f"day-{run}", [10 * run, 10 * run + 1], [10 * run + 1, 10 * run + 2]
         killed = run_and_kill(tap, place, tapped, lambda: script(name, first))
         replay = shop.load(name, second, compare=False).replay
         expected += first if replay else second
         assert shop.numbers() == expected
         assert shop.load(name, first if replay else second).replay
-        if not killed:
+        if killed:
+            replays.add(replay)
+        elif True in replays:
             break
-        replays.add(replay)
-    assert replays == {False, True} or STEP > 1 and False in replays
+        # TCP may join pieces, so a run can end before its place although no kill has come after a commit yet.
+        place += STEP if killed else -1
+    assert replays == {False, True} and not killed
     assert place > 30 and shop.numbers() == expected
     assert client.list(unfinished=1).ok()["transactions"] == []
 
