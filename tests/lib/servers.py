@@ -368,9 +368,12 @@ class ClickHouse18(ClickHouse):
         self.write_users()
 
     def write_users(self):
-        """A running server reads them again by itself."""
-        self.folder.joinpath("users.new").write_text(self.with_own(USERS_18))
-        self.folder.joinpath("users.new").rename(self.folder / "users.xml")
+        """A running server reads them again by itself, but only if the file's time is in another second."""
+        new, current = self.folder / "users.new", self.folder / "users.xml"
+        new.write_text(self.with_own(USERS_18))
+        if current.exists():
+            os.utime(new, (current.stat().st_mtime + 1,) * 2)
+        new.rename(current)
 
     def command(self):
         return ["/usr/sbin/clickhouse-server", f"--config-file={self.folder}/config.xml"]

@@ -311,7 +311,6 @@ def other_users(engine, text, account):
 
     def read(text):
         server.users = text
-        time.sleep(1.1 if engine.is_old else 0)  # 18.16 tells files apart by the second
         server.write_users()
         if not engine.is_old or server.process.poll() is not None:
             server.stop()
