@@ -74,7 +74,8 @@ def test_the_way_out(home):
         print("restarted with", until(lambda: client.metrics("store_bytes|store_records")))
         client.begin("new").fails("BUSY")
         client.commit("waits").ok()
-        until(lambda: client.metrics("store_records") == [1], seconds=300, pause=1)
+        until(lambda: client.metrics("store_records") == [1], seconds=300)
+        await_rounds(node, 1)  # the forecast counts emptied folders of done/ until the next round removes them
         assert "budget" not in Tool(node.url)("doctor").out
         client.begin("new").ok(201)
         assert client.sink("job").ok()["checkpoint"]["xid"] == "model"
