@@ -33,6 +33,7 @@ def released():
         ("c4d4f8c", "0.5.0", 0),
         ("6897112c", "0.6.0", 0),
         ("13e12d9e", "0.7.0", 0),
+        ("e5b44660", "0.8.0", 0),
     ],
 )
 def test_released_offsets(revision, version, left_open, engine, start_node, connect, released):
