@@ -6,7 +6,7 @@
 #define CHXA_CH_CH_VERSION_H
 
 /* Oldest first. test_doctor.py compares this with the versions that the tests run. */
-#define CH_VERSIONS_TESTED "18.16, 24.8, 25.8, 26.3, 26.7, 26.11"
+#define CH_VERSIONS_TESTED "18.16, 24.8, 25.8, 26.3, 26.7, 26.12"
 
 enum ch_version_rank { CH_VERSION_OLDER, CH_VERSION_TESTED, CH_VERSION_BETWEEN, CH_VERSION_NEWER };
 

@@ -16,7 +16,7 @@ COLUMNS = "key UInt64, at DateTime, name String, value Float64"
 MANY_PARTS = "parts_to_delay_insert = 1000000, parts_to_throw_insert = 1000000"
 NO_MERGES = "max_bytes_to_merge_at_max_space_in_pool = 1, max_bytes_to_merge_at_min_space_in_pool = 1"
 TICKS = os.sysconf("SC_CLK_TCK")
-ENGINES = {"18": "18.16", "25": "25.8", "26": "26.11"}
+ENGINES = {"18": "18.16", "25": "25.8", "26": "26.12"}
 
 
 class LoadFailed(Exception):

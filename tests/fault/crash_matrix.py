@@ -130,8 +130,8 @@ def tell_all(world, story, faults):
     world.life.stop()
 
 
-PAIRS = [("18.16", "zookeeper"), ("25.8", "zookeeper"), ("26.11", "sqlite")]
-ALL_PAIRS = [*PAIRS, ("18.16", "sqlite"), ("26.11", "zookeeper")]
+PAIRS = [("18.16", "zookeeper"), ("25.8", "zookeeper"), ("26.12", "sqlite")]
+ALL_PAIRS = [*PAIRS, ("18.16", "sqlite"), ("26.12", "zookeeper")]
 
 
 def assert_visited(visits, steps):

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The soak: sinks write numbered rows while everything is killed, stopped, cut off and restarted.
 
-    tests/fault/soak.py [--minutes N] [--seed S] [--pairs 18.16/zookeeper,26.11/sqlite,…]
+    tests/fault/soak.py [--minutes N] [--seed S] [--pairs 18.16/zookeeper,26.12/sqlite,…]
 
 For each pair of engine and store in turn: chxad, ClickHouse with a second replica, ZooKeeper, and a proxy before
 ClickHouse and before ZooKeeper. On 26.7 one replicated table is altered all the time. A round lasts up to two minutes;
@@ -39,7 +39,7 @@ from soak_sinks import ABORT, COLUMNS, COMMIT, DAYS, Ledger, NamedSink, Sink, WR
 from soak_strays import Strays  # noqa: E402
 from tables import Engine, is_ours  # noqa: E402
 
-PAIRS = [("18.16", "zookeeper"), ("26.11", "sqlite"), ("26.11", "zookeeper"), ("18.16", "sqlite")]
+PAIRS = [("18.16", "zookeeper"), ("26.12", "sqlite"), ("26.12", "zookeeper"), ("18.16", "sqlite")]
 ROUND_SECONDS = 120
 HEAL_SECONDS = 180
 STALE_REASON_SECONDS = 15  # after a start of ClickHouse, a reason may still be of the time before

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The soak with migrations: connectors and then jobs write, while their tables are altered every few seconds.
 
-    tests/fault/soak_migrations.py [--minutes N] [--seed S] [--only connectors|jobs] [--engines 25.8,26.11]
+    tests/fault/soak_migrations.py [--minutes N] [--seed S] [--only connectors|jobs] [--engines 25.8,26.12]
 
 Each part takes N minutes. soak_together.py describes the jobs. The connectors are a Connect worker and a Flink job.
 
@@ -236,7 +236,7 @@ def main():
     parser.add_argument("--minutes", type=float, default=15)
     parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(1, 10**6))
     parser.add_argument("--only", choices=("connectors", "jobs"))
-    parser.add_argument("--engines", default="25.8,26.11", help="of the jobs")
+    parser.add_argument("--engines", default="25.8,26.12", help="of the jobs")
     arguments = parser.parse_args()
     signal.signal(signal.SIGTERM, ended_early)
     faulthandler.register(signal.SIGUSR1)  # where each thread is

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The soak on shards: sinks and a Flink job write into Distributed tables while everything is killed and cut off.
 
-    tests/fault/soak_shards.py [--minutes N] [--seed S] [--engines 26.11,18.16]
+    tests/fault/soak_shards.py [--minutes N] [--seed S] [--engines 26.12,18.16]
 
 For each version in turn: ZooKeeper, 2 shards x 2 replicas, and a chxad beside each server. Proxies stand before each
 node, and between it and its ClickHouse and its store. A member is slow, a disk is full, or a server gets another
@@ -443,7 +443,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--minutes", type=float, default=5)
     parser.add_argument("--seed", default=str(random.SystemRandom().randrange(1, 10**6)))
-    parser.add_argument("--engines", default="26.11,18.16")
+    parser.add_argument("--engines", default="26.12,18.16")
     arguments = parser.parse_args()
     engines = arguments.engines.split(",")
     signal.signal(signal.SIGTERM, soak.ended_early)

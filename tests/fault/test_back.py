@@ -78,7 +78,7 @@ def check_store_story(story):
         ("18.16", "sqlite", 1, True),
         ("25.8", "sqlite", 1, True),
         slow("18.16", "zookeeper", 1, False),
-        slow("26.11", "zookeeper", 2, False),
+        slow("26.12", "zookeeper", 2, False),
         slow("18.16", "zookeeper", 2, True),
     ],
 )
@@ -93,10 +93,10 @@ def test_the_store_goes_back(make_world, engine_name, store_name, n_shards, rest
     [
         ("18.16", "sqlite", 1, 0, "copy", True),
         ("25.8", "sqlite", 1, 0, "copy", True),
-        slow("26.11", "sqlite", 1, 0, "copy", True),
+        slow("26.12", "sqlite", 1, 0, "copy", True),
         slow("18.16", "sqlite", 1, 0, "copy", False),
         slow("18.16", "sqlite", 1, 0, "snapshot", True),
-        slow("26.11", "zookeeper", 2, 0, "copy", True),
+        slow("26.12", "zookeeper", 2, 0, "copy", True),
         slow("18.16", "zookeeper", 2, 0, "snapshot", True),
         slow("18.16", "zookeeper", 2, 1, "copy", False),
         slow("18.16", "zookeeper", 2, 1, "snapshot", True),

@@ -13,7 +13,7 @@ from python_package import chxa, library
 from rest import until
 from tool import Tool
 
-pytestmark = [pytest.mark.slow, pytest.mark.parametrize("engine_name,store_name", [("26.11", "sqlite")])]
+pytestmark = [pytest.mark.slow, pytest.mark.parametrize("engine_name,store_name", [("26.12", "sqlite")])]
 
 
 def replace_by_copy(path):

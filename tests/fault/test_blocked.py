@@ -172,7 +172,7 @@ def test_altered_just_before_and_merged_since(engine, store, home):
 
 
 @pytest.mark.versions
-@pytest.mark.parametrize("engine_name,store_name", [("26.11", "sqlite")])
+@pytest.mark.parametrize("engine_name,store_name", [("26.12", "sqlite")])
 @pytest.mark.parametrize("before", [5, 0])
 def test_never_sent_and_much_has_happened_since(engine, store, home, before):
     """chxad died before the ATTACH went out, and ZooKeeper's log has forgotten that time. Its list of ids tells all the same;
@@ -192,7 +192,7 @@ def test_never_sent_and_much_has_happened_since(engine, store, home, before):
 
 
 @pytest.mark.versions
-@pytest.mark.parametrize("engine_name,store_name", [("26.11", "sqlite")])
+@pytest.mark.parametrize("engine_name,store_name", [("26.12", "sqlite")])
 @pytest.mark.parametrize("deduplicates", [True, False])
 def test_attached_and_much_has_happened_since(engine, store, home, deduplicates):
     """The parts are merged away, and ZooKeeper's log has forgotten them. Without their ids, nothing is known."""

@@ -62,7 +62,7 @@ def ends_as(client, xid, state, reason):
     assert (answer["state"], answer["reason"]) == (state, reason)
 
 
-@pytest.mark.parametrize("engine_name", ["26.11"])
+@pytest.mark.parametrize("engine_name", ["26.12"])
 @pytest.mark.parametrize("store_name", ["sqlite"])
 class TestTimeouts:
     def test_idle(self, start, engine, table):
@@ -139,7 +139,7 @@ class TestTimeouts:
         ends_as(client, "old", "Aborted", TOTAL)
 
 
-@pytest.mark.parametrize("engine_name", ["26.11"])
+@pytest.mark.parametrize("engine_name", ["26.12"])
 @pytest.mark.parametrize("back_ms", [2000, YEAR])
 def test_a_sink_restarts_where_it_was(start, engine, table, back_ms):
     """Two sinks take turns, the wall clock steps back (by more than the test then waits): what each committed last is what it began last, so a restart by the
@@ -166,7 +166,7 @@ def test_a_sink_restarts_where_it_was(start, engine, table, back_ms):
     assert engine.count(table) == 16
 
 
-@pytest.mark.parametrize("engine_name", ["26.11"])
+@pytest.mark.parametrize("engine_name", ["26.12"])
 def test_retention_and_history(start, table):
     """Finished records go when their time is over; a late retry is then told where the history begins, also by a
     process that began later."""

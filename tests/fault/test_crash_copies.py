@@ -335,7 +335,7 @@ def steady_visits(cluster, name, engine_name):
 
 
 @pytest.mark.big
-@pytest.mark.parametrize("engine_name,kind", [*(("25.8", kind) for kind in KINDS), ("26.11", "crash")])
+@pytest.mark.parametrize("engine_name,kind", [*(("25.8", kind) for kind in KINDS), ("26.12", "crash")])
 @pytest.mark.parametrize("name", STORIES)
 def test_matrix(start_cluster, engine_name, name, kind):
     cluster = start_cluster(STORIES[name].n_shards)

@@ -79,14 +79,14 @@ def visits(world, engine_name, store_name):
     return visited_by(world, "inbox", (engine_name, store_name))
 
 
-@pytest.mark.parametrize(("engine_name", "store_name"), [("26.11", "sqlite")])
+@pytest.mark.parametrize(("engine_name", "store_name"), [("26.12", "sqlite")])
 def test_sample(world, visits, engine_name, store_name):
     assert_visited(visits, steps_in_code("FOR_INBOX"))
     tell_all(world, "inbox", sample_of(visits, steps_in_code("FOR_INBOX")))
 
 
 @pytest.mark.big
-@pytest.mark.parametrize(("engine_name", "store_name"), [("25.8", "zookeeper"), ("26.11", "sqlite")])
+@pytest.mark.parametrize(("engine_name", "store_name"), [("25.8", "zookeeper"), ("26.12", "sqlite")])
 @pytest.mark.parametrize("kind", KINDS)
 def test_matrix(world, visits, engine_name, store_name, kind):
     tell_all(world, "inbox", faults_of(visits, kind))

@@ -47,7 +47,7 @@ def test_sample(world, visits, engine_name, store_name):  # noqa: F811
 
 
 @pytest.mark.big
-@pytest.mark.parametrize(("engine_name", "store_name"), [("25.8", "zookeeper"), ("26.11", "sqlite")])
+@pytest.mark.parametrize(("engine_name", "store_name"), [("25.8", "zookeeper"), ("26.12", "sqlite")])
 @pytest.mark.parametrize("kind", KINDS)
 def test_matrix(world, visits, engine_name, store_name, kind):  # noqa: F811
     tell_all(world, "preview", faults_of(visits, kind))

@@ -19,7 +19,7 @@ from rest import until
 from tables import Engine
 
 ONE_PAIR = [("18.16", "sqlite"), ("25.8", "sqlite")]
-BOTH_ENGINES = [("18.16", "sqlite"), ("26.11", "sqlite")]
+BOTH_ENGINES = [("18.16", "sqlite"), ("26.12", "sqlite")]
 
 
 @pytest.fixture
@@ -98,7 +98,7 @@ def test_a_mutation_is_no_room(engine, store, home, settings):
     half.ends_well()
 
 
-@pytest.mark.parametrize("engine_name,store_name", [("26.11", "sqlite")])
+@pytest.mark.parametrize("engine_name,store_name", [("26.12", "sqlite")])
 def test_what_was_gone_early_is_never_merged_away(engine, store, home):
     """The room that is left when the sources of merges are removed changes nothing."""
     settings = forgets_soon(engine).replace("lifetime = 1", "lifetime = 99")
@@ -147,7 +147,7 @@ def test_room_in_a_merged_part_proves_nothing(engine, store, home, attached):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("engine_name,store_name", [("26.11", "sqlite")])
+@pytest.mark.parametrize("engine_name,store_name", [("26.12", "sqlite")])
 def test_moved_to_another_table_before_a_reboot(engine, store, home):
     """The table is as empty as after a power cut. But the other one links to the staged files."""
     half = Half(engine, store, home, DEFINITION + " SETTINGS old_parts_lifetime = 0", fault="commit.attach:after")

@@ -11,7 +11,7 @@ import servers
 from tables import Engine
 
 
-@pytest.mark.parametrize("engine_name", ["26.11"])
+@pytest.mark.parametrize("engine_name", ["26.12"])
 def test_who_does_not_wait_learns_of_the_end(node, engine):
     """wait_ms=0 on a finished transaction, which is no longer in memory: 200, not for ever "no answer yet"."""
     table = engine.make("t", "d Date, a UInt64", "ENGINE = MergeTree ORDER BY a")
@@ -24,7 +24,7 @@ def test_who_does_not_wait_learns_of_the_end(node, engine):
     client.commit("nobody", wait_ms=0).fails("TXN_NOT_FOUND")
 
 
-@pytest.mark.parametrize("engine_name", ["26.11"])
+@pytest.mark.parametrize("engine_name", ["26.12"])
 def test_the_store_away_is_no_idle_time(lab, engine, folder):
     """Longer away than idle_timeout_ms: nobody could be heard meanwhile, so nothing is idle when it is back."""
     table = engine.make("t", "a UInt64", "ENGINE = MergeTree ORDER BY a")

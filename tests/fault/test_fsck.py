@@ -24,7 +24,7 @@ def findings(life):
     return life.client.request("GET", "/v1/fsck").ok()["findings"]
 
 
-@pytest.mark.parametrize("engine_name", ["26.11"])
+@pytest.mark.parametrize("engine_name", ["26.12"])
 @pytest.mark.parametrize(
     "fault",
     [
@@ -42,7 +42,7 @@ def test_a_commit_that_clears_up(life, engine, fault):
     assert life.fired()
 
 
-@pytest.mark.parametrize("engine_name", ["26.11"])
+@pytest.mark.parametrize("engine_name", ["26.12"])
 def test_a_commit_that_began_meanwhile(life, engine):
     """Its parts stand in detached/ when fsck looks, and the store did not know it when fsck asked."""
     life.arm("fsck.tables:before:delay=1000,commit.send:before:delay=600000")

@@ -127,7 +127,7 @@ class Trouble:
 
 
 @pytest.mark.big
-@pytest.mark.parametrize("engine_name,store_name", [("18.16", "zookeeper"), ("26.11", "sqlite")])
+@pytest.mark.parametrize("engine_name,store_name", [("18.16", "zookeeper"), ("26.12", "sqlite")])
 def test_every_row_once(folder, engine_name, store_name):
     home = folder / f"batches-{next(_numbers)}"
     home.mkdir()

@@ -149,8 +149,8 @@ def rounds(lab, strike, count=ROUNDS):
         lab.drop(table)
 
 
-PAIRS = [("18.16", "zookeeper"), ("26.11", "sqlite")]
-ON_REPLICAS = [("18.16", "sqlite", True), ("26.11", "sqlite", True)]
+PAIRS = [("18.16", "zookeeper"), ("26.12", "sqlite")]
+ON_REPLICAS = [("18.16", "sqlite", True), ("26.12", "sqlite", True)]
 
 
 @pytest.mark.versions
@@ -259,7 +259,7 @@ class Replaced:
 @pytest.mark.big
 @pytest.mark.parametrize(
     "engine_name,store_name,replicated",
-    [("18.16", "zookeeper", False), ("26.11", "zookeeper", False), ("18.16", "zookeeper", True), ("26.11", "zookeeper", True)],
+    [("18.16", "zookeeper", False), ("26.12", "zookeeper", False), ("18.16", "zookeeper", True), ("26.12", "zookeeper", True)],
 )
 def test_chxad_replaced_while_it_sleeps(kill_lab):
     """What it had begun to attach goes in once, whoever ends it; the one that was replaced ends itself."""
@@ -314,7 +314,7 @@ def test_replica_cut_off_from_zookeeper_while_it_attaches(kill_lab):
 
 
 @pytest.mark.big
-@pytest.mark.parametrize("engine_name,store_name,replicated", [("26.11", "sqlite", True)])
+@pytest.mark.parametrize("engine_name,store_name,replicated", [("26.12", "sqlite", True)])
 def test_table_that_does_not_load(kill_lab):
     """The part that ZooKeeper does not know is most of the table. A newer ClickHouse starts, and leaves the table
     read-only. The operator does what the commit's reason says, and chxad finishes."""

@@ -16,7 +16,7 @@ ROWS = b"".join(b"%d\n" % n for n in range(10))
 class Replica(Lab):
     """One replica, and a prepared transaction for its table."""
 
-    def __init__(self, home, engine="26.11", flags=("--insert_keeper_max_retries=2",)):
+    def __init__(self, home, engine="26.12", flags=("--insert_keeper_max_retries=2",)):
         super().__init__(home, engine, "sqlite", True, alone=True, flags=flags, clickhouse_timeout_ms=60000)
         self.engine = self.engines[0]
         self.table = self.insist(lambda: self.engine.make("t", "a UInt64", "ENGINE = ReplicatedMergeTree('/lost/t', 'r1') ORDER BY a"))

@@ -10,7 +10,7 @@ from rest import until
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("engine_name", ["25.8", "26.11"])
+@pytest.mark.parametrize("engine_name", ["25.8", "26.12"])
 @pytest.mark.parametrize("fate", ["merged", "truncated", "lost", "lost and dropped"])
 def test_a_published_part_that_is_gone_needs_proof(engine, home, fate):
     definition = f"ENGINE = ReplicatedMergeTree('/lost-part/{home.name}', 'r') ORDER BY k"

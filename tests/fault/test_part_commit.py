@@ -18,7 +18,7 @@ from tables import is_ours
 _numbers = itertools.count(1)
 
 
-@pytest.fixture(scope="module", params=["18.16", "26.11"])
+@pytest.fixture(scope="module", params=["18.16", "26.12"])
 def engine_name(request):
     return request.param
 
@@ -92,7 +92,7 @@ def stay_away(lab):
 
 def ask_less(lab):
     """By default 26.7 asks for minutes."""
-    if lab.clickhouse.engine == "26.11" and not lab.clickhouse.flags:
+    if lab.clickhouse.engine == "26.12" and not lab.clickhouse.flags:
         lab.clickhouse.flags = ("--insert_keeper_max_retries=2",)
         kill(lab)
 

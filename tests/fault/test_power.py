@@ -143,7 +143,7 @@ SAMPLES = {
     ("18.16", "zookeeper", True): ("commit.attach:after", "commit"),
     ("25.8", "sqlite", False): ("write", "prepare", "commit.move:after", "commit.attach:after", "commit"),
     ("25.8", "zookeeper", True): ("commit.attach:after", "commit"),
-    ("26.11", "sqlite", False): ("commit.attach:after",),
+    ("26.12", "sqlite", False): ("commit.attach:after",),
 }
 
 
@@ -160,14 +160,14 @@ def test_many_broken_parts(machine, replicated):
         cut_at(machine, replicated, place, names_first=True, partitions="a")
 
 
-@pytest.mark.parametrize("engine_name,store_name,replicated", [("26.11", "sqlite", False)])
+@pytest.mark.parametrize("engine_name,store_name,replicated", [("26.12", "sqlite", False)])
 def test_a_scratch_table_loads_however_broken_it_is(machine, replicated):
     """It has its target's settings. This limit stands for the defaults: 100 parts, or 1 GiB."""
     cut_at(machine, replicated, "write", names_first=True, settings="SETTINGS max_suspicious_broken_parts = 2")
 
 
 @pytest.mark.big
-@pytest.mark.parametrize("engine_name", ["18.16", "26.11"])
+@pytest.mark.parametrize("engine_name", ["18.16", "26.12"])
 @pytest.mark.parametrize("store_name,names_first", [("sqlite", True), ("zookeeper", False)])
 @pytest.mark.parametrize("replicated", [False, True])
 @pytest.mark.parametrize("operation", ANSWERS)
@@ -188,7 +188,7 @@ def test_conversion_sample(machine, replicated):
 @pytest.mark.big
 @pytest.mark.parametrize(
     "engine_name,store_name,names_first,replicated",
-    [("25.8", "zookeeper", False, True), ("26.11", "sqlite", True, False)],
+    [("25.8", "zookeeper", False, True), ("26.12", "sqlite", True, False)],
 )
 @pytest.mark.parametrize("operation", ["convert", "prepare", "commit"])
 def test_conversion_matrix(machine, replicated, operation, names_first):
@@ -200,7 +200,7 @@ def test_conversion_matrix(machine, replicated, operation, names_first):
 
 @pytest.mark.versions
 @pytest.mark.slow
-@pytest.mark.parametrize("engine_name,store_name", [("26.11", "sqlite")])
+@pytest.mark.parametrize("engine_name,store_name", [("26.12", "sqlite")])
 @pytest.mark.parametrize("replicated", [False, True])
 def test_the_steps_that_touch_parts(machine, replicated):
     """For the tier versions: ATTACH writes other files into a part on each version."""

@@ -148,7 +148,7 @@ def test_sample(machines, role):
 
 
 @pytest.mark.big
-@pytest.mark.parametrize("engine_name,names_first", [("18.16", False), ("26.11", True)])
+@pytest.mark.parametrize("engine_name,names_first", [("18.16", False), ("26.12", True)])
 @pytest.mark.parametrize("role", ROLES)
 @pytest.mark.parametrize("heads", [("write.", "share."), ("prepare.",), ("commit.", "look.")], ids=ANSWERS)
 def test_matrix(machines, heads, names_first):

@@ -21,7 +21,7 @@ _numbers = itertools.count(1)
 
 @pytest.fixture(scope="module")
 def replica(folder):
-    lab = Lab(folder, "26.11", "sqlite", replicated=True, alone=True)
+    lab = Lab(folder, "26.12", "sqlite", replicated=True, alone=True)
     lab.clickhouse.kill()
     config = lab.clickhouse.folder / "config.xml"  # so that nobody has to wait 40 s for the end of the old session
     config.write_text(config.read_text().replace("<session_timeout_ms>30000<", "<session_timeout_ms>2000<"))

@@ -41,7 +41,7 @@ REPLICATED = "ENGINE = ReplicatedMergeTree('/tables/resolve%d', '{replica}') PAR
 
 @pytest.mark.parametrize(
     "engine_name,store_name,replicated",
-    [("18.16", "zookeeper", False), ("18.16", "zookeeper", True), ("26.11", "zookeeper", False), ("26.11", "zookeeper", True)],
+    [("18.16", "zookeeper", False), ("18.16", "zookeeper", True), ("26.12", "zookeeper", False), ("26.12", "zookeeper", True)],
 )
 @pytest.mark.parametrize(
     "fault", [None, "commit.look:after", "commit.retreat:before", "commit.retreat:sent", "commit.retreat:after",
@@ -110,7 +110,7 @@ def test_discard_does_not_deny_rows_that_may_be_attached(engine, store, home, st
     half.life.stop()
 
 
-@pytest.mark.parametrize("engine_name,store_name", [("26.11", "sqlite"), ("18.16", "zookeeper")])
+@pytest.mark.parametrize("engine_name,store_name", [("26.12", "sqlite"), ("18.16", "zookeeper")])
 def test_convert_what_a_replica_lacks(engine, store, home):
     """The first of three parts was attached, the second could not be cloned; then came an ALTER."""
     name = f"half{next(_numbers)}"
@@ -132,7 +132,7 @@ def test_convert_what_a_replica_lacks(engine, store, home):
     engine.clean_staged()
 
 
-@pytest.mark.parametrize("engine_name,store_name", [("26.11", "sqlite")])
+@pytest.mark.parametrize("engine_name,store_name", [("26.12", "sqlite")])
 def test_a_rollback_goes_before_a_conversion(engine, store, home):
     """It was answered 202: what it was for must not appear later."""
     name = f"late{next(_numbers)}"
@@ -152,7 +152,7 @@ def test_a_rollback_goes_before_a_conversion(engine, store, home):
     life.stop()
 
 
-@pytest.mark.parametrize("engine_name,store_name", [("26.11", "sqlite")])
+@pytest.mark.parametrize("engine_name,store_name", [("26.12", "sqlite")])
 def test_a_table_is_gone_after_its_conversion(engine, store, home):
     """The converted rows are in it, so the commit has no use for the table any more."""
     half = Half(engine, store, home)
@@ -168,7 +168,7 @@ def test_a_table_is_gone_after_its_conversion(engine, store, home):
     half.life.stop()
 
 
-@pytest.mark.parametrize("engine_name,store_name", [("26.11", "sqlite")])
+@pytest.mark.parametrize("engine_name,store_name", [("26.12", "sqlite")])
 def test_restored_rows_get_the_whole_retention(engine, store, home):
     """It counts from the end of the restored transaction, not from the end of the old one."""
     half = Half(engine, store, home, fault="commit.decide:after")
@@ -187,7 +187,7 @@ def test_restored_rows_get_the_whole_retention(engine, store, home):
     assert ages[f"{half.xid}:restored"] != ages[half.xid]
 
 
-@pytest.mark.parametrize("engine_name,store_name", [("26.11", "sqlite"), ("18.16", "zookeeper")])
+@pytest.mark.parametrize("engine_name,store_name", [("26.12", "sqlite"), ("18.16", "zookeeper")])
 @pytest.mark.parametrize("place", ["create:before", "write:sent", "drop:after"])
 def test_killed_in_the_second_round_of_a_conversion(engine, store, home, place):
     """The first round's rows are staged already. The next conversion neither doubles nor reorders them."""

@@ -25,7 +25,7 @@ def pair(engine, lab, home):
             server.stop()
 
 
-@pytest.mark.parametrize("engine_name", ["26.11"])
+@pytest.mark.parametrize("engine_name", ["26.12"])
 def test_second_is_not_ready_while_the_first_lives(pair):
     first, second = pair
     second.spawn()
@@ -36,7 +36,7 @@ def test_second_is_not_ready_while_the_first_lives(pair):
     second.wait_up()
 
 
-@pytest.mark.parametrize("engine_name", ["26.11"])
+@pytest.mark.parametrize("engine_name", ["26.12"])
 def test_first_that_slept_changes_nothing(pair, engine):
     """The first sleeps in the middle of a transaction; the second takes over and ends it; the first wakes."""
     first, second = pair

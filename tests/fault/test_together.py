@@ -6,7 +6,7 @@ import pytest
 from soak_together import cluster, headline, played
 
 
-@pytest.mark.parametrize("engine_name,seed", [("25.8", 24), ("26.11", 17)])
+@pytest.mark.parametrize("engine_name,seed", [("25.8", 24), ("26.12", 17)])
 def test_seed(home, engine_name, seed):
     with cluster(home, engine_name) as clickhouses, played(clickhouses, home / "seed", seed, strikes=2) as one:
         print(headline(one.ledger.counts))

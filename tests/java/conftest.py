@@ -25,7 +25,7 @@ OPENS = [f"--add-opens=java.base/java.{package}=ALL-UNNAMED" for package in ("la
 JVM = ["java", "-ea", "-Xmx512m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
 
 
-@pytest.fixture(params=["25.8", "26.11"])
+@pytest.fixture(params=["25.8", "26.12"])
 def engine_name(request):
     return request.param
 

@@ -83,7 +83,7 @@ def test_takeover(engine, node, table, classpath):
     assert engine.count(table) == 0 and engine.staged() == []
 
 
-@pytest.mark.parametrize("engine_name", ["18.16", "25.8", "26.11"])
+@pytest.mark.parametrize("engine_name", ["18.16", "25.8", "26.12"])
 def test_address_of_clickhouse(engine, classpath):
     run([*JVM, "-cp", classpath, "Core", "clickhouse", engine.server.url, "t"])
 

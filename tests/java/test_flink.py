@@ -162,7 +162,7 @@ def test_chxad_is_killed(jobs):
 @pytest.mark.slow
 def test_two_nodes(flink, classes, start_pair, tmp_path):
     """Transactions alternate between the nodes. Each has its share of the rows."""
-    pair, nodes = start_pair("26.11")
+    pair, nodes = start_pair("26.12")
     engines = [Engine(engine.server, "dbshared") for engine in pair]
     for engine in engines:
         engine.create()

@@ -146,7 +146,7 @@ def test_version_column(engine, node, sql):
 @pytest.mark.own_account  # which may read system.replicas
 def test_updates_at_several_nodes(lab, start_node, sql):
     """Only replicas of one table can replace each other's rows."""
-    engines = [Engine(lab.clickhouse("26.11", replica), "dbupdates") for replica in ("r1", "r2")]
+    engines = [Engine(lab.clickhouse("26.12", replica), "dbupdates") for replica in ("r1", "r2")]
     for engine in engines:
         engine.clean_staged()
     nodes = [start_node(engine, "zookeeper", f"n{number}") for number, engine in enumerate(engines)]

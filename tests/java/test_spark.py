@@ -44,7 +44,7 @@ def test_quick_job(engine, start_node, classpath, tmp_path):
 
 @pytest.mark.skipif(not ROUNDS, reason="a measurement: set CHXA_RATE_ROUNDS")
 @pytest.mark.slow
-@pytest.mark.parametrize("engine_name", ["26.11"])
+@pytest.mark.parametrize("engine_name", ["26.12"])
 def test_spark_rate(engine, node, classpath, tmp_path, capsys):
     """From the job's start to its commit, in a JVM that is warm. JDBC goes straight to ClickHouse."""
     table = engine.make("t", "id Int64, customer Int32, day Date, note String, amount Float64",

@@ -10,7 +10,7 @@
  * in the environment (ID: 32 hexadecimal digits) gives it a server id, system.zookeeper, and a server
  * for the other replicas on 127.0.0.2:PORT. PORT has to be its HTTP port, and 127.0.0.2 its first
  * listen_host. For that some code of the library is replaced in memory, in the builds known here.
- * chdb_wheel.py loads this file as the module chdb_replica.so, and calls make_replica for 26.11.
+ * chdb_wheel.py loads this file as the module chdb_replica.so, and calls make_replica for 26.12.
  *
  * It ends with the process that started it, so that a killed test run leaves no server behind, and
  * on SIGTERM at once: what is on disk then is what a crash would leave, which ClickHouse has to
@@ -115,7 +115,7 @@ static struct jump jump_to(uintptr_t function)
  * the text in the read-only data, for the instruction that refers to it, and in .eh_frame_hdr for the
  * start of the function around that.
  */
-#define KNOWN_LIBRARIES "lib-linux-x64-gnu 26.7.3-stable.1 or chdb-core 26.11.1"
+#define KNOWN_LIBRARIES "lib-linux-x64-gnu 26.7.3-stable.1 or chdb-core 26.12.0"
 static const struct build {
     char id[20];
     /* ServerUUID::get(): "ServerUUID is not initialized yet" */
@@ -134,9 +134,9 @@ static const struct build {
 } builds[] = {
     {"\xd3\xd8\xf5\x51\x75\x77\xad\x52\x77\x5b\x52\x31\x8a\x19\x37\x84\xb2\xfb\x53\x17", 0x12f9d5c0,
      0x1417c9c0, 0x1417cac0, 0x1417c940, 0x18395cc0, 0x11e77211, "\x41\xb4\x01" /* mov $1,%r12b */},
-    {"\xd6\x02\x79\xd8\xf4\xb1\xb6\xfa\x6f\x62\x6f\x05\x0d\xc6\xa4\xf9\x9d\x8f\xc3\x9f", 0x13949e40,
-     0x156d8e80, 0x156d9000, 0x156d8e00, 0x19072400, 0x1239487f,
-     "\xc6\x44\x24\x14\x01" /* movb $1,0x14(%rsp) */},
+    {"\x30\x00\x12\xa6\x4d\x02\x65\xa7\x28\x97\x20\xc8\x4e\xb8\x34\x13\xc9\xf1\xd4\xf0", 0xf90d080,
+     0x113ce740, 0x113ce8c0, 0x113ce6c0, 0x145e6540, 0xe3f59c7,
+     "\xeb\x3d" /* jmp */},
 };
 static const struct build *build;
 

@@ -4,7 +4,7 @@
     chdb_wheel.py FOLDER MODE [ARGUMENT…]
 
 server   The package has the whole clickhouse-server (24.8, 25.8).
-local    It has clickhouse-local, which can open an HTTP port (26.11). The argument is the path of chdb_replica.so.
+local    It has clickhouse-local, which can open an HTTP port (26.12). The argument is the path of chdb_replica.so.
 front    It has no HTTP at all (26.3): chdb_front.py answers for it.
 client   Runs the clickhouse-client of 25.8's package, with these arguments.
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Real servers for tests: ClickHouse 18.16, 25.8 and 26.11, ZooKeeper 3.8, chxad. versions.py has others.
+"""Real servers for tests: ClickHouse 18.16, 25.8 and 26.12, ZooKeeper 3.8, chxad. versions.py has others.
 
 Each one listens on 127.0.0.1 only, on ports found free, lives in a folder of its own, ends with the
 process that started it (even when that one is killed), and is stopped by its own process id.
@@ -218,7 +218,7 @@ class ClickHouse(Server):
     """What all engines share: the HTTP port and how to ask."""
 
     engine = ""
-    version = ""  # the real one, where engine says "26.11"
+    version = ""  # the real one, where engine says "26.12"
     http_port = 0
     users = ""  # of a test's own, as in users.xml
     profiles = ""  # likewise
@@ -446,13 +446,13 @@ def documented_grants():
 
 
 class ClickHouse26(ClickHouse):
-    """ClickHouse 26.11 out of chDB's package, or the version that CHXA_CLICKHOUSE puts in its place.
+    """ClickHouse 26.12 out of chDB's package, or the version that CHXA_CLICKHOUSE puts in its place.
 
     With a ZooKeeper it has replicated tables. Other replicas fetch from the first address that it listens on.
     """
 
     name = "clickhouse26"
-    engine = "26.11"
+    engine = "26.12"
     version = versions.CHOSEN
     flags = ()  # settings for every statement, as --name=value
 

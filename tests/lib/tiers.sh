@@ -96,7 +96,7 @@ contract_tests() {
     first_line=$(($(wc -l < "$log") + 1))
     # All at once, for they mostly wait.
     local pid pids=()
-    for engine in ${engines:-25.8 26.11}; do
+    for engine in ${engines:-25.8 26.12}; do
         /usr/bin/python3 -B tests/lib/servers.py --clickhouse "$engine" --zookeeper -- \
             tests/lib/contract "$engine" "${clickhouse[@]}" &
         pids+=($!)
@@ -116,7 +116,7 @@ tier_contract() {
 
 tier_contract-25.8() { engines=25.8 tier_contract; }
 
-tier_contract-26.11() { engines=26.11 tier_contract; }
+tier_contract-26.12() { engines=26.12 tier_contract; }
 
 # python_tests FOLDER ARGUMENT…
 python_tests() {
@@ -301,7 +301,7 @@ tier_newest() {
 tier_sweep() {
     local rc=0 version
     use_memory
-    for version in ${CHXA_CLICKHOUSE:-25.8 26.11}; do
+    for version in ${CHXA_CLICKHOUSE:-25.8 26.12}; do
         echo "-- ClickHouse $version"
         CHXA_CLICKHOUSE=$version only_in sweep -n 2 --dist load || rc=1
     done

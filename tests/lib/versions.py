@@ -1,10 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """Other versions of ClickHouse, from chDB's packages on PyPI. Each is fetched when a test first needs it.
 
-25.8 is an engine of its own name. CHXA_CLICKHOUSE=24.8 puts that version in the place of 26.11, and the tests still
-call it "26.11". CHXA_CLICKHOUSE=18.16 replaces nothing: it chooses the tests that run on that engine.
+25.8 is an engine of its own name. CHXA_CLICKHOUSE=24.8 puts that version in the place of 26.12, and the tests still
+call it "26.12". CHXA_CLICKHOUSE=18.16 replaces nothing: it chooses the tests that run on that engine.
 
-CHXA_CLICKHOUSE=/usr/bin/clickhouse puts that binary in the place of both 25.8 and 26.11, and its Keeper in ZooKeeper's.
+CHXA_CLICKHOUSE=/usr/bin/clickhouse puts that binary in the place of both 25.8 and 26.12, and its Keeper in ZooKeeper's.
 """
 import dataclasses
 import functools
@@ -15,7 +15,7 @@ import subprocess
 import unittest
 
 LIB = pathlib.Path(__file__).resolve().parent
-OLDEST, WHOLE, USUAL = "18.16", "25.8", "26.11"  # USUAL is the newest that we have
+OLDEST, WHOLE, USUAL = "18.16", "25.8", "26.12"  # USUAL is the newest that we have
 LIBRARY = "26.7"  # from npm, and not from PyPI
 ON_ARM = os.uname().machine == "aarch64"  # where only the quickstart and the short run work
 ASKED = os.environ.get("CHXA_CLICKHOUSE") or USUAL
@@ -58,8 +58,8 @@ VERSIONS = {
                     "c119f0830c12438a4e4b60b8370859ba50992e8b1b01a8c681e1c57eeb2dc82d"),
     "26.3": Version("chdb-core", "26.3.0", "front",
                     "2b91a47a69db1185908f51aebdb32d1258cf7c0646e7dc6be3d2922cb694e3ad"),
-    "26.11": Version("chdb-core", "26.11.1", "local",
-                     "e24887b441f980f31b62d72b9894901ec756335af5ff7191ab17de368e57ff16"),
+    "26.12": Version("chdb-core", "26.12.0", "local",
+                     "018fd6d957fa9c3d70f1aa93cad9c0aa944a38187eb57a7273b6c6d0a8539e4d"),
 }
 
 # What the library of 26.7 gets on its command line, or from its launcher.

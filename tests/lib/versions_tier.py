@@ -3,7 +3,7 @@
 
 On the newest version, it also keeps all tests of views, access and quorums.
 
-They run on the engine "26.11", whose version CHXA_CLICKHOUSE chooses, and with SQLite: ClickHouse never sees the store.
+They run on the engine "26.12", whose version CHXA_CLICKHOUSE chooses, and with SQLite: ClickHouse never sees the store.
 """
 import re
 

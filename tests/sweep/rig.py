@@ -264,7 +264,7 @@ def rig(lab, home, request):
     name = "sweep-states" if has_states else "sweep"
     if name not in lab.running:
         users = user_xml(CALLER, "default", CALLER_GRANTS)
-        lab.running[name] = ClickHouses(lab.folder / name, lab.zookeeper, "26.11", users=users)
+        lab.running[name] = ClickHouses(lab.folder / name, lab.zookeeper, "26.12", users=users)
     rig = Rig(lab.running[name].start(), lab.zookeeper, home)
     yield rig
     rig.close()

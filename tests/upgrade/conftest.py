@@ -17,7 +17,7 @@ def pytest_runtest_setup():
     servers.ClickHouse25.has_extras = False
 
 
-@pytest.fixture(params=["18.16", "26.11"])
+@pytest.fixture(params=["18.16", "26.12"])
 def engine_name(request):
     return request.param
 

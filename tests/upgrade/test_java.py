@@ -33,7 +33,7 @@ def todays_jar():
 
 
 @pytest.mark.big
-@pytest.mark.parametrize(("engine_name", "store_name"), [("26.11", "zookeeper")])
+@pytest.mark.parametrize(("engine_name", "store_name"), [("26.12", "zookeeper")])
 @pytest.mark.parametrize("revision", released.REVISIONS[1:])  # the first one had no Flink sink
 def test_savepoint_with_pending_transactions(revision, engine, store_name, start_node, tmp_path):
     flink = java.resolve("flink.xml", f"flink-{java.NEWEST}", f"-Dflink.version={java.NEWEST}")

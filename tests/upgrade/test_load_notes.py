@@ -6,7 +6,7 @@ import pytest
 from loading import Loader
 
 
-@pytest.mark.parametrize("engine_name", ["26.11"])
+@pytest.mark.parametrize("engine_name", ["26.12"])
 def test_loads_of_both_releases(engine, node_of, tmp_path):
     node = node_of(engine)
     node.run()

@@ -27,7 +27,7 @@ def time_out(client, xid):
     until(lambda: client.get(xid)["state"] == "Aborted")
 
 
-@pytest.mark.parametrize(("engine_name", "store_name"), [("26.11", "zookeeper")])
+@pytest.mark.parametrize(("engine_name", "store_name"), [("26.12", "zookeeper")])
 @pytest.mark.parametrize("revision", released.REVISIONS)
 def test_records_of_a_release(revision, engine, lab, node_of):
     """A second node reads them, so no new try of a commit has stored a cause."""
@@ -63,7 +63,7 @@ def test_records_of_a_release(revision, engine, lab, node_of):
     assert (record["format"], record["causes"]) == (5, ["timed_out"])
 
 
-@pytest.mark.parametrize(("engine_name", "store_name"), [("26.11", "zookeeper")])
+@pytest.mark.parametrize(("engine_name", "store_name"), [("26.12", "zookeeper")])
 def test_a_root_takes_the_cause_from_an_older_branch(engine_name, store_name, start_shards):
     shards = start_shards()
     member = shards.nodes[1]

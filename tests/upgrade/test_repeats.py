@@ -13,7 +13,7 @@ import released
 from loading import NAMED, Loader
 from old_data import keys
 
-pytestmark = pytest.mark.parametrize(("engine_name", "store_name"), [("26.11", "sqlite")])
+pytestmark = pytest.mark.parametrize(("engine_name", "store_name"), [("26.12", "sqlite")])
 
 
 def test_a_compressed_write(engine, node_of):

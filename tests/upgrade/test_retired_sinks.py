@@ -10,7 +10,7 @@ from tables import Engine
 
 OLD = "c4d4f8c"
 DAY_MS = 24 * HOUR_MS
-pytestmark = pytest.mark.parametrize("engine_name", ["26.11"])
+pytestmark = pytest.mark.parametrize("engine_name", ["26.12"])
 
 
 def load(client, name, epoch=1):

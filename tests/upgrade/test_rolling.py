@@ -14,7 +14,7 @@ from old_data import begun, keys
 from rest import until
 from tables import Engine
 
-pytestmark = pytest.mark.parametrize(("engine_name", "store_name"), [("26.11", "zookeeper")])
+pytestmark = pytest.mark.parametrize(("engine_name", "store_name"), [("26.12", "zookeeper")])
 
 
 @pytest.fixture

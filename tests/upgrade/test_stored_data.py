@@ -53,7 +53,7 @@ def dies(node, request):
 
 @each_release
 @pytest.mark.big
-@pytest.mark.parametrize(("engine_name", "store_name"), [("18.16", "sqlite"), ("26.11", "sqlite")])
+@pytest.mark.parametrize(("engine_name", "store_name"), [("18.16", "sqlite"), ("26.12", "sqlite")])
 def test_killed_within_a_commit(revision, engine, node_of, home):
     """After each step, the first time (the plain table) and the last (the replicated one)."""
     old_data.make_tables(engine)
@@ -150,7 +150,7 @@ def test_a_table_that_was_altered(revision, engine, node_of):
     assert engine.rows(f"SELECT * FROM {engine.table('t')} ORDER BY k") == [["1", "v"], ["2", "v"]]
 
 
-@pytest.mark.parametrize(("engine_name", "store_name"), [("26.11", "zookeeper")])
+@pytest.mark.parametrize(("engine_name", "store_name"), [("26.12", "zookeeper")])
 def test_many_writes_and_large_ones(engine, node_of):
     """8f42924 stored each in a znode of its own, and a large one in pieces."""
     engine.make("t", old_data.COLUMNS, "ENGINE = MergeTree PARTITION BY k ORDER BY k")
@@ -190,7 +190,7 @@ def test_rows_without_a_record(engine, node_of, home):
     assert keys(engine, "t") == [1, 2, 3]
 
 
-@pytest.mark.parametrize(("engine_name", "store_name"), [("26.11", "zookeeper")])
+@pytest.mark.parametrize(("engine_name", "store_name"), [("26.12", "zookeeper")])
 def test_through_both_releases(engine, node_of):
     """7a0c8d8 does not see the writes of 8f42924. What it did not commit is whole; what it did is reported."""
     old_data.make_tables(engine)
@@ -208,7 +208,7 @@ def test_through_both_releases(engine, node_of):
     assert (record["heuristic"], record["rows"]) == ("hazard", 1)
 
 
-@pytest.mark.parametrize(("engine_name", "store_name"), [("26.11", "zookeeper")])
+@pytest.mark.parametrize(("engine_name", "store_name"), [("26.12", "zookeeper")])
 def test_writes_of_both_releases(engine, node_of):
     """A transaction was open when 7a0c8d8 took over, and that revision saw only what came later."""
     old_data.make_tables(engine)
@@ -255,7 +255,7 @@ def test_the_old_process_still_runs(revision, engine, node_of):
 
 
 @each_release
-@pytest.mark.parametrize(("engine_name", "store_name"), [("26.11", "sqlite")])
+@pytest.mark.parametrize(("engine_name", "store_name"), [("26.12", "sqlite")])
 def test_going_back_with_a_backup(revision, engine, node_of, home):
     """Today's chxad was stopped before it had removed the folder of a commit. Those rows must not come again."""
     old_data.make_tables(engine)
@@ -332,7 +332,7 @@ def test_a_fault_in_each_step(revision, fault, engine, node_of):
 
 @each_converted
 @pytest.mark.big
-@pytest.mark.parametrize(("engine_name", "store_name"), [("26.11", "sqlite")])
+@pytest.mark.parametrize(("engine_name", "store_name"), [("26.12", "sqlite")])
 @pytest.mark.parametrize("calls", ["fsync,fdatasync", "renameat,renameat2"])
 def test_killed_at_each_system_call(revision, calls, engine, node_of):
     """Within the steps, and within the change of SQLite's tables. strace counts the calls of each thread."""

@@ -16,7 +16,7 @@ pytestmark = pytest.mark.only_in("go")
 
 @pytest.mark.big
 @pytest.mark.own_account  # it creates its table
-@pytest.mark.parametrize("engine_name, store_name", [("26.11", "sqlite")])
+@pytest.mark.parametrize("engine_name, store_name", [("26.12", "sqlite")])
 def test_go(engine, node):
     folder = go_programs()
     line = re.search(r"\| Go, clickhouse-go \| `(.*)`", (ROOT / "deploy" / "docs" / "clients.md").read_text())[1]

@@ -104,7 +104,7 @@ def test_packed(engine, node, client, table, xid, name, in_url):
 def test_native_blocks(engine, lab, node, client, table, xid, method, in_url):
     statement = f"INSERT INTO {table} FORMAT TSV"
     text = b"" if in_url else statement.encode() + b"\n"
-    body = native(lab.clickhouse("26.11"), method, text + rows(0, 10_000))
+    body = native(lab.clickhouse("26.12"), method, text + rows(0, 10_000))
     client.begin(xid).ok(201)
     parameters = {"query": statement} if in_url else {}
     ask(node.url, body=body, chxa_txn=xid, decompress=1, **parameters).ok()

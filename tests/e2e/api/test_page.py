@@ -14,7 +14,7 @@ from rest import Client
 from web_page import COLUMNS, DEFINITION, ROWS, browser, each, page, shoot  # noqa: F401
 
 
-once = pytest.mark.parametrize("engine_name, store_name", [("26.11", "sqlite")])
+once = pytest.mark.parametrize("engine_name, store_name", [("26.12", "sqlite")])
 
 
 def prepared(client, xid, table, rows=ROWS, **fields):

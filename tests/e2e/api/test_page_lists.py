@@ -42,7 +42,7 @@ def test_recent_commits_and_sinks(table, client, page, browser):  # noqa: F811
 
 
 @pytest.mark.parametrize(
-    "engine_name, store_name", [("26.11", "sqlite"), pytest.param("25.8", "zookeeper", marks=pytest.mark.slow)]
+    "engine_name, store_name", [("26.12", "sqlite"), pytest.param("25.8", "zookeeper", marks=pytest.mark.slow)]
 )
 @pytest.mark.slow
 def test_named_loads_stand_apart(table, client, page, browser):  # noqa: F811

@@ -326,7 +326,7 @@ def not_ready(node, word):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("engine_name", ["26.11"])
+@pytest.mark.parametrize("engine_name", ["26.12"])
 def test_a_cut_answer_is_not_whole(engine, table, start_node, authority):
     """Closed without close_notify: the client of a proxied query sees that rows are missing."""
     engine.query(insert(table), rows(0, 100_000))

@@ -85,7 +85,7 @@ def rows(first, n):
 def native_format(lab, first, n):
     """A block in the format Native, as go sends it."""
     reply = ask(
-        lab.clickhouse("26.11").url,
+        lab.clickhouse("26.12").url,
         body=f"SELECT number + {first} AS n, concat('go ', toString(number)) AS s FROM numbers({n}) FORMAT Native",
     )
     return reply.ok().body
@@ -118,7 +118,7 @@ def test_go(engine, lab, node, client, table, xid, method):
         )
         for first in (0, 1000):
             block = native_format(lab, first, 1000)
-            wire.send(chunk(native(lab.clickhouse("26.11"), method, block) if method else block))
+            wire.send(chunk(native(lab.clickhouse("26.12"), method, block) if method else block))
         wire.send(LAST)
         status, headers, body = wire.answer()
         assert (status, body) == (200, b"") and headers["x-clickhouse-query-id"] == "go-1", body
@@ -151,7 +151,7 @@ def test_rust(engine, lab, node, client, table, xid):
     with Wire(node.url) as wire:
         wire.send(rust_head(engine, xid))
         for first in range(0, 300, 100):
-            wire.send(chunk(native(lab.clickhouse("26.11"), "LZ4", row_binary(first, 100))))
+            wire.send(chunk(native(lab.clickhouse("26.12"), "LZ4", row_binary(first, 100))))
         wire.send(LAST)
         assert wire.answer()[0] == 200
     client.commit(xid).ok()
@@ -162,7 +162,7 @@ def test_rust(engine, lab, node, client, table, xid):
 @pytest.mark.parametrize("where", ["between chunks", "in a chunk", "in a block"])
 def test_rust_cancels_by_breaking_off(engine, lab, node, client, table, xid, where):
     client.begin(xid).ok(201)
-    block = native(lab.clickhouse("26.11"), "LZ4", row_binary(0, 100))
+    block = native(lab.clickhouse("26.12"), "LZ4", row_binary(0, 100))
     with Wire(node.url) as wire:
         wire.send(rust_head(engine, xid), chunk(block))
         if where == "in a chunk":

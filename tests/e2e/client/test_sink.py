@@ -97,7 +97,7 @@ def test_killed_at_every_place(job, engine_name):
     """All five stages. In an ordinary run each engine has its quarter of the places."""
     places = count_places(job)
     step = 1 if MANY else 4 if KILLS >= 40 else 16
-    functions = sweep(job, range(1 + step // 2 * (engine_name == "26.11"), places + 1, step))
+    functions = sweep(job, range(1 + step // 2 * (engine_name == "26.12"), places + 1, step))
     stages = {"cx_sink_open", "recover", "chxa_sink_write", "chxa_sink_snapshot", "prepare", "save",
               "chxa_sink_notify_complete", "commit_one", "chxa_sink_close"}
     assert not MANY or stages <= functions, stages - functions

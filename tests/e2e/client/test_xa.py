@@ -485,7 +485,7 @@ def test_an_operator_gave_rows_up(tm, table, engine, client, info):
 @pytest.fixture
 def pair(start_pair):
     """The first node's engine, both nodes, and a table at the first."""
-    (engine, _), (one, two) = start_pair("26.11")
+    (engine, _), (one, two) = start_pair("26.12")
     return engine, one, two, engine.make("t", COLUMNS, DEFINITION)
 
 

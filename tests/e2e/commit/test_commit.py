@@ -117,7 +117,7 @@ def test_sound_tables_are_finished(engine, client, xid):
     assert counts(engine, TABLES) == [2, 2, 2] and engine.staged() == []
 
 
-@pytest.mark.parametrize("engine_name,store_name", [("26.11", "sqlite")])
+@pytest.mark.parametrize("engine_name,store_name", [("26.12", "sqlite")])
 @pytest.mark.parametrize("replicated", [False, True])
 @pytest.mark.own_account
 def test_rights_of_the_service_account(engine, store_name, start_node, folder, xid, replicated):
@@ -181,7 +181,7 @@ def test_a_refusal_after_the_answer(client, engine, xid):
     assert client.get(xid).ok()["reason"] is None
 
 
-@pytest.mark.parametrize("engine_name,store_name", [("26.11", "sqlite")])
+@pytest.mark.parametrize("engine_name,store_name", [("26.12", "sqlite")])
 def test_what_was_promised_behind_a_prepare(engine, store_name, start_node, xid):
     """A commit that stands in line is answered 202. When its turn comes, the store cannot record it."""
     node = start_node(engine, store_name, kind=Skipping, commit_retry_ms=50)
@@ -370,7 +370,7 @@ def test_a_part_that_cannot_be_moved_back(engine, start_node, xid, stuck):
     engine.clean_staged()
 
 
-@pytest.mark.parametrize("engine_name", ["26.11"])
+@pytest.mark.parametrize("engine_name", ["26.12"])
 @pytest.mark.parametrize("state", ["Prepared", "Committing"])
 def test_a_discard_that_comes_before_a_failure(engine, start_node, xid, state):
     """A try of the commit is under way, and fails: the discard is not answered with that failure."""

@@ -40,7 +40,7 @@ def engine(lab, home, engine_name):
 
 @pytest.mark.slow
 @pytest.mark.versions
-@pytest.mark.parametrize("engine_name", ["25.8", "26.11"])
+@pytest.mark.parametrize("engine_name", ["25.8", "26.12"])
 def test_a_new_partition_of_another_replica_is_emptied(engine, start_node):
     client = Client(start_node(engine, "sqlite").url)
     for name, value in (("whole", "all"), ("named", "1,2")):

@@ -10,7 +10,7 @@ from rest import Client, until
 from tables import Engine
 from versions import CHOSEN, skip_unless_users
 
-pytestmark = [pytest.mark.parametrize("engine_name", ["26.11"]), pytest.mark.versions]
+pytestmark = [pytest.mark.parametrize("engine_name", ["26.12"]), pytest.mark.versions]
 limits_size = pytest.mark.versions(since="26.9")
 
 COLUMNS, PLAIN = "k UInt32, s String", "ENGINE = MergeTree ORDER BY k"

@@ -89,7 +89,7 @@ def test_what_copies_do_not_combine_with_is_refused(pair):  # noqa: F811
 
 @pytest.mark.parametrize(
     "engine_name,store_name,why",
-    [("26.11", "sqlite", "SQLite"), pytest.param("18.16", "zookeeper", "23.8 or newer", marks=pytest.mark.slow)],
+    [("26.12", "sqlite", "SQLite"), pytest.param("18.16", "zookeeper", "23.8 or newer", marks=pytest.mark.slow)],
 )
 def test_a_node_that_cannot_make_copies_refuses_the_begin(client, xid, why):
     message = client.begin(xid, copies=2).fails("INVALID_REQUEST").error["message"]

@@ -68,7 +68,7 @@ def xid(number):
 
 @pytest.mark.big
 @pytest.mark.memory
-@pytest.mark.parametrize("engine_name", ["26.11"])
+@pytest.mark.parametrize("engine_name", ["26.12"])
 @pytest.mark.slow
 def test_ten_thousand_prepared(engine, store_name, start_node, capsys):
     table = engine.make("t", "a UInt64", "ENGINE = MergeTree ORDER BY a")

@@ -48,7 +48,7 @@ def test_check_config(tmp_path):
     assert run("--check-config", "--config", tmp_path / "missing").returncode != 0
 
 
-@pytest.mark.parametrize("engine_name", ["26.11"])
+@pytest.mark.parametrize("engine_name", ["26.12"])
 def test_systemd_hears_of_a_start(engine, start_node, tmp_path, monkeypatch):
     """When requests are served; when ClickHouse is away, after five seconds, with a word on it."""
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as systemd, socket.socket() as closed:

@@ -237,7 +237,7 @@ def test_restored_rows_do_not_suit_their_table(engine, make_node):
     assert engine.count(table) == 2
 
 
-@pytest.mark.parametrize("engine_name", ["26.11"])
+@pytest.mark.parametrize("engine_name", ["26.12"])
 @pytest.mark.parametrize("store_name", ["sqlite"])
 def test_a_new_disk_has_no_owner(engine, make_node, store_name):
     """chxad is restarted because ClickHouse got a disk. That ends no transaction: the store is the same, and the machine ran on."""
@@ -254,7 +254,7 @@ def test_a_new_disk_has_no_owner(engine, make_node, store_name):
     assert engine.count(table) == 4
 
 
-@pytest.mark.parametrize("engine_name", ["26.11"])
+@pytest.mark.parametrize("engine_name", ["26.12"])
 @pytest.mark.parametrize("store_name", ["sqlite"])
 def test_a_restore_is_cut_between_two_disks(engine, make_node, store_name):
     """The same request completes it, whichever of the disks has failed."""
@@ -376,7 +376,7 @@ class Limited(servers.Chxad):
         return ["env", "--ignore-signal=XFSZ", *super().command()]
 
 
-@pytest.mark.parametrize("engine_name", ["26.11"])
+@pytest.mark.parametrize("engine_name", ["26.12"])
 @pytest.mark.parametrize("store_name", ["sqlite"])
 def test_a_store_that_takes_no_changes(engine, table, folder, store_name):
     """What is wrong is in /readyz, in the errors and in the log; reads go on; it is over without anybody asking."""

@@ -26,7 +26,7 @@ def with_servers(binary, engine, script):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ["25.8", "26.11"])
+@pytest.mark.parametrize("name", ["25.8", "26.12"])
 def test_each_engine_and_its_keeper_come_from_the_binary(tmp_path, name):
     binary = tmp_path / "clickhouse"
     binary.write_text(f'#!/bin/sh\necho "$1 ${{2%%=*}}" >> {tmp_path}/calls\nexec {STAND_IN} "$@"\n')

@@ -13,7 +13,7 @@ STATE = "AggregateFunction(timeSeriesLastTwoSamples, DateTime, Float64)"
 FORBIDS = f"<forbids><constraints><{SETTING}><readonly/></{SETTING}></constraints></forbids>"
 FORBIDDEN = "<forbidden><password/><networks><ip>::/0</ip></networks><profile>forbids</profile></forbidden>"
 
-pytestmark = [pytest.mark.versions(since="25.8"), pytest.mark.parametrize("engine_name", ["26.11"])]
+pytestmark = [pytest.mark.versions(since="25.8"), pytest.mark.parametrize("engine_name", ["26.12"])]
 
 
 def make(engine, name, kind="MergeTree", state=STATE):

@@ -125,7 +125,7 @@ def test_the_grant_fills_the_view(start_as, account):
 
 @pytest.mark.versions(since="26.11")
 def test_the_node_follows_its_grant(engine, start_node, xid):
-    """A proxy makes it ask for a grant that it lacks, because our 26.11 has no users that SQL can change."""
+    """A proxy makes it ask for a grant that it lacks, because our 26.12 has no users that SQL can change."""
 
     class Revoker(Recorder):
         is_revoked = False

@@ -8,7 +8,7 @@ from fixtures import sqlite as store_name  # noqa: F401
 
 
 @pytest.mark.versions(since="25.8")
-@pytest.mark.parametrize("engine_name", ["25.8", "26.11"])
+@pytest.mark.parametrize("engine_name", ["25.8", "26.12"])
 @pytest.mark.parametrize("mutation", ["UPDATE v = 0", "DELETE"])
 def test_a_joined_table_with_a_pending_mutation(engine, client, xid, mutation):
     events, joined, seen = (engine.make(name, "k UInt8, v UInt8", PLAIN) for name in ("events", "joined", "seen"))

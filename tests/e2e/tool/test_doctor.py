@@ -224,7 +224,7 @@ def shard_lines(node, table, *words, exit=0):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("engine_name", ["26.11"])
+@pytest.mark.parametrize("engine_name", ["26.12"])
 def test_a_line_for_each_shard(shards):
     table, local = shards.make("t", COLUMNS), f"{shards.database}.t_local"
     owner, member = shards.nodes
@@ -249,7 +249,7 @@ GUEST = """<etl><password>secret</password><networks><ip>::/0</ip></networks><pr
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("engine_name", ["26.11"])
+@pytest.mark.parametrize("engine_name", ["26.12"])
 def test_grants_on_the_shards(start_shards, home):
     cluster = start_shards(users=GUEST)
     cluster.query_all("CREATE DATABASE db_guest")

@@ -40,7 +40,7 @@ def users_xml(advised):
 
 
 @pytest.mark.versions(since="25.8")
-@pytest.mark.parametrize("engine_name", ["25.8", "26.11"])
+@pytest.mark.parametrize("engine_name", ["25.8", "26.12"])
 def test_the_revokes_close_the_scratch_tables(engine_name, home, start_node):
     server = servers.clickhouse(engine_name, home / "clickhouse")
     versions.skip_unless_users(server.version)

@@ -11,7 +11,7 @@ from fixtures import sqlite as store_name  # noqa: F401 (a fixture)
 from rest import until
 from tool import CHXA, Tool
 
-pytestmark = pytest.mark.parametrize("engine_name", ["26.11"])
+pytestmark = pytest.mark.parametrize("engine_name", ["26.12"])
 
 
 @pytest.mark.slow

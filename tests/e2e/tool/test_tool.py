@@ -22,7 +22,7 @@ DEFINITION = "ENGINE = MergeTree PARTITION BY day ORDER BY key"
 ROWS = b"2024-01-01\t1\n2024-01-02\t2\n"
 
 # Most of the tool does not depend on the engine or the store.
-once = pytest.mark.parametrize("engine_name, store_name", [("26.11", "sqlite")])
+once = pytest.mark.parametrize("engine_name, store_name", [("26.12", "sqlite")])
 
 _numbers = itertools.count(1)
 
@@ -1017,7 +1017,7 @@ def test_a_narrow_terminal(tool, make, client):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("engine_name", ["26.11"])
+@pytest.mark.parametrize("engine_name", ["26.12"])
 def test_a_load_shows_its_progress(engine, table, start_node, tmp_path):
     path = tmp_path / "rows.tsv"
     path.write_bytes(ROWS * 400_000)

@@ -17,7 +17,7 @@ from data import (
 @pytest.fixture(scope="session")
 def flights(folder, lab):
     (folder / "flights").mkdir()
-    return Flights(folder / "flights", lab.clickhouse("26.11"))
+    return Flights(folder / "flights", lab.clickhouse("26.12"))
 
 
 def load(engine, client, xid, table, statement, opener, rows):

@@ -23,7 +23,7 @@ def full(home, lab, engine_name):
     server.kill()
 
 
-@pytest.mark.parametrize("engine_name", ["26.11"])
+@pytest.mark.parametrize("engine_name", ["26.12"])
 def test_a_full_disk(full, start_node):
     engine, disk = full
     table = engine.make("t", "k UInt64", "ENGINE = MergeTree ORDER BY k")
@@ -51,7 +51,7 @@ def test_a_full_disk(full, start_node):
     [
         ("18.16", "MergeTree", "false"),
         ("18.16", "ReplicatedMergeTree('/full/t', 'r')", "true"),
-        ("26.11", "MergeTree", "true"),
+        ("26.12", "MergeTree", "true"),
     ],
 )
 def test_a_part_that_is_attached_on_a_full_disk(full, start_node, kind, fsync):

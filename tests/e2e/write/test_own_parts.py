@@ -10,7 +10,7 @@ import servers
 from rest import LENT_TABLES, Client, until
 from tables import Engine, quoted
 
-pytestmark = [pytest.mark.parametrize("engine_name", ["26.11"]), pytest.mark.versions]
+pytestmark = [pytest.mark.parametrize("engine_name", ["26.12"]), pytest.mark.versions]
 
 COLUMNS = "k UInt32, n UInt32"
 # The table t, and where its rows end up. Only the first keeps each row that it gets.
