@@ -16,8 +16,8 @@
 #define CHXA_SCRATCH_INBOX_H
 
 #include "proto/grants.h"
-#include "scratch/scratch_table.h"
 #include "sql/insert_head.h"
+#include "tables/scratch_table.h"
 #include "tables/table.h"
 
 /* Returns <database>_s_by_<user>, malloc'd. If that is too long for ClickHouse's file names, it is

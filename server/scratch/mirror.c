@@ -19,11 +19,11 @@
 #include "proto/member.h"
 #include "scratch/mirror_compare.h"
 #include "scratch/outbox.h"
-#include "scratch/view_swaps.h"
 #include "sql/sql.h"
 #include "sql/table_engine.h"
 #include "sql/view_text.h"
 #include "staging/part_dirs.h"
+#include "views/view_swaps.h"
 
 #include <errno.h>
 #include <fcntl.h>

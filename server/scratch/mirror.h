@@ -14,8 +14,8 @@
 #define CHXA_CH_MIRROR_H
 
 #include "scratch/inbox.h"
-#include "scratch/scratch_table.h"
-#include "scratch/view_graph.h"
+#include "tables/scratch_table.h"
+#include "views/view_graph.h"
 
 /* Each original database gets one database of copies: <database>_<name>, …_1, …_2, … It gets a
  * second one for its swaps. Without views the names need not be kept, and the copy of the table is

@@ -15,8 +15,8 @@
 #define CHXA_SCRATCH_MIRROR_COMPARE_H
 
 #include "scratch/inbox.h"
-#include "scratch/scratch_table.h"
-#include "scratch/view_graph.h"
+#include "tables/scratch_table.h"
+#include "views/view_graph.h"
 
 #include <jansson.h>
 

@@ -12,9 +12,9 @@
 #ifndef CHXA_SCRATCH_OUTBOX_H
 #define CHXA_SCRATCH_OUTBOX_H
 
-#include "scratch/scratch_table.h"
-#include "scratch/view_graph.h"
 #include "sql/insert_head.h"
+#include "tables/scratch_table.h"
+#include "views/view_graph.h"
 
 #define OUTBOX_SHARD_COLUMN "_chxa_shard"
 

@@ -43,9 +43,9 @@
 #define CHXA_CH_SCRATCH_H
 
 #include "scratch/inbox.h"
-#include "scratch/scratch_table.h"
-#include "scratch/view_graph.h"
+#include "tables/scratch_table.h"
 #include "tables/table.h"
+#include "views/view_graph.h"
 
 struct scratch_pool;
 

@@ -11,8 +11,8 @@
 #include "ch/ch_ask.h"
 #include "ch/ch_codes.h"
 #include "ch/ch_version.h"
-#include "scratch/readers/view_rules.h"
 #include "sql/sql.h"
+#include "views/readers/view_rules.h"
 
 #include <string.h>
 

@@ -42,11 +42,11 @@
 #include "op/commit/delete/dry_run.h"
 #include "record/record_delete.h"
 #include "record/record_overwrite.h"
-#include "scratch/other_sources.h"
 #include "staging/part_verify.h"
 #include "tables/table_room.h"
 #include "tables/table_size.h"
 #include "tables/table_types.h"
+#include "views/other_sources.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -60,11 +60,10 @@ struct prepare {
     size_t n_targets, at;
     struct table_freshness fresh; /* the moment at which its writes had ended */
     unsigned failed_merges, failed_syncs;
-    bool
-        needs_other_sources; /* "check" has yet to look for other sources: scratch/other_sources.h */
-    bool merges;             /* it is in the first pass */
-    struct ch_table table;   /* the current target */
-    struct chxa_part *parts; /* the current target's parts; shallow copies */
+    bool needs_other_sources; /* "check" has yet to look for other sources: views/other_sources.h */
+    bool merges;              /* it is in the first pass */
+    struct ch_table table;    /* the current target */
+    struct chxa_part *parts;  /* the current target's parts; shallow copies */
     size_t n_parts;
     char **table_paths; /* by root */
     size_t n_paths;

@@ -8,8 +8,8 @@
 #include "ch/ch_version.h"
 #include "op/txn/txn_writes.h"
 #include "proto/member.h"
-#include "scratch/view_graph.h"
 #include "staging/part_checksums.h"
+#include "views/view_graph.h"
 
 #include <stdlib.h>
 #include <string.h>

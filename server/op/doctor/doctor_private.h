@@ -8,7 +8,7 @@
 #include "op/doctor/doctor.h"
 #include "op/txn/txn.h"
 #include "proto/grants.h"
-#include "scratch/readers/policy_files.h"
+#include "views/readers/policy_files.h"
 
 /* ---- findings (doctor_finding.c) ---- */
 

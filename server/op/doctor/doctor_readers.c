@@ -14,7 +14,7 @@
 #include "proto/member.h"
 #include "proto/text.h"
 #include "scratch/inbox.h"
-#include "scratch/readers/view_rules.h"
+#include "views/readers/view_rules.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -10,7 +10,7 @@
 #include "op/shards/peers.h"
 #include "op/shards/share_member.h"
 #include "proto/member.h"
-#include "scratch/readers/view_readers.h"
+#include "views/readers/view_readers.h"
 
 #include <stdio.h>
 #include <stdlib.h>

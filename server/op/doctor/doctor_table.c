@@ -16,14 +16,14 @@
 #include "op/shards/views/cluster_rules.h"
 #include "proto/member.h"
 #include "scratch/outbox.h"
-#include "scratch/readers/policy_files.h"
-#include "scratch/readers/view_readers.h"
 #include "sql/setting.h"
 #include "sql/table_engine.h"
 #include "tables/replica.h"
 #include "tables/table_room.h"
 #include "tables/table_size.h"
 #include "tables/table_window.h"
+#include "views/readers/policy_files.h"
+#include "views/readers/view_readers.h"
 
 #include <stdlib.h>
 #include <string.h>

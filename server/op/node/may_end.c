@@ -9,8 +9,8 @@
 #include "ch/ch_codes.h"
 #include "op/copies/stand_in.h"
 #include "op/txn/txn_writes.h"
-#include "scratch/view_graph.h"
 #include "sql/sql.h"
+#include "views/view_graph.h"
 
 #include <stdlib.h>
 

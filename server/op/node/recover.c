@@ -38,11 +38,11 @@
 #include "ch/ch_version.h"
 #include "proto/text.h"
 #include "scratch/mirror.h"
-#include "scratch/view_probe.h"
 #include "staging/session_marker.h"
 #include "staging/staging_lock.h"
 #include "staging/staging_request.h"
 #include "staging/staging_survey.h"
+#include "views/view_probe.h"
 
 #include <stdlib.h>
 #include <string.h>

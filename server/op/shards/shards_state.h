@@ -6,7 +6,7 @@
 #define CHXA_OP_SHARDS_SHARDS_STATE_H
 
 #include "op/txn/txn.h"
-#include "scratch/readers/view_rules.h"
+#include "views/readers/view_rules.h"
 
 struct coord_shards {
     struct slot_line *slots;     /* made by the first write that has shares, see slot.h */

@@ -16,9 +16,9 @@
 #include "op/txn/upward.h"
 #include "proto/member.h"
 #include "scratch/outbox.h"
-#include "scratch/readers/view_readers.h"
 #include "sql/setting.h"
 #include "sql/sql.h"
+#include "views/readers/view_readers.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -22,7 +22,7 @@
  *   joins         its views, and those of later hops, allow batches (batch_rules.h)
  *   reads         what these views read (op/write/write_unseen.c); 0.3.0 does not say
  *   reads_id      they, or defaults, have read the query id; 0.3.0 does not say
- *   key_sources   what their merges compare (scratch/clock_keys.h); 0.3.0 does not say
+ *   key_sources   what their merges compare (views/clock_keys.h); 0.3.0 does not say
  *   partitions    the ids of those that the table itself has got rows for, with commas between them
  *   overwritten   [database, table, replicated] of each table that loses rows
  *   condition     the hash of the DELETE that it has staged; 0.5.0 takes none

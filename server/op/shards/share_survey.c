@@ -11,7 +11,7 @@
 #include "op/txn/coordinator.h"
 #include "proto/member.h"
 #include "record/record_branch.h"
-#include "scratch/view_graph.h"
+#include "views/view_graph.h"
 
 #include <stdlib.h>
 #include <string.h>

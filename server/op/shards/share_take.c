@@ -11,8 +11,8 @@
 #include "record/record_branch.h"
 #include "record/record_overwrite.h"
 #include "scratch/outbox.h"
-#include "scratch/view_keys.h"
 #include "tables/table_order.h"
+#include "views/view_keys.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -9,10 +9,10 @@
 #include "op/shards/peers.h"
 #include "proto/member.h"
 #include "record/record_overwrite.h"
-#include "scratch/other_sources.h"
 #include "sql/sql.h"
 #include "sql/table_engine.h"
 #include "tables/table_replace.h"
+#include "views/other_sources.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -75,7 +75,7 @@ static void put_tables(const struct comparison *comparison, struct buf *sql)
 }
 
 /* Appends a subquery for the definitions of all views and forwarding tables. All count, because any
- * may be another source (scratch/other_sources.h). */
+ * may be another source (views/other_sources.h). */
 static void put_views(const struct comparison *comparison, struct buf *sql)
 {
     buf_puts(sql, ", (SELECT arraySort(groupArray(if(engine = 'MaterializedView',"

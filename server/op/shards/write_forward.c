@@ -16,10 +16,10 @@
 #include "proto/member.h"
 #include "record/record_branch.h"
 #include "record/record_overwrite.h"
-#include "scratch/clock_keys.h"
 #include "scratch/outbox.h"
-#include "scratch/readers/policy_files.h"
-#include "scratch/readers/view_readers.h"
+#include "views/clock_keys.h"
+#include "views/readers/policy_files.h"
+#include "views/readers/view_readers.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -11,8 +11,8 @@
 
 #include "op/txn/coordinator.h"
 #include "op/txn/step.h"
-#include "scratch/view_graph.h"
 #include "tables/table.h"
+#include "views/view_graph.h"
 
 #include <sys/queue.h>
 
@@ -28,7 +28,7 @@ struct txn_target {
     TAILQ_ENTRY(txn_target) link;
     struct view_graph *alone;     /* the table by itself */
     struct view_graph *graph;     /* the table and its views' targets; NULL until needed */
-    struct json_t *rules;         /* of `graph`: scratch/readers/view_rules.h; or NULL */
+    struct json_t *rules;         /* of `graph`: views/readers/view_rules.h; or NULL */
     uint64_t rules_until_ms;      /* monotonic */
     struct table_quorum *quorums; /* the most that a write asked for, for each table of the graph */
     size_t n_quorums;

@@ -9,7 +9,7 @@
 #ifndef CHXA_OP_WRITE_COUNT_H
 #define CHXA_OP_WRITE_COUNT_H
 
-#include "scratch/view_graph.h"
+#include "views/view_graph.h"
 
 #define WRITE_COUNT_UNKNOWN ((uint64_t)INT64_MAX)
 

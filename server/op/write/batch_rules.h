@@ -24,7 +24,7 @@ char *batch_rules_check(const struct write_insert *insert, const struct caller_p
                         const struct config *config, uint64_t *ret_partitions_max);
 
 /* Checks that the complete body of such a write can be joined. clock_defaults: the columns that each
- * row must have (scratch/clock_keys.h). */
+ * row must have (views/clock_keys.h). */
 char *batch_rules_check_body(const struct write_insert *insert, const struct ch_caps *caps,
                              json_t *clock_defaults, const struct buf *body,
                              struct batch_header *ret_header);

@@ -44,7 +44,7 @@
 #include "op/write/write.h"
 #include "op/write/write_state.h"
 #include "record/record_overwrite.h"
-#include "scratch/clock_keys.h"
+#include "views/clock_keys.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Refuses a write if a definer lacks a grant for its view, or if the writer would get values through a
- * view or a default without the right to read them (scratch/readers/view_grants.h). A yes is kept for
+ * view or a default without the right to read them (views/readers/view_grants.h). A yes is kept for
  * access_cache_ms.
  *
  * It looks only as far as it must:
@@ -19,9 +19,9 @@
 #include "ch/ch_version.h"
 #include "op/write/write_state.h"
 #include "proto/member.h"
-#include "scratch/readers/policy_files.h"
-#include "scratch/readers/view_grants.h"
 #include "sql/sql.h"
+#include "views/readers/policy_files.h"
+#include "views/readers/view_grants.h"
 
 #include <stdlib.h>
 #include <string.h>

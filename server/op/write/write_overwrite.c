@@ -9,10 +9,10 @@
 #include "ch/ch_ask.h"
 #include "op/shards/views/cluster_other_sources.h"
 #include "record/record_overwrite.h"
-#include "scratch/view_keys.h"
 #include "sql/sql.h"
 #include "staging/part_replaced.h"
 #include "tables/table_replace.h"
+#include "views/view_keys.h"
 
 #include <stdlib.h>
 #include <string.h>

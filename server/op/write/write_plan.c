@@ -14,10 +14,10 @@
 #include "proto/member.h"
 #include "scratch/mirror.h"
 #include "scratch/outbox.h"
-#include "scratch/view_types.h"
 #include "sql/setting.h"
 #include "sql/table_engine.h"
 #include "tables/insert_quorum.h"
+#include "views/view_types.h"
 
 #include <stdlib.h>
 #include <string.h>

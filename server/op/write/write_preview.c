@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Shows a write's views what its transaction has staged. In the place of such a table they read a
- * *preview* (scratch/view_swaps.h): the table as it would be if the transaction committed now.
+ * *preview* (views/view_swaps.h): the table as it would be if the transaction committed now.
  *
  * A preview has the table's engine. It gets hard links of the committed parts, without the
  * partitions that the transaction overwrites, and then of the staged parts in the order of the
@@ -25,11 +25,11 @@
 #include "record/record_branch.h"
 #include "record/record_delete.h"
 #include "record/record_overwrite.h"
-#include "scratch/readers/view_policies.h"
-#include "scratch/view_swaps.h"
 #include "sql/setting.h"
 #include "sql/sql.h"
 #include "tables/table_window.h"
+#include "views/readers/view_policies.h"
+#include "views/view_swaps.h"
 
 #include <stdlib.h>
 #include <string.h>

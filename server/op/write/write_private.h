@@ -16,8 +16,8 @@
 #include "op/write/write_settings.h"
 #include "op/write/write_values.h"
 #include "op/write/write_watch.h"
-#include "scratch/readers/view_readers.h"
 #include "sql/insert_head.h"
+#include "views/readers/view_readers.h"
 
 /* See job/write_token.c. */
 struct write_token {
@@ -100,7 +100,7 @@ struct coord_write {
     uint64_t drop_bytes_max;         /* the caller's limit for an overwrite; 0: none */
     unsigned n_aliases;              /* that it has followed to its target */
     struct view_graph *graph;        /* a counted reference: the target and its views' targets */
-    json_t *rules;                   /* of that graph: scratch/readers/view_rules.h; or NULL */
+    json_t *rules;                   /* of that graph: views/readers/view_rules.h; or NULL */
     bool has_old_rules;              /* they were loaded for an earlier write */
     struct view_plan plan;           /* what its views need under these rules */
     json_t *reads;                   /* see write_unseen.c; or NULL */
@@ -177,7 +177,7 @@ static inline bool follows_batches(const struct coord_write *write)
     return write->op.txn->record.batch && !write->batches && write->share.hop == 0;
 }
 
-/* Returns the columns that a batched write must send (scratch/clock_keys.h). NULL: none would
+/* Returns the columns that a batched write must send (views/clock_keys.h). NULL: none would
  * help. */
 static inline json_t *clock_defaults_of(const struct coord_write *write)
 {

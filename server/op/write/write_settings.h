@@ -8,8 +8,8 @@
 #define CHXA_OP_WRITE_SETTINGS_H
 
 #include "callers/caller_profile.h"
-#include "scratch/view_graph.h"
 #include "sql/insert_head.h"
+#include "views/view_graph.h"
 
 /* A write's INSERT. All of it is borrowed. */
 struct write_insert {

@@ -18,8 +18,8 @@
 #include "op/txn/txn.h"
 #include "proto/member.h"
 #include "record/record_branch.h"
-#include "scratch/other_sources.h"
 #include "sql/sql.h"
+#include "views/other_sources.h"
 
 #include <stdlib.h>
 #include <string.h>

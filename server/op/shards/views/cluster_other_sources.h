@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Runs the checks of scratch/other_sources.h, on this server and on those that have other replicas
+ * Runs the checks of views/other_sources.h, on this server and on those that have other replicas
  * of the overwritten tables. Nothing tells which nodes stand beside those, so all are asked in
  * parallel.
  *

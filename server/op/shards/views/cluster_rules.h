@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Loads the access rules for a graph's views (scratch/readers/view_rules.h). If a view joins a Distributed
+ * Loads the access rules for a graph's views (views/readers/view_rules.h). If a view joins a Distributed
  * table, the policies of that cluster's servers count too. Our account may not read those, so we ask
  * the node beside each server.
  *
@@ -21,7 +21,7 @@
 #define CHXA_OP_SHARDS_VIEWS_CLUSTER_RULES_H
 
 #include "op/coord.h"
-#include "scratch/readers/view_rules.h"
+#include "views/readers/view_rules.h"
 
 /* Like view_rules_load, but first asks the other nodes, and puts their answers into RULES_FAR. */
 void cluster_rules_load(struct coord *coord, struct view_graph *graph,

@@ -10,8 +10,8 @@
 #include "op/shards/views/remote_reads.h"
 #include "op/txn/coordinator.h"
 #include "proto/member.h"
-#include "scratch/readers/policy_files.h"
 #include "sql/user_functions.h"
+#include "views/readers/policy_files.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -3,7 +3,7 @@
  * Answers another node's question about a remote read (remote_reads.h) for the node's own server.
  * The answer is an object:
  *
- *   reads     the tables that give rows here: see RULES_FAR in scratch/readers/view_rules.h
+ *   reads     the tables that give rows here: see RULES_FAR in views/readers/view_rules.h
  *   further   the remote reads that these lead to, as through a second Distributed table
  *   asks      if anything read asks for the `user` or the `roles`; `alias`: a named table's column does
  *   policies  missing if the account may not see them; with any, also roles, functions and views
@@ -15,7 +15,7 @@
 #define CHXA_OP_SHARDS_VIEWS_CLUSTER_TELL_H
 
 #include "op/coord.h"
-#include "scratch/readers/view_rules.h"
+#include "views/readers/view_rules.h"
 
 /* Reports what reading these tables involves on this server. `reads` is that member of a remote
  * read. */

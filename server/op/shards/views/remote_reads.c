@@ -6,10 +6,10 @@
 
 #include "base/mem.h"
 #include "ch/ch_ask.h"
-#include "scratch/readers/policy_files.h"
 #include "sql/grants/view_columns.h"
 #include "sql/insert_lexer.h"
 #include "sql/sql.h"
+#include "views/readers/policy_files.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -20,7 +20,7 @@
 #ifndef CHXA_OP_SHARDS_VIEWS_REMOTE_READS_H
 #define CHXA_OP_SHARDS_VIEWS_REMOTE_READS_H
 
-#include "scratch/view_graph.h"
+#include "views/view_graph.h"
 
 typedef void remote_reads_cb(void *arg, int code, struct error *error, json_t *remote_reads);
 /* Lists the graph's remote reads, one for each server. The graph must live until the callback. */

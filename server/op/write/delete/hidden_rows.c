@@ -8,11 +8,11 @@
 #include "base/mem.h"
 #include "ch/ch_ask.h"
 #include "proto/member.h"
-#include "scratch/readers/view_policies.h"
 #include "sql/delete/condition.h"
 #include "sql/delete/monotone.h"
 #include "sql/sql.h"
 #include "sql/walk.h"
+#include "views/readers/view_policies.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -13,7 +13,7 @@
 #define CHXA_OP_WRITE_DELETE_HIDDEN_ROWS_H
 
 #include "ch/ch_rows.h"
-#include "scratch/readers/view_rules.h"
+#include "views/readers/view_rules.h"
 
 #define HIDDEN_ROWS_SHAPE CH_JSON_ROWS("tttt")
 

@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See scratch_table.h.
+ */
+#include "tables/scratch_table.h"
+
+#include <string.h>
+
+/* Fewest hex digits in a name of ours: revision 8f42924 used the time in milliseconds. */
+#define HEX_MIN 11u
+
+/* Matches s_<hex>_<number>[_<number>]. The hex is a random 64-bit number, so it is long: a name
+ * like s_2024_01 is not ours. */
+bool scratch_owns(const char *name)
+{
+    size_t hex = strncmp(name, "s_", 2) == 0 ? strspn(name + 2, "0123456789abcdef") : 0;
+    const char *number = hex >= HEX_MIN && name[2 + hex] == '_' ? name + 3 + hex : "";
+    return *number && number[strspn(number, "0123456789_")] == '\0';
+}

@@ -1,0 +1,240 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See view_grants.h. A user has what any *holder* has: the user, or one of the roles. A holder's rows
+ * go from the general to the special, so the last one that covers a column decides.
+ */
+#include "views/readers/view_grants.h"
+
+#include "base/mem.h"
+#include "proto/member.h"
+#include "proto/text.h"
+#include "sql/insert_lexer.h"
+#include "sql/sql.h"
+#include "tables/cluster.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+enum { OF_USER, OF_ROLE, RIGHT, DATABASE, TABLE, COLUMN, REVOKES, SOURCE };
+
+struct judging {
+    const struct view_grants *grants;
+    bool assumes_prefixes; /* where no statement tells */
+    const char *user;
+    json_t *roles;
+};
+
+void view_grants_put_query(const struct view_needs *needs, struct buf *sql)
+{
+    buf_puts(sql, "SELECT user_name, role_name, toString(access_type) AS kind, database, table,"
+                  " column, toUInt8(is_partial_revoke), COLUMNS('^access_object$')"
+                  " FROM system.grants WHERE kind IN ('ALL', 'SELECT', 'dictGet'");
+    for (size_t i = 0; i < needs->n; i++)
+        sql_put(sql, needs->items[i].right == VIEW_SOURCE ? ", 'SOURCES', 'READ', %q" : ", %q",
+                view_need_right(&needs->items[i]));
+    buf_puts(sql, ") AND ifNull(user_name, '') IN (''");
+    for (size_t i = 0; i < needs->n; i++)
+        sql_put(sql, ", %q", needs->items[i].user);
+    buf_puts(sql, ")");
+}
+
+/* ---- prefixes ---- */
+
+/* Returns the name of the user or role that a row of system.grants belongs to. */
+static const char *holder_of(const json_t *row)
+{
+    return member_at(row, *member_at(row, OF_USER) ? OF_USER : OF_ROLE);
+}
+
+static bool revokes(const json_t *row)
+{
+    return json_integer_value(json_array_get(row, REVOKES)) != 0;
+}
+
+/* True if the statement has the name directly followed by "*", as in GRANT SELECT ON shop*.*. */
+static bool has_wildcard_after(const char *line, const char *name)
+{
+    struct insert_lexer lexer = {.text = line, .len = strlen(line)};
+    bool has = false;
+    for (struct token token = insert_lexer_next(&lexer);
+         !has && token.kind != TOKEN_END && token.kind != TOKEN_ERROR;
+         token = insert_lexer_next(&lexer)) {
+        char *text =
+            line[token.end] == '*'
+                ? token_name(&(struct insert_lexer){.text = line, .len = lexer.len}, &token)
+                : NULL;
+        has = text && strcmp(text, name) == 0;
+        free(text);
+    }
+    return has;
+}
+
+/* True if the row was granted or revoked with a wildcard after `name`. system.grants omits the "*",
+ * so this searches the holder's statements. If those are unknown, it returns assumes_prefixes. */
+static bool is_wildcard_grant(const struct judging *judging, const json_t *row, const char *name)
+{
+    const char *at = judging->grants->statements;
+    bool is_told = judging->grants->has_all_statements, is = false;
+    while (at && *at && !is) {
+        char *line = mem_strndup(at, strcspn(at, "\n"));
+        const char *to = strstr(line, strcasestr(line, " FROM ") ? " FROM " : " TO ");
+        if (to && view_text_has_name(to, holder_of(row))) {
+            is_told = true;
+            is = (strcasestr(line, "REVOKE ") != NULL) == revokes(row) &&
+                 (strcasestr(line, member_at(row, RIGHT)) || strcasestr(line, " ALL ")) &&
+                 has_wildcard_after(line, name);
+        }
+        at += strlen(line);
+        at += *at == '\n';
+        free(line);
+    }
+    return is_told ? is : judging->assumes_prefixes;
+}
+
+/* True if the row's DATABASE or TABLE (`cell`) includes the name: it is empty, equal, or a wildcard
+ * that matches. */
+static bool covers_name(const struct judging *judging, const json_t *row, size_t cell,
+                        const char *name)
+{
+    const char *own = member_at(row, cell);
+    if (*own == '\0' || (name && strcmp(own, name) == 0))
+        return true;
+    return name && chxa_has_prefix(name, own) && *member_at(row, cell + 1) == '\0' &&
+           is_wildcard_grant(judging, row, own);
+}
+
+/* ---- rights ---- */
+
+/* True if the row belongs to the user, or to one of the user's roles. */
+static bool belongs_to_user(const struct judging *judging, const json_t *row)
+{
+    return strcmp(member_at(row, OF_USER), judging->user) == 0 ||
+           json_object_get(judging->roles, member_at(row, OF_ROLE));
+}
+
+/* True if the row grants or revokes the needed right on this column. "" means the whole table. */
+static bool covers(const struct judging *judging, const json_t *row, const struct view_need *need,
+                   const char *column)
+{
+    const char *right = member_at(row, RIGHT), *source = member_at(row, SOURCE);
+    bool is_general = need->right == VIEW_SOURCE && chxa_choice(right, "SOURCES|READ") >= 0 &&
+                      (*source == '\0' || chxa_has_prefix(source, need->table));
+    return (is_general || strcmp(right, "ALL") == 0 || strcmp(right, view_need_right(need)) == 0) &&
+           (*member_at(row, COLUMN) == '\0' || strcmp(member_at(row, COLUMN), column) == 0) &&
+           covers_name(judging, row, DATABASE, need->database) &&
+           covers_name(judging, row, TABLE, need->table);
+}
+
+/* True if the user or one of the roles has the needed right on this column, after partial revokes.
+ * "" means the whole table. */
+static bool has_right_on_column(const struct judging *judging, const struct view_need *need,
+                                const char *column)
+{
+    json_t *holders = mem_made(json_object()), *row;
+    size_t i;
+    json_array_foreach (judging->grants->rows, i, row)
+        if (belongs_to_user(judging, row) && covers(judging, row, need, column)) {
+            if (revokes(row))
+                json_object_del(holders, holder_of(row));
+            else
+                json_object_set_new_nocheck(holders, holder_of(row), json_true());
+        }
+    bool has = json_object_size(holders) > 0;
+    json_decref(holders);
+    return has;
+}
+
+/* True if the user has the grant on each column that the view uses. If it uses none, as count()
+ * does, a grant on any column is enough. */
+static bool has_right(const struct judging *judging, const struct view_needs *needs,
+                      const struct view_need *need)
+{
+    json_t *all, *needed = view_need_columns(needs, need, &all);
+    bool has = json_array_size(needed) || has_right_on_column(judging, need, "");
+    for (size_t i = 0; !has && i < json_array_size(all); i++)
+        has = has_right_on_column(judging, need, member_at(all, i));
+    for (size_t i = 0; has && i < json_array_size(needed); i++)
+        has = has_right_on_column(judging, need, member_at(needed, i));
+    json_decref(needed);
+    json_decref(all);
+    return has;
+}
+
+/* True if the user may SELECT at least one column of database.name. `table` supplies the
+ * columns. */
+static bool may_select_any_column(const struct judging *judging, const char *database,
+                                  const char *name, const struct ch_table *table)
+{
+    const struct view_need need = {.right = VIEW_SELECT, .database = database, .table = name};
+    bool reads = has_right_on_column(judging, &need, "");
+    for (size_t i = 0; !reads && i < table->n_columns; i++)
+        reads = has_right_on_column(judging, &need, table->columns[i]);
+    return reads;
+}
+
+/* True if the user may read the table, or the one that gets its rows on the shards. */
+static bool may_read_table(const struct judging *judging, const struct ch_table *table)
+{
+    const struct cluster_route *route = table->route;
+    return may_select_any_column(judging, table->database, table->table, table) ||
+           (route && may_select_any_column(judging, route->database, route->table, table));
+}
+
+/* True if the user may read any view of the graph or its target, and so could see what it
+ * joined. */
+static bool may_read_view_output(const struct judging *judging, const struct view_graph *graph)
+{
+    for (const struct view *view = graph->views; view < graph->views + graph->n_views; view++) {
+        const struct ch_table *target = &graph->tables[view->target];
+        if (may_select_any_column(judging, view->database, view->name, target) ||
+            may_read_table(judging, target))
+            return true;
+    }
+    return false;
+}
+
+/* Returns a new object whose keys are the roles that count for the need. A definer has the default
+ * roles. For the writer all granted roles count, because any can be enabled to read the view's
+ * output. */
+static json_t *roles_of(const struct view_grants *grants, const struct view_need *need)
+{
+    struct ch_params chosen = {0};
+    const json_t *row;
+    size_t i;
+    json_array_foreach (json_array_get(grants->rules, RULES_ROLES), i, row)
+        if (need->is_writer && strcmp(member_at(row, ROLE_OF_USER), need->user) == 0)
+            ch_params_add(&chosen, "role", member_at(row, ROLE_NAME));
+    json_t *roles =
+        view_rules_roles(grants->rules, &(struct view_user){need->user, chosen.items, chosen.n});
+    ch_params_clear(&chosen);
+    return roles;
+}
+
+/* True if the user has the needed grant, or is a writer who cannot read the result anyway. */
+static bool is_met(const struct view_grants *grants, const struct view_needs *needs,
+                   const struct view_need *need, bool assumes_prefixes)
+{
+    const struct judging judging = {grants, assumes_prefixes, need->user, roles_of(grants, need)};
+    struct view_need other = *need;
+    other.right = VIEW_DICT_GET; /* which also allows to join a dictionary */
+    bool has = has_right(&judging, needs, need) ||
+               (need->read && need->read->is_dictionary && has_right(&judging, needs, &other)) ||
+               (need->is_writer && !may_read_view_output(&judging, needs->graph) &&
+                (need->view || !may_read_table(&judging, needs->graph->tables)));
+    json_decref(judging.roles);
+    return has;
+}
+
+const struct view_need *view_grants_lack(const struct view_grants *grants,
+                                         const struct view_needs *needs, bool *ret_is_sure)
+{
+    for (size_t i = 0; i < needs->n; i++) {
+        bool by_names = is_met(grants, needs, &needs->items[i], false);
+        bool by_prefixes = is_met(grants, needs, &needs->items[i], true);
+        if (!by_names || !by_prefixes) {
+            *ret_is_sure = by_names == by_prefixes;
+            return &needs->items[i];
+        }
+    }
+    return NULL;
+}

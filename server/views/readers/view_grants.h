@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Compares the needs of view_needs.h with the rows of system.grants.
+ *
+ * A writer who may read none of the views and their tables learns nothing from them, and so needs no
+ * grant for them. For a rule of the INSERT's own table, that table counts too.
+ *
+ * Pure.
+ */
+#ifndef CHXA_VIEWS_READERS_VIEW_GRANTS_H
+#define CHXA_VIEWS_READERS_VIEW_GRANTS_H
+
+#include "views/readers/view_needs.h"
+
+struct view_grants {
+    json_t *rows;  /* of view_grants_put_query */
+    json_t *rules; /* only RULES_ROLES counts */
+    /* system.grants shows shop*.* like shop.*, so the statements must tell. One a line; or NULL. */
+    const char *statements;
+    bool has_all_statements;
+};
+
+/* Appends the query for the rows of system.grants that can satisfy the needs. */
+void view_grants_put_query(const struct view_needs *needs, struct buf *sql);
+
+/* Returns a grant that is needed and may be missing, or NULL. *ret_is_sure is false if that depends
+ * on whether a granted name is a wildcard, which only the GRANT statements can show. */
+const struct view_need *view_grants_lack(const struct view_grants *grants,
+                                         const struct view_needs *needs, bool *ret_is_sure);
+
+#endif
