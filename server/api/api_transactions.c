@@ -148,8 +148,8 @@ void api_commit(struct api_call *call)
     call->caller->line = (struct access_line){.waits = client_waits, .arg = call->request};
     if (api_param_number(call, "quorum", 0, COORD_QUORUM_MAX, &quorum) &&
         read_count(call, &n_writes))
-        coord_commit_quorum(call->api->coord, call->caller, call->xid, quorum, n_writes,
-                            call->reason, call->meta, call->wait_ms, api_answered, call);
+        coord_commit(call->api->coord, call->caller, call->xid, quorum, n_writes, call->reason,
+                     call->meta, call->wait_ms, api_answered, call);
 }
 
 void api_rollback(struct api_call *call)

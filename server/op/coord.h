@@ -148,11 +148,12 @@ struct coord_stated {
 void coord_prepare(struct coord *coord, struct access_caller *caller, const char *xid,
                    struct coord_stated stated, const char *meta, uint64_t wait_ms, coord_cb *done,
                    void *arg);
-/* coord_finish for a commit of at least n_writes writes, which succeeds only when `quorum` replicas
- * have the rows. SETTING_REFUSED: a table has too few replicas. */
-void coord_commit_quorum(struct coord *coord, struct access_caller *caller, const char *xid,
-                         uint64_t quorum, uint64_t n_writes, const char *reason, const char *meta,
-                         uint64_t wait_ms, coord_cb *done, void *arg);
+/* Commits a transaction that has at least n_writes writes; see coord_finish for the rest. With a
+ * `quorum` above 1, it succeeds only when so many replicas have the rows. SETTING_REFUSED: a table
+ * has too few replicas. */
+void coord_commit(struct coord *coord, struct access_caller *caller, const char *xid,
+                  uint64_t quorum, uint64_t n_writes, const char *reason, const char *meta,
+                  uint64_t wait_ms, coord_cb *done, void *arg);
 /* Shows the caller, who must not be NULL, the rows of a prepared transaction (op/audit/audit.h). */
 void coord_audit(struct coord *coord, struct access_caller *caller, const char *xid, coord_cb *done,
                  void *arg);

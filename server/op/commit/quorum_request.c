@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A commit request with a quorum of its own (quorum.h).
+ * Takes a client's commit. Without a quorum of its own (quorum.h), it goes straight to the
+ * transaction's queue.
  *
  * Normally the quorum is stored with the decision, and the commit waits for it. But the request may
  * come too late: another one has decided the commit with a smaller quorum. Its answer must not
@@ -86,9 +87,9 @@ static struct quorum_request *start(struct coord *coord, const char *xid, uint64
     return request;
 }
 
-void coord_commit_quorum(struct coord *coord, struct access_caller *caller, const char *xid,
-                         uint64_t quorum, uint64_t n_writes, const char *reason, const char *meta,
-                         uint64_t wait_ms, coord_cb *done, void *arg)
+void coord_commit(struct coord *coord, struct access_caller *caller, const char *xid,
+                  uint64_t quorum, uint64_t n_writes, const char *reason, const char *meta,
+                  uint64_t wait_ms, coord_cb *done, void *arg)
 {
     if (quorum <= 1) {
         txn_request(coord, caller, xid, TXN_COMMIT, reason, meta, wait_ms, done, arg)

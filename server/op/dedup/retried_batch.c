@@ -112,8 +112,7 @@ const char *retried_batch_meta(const struct config *config)
 static void commit(struct coord *coord, struct access_caller *caller, const char *xid,
                    coord_cb *done, void *arg)
 {
-    coord_commit_quorum(coord, caller, xid, 0, 1, NULL, NULL, coord->config->wait_ms_default, done,
-                        arg);
+    coord_commit(coord, caller, xid, 0, 1, NULL, NULL, coord->config->wait_ms_default, done, arg);
 }
 
 bool retried_batch_lacks_hashes(const struct coord *coord, struct access_caller *caller,

@@ -653,8 +653,8 @@ static void statement_end(struct op *op)
         mem_replace(&statement->state_text, NULL); /* its errors name the state if that matters */
         coord_audit(op->coord, caller, statement->xid, ended, statement);
     } else if (statement->ruling.action == SQL_COMMIT) {
-        coord_commit_quorum(op->coord, caller, statement->xid, 0, n_writes, NULL, NULL, wait_ms,
-                            ended, statement);
+        coord_commit(op->coord, caller, statement->xid, 0, n_writes, NULL, NULL, wait_ms, ended,
+                     statement);
     } else {
         char *reason = rollback_reason(statement);
         coord_rollback(op->coord, reason ? NULL : caller, statement->xid, reason, false, wait_ms,
