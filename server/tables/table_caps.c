@@ -43,8 +43,13 @@ static const struct ch_param scratch_settings[] = {
     {"min_rows_for_full_part_storage", "0"},
     {"min_level_for_full_part_storage", "0"},
     /* Checks that came after people had created such tables. They do not change a part. */
+    {"allow_coalescing_columns_in_partition_or_order_key", "1"},
     {"allow_dimensions_outside_sorting_key", "1"},
+    {"allow_floating_point_partition_key", "1"},
+    {"allow_minmax_index_for_json", "1"},
+    {"allow_summing_columns_in_partition_or_order_key", "1"},
     {"allow_suspicious_indices", "1"},
+    {"allow_vector_similarity_index_in_specialized_merge_tree", "1"},
     /* A repeated INSERT into the same scratch table must not be deduplicated. */
     {"non_replicated_deduplication_window", "0"},
     {"async_insert", "0"},
@@ -74,7 +79,7 @@ static const struct ch_param dense_settings[] = {
  * match this pattern, which also covers future servers. */
 #define CREATE_PATTERN                                                                             \
     "^allow_(suspicious|experimental)_.*(types?|index|indices|codecs|statistics?|functions?|"      \
-    "expressions|key|by)$|^enable_.*_type$"
+    "expressions|key|by)$|^enable_.*_(type|codecs?|codec_.*)$"
 /* Further settings for that CREATE. */
 static const struct ch_param create_settings[] = {
     {"allow_deprecated_syntax_for_merge_tree", "1"},
@@ -82,6 +87,7 @@ static const struct ch_param create_settings[] = {
     {"allow_nonconst_timezone_arguments", "1"},
     {"allow_not_comparable_types_in_order_by", "1"},
     {"allow_introspection_functions", "1"},
+    {"allow_reserved_column_names", "1"},
     {"allow_statistics", "1"},
     /* Copy the target's columns unchanged, whatever the current defaults are. */
     {"flatten_nested", "0"},

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A column whose type is behind a setting is committed, or else the prepare is refused."""
+"""A column whose type is behind a setting is committed, or else refused before the decision."""
 import pytest
 
 import servers
@@ -59,9 +59,14 @@ def test_a_constraint_forbids_the_setting(engine_name, home, start_node, xid):
         table = make(engine, "t")
         node = start_node(engine, "sqlite", clickhouse_user="forbidden")
         client = Client(node.url)
-        client.written(xid, f"{table} (k)", b"1\n")
-        for end in (client.prepare, client.commit):
-            assert "time_series_aggregate_functions" in end(xid).fails("TARGET_UNSUPPORTED").error["message"]
+        if versions.numbers(server.version) >= (26, 12):  # it checks the scratch table's types too
+            client.begin(xid).ok(201)
+            refused = [client.write(xid, f"INSERT INTO {table} (k) FORMAT TSV", b"1\n")]
+        else:
+            client.written(xid, f"{table} (k)", b"1\n")
+            refused = [client.prepare(xid), client.commit(xid)]
+        for answer in refused:
+            assert "time_series_aggregate_functions" in answer.fails("TARGET_UNSUPPORTED").error["message"]
         client.rollback(xid).ok()
         assert engine.count(table) == 0
         node.stop()
