@@ -56,6 +56,7 @@ endif()
 if(CHXA_PORTABLE) # set by deploy/portable/toolchain.cmake
   add_compile_definitions(CHXA_PORTABLE)
 endif()
+set(CHXA_SOVERSION 1) # of libchxa; raise it when a program that was built earlier cannot run with it
 add_compile_definitions(CHXA_VERSION="${PROJECT_VERSION}")
 include_directories(${PROJECT_SOURCE_DIR} ${PROJECT_SOURCE_DIR}/server)
 

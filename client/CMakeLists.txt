@@ -16,8 +16,8 @@ target_link_libraries(chxa_objects PRIVATE chxa_flags PkgConfig::CURL PkgConfig:
 add_library(chxa_shared SHARED $<TARGET_OBJECTS:chxa_objects>)
 add_library(chxa_static STATIC $<TARGET_OBJECTS:chxa_objects>)
 set(map ${CMAKE_CURRENT_SOURCE_DIR}/chxa.map)
-set_target_properties(chxa_shared PROPERTIES OUTPUT_NAME chxa EXPORT_NAME chxa VERSION ${PROJECT_VERSION}
-  SOVERSION ${PROJECT_VERSION_MAJOR} LINK_DEPENDS ${map} LINKER_LANGUAGE C)
+set_target_properties(chxa_shared PROPERTIES OUTPUT_NAME chxa EXPORT_NAME chxa VERSION ${CHXA_SOVERSION}.${PROJECT_VERSION}
+  SOVERSION ${CHXA_SOVERSION} LINK_DEPENDS ${map} LINKER_LANGUAGE C)
 set_target_properties(chxa_static PROPERTIES OUTPUT_NAME chxa EXPORT_NAME chxa_static LINKER_LANGUAGE C)
 target_link_options(chxa_shared PRIVATE -Wl,--version-script=${map})
 if(NOT CHXA_ASAN AND NOT CHXA_TSAN AND NOT CHXA_UBSAN)

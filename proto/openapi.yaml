@@ -1366,7 +1366,6 @@ components:
             Any JSON value without NUL characters, nested at most 90 levels deep. The record keeps it, and its numbers
             keep their text.
             It may have `meta_bytes_max` bytes.
-        gather: {type: boolean, deprecated: true, description: An old name of batch.}
         batch:
           type: boolean
           default: false
@@ -1494,7 +1493,6 @@ components:
         sink: {type: string, nullable: true}
         epoch: {type: integer, format: int64, minimum: 0}
         sink_number: {$ref: "#/components/schemas/SinkNumber"}
-        gather: {type: boolean, deprecated: true, description: An old name of batch.}
         batch:
           type: boolean
           description: >-
@@ -1709,7 +1707,6 @@ components:
       properties:
         xid: {$ref: "#/components/schemas/Id"}
         write_id: {$ref: "#/components/schemas/Id"}
-        gathered: {type: boolean, deprecated: true, description: An old name of batched.}
         batched:
           type: boolean
           enum: [true]

@@ -136,11 +136,10 @@ add_executable(xa_tm lib/client/xa_tm.c)
 target_link_libraries(xa_tm PRIVATE chxa_flags chxa_shared Threads::Threads)
 
 add_subdirectory(lib/victim)
-add_subdirectory(released)
 
 # The target "programs": what the tests in Python run. It spares them the linking of a hundred tests in C.
 add_custom_target(programs)
-foreach(folder ${CMAKE_SOURCE_DIR} ${CMAKE_SOURCE_DIR}/client . lib/victim released)
+foreach(folder ${CMAKE_SOURCE_DIR} ${CMAKE_SOURCE_DIR}/client . lib/victim)
   get_directory_property(targets DIRECTORY ${folder} BUILDSYSTEM_TARGETS)
   list(FILTER targets EXCLUDE REGEX "^(unit_|contract_|fuzz_|programs$)")
   add_dependencies(programs ${targets})

@@ -254,7 +254,7 @@ int cx_roll_back_twins(const struct chxa_txn *own, struct chxa_error *error)
     struct chxa_txn_record *records;
     size_t n;
     snprintf(query, sizeof query, "state=Initialized,Prepared&sink=%s", own->sink);
-    int code = cx_records_list(own->client, query, NULL, NULL, &records, &n, error);
+    int code = cx_records_list(own->client, query, NULL, &records, &n, error);
     if (code)
         return code;
     for (size_t i = 0; code == 0 && i < n; i++)

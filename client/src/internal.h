@@ -234,11 +234,10 @@ int cx_prepare(struct chxa_client *client, const char *xid, const char *owner_ur
 
 /* ---- records.c ---- */
 
-typedef bool cx_wants_function(const json_t *record, const void *context);
+typedef bool cx_wants_function(const json_t *record);
 /* Like chxa_recover, filtered by `wants` unless that is NULL. */
 int cx_records_list(struct chxa_client *client, const char *query, cx_wants_function *wants,
-                    const void *context, struct chxa_txn_record **ret_records, size_t *ret_n,
-                    struct chxa_error *error);
+                    struct chxa_txn_record **ret_records, size_t *ret_n, struct chxa_error *error);
 
 /* ---- txn.c ---- */
 

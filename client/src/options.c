@@ -37,11 +37,6 @@ void chxa_client_options_init_sized(struct chxa_client_options *options, size_t 
     give(options, size, &client_defaults, sizeof client_defaults);
 }
 
-void chxa_start_options_init_sized(struct chxa_start_options *options, size_t size)
-{
-    memset(options, 0, size);
-}
-
 void chxa_stream_options_init_sized(struct chxa_stream_options *options, size_t size)
 {
     give(options, size, &stream_defaults, sizeof stream_defaults);
@@ -89,7 +84,6 @@ int chxa_start_sized(struct chxa_client *client, const char *xid,
     struct chxa_start_options whole = {0};
     error = cx_error_start(error);
     int code = options ? take(&whole, sizeof whole, options, size, error) : 0;
-    whole.batch = whole.batch || whole.gather;
     return code ? code : cx_start(client, NULL, false, xid, &whole, ret_txn, error);
 }
 

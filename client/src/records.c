@@ -121,7 +121,6 @@ struct listing {
     struct chxa_client *client;
     const char *query;        /* or NULL */
     cx_wants_function *wants; /* or NULL */
-    const void *context;
     uint64_t deadline;
     struct chxa_txn_record *records;
     size_t n, room;
@@ -149,7 +148,7 @@ static int add_page(struct listing *listing, const json_t *page, struct chxa_err
         const json_t *one = json_array_get(list, i);
         if (!record_whole(one))
             return cx_fail(error, CHXA_ERR_BAD_ANSWER, "a record lacks its id, owner or state");
-        if (listing->wants && !listing->wants(one, listing->context))
+        if (listing->wants && !listing->wants(one))
             continue;
         if (listing->n == RECORDS_MAX)
             return cx_fail(error, CHXA_ERR_INVALID_REQUEST,
@@ -209,13 +208,11 @@ static int by_age(const void *a, const void *b)
 }
 
 int cx_records_list(struct chxa_client *client, const char *query, cx_wants_function *wants,
-                    const void *context, struct chxa_txn_record **ret_records, size_t *ret_n,
-                    struct chxa_error *error)
+                    struct chxa_txn_record **ret_records, size_t *ret_n, struct chxa_error *error)
 {
     struct listing listing = {.client = client,
                               .query = query,
                               .wants = wants,
-                              .context = context,
                               .deadline = cx_client_deadline(client, 0)};
     char *page = NULL;
     int code;
@@ -239,7 +236,7 @@ int chxa_recover(struct chxa_client *client, const char *query,
     error = cx_error_start(error);
     if (query && !is_escaped(query))
         return cx_fail(error, CHXA_ERR_INVALID_REQUEST, "query must be as it goes on the wire");
-    return cx_records_list(client, query, NULL, NULL, ret_records, ret_n, error);
+    return cx_records_list(client, query, NULL, ret_records, ret_n, error);
 }
 
 /* ---- any request ---- */

@@ -261,7 +261,6 @@ static uint64_t count_parts(const json_t *write)
 
 static void read_written(const json_t *json, struct chxa_written *ret_written)
 {
-    bool batched = json_is_true(json_object_get(json, "batched"));
     if (ret_written)
         *ret_written =
             (struct chxa_written){.seq = cx_json_number(json, "seq"),
@@ -269,8 +268,7 @@ static void read_written(const json_t *json, struct chxa_written *ret_written)
                                   .bytes = cx_json_number(json, "bytes"),
                                   .parts = count_parts(json),
                                   .replay = json_is_true(json_object_get(json, "replay")),
-                                  .batched = batched,
-                                  .gathered = batched};
+                                  .batched = json_is_true(json_object_get(json, "batched"))};
 }
 
 /* False if the entry has a different body, which means that the node refused ours. The node counts

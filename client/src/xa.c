@@ -458,7 +458,7 @@ static int scan_add(struct open *open, const char *query, cx_wants_function *wan
 {
     struct chxa_txn_record *records = NULL;
     size_t n = 0;
-    int code = cx_records_list(open->client, query, wants, NULL, &records, &n, &last_error);
+    int code = cx_records_list(open->client, query, wants, &records, &n, &last_error);
     XID *xids = code ? NULL : cx_realloc(open->scan.xids, (open->scan.n + n + 1) * sizeof *xids);
     if (xids)
         open->scan.xids = xids;
@@ -471,9 +471,8 @@ static int scan_add(struct open *open, const char *query, cx_wants_function *wan
 }
 
 /* True if an operator ended it: the outcome is heuristic, or has a reason (a TM gives none). */
-static bool by_operator(const json_t *record, const void *context)
+static bool by_operator(const json_t *record)
 {
-    (void)context;
     return cx_json_text(record, "heuristic") || cx_json_text(record, "given_reason");
 }
 

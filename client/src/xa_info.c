@@ -45,17 +45,9 @@ static const struct key {
 };
 #define N_KEYS (sizeof keys / sizeof keys[0])
 
-/* Names that an earlier release gave to keys. Never remove a row. */
-static const struct {
-    const char *old, *name;
-} old_names[] = {{"gather", "batch"}};
-
 /* Returns the key's index, or N_KEYS. */
 static size_t find_key(const char *name)
 {
-    for (size_t i = 0; i < sizeof old_names / sizeof old_names[0]; i++)
-        if (strcmp(old_names[i].old, name) == 0)
-            name = old_names[i].name;
     size_t i = 0;
     while (i < N_KEYS && strcmp(keys[i].name, name) != 0)
         i++;

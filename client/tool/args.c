@@ -41,17 +41,13 @@ static const struct option {
     enum kind kind;
     const char *value;
     unsigned commands;
-    const char *doc; /* NULL: an old option, which --help does not show */
+    const char *doc;
     size_t offset;
 } options[] = {
 #define TOOL_OPTION(field, name, letter, kind, value, commands, doc)                               \
     {name, letter, KIND_##kind, value, commands, doc, offsetof(struct tool_options, field)},
 #include "options.def"
 #undef TOOL_OPTION
-#define TOOL_OLD_OPTION(field, name, kind, commands)                                               \
-    {name, 0, KIND_##kind, "", commands, NULL, offsetof(struct tool_options, field)},
-#include "options_old.def"
-#undef TOOL_OLD_OPTION
 };
 #define OPTIONS_COUNT (sizeof options / sizeof options[0])
 
@@ -90,14 +86,6 @@ static const struct option *find_letter(char letter)
         if (options[i].letter && options[i].letter == letter)
             return &options[i];
     return NULL;
-}
-
-static bool command_takes(enum tool_command command, const char *name)
-{
-    for (size_t i = 0; i < OPTIONS_COUNT; i++)
-        if (strcmp(options[i].name, name) == 0 && (options[i].commands & (1u << command)))
-            return true;
-    return false;
 }
 
 /* ---- values ---- */
@@ -236,18 +224,18 @@ static bool check(struct parser *parser)
         return problem(parser, "no command given; chxa help lists all commands", "", "");
     const struct command *command = &commands[args->command];
     for (size_t i = 0; i < OPTIONS_COUNT; i++)
-        if (parser->seen[i] && !command_takes(args->command, options[i].name))
+        if (parser->seen[i] && !(options[i].commands & (1u << args->command)))
             return problem(parser, command->name, " does not take --", options[i].name);
     bool many = strstr(command->operands, "…") != NULL;
-    bool optional = command->operands[0] == '[' || args->command == TOOL_CMD_recover ||
-                    args->command == TOOL_CMD_trial ||
+    bool optional = command->operands[0] == '[' || args->command == TOOL_CMD_trial ||
                     (args->command == TOOL_CMD_retire && args->options.node.n);
     if (args->operands.n > 0 && command->operands[0] == '\0')
         return problem(parser, command->name, " takes no arguments: ", args->operands.items[0]);
     if (args->operands.n > 1 && !many)
         return problem(parser, "only one argument is allowed: ", args->operands.items[1], "");
     if (args->operands.n == 0 && command->operands[0] != '\0' && !optional)
-        return problem(parser, command->name, " needs at least one id", "");
+        return many ? problem(parser, command->name, " needs at least one id", "")
+                    : problem(parser, command->name, " needs one ", command->operands);
     return check_repeats(parser);
 }
 
@@ -362,8 +350,7 @@ void tool_help_print(FILE *file, enum tool_command command, unsigned width)
                          : "Other options:\n",
               file);
     for (size_t i = 0; i < OPTIONS_COUNT; i++)
-        if (!shown[i] && options[i].doc && options[i].commands != C_ALL &&
-            (options[i].commands & (1u << command)))
+        if (!shown[i] && options[i].commands != C_ALL && (options[i].commands & (1u << command)))
             print_option(file, &options[i], command, width);
     for (size_t i = 0; i < OPTIONS_COUNT; i++)
         if (!shown[i] && options[i].commands == C_ALL)

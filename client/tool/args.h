@@ -38,7 +38,6 @@ struct tool_options {
 #define TOOL_OPTION(field, name, letter, kind, value, commands, doc) TOOL_FIELD_##kind field;
 #include "options.def"
 #undef TOOL_OPTION
-    bool retry; /* only in options_old.def */
 };
 
 struct tool_args {

@@ -71,8 +71,7 @@ static bool is_allowed(const struct tool *tool, const json_t *record)
     case TOOL_CMD_resolve:
         if (tool->options->waive_quorum)
             return advice_is(record, "Committing");
-        return member_true(record, "blocked") ||
-               (tool->options->retry && advice_is(record, "Committing"));
+        return member_true(record, "blocked");
     default:
         return !advice_finished(record);
     }
@@ -239,7 +238,6 @@ static int end_one(struct tool *tool, const char *xid)
     const char *action = options->convert        ? "convert"
                          : options->discard      ? "discard"
                          : options->waive_quorum ? "waive_quorum"
-                         : options->retry        ? "retry"
                                                  : tool_command_name(tool->command);
     int rc;
     const json_t *record = look(tool, xid, action, &rc);
@@ -321,7 +319,7 @@ int tool_cmd_forget(struct tool *tool)
 int tool_cmd_resolve(struct tool *tool)
 {
     const struct tool_options *options = tool->options;
-    if (options->convert + options->discard + options->waive_quorum + options->retry != 1)
+    if (options->convert + options->discard + options->waive_quorum != 1)
         return tool_usage_error(
             "resolve needs --convert or --discard, or --waive-quorum; chxa commit tries again");
     if ((options->discard || options->waive_quorum) && options->reason == NULL)

@@ -179,27 +179,8 @@ static int recover_sink(struct tool *tool, const char *sink)
     return rc == TOOL_OK ? carry_out(&plan, planned) : rc;
 }
 
-/* Without a sink, recover means what it did in revision 8f42924: chxa list --state Prepared. */
-static int list_prepared(struct tool *tool)
-{
-    const struct tool_options *given = tool->options;
-    if (given->commit.n || given->rollback.n || given->epoch.given || given->force || given->yes)
-        return tool_usage_error("recover needs a sink");
-    struct tool_options *options = tool_alloc(sizeof *options);
-    *options = *given;
-    tool_list_add(&options->state, "Prepared");
-    tool->options = options;
-    return tool_cmd_list(tool);
-}
-
 int tool_cmd_recover(struct tool *tool)
 {
-    const struct tool_options *options = tool->options;
-    if (tool->n_operands == 0)
-        return list_prepared(tool);
-    if (options->owner || options->sink || options->table || options->older_than.given ||
-        options->in_doubt || options->blocked || options->limit.given || options->quiet)
-        return tool_usage_error("recover SINK takes no filter: it ends all that the sink has open");
     const struct tool_list *lists[] = {&tool->options->commit, &tool->options->rollback};
     int rc = ask_check_id(tool->operands[0]);
     for (size_t k = 0; k < 2; k++)

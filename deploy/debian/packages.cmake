@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# The Debian packages chxad, chxa, libchxa0 and libchxa-dev, one for each component of the installation. deploy/debian/build
+# The Debian packages chxad, chxa, libchxa1 and libchxa-dev, one for each component of the installation. deploy/debian/build
 # makes them for this system. deploy/release makes the first two, for any system.
 set(CPACK_GENERATOR DEB)
 set(CPACK_SET_DESTDIR ON) # the configuration goes to /etc, outside the prefix
@@ -41,7 +41,7 @@ set(CPACK_COMPONENT_TOOL_DESCRIPTION "transactions for ClickHouse, the command
 The command chxa lists the transactions of chxad, ends those that their
 clients left in doubt, and loads files in one transaction.")
 
-set(CPACK_DEBIAN_LIBRARY_PACKAGE_NAME libchxa${PROJECT_VERSION_MAJOR})
+set(CPACK_DEBIAN_LIBRARY_PACKAGE_NAME libchxa${CHXA_SOVERSION})
 set(CPACK_DEBIAN_LIBRARY_PACKAGE_SECTION libs)
 set(CPACK_COMPONENT_LIBRARY_DESCRIPTION "transactions for ClickHouse, the client library
 libchxa writes into ClickHouse in transactions of chxad. It has an

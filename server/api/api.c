@@ -6,7 +6,6 @@
 
 #include "api/api_private.h"
 #include "api/caller.h"
-#include "api/old_names.h"
 #include "api/progress.h"
 #include "api/relay/relay.h"
 #include "base/clock.h"
@@ -99,8 +98,6 @@ static int read_fields(struct api_call *call, json_t *body, struct error *error)
 {
     const char *key;
     json_t *value;
-    if (old_names_read(body, call->route->fields, error))
-        return error->code;
     json_object_foreach (body, key, value)
         if (!chxa_has_word(call->route->fields, key, strncmp))
             return error_set(error, CHXA_E_INVALID_REQUEST, "unknown field \"%.100s\"", key);

@@ -5,7 +5,6 @@
  */
 #include "api/api_private.h"
 #include "api/caller.h"
-#include "api/old_names.h"
 #include "api/relay/relay.h"
 #include "base/clock.h"
 #include "base/log.h"
@@ -30,9 +29,7 @@ void api_answer(struct api_call *call, int status, const struct http_field *head
                 size_t n_headers, const char *content_type, const char *body, size_t len)
 {
     metrics_http(call->route->pattern, status, clock_monotonic_us() - call->started_us);
-    struct http_field *all = old_names_add_headers(headers, &n_headers);
-    http_request_reply(call->request, status, all, n_headers, content_type, body, len);
-    free(all);
+    http_request_reply(call->request, status, headers, n_headers, content_type, body, len);
     api_call_free(call);
 }
 
@@ -78,7 +75,6 @@ static void answer_json_with(struct api_call *call, int status, const struct htt
     }
     if (call->api->config->forward)
         relay_hide_urls(value);
-    old_names_add(value);
     char *text = chxa_json_dump(value, JSON_COMPACT);
     json_decref(value);
     struct buf line = {0}; /* ends with a newline, for terminals */

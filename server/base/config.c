@@ -106,38 +106,6 @@ static const char *closest_key(const char *name)
     return closest;
 }
 
-static const struct old_key {
-    const char *name;
-    const char *key; /* NULL: retired */
-    const char *why; /* it is retired */
-} old_keys[] = {
-#define CONFIG_RENAMED(old, key) {#old, #key, NULL},
-#define CONFIG_RETIRED(old, why) {#old, NULL, why},
-#include "base/config_old.def"
-};
-
-static const struct old_key *old_key_of(const char *name)
-{
-    for (size_t i = 0; i < sizeof old_keys / sizeof old_keys[0]; i++)
-        if (strcmp(old_keys[i].name, name) == 0)
-            return &old_keys[i];
-    return NULL;
-}
-
-/* Returns today's key for a name, or NULL if it is retired. Warns about an old name. */
-static const char *current_key(struct loader *loader, const char *name)
-{
-    const struct old_key *old = old_key_of(name);
-    if (old == NULL)
-        return name;
-    if (old->key)
-        buf_printf(&loader->warnings, "%s is now called %s; the old name keeps working\n", name,
-                   old->key);
-    else
-        buf_printf(&loader->warnings, "%s has no effect any more: %s\n", name, old->why);
-    return old->key;
-}
-
 static const struct config_row *row_of(const char *name)
 {
     for (size_t i = 0; i < config_n_rows; i++)
@@ -162,15 +130,12 @@ static void unknown_key(struct loader *loader, const char *where, const char *na
 
 static void take_pair(struct loader *loader, const char *where, const char *name, const char *value)
 {
-    const char *key = current_key(loader, name);
-    if (key == NULL)
-        return;
-    const struct config_row *row = row_of(key);
+    const struct config_row *row = row_of(name);
     struct config_origin *origin = row ? origin_of(loader->config, row) : NULL;
     if (row == NULL) {
         unknown_key(loader, where, name);
     } else if (origin->source == CONFIG_FROM_FILE) {
-        problem(loader, "%s: %s is set twice, here and in line %u", where, key, origin->line);
+        problem(loader, "%s: %s is set twice, here and in line %u", where, name, origin->line);
     } else {
         char *allowed = config_set(loader->config, row, value);
         if (allowed)
@@ -234,10 +199,7 @@ static void read_file(struct loader *loader)
 
 static void set_from_flag(struct loader *loader, const char *name, const char *value)
 {
-    const char *key = current_key(loader, name);
-    if (key == NULL)
-        return;
-    const struct config_row *row = row_of(key);
+    const struct config_row *row = row_of(name);
     assert(row != NULL); /* the caller checked */
     char *allowed = config_set(loader->config, row, value);
     if (allowed)
@@ -282,7 +244,7 @@ static void read_flags(struct loader *loader, int argc, char *const argv[], bool
             if (*at == '-')
                 *at = '_';
         bool is_file = strcmp(name, "config") == 0;
-        bool known = is_file || row_of(name) != NULL || old_key_of(name) != NULL;
+        bool known = is_file || row_of(name) != NULL;
         bool next_is_value = i + 1 < argc && (known || strncmp(argv[i + 1], "--", 2) != 0);
         if (value == NULL && next_is_value)
             value = argv[++i];

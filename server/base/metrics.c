@@ -28,15 +28,6 @@ static const struct row {
 #undef METRIC
 };
 
-static const struct old_name {
-    const char *name, *help;
-    enum metric metric;
-} old_names[] = {
-#define METRIC_RENAMED(old, name) {"chxa_" #old, "old name of chxa_" #name, METRIC_##name},
-#include "base/metrics_old.def"
-#undef METRIC_RENAMED
-};
-
 /* Upper bounds in microseconds, and as they are printed in seconds. */
 static const struct bound {
     uint64_t us;
@@ -244,9 +235,10 @@ static void put_histogram(struct buf *out, const struct row *row, const struct s
     buf_printf(out, "%" PRIu64 "\n", histogram->count);
 }
 
-static void put_family(struct buf *out, enum metric metric, const struct row *row)
+static void put_family(struct buf *out, enum metric metric)
 {
     static const char *const kinds[] = {"counter", "gauge", "histogram"};
+    const struct row *row = &table[metric];
     buf_printf(out, "# HELP %s %s\n# TYPE %s %s\n", row->name, row->help, row->name,
                kinds[row->kind]);
     for (size_t i = 0; i < families[metric].n; i++) {
@@ -296,15 +288,9 @@ void metrics_render(struct buf *out)
     for (size_t i = 0; i < n_collectors; i++)
         collectors[i].collect(collectors[i].arg);
     for (unsigned metric = 0; metric < METRIC_COUNT; metric++) {
-        const struct row *row = &table[metric];
-        if (*row->label_a == '\0') /* export from the start, so that rates have a baseline */
+        if (*table[metric].label_a ==
+            '\0') /* export from the start, so that rates have a baseline */
             series_of((enum metric)metric, NULL, NULL);
-        put_family(out, (enum metric)metric, row);
-    }
-    for (size_t i = 0; i < sizeof old_names / sizeof old_names[0]; i++) {
-        struct row row = table[old_names[i].metric];
-        row.name = old_names[i].name;
-        row.help = old_names[i].help;
-        put_family(out, old_names[i].metric, &row);
+        put_family(out, (enum metric)metric);
     }
 }

@@ -13,6 +13,7 @@ import yaml
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
 TYPES = {"object": dict, "array": list, "string": str, "boolean": bool}
+RETIRED: set[str] = set()  # members that only a released node sends; filled once a test runs one
 
 
 @functools.cache
@@ -75,7 +76,7 @@ def problems(value, schema, where="body"):
                 yield from problems(member, schema["properties"][name], f"{where}.{name}")
             elif isinstance(schema.get("additionalProperties"), dict):
                 yield from problems(member, schema["additionalProperties"], f"{where}.{name}")
-            else:
+            elif name not in RETIRED:
                 yield f"{where} has {name}, which is not described"
     elif kind == "array":
         for index, item in enumerate(value):

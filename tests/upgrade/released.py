@@ -5,6 +5,7 @@ import fcntl
 import shutil
 import subprocess
 
+import openapi_check
 import servers
 
 REVISIONS = ("8f42924", "7a0c8d8", "7470137", "78173cc", "b05027a", "c4d4f8c", "6897112c", "13e12d9e", "e5b44660")
@@ -44,6 +45,7 @@ def checkout(revision):
 
 
 def chxad(revision, faults=False):
+    openapi_check.RETIRED.update(("gather", "gathered"))
     source = checkout(revision)
     if not faults:
         return source / "build" / "chxad"

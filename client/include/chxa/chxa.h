@@ -41,7 +41,7 @@
  * Network.   HTTP/1.1 over http and https only. The library ignores proxy variables and .netrc.
  * Versions.  A program that was built with this header runs with every later library of the same
  *            soname. Symbols are versioned, and a function's arguments never change. An options
- *            struct may get new fields at its end: sized.h says how old programs keep working.
+ *            struct may get new fields at its end: sized.h says how.
  */
 #ifndef CHXA_CHXA_H
 #define CHXA_CHXA_H
@@ -63,11 +63,7 @@ extern "C" {
 #endif
 
 /* A call that takes an options struct. sized.h defines it. */
-#ifdef CHXA_UNSIZED
-#define CHXA_SIZED CHXA_API
-#else
 #define CHXA_SIZED static inline
-#endif
 
 /* The library's version, "major.minor.patch"; static storage. */
 CHXA_API const char *chxa_version(void);
@@ -231,18 +227,17 @@ struct chxa_client_options {
      * upload ends. */
     unsigned deadline_ms;
     unsigned redirects_max; /* 3, at most 50; per attempt */
-    const char *user;       /* ClickHouse user, without a colon; NULL: `default` */
-    const char *password;   /* or NULL; kept in memory only, and wiped when the client is closed */
+    /* 0: no limit, or at most 10000; connections open at once. A call waits for one until its
+     * deadline, then fails with UNREACHABLE. Each stream holds one while it sends */
+    unsigned connections_max;
+    const char *user;     /* ClickHouse user, without a colon; NULL: `default` */
+    const char *password; /* or NULL; kept in memory only, and wiped when the client is closed */
     const char *bearer_token; /* "Authorization: Bearer …" instead; or NULL */
     /* trusted CAs (PEM) instead of the system's; or NULL. Certificates are always verified */
     const char *ca_file;
     const char *cert_file;  /* client certificate, PEM; or NULL */
     const char *key_file;   /* its key, PEM; or NULL */
     const char *user_agent; /* put before "libchxa/…"; or NULL */
-    /* 0: no limit, or at most 10000; connections open at once. A call waits for one until its
-     * deadline, then fails with UNREACHABLE. Each stream holds one while it sends */
-    unsigned connections_max;
-    size_t size; /* ignored (old_names.h) */
 };
 
 CHXA_SIZED void chxa_client_options_init(struct chxa_client_options *options);
@@ -286,13 +281,11 @@ struct chxa_start_options {
     /* replicas that must have the rows before a commit succeeds; 0: none. The node remembers it
      * for every commit of this transaction (see chxa_commit_quorum) */
     unsigned quorum;
-    bool gather; /* the same as batch (old_names.h) */
-    size_t size; /* ignored (old_names.h) */
     /* if not 0, the prepare merges the staged rows, so that each partition appears in one step
-     * (visibility.md). A node of an earlier release refuses it */
+     * (visibility.md) */
     size_t compact;
     /* 2: the prepared rows are also on a second machine, and outlive the owner's (copies.md). 1: they
-     * are not. 0: the node's setting. A node of an earlier release refuses these two options */
+     * are not. 0: the node's setting */
     unsigned copies;
     /* 1: prepare with one copy while there is no second node. 0: the node's setting, which is the
      * same as copies by default */
@@ -360,7 +353,6 @@ struct chxa_written {
     /* the node has the body but has not staged it yet, so the numbers are 0
      * (chxa_start_options.batch) */
     bool batched;
-    bool gathered; /* the same as batched (old_names.h) */
 };
 
 /*
@@ -574,11 +566,10 @@ struct chxa_stream_options {
      * ClickHouse 26 gives up on an idle body */
     unsigned idle_ms;
     unsigned age_ms; /* 0; a write older than this ends */
+    bool views_skip; /* the table's materialized views never see the rows */
     /* 16 MiB; a write up to this size is kept in memory and retried if that may help. If a longer
      * one fails, the stream fails (FAILED_BEFORE) */
     uint64_t replay_bytes;
-    bool views_skip; /* the table's materialized views never see the rows */
-    size_t size;     /* ignored (old_names.h) */
 };
 
 CHXA_SIZED void chxa_stream_options_init(struct chxa_stream_options *options);
@@ -659,12 +650,11 @@ struct chxa_sink_options {
     /* 1000, at most 10000; prepared transactions that may wait. Beyond that, snapshot returns
      * BUSY */
     unsigned pending_max;
+    unsigned quorum;             /* 0; replicas that must have the rows before a commit succeeds */
     uint64_t commit_deadline_ms; /* 120000; per notify, or for the commits in open */
     /* 0: the library chooses the epoch of this start, which is best. One that you give must be above
      * the state's, and the sink then keeps a transaction open at all times */
     uint64_t epoch;
-    unsigned quorum;             /* 0; replicas that must have the rows before a commit succeeds */
-    size_t size;                 /* ignored (old_names.h) */
     unsigned copies, copies_min; /* 0; as in chxa_start_options */
 };
 
@@ -787,7 +777,6 @@ CHXA_API CHXA_MUST_CHECK int chxa_sink_recover(struct chxa_client *client, const
 }
 #endif
 
-#include "old_names.h"
 #include "sized.h"
 
 #endif

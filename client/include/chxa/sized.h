@@ -7,8 +7,6 @@
  * If the struct is longer than the library knows, the rest must be zero, else INVALID_REQUEST.
  *
  * A binding for another language calls the chxa_…_sized functions, with the sizes of its own structs.
- * The library also exports the plain names, for programs that were built before the structs grew.
- * Those functions know only the fields of that time.
  */
 #include "chxa.h" /* before the guard: it includes this file, after its own declarations */
 
@@ -20,7 +18,6 @@ extern "C" {
 #endif
 
 CHXA_API void chxa_client_options_init_sized(struct chxa_client_options *options, size_t size);
-CHXA_API void chxa_start_options_init_sized(struct chxa_start_options *options, size_t size);
 CHXA_API void chxa_stream_options_init_sized(struct chxa_stream_options *options, size_t size);
 /* Sets the defaults. stream_size is the size of the member `stream`, which grows too. */
 CHXA_API void chxa_sink_options_init_sized(struct chxa_sink_options *options, size_t size,
@@ -41,16 +38,9 @@ chxa_sink_open_sized(struct chxa_client *client, const struct chxa_sink_options 
                      size_t size, size_t stream_size, const void *state, size_t state_bytes,
                      struct chxa_sink **ret_sink, struct chxa_error *error);
 
-#ifndef CHXA_UNSIZED
-
 CHXA_SIZED void chxa_client_options_init(struct chxa_client_options *options)
 {
     chxa_client_options_init_sized(options, sizeof *options);
-}
-
-CHXA_SIZED void chxa_start_options_init(struct chxa_start_options *options)
-{
-    chxa_start_options_init_sized(options, sizeof *options);
 }
 
 CHXA_SIZED void chxa_stream_options_init(struct chxa_stream_options *options)
@@ -89,8 +79,6 @@ CHXA_SIZED int chxa_sink_open(struct chxa_client *client, const struct chxa_sink
     return chxa_sink_open_sized(client, options, sizeof *options, sizeof options->stream, state,
                                 state_bytes, ret_sink, error);
 }
-
-#endif
 
 #ifdef __cplusplus
 }

@@ -12,7 +12,7 @@ from servers import BUILD, ROOT
     ("node = n1\nthreads = 0\n", 'threads = "0": must be', "Set node"),
     ("node = n1\nthraeds = 1\n", "chxad was not restarted", "Set node"),
     ("threads = 0\n", "node is not set", "not started yet"),
-    ("node = n1\npassthrough = reads\n", "", "start"),
+    ("node = n1\nfsync = false\n", "", "start"),
 ])
 def test_postinst(config, said, unsaid, tmp_path):
     file = tmp_path / "chxad.conf"

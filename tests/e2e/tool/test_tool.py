@@ -656,6 +656,7 @@ def test_usage(tool):
         ("abandon", "x"),
         ("load", "x"),
         ("load", "--table", "t", "x.what"),
+        ("recover",),
         ("recover", "--force"),
         ("recover", "a/b"),
         ("help", "nothing"),

@@ -91,6 +91,8 @@ START_TEST(defaults)
     ck_assert(prints("node = n1  # flag\n"));
     ck_assert(prints("listen = 127.0.0.1:8124  # default\n"));
     config_clear(&config);
+    ck_assert_int_eq(load("--node", "n1", "--wait-ms-max", "0", "--wait-ms-default", "0", NULL), 0);
+    config_clear(&config);
 }
 
 START_TEST(every_default_is_allowed)
@@ -108,7 +110,7 @@ START_TEST(every_default_is_allowed)
 
 START_TEST(flags_win_over_the_file)
 {
-    put_file("# comment\n"
+    put_file("\xef\xbb\xbf# comment after a byte order mark\n"
              "; another\n"
              "\n"
              "node = n9   # the ninth\n"

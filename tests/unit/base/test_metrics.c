@@ -136,12 +136,7 @@ START_TEST(page_is_well_formed)
         strtod(blank + 1, &rest);
         ck_assert_msg(rest != blank + 1 && *rest == '\0', "%s", line);
     }
-    enum {
-#define METRIC_RENAMED(old, name) OLD_##old,
-#include "base/metrics_old.def"
-        OLD_COUNT
-    };
-    ck_assert_uint_eq(types, METRIC_COUNT + OLD_COUNT);
+    ck_assert_uint_eq(types, METRIC_COUNT);
     free(text);
 }
 

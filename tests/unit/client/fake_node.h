@@ -303,8 +303,7 @@ static json_t *fake_json(const struct fake *fake)
 }
 
 int cx_records_list(struct chxa_client *client, const char *query, cx_wants_function *wants,
-                    const void *context, struct chxa_txn_record **ret_records, size_t *ret_n,
-                    struct chxa_error *error)
+                    struct chxa_txn_record **ret_records, size_t *ret_n, struct chxa_error *error)
 {
     int code;
     bool done;
@@ -319,7 +318,7 @@ int cx_records_list(struct chxa_client *client, const char *query, cx_wants_func
     for (size_t i = 0; i < n_fakes; i++) {
         json_t *json = fake_json(&fakes[i]);
         if (fakes[i].state != CHXA_STATE_UNKNOWN &&
-            strstr(states, chxa_state_name(fakes[i].state)) && (!wants || wants(json, context)) &&
+            strstr(states, chxa_state_name(fakes[i].state)) && (!wants || wants(json)) &&
             strncmp(fakes[i].id, "xa", 2) == 0)
             records[n++].xid = strdup(fakes[i].id);
         json_decref(json);

@@ -145,18 +145,18 @@ START_TEST(the_length_is_the_standards)
     ck_assert_int_eq(parse(text), XAER_INVAL);
 }
 
-START_TEST(quorum_and_an_old_name)
+START_TEST(quorum)
 {
     struct xa_info parsed;
     const char *wrong;
-    ck_assert_int_eq(cx_xa_info_parse("url=http://a gather=yes quorum=2", &parsed, &wrong), XA_OK);
+    ck_assert_int_eq(cx_xa_info_parse("url=http://a batch=yes quorum=2", &parsed, &wrong), XA_OK);
     ck_assert(parsed.batch && parsed.quorum == 2);
-    ck_assert_int_eq(cx_xa_info_parse("url=http://a gather=yes batch=no", &parsed, &wrong),
+    ck_assert_int_eq(cx_xa_info_parse("url=http://a batch=yes batch=no", &parsed, &wrong),
                      XAER_INVAL);
 }
 
 int main(void)
 {
-    return suite_main(0, NULL, NULL, {quorum_and_an_old_name, 1}, {defaults, 1}, {every_key, 1},
+    return suite_main(0, NULL, NULL, {quorum, 1}, {defaults, 1}, {every_key, 1},
                       {what_is_refused, 1}, {the_length_is_the_standards, 1});
 }

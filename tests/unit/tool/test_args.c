@@ -54,6 +54,7 @@ START_TEST(commands_and_operands)
     refused("", "no command given");
     refused("lst", "unknown command 'lst'");
     refused("commit", "commit needs at least one id");
+    refused("recover", "recover needs one SINK");
     refused("list x", "list takes no arguments: x");
     refused("sinks a b", "only one argument is allowed");
 }

@@ -1,34 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
-"""C programs of earlier releases (tests/released) with today's library."""
+"""Today's library continues from the checkpoint that a sink of the first release has stored."""
 import struct
 import subprocess
 import zlib
-
-import pytest
 
 from servers import BUILD
 
 COLUMNS = "n UInt64"
 DEFINITION = "ENGINE = MergeTree ORDER BY n"
-
-
-@pytest.mark.parametrize("program", ["binary_7a0c8d8", "source_7a0c8d8", "source_8f42924"])
-def test_program(program, engine, node, client, table):
-    command = [BUILD / "tests" / program, node.url, f"INSERT INTO {table} FORMAT TSV"]
-    done = subprocess.run(command, capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done.stderr
-    assert engine.server.query(f"SELECT n FROM {table} ORDER BY n").split() == ["1", "2", "3", "4"]
-    batched = client.get("batched").ok()
-    assert (batched["batch"], batched["meta"], batched["quorum"]) == (True, 7, 0)
-    assert {record["timeout_ms"] for record in client.list(sink="job")["transactions"]} == {123456}
-    assert client.list(unfinished=1)["transactions"] == []
-
-
-def test_the_binary_passes_no_sizes():
-    """Otherwise it was built with today's header, and shows nothing."""
-    symbols = subprocess.check_output(["nm", "-D", BUILD / "tests" / "binary_7a0c8d8"], text=True)
-    assert "chxa_sink_open@CHXA_1" in symbols
-    assert "CHXA_2" not in symbols
 
 
 def test_a_sink_goes_on_from_a_binary_state(engine, node, client, table, tmp_path):
