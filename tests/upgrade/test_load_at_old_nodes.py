@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Today's chxa load at the nodes of earlier releases."""
+"""Today's chxa load at a node of the previous release."""
 
 import pytest
 
@@ -10,7 +10,7 @@ pytestmark = pytest.mark.own_account
 
 
 @pytest.mark.parametrize("engine_name", ["25.8"])
-@pytest.mark.parametrize("revision", released.REVISIONS[2:])
+@pytest.mark.parametrize("revision", released.REVISIONS[-1:])
 def test_a_database_among_the_settings(engine, start_node, tmp_path, revision):
     node = start_node(engine, "sqlite", kind=released.kind(revision))
     table = Loader(engine, node, tmp_path, "t", "id UInt8")

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""0.4.0 reads a record that notes where a load's parts went. It writes no such note, and checks no rows."""
+"""0.4.0 reads a record that notes where a load's parts went. It writes no such note."""
 
 import pytest
 
@@ -12,13 +12,13 @@ def test_loads_of_both_releases(engine, node_of, tmp_path):
     node.run()
     table = Loader(engine, node, tmp_path, "t", "k UInt32")
 
-    def load(xid, status=0):
-        table.run("a.csv", "1\n", ("--txn", xid), status)
+    def load(xid, status=0, *options):
+        table.run("a.csv", "1\n", ("--txn", xid, *options), status)
         return table.take_rows()
 
     assert load("new") == [[1]]
     assert node.run("b05027a").get("new").ok()["rows"] == 1
-    assert [load("new"), load("old")] == [[], [[1]]]
+    assert [load("new", 1), load("new", 0, "--accept-deleted"), load("old")] == [[], [], [[1]]]
     node.run("c4d4f8c")
     assert load("noted") == [[1]]
     node.run()

@@ -66,8 +66,6 @@ int load_anew_free_id(struct load *load, struct chxa_error *error)
         const char *seen = tool_printf("%" PRId64, member_number(record, "created_ms"));
         rc = ask(load->tool, NULL, "DELETE", ask_query_add(path, "created_ms", seen), NULL, &record,
                  error);
-        if (error->code == CHXA_ERR_INVALID_REQUEST) /* a node of 0.7.0 or older */
-            rc = ask(load->tool, NULL, "DELETE", path, NULL, &record, error);
     }
     return rc == TOOL_NOT_FOUND ? TOOL_OK : rc;
 }

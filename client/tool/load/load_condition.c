@@ -3,7 +3,7 @@
  * chxa load --delete and --delete-from: the writes with the DELETEs, and the check of views' tables.
  *
  * These writes come first, and have fixed ids. So a resumed load is compared with them, and the replay
- * of a committed load deletes nothing. A node before 0.5.0 refuses them, because they are no INSERTs.
+ * of a committed load deletes nothing.
  */
 #include "client/tool/ask.h"
 #include "load.h"

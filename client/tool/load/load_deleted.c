@@ -32,7 +32,7 @@ static int ask_rows(struct load *load, const struct load *repeat, const char **r
         ask(load->tool, repeat ? repeat->owner_url : NULL, "POST",
             ask_txn_path(repeat ? repeat->xid : load->xid, "/check-rows"), body, &answer, &error);
     *ret_rows = member_text(answer, "rows");
-    if (rc == TOOL_OK || error.code == CHXA_ERR_ROUTE_NOT_FOUND) /* before 0.5.0 */
+    if (rc == TOOL_OK)
         return TOOL_OK;
     if (error.code == CHXA_ERR_LOST)
         error.outcome = CHXA_OUTCOME_KNOWN; /* the check stores nothing */

@@ -63,14 +63,9 @@ static int ask_target(struct load *load, json_t **ret_answer, struct chxa_error 
         ask_query_add("/v1/target", "query", load_query_make(query, &query->columns, "CSV"));
     const char *path = database ? ask_query_add(bare, "database", database) : bare;
     int rc = ask_node(load, role ? ask_query_add(path, "role", role) : path, ret_answer, error);
-    if (rc == TOOL_OK)
-        return rc;
     /* The role may cover only the columns that the files have. Each write checks it anyway. */
-    if (role && error->code == CHXA_ERR_ACCESS_DENIED)
+    if (rc != TOOL_OK && role && error->code == CHXA_ERR_ACCESS_DENIED)
         return ask_node(load, path, ret_answer, error);
-    /* A node before 0.3.0 knows neither parameter. */
-    if ((database || role) && error->code == CHXA_ERR_INVALID_REQUEST)
-        return ask_node(load, bare, ret_answer, error);
     return rc;
 }
 
@@ -112,12 +107,9 @@ int load_target_ask(struct load *load)
     if (ask_target(load, &answer, &error) != TOOL_OK) {
         if (error.code == CHXA_ERR_TARGET_NOT_FOUND && *load->past)
             return TOOL_OK; /* nothing is written, and the comparison says what differs */
-        bool is_older = error.code == CHXA_ERR_ROUTE_NOT_FOUND;
-        bool may_come = error.code == CHXA_ERR_TARGET_NOT_FOUND && load->tool->options->dry_run;
-        if ((!is_older && !may_come) || (is_older && load->plan.needs_reading))
+        if (error.code != CHXA_ERR_TARGET_NOT_FOUND || !load->tool->options->dry_run)
             return ask_failed(load->tool, query->target, &error);
-        tool_complain("the files are not checked: %s",
-                      is_older ? "chxad is older than this tool" : error.message);
+        tool_complain("the files are not checked: %s", error.message);
         return TOOL_OK;
     }
     reading->table.name = query->table;
