@@ -67,7 +67,7 @@ static inline struct loaded loader_run(const struct loader *loader, const void *
     struct load_rows rows = {0};
     struct loaded loaded = {0};
     bool is_good = load_input_open(&input, &reading, &file, &loaded.fault) &&
-                   load_input_start(&input, false, &loaded.fault);
+                   load_input_start(&input, &loaded.fault);
     if (loader->step)
         input.text.step = loader->step;
     while (is_good && !input.ended)

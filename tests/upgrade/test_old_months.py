@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Earlier releases of chxa load sent the names of months as they are. Today's resumes their loads all the same."""
+"""Before 0.5.0, chxa load sent the names of months unchanged. A repeat of such a load is refused, and doubles none."""
 
 import subprocess
 
@@ -10,7 +10,7 @@ from loading import Loader
 
 
 @pytest.mark.parametrize("engine_name", ["25.8"])
-@pytest.mark.parametrize("revision", released.REVISIONS[released.REVISIONS.index("78173cc") :])
+@pytest.mark.parametrize("revision", ["b05027a", released.REVISIONS[-1]])
 def test_a_load_with_names_of_months(revision, engine, node, tmp_path):
     loader = Loader(engine, node, tmp_path, "t", "id UInt8, at DateTime")
     options = ("--txn", "x", "--setting", "date_time_input_format=best_effort")
@@ -19,6 +19,10 @@ def test_a_load_with_names_of_months(revision, engine, node, tmp_path):
     command = [program, *loader.words, *options, "--prepare-only", loader.file("a.csv", rows)]
     subprocess.run(command, env=loader.tool.environment, check=True)
     assert "differs from" in loader.run("a.csv", rows.replace("25", "26"), options, 5).err
-    loader.run("a.csv", rows, options, 0)
-    assert engine.count(loader.table) == 1
-    loader.loads("a.csv", rows, [[1, "2026-03-25 10:05:00"]], *options)
+    if revision == "b05027a":
+        assert "do not load them again" in loader.run("a.csv", rows, options, 5).err
+        loader.tool("commit", "x")
+    else:
+        loader.run("a.csv", rows, options, 0)
+    loader.run("a.csv", rows, options, 5 if revision == "b05027a" else 0)
+    assert loader.take_rows() == [[1, "2026-03-25 10:05:00"]]

@@ -158,9 +158,9 @@ static void plan_write(struct load_input *input)
     if (reading->is_joining)
         prefer(input, settings, "max_partitions_per_insert_block", "0");
     struct load_query query = reading->query;
-    /* A reading that sends other bytes needs another statement: see load_reading_earlier. */
+    /* Stored fingerprints include these words, so a repeat is recognized only with them. */
     query.format = input->file->format.name;
-    if (input->format && !reading->table.is_earlier)
+    if (input->format)
         query.format = tool_printf("%s, reading 2", query.format);
     input->statement = input->format ? load_query_make(&query, &input->columns, input->format)
                                      : input->file->query;
@@ -224,22 +224,22 @@ static bool start_text(struct load_input *input, struct load_fault *fault)
 static bool check_spread(struct load_input *input, struct load_fault *fault)
 {
     struct load_source *source = &input->source;
-    if (!source->is_file || input->reading->table.is_earlier)
+    if (!source->is_file)
         return true;
     return load_spread_check(input->reading, input->file, source, fault) &&
            (load_source_rewind(source) || load_fail(fault, CHXA_ERR_CANCELLED, "cannot rewind it"));
 }
 
-bool load_input_start(struct load_input *input, bool as_is, struct load_fault *fault)
+bool load_input_start(struct load_input *input, struct load_fault *fault)
 {
     const struct load_file *file = input->file;
-    if (!as_is && has_spread_tuple(input) && input->reading->has_options)
+    if (has_spread_tuple(input) && input->reading->has_options)
         return load_refuse(
             fault, 0, "use --setting, such as format_csv_delimiter=';'",
             "with a Tuple column, CSV is sent as it is, so --delimiter and the like do not apply");
-    if (!as_is && has_spread_tuple(input) && !check_spread(input, fault))
+    if (has_spread_tuple(input) && !check_spread(input, fault))
         return false;
-    as_is = as_is || input->reading->table.n_expected == 0 || has_spread_tuple(input);
+    bool as_is = input->reading->table.n_expected == 0 || has_spread_tuple(input);
     input->family = as_is ? LOAD_AS_IS : file->format.family;
     if (input->family == LOAD_AS_IS) {
         input->compression = input->is_copy ? NULL : file->encoding;
@@ -366,23 +366,4 @@ const char *load_input_describe(const struct load_input *input)
     for (size_t i = 1; i < facts.n; i++)
         text = tool_printf("%s, %s", text, facts.items[i]);
     return text;
-}
-
-bool load_input_is_mended(const struct load_input *input)
-{
-    return input->csv.is_mended || input->json.is_mended || input->parquet.is_mended ||
-           input->parquet.columns.n;
-}
-
-bool load_input_needs_help(const struct load_input *input)
-{
-    const struct load_table *table = &input->reading->table;
-    const struct load_layout *layout = &input->csv.layout;
-    if (input->text.encoding || has_other_spelling(input) || load_input_is_mended(input))
-        return true;
-    if (input->csv.reading == NULL)
-        return false;
-    bool is_told = load_table_given(table, "format_csv_delimiter") != NULL;
-    return (layout->dialect.delimiter != own_delimiter(input) && !is_told) || layout->title_lines ||
-           layout->is_loose || input->csv.has_bare_cr || (table->is_old && layout->is_reordered);
 }

@@ -40,9 +40,8 @@ struct load_input {
 /* Opens the file, but reads nothing yet. */
 bool load_input_open(struct load_input *input, const struct load_reading *reading,
                      const struct load_file *file, struct load_fault *fault);
-/* Looks at the start of the file, and makes the statement. With `as_is`, the statement and the
- * bytes are the user's own. To start again, call load_input_rewind first. */
-bool load_input_start(struct load_input *input, bool as_is, struct load_fault *fault);
+/* Looks at the start of the file, and makes the statement. To start again, call load_input_rewind first. */
+bool load_input_start(struct load_input *input, struct load_fault *fault);
 /* Adds some bytes to rows->out, perhaps none, or sets `ended`. Rows are counted only in text. */
 bool load_input_read(struct load_input *input, struct load_rows *rows, struct load_fault *fault);
 /* Goes back to the file's first byte. False for a pipe that is too long for that. */
@@ -58,9 +57,5 @@ static inline const struct load_skips *load_input_skips(const struct load_input 
 
 /* Returns what is unusual about the file, such as "UTF-16LE, separated by semicolons"; or NULL. */
 const char *load_input_describe(const struct load_input *input);
-/* True if ClickHouse might misread what load_reading_earlier makes of the file. */
-bool load_input_is_mended(const struct load_input *input);
-/* True if ClickHouse would misread the file if it were sent as it is. */
-bool load_input_needs_help(const struct load_input *input);
 
 #endif

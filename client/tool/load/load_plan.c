@@ -53,25 +53,15 @@ static const char *guess_format(const char *path, size_t stem)
     return format && load_format_named(format, false).family != LOAD_AS_IS ? format : NULL;
 }
 
-static char *id_of(const char *path, const char *punctuation)
+char *load_write_id(const char *path)
 {
     const char *slash = strrchr(path, '/');
     const char *name = strcmp(path, "-") == 0 ? "stdin" : slash ? slash + 1 : path;
     char *id = tool_printf("%.200s", name);
     for (char *at = id; *at; at++)
-        if (!isalnum((unsigned char)*at) && strchr(punctuation, *at) == NULL)
+        if (!isalnum((unsigned char)*at) && strchr("._-", *at) == NULL)
             *at = '_';
     return id;
-}
-
-char *load_write_id(const char *path)
-{
-    return id_of(path, "._-");
-}
-
-char *load_numbered_id(const char *path, size_t number)
-{
-    return tool_printf("%zu.%s", number, id_of(path, "._:-"));
 }
 
 /* ---- the statement ---- */

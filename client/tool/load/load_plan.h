@@ -34,8 +34,6 @@ const char *load_plan_make(const struct tool_options *options, const char *const
 /* Derives a write id from a file name. Invalid characters become '_'. So does ':', which the plan
  * uses to number files of the same name. */
 char *load_write_id(const char *path);
-/* The id that revision 8f42924 gave a file: "<its number, from 1>.<its name>". */
-char *load_numbered_id(const char *path, size_t number);
 
 /* Quotes the [DB.]TABLE of an option. A name with quotes, such as `a.b`.c, stays unchanged. */
 const char *load_table_in_sql(const char *table);

@@ -198,7 +198,7 @@ static bool preview_file(struct preview *preview, struct load_input *input, bool
                          struct load_rows *rows, struct load_fault *fault)
 {
     struct load *load = preview->load;
-    if (!load_input_start(input, false, fault) ||
+    if (!load_input_start(input, fault) ||
         !load_siblings_check(load->headers, (size_t)(input->file - load->plan.files), input, fault))
         return false;
     bool is_text = input->family != LOAD_AS_IS && input->family != LOAD_PARQUET;

@@ -137,27 +137,3 @@ void load_reading_settle(struct load_reading *reading)
         strcmp(times, "best_effort_us") == 0)
         notation->date_order = LOAD_MONTH_FIRST;
 }
-
-const struct load_reading *load_reading_earlier(const struct load_reading *reading)
-{
-    struct load_reading *earlier = memcpy(tool_alloc(sizeof *earlier), reading, sizeof *earlier);
-    struct load_table *table = &earlier->table;
-    table->is_earlier = earlier->notation.is_earlier = true;
-    earlier->notation.counts_seconds = false;
-    table->n_groups = 0;
-    table->columns = tool_alloc(table->n_columns * sizeof *table->columns);
-    for (size_t i = 0; i < table->n_columns; i++) {
-        struct load_column *column = &table->columns[i];
-        *column = reading->table.columns[i];
-        if (column->kind > LOAD_UUID || (column->kind == LOAD_UUID && !table->is_old))
-            column->kind = column->is_binary ? LOAD_BYTES : LOAD_TEXT;
-    }
-    return earlier;
-}
-
-const struct load_reading *load_reading_without_months(const struct load_reading *reading)
-{
-    struct load_reading *earlier = memcpy(tool_alloc(sizeof *earlier), reading, sizeof *earlier);
-    earlier->notation.leaves_months = true;
-    return earlier;
-}

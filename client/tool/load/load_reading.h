@@ -56,16 +56,6 @@ const char *load_reading_init(struct load_reading *reading, const struct tool_op
 /* Applies the settings that the tool must know, once reading->table is filled. */
 void load_reading_settle(struct load_reading *reading);
 
-/*
- * Returns a copy that reads as revision 7470137 did. A node knows a staged write by its bytes, so a
- * load that this revision began can be resumed only with the bytes that it sent. This reading must
- * therefore never change: a new rule must look at notation.is_earlier. The copy is kept (tool.h).
- */
-const struct load_reading *load_reading_earlier(const struct load_reading *reading);
-/* Returns a copy that leaves the names of months to best_effort, as 0.3.0 and 0.4.0 did. It has the
- * same purpose and rules as load_reading_earlier. */
-const struct load_reading *load_reading_without_months(const struct load_reading *reading);
-
 static inline bool load_reading_allows_errors(const struct load_reading *reading)
 {
     return reading->errors_max > 0 || reading->errors_ratio > 0;

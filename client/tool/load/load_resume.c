@@ -98,24 +98,6 @@ void load_resume_plan(struct load *load)
 
 /* ---- the transaction ---- */
 
-/*
- * Gives all files numbered ids if revision 8f42924 began the load, also the remaining files. A file
- * may have a name like such an id. But files are written in order, so the right kind of id fits
- * more of the first files.
- */
-static void choose_ids(struct load_plan *plan, const json_t *writes)
-{
-    struct load_file *files = plan->files;
-    size_t named = 0, numbered = 0;
-    while (named < plan->n_files && json_object_get(writes, files[named].write_id))
-        named++;
-    while (numbered < plan->n_files &&
-           json_object_get(writes, load_numbered_id(files[numbered].path, numbered + 1)))
-        numbered++;
-    for (size_t i = 0; i < plan->n_files && numbered > named; i++)
-        files[i].write_id = load_numbered_id(files[i].path, i + 1);
-}
-
 /* Marks the files that are staged. Returns a write that is none of this load's, or NULL. */
 static const json_t *find_writes(struct load *load, const json_t *record)
 {
@@ -126,8 +108,6 @@ static const json_t *find_writes(struct load *load, const json_t *record)
             strcmp(member_text(write, "write_id"), LOAD_OVERWRITE_ID) != 0 &&
             !chxa_has_prefix(member_text(write, "write_id"), LOAD_DELETE_ID))
             json_object_set(writes, member_text(write, "write_id"), write);
-    if (load->tool->options->write_id == NULL)
-        choose_ids(&load->plan, writes);
     for (i = 0; i < load->plan.n_files; i++) {
         struct load_file *file = &load->plan.files[i];
         file->is_staged = json_object_del(writes, file->write_id) == 0;

@@ -97,7 +97,6 @@ struct load_table {
     struct load_column *groups;
     size_t n_groups;
     bool is_old;        /* ClickHouse 18: it reads dates without looking at their characters */
-    bool is_earlier;    /* see load_reading_earlier */
     bool has_all_years; /* from 26.7 on, a DateTime64 holds the years 0 to 9999 */
     /* Before 26.3, best_effort reads 1969-12-31 23:59:58.25 as 23:59:57.75. */
     bool mirrors_fractions;

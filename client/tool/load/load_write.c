@@ -24,14 +24,12 @@ struct share {
 
 struct body {
     struct load *load;
-    const struct load_reading *reading; /* the load's, or its earlier form */
+    const struct load_reading *reading; /* the load's, or that with had_other_width */
     const struct load_file *files;      /* those that it may take, in a row */
     size_t n_most;
     size_t n; /* those that it has taken; the last one is being read */
     struct share *shares;
     const char *write_id;
-    bool as_is;
-    bool is_mended;    /* see load_input_is_mended */
     bool is_counted;   /* the tool knows its rows */
     const char *shape; /* the statement and the settings, which all files must have in common */
     struct load_input input;
@@ -62,7 +60,7 @@ static bool start_file(struct body *body, size_t i)
     }
     body->input.reading = body->reading;
     bool is_started =
-        load_input_start(&body->input, body->as_is, &body->fault) &&
+        load_input_start(&body->input, &body->fault) &&
         load_siblings_check(body->load->headers, (size_t)(file - body->load->plan.files),
                             &body->input, &body->fault);
     progress_start(&body->load->progress, text_safe(slash ? slash + 1 : load_name_of(file)),
@@ -78,7 +76,7 @@ static bool start_body(struct body *body)
     load_rows_free(&body->rows);
     body->handed = 0;
     body->sent = 0;
-    body->ended = body->is_mended = false;
+    body->ended = false;
     body->fault = (struct load_fault){0};
     bool is_started = start_file(body, 0);
     body->is_counted = body->input.family != LOAD_AS_IS && body->input.family != LOAD_PARQUET;
@@ -102,7 +100,6 @@ static bool end_file(struct body *body)
     body->shares[n - 1].detected = load_input_describe(&body->input);
     body->shares[n - 1].skipped = load_input_skips(&body->input)->n;
     body->shares[n - 1].skips = load_skips_describe(load_input_skips(&body->input));
-    body->is_mended = body->is_mended || load_input_is_mended(&body->input);
     body->ended = n == body->n_most || !body->is_counted;
     if (body->ended)
         return true;
@@ -277,93 +274,32 @@ static int check_stored(struct body *body, const struct chxa_written *written)
 
 /* ---- a write ---- */
 
-/*
- * Reads the files again, and refuses the load if ClickHouse may have misread them, so that such
- * rows are not committed now. This is for a write that an earlier version of the tool staged: as it
- * is, or with fewer checks.
- */
-static int check_staged(struct body *body, const struct chxa_written *written)
+/* Has the node compare a staged write with the statement from before an ADD or DROP COLUMN. */
+static int send_with_other_width(struct body *body, struct chxa_written *ret_written,
+                                 struct chxa_error *error)
 {
-    struct load *load = body->load;
-    char buffer[16384];
-    bool was_as_is = body->as_is;
-    body->as_is = false;
-    body->reading = &load->reading;
-    body->n_most = body->n;
-    if (strncmp(load->state, "Commit", 6) == 0 || (!start_body(body) && body->fault.code == 0))
-        return TOOL_OK;
-    body->shape = body->fault.code ? "" : shape_of(&body->input);
-    while (body->fault.code == 0 && read_body(body, buffer, sizeof buffer) > 0)
-        continue;
-    progress_end(&load->progress);
-    if (load_interrupted)
-        return TOOL_INTERRUPTED;
-    bool has_other_rows = body->is_counted && written->rows > body->rows.n;
-    bool is_misread = was_as_is ? load_input_needs_help(&body->input) : body->is_mended;
-    if (body->fault.code)
-        load_report_fault(load, &body->files[body->n - 1], &body->fault, NULL);
-    else if (!has_other_rows && !is_misread)
-        return TOOL_OK;
-    return load_resume_refuse(
-        load, tool_printf("%s has %s %s, and ClickHouse may have misread it%s. Roll it back",
-                          load->xid, name_of(body, body->n_most),
-                          was_as_is ? "unchecked" : "from an earlier release",
-                          was_as_is ? " (--as-is accepts that)" : ""));
-}
-
-/* Sends the body as an earlier version of the tool read it. */
-static int send_as(struct body *body, const struct load_reading *reading,
-                   struct chxa_written *ret_written, struct chxa_error *error)
-{
-    body->reading = reading;
+    struct load_reading *other = tool_alloc(sizeof *other);
+    *other = body->load->reading;
+    other->had_other_width = true;
+    body->reading = other;
     int code = send_body(body, ret_written, error);
     if (body->fault.code != CHXA_ERR_CLICKHOUSE_REJECTED)
         return code;
-    body->fault = (struct load_fault){0}; /* that version would not have staged it */
+    body->fault = (struct load_fault){0}; /* the earlier run would not have staged it */
     return error->code = CHXA_ERR_WRITE_ID_REUSED;
-}
-
-/* Has the node compare a staged write with what earlier versions of the tool would send. It refuses
- * another statement before it reads the body, so this costs little. */
-static int send_as_earlier(struct body *body, struct chxa_written *ret_written,
-                           struct chxa_error *error)
-{
-    const struct load_file *file = &body->files[0];
-    bool is_staged = file->is_staged || json_object_get(body->load->unmatched, body->write_id);
-    if (!is_staged || file->format.family == LOAD_AS_IS)
-        return CHXA_ERR_WRITE_ID_REUSED;
-    body->as_is = file->is_staged;
-    int code = body->as_is ? send_body(body, ret_written, error) : CHXA_ERR_WRITE_ID_REUSED;
-    if (code != CHXA_ERR_WRITE_ID_REUSED && code != CHXA_ERR_UNSUPPORTED_ENCODING)
-        return code;
-    body->as_is = false;
-    return send_as(body, load_reading_earlier(body->reading), ret_written, error);
 }
 
 static int write_body(struct body *body)
 {
-    struct chxa_written written;
+    struct chxa_written written = {0};
     struct chxa_error error = {.code = CHXA_ERR_WRITE_ID_REUSED};
-    int code = send_as_earlier(body, &written, &error);
-    bool is_earlier = code == CHXA_OK;
-    if (code == CHXA_ERR_WRITE_ID_REUSED) {
-        body->reading = &body->load->reading;
-        code = send_body(body, &written, &error);
-    }
-    if (code == CHXA_ERR_WRITE_ID_REUSED && body->reading->notation.reads_freely)
-        code = send_as(body, load_reading_without_months(body->reading), &written, &error);
-    if (code == CHXA_ERR_WRITE_ID_REUSED && body->input.csv.n_sent) {
-        struct load_reading *other = tool_alloc(sizeof *other);
-        *other = body->load->reading;
-        other->had_other_width = true;
-        code = send_as(body, other, &written, &error);
-    }
+    int code = send_body(body, &written, &error);
+    if (code == CHXA_ERR_WRITE_ID_REUSED && body->input.csv.n_sent)
+        code = send_with_other_width(body, &written, &error);
     progress_end(&body->load->progress);
     if (code != CHXA_OK)
         return report_failure(body, &error);
-    int rc = is_earlier ? check_staged(body, &written) : TOOL_OK;
-    if (rc == TOOL_OK)
-        rc = check_stored(body, &written);
+    int rc = check_stored(body, &written);
     if (rc == TOOL_OK)
         add_results(body, &written);
     return rc;

@@ -14,7 +14,6 @@ import servers
 import versions
 from loading import PEOPLE, Loader
 from python_package import Tap, library
-from rest import Client
 from tables import Engine
 
 pytestmark = pytest.mark.versions
@@ -389,27 +388,6 @@ def test_quotes_with_backslashes(make):
     )
     people.loads("late.csv", late, [PEOPLE[0]] * 10_000 + stored, "--backslash-quotes")
     people.loads("path.csv", '"C:\\dir\\",Oslo\n', [["C:\\dir\\", "Oslo"]])
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("state", ["Initialized", "Prepared", "Committed"])
-@modern
-def test_a_load_of_the_earlier_reading_is_resumed(make, engine, state):
-    """That release sent the rows unchanged, without their header, and with this statement."""
-    table = make("t", "id UInt8, at DateTime('UTC'), n Nullable(Int32)")
-    environment = table.tool.environment
-    login = {"X-ClickHouse-User": "ann", "X-ClickHouse-Key": "pw"} if "CHXA_USER" in environment else {}
-    client = Client(environment["CHXA_URL"], headers=login)
-    statement = f"INSERT INTO {table.table} /* chxa load of CSV */ FORMAT CSV"
-    for xid, row in (("right", "1,999999999,1\n"), ("wrong", '2,2024-03-04 10:00:00,""\n')):
-        client.begin(xid).ok(201)
-        client.write(xid, statement, row.encode(), write_id="a.csv").ok()
-        if state != "Initialized":
-            (client.prepare if state == "Prepared" else client.commit)(xid).ok()
-        is_refused = xid == "wrong" and state != "Committed"
-        done = table.run("a.csv", "id,at,n\n" + row, ("--txn", xid), 5 if is_refused else 0)
-        assert ("may have misread" in done.err) == is_refused
-    assert [row[0] for row in table.take_rows()] == ([1, 2] if state == "Committed" else [1])
 
 
 @pytest.mark.slow

@@ -44,30 +44,12 @@ def test_files_that_cannot_share_a_write_get_advice_that_works(engine, start_nod
     assert "resumes" not in done.err
 
 
-@pytest.mark.sample(1)
-@pytest.mark.parametrize("state", ["Initialized", "Prepared", "Committed"])
 @once
-def test_a_load_that_was_begun_with_unchanged_files_is_resumed(engine, node, client, tmp_path, state):
-    """Earlier releases sent each file as it is, with this statement and under its name."""
-    people = Loader(engine, node, tmp_path, "people")
-    contents = {"a.csv": b"city,name\r\nOslo,Ann\r\n", "stdin": b"name,city\nBo,Rome\n"}
-    client.begin("old").ok(201)
-    for name in list(contents)[: 1 if state == "Initialized" else 2]:
-        client.write("old", f"INSERT INTO {people.table} FORMAT CSVWithNames", contents[name], write_id=name).ok()
-    if state != "Initialized":
-        (client.prepare if state == "Prepared" else client.commit)("old").ok()
-    load = (*people.words, *NAMED, "--txn", "old", people.file("a.csv", contents["a.csv"]), "-")
-    for _ in range(2):
-        assert people.tool.json(*load, input=contents["stdin"])["rows"] == 2
-    assert people.take_rows() == PEOPLE
-
-
-@once
-def test_rows_that_were_misread_earlier_are_not_committed(engine, node, tmp_path):
+def test_rows_that_were_staged_unchecked_are_not_committed(engine, node, tmp_path):
     sales = Loader(engine, node, tmp_path, "sales")
     load = (*sales.words, *NAMED, "--txn", "old", sales.file("a.csv", GOOD.replace(",", ";")))
     sales.tool(*load, "--as-is", "--prepare-only")
-    assert "may have misread" in sales.tool(*load, exit=5).err
+    assert "a.csv differs" in sales.tool(*load, exit=5).err
     assert sales.take_rows() == []
 
 

@@ -149,8 +149,6 @@ static void plan_gaps(struct load_csv *csv)
     notation->reads_empty =
         empty ? load_setting_is_on(empty) : notation->syntax == LOAD_IN_CSV && !table->is_old;
     notation->ignores_defaults = load_table_given(table, name) && !notation->reads_empty;
-    if (notation->is_earlier)
-        return;
     notation->null = null && strcmp(null, "\\N") != 0 ? null : NULL;
     csv->own_null = table->is_old ? notation->null : NULL;
 }
@@ -358,7 +356,6 @@ static enum outcome respell(struct load_csv *csv, struct load_field *field,
     field->at = value->at;
     field->len = (uint32_t)value->len;
     field->has_escapes = false;
-    csv->is_mended = csv->is_mended || value->is_mended;
     return REWRITE;
 }
 
@@ -665,8 +662,7 @@ bool load_csv_read(struct load_csv *csv, struct load_rows *rows, struct load_fau
     struct load_record *record = &csv->record;
     const char *end = load_text_end(text);
     size_t run = text->at;
-    csv->has_nuls = !csv->notation.is_earlier &&
-                    memchr(load_text_begin(text), '\0', text->window.len - text->at);
+    csv->has_nuls = memchr(load_text_begin(text), '\0', text->window.len - text->at);
     while (text->at < text->window.len && !load_rows_are_enough(rows)) {
         if (skim(csv, rows))
             continue;

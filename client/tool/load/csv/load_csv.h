@@ -32,7 +32,6 @@ struct load_csv {
     bool doubts_escapes;  /* TSV in an encoding that no database exports */
     const char *own_null; /* the user's text for NULL, if ClickHouse has no such setting */
     bool has_nuls;        /* in the window */
-    bool is_mended;       /* ClickHouse might have misread a value */
     bool allows_widths, defaults_bad_values; /* by the user's settings */
     struct load_csv_field *fields;           /* kept (tool.h), like `order` */
     uint64_t skims_at, pause;                /* in rows: see load_skim.h */

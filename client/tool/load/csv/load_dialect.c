@@ -88,8 +88,7 @@ static bool has_csv_quotes(const struct search *search, struct load_dialect tsv)
 static bool has_backslash_quotes(const struct search *search, char delimiter)
 {
     const char *begin = load_text_begin(search->text);
-    if (search->reading->notation.is_earlier ||
-        memmem(begin, (size_t)(load_text_end(search->text) - begin), "\\\"", 2) == NULL)
+    if (memmem(begin, (size_t)(load_text_end(search->text) - begin), "\\\"", 2) == NULL)
         return false;
     struct survey with =
         survey_of(search, (struct load_dialect){delimiter, LOAD_BACKSLASHES, false}, '"');

@@ -177,7 +177,7 @@ static void skip_types(struct detection *detection)
 
 static bool looks_for_rules(const struct load_reading *reading)
 {
-    return !reading->all_rows && !reading->no_header && !reading->notation.is_earlier;
+    return !reading->all_rows && !reading->no_header;
 }
 
 static void skip_rule(struct detection *detection, const struct load_record *header)

@@ -121,7 +121,7 @@ bool load_record_is_qualified(const struct load_reading *reading, const struct l
 {
     size_t mark = tool_mark();
     const char *first = NULL;
-    bool are_all = !reading->notation.is_earlier, are_alike = true;
+    bool are_all = true, are_alike = true;
     for (size_t i = 0; i < record->n && are_all; i++) {
         const char *name = load_field_name(&record->fields[i]);
         size_t len = qualifier_len(name);

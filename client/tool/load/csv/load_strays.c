@@ -54,7 +54,7 @@ void load_strays_init(struct load_strays *strays, const struct load_reading *rea
         suspect(strays, reading->table.columns[i].name);
     for (size_t i = 0; i < layout->names.n; i++)
         suspect(strays, layout->names.items[i]);
-    if (reading->no_header || reading->all_rows || reading->notation.is_earlier)
+    if (reading->no_header || reading->all_rows)
         return;
     strays->sums = tool_alloc(layout->width * sizeof *strays->sums);
     for (size_t i = 0; i < layout->width; i++)
@@ -523,7 +523,7 @@ bool load_strays_inspect(struct load_strays *strays, const struct load_record *r
                            "this line is a header, in the middle of the rows");
     const struct signs signs = signs_of(strays, record);
     look_for_totals(strays, signs, line);
-    if (strays->reading->notation.is_earlier || strays->is_certain)
+    if (strays->is_certain)
         return true;
     bool is_summed = strays->rows <= LOAD_SUMMED_ROWS;
     if (is_summed ? is_subtotal(strays, record, line) : ends_group(strays, record)) {

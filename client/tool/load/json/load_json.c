@@ -40,8 +40,7 @@ void load_json_open(struct load_json *json, const struct load_reading *reading,
                                             strcasecmp(reading->encoding, "binary") == 0};
     json->notation.syntax = LOAD_IN_JSON;
     json->notation.sent_null = "null";
-    if (!json->notation.is_earlier)
-        json->notation.null = NULL;
+    json->notation.null = NULL;
     enter_document(json);
 }
 
@@ -84,7 +83,6 @@ static enum outcome check_value(struct load_json *json, const struct load_column
     case LOAD_VALUE_GOOD:
         return GOOD;
     case LOAD_VALUE_RESPELLED:
-        json->is_mended = json->is_mended || value.is_mended;
         replace(copied, member->value - member->is_string,
                 member->value_len + (member->is_string ? 2 : 0),
                 value.form == LOAD_QUOTED ? "\"" : "", rows);
@@ -283,8 +281,8 @@ bool load_json_read(struct load_json *json, struct load_rows *rows, struct load_
 {
     struct load_text *text = json->text;
     const char *end = load_text_end(text);
-    json->has_nuls = !json->is_binary && !json->notation.is_earlier &&
-                     memchr(load_text_begin(text), '\0', text->window.len - text->at);
+    json->has_nuls =
+        !json->is_binary && memchr(load_text_begin(text), '\0', text->window.len - text->at);
     while (text->at < text->window.len && json->place != LOAD_JSON_AFTER_DATA) {
         const char *at = load_text_begin(text);
         if (load_rows_are_enough(rows) || (!text->ended && *at != '\n' && end - at < 3))

@@ -34,7 +34,6 @@ struct load_json {
     struct load_skips skips;
     bool is_binary;
     bool has_nuls;           /* in the window */
-    bool is_mended;          /* ClickHouse might have misread a value */
     struct load_fault doubt; /* about the first object; it counts if there is no other */
 };
 

@@ -133,7 +133,7 @@ static const char *judge_text(const struct load_table *table, const struct load_
         return verdict == LOAD_VALUE_BAD ? value.problem : NULL;
     bool is_count = column->kind == LOAD_TIME && load_time_is_count(at, len, LOAD_QUOTED);
     bool is_zero = load_gap_of(&notation, column, at, len, LOAD_QUOTED) == LOAD_GAP_ZERO;
-    return (is_count || is_zero) && !value.is_mended
+    return (is_count && !value.is_mended) || (is_zero && !column->is_nullable)
                ? NULL
                : "is text that ClickHouse does not convert in Parquet";
 }

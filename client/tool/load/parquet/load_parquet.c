@@ -116,7 +116,7 @@ static void list_columns(struct check *check, const struct level *level)
     bool lacks_enum = false;
     for (size_t i = 0; i < table->n_expected; i++)
         lacks_enum |= !level->best[i] && table->columns[i].lacks_zero;
-    for (size_t i = 0; i < table->n_expected && lacks_enum && !table->is_earlier; i++)
+    for (size_t i = 0; i < table->n_expected && lacks_enum; i++)
         if (level->best[i])
             tool_list_add(&check->parquet->columns, table->columns[i].name);
 }
@@ -143,7 +143,7 @@ static bool check_names(struct check *check, struct level *level)
     if (level->path == NULL) {
         check->parquet->n_missing = n_missing;
         list_columns(check, level);
-        if (!table->is_earlier && !check_index(check, level))
+        if (!check_index(check, level))
             return false;
         if (n_missing == table->n_expected)
             return load_table_refuse_names(
@@ -210,8 +210,6 @@ static bool bind_level(struct check *check, struct level level)
             continue;
         const char *path =
             level.path ? tool_printf("%s.%s", level.path, column->name) : column->name;
-        enum load_match match = check->bindings[i].match;
-        check->parquet->is_mended |= level.path && match && match != LOAD_MATCH_EXACT;
         if (level.is_in_list && column->kind == LOAD_NESTED && column->shape == LOAD_ARRAY)
             column = column->parts->columns;
         if (!bind_field(check, i, column, path, level.path != NULL))
@@ -341,8 +339,8 @@ bool load_parquet_check(struct load_parquet *parquet, const struct load_table *t
         load_refuse(fault, 0, NULL, "the footer of the Parquet file is damaged");
     check.bindings = tool_alloc((check.footer.n_fields + 1) * sizeof *check.bindings);
     is_good = is_good && bind_level(&check, (struct level){table, .end = check.footer.n_fields}) &&
-              (table->is_earlier || (load_footer_visit(&check.footer, check_extreme, &check) &&
-                                     load_footer_chunks(&check.footer, check_chunk, &check)));
+              load_footer_visit(&check.footer, check_extreme, &check) &&
+              load_footer_chunks(&check.footer, check_chunk, &check);
     if (is_good)
         plan_names(parquet, &check, source->size, whole);
     free(bytes);

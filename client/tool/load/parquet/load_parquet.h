@@ -14,7 +14,6 @@
 /* Starts zeroed. Its memory is kept (tool.h). */
 struct load_parquet {
     bool ignores_case;          /* some names match only if ClickHouse ignores their case */
-    bool is_mended;             /* names within a column differ */
     size_t n_missing;           /* columns that get their default */
     struct tool_list columns;   /* those that the INSERT must list; none: it need not */
     struct load_patch *patches; /* in the file's order */

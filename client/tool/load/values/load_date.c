@@ -110,8 +110,6 @@ static enum load_verdict check_clock(struct check *check)
 /* Judges a day with all that follows it. False if that has no known form, but ClickHouse may read it. */
 static bool check_time(struct check *check, struct load_time time, enum load_verdict *ret_verdict)
 {
-    if (check->notation->is_earlier)
-        return false;
     bool is_known = load_time_read_clock(check->at, check->end, &time);
     if (check_day(check, time.year, time.month, time.day))
         *ret_verdict = LOAD_VALUE_BAD;
@@ -227,8 +225,7 @@ static enum load_verdict lacks_century(struct check *check)
 static bool check_named(struct check check, const char *begin, enum load_verdict *ret_verdict)
 {
     struct load_named_day named;
-    if (check.notation->is_earlier || check.notation->leaves_months ||
-        !load_month_read(begin, check.end, &named))
+    if (!load_month_read(begin, check.end, &named))
         return false;
     if (named.has_short_year) {
         *ret_verdict = lacks_century(&check);
@@ -263,7 +260,7 @@ enum load_verdict load_date_check(const struct load_notation *notation,
 {
     struct check check = {notation, column, at, at + len, ret_value};
     enum load_verdict verdict;
-    if (column->kind == LOAD_TIME && !notation->is_earlier &&
+    if (column->kind == LOAD_TIME &&
         load_time_is_count(at, len,
                            is_json_number && !notation->counts_seconds ? LOAD_TOKEN : LOAD_BARE))
         return load_time_check_count(notation, column, at, len, ret_value);

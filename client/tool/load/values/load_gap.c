@@ -77,8 +77,7 @@ static enum load_verdict fill_zero(const struct load_notation *notation,
         return len == 10 ? LOAD_VALUE_GOOD : send_as(value, "0000-00-00", value->form);
     if (!notation->reads_freely)
         return send_as(value, "0000-00-00 00:00:00", value->form);
-    value->is_mended = true; /* ClickHouse would take this year */
-    return send_as(value, "1970-01-01T00:00:00Z", value->form);
+    return send_as(value, "1970-01-01T00:00:00Z", value->form); /* or it would be this year */
 }
 
 enum load_verdict load_gap_fill(const struct load_notation *notation,
@@ -90,7 +89,6 @@ enum load_verdict load_gap_fill(const struct load_notation *notation,
     bool is_null = is_bare && (null ? is_text(at, len, null) : gap == LOAD_GAP_MARK);
     bool is_understood = is_null || (is_empty && is_bare && notation->reads_empty);
     if (column->is_nullable) {
-        value->is_mended = !is_understood;
         if (is_empty && !is_bare && column->has_default && notation->reads_empty)
             return send_as(value, "", LOAD_BARE); /* the default, as without quotes */
         return is_understood || null == NULL ? LOAD_VALUE_GOOD : send_as(value, null, LOAD_BARE);
@@ -101,10 +99,8 @@ enum load_verdict load_gap_fill(const struct load_notation *notation,
         return load_value_bad(value, "is no value, and the column is not Nullable",
                               "leave it empty, to get the column's default");
     bool has_default = column->has_default && !(is_empty && notation->ignores_defaults);
-    if (!has_default && is_empty && load_type_has_label(column, "", 0)) {
-        value->is_mended = true;
+    if (!has_default && is_empty && load_type_has_label(column, "", 0))
         return send_as(value, "", LOAD_QUOTED);
-    }
     if (!has_default && column->lacks_zero)
         return load_value_bad(value, "is no value, and the Enum has none for that",
                               "ClickHouse would store 0, and could not read the table any more. "
@@ -116,7 +112,6 @@ enum load_verdict load_gap_fill(const struct load_notation *notation,
         return LOAD_VALUE_GOOD;
     if (column->has_default && !has_default)
         return LOAD_VALUE_GOOD;
-    value->is_mended = has_default;
     return notation->reads_null && null ? send_as(value, null, LOAD_BARE) : fill_in(column, value);
 }
 

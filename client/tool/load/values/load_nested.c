@@ -122,7 +122,6 @@ static const char *walk_element(struct walk *walk, const struct load_column *col
     if (is_quoted && value.form != LOAD_QUOTED && after < walk->end && *after != ',' &&
         !closes(*after))
         return next;
-    walk->value->is_mended |= value.is_mended;
     return replace(walk, at, next, value.at, value.len,
                    (char)(value.form == LOAD_QUOTED ? walk->quote : 0));
 }
@@ -191,7 +190,6 @@ static const char *walk_record(struct walk *walk, const struct load_column *colu
     for (size_t i = 0; i < object->n; i++) {
         const struct load_member *member = &object->members[i];
         const struct load_key *key = &tuple->keys.keys[i];
-        walk->value->is_mended |= key->spelling != NULL;
         if (key->spelling && !replace(walk, member->key, member->key + member->key_len,
                                       key->spelling, strlen(key->spelling), 0))
             return NULL;

@@ -84,8 +84,7 @@ static bool from_decimal_comma(const char *at, size_t len, struct load_value *va
     return true;
 }
 
-static enum load_verdict check_integer(const struct load_notation *notation,
-                                       const struct load_column *column, const char *at, size_t len,
+static enum load_verdict check_integer(const struct load_column *column, const char *at, size_t len,
                                        struct load_value *value)
 {
     const char *end = at + len;
@@ -94,8 +93,7 @@ static enum load_verdict check_integer(const struct load_notation *notation,
     if (at == end || skip_digits(at, end) != end)
         return load_value_bad(
             value, is_real(at, end, '.') ? "is not a whole number" : "is not a number", NULL);
-    if (column->bits > 64 && !notation->is_earlier &&
-        !load_integer_fits_wide(column, at, end, is_negative))
+    if (column->bits > 64 && !load_integer_fits_wide(column, at, end, is_negative))
         return load_value_bad(value, "is out of range", NULL);
     uint64_t number = 0;
     bool overflows = false;
@@ -154,12 +152,10 @@ static bool is_special_real(const char *at, size_t len)
 static enum load_verdict check_respelled(const struct load_notation *notation,
                                          const struct load_column *column, struct load_value *value)
 {
-    if (!notation->is_earlier &&
-        load_integer_respell(notation, value->text, strlen(value->text), value) == LOAD_VALUE_BAD)
+    if (load_integer_respell(notation, value->text, strlen(value->text), value) == LOAD_VALUE_BAD)
         return LOAD_VALUE_BAD;
-    return check_integer(notation, column, value->text, strlen(value->text), value)
-               ? LOAD_VALUE_BAD
-               : LOAD_VALUE_RESPELLED;
+    return check_integer(column, value->text, strlen(value->text), value) ? LOAD_VALUE_BAD
+                                                                          : LOAD_VALUE_RESPELLED;
 }
 
 static enum load_verdict check_number(const struct load_notation *notation,
@@ -183,9 +179,8 @@ static enum load_verdict check_number(const struct load_notation *notation,
                                                 : LOAD_VALUE_GOOD;
     if (is_integer && drop_zero_fraction(at, len, value))
         return check_respelled(notation, column, value);
-    enum load_verdict verdict = is_integer && !notation->is_earlier
-                                    ? load_integer_respell(notation, at, len, value)
-                                    : LOAD_VALUE_GOOD;
+    enum load_verdict verdict =
+        is_integer ? load_integer_respell(notation, at, len, value) : LOAD_VALUE_GOOD;
     if (verdict != LOAD_VALUE_GOOD)
         return verdict == LOAD_VALUE_BAD ? verdict : check_respelled(notation, column, value);
     if (memchr(at, ',', len) && load_is_digit(at[len - 1]) &&
@@ -194,14 +189,14 @@ static enum load_verdict check_number(const struct load_notation *notation,
             value, "has a comma",
             "if it is a decimal comma, load with --decimal-comma. Remove commas between "
             "thousands");
-    return is_integer ? check_integer(notation, column, at, len, value)
+    return is_integer ? check_integer(column, at, len, value)
                       : load_value_bad(value, "is not a number", NULL);
 }
 
 static enum load_verdict check_uuid(const struct load_notation *notation, const char *at,
                                     size_t len, struct load_value *value)
 {
-    if (len == 32 && !notation->is_earlier) {
+    if (len == 32) {
         snprintf(value->text, sizeof value->text, "%.8s-%.4s-%.4s-%.4s-%.12s", at, at + 8, at + 12,
                  at + 16, at + 20);
         if (load_uuid_is_plain(value->text))
@@ -269,35 +264,6 @@ static enum load_verdict check_kind(const struct load_notation *notation,
                                 "write 1 or 0, or make the column a Bool");
 }
 
-static bool is_text(const char *at, size_t len, const char *text)
-{
-    return text && len == strlen(text) && memcmp(at, text, len) == 0;
-}
-
-/* Checks a value for load_reading_earlier. That reading knows gaps only in Nullable columns of CSV
- * and TSV, and leaves some words to ClickHouse. */
-static enum load_verdict check_earlier(const struct load_notation *notation,
-                                       const struct load_column *column, const char *at, size_t len,
-                                       struct load_value *value)
-{
-    const char *null = notation->syntax == LOAD_IN_JSON ? NULL : notation->sent_null;
-    bool is_empty_null =
-        (notation->syntax == LOAD_IN_TSV || notation->is_old) && !notation->reads_empty;
-    if (column->is_nullable && null && !is_text(at, len, null) &&
-        (len ? is_word(at, len, "null") : is_empty_null)) {
-        value->form = LOAD_BARE;
-        return load_value_spell(value, null, strlen(null));
-    }
-    if (len == 0)
-        return notation->is_old && column->kind > LOAD_REAL
-                   ? load_value_bad(value, "is empty", NULL)
-                   : LOAD_VALUE_GOOD;
-    if (is_text(at, len, notation->null) || is_word(at, len, "\\N") || is_word(at, len, "null") ||
-        is_truth(at, len))
-        return LOAD_VALUE_GOOD;
-    return check_kind(notation, column, at, len, value);
-}
-
 enum load_verdict load_value_check(const struct load_notation *notation,
                                    const struct load_column *column, const char *at, size_t len,
                                    enum load_form form, struct load_value *ret_value)
@@ -312,10 +278,8 @@ enum load_verdict load_value_check(const struct load_notation *notation,
     if (column->kind != LOAD_ENUM || !load_type_has_label(column, at, len))
         load_trim(&at, &len);
     enum load_gap gap = load_gap_of(notation, column, at, len, form);
-    enum load_verdict verdict = notation->is_earlier
-                                    ? check_earlier(notation, column, at, len, ret_value)
-                                : gap ? load_gap_fill(notation, column, gap, at, len, ret_value)
-                                      : check_kind(notation, column, at, len, ret_value);
+    enum load_verdict verdict = gap ? load_gap_fill(notation, column, gap, at, len, ret_value)
+                                    : check_kind(notation, column, at, len, ret_value);
     if (verdict == LOAD_VALUE_GOOD && len < whole && len < sizeof ret_value->text &&
         (gap || column->kind != LOAD_NESTED) && memchr(at, '\0', len) == NULL)
         verdict = load_value_spell(ret_value, at, len);

@@ -27,9 +27,7 @@ struct load_notation {
     bool decimal_comma;
     enum load_date_order date_order;
     bool is_old;            /* as in struct load_table */
-    bool is_earlier;        /* likewise */
     bool mirrors_fractions; /* likewise */
-    bool leaves_months;     /* see load_reading_without_months */
     bool reads_freely;      /* date_time_input_format is best_effort or best_effort_us */
     bool may_overflow;   /* the user's setting says what becomes of a date that is out of range */
     bool counts_seconds; /* ClickHouse takes a token for seconds, not for a DateTime64's ticks */
@@ -51,7 +49,7 @@ struct load_value {
     char text[128];               /* room for a spelling */
     const char *problem, *advice; /* BAD: "is out of range"; advice may be NULL */
     bool is_ambiguous;            /* BAD: only for want of an option, so its row is not skipped */
-    bool is_mended;               /* RESPELLED: ClickHouse might have stored another value */
+    bool is_mended;               /* RESPELLED: ClickHouse would misread this Unix time */
 };
 
 /* Returns whether a value is good, must be spelled anew, or is bad, with the details in *ret_value.
