@@ -31,7 +31,7 @@ struct load_reading {
     struct load_table table; /* without columns, every file is sent as it is */
     struct load_notation notation;
     char delimiter;       /* 0: detect it */
-    const char *encoding; /* NULL: detect it */
+    const char *encoding; /* NULL: UTF-8, unless the file has a byte order mark */
     uint64_t skip_lines;
     uint64_t errors_max; /* bad rows that a file may have: so many, */
     double errors_ratio; /* or this share */

@@ -49,7 +49,10 @@ def test_ambiguous_files_are_refused_with_the_option_that_settles_it(make):
     sales.refuses("sign-in-page.csv", page, 1, "names no column", *NAMED)
     sales.refuses("open-quote.csv", GOOD.replace("Köln", '"Köln'), 2, "quote never ends", *NAMED)
     sales.refuses("latin-1.csv", GOOD.encode("latin-1"), 2, "not UTF-8", *NAMED, advice="--encoding")
-    sales.loads("latin-1.csv", GOOD.encode("latin-1"), SALES, *NAMED, "--encoding", "latin-1")
+    sales.loads("latin-1.csv", GOOD.encode("latin-1"), SALES, *NAMED, "--encoding", "latin1")
+    for encoding in ("utf-16le", "utf-16be", "utf-32le"):
+        sales.refuses("no-mark.csv", GOOD.encode(encoding), 1, "no byte order mark", advice="--encoding utf-16le")
+        sales.loads("no-mark.csv", GOOD.encode(encoding), SALES, "--encoding", encoding)
     commas = GOOD.replace(",", ";").replace(".", ",")
     sales.refuses("commas.csv", commas, 2, '"12,5" has a comma', advice="--decimal-comma")
     sales.loads("commas.csv", commas, SALES, "--decimal-comma")

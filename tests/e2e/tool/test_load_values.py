@@ -372,7 +372,9 @@ def test_json_with_a_hole_is_refused_though_it_is_well_formed(make):
         people.refuses("crash.json", good + row, 3, "NUL bytes", advice="--encoding binary")
     allowed = ("--setting", "input_format_allow_errors_num=1")
     people.loads("crash.json", good + damaged[0], PEOPLE, *allowed, says="1 bad row skipped")
-    people.loads("own.json", b'{"name": "A\0\0\0\0n", "city": "Oslo"}\n', [["A\0\0\0\0n", "Oslo"]])
+    own = b'{"name": "A\0\0\0\0n", "city": "Oslo"}\n'
+    people.refuses("own.json", own, 1, "NUL bytes", advice="--encoding utf-8")
+    people.loads("own.json", own, [["A\0\0\0\0n", "Oslo"]], "--encoding", "utf-8")
 
 
 @pytest.mark.slow

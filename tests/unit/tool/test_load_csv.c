@@ -173,11 +173,17 @@ END_TEST
 START_TEST(encodings_are_converted)
 {
     struct loader loader = {.columns = PEOPLE, .format = "CSV"};
-    ck_assert_str_eq(loader_run(&loader, "\0a\0,\0\xf6\0\n", 8).body, "a,ö\n");
+    ck_assert_ptr_nonnull(
+        strstr(loader_run(&loader, "\0a\0,\0b\0\n", 8).fault.cause, "no byte order"));
+    ck_assert_ptr_nonnull(strstr(loader_run(&loader, "NN\n\0", 4).fault.cause, "no byte order"));
     ck_assert_str_eq(loader_run(&loader, "\xff\xfe\0\0a\0\0\0,\0\0\0b\0\0\0", 16).body, "a,b\n");
     struct loaded cut = loader_run(&loader, "\xff\xfe,\0a\0\n\0b\0,\0c", 13);
     ck_assert_str_eq(cut.fault.cause, "the text is not UTF-16LE");
     ck_assert_uint_eq(cut.fault.line, 2);
+    loader.options.encoding = "utf-8";
+    ck_assert_mem_eq(loader_run(&loader, "a\0,b\n", 5).body, "a\0,b\n", 5);
+    loader.options.encoding = "utf-16be";
+    ck_assert_str_eq(loader_run(&loader, "\0a\0,\0\xf6\0\n", 8).body, "a,ö\n");
     loader.options.encoding = "shift_jis"; /* its second bytes may be ASCII */
     ck_assert_str_eq(loader_run(&loader, "\x83\x7c|a\n", 5).body, "ポ|a\n");
 }

@@ -47,11 +47,12 @@ static const struct {
     {PEOPLE, "p.name,p.city\nAnn,Oslo\np.name,p.city\n", 0, 3},
     {"url String;html String", "index.html,example.org\n", 1, 0},
     {PEOPLE, "Ann,Oslo\nBo,Ro~", 0, 2},
-    {PEOPLE, "Ann,Oslo\n~~", 0, 2},
+    {PEOPLE, "Ann,Oslo\nBo,Rome\n~~", 0, 3},
     {PEOPLE, "Ann,Oslo\nBo,\"Ro~~", 0, 2},
-    {PEOPLE, "Ann,Oslo\n~~~~~~Bo,Rome\nCy,Bern\n", 0, 2},
-    {PEOPLE, "Ann,Os~lo\nBo,\"Rome~~~~~~\"\n", 2, 0},
-    {"name String;code FixedString(6)", "Ann,ab~~~~", 1, 0},
+    {PEOPLE, "Ann,Oslo\nAl,Oslo\n~~~~~~Bo,Rome\nCy,Bern\n", 0, 3},
+    {PEOPLE, "Al,Oslo\nAnn,Os~lo\nBo,\"Rome~~~~~~\"\n", 3, 0},
+    {PEOPLE, "Ann,Os~lo\n", 0, 1},
+    {"name String;code FixedString(6)", "name,code\nAnn,ab~~~~", 1, 0},
 };
 
 START_TEST(a_file_has_rows)

@@ -128,7 +128,7 @@ END_TEST
 /* Without its padding and cut at the NUL, it would be a good date. */
 START_TEST(a_value_is_not_cut_at_a_nul)
 {
-    static const char file[] = "1,31 Jan 2024\0 10:00 \n";
+    static const char file[] = "n,at\n1,31 Jan 2024\0 10:00 \n";
     struct loader loader = {.columns = "n Int8;at DateTime", .format = "CSV"};
     struct loaded loaded = loader_run(&loader, file, sizeof file - 1);
     ck_assert_int_eq(loaded.fault.code, CHXA_ERR_CLICKHOUSE_REJECTED);

@@ -59,9 +59,7 @@ static bool is_native(const char *encoding)
 /* Returns a converter to UTF-8, or NULL if iconv does not know the encoding. */
 static iconv_t open_converter(const char *encoding)
 {
-    /* Python's names are as common as iconv's. */
-    bool is_latin1 = strcasecmp(encoding, "latin-1") == 0 || strcasecmp(encoding, "latin_1") == 0;
-    iconv_t converter = iconv_open("UTF-8", is_latin1 ? "ISO-8859-1" : encoding);
+    iconv_t converter = iconv_open("UTF-8", encoding);
     return (intptr_t)converter == -1 ? NULL : converter;
 }
 
@@ -73,26 +71,13 @@ bool load_encoding_is_known(const char *encoding)
     return converter && iconv_close(converter) == 0;
 }
 
-/* Returns "UTF-16LE" or "UTF-16BE" if every other byte is NUL, as in ASCII characters; else NULL.
- * This finds UTF-16 that has no byte order mark. */
-static const char *guess_utf16(const struct load_bytes *bytes)
+/* True if a NUL is in the first line, or follows its end. UTF-16 and UTF-32 have one there, and
+ * could otherwise pass for UTF-8. */
+static bool starts_with_nuls(const struct load_bytes *bytes)
 {
-    size_t pairs = (bytes->len < 256 ? bytes->len : 256) / 2, zeros[2] = {0, 0};
-    for (size_t i = 0; i < 2 * pairs; i++)
-        zeros[i % 2] += bytes->data[i] == '\0' && bytes->data[i ^ 1] != '\0';
-    if (pairs < 3)
-        return NULL;
-    if (zeros[1] * 2 > pairs && zeros[0] * 8 < pairs)
-        return "UTF-16LE";
-    return zeros[0] * 2 > pairs && zeros[1] * 8 < pairs ? "UTF-16BE" : NULL;
-}
-
-static bool is_evidently_utf8(const struct load_bytes *bytes, bool ended)
-{
-    size_t valid = load_utf8_prefix(bytes->data, bytes->len), ascii = 0;
-    while (ascii < valid && (unsigned char)bytes->data[ascii] < 0x80)
-        ascii++;
-    return ascii < valid && bytes->len - valid < (ended ? 1U : 4U);
+    const char *end = memchr(bytes->data, '\n', bytes->len);
+    size_t len = end ? (size_t)(end - bytes->data) + 2 : bytes->len;
+    return memchr(bytes->data, '\0', len < bytes->len ? len : bytes->len) != NULL;
 }
 
 /* Moves what can be converted from `raw` into the window. */
@@ -157,7 +142,7 @@ static bool read_sample(struct load_text *text, struct load_fault *fault)
 }
 
 bool load_text_open(struct load_text *text, struct load_unpack *unpack, const char *encoding,
-                    bool prefers_utf8, struct load_fault *fault)
+                    struct load_fault *fault)
 {
     *text = (struct load_text){.unpack = unpack, .line = 1};
     if (!read_sample(text, fault))
@@ -180,10 +165,11 @@ bool load_text_open(struct load_text *text, struct load_unpack *unpack, const ch
         encoding = mark->name;
         window->len -= mark->len;
         memmove(window->data, window->data + mark->len, window->len);
-    } else if (guess_utf16(window) && (encoding == NULL || strcasecmp(encoding, "UTF-16") == 0)) {
-        encoding = guess_utf16(window);
-    } else if (prefers_utf8 && is_evidently_utf8(window, text->ended)) {
-        encoding = NULL;
+    } else if (encoding == NULL && starts_with_nuls(window)) {
+        return load_refuse(fault, 1,
+                           "name the encoding, such as --encoding utf-16le. If they belong to a "
+                           "value, say --encoding utf-8. If a crash left them, get the file again",
+                           "the text has NUL bytes, and no byte order mark names its encoding");
     }
     if (!is_native(encoding)) {
         text->converter = open_converter(encoding);

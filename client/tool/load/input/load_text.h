@@ -35,11 +35,11 @@ bool load_encoding_is_known(const char *encoding);
 
 /*
  * Fills the window with a sample for detection. Refuses content that is no text, such as a
- * workbook. encoding is the user's, or NULL; a byte order mark overrides it. With `prefers_utf8`,
- * so does a sample that is evidently UTF-8. Call load_text_close also after a failure.
+ * workbook. encoding is the user's, or NULL for UTF-8; a byte order mark overrides it.
+ * Call load_text_close also after a failure.
  */
 bool load_text_open(struct load_text *text, struct load_unpack *unpack, const char *encoding,
-                    bool prefers_utf8, struct load_fault *fault);
+                    struct load_fault *fault);
 /* Drops what is consumed, and adds bytes or sets `ended`. Pointers into the window become invalid. */
 bool load_text_more(struct load_text *text, struct load_fault *fault);
 /* Makes the window hold a whole sample again, after lines were consumed. */
