@@ -164,4 +164,3 @@ def test_debezium_for_mysql_and_connect(engine, node, mysql, broker, worker, see
         wait(lambda: len(worker.tasks(sink_name)) == 2)
         await_changes()
     shop.await_equal(wait, engine, table)
-    assert "FINAL may not" not in worker.log_tail(10_000)

@@ -147,7 +147,8 @@ def test_change_events(engine, node, connect):
         source = struct(lsn=typed("int64", None, lsn))
         return with_schema(struct(op=typed("string", None, "u"), after=struct(n=NUMBER, **row), source=source))
 
-    assert not connect.load(node, [update(1), update(2, s=TEXT)], {**EVOLVE, "sink.envelope": "debezium"})
+    keyless = {"sink.envelope": "debezium", "sink.immutable.columns": "n"}
+    assert not connect.load(node, [update(1), update(2, s=TEXT)], {**EVOLVE, **keyless})
     assert engine.query(f"SELECT * FROM {table} FINAL") == "7\t2\t0\tx\n"
 
 

@@ -1,91 +1,54 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Seeded change events into generated tables. Each table gets the warning, or shows the source under FINAL.
+"""Debezium's events into mirrors of many shapes. Each one shows the source under FINAL, or the task stops."""
 
-The events are PostgreSQL's by default: an update has no old row, and a delete has only its key. Some come twice.
-"""
-
+import itertools
 import random
-import re
 
 import pytest
 
-from conftest import OUT
-from connect_driver import Connect, connect  # noqa: F401
+from connect_driver import DEAD_LETTERS, Connect, connect  # noqa: F401
 
 pytestmark = pytest.mark.parametrize("engine_name", ["25.8"])
 
 DEBEZIUM = {"sink.envelope": "debezium"}
-KEY = ("shop", "id")
+TOLERANT = {**DEBEZIUM, **DEAD_LETTERS}
+COLUMNS = (
+    "shop UInt8, id UInt8, born UInt16, status UInt8, note String, _version UInt64, is_deleted UInt8, "
+    "parity UInt8 MATERIALIZED status % 2"
+)
+MIRROR = "ENGINE = ReplacingMergeTree(_version, is_deleted)"
 CLEANUP = "SETTINGS allow_experimental_replacing_merge_with_cleanup = 1"
-# In the order in which the warning looks at them: its words, some ways inside of the promise, and some outside.
-CLAUSES = {
-    "engine": (
-        "its ENGINE",
-        ["_version, is_deleted"],
-        ["_version", "status, is_deleted", ""],
-    ),
-    "order": (
-        "its ORDER BY",
-        ["(shop, id)", "(id, shop)"],
-        ["(status, shop, id)", "(shop, id, status)", "(shop, id, _version)", "(shop, intDiv(id, 2))", "id"],
-    ),
-    "partition": (
-        "its PARTITION BY",
-        ["", "PARTITION BY shop", "PARTITION BY (shop, id % 3)", "PARTITION BY shop > length(' TTL born ')"],
-        ["PARTITION BY born", "PARTITION BY (shop, status)", "PARTITION BY parity"],
-    ),
-    "ttl": (
-        "it has a TTL",
-        [("", ""), ("COMMENT 'no TTL here'", "")],
-        [("TTL toDate(born) + INTERVAL 1 DAY", ""), ("", "TTL toDate(born) + INTERVAL 1 DAY")],
-    ),
-}
+BY_KEY = ["ORDER BY (id, shop)", "PARTITION BY shop > length(' PARTITION BY born ') ORDER BY (shop, id)"]
+ORDERS = ["(shop, id)", "(status, shop, id)", "(shop, id, status)", "(shop, id, parity)"]
+PARTITIONS = ["", "PARTITION BY born", "PARTITION BY (shop, status)", "PARTITION BY parity"]
+SHAPES = [f"{partition} ORDER BY {order}" for order, partition in itertools.product(ORDERS, PARTITIONS)]
 
 
-def definition(engine, order, partition, ttl):
-    columns = (
-        f"shop UInt8, id UInt8, born UInt16, status UInt8, note String {ttl[0]}, _version UInt64, is_deleted UInt8, "
-        "parity UInt8 MATERIALIZED status % 2"
-    )
-    return f"({columns}) ENGINE = ReplacingMergeTree({engine}) {partition} ORDER BY {order} {ttl[1]} {CLEANUP}"
-
-
-def shape(chance, outside=(), **given):
-    """Returns a definition, and the words of its warning or None."""
-    chosen = {name: chance.choice(ways[2 if name in outside else 1]) for name, ways in CLAUSES.items()}
-    words = next((ways[0] for name, ways in CLAUSES.items() if name in outside or name in given), None)
-    return definition(**{**chosen, **given}), words
-
-
-def story(chance):
-    """Returns the events, and the source's rows after them."""
-    source, events = {}, []
+def story(seed, *, has_old_rows, has_deletes=True):
+    """Returns PostgreSQL's events, and the source's rows after them. No update changes born."""
+    chance, source, events = random.Random(seed), {}, []
     for lsn in range(1, 121):
         key = (chance.randint(1, 2), chance.randint(1, 10))
-        fields = dict(zip(KEY, key, strict=True))
-        event = {"source": {"lsn": lsn}, "test.key": fields}
-        if key in source and chance.random() < 0.3:
-            del source[key]
-            events.append({**event, "op": "d", "before": {**fields, "born": 0, "status": 0, "note": ""}})
+        fields = {"shop": key[0], "id": key[1]}
+        event, old = {"source": {"lsn": lsn}, "test.key": fields}, source.pop(key, None)
+        if old and has_deletes and chance.random() < 0.3:
+            only_key = {**fields, "born": 0, "status": 0, "note": ""}
+            events.append({**event, "op": "d", "before": old if has_old_rows else only_key})
             continue
-        born = source[key]["born"] if key in source else chance.randint(1, 2)
-        row = {**fields, "born": born, "status": chance.randint(1, 3), "note": f"note {lsn}"}
-        events.append({**event, "op": "u" if key in source else "c", "after": row})
-        source[key] = row
+        born = old["born"] if old else chance.randint(1, 2)
+        source[key] = {**fields, "born": born, "status": chance.randint(1, 3), "note": f"note {lsn}"}
+        before = old if has_old_rows else None
+        events.append({**event, "op": "u" if old else "c", "before": before, "after": source[key]})
     return events, [[str(value) for value in row.values()] for _, row in sorted(source.items())]
 
 
-def load(sink, nodes, events):
-    """In several commits, of which the third has old events. Returns the warnings, as (table, reason)."""
-    log = OUT / "driver.log"
-    before = log.stat().st_size
-    task = sink.start(nodes, {**DEBEZIUM, "errors.tolerance": "all", "errors.deadletterqueue.topic.name": "dead"})
-    for first, end in (0, 40), (40, 80), (20, 50), (80, 120):
+def load(sink, nodes, events, options=None):
+    """In several commits, of which the third has events that Debezium sends again."""
+    task = sink.start(nodes, {**DEBEZIUM, **(options or {})})
+    for first, end in (0, 40), (40, 80), (20, 80), (80, 120):
         sink.append(events[first:end])
         task.finish()
     task.send("kill")
-    text = log.read_bytes()[before:].decode()
-    return re.findall(r"FINAL may not show the source in `\w+`\.`(\w+)`: (.*)", text)
 
 
 def finals(engine, name):
@@ -96,104 +59,138 @@ def finals(engine, name):
     return [*found, engine.rows(select)]
 
 
-def check(warnings, expected):
-    """expected: by table, the words of its one warning, or None."""
-    assert sorted(name for name, _ in warnings) == sorted(name for name, words in expected.items() if words)
-    assert all(reason.startswith(expected[name]) for name, reason in warnings), (warnings, expected)
+def make(engine, name, clauses):
+    table = engine.make(name, COLUMNS, f"{MIRROR} {clauses} {CLEANUP}")
+    if name != "t":
+        view = engine.table(f"to_{name}")
+        engine.query(f"CREATE MATERIALIZED VIEW {view} TO {table} AS SELECT * FROM {engine.table('t')}")
+    return table
+
+
+def failure(sink, node, events, options=None):
+    """The task must stop, even though it has a dead letter queue."""
+    sink.append(events)
+    task = sink.start(node, {**TOLERANT, **(options or {})})
+    text = task.failure()
+    task.send("kill")
+    assert sink.dead() == {}
+    return text
+
+
+def pasted(message):
+    """The option that the message ends with."""
+    return dict([message.rsplit(" set ", 1)[1].split()[0].split("=")])
+
+
+@pytest.mark.sample(3)
+@pytest.mark.parametrize("clauses", SHAPES)
+def test_old_rows_are_deleted(engine, node, connect, clauses):  # noqa: F811
+    make(engine, "t", clauses)
+    events, source = story(SHAPES.index(clauses), has_old_rows=True)
+    load(connect, node, events)
+    assert finals(engine, "t") == [source] * 3
+
+
+def test_targets_of_views(engine, node, connect):  # noqa: F811
+    shapes = dict(zip(["t", "a", "b", "c", "d"], SHAPES[::5] + SHAPES[2:3], strict=True))
+    for name, clauses in shapes.items():
+        make(engine, name, clauses)
+    events, source = story(1, has_old_rows=True)
+    load(connect, node, events)
+    for name, clauses in shapes.items():
+        assert finals(engine, name) == [source] * 3, clauses
 
 
 @pytest.mark.sample(1)
-@pytest.mark.parametrize("seed", range(4))
-def test_targets_of_views(engine, node, connect, seed):  # noqa: F811
-    chance = random.Random(seed)
-    shapes = [shape(chance) for _ in range(4)]
-    shapes += [shape(chance, chance.sample(list(CLAUSES), 2)) for _ in range(2)]
-    shapes += [shape(chance, **{name: ways[2][seed % len(ways[2])]}) for name, ways in CLAUSES.items()]
-    shapes.append((shape(chance)[0], "its view has a WHERE"))
-    engine.query(f"CREATE TABLE {engine.table('t')} {shape(chance)[0]}")
-    expected = {"t": None}
-    for number, (text, words) in enumerate(shapes):
-        name = f"target{number}"
-        where = "WHERE status != 1" if number == len(shapes) - 1 else ""
-        engine.query(f"CREATE TABLE {engine.table(name)} {text}")
-        engine.query(
-            f"CREATE MATERIALIZED VIEW {engine.table(f'v{number}')} TO {engine.table(name)} "
-            f"AS SELECT * FROM {engine.table('t')} {where}"
-        )
-        expected[name] = words
-    events, source = story(chance)
-    # Refusals protect some of these targets, and would keep the deletes from all the others.
-    rows = {}
-    for event in events:
-        key = tuple(event["test.key"].values())
-        rows[key] = event.get("after") or rows[key]
-        if event["op"] == "d":
-            event["before"] = rows[key]
-    check(load(connect, node, events), expected)
-    assert connect.dead() == {}
-    for name in (name for name, words in expected.items() if words is None):
-        assert finals(engine, name) == [source] * 3, name
+@pytest.mark.parametrize("clauses", BY_KEY)
+def test_mirror_by_the_key_needs_no_old_rows(engine, node, connect, clauses):  # noqa: F811
+    make(engine, "t", clauses)
+    events, source = story(2, has_old_rows=False)
+    load(connect, node, events)
+    assert finals(engine, "t") == [source] * 3
 
 
 @pytest.mark.sample(2)
-@pytest.mark.parametrize("seed", range(12))
-def test_the_table_itself(engine, node, connect, seed):  # noqa: F811
-    chance = random.Random(seed)
-    text, words = shape(chance, [list(CLAUSES)[seed // 2 % 4]] if seed % 2 else [])
-    if "ORDER BY id" in text or "intDiv" in text:  # two rows under one key would stop the task
-        text, words = shape(chance, order="(shop, id, status)")
-    engine.query(f"CREATE TABLE {engine.table('t')} {text}")
-    events, source = story(chance)
-    check(load(connect, node, events), {"t": words})
-    assert words or (finals(engine, "t"), connect.dead()) == ([source] * 3, {})
+@pytest.mark.parametrize("name", ["t", "target"])
+@pytest.mark.parametrize(
+    "clauses", ["PARTITION BY born ORDER BY (shop, id)", "ORDER BY (born, shop, id)", "ORDER BY (shop, id, born % 2)"]
+)
+def test_update_without_its_old_row(engine, node, connect, name, clauses):  # noqa: F811
+    """The task commits the events before it. With the option of the message, it continues there."""
+    for each, its in {"t": BY_KEY[0], name: clauses}.items():
+        make(engine, each, its)
+    events, source = story(3, has_old_rows=False, has_deletes=False)
+    message = failure(connect, node, events)
+    assert "REPLICA IDENTITY FULL" in message and f".`{name}` depends on [born]" in message
+    assert engine.count(engine.table(name)) == [event["op"] for event in events].index("u")
+    assert pasted(message) == {"sink.immutable.columns": "born"}
+    connect.start(node, {**DEBEZIUM, **pasted(message)}).finish()
+    assert finals(engine, name) == [source] * 3
+
+
+def test_delete_without_its_partition(engine, node, connect):  # noqa: F811
+    """It would go into the partition 0, also if the column never changes."""
+    table = make(engine, "t", "PARTITION BY born ORDER BY (shop, id)")
+    events, _ = story(4, has_old_rows=False)
+    events = events[: [event["op"] for event in events].index("d") + 1]
+    message = failure(connect, node, events, {"sink.immutable.columns": "born"})
+    assert f"offset {len(events) - 1} of t-0: the delete lacks born, on which the table's PARTITION BY" in message
+    assert engine.query(f"SELECT max(_version), max(is_deleted) FROM {table}") == f"{len(events) - 1}\t0\n"
+
+
+@pytest.mark.sample(2)
+@pytest.mark.parametrize("name", ["t", "target"])
+@pytest.mark.parametrize("order", ["born", "id", "(shop, intDiv(id, 2))"])
+def test_order_without_the_key(engine, node, connect, name, order):  # noqa: F811
+    """The first event is refused. A table without the mark keeps the latest row of each group."""
+    for each, its in {"t": BY_KEY[0], name: f"ORDER BY {order}"}.items():
+        table = make(engine, each, its)
+    events = story(5, has_old_rows=True)[0][:1]
+    assert f".`{name}` lacks a column of the primary key" in failure(connect, node, events)
+    assert engine.count(engine.table("t")) == 0
+    engine.query(f"CREATE OR REPLACE TABLE {table} ({COLUMNS}) ENGINE = ReplacingMergeTree(_version) ORDER BY {order}")
+    connect.start(node, DEBEZIUM).finish()
+    assert engine.count(table) == 1
+
+
+@pytest.mark.sample(1)
+@pytest.mark.parametrize("key", [None, "7"], ids=["no key", "a single value"])
+def test_key_without_fields(engine, node, connect, key):  # noqa: F811
+    make(engine, "t", "ORDER BY (shop, id)")
+    events, source = story(6, has_old_rows=True)
+    message = failure(connect, node, [{**event, "test.key": key} for event in events])
+    assert "the record's key names no fields" in message and pasted(message) == {"sink.immutable.columns": "shop,id"}
+    connect.start(node, {**DEBEZIUM, **pasted(message)}).finish()
+    assert finals(engine, "t") == [source] * 3
+
+
+@pytest.mark.sample(1)
+@pytest.mark.parametrize("column", ["loaded", "_version"])
+def test_partition_that_no_field_decides(engine, node, connect, column):  # noqa: F811
+    """A delete would go into another partition than its row."""
+    engine.make("t", f"{COLUMNS}, loaded DateTime DEFAULT now()", f"{MIRROR} PARTITION BY {column} ORDER BY (shop, id)")
+    assert f"depends on [{column}]" in failure(connect, node, story(7, has_old_rows=True)[0][:1])
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("outside", [[], ["partition"]], ids=["inside", "outside"])
-def test_the_table_of_the_shards(shards, jars, outside):
-    chance = random.Random(1)
-    text, words = shape(chance, outside)
-    shards.query_all(f"CREATE TABLE {{db}}.t_local {text}")
+def test_move_without_a_position(engine, node, connect):  # noqa: F811
+    """The delete and the new row would have one version, in two partitions."""
+    make(engine, "t", "PARTITION BY status ORDER BY (shop, id)")
+    events = [{**event, "source": {}} for event in story(8, has_old_rows=True)[0]]
+    assert "the event has no position" in failure(connect, node, events)
+
+
+@pytest.mark.slow
+def test_the_table_of_the_shards(shards, jars):
+    shards.query_all(f"CREATE TABLE {{db}}.t_local ({COLUMNS}) {MIRROR} {SHAPES[2]} {CLEANUP}")
     shards.query_all("CREATE TABLE {db}.t AS {db}.t_local ENGINE = Distributed(all, {db}, t_local, shop - 1)")
-    events, source = story(chance)
+    events, source = story(9, has_old_rows=True)
     sink = Connect(jars["connect"], shards.database)
     try:
-        check(load(sink, shards.nodes, events), {"t_local": words})
+        load(sink, shards.nodes, events)
+        update = next(event for event in events if event["op"] == "u")
+        assert ".`t_local` depends on [status]" in failure(sink, shards.nodes, [{**update, "before": None}])
     finally:
         sink.send("reset")
     first, second = (finals(engine, "t_local") for engine in shards.engines)
-    assert ([a + b for a, b in zip(first, second, strict=True)] == [source] * 3) == (words is None)
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize(
-    ("key", "clauses", "words"),
-    [
-        (None, "ReplacingMergeTree(_version, is_deleted)", "its ORDER BY cannot be compared"),
-        ("7", "ReplacingMergeTree(_version, is_deleted)", "its ORDER BY cannot be compared"),
-        ({"id": 7}, "MergeTree", "its ENGINE"),
-    ],
-    ids=["no key", "a single value", "a log"],
-)
-def test_other_reasons(engine, node, connect, key, clauses, words):  # noqa: F811
-    engine.make("t", "id UInt8, _version UInt64, is_deleted UInt8", f"ENGINE = {clauses} ORDER BY id")
-    events = [{"op": "u", "after": {"id": 7}, "source": {"lsn": lsn}, "test.key": key} for lsn in range(120)]
-    check(load(connect, node, events), {"t": words})
-
-
-@pytest.mark.slow
-def test_a_ttl_that_is_added_later(engine, node, connect):  # noqa: F811
-    table = engine.table("t")
-    chance = random.Random(1)
-    engine.query(f"CREATE TABLE {table} {shape(chance)[0]}")
-    events = [event for event in story(chance)[0] if event["op"] != "d"]
-    log = OUT / "driver.log"
-    before = log.stat().st_size
-    connect.append(events[:5])
-    task = connect.start(node, DEBEZIUM)
-    task.finish()
-    assert b"FINAL may not" not in log.read_bytes()[before:]
-    engine.query(f"ALTER TABLE {table} MODIFY COLUMN note String TTL toDate(born) + INTERVAL 100 YEAR")
-    connect.append(events[5:])
-    task.finish()
-    assert log.read_bytes()[before:].count(b": it has a TTL") == 1
+    assert [a + b for a, b in zip(first, second, strict=True)] == [source] * 3

@@ -3,7 +3,6 @@
 
 import pytest
 
-from conftest import OUT
 from connect_driver import Connect, connect  # noqa: F401
 from tenants import BOSS
 
@@ -32,6 +31,10 @@ STORY = [event(n, None, row(n)) for n in (1, 2, 3)]
 STORY += [event(10, row(1), row(1, JULY)), event(20, row(2), None), event(30, row(3, 0, ""), None)]
 
 
+def immutable(columns):
+    return {"sink.immutable.columns": columns}
+
+
 def run_all(engine, *statements):
     for statement in statements:
         engine.query(statement.replace("{db}", engine.database))
@@ -45,14 +48,6 @@ def load_into(shards, jars, options):
         sink.send("reset")
 
 
-@pytest.fixture
-def logged():
-    """logged(text): how often the connector has logged it in this test."""
-    log = OUT / "driver.log"
-    before = log.stat().st_size if log.exists() else 0
-    return lambda text: log.read_bytes()[before:].decode().count(text)
-
-
 @pytest.mark.parametrize(
     ("engine_of_t", "view"),
     [
@@ -61,7 +56,7 @@ def logged():
             [f"CREATE TABLE {{db}}.days {BY_DAY}", f"CREATE MATERIALIZED VIEW {{db}}.v TO {{db}}.days AS {TO_DAYS}"],
         ),
         pytest.param(
-            f"{REPLACING} PARTITION BY toDate(at) ORDER BY n",
+            f"{REPLACING} PARTITION BY n ORDER BY n",
             [f"CREATE MATERIALIZED VIEW {{db}}.days {BY_DAY} AS {TO_DAYS} WHERE s != 'test'"],
             marks=pytest.mark.slow,
         ),
@@ -89,20 +84,20 @@ def test_key_of_a_views_target(engine, node, connect, engine_of_t, view):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("key", "select", "options"),
+    ("clauses", "select", "options"),
     [
-        ("(at, n)", "* FROM {db}.t WHERE NOT is_deleted", {}),
-        ("(at, n)", "n, at, _version FROM {db}.t", {}),
-        ("at", "* FROM {db}.t", {}),
-        ("(n, _version)", "* FROM {db}.t", {}),
-        ("(n, at)", "* FROM {db}.t", {}),
-        ("(at, n)", "* FROM {db}.t", {"sink.views": "skip"}),
+        (f"{REPLACING} ORDER BY (at, n)", "* FROM {db}.t WHERE NOT is_deleted", {}),
+        (f"{REPLACING} ORDER BY (at, n)", "n, at, _version FROM {db}.t", {}),
+        ("ENGINE = ReplacingMergeTree(_version) ORDER BY at", "* FROM {db}.t", {}),
+        (f"{REPLACING} ORDER BY (n, _version)", "* FROM {db}.t", {}),
+        ("ENGINE = ReplacingMergeTree(_version) ORDER BY (n, at)", "* FROM {db}.t", {}),
+        (f"{REPLACING} ORDER BY (at, n)", "* FROM {db}.t", {"sink.views": "skip"}),
     ],
     ids=["no deletes", "no mark", "another key", "versions", "history", "skipped"],
 )
-def test_target_that_is_no_copy_of_the_source(engine, node, connect, key, select, options):
+def test_target_that_is_no_copy_of_the_source(engine, node, connect, clauses, select, options):
     table = engine.make("t", COLUMNS, "ENGINE = MergeTree ORDER BY n")
-    engine.make("target", COLUMNS, f"{REPLACING} ORDER BY {key}")
+    engine.make("target", COLUMNS, clauses)
     run_all(engine, f"CREATE MATERIALIZED VIEW {{db}}.v TO {{db}}.target AS SELECT {select}")
     assert connect.load(node, STORY, {**DEBEZIUM, **options}) == {}
     assert engine.count(table) == len(STORY)
@@ -122,16 +117,16 @@ def test_view_that_is_added_to_a_log(engine, node, connect):
 
 
 @pytest.mark.slow
-def test_view_that_cannot_be_followed(engine, node, connect, logged):
+def test_view_that_cannot_be_followed(engine, node, connect):
     engine.make("t", COLUMNS, "ENGINE = Null")
     select = TO_DAYS.replace("{db}.t", "(SELECT * FROM {db}.t) AS t")
     run_all(engine, f"CREATE MATERIALIZED VIEW {{db}}.days {BY_DAY} AS {select}")
     assert connect.load(node, STORY, DEBEZIUM) == {}
-    assert logged("is no plain SELECT") == 1
+    assert engine.query(f"SELECT DISTINCT id FROM {engine.table('days')} ORDER BY id") == "1\n2\n3\n"
 
 
 @pytest.mark.slow
-def test_user_who_sees_only_the_table(start_shards, jars, logged):
+def test_user_who_sees_only_the_table(start_shards, jars):
     shards = start_shards(1, 1, users=BOSS)
     engine = shards.engines[0]
     table = engine.make("t", COLUMNS, f"{REPLACING} ORDER BY n")
@@ -141,7 +136,7 @@ def test_user_who_sees_only_the_table(start_shards, jars, logged):
     for statement in (f"{view} AS SELECT * FROM {table}", "CREATE USER OR REPLACE narrow", grant):
         engine.query(statement, settings={"user": "boss"})
     assert load_into(shards, jars, {"username": "narrow"}) == {}
-    assert (engine.query(f"SELECT n FROM {target} FINAL"), logged("its user lacks SHOW COLUMNS on")) == ("1\n", 1)
+    assert engine.query(f"SELECT n FROM {target} FINAL") == "1\n"
 
 
 @pytest.mark.slow
@@ -166,7 +161,7 @@ def test_key_that_only_the_shards_have(shards, jars, how):
 def test_key_without_fields(engine, node, connect, key):
     """As StringConverter and ExtractField leave it."""
     engine.make("t", COLUMNS, f"{REPLACING} ORDER BY (at, n)")
-    dead = connect.load(node, [STORY[2], {**STORY[5], "test.key": key}], DEBEZIUM)
+    dead = connect.load(node, [STORY[2], {**STORY[5], "test.key": key}], {**DEBEZIUM, **immutable("n")})
     assert list(dead) == [1] and "the delete lacks at, on which" in dead[1]
 
 
@@ -178,7 +173,8 @@ def test_zero_beside_a_default_without_schemas(engine, node, connect, whole):
     old = row(1, 0 if whole else JUNE)
     new = {**old, "s": "new"}
     update = {**event(2, old, new), "before": old if whole else None}
-    dead = connect.load(node, [event(1, None, old), update, event(3, row(1, 0, "new"), None)], DEBEZIUM)
+    events = [event(1, None, old), update, event(3, row(1, 0, "new"), None)]
+    dead = connect.load(node, events, {**DEBEZIUM, **immutable("at")})
     assert (list(dead), engine.count(f"{table} FINAL")) == (([], 0) if whole else ([2], 1))
 
 
@@ -186,25 +182,11 @@ def test_zero_beside_a_default_without_schemas(engine, node, connect, whole):
 @pytest.mark.parametrize(
     ("old", "key"), [(row(1, 0, ""), None), (row(1, 0, "new"), {"n": 1})], ids=["no key", "no update"]
 )
-def test_delete_that_may_be_whole(engine, node, connect, logged, old, key):
+def test_delete_that_may_be_whole(engine, node, connect, old, key):
     table = engine.make("t", COLUMNS, f"{REPLACING} ORDER BY (s, at, n)")
     events = [{**one, "test.key": key} for one in (event(1, None, old), event(2, old, None))]
-    assert connect.load(node, events, DEBEZIUM) == {}
-    assert (engine.count(f"{table} FINAL"), logged("FINAL may not show the source")) == (0, 1)
-
-
-@pytest.mark.slow
-def test_two_rows_under_one_key(engine, node, connect):
-    """Another unique column is a good key, also if its values are used again, or Debezium sends events again."""
-    table = engine.make("t", COLUMNS, f"{REPLACING} ORDER BY s")
-    events = [event(1, None, row(1)), event(2, row(1), row(1, s="b")), event(3, None, row(2))]
-    events += [event(4, row(2), None), event(5, None, row(3))]
-    connect.append(events + events)
-    task = connect.start(node, DEBEZIUM)
-    task.finish()
-    assert engine.query(f"SELECT n FROM {table} FINAL ORDER BY n") == "1\n3\n"
-    connect.append([event(6, None, row(4, s="c")), event(7, None, row(5, s="c"))])
-    assert "two rows of the source have the same ORDER BY" in task.failure()
+    assert connect.load(node, events, {**DEBEZIUM, **immutable("n")}) == {}
+    assert engine.count(f"{table} FINAL") == 0
 
 
 @pytest.mark.slow

@@ -11,7 +11,7 @@ DEBEZIUM = {"sink.envelope": "debezium"}
 
 
 def event(op, lsn, **row):
-    return {"op": op, "before" if op == "d" else "after": row, "source": {"lsn": lsn}}
+    return {"op": op, "before" if op == "d" else "after": row, "source": {"lsn": lsn}, "test.key": {"n": row["n"]}}
 
 
 def test_delete_without_its_key(engine, node, connect):

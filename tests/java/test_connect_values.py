@@ -407,7 +407,8 @@ def test_change_events(engine, node, connect):
     )
 
     def event(op, n, s, **source):
-        return {"op": op, "before" if op == "d" else "after": {"n": n, "s": s}, "source": source}
+        row = {"before" if op == "d" else "after": {"n": n, "s": s}}
+        return {"op": op, **row, "source": source, "test.key": {"n": n}}
 
     dead = connect.load(
         node,

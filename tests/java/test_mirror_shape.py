@@ -1,12 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The sinks for Flink and Kafka Connect give the same warnings for the same tables. test_connect_final.py has all."""
+"""The warnings of the sink for Flink about the shape of a mirror."""
 
 import re
 
 import pytest
 
-from conftest import OUT, options
-from connect_driver import Connect
+from conftest import options
 from flink_jobs import succeed
 
 COLUMNS = "id Int32, made Date, _version UInt64, is_deleted UInt8"
@@ -48,18 +47,7 @@ def of_flink(sql, engine, node, **more):
     return warnings(output)
 
 
-def of_connect(jars, engine, node):
-    connect = Connect(jars["connect"], engine.database)
-    before = (OUT / "driver.log").stat().st_size
-    event = {"op": "c", "after": {"id": 2, "made": "2024-01-01"}, "source": {"lsn": 1}, "test.key": {"id": 2}}
-    try:
-        assert connect.load(node, [event], {"sink.envelope": "debezium"}) == {}
-    finally:
-        connect.send("reset")
-    return warnings((OUT / "driver.log").read_bytes()[before:].decode())
-
-
-def test_a_table_and_its_views(engine, node, sql, jars):
+def test_a_table_and_its_views(engine, node, sql):
     table = engine.make("t", COLUMNS, f"ENGINE = {REPLACING} {MOVING}")
     for name, (clauses, where, _) in TARGETS.items():
         target = engine.make(name, COLUMNS, f"ENGINE = {clauses}")
@@ -68,14 +56,12 @@ def test_a_table_and_its_views(engine, node, sql, jars):
         )
     expected = {("t", OUTSIDE), *((name, target[2]) for name, target in TARGETS.items() if target[2])}
     assert of_flink(sql, engine, node) == expected
-    assert of_connect(jars, engine, node) == expected
-    assert engine.count(table) == 2
+    assert engine.count(table) == 1
     assert of_flink(sql, engine, node, sink__views="skip") == {("t", OUTSIDE)}
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("clauses", "expected"), [("ORDER BY id", set()), (MOVING, {("t_local", OUTSIDE)})])
-def test_the_table_of_the_shards(shards, sql, jars, clauses, expected):
+def test_the_table_of_the_shards(shards, sql, clauses, expected):
     shards.make("t", COLUMNS, clauses, "id", engine=REPLACING)
     assert of_flink(sql, shards.engines[0], shards.nodes[0]) == expected
-    assert of_connect(jars, shards.engines[0], shards.nodes[0]) == expected

@@ -24,7 +24,8 @@ def connect(jars, shards):
 
 
 def event(op, lsn, **row):
-    return {"op": op, "before" if op == "d" else "after": row, "source": {"lsn": lsn}}
+    key = {"n": row["n"]}
+    return {"op": op, "before" if op == "d" else "after": row, "source": {"lsn": lsn}, "test.key": key}
 
 
 def on_shards(shards, what, table="t_local"):
@@ -42,7 +43,7 @@ def test_change_events(shards, connect):
     changed = [event("u", 10, n=0, s="new"), event("u", 11, n=1, s="new"), event("d", 12, n=2), event("d", 13, n=3)]
     assert connect.load(shards.nodes[::-1], changed, DEBEZIUM) == {}
     assert on_shards(shards, "n, s", "t_local FINAL") == [["0 new", "4 old"], ["1 new", "5 old"]]
-    assert "the delete lacks n" in connect.load(shards.nodes, [event("d", 14, s="old")], DEBEZIUM)[10]
+    assert "the delete lacks n" in connect.load(shards.nodes, [event("d", 14, n=None, s="old")], DEBEZIUM)[10]
 
 
 @pytest.mark.slow
@@ -52,7 +53,7 @@ def test_keys_that_change_events_may_have(shards, connect):
     good = [
         ("cityHash64(n, 's')", "n"),
         ("by_n", "n"),
-        ("intHash32(n)", "(intHash32(n), s)"),
+        ("cityHash64(s)", "(cityHash64(s), n)"),
         ("sipHash64(s)", "(n, s)"),
     ]
     bad = [

@@ -32,7 +32,11 @@ def connect_to(jars):
 
 
 def update(lsn, **row):
-    return {"op": "u", "after": row, "source": {"lsn": lsn}}
+    return {"op": "u", "after": row, "source": {"lsn": lsn}, "test.key": {"n": row["n"]}}
+
+
+def insert(lsn, **row):
+    return {**update(lsn, **row), "op": "c"}
 
 
 def job_with_change(engine, node, change, fields, values, **more):
@@ -118,7 +122,7 @@ def test_delete_without_the_version_of_its_row(engine, node, connect_to, column,
     columns = f"n Int64, s String, at {column}, is_deleted UInt8"
     table = engine.make("t", columns, f"ENGINE = ReplacingMergeTree({arguments}) ORDER BY n")
     rows = [{"n": 1, "s": "a", "at": 1718000000}, {"n": 2, "s": "a", "at": zero}, {"n": 3, "s": "", "at": 1718000000}]
-    deletes = [{"op": "d", "before": row, "source": {"lsn": 2}} for row in ({"n": 1, "s": "", "at": zero}, *rows[1:])]
+    deletes = [{**update(2, **row), "op": "d", "before": row} for row in ({"n": 1, "s": "", "at": zero}, *rows[1:])]
     dead = connect_to(engine.database).load(node, [update(1, **row) for row in rows] + deletes, DEBEZIUM)
     assert list(dead) == [3] and "the delete lacks at, which is the version" in dead[3]
     assert engine.query(f"SELECT n FROM {table} FINAL WHERE NOT is_deleted") == "1\n"
@@ -136,7 +140,7 @@ def test_update_that_changes_the_sorting_key(engine, node, connect_to, clauses, 
     now, events = {}, []
     for n, day in [(1, "01-09"), (2, "01-09"), (3, "01-09"), (1, "02-09"), (2, "02-09"), (2, "01-09"), (3, "01-02")]:
         row = {"n": n, "s": day, "at": f"2024-{day} 00:00:00"}
-        events.append({**update(len(events) * step + 1, **row), "before": now.get(n)})
+        events.append({**(update if n in now else insert)(len(events) * step + 1, **row), "before": now.get(n)})
         now[n] = row
     assert connect_to(engine.database).load(node, events + (events[4:5] if step else events[4:]), DEBEZIUM) == {}
     assert engine.query(f"SELECT n, s FROM {table} FINAL ORDER BY n") == "1\t02-09\n2\t01-09\n3\t01-02\n"
@@ -151,9 +155,11 @@ def test_old_row_that_cannot_be_deleted(engine, node, connect_to):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("key", [{"test.key": {"n": 1}}, {}], ids=["keyed", "keyless"])
+@pytest.mark.parametrize("key", [{}, {"test.key": None}], ids=["keyed", "keyless"])
 def test_table_with_a_column_behind_the_primary_key(engine, node, connect_to, key):
-    table = engine.make("t", CHANGES, f"ENGINE = {REPLACING} ORDER BY (n, s)")
+    """Without the mark of a delete in its engine, it is a history."""
+    columns = "n Int64, s String, _version UInt64, is_deleted UInt8"
+    table = engine.make("t", columns, "ENGINE = ReplacingMergeTree ORDER BY (n, s)")
     events = [{**update(1, n=1, s="a"), **key}, {**update(2, n=1, s="b"), "before": {"n": 1, "s": "a"}, **key}]
     assert connect_to(engine.database).load(node, events, DEBEZIUM) == {}
     assert engine.query(f"SELECT s FROM {table} FINAL ORDER BY s") == "a\nb\n"
@@ -177,7 +183,7 @@ def test_table_that_keeps_every_version(engine, node, connect_to):
         (", day Date MATERIALIZED at", "ORDER BY (day, n)", None, "ORDER BY"),
         (", day Date DEFAULT at", "ORDER BY (day, n)", 0, "ORDER BY"),
         ("", "ORDER BY n TTL at + INTERVAL 50 YEAR", None, "TTL"),
-        ("", "ORDER BY n PARTITION BY toYear(at) TTL at + INTERVAL 1 YEAR RECOMPRESS CODEC(ZSTD)", None, None),
+        ("", "ORDER BY n TTL at + INTERVAL 1 YEAR RECOMPRESS CODEC(ZSTD)", None, None),
     ],
 )
 def test_delete_with_only_the_primary_key(engine, node, connect_to, more, clauses, empty, cause):
@@ -188,7 +194,7 @@ def test_delete_with_only_the_primary_key(engine, node, connect_to, more, clause
         {"op": "d", "before": row, "source": {"lsn": 2}, "test.key": {"n": row["n"]}}
         for row in ({"n": 1, "s": "", "at": empty}, rows[1])
     ]
-    dead = connect_to(engine.database).load(node, [update(1, **row) for row in rows] + deletes, DEBEZIUM)
+    dead = connect_to(engine.database).load(node, [insert(1, **row) for row in rows] + deletes, DEBEZIUM)
     assert list(dead) == ([2] if cause else [])
     assert not cause or f"the delete lacks at, on which the table's {cause} depends" in dead[2]
     assert engine.query(f"SELECT n FROM {table} FINAL") == ("1\n" if cause else "")
@@ -202,10 +208,10 @@ def test_change_events_after_the_table_was_replaced(shards, connect_to):
     task = connect.start(shards.nodes, DEBEZIUM)
     task.finish()
     shards.query_all(BY_BOTH)
-    connect.append([update(2, n=1, s="new")])
+    connect.append([insert(2, n=1, s="new")])
     task.finish()
     shards.query_all(BY_RAND)
-    connect.append([update(3, n=1, s="new")])
+    connect.append([insert(3, n=1, s="new")])
     assert "is sharded by rand(), which does not follow" in task.failure()
     assert shards.query_all("SELECT s, version FROM {db}.t_local") == ["", "new\t2"]
 
@@ -218,7 +224,7 @@ def test_delete_after_the_key_has_changed(engine, node, connect_to):
     task = connect.start(node, DEBEZIUM)
     task.finish()
     engine.query(f"CREATE OR REPLACE TABLE {table} ({CHANGES}) ENGINE = {REPLACING} ORDER BY (n, s)")
-    connect.append([{"op": "d", "before": {"n": 1}, "source": {"lsn": 2}}])
+    connect.append([{"op": "d", "before": {"n": 1}, "source": {"lsn": 2}, "test.key": {"n": 1}}])
     assert "the delete lacks s" in task.failure()
 
 

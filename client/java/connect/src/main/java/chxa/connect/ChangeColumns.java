@@ -4,7 +4,7 @@ package chxa.connect;
 import chxa.client.ClickHouseType;
 import chxa.client.Destination;
 import chxa.client.Destinations;
-import chxa.client.FinalPromise;
+import chxa.client.Mirrors;
 import chxa.client.TableSchema;
 import java.math.BigInteger;
 import java.util.ArrayList;
@@ -13,16 +13,14 @@ import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Supplier;
 import java.util.stream.Collectors;
 import org.apache.kafka.connect.errors.ConnectException;
 import org.apache.kafka.connect.errors.DataException;
-import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 
 /** The columns of a table that say which row a change event replaces, and whether it deletes it. Thread-safe. */
 final class ChangeColumns {
-    private static final Logger LOG = LoggerFactory.getLogger("chxa.connect.FinalPromise"); // users may filter by it
     private static final String VERSION = "_version";
     private static final String DELETED = "is_deleted";
 
@@ -34,10 +32,13 @@ final class ChangeColumns {
     private final boolean isLog; // it stores a delete as one more row
     private final Set<String> required = new HashSet<>(); // fields of the source whose null becomes a zero
     private final List<SortingKey> keys = new ArrayList<>(); // of the tables that replace rows and get the deletes
-    private final FinalPromise promise;
+    private final Mirrors mirrors;
+    private final Set<String> immutable;
+    private final Set<List<Object>> checked = ConcurrentHashMap.newKeySet(); // kinds of events that suit the mirrors
     private volatile boolean lacksOldRows; // the last update came without one
 
-    ChangeColumns(TableSchema schema, Destinations destinations) {
+    ChangeColumns(TableSchema schema, Destinations destinations, Set<String> immutable) {
+        this.immutable = immutable;
         table = schema.name();
         Map<String, ClickHouseType> columns = schema.columns();
         Destination.Definition stored = destinations.all().get(schema.isDistributed() ? 1 : 0).table();
@@ -60,38 +61,29 @@ final class ChangeColumns {
                 required.add(name);
             }
         });
+        mirrors = new Mirrors(destinations, versions, deleted);
         for (Destination one : destinations.all()) {
             if (one.table().engine().endsWith("ReplacingMergeTree")
                 && (!one.isBehindView() || deleted != null && one.gets(deleted))) {
-                keys.add(new SortingKey(one));
+                keys.add(new SortingKey(one, mirrors.all().contains(one)));
             }
         }
-        promise = new FinalPromise(destinations, versions, deleted, LOG::warn);
     }
 
     List<Object> names() {
-        return Arrays.asList(versions, engineVersion, deleted, isLog, promise.names(),
+        return Arrays.asList(versions, engineVersion, deleted, isLog,
             keys.stream().map(SortingKey::names).collect(Collectors.toList()));
     }
 
     /**
      * Checks that the event reaches its row in each table that is a copy of the source. Returns the delete of the row
-     * that an update leaves behind under another sorting key; null if there is none.
+     * that an update leaves behind under another sorting key or in another partition; null if there is none.
      *
      * @param fields of the event's row, before {@link #fill}
      * @param before makes the fields of the old row
      */
-    Map<String, Object> reach(Map<String, Object> fields, ChangeEvent event, Supplier<Map<String, Object>> before,
-        LiveRows live) {
-        promise.warnOnce(event.primaryKey(), fields.keySet());
-        for (SortingKey key : keys) {
-            if (!key.destination.isBehindView() && key.lacksPrimaryKey(fields, event) && key.engineDeletes
-                && !live.add(event, key.values(fields))) {
-                throw new ConnectException("two rows of the source have the same ORDER BY in " + table + ", so one "
-                    + "would replace the other. Add the primary key " + event.primaryKey() + " to it. To keep only the "
-                    + "latest row of each group, leave " + deleted + " out of the engine's arguments");
-            }
-        }
+    Map<String, Object> reach(Map<String, Object> fields, ChangeEvent event, Supplier<Map<String, Object>> before) {
+        checkMirrors(fields.keySet(), event);
         if (!event.isUpdate() && !event.isDelete()) {
             return null;
         }
@@ -107,6 +99,39 @@ final class ChangeColumns {
         return oldRow(fields, event, before, copies);
     }
 
+    /** Stops the task, and does not just refuse the record, because most records after it would fail too. */
+    private void checkMirrors(Set<String> fields, ChangeEvent event) {
+        boolean hasOldRow = !event.isUpdate() || event.before() != null;
+        List<Object> kind = List.of(event.primaryKey(), hasOldRow); // several topics may fill one table
+        if (mirrors.all().isEmpty() || checked.contains(kind)) {
+            return;
+        }
+        try {
+            mirrors.check(event.primaryKey().isEmpty() ? declaredKey() : event.primaryKey(), fields, immutable,
+                hasOldRow, ChangeColumns::option);
+        } catch (IllegalArgumentException e) {
+            throw new ConnectException(hasOldRow ? e.getMessage() : "the update lacks its old row, which PostgreSQL "
+                + "logs only with REPLICA IDENTITY FULL. " + e.getMessage(), e);
+        }
+        checked.add(kind);
+    }
+
+    /** Stands in for the key of records that name none: the columns of ORDER BY that never change. */
+    private Set<String> declaredKey() {
+        Set<String> sorting = keys.stream().filter(key -> key.isMirror).findFirst().orElseThrow().fields();
+        Set<String> declared = sorting.stream().filter(immutable::contains).collect(Collectors.toSet());
+        if (declared.isEmpty()) {
+            throw new ConnectException("the record's key names no fields of its row, so the connector cannot check "
+                + "that ORDER BY has the source's primary key. Keep Debezium's key as it is. Or, if " + sorting
+                + " identifies a row and never changes, set " + option(sorting));
+        }
+        return declared;
+    }
+
+    private static String option(Set<String> columns) {
+        return Options.IMMUTABLE_COLUMNS + "=" + String.join(",", columns);
+    }
+
     /** A table that is sorted by one of these is meant to keep every version. */
     private List<String> versionFields() {
         return Arrays.asList(engineVersion, VERSION);
@@ -114,30 +139,33 @@ final class ChangeColumns {
 
     private Map<String, Object> oldRow(Map<String, Object> fields, ChangeEvent update,
         Supplier<Map<String, Object>> before, List<SortingKey> copies) {
-        SortingKey moved = null;
-        boolean isCertain = false;
+        boolean mayMove = false;
+        SortingKey moved = null; // its old row must be deleted
         boolean keepsAll = isLog;
         boolean mayTie = false;
+        SortingKey crossing = null; // its row may go into another partition, under the same ORDER BY
         for (SortingKey key : copies) {
             SortingKey.Move move = key.move(fields, update, versionFields());
-            if (move == SortingKey.Move.YES || move == SortingKey.Move.PERHAPS && !isCertain) {
+            mayMove |= move == SortingKey.Move.YES || move == SortingKey.Move.PERHAPS;
+            if (move == SortingKey.Move.YES || move == SortingKey.Move.PERHAPS && key.isMirror) {
                 moved = key;
-                isCertain = move == SortingKey.Move.YES;
+            }
+            if (move == SortingKey.Move.PERHAPS && key.isMirror && key.isPartitioned()) {
+                crossing = key;
             }
             keepsAll |= move == SortingKey.Move.KEPT;
             mayTie |= move != SortingKey.Move.YES && key.isPartitioned();
         }
-        if (moved == null) {
+        if (!mayMove || moved == null && (deleted == null || keepsAll)) {
             return null;
         }
         if (deleted == null || keepsAll) {
-            if (isCertain) {
-                throw new ConnectException("an update changes the ORDER BY of its row in "
-                    + moved.destination.table().name() + ", and " + table + " cannot store the delete of the old row: "
-                    + (keepsAll ? "it keeps every event. Order the view's target by the primary key only"
-                        : "add the column is_deleted UInt8"));
-            }
-            return null;
+            throw cannotDelete(moved, keepsAll ? "it keeps every event. Sort and partition the view's target by the "
+                + "primary key only" : "add the column is_deleted UInt8");
+        }
+        if (crossing != null && update.version().signum() == 0 && !fields.containsKey(engineVersion)) {
+            throw cannotDelete(crossing, "the event has no position in the source's log, so the delete could hide the "
+                + "new row. Partition by the primary key only");
         }
         // If the key is the same, the delete must lose against the new row. Between partitions, a tie is not enough.
         BigInteger version = mayTie ? update.version().subtract(BigInteger.ONE).max(BigInteger.ZERO) : update.version();
@@ -145,6 +173,11 @@ final class ChangeColumns {
         versions.stream().filter(name -> !fields.containsKey(name)).forEach(name -> old.put(name, version));
         old.put(deleted, 1);
         return old;
+    }
+
+    private ConnectException cannotDelete(SortingKey moved, String why) {
+        return new ConnectException("an update changes a column of ORDER BY or PARTITION BY in "
+            + moved.destination.table().name() + ", and " + table + " cannot store the delete of the old row: " + why);
     }
 
     /** Adds the version and the mark of a delete to the fields of the event's row. */

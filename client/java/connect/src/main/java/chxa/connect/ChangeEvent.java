@@ -91,11 +91,6 @@ final class ChangeEvent {
         return !Objects.deepEquals(old, exact(row(), name)) && !(isZero(old) && primaryKey().contains(name));
     }
 
-    /** The record's key. It is equal for the events of one row. */
-    Object key() {
-        return key;
-    }
-
     /** The fields of the record's key, also if it came as text; none if it has no fields, or others than the row. */
     Set<String> primaryKey() {
         if (primaryKey == null) {

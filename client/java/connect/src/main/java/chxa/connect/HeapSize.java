@@ -16,8 +16,6 @@ import org.apache.kafka.connect.sink.SinkRecord;
 final class HeapSize {
     /** With its stack trace. */
     static final int EXCEPTION = 2000;
-    /** An entry of {@link LiveRows}. */
-    static final int LIVE_ROW = 400;
     private static final int RECORD = 400;
     private static final int OBJECT = 40;
     /** JSON with a schema spells the schema out in every record. */

@@ -191,7 +191,11 @@ final class Loader {
                 tables.addColumns(topic, all);
                 throw new Evolved(topic);
             }
-            rows.add(record, topic);
+            try {
+                rows.add(record, topic);
+            } catch (ConnectException e) {
+                throw new BadRecord(record, e); // whatever errors.tolerance says: a mirror would be wrong without it
+            }
         }
 
         private void write(Batch<SinkRecord> batch, BatchWriter writer, String label) throws ChxaException {

@@ -7,10 +7,12 @@ import java.time.Duration;
 import java.time.format.DateTimeFormatter;
 import java.util.HashMap;
 import java.util.LinkedHashMap;
+import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
 import java.util.Objects;
+import java.util.Set;
 import java.util.function.Consumer;
 import java.util.stream.Collectors;
 import org.apache.kafka.common.config.AbstractConfig;
@@ -25,6 +27,7 @@ import org.apache.kafka.common.config.ConfigException;
 final class Options {
     static final String URL = "chxa.url";
     static final String SETTINGS_PREFIX = "sink.settings.";
+    static final String IMMUTABLE_COLUMNS = "sink.immutable.columns";
     static final String NO_URL = "set chxa.url to the address of chxad, such as http://10.0.0.1:8124";
     static final String BAD_NAME = "the connector's name must have 1-100 characters of A-Z a-z 0-9 . _ -";
     static final ConfigDef KEYS = OfficialKeys.define(defineRecords(defineWriting(defineConnection(new ConfigDef()))));
@@ -45,6 +48,7 @@ final class Options {
     final boolean toleratesErrors;
     final boolean skipsBadRecords; // even if there is no dead letter queue
     final boolean debezium;
+    final Set<String> immutableColumns;
     final TextFormat textFormat;
     final boolean exactNumbers;
     final Map<String, DateTimeFormatter> timeFormats; // by column
@@ -79,6 +83,7 @@ final class Options {
         toleratesErrors = given.getOrDefault("errors.tolerance", "").trim().equalsIgnoreCase("all");
         skipsBadRecords = official && toleratesErrors;
         debezium = config.getString("sink.envelope").equals("debezium");
+        immutableColumns = new LinkedHashSet<>(config.getList(IMMUTABLE_COLUMNS));
         textFormat = TextFormat.valueOf(config.getString("sink.string.format").toUpperCase(Locale.ROOT));
         exactNumbers = config.getBoolean("sink.exact.numbers");
         timeFormats = OfficialKeys.timeFormats(config.getString("dateTimeFormats"));
@@ -229,6 +234,8 @@ final class Options {
                 Importance.MEDIUM, "A field without a column: fail (the record does not fit) or skip.")
             .define("sink.envelope", Type.STRING, "none", ValidString.in("none", "debezium"), Importance.MEDIUM,
                 "debezium: change events become rows with _version and is_deleted.")
+            .define(IMMUTABLE_COLUMNS, Type.LIST, List.of(), Importance.LOW,
+                "Columns of a mirror's ORDER BY or PARTITION BY that no update changes.")
             .define("sink.string.format", Type.STRING, "json", ValidString.in("json", "csv", "tsv"), Importance.LOW,
                 "Format of records that are strings or bytes: json, csv, tsv.")
             .define("sink.exact.numbers", Type.BOOLEAN, true, Importance.MEDIUM,

@@ -23,7 +23,6 @@ final class Rows {
     final Map<Insert, Batch<SinkRecord>> batches = new LinkedHashMap<>();
     final SortedMap<SinkRecord, Exception> bad = new TreeMap<>(
         Comparator.comparingLong(SinkRecord::originalKafkaOffset));
-    private final Map<String, LiveRows> live = new HashMap<>(); // by topic
     private long firstOffset;
     private Position end;
     private int records;
@@ -54,8 +53,7 @@ final class Rows {
     /** False: the record has no row. */
     private boolean encode(SinkRecord record, Table table) {
         Batch<SinkRecord> batch = batches.computeIfAbsent(table.insert(record, batches.keySet()), Batch::new);
-        LiveRows keys = live.computeIfAbsent(record.topic(), topic -> new LiveRows());
-        return table.add(record, keys, batch, hasRecords ? record : null);
+        return table.add(record, batch, hasRecords ? record : null);
     }
 
     /** Whether the record needs a table that {@link #tables} lacks. */
@@ -96,9 +94,6 @@ final class Rows {
         long bytes = badBytes;
         for (Batch<SinkRecord> batch : batches.values()) {
             bytes += HeapSize.of(batch);
-        }
-        for (LiveRows keys : live.values()) {
-            bytes += (long) keys.size() * HeapSize.LIVE_ROW;
         }
         return bytes;
     }

@@ -13,15 +13,16 @@ import java.util.Set;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import java.util.stream.Collectors;
+import org.apache.kafka.connect.errors.ConnectException;
 import org.apache.kafka.connect.errors.DataException;
 
 /**
  * Whether a change event reaches the row that it changes, in one ReplacingMergeTree. ClickHouse finds that row by the
  * table's ORDER BY, and the source by its primary key, and the two may differ. Thread-safe.
  *
- * <p>If ORDER BY has columns before the primary key, as in (status, id), an update that changes one also deletes the
- * old row. If it has the version, or a column after the primary key, old rows stay. If it lacks the primary key and the
- * engine names is_deleted, the task stops when one commit has two rows with the same key.
+ * <p>In a {@link chxa.client.Mirrors mirror}, an update that changes a column of ORDER BY or PARTITION BY also deletes
+ * the old row. In other tables it does so only for a column before the primary key, as in (status, id). If their ORDER
+ * BY has the version, or a column after the primary key, old rows stay.
  *
  * <p>These rules also apply to a view's target that gets the deletes. The task stops if an old row must be deleted
  * there while the view's source table keeps every event.
@@ -33,22 +34,23 @@ final class SortingKey {
     private static final Pattern KEEPS_ROWS = Pattern.compile(" (TO DISK|TO VOLUME|RECOMPRESS|WHERE) ");
 
     final Destination destination;
-    /** Whether the engine names the mark of a delete, as that of a copy of the source does. */
-    final boolean engineDeletes;
+    final boolean isMirror;
     private final List<Set<String>> elements = new ArrayList<>(); // of ORDER BY: the columns that each one names
     private final Set<String> columns = new LinkedHashSet<>(); // all of these
+    private final Set<String> placing; // those, and a mirror's columns of PARTITION BY
     private final Set<String> bare; // the fields that are elements themselves
     private final Set<String> expiring = new LinkedHashSet<>(); // the columns by which a TTL removes rows
 
     /** Whether an update gives its row another key. KEPT: the table is a history, and keeps the old row. */
     enum Move { NO, KEPT, PERHAPS, YES }
 
-    SortingKey(Destination destination) {
-        engineDeletes = destination.table().mark() != null;
+    SortingKey(Destination destination, boolean isMirror) {
+        this.isMirror = isMirror;
         this.destination = destination;
         Destination.Definition table = destination.table();
         SqlText.split(table.sortingKey()).forEach(element -> elements.add(table.namedIn(element)));
         elements.forEach(columns::addAll);
+        placing = isMirror ? table.placingColumns() : columns;
         bare = fields(new HashSet<>(SqlText.elements(table.sortingKey())));
         Matcher ttl = TTL.matcher(table.clauses());
         if (ttl.find() && !ttl.group(1).contains(" GROUP BY ")) {
@@ -67,33 +69,19 @@ final class SortingKey {
         return fields(columns);
     }
 
-    /** The row's values of those; null if the key may have another value for the same ones. */
-    List<Object> values(Map<String, Object> fields) {
-        List<Object> values = new ArrayList<>();
-        columns.forEach(column -> values.add(fields.get(destination.field(column))));
-        return values.contains(null) ? null : values;
-    }
-
     boolean isPartitioned() {
         return destination.table().clauses().contains(" PARTITION BY ");
     }
 
     /** Equal for two tables that treat events alike. */
     List<Object> names() {
-        return List.of(destination.names(), elements, bare, expiring, isPartitioned(), engineDeletes);
-    }
-
-    /** Other columns may be unique as well, so this alone proves no loss. */
-    boolean lacksPrimaryKey(Map<String, Object> fields, ChangeEvent event) {
-        return !destination.sources(columns, fields).containsAll(event.primaryKey());
+        return List.of(destination.names(), elements, placing, bare, expiring, isPartitioned(), isMirror);
     }
 
     /** A view's target may also be a history, or have the latest row of each group. Then events go in as they are. */
     boolean isCopy(Map<String, Object> fields, ChangeEvent event, List<String> versions) {
-        Set<String> primary = event.primaryKey();
-        Set<String> sources = destination.sources(columns, fields);
-        return fields().stream().noneMatch(versions::contains) && !primary.isEmpty() && sources.containsAll(primary)
-            && (primary.containsAll(sources) || engineDeletes && behind(primary).isEmpty());
+        return isMirror || fields().stream().noneMatch(versions::contains) && !event.primaryKey().isEmpty()
+            && destination.sources(columns, fields).equals(event.primaryKey());
     }
 
     /**
@@ -112,18 +100,19 @@ final class SortingKey {
     }
 
     Move move(Map<String, Object> fields, ChangeEvent update, List<String> versions) {
-        if (fields().stream().anyMatch(versions::contains)) {
+        if (!isMirror && fields().stream().anyMatch(versions::contains)) {
             return Move.KEPT;
         }
         if (update.before() == null) {
             return Move.NO;
         }
-        Set<String> sources = destination.sources(columns, fields);
+        Set<String> sources = destination.sources(placing, fields);
         sources.removeIf(field -> !update.changes(field));
         if (sources.isEmpty()) {
             return Move.NO;
         }
-        if (destination.sources(behind(update.primaryKey()), fields).stream().anyMatch(sources::contains)) {
+        if (!isMirror
+            && destination.sources(behind(update.primaryKey()), fields).stream().anyMatch(sources::contains)) {
             return Move.KEPT;
         }
         return sources.stream().anyMatch(bare::contains) ? Move.YES : Move.PERHAPS;
@@ -133,6 +122,7 @@ final class SortingKey {
      * @param required the fields whose null becomes a zero
      * @param lacksOldRows whether the last update came without its old row
      * @throws DataException if the delete would hit another row, or expire before its own
+     * @throws ConnectException if it would go into another partition
      */
     void checkDelete(Map<String, Object> fields, ChangeEvent delete, Set<String> required, boolean lacksOldRows) {
         String owner = destination.isBehindView() ? destination.table().name() + "'s " : "the table's ";
@@ -141,22 +131,36 @@ final class SortingKey {
                 throw new DataException("the delete lacks " + field + ", which is in " + owner + "ORDER BY" + ADVICE);
             }
         }
-        if (!delete.isOfPostgres()) {
-            return;
-        }
         Set<String> sorting = destination.sources(columns, fields);
         Set<String> needed = destination.sources(expiring, fields);
         needed.removeIf(field -> fields.get(field) == null && !required.contains(field));
         needed.addAll(sorting);
-        Set<String> primary = delete.fieldsOfKey();
-        Set<String> logged = primary.isEmpty() ? fields() : primary;
         for (String field : needed) {
-            boolean isLeftOut = !primary.isEmpty() && lacksOldRows && delete.isPlaceholder(field);
-            if (!logged.contains(field) && (isLeftOut || delete.hasValuesOnlyIn(logged))) {
+            if (isNotLogged(field, delete, lacksOldRows)) {
                 throw new DataException("the delete lacks " + field + ", on which " + owner + (sorting.contains(field)
                     ? "ORDER BY depends, so the row would stay" + ADVICE + ", or order by the primary key only"
                     : "TTL depends, so the delete would expire and the row would come back" + ADVICE));
             }
         }
+        Set<String> partitioning = destination.sources(placing, fields);
+        fields(placing).stream().filter(required::contains).forEach(partitioning::add); // the event may lack the field
+        for (String field : partitioning) {
+            if (fields.get(field) == null && required.contains(field) || isNotLogged(field, delete, lacksOldRows)) {
+                throw new ConnectException("the delete lacks " + field + ", on which " + owner + "PARTITION BY "
+                    + "depends, so the row would stay visible in its partition" + ADVICE + ", or partition by the "
+                    + "primary key only. Then delete this record's row in ClickHouse, and skip the record");
+            }
+        }
+    }
+
+    /** By default, PostgreSQL logs only the primary key of a deleted row. */
+    private boolean isNotLogged(String field, ChangeEvent delete, boolean lacksOldRows) {
+        if (!delete.isOfPostgres()) {
+            return false;
+        }
+        Set<String> primary = delete.fieldsOfKey();
+        Set<String> logged = primary.isEmpty() ? fields() : primary;
+        boolean isLeftOut = !primary.isEmpty() && lacksOldRows && delete.isPlaceholder(field);
+        return !logged.contains(field) && (isLeftOut || delete.hasValuesOnlyIn(logged));
     }
 }

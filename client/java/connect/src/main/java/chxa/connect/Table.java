@@ -67,7 +67,7 @@ final class Table {
         textInsert = options.textFormat == TextFormat.JSON ? jsonInsert
             : Insert.of(schema, List.of(), options.textFormat.format, parameters);
         values = new Values(options);
-        changeColumns = options.debezium ? new ChangeColumns(schema, destinations) : null;
+        changeColumns = options.debezium ? new ChangeColumns(schema, destinations, options.immutableColumns) : null;
         definitionsQuery = options.debezium ? destinations.definitionsQuery() : null;
     }
 
@@ -110,7 +110,7 @@ final class Table {
      *
      * @throws DataException if it does not fit
      */
-    <R> boolean add(SinkRecord record, LiveRows live, Batch<R> batch, R tag) {
+    <R> boolean add(SinkRecord record, Batch<R> batch, R tag) {
         Object value = record.value();
         try {
             if (isText(value)) {
@@ -122,7 +122,7 @@ final class Table {
                 return lines != null;
             }
             if (options.debezium && ChangeEvent.is(value)) {
-                return change(new ChangeEvent(record.key(), value), live, batch, tag);
+                return change(new ChangeEvent(record.key(), value), batch, tag);
             }
             encode(null, fields(record.valueSchema(), value), batch, tag);
             return true;
@@ -139,14 +139,14 @@ final class Table {
         return value instanceof String || value instanceof byte[] || value instanceof ByteBuffer;
     }
 
-    private <R> boolean change(ChangeEvent event, LiveRows live, Batch<R> batch, R tag) {
+    private <R> boolean change(ChangeEvent event, Batch<R> batch, R tag) {
         Object row = event.row();
         if (row == null) {
             return false;
         }
         Map<String, Object> fields = fields(null, row);
         ChangeEvent.requireAvailable(fields);
-        Map<String, Object> old = changeColumns.reach(fields, event, () -> fields(null, event.before()), live);
+        Map<String, Object> old = changeColumns.reach(fields, event, () -> fields(null, event.before()));
         changeColumns.fill(fields, event);
         encode(old, fields, batch, tag);
         return true;

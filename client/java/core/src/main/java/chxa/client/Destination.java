@@ -58,6 +58,11 @@ public final class Destination {
             return sortingKey;
         }
 
+        /** The columns that ORDER BY or PARTITION BY names. */
+        public Set<String> placingColumns() {
+            return namedIn(sortingKey + ", " + SqlText.partitionKey(engineFull));
+        }
+
         /** The column that a ReplacingMergeTree names as its version; null: none. */
         public String version() {
             return argument(1);

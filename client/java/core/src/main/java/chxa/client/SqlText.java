@@ -49,6 +49,22 @@ public final class SqlText {
         return elements;
     }
 
+    /** The expression of PARTITION BY in an engine's clauses; empty if they have none. */
+    static String partitionKey(String engineFull) {
+        List<MatchResult> words = tokens(engineFull);
+        words.removeIf(token -> token.group().isBlank());
+        int begin = -1;
+        for (int i = 0; i + 1 < words.size(); i++) {
+            String pair = words.get(i).group() + " " + words.get(i + 1).group();
+            if (pair.equals("PARTITION BY")) {
+                begin = words.get(i + 1).end();
+            } else if (begin >= 0 && (pair.equals("PRIMARY KEY") || pair.equals("ORDER BY"))) {
+                return engineFull.substring(begin, words.get(i).start());
+            }
+        }
+        return begin < 0 ? "" : engineFull.substring(begin);
+    }
+
     /** The functions that the expression calls. */
     static List<String> functions(String expression) {
         return tokens(expression).stream().filter(token -> token.group(2) != null).map(token -> token.group(1))
