@@ -64,9 +64,8 @@ static void answer_nodes(void *arg)
     struct api_call *call = arg;
     json_t *nodes = call->answer;
     call->answer = NULL;
-    api_answer_json(
-        call, 200,
-        json_pack("{s:o,s:b}", "nodes", nodes, "relays", relay_reaches_nodes(call, nodes)));
+    api_answer_json(call, 200,
+                    json_pack("{s:o,s:b}", "nodes", nodes, "relays", call->api->config->forward));
 }
 
 static void nodes_listed(void *arg, const struct store_result *result)

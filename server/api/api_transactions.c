@@ -92,8 +92,7 @@ void api_move(struct api_call *call)
 
 #define WRITES_HEADER "X-Chxa-Writes"
 
-/* Older nodes refuse a field that they do not know, but ignore this header. Returns false if it has
- * answered with an error. */
+/* Reads that header. Returns false if it has answered with an error. */
 static bool read_count(struct api_call *call, uint64_t *ret_count)
 {
     const char *text = http_request_header(call->request, WRITES_HEADER);

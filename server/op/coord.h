@@ -375,7 +375,7 @@ enum coord_views {
     COORD_VIEWS_OVERWRITE, /* their tables are overwritten too */
 };
 
-/* The statement that an overwrite stands for, if all nodes know the field `by_statement`. */
+/* The statement that an overwrite stands for. */
 enum coord_statement {
     COORD_BY_OPTION,
     COORD_BY_TRUNCATE,

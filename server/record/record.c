@@ -23,12 +23,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define WRITE_FORMAT         1U /* the record's number covers its writes */
-#define WRITE_FORMAT_REPLACE 2U /* … but not a journal's, which an older node must not append */
-#define WRITE_FORMAT_DELETE  3U /* likewise, with `condition` */
+/* A write's number follows from its fields, and a stored one must equal it. */
+#define WRITE_FORMAT         1U
+#define WRITE_FORMAT_REPLACE 2U /* with `overwrite` or `merged` */
+#define WRITE_FORMAT_DELETE  3U /* with `condition` */
 #define WRITE_FORMAT_SHARDS  4U /* … of a Distributed table, or of a share, which may be dropped */
 #define WRITE_FORMAT_ACTIVE  5U /* with `awaits_active` */
-#define WRITE_FORMAT_DROPS   5U /* … with `by_statement` */
+#define WRITE_FORMAT_DROPS   5U /* with `by_statement` */
 #define FORMAT_GATHER        2u /* how 8f42924 said `batch` */
 
 #define RECORD_TEXT_MAX     (960u << 10) /* leaves room for paths in a 1 MiB ZooKeeper request */
@@ -569,41 +570,12 @@ static char *dump(json_t *json)
     return text;
 }
 
-/* True if a format without `causes` would give the record other ones. */
-static bool needs_causes(const struct chxa_record *record)
-{
-    if (!(record->reason || record->causes) || !record_is_good(record))
-        return false;
-    json_t *json = json_object();
-    put_stored(json, record_fields, record);
-    bool differs = chxa_causes_upgrade(json) != record->causes;
-    json_decref(json);
-    return differs;
-}
-
-/* Takes the oldest format that loses nothing, so that a node can go back to an older release. */
 int chxa_record_encode(const struct chxa_record *record, char **ret_text)
-{
-    unsigned format =
-        record->awaits_active  ? CHXA_RECORD_FORMAT_ACTIVE
-        : record->by_statement ? CHXA_RECORD_FORMAT_DROPS
-        : record->placed || removal_forgoes_copy(record) || delete_meets_shards(record)
-            ? CHXA_RECORD_FORMAT_PLACED
-        : record->deletes                ? CHXA_RECORD_FORMAT_DELETE
-        : needs_causes(record)           ? CHXA_RECORD_FORMAT_CAUSES
-        : chxa_record_needs_full(record) ? CHXA_RECORD_FORMAT_FULL
-                                         : CHXA_RECORD_FORMAT_PLAIN;
-    return chxa_record_encode_as(record, format, ret_text);
-}
-
-int chxa_record_encode_as(const struct chxa_record *record, unsigned format, char **ret_text)
 {
     if (!record_is_good(record))
         return CHXA_E_INVALID_RECORD;
-    json_t *json = json_pack("{s:i}", "format", (int)format);
+    json_t *json = json_pack("{s:i}", "format", (int)CHXA_RECORD_FORMAT);
     put_stored(json, record_fields, record);
-    if (format < CHXA_RECORD_FORMAT_CAUSES)
-        json_object_del(json, "causes");
     json_t *ranges = json_array();
     for (size_t i = 0; i < record->n_discarded; i++)
         json_array_append_new(ranges, json_pack("[I,I]", (json_int_t)record->discarded[i].first,

@@ -23,15 +23,9 @@
 #define CHXA_IDENTITY_DIGITS 15u /* of a part's identity, in hex */
 
 /* The number in a stored record. server/README.md has the table of formats. */
-#define CHXA_RECORD_FORMAT        8u /* the newest that we read */
-#define CHXA_RECORD_FORMAT_ACTIVE 8u /* only for a record with `awaits_active` */
-#define CHXA_RECORD_FORMAT_DROPS  8u /* only for a record with `by_statement` */
-#define CHXA_RECORD_FORMAT_PLACED 7u /* only for a record with `placed` */
-#define CHXA_RECORD_FORMAT_DELETE 6u /* only for a record with `deletes` */
-#define CHXA_RECORD_FORMAT_CAUSES 5u /* for a record with a reason; older formats lack `causes` */
-#define CHXA_RECORD_FORMAT_FULL   4u /* only if chxa_record_needs_full, or with a summary of parts */
-#define CHXA_RECORD_FORMAT_PLAIN  3u /* all others, so that 0.2.0 can read them */
-#define CHXA_RECORD_FORMAT_OLD    1u /* what older nodes read; they ignore the fields they lack */
+#define CHXA_RECORD_FORMAT           8u /* the one that we write, and the newest that we read */
+#define CHXA_RECORD_FORMAT_CAUSES    5u /* older ones have their causes only in their sentences */
+#define CHXA_RECORD_FORMAT_CONVERTED 3u /* older ones may have old writes, and be in no index */
 
 /* The C type of each kind of record.def. */
 #define CHXA_FIELD_ID(name)        char *name
@@ -105,13 +99,6 @@ void chxa_write_clear(struct chxa_write *write);
 void chxa_writes_free(struct chxa_write *writes, size_t n_writes);
 void chxa_record_clear(struct chxa_record *record);
 
-/* True if a node of 0.2.0 must not work on the record. */
-static inline bool chxa_record_needs_full(const struct chxa_record *record)
-{
-    return record->stopped_entries || record->overwrites || record->compact || record->copies ||
-           record->copy_of;
-}
-
 /* True if the commit removes rows. For an Initialized record, see removal_in (record_delete.h). */
 static inline bool chxa_record_removes(const struct chxa_record *record)
 {
@@ -169,10 +156,9 @@ struct chxa_totals chxa_record_totals(const struct chxa_record *record);
  * Convert between records and JSON text. Both directions validate, so neither our own bug nor an
  * outside edit of the store spreads. They return 0 or INVALID_RECORD, never a half-read object. The
  * caller frees *ret_text (NUL-terminated), and clears decoded objects. Unknown fields are ignored,
- * so that an older node can read a newer record; a newer "format" number is refused.
+ * and a newer "format" number is refused.
  */
 int chxa_record_encode(const struct chxa_record *record, char **ret_text);
-int chxa_record_encode_as(const struct chxa_record *record, unsigned format, char **ret_text);
 int chxa_record_decode(const char *text, size_t text_bytes, struct chxa_record *ret_record);
 /* The format that a text claims, even if it cannot be decoded; 0: none. */
 unsigned chxa_record_format_of(const char *text, size_t text_bytes);

@@ -104,11 +104,6 @@ int delete_refuse_size(const struct chxa_target *table, struct error *error)
         table->database, table->table, DELETE_BYTES_MAX / 1024);
 }
 
-bool delete_meets_shards(const struct chxa_record *record)
-{
-    return record->deletes && (record->branches || record->parent);
-}
-
 /* True if the entry's DELETE, TRUNCATE or DROP PARTITION would take rows of the earlier one. */
 static bool takes_rows_of(const struct chxa_write *entry, const struct chxa_write *earlier)
 {
@@ -133,11 +128,6 @@ static int check_after(const struct chxa_record *record, size_t n, const struct 
                              "a transaction cannot both delete from %s.%s and overwrite or "
                              "truncate it: use one of the two",
                              table->database, table->table);
-        if (entry->drops && earlier->drops && earlier->shares && !earlier->by_statement)
-            return error_set(
-                error, CHXA_E_INVALID_REQUEST,
-                "until all nodes are upgraded, one ALTER must name all partitions that "
-                "the shards lose: write DROP PARTITION …, DROP PARTITION …");
         if (takes_rows_of(entry, earlier))
             return error_set(error, CHXA_E_INVALID_REQUEST,
                              "the transaction has rows for %s.%s already, which this statement "

@@ -31,7 +31,7 @@ bool delete_in(const struct chxa_record *record);
 /* True if the commit removes rows, by a DELETE or by an overwrite. */
 bool removal_in(const struct chxa_record *record);
 /* True if it does so with `copies`. It then makes no copy, and has a quorum in its place
- * (op/commit/quorum.h). An older release would make one, so the record has the format of `placed`. */
+ * (op/commit/quorum.h). */
 bool removal_forgoes_copy(const struct chxa_record *record);
 /* True if the entry has a condition for this table. */
 bool delete_is_for(const struct chxa_write *entry, const struct chxa_target *table);
@@ -52,9 +52,6 @@ int delete_check_entry(const struct chxa_record *record, const struct chxa_write
 int delete_check(const struct chxa_record *record, struct error *error);
 /* Refuses a list of writes, as the keys of an object, that leaves out a DELETE: INVALID_REQUEST. */
 int delete_check_kept(const struct chxa_record *record, const json_t *names, struct error *error);
-
-/* True for a root or a branch with `deletes`. Its record has the format of `placed`. */
-bool delete_meets_shards(const struct chxa_record *record);
 
 /* Sets the error, and returns its code. */
 int delete_refuse_size(const struct chxa_target *table, struct error *error);

@@ -200,23 +200,6 @@ json_t *overwrite_partitions(const struct chxa_record *record, const struct chxa
     return ids;
 }
 
-void overwrite_join_drops(struct chxa_record *record, struct chxa_write *entry)
-{
-    const struct chxa_write *first = entry->drops ? overwrite_find(record, &entry->target) : NULL;
-    if (first == NULL || first->drops == NULL || first->by_statement || entry->by_statement)
-        return;
-    json_t *ids = mem_made(json_object());
-    overwrite_ids_add(ids, first->overwrite);
-    overwrite_ids_add(ids, entry->drops);
-    free(entry->overwrite);
-    entry->overwrite = overwrite_ids_text(ids);
-    json_decref(ids);
-    for (size_t i = 0; i < record->n_writes; i++)
-        if (record->writes[i].drops && !record->writes[i].by_statement &&
-            is_same_table(&record->writes[i].target, &entry->target))
-            mem_replace(&record->writes[i].overwrite, entry->overwrite);
-}
-
 bool overwrite_has_rows_in(const struct chxa_write *entry, const char *list)
 {
     json_t *ids = mem_made(json_object());
@@ -266,18 +249,15 @@ static int refuse_outside(json_t *outside, const struct chxa_write *entry,
     int code = 0;
     if (json_object_size(outside)) {
         char *ids = overwrite_ids_text(outside);
-        code =
-            error_set(error, CHXA_E_OUTSIDE_OVERWRITE,
-                      "%s.%s would get rows in partitions that overwrite=%.200s does not "
-                      "replace: %.1000s. %s",
-                      entry->target.database, entry->target.table, first->overwrite, ids,
-                      first->drops  ? "Until all nodes are upgraded, use a DELETE in place of the "
-                                      "DROP PARTITION, or drop it in a transaction of its own"
-                      : entry->view ? "A view's table loses the same partition ids as its source: "
-                                      "if it has other partitions, use views=skip and overwrite "
-                                      "it with a write of its own"
-                                    : "Name them as in system.parts.partition_id, or leave those "
-                                      "rows out. A named partition loses all its old rows");
+        code = error_set(error, CHXA_E_OUTSIDE_OVERWRITE,
+                         "%s.%s would get rows in partitions that overwrite=%.200s does not "
+                         "replace: %.1000s. %s",
+                         entry->target.database, entry->target.table, first->overwrite, ids,
+                         entry->view ? "A view's table loses the same partition ids as its source: "
+                                       "if it has other partitions, use views=skip and overwrite "
+                                       "it with a write of its own"
+                                     : "Name them as in system.parts.partition_id, or leave those "
+                                       "rows out. A named partition loses all its old rows");
         free(ids);
     }
     json_decref(outside);
@@ -297,8 +277,6 @@ int overwrite_check_entry(const struct chxa_record *record, const struct chxa_wr
             !overwrite_is_drop(earlier) && !chxa_is_share(record, earlier->write_id))
             first = earlier;
     }
-    if (first && first->drops && entry->drops) /* see overwrite_join_drops */
-        return 0;
     if (first && entry->overwrite && strcmp(first->overwrite, entry->overwrite) != 0)
         return refuse_other_value(first, entry, error);
     const char *value = first ? first->overwrite : entry->overwrite;

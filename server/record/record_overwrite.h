@@ -14,9 +14,6 @@
  * stand for a DROP PARTITION. It loses the partitions of all of them. If it has only drops, its rows
  * for other partitions are appended.
  *
- * A release that knows no overwrite would append the rows. So such an entry and its record have
- * formats that no such release reads (record.c).
- *
  * Pure; any thread. The caller frees every result.
  */
 #ifndef CHXA_RECORD_OVERWRITE_H
@@ -60,10 +57,6 @@ int overwrite_check(const struct chxa_record *record, struct error *error);
 int overwrite_check_kept(const struct chxa_record *record, const json_t *names,
                          struct error *error);
 
-/* Beside older nodes, a DROP PARTITION is no drop, but the table's one value. So this gives its entry,
- * and the earlier ones for its table, the ids of all of them. The journal keeps their own values, so
- * after a restart the prepare refuses the transaction. */
-void overwrite_join_drops(struct chxa_record *record, struct chxa_write *entry);
 /* True if the entry, or one of its shares, has rows for a partition of the list. */
 bool overwrite_has_rows_in(const struct chxa_write *entry, const char *list);
 /* True if the commit would replace some partitions of the entry's table, and append none of the

@@ -53,6 +53,7 @@ void store_base_init(struct store *store, const struct store_impl *impl, uv_loop
 
 void store_base_clear(struct store *store)
 {
+    free(store->outdated);
     assert(store->mail_head == NULL && store->n_ops == 0 && store->n_settles == 0);
     store_nodes_free(store->directory, store->n_directory);
     uv_mutex_destroy(&store->mail_mutex);
@@ -325,40 +326,6 @@ static struct store_op *op_new_for(struct store *store, enum store_op_kind kind,
     return op;
 }
 
-bool store_writes_own_formats(const struct store *store)
-{
-    return clock_monotonic_ms() >= store->own_formats_ms;
-}
-
-bool store_writes_record_format(const struct store *store, unsigned format)
-{
-    return store_writes_own_formats(store) &&
-           clock_monotonic_ms() >= store->record_format_ms[format];
-}
-
-/* The oldest format that has all of the record, unless older nodes need their own. */
-static unsigned format_for(const struct store_op *op, const struct chxa_record *record)
-{
-    bool summarizes = op->writes && chxa_summary_is(op->writes);
-    bool has_listed =
-        record->format >= CHXA_RECORD_FORMAT_FULL && !store_state_unfinished(record->state);
-    if (record->awaits_active && !summarizes)
-        return CHXA_RECORD_FORMAT_ACTIVE;
-    if (record->by_statement && !summarizes)
-        return CHXA_RECORD_FORMAT_DROPS;
-    if ((record->placed || removal_forgoes_copy(record)) && store_state_unfinished(record->state))
-        return CHXA_RECORD_FORMAT_PLACED;
-    if (record->deletes)
-        return delete_meets_shards(record) ? CHXA_RECORD_FORMAT_PLACED : CHXA_RECORD_FORMAT_DELETE;
-    if ((record->reason || record->causes) &&
-        store_writes_record_format(op->store, CHXA_RECORD_FORMAT_CAUSES))
-        return CHXA_RECORD_FORMAT_CAUSES;
-    if (chxa_record_needs_full(record) || (summarizes ? !record->checkpointed : has_listed))
-        return CHXA_RECORD_FORMAT_FULL;
-    return summarizes || store_writes_own_formats(op->store) ? CHXA_RECORD_FORMAT_PLAIN
-                                                             : CHXA_RECORD_FORMAT_OLD;
-}
-
 /* A checkpoint says that everything before it was committed. So it cannot answer for a transaction
  * that a client may hold as prepared, and that is not wholly in its tables. */
 static bool checkpoint_answers_for(const struct chxa_record *record)
@@ -381,7 +348,7 @@ static int op_encode(struct store_op *op, const struct chxa_record *record)
         stored.has_writes = false; /* they stay in their old entries */
     else
         op->old_writes = record->old_writes;
-    int code = chxa_record_encode_as(&stored, format_for(op, record), &op->text);
+    int code = chxa_record_encode(&stored, &op->text);
     op->text_bytes = code ? 0 : strlen(op->text);
     return code;
 }
@@ -443,15 +410,11 @@ void store_cas(struct store *store, const struct chxa_record *record, const char
     op_start(op, code);
 }
 
-char *store_summary(const struct store *store, const struct chxa_record *record,
-                    const struct chxa_record *whole)
+char *store_summary(const struct chxa_record *record, const struct chxa_record *whole)
 {
-    bool with_parts = !record->checkpointed;
-    bool is_readable = with_parts ? store_writes_record_format(store, CHXA_RECORD_FORMAT_FULL)
-                                  : store_writes_own_formats(store);
-    if (!is_readable || !record->has_writes || !chxa_record_ended_normally(record))
+    if (!record->has_writes || !chxa_record_ended_normally(record))
         return NULL;
-    return chxa_summary_encode(whole->writes, whole->n_writes, with_parts);
+    return chxa_summary_encode(whole->writes, whole->n_writes, !record->checkpointed);
 }
 
 void store_abandon(struct store *store, const struct chxa_record *record, store_result_cb *done,
@@ -505,6 +468,23 @@ uint64_t store_finished_bytes(const struct store *store)
 
 /* ---- formats ---- */
 
+char *store_outdated(const struct store *store, const char *node)
+{
+    for (size_t i = 0; i < store->n_directory; i++) {
+        const struct store_node *other = &store->directory[i];
+        const char *version = other->version ? other->version : "0.1.0";
+        bool is_meant =
+            node ? strcmp(other->name, node) == 0 : strcmp(other->name, store->config->node) != 0;
+        if (is_meant && other->live && !other->retired &&
+            strverscmp(version, STORE_PREVIOUS_RELEASE) < 0)
+            return mem_printf("node %s runs chxad %s, but " CHXA_VERSION
+                              " works only beside " STORE_PREVIOUS_RELEASE
+                              " or newer: stop that node, and upgrade it",
+                              other->name, version);
+    }
+    return NULL;
+}
+
 bool store_is_upgraded(const struct store *store)
 {
     return store->upgraded;
@@ -512,7 +492,7 @@ bool store_is_upgraded(const struct store *store)
 
 bool store_upgrade_due(const struct store *store)
 {
-    return !store->upgraded && store_writes_own_formats(store);
+    return !store->upgraded && store->outdated == NULL;
 }
 
 uint64_t store_upgrade_era(const struct store *store)
@@ -526,7 +506,7 @@ void store_upgrade_record(struct store *store, const struct chxa_record *record,
     int code;
     struct store_op *op = op_new_for(store, STORE_OP_UPGRADE, record->xid, done, arg, &code);
     op->version = record->version;
-    op->writes = store_summary(store, record, record);
+    op->writes = store_summary(record, record);
     if (code == 0 && op->writes == NULL && record->old_writes &&
         !store_state_unfinished(record->state))
         code = chxa_writes_encode(record->writes, record->n_writes, &op->writes);
@@ -539,7 +519,7 @@ void store_upgrade_record(struct store *store, const struct chxa_record *record,
 void store_upgrade_end(struct store *store, uint64_t era, store_result_cb *done, void *arg)
 {
     struct store_op *op = op_new(store, STORE_OP_UPGRADE_END, done, arg);
-    op_start(op, era == store->era && store_writes_own_formats(store) ? 0 : CHXA_E_STORE_CONFLICT);
+    op_start(op, era == store->era && store->outdated == NULL ? 0 : CHXA_E_STORE_CONFLICT);
 }
 
 /* ---- sinks ---- */

@@ -150,8 +150,7 @@ void store_cas(struct store *store, const struct chxa_record *record, const char
 
 /* Returns the `writes` for the change that stores this record, for the caller to free. NULL: the
  * stored ones stay. whole: the same transaction's record with its writes. */
-char *store_summary(const struct store *store, const struct chxa_record *record,
-                    const struct chxa_record *whole);
+char *store_summary(const struct chxa_record *record, const struct chxa_record *whole);
 
 /* Ends, decides or blocks a transaction whose owner is gone: like store_cas, with a record that is
  * finished, Committing, or Prepared and blocked. The same atomic change proves that nobody holds the
@@ -176,26 +175,24 @@ uint64_t store_finished_bytes(const struct store *store);
 
 /* ---- formats ---- */
 
-/*
- * A store that an older release has used is upgraded in three stages:
- *   1. Older nodes run, or may come back. We write the formats that they read.
- *   2. None is left (store_upgrade_due). We write our own, and convert their records one by one.
- *   3. That is done (store_is_upgraded). Only now the indexes are complete, and lists use them.
- * If an older node starts again, the store returns to stage 1.
- */
+/* The oldest release that may run beside this one. It reads every format that we write. */
+#define STORE_PREVIOUS_RELEASE "0.8.0"
+/* Says that this node of the directory runs an older release than that, and what to do; malloc'd.
+ * NULL: it does not. node NULL: any other node. We do not join such a node, but it may start later. */
+char *store_outdated(const struct store *store, const char *node);
+
+/* True if the records of 0.1.0 are converted. Only then the indexes are complete, and lists use them.
+ * It becomes false again if a node of 0.1.0 starts. */
 bool store_is_upgraded(const struct store *store);
+/* True if they are not, and no outdated node runs. */
 bool store_upgrade_due(const struct store *store);
-/* True in stages 2 and 3. Features that an older node would misread must wait for it. */
-bool store_writes_own_formats(const struct store *store);
-/* True if, besides, every node that runs or may come back reads records of this format. */
-bool store_writes_record_format(const struct store *store, unsigned format);
-/* Changes whenever an older node has run. */
+/* Changes whenever a node of 0.1.0 has run, because no index has its records. */
 uint64_t store_upgrade_era(const struct store *store);
 /* Indexes a record from store_get, of any owner. A finished one is also rewritten in today's
  * format. No sink's entry changes. Idempotent. STORE_CONFLICT: its version has changed. */
 void store_upgrade_record(struct store *store, const struct chxa_record *record,
                           store_result_cb *done, void *arg);
-/* Starts stage 3. era: from before the first record was listed; STORE_CONFLICT if it is over. */
+/* Ends the upgrade. era: from before the first record was listed; STORE_CONFLICT if it is over. */
 void store_upgrade_end(struct store *store, uint64_t era, store_result_cb *done, void *arg);
 
 /* ---- sinks ---- */
@@ -313,9 +310,8 @@ struct store_node {
     char *version;   /* the release that it ran last; NULL: it did not say */
     char *addresses; /* of its ClickHouse, as last published; or NULL */
     uint64_t epoch;
-    unsigned record_format; /* the newest that this release reads; 0: it did not say */
-    bool live;              /* its lock is held now */
-    bool retired;           /* see store_retire */
+    bool live;    /* its lock is held now */
+    bool retired; /* see store_retire */
 };
 /* Every node the cluster has seen. */
 void store_nodes(struct store *store, store_result_cb *done, void *arg);

@@ -133,8 +133,7 @@ struct store {
     uint64_t setbacks; /* see store_setbacks */
     uint64_t losses;   /* see store_losses */
     /* See "formats" in store.h. Set by the implementation before READY. */
-    uint64_t own_formats_ms; /* monotonic: when stage 1 ends; UINT64_MAX: an older node runs */
-    uint64_t record_format_ms[CHXA_RECORD_FORMAT + 1]; /* likewise, for each format of records */
+    char *outdated; /* store_outdated of any node, at the last look */
     uint64_t era;
     bool upgraded;
     uint64_t age_ms; /* at age_since_ms, which is monotonic */

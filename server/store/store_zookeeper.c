@@ -81,7 +81,7 @@ static bool is_listed_as_live(const struct store *store)
     return false;
 }
 
-/* A node that cannot tell what the others read must not write. */
+/* A node that cannot tell the store's format must not write. */
 static void resurveyed(struct zk_store *zk, bool good)
 {
     bool is_gone = good && !is_listed_as_live(&zk->base) && !zk->base.closing;
@@ -515,12 +515,17 @@ static void lock_read_epoch(struct zk_store *zk)
 
 /* ---- folders ---- */
 
+/* We do not join an outdated node. If that one has joined us, we go on, also in a new session. */
 static void surveyed(struct zk_store *zk, bool good)
 {
-    if (good)
-        lock_read_epoch(zk);
-    else
+    if (!good) {
         retry_in(zk, RETRY_MS);
+    } else if (zk->base.outdated && zk->base.epoch == 0) {
+        lost(zk, zk->base.outdated);
+        retry_in(zk, REOPEN_MS);
+    } else {
+        lock_read_epoch(zk);
+    }
 }
 
 static void format_read(struct zk_store *zk);
@@ -541,7 +546,7 @@ static void tree_extended(struct zk_call *call)
         step_failed(call, "make the folders");
 }
 
-/* One multi creates all the folders. So if one exists, an older release has made its own. */
+/* One multi creates all the folders. So if one exists, 0.1.0 has made its own. */
 static void tree_made(struct zk_call *call)
 {
     if (call->rc != ZNODEEXISTS) {
@@ -712,9 +717,6 @@ struct store *store_zookeeper_open(uv_loop_t *loop, const struct config *config,
     const char *location = config->store + strlen("zookeeper:"), *path = strchr(location, '/');
     zk->hosts = hosts_of(location);
     zk->base_path = mem_printf("%s/%s", path ? path : "/chxa", config->cluster);
-    zk->older_seen_ms = clock_monotonic_ms();
-    for (unsigned format = 0; format <= CHXA_RECORD_FORMAT; format++)
-        zk->reader_seen_ms[format] = zk->older_seen_ms;
     TAILQ_INIT(&zk->sinks);
     TAILQ_INIT(&zk->changes);
     TAILQ_INIT(&zk->sync.served);

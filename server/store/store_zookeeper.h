@@ -17,7 +17,7 @@
  *   store_zookeeper_retired.c the index of forgotten sinks
  *   store_zookeeper_sink.c    the sink cache, sink_get, sinks
  *   store_zookeeper_sweep.c   removes znodes that are no longer needed
- *   store_zookeeper_formats.c which formats the other nodes read; the directory
+ *   store_zookeeper_formats.c which releases the other nodes run; the directory
  *   store_zookeeper_upgrade.c what older releases left
  *
  * Layout, below <chroot>/<cluster> (zk->base_path):
@@ -69,7 +69,7 @@
 #define ZK_SPAN_MS    (UINT64_C(1) << ZK_SPAN_SHIFT)
 #define ZK_BUCKETS    256u /* folders of txns/ */
 
-#define ZK_TREE_FORMAT      2u /* 1: a tree of an older release, whose indexes are not complete */
+#define ZK_TREE_FORMAT      2u /* 1: a tree of 0.1.0, whose indexes are not complete */
 #define ZK_TREE_FORMAT_TEXT "2"
 
 #define ZK_FULL_TEXT                                                                               \
@@ -120,13 +120,6 @@ enum zk_folder_kind { ZK_FOLDER_SINKS, ZK_FOLDER_DONE, ZK_FOLDER_SPAN, ZK_FOLDER
 /* The folder is valid during the call. */
 typedef void zk_folder_cb(struct zk_run *run, const struct zk_folder *folder);
 
-/* The nodes of releases that forget sinks without an entry in retired/. */
-struct zk_unindexed {
-    bool runs;
-    int64_t zxid;         /* the last start of one, as far as this process has seen */
-    int64_t scanned_zxid; /* that value when the running scan began */
-};
-
 struct zk_store {
     struct store base;
     char *hosts;
@@ -153,12 +146,9 @@ struct zk_store {
     int32_t format_version;   /* of the znode `format`, at the last survey */
     bool has_about;           /* our `about` existed then */
     uint64_t retake_ms;       /* monotonic: when to take our deleted lock again; else 0 */
-    uint64_t older_seen_ms;   /* monotonic: our start, or when an older node last ran */
-    uint64_t reader_seen_ms[CHXA_RECORD_FORMAT + 1]; /* … one that cannot read this format */
-    char *done_folders[2];                           /* the last ones used, by `checkpointed` */
+    char *done_folders[2];    /* the last ones used, by `checkpointed` */
 
     struct zk_folder folders[ZK_FOLDER_KINDS];
-    struct zk_unindexed unindexed;
     struct zk_span *spans; /* see store_zookeeper_size.c */
     size_t n_spans;
     uint64_t n_counts;
@@ -422,8 +412,6 @@ void zk_spans_free(struct zk_store *zk);
 
 void zk_sink_forget(struct zk_run *run);
 void zk_sinks_forgotten(struct zk_run *run);
-/* Updates zk->unindexed with a node of a survey. */
-void zk_retired_note_node(struct zk_store *zk, const struct store_node *node, int64_t started_zxid);
 
 /* ---- store_zookeeper_sweep.c ---- */
 
@@ -437,7 +425,7 @@ void zk_sweep(struct zk_store *zk, const char *xid, int32_t version, bool has_pi
 
 /* ---- store_zookeeper_formats.c ---- */
 
-/* Sets the stage of the upgrade in zk->base. Not good: ZooKeeper failed, or the tree is newer. It
+/* Sets the directory and what follows from it. Not good: ZooKeeper failed, or the tree is newer. It
  * starts a new zk->attempt, and never ends if another one starts. */
 void zk_survey(struct zk_store *zk, void (*then)(struct zk_store *zk, bool good));
 /* If a survey runs, makes it start over before it ends, and returns true. */

@@ -262,7 +262,7 @@ void zk_cas(struct zk_run *run)
 /* ---- abandon ----
  * A cas that also creates and deletes the owner's lock, to prove that nobody holds it. It also sets
  * the owner's epoch znode, which raises the epoch, and its `about`, so that this does not look like
- * the start of an older release. Both keep their data. */
+ * the start of a node of 0.1.0. Both keep their data. */
 
 #define OP_LOCK        2
 #define OP_OWNER_EPOCH 4

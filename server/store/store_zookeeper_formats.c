@@ -1,20 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Finds out which formats this node may write, and whether the indexes are complete: the stages of
+ * Finds out which releases the nodes run, and whether the indexes are complete: see "formats" in
  * store.h. The survey runs before the lock is taken, after it, and whenever a lock, an `about` or
  * the znode `format` changes. What it reads of the nodes is kept as the store's directory.
  *
  * `format` has the number of the tree: 1 until the store is upgraded, then ZK_TREE_FORMAT. A node
- * publishes about/<node> in the multi that takes its epoch, which older releases do not. So a node
- * last ran an older release if its epoch was changed later than its `about`. If that was also later
- * than `format`, the indexes may lack its records, and `format` goes back to 1.
- *
- * An older node that is stopped may only have crashed. It counts for upgrade_wait_ms after we last
- * saw it run, or after our own start.
+ * publishes about/<node> in the multi that takes its epoch, which 0.1.0 does not. So a node last ran
+ * 0.1.0 if its epoch was changed later than its `about`. If that was also later than `format`, the
+ * indexes may lack its records, and `format` goes back to 1.
  */
 #include "store/store_zookeeper.h"
 
-#include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
 
@@ -56,7 +52,6 @@ void zk_about_read(const char *text, struct store_node *node)
     json_t *about = json_loads(text, 0, NULL);
     node->version = mem_strdup(json_string_value(json_object_get(about, "version")));
     node->addresses = mem_strdup(json_string_value(json_object_get(about, "addresses")));
-    node->record_format = (unsigned)json_integer_value(json_object_get(about, "record"));
     node->retired = json_is_true(json_object_get(about, "retired"));
     json_decref(about);
 }
@@ -147,66 +142,38 @@ static void survey_end(struct zk_store *zk, bool good)
 
 /* ---- the verdict ---- */
 
-static void set_stage(struct zk_store *zk, const char *running, const char *stopped)
+/* Notes the first outdated node, and reports it if that is news. Before our first lock, the refusal
+ * to take it is the report. */
+static void note_outdated(struct store *store)
 {
-    struct store *store = &zk->base;
-    bool ran = store->own_formats_ms == UINT64_MAX;
-    if (running && !ran)
-        log_warn("an older release runs on this store: writing the formats that it reads",
-                 "node=%s", running);
-    if (ran)
-        zk->older_seen_ms = clock_monotonic_ms();
-    uint64_t until_ms = stopped ? zk->older_seen_ms + store->config->upgrade_wait_ms : 0;
-    if (!running && stopped && until_ms != store->own_formats_ms)
-        log_info("a stopped node of an older release may come back: keeping its formats",
-                 "node=%s upgrade_wait_ms=%llu", stopped,
-                 (unsigned long long)store->config->upgrade_wait_ms);
-    store->own_formats_ms = running ? UINT64_MAX : until_ms;
+    char *outdated = store_outdated(store, NULL);
+    bool is_news = outdated && !(store->outdated && strcmp(outdated, store->outdated) == 0);
+    if (is_news && store->epoch)
+        log_error("a node of an unsupported release shares the store, and gets no requests",
+                  "detail=\"%s\"", outdated);
+    else if (is_news)
+        store->said = 0;
+    free(store->outdated);
+    store->outdated = outdated;
 }
 
-/* Decides from when on this record format may be written, by the other nodes that cannot read it. A
- * release that publishes `about` says there which records it reads. */
-static void judge_readers(struct zk_store *zk, unsigned format)
-{
-    struct store *store = &zk->base;
-    bool runs = false, may_return = false;
-    for (size_t i = 0; i < store->n_directory; i++) {
-        const struct store_node *node = &store->directory[i];
-        if (node->record_format && node->record_format < format &&
-            strcmp(node->name, store->config->node) != 0)
-            *(node->live ? &runs : &may_return) = true;
-    }
-    if (store->record_format_ms[format] == UINT64_MAX)
-        zk->reader_seen_ms[format] = clock_monotonic_ms();
-    uint64_t until_ms =
-        may_return ? zk->reader_seen_ms[format] + store->config->upgrade_wait_ms : 0;
-    store->record_format_ms[format] = runs ? UINT64_MAX : until_ms;
-}
-
-/* Looks for nodes of an older release, and sets the stage. Returns true if one has run after
- * `since_zxid`, or still runs. */
+/* Returns true if a node of 0.1.0 has run after `since_zxid`, or still runs. */
 static bool judge_nodes(struct zk_store *zk, int64_t since_zxid)
 {
     const struct zk_survey *survey = zk->survey;
-    const char *running = NULL, *stopped = NULL;
     bool any = false;
-    zk->has_about = zk->unindexed.runs = false;
+    zk->has_about = false;
     for (size_t i = 0; i < survey->n_nodes; i++) {
         const struct surveyed_node *node = &survey->nodes[i];
-        const char *name = zk->base.directory[i].name;
-        bool is_us = strcmp(name, zk->base.config->node) == 0;
+        bool is_us = strcmp(zk->base.directory[i].name, zk->base.config->node) == 0;
         bool is_live = zk->base.directory[i].live;
         zk->has_about = zk->has_about || (is_us && node->about_zxid);
-        zk_retired_note_node(zk, &zk->base.directory[i], node->epoch_zxid);
         if (node->epoch_zxid <= node->about_zxid || (!is_live && node->epoch_zxid <= since_zxid))
             continue;
         any = true;
         if ((uint64_t)node->epoch_zxid > zk->base.era)
             zk->base.era = (uint64_t)node->epoch_zxid;
-        if (!is_us) /* our predecessor will not come back while we have the lock */
-            *(is_live ? &running : &stopped) = name;
     }
-    set_stage(zk, running, stopped);
     return any;
 }
 
@@ -229,8 +196,7 @@ static void format_got(struct zk_call *call)
     zk->survey->directory = NULL;
     bool is_ours = zk_tree_format(call) == ZK_TREE_FORMAT;
     bool older_ran = judge_nodes(zk, is_ours ? call->changed_zxid : 0);
-    for (unsigned format = CHXA_RECORD_FORMAT_FULL; format <= CHXA_RECORD_FORMAT; format++)
-        judge_readers(zk, format);
+    note_outdated(&zk->base);
     zk->format_version = call->version;
     zk->base.upgraded = is_ours && !older_ran;
     if (!is_ours || !older_ran) {

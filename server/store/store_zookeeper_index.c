@@ -7,7 +7,7 @@
  * there or gone already, the change is sent again without it. If its folder is missing, we create
  * the folder first. A folder that is probably new is created ahead of the multi, without waiting.
  *
- * Older releases keep only open/. The other two are complete once the store is upgraded (store.h),
+ * 0.1.0 kept only open/. The other two are complete once the store is upgraded (store.h),
  * but may have entries without a record, so a list always reads the record too.
  */
 #include "store/store_zookeeper.h"

@@ -76,7 +76,7 @@ static void writes_complete(struct zk_run *run)
     struct zk_get *get = run->get;
     size_t n_known = store_has_writes(&get->record) + get->piece;
     if (get->n_children > n_known &&
-        (!get->record.has_writes || get->record.format < CHXA_RECORD_FORMAT_PLAIN))
+        (!get->record.has_writes || get->record.format < CHXA_RECORD_FORMAT_CONVERTED))
         zk_old_writes_read(run, &get->record, old_writes_got);
     else
         get_finish(run);
@@ -260,7 +260,7 @@ static const char *name_xid(const struct zk_run *run, const char *name)
 
 /* ---- a window of records ---- */
 
-/* True if an entry of done/ stands for this record. An older node removes only the record. */
+/* True if an entry of done/ stands for this record. 0.1.0 removed only the record. */
 static bool check_done_entry(struct zk_run *run, const struct zk_call *call)
 {
     const struct zk_list *list = run->list;

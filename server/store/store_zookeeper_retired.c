@@ -6,10 +6,8 @@
  * An entry is made before its sink is forgotten, and proves nothing: a list reads the sink too. The
  * list also deletes the entries of sinks that are gone, or in use again.
  *
- * Releases before 0.6.0 make no entries, but while one of them runs, it removes all expired sinks
- * itself. After the last has stopped, one list *scans* all sinks, makes the missing entries, and sets
- * the data of `retired`. So the index is complete if that was set after their last start. A scan that
- * is cut short starts over with the next list.
+ * Releases before 0.6.0 made no entries. So the first list *scans* all sinks, makes the missing
+ * entries, and sets the data of `retired`. A scan that is cut short starts over with the next list.
  *
  * The page token of a scan is a sink's name. That of the index is "<span>/<entry>".
  */
@@ -21,20 +19,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define RETIRED       "retired"
-#define INDEX_FORMAT  "1"
-#define FIRST_RELEASE "0.6.0"
-#define SPAN_SHIFT    21U /* 35 minutes, so a span that is due gets no more entries */
-#define SPAN_END      "~" /* sorts after every entry */
-
-void zk_retired_note_node(struct zk_store *zk, const struct store_node *node, int64_t started_zxid)
-{
-    if (node->version && strverscmp(node->version, FIRST_RELEASE) >= 0)
-        return;
-    zk->unindexed.runs |= node->live;
-    if (started_zxid > zk->unindexed.zxid)
-        zk->unindexed.zxid = started_zxid;
-}
+#define RETIRED      "retired"
+#define INDEX_FORMAT "1"
+#define SPAN_SHIFT   21U /* 35 minutes, so a span that is due gets no more entries */
+#define SPAN_END     "~" /* sorts after every entry */
 
 /* ---- entries ---- */
 
@@ -79,22 +67,17 @@ void zk_sink_forget(struct zk_run *run)
 
 /* ---- the scan ---- */
 
-/* Forgets the starts that the scan has covered, because a restored store has lower zxids. */
 static void completed(struct zk_call *call)
 {
-    struct zk_unindexed *unindexed = &call->zk->unindexed;
-    if (!goes_on(call, ZOK))
-        return;
-    if (unindexed->zxid == unindexed->scanned_zxid)
-        unindexed->zxid = 0;
-    zk_run_finish(call->run, 0);
+    if (goes_on(call, ZOK))
+        zk_run_finish(call->run, 0);
 }
 
 /* Ends the page. After the last one, notes that the index is complete. */
 static void page_scanned(struct zk_run *run)
 {
     struct zk_store *zk = run->zk;
-    if (run->op->ret.next || zk->unindexed.zxid != zk->unindexed.scanned_zxid) {
+    if (run->op->ret.next) {
         zk_run_finish(run, 0);
         return;
     }
@@ -224,11 +207,9 @@ static void list_page(struct zk_run *run)
 
 static void index_got(struct zk_call *call)
 {
-    struct zk_unindexed *unindexed = &call->zk->unindexed;
     if (!goes_on(call, ZNONODE))
         return;
-    unindexed->scanned_zxid = unindexed->zxid;
-    if (unindexed->runs || (call->data_bytes && call->changed_zxid > unindexed->zxid))
+    if (call->data_bytes)
         list_page(call->run);
     else
         scan_page(call->run);

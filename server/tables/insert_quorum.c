@@ -75,8 +75,6 @@ static void counted(void *arg, int code, struct error *error, struct replica_cou
     uint64_t majority = asking->majority ? count.total / 2 + 1 : 0;
     uint64_t quorum = asking->number > majority ? asking->number : majority;
     bool awaits_active = asking->insert.all_active && count.total > 1;
-    if (awaits_active && asking->insert.fixes_active && count.active > quorum)
-        quorum = count.active;
     if (asking->insert.removes && asking->insert.copies > quorum)
         quorum = asking->insert.copies;
     if (code == 0 && count.total < asking->insert.listed)
@@ -106,8 +104,7 @@ static void counted(void *arg, int code, struct error *error, struct replica_cou
         return;
     }
     asking->quorums[asking->at++] =
-        (struct table_quorum){.replicas = quorum > 1 ? quorum : 0,
-                              .awaits_active = awaits_active && !asking->insert.fixes_active};
+        (struct table_quorum){.replicas = quorum > 1 ? quorum : 0, .awaits_active = awaits_active};
     count_next(asking);
 }
 

@@ -27,7 +27,6 @@ struct insert_quorum {
     uint64_t copies;   /* the transaction's copies_min */
     bool removes;      /* it removes rows, so `copies` is a quorum */
     bool all_active;   /* it waits for all active replicas */
-    bool fixes_active; /* … and their present number is its quorum, as for older releases */
     const char *quorum,
         *parallel; /* the INSERT's insert_quorum and insert_quorum_parallel, or NULL */
 };

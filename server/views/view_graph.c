@@ -56,8 +56,7 @@ struct graph_load {
     json_t *used;     /* the names that this walk has looked up: [[database, name], …] */
     json_t *patterns; /* [database or null, pattern] of names to ask for */
     size_t n_patterns_asked;
-    view_graph_ask_cb *ask_far; /* or NULL */
-    char *traced;               /* the SELECT of view_graph_trace, or NULL */
+    char *traced; /* the SELECT of view_graph_trace, or NULL */
     bool skips_views;
     bool has_listed_unseen;
     struct slot *slots;
@@ -797,7 +796,7 @@ static void definitions_answered(void *arg, const struct ch_answer *answer)
         load_end(load);
         return;
     }
-    if (!load->in_hex && !load->ask_far && ch_bytes_are_lost(answer)) {
+    if (!load->in_hex && ch_bytes_are_lost(answer)) {
         load->in_hex = true;
         ask(load);
         return;
@@ -855,10 +854,7 @@ static void ask(struct graph_load *load)
     }
     buf_puts(&sql, ")");
     const struct ch_shape shape = CH_JSON_ROWS("tttttat");
-    if (load->ask_far)
-        load->ask_far(load->arg, buf_str(&sql), shape, definitions_answered, load);
-    else
-        ch_select_shared(load->client, shape, definitions_answered, load, "%s", buf_str(&sql));
+    ch_select_shared(load->client, shape, definitions_answered, load, "%s", buf_str(&sql));
     buf_clear(&sql);
 }
 
@@ -886,7 +882,7 @@ static void proven(void *arg, int code, struct error *error)
 /* True if the walk's result may depend on tables that the account cannot see. */
 static bool needs_unseen(const struct graph_load *load)
 {
-    if (load->has_listed_unseen || load->ask_far || !table_unseen_may_exist(load->caps))
+    if (load->has_listed_unseen || !table_unseen_may_exist(load->caps))
         return false;
     for (size_t i = 0; i < load->graph->n_views; i++) {
         const struct view_reads *reads = &load->graph->views[i].reads;
@@ -928,7 +924,7 @@ static void step(struct graph_load *load)
         ask(load);
     else if (needs_unseen(load))
         table_unseen_list(load->client, load->caps, unseen_listed, load);
-    else if (load->ask_far || load->traced)
+    else if (load->traced)
         load_end(load);
     else if (!load->skips_views && view_count_is_needed(load->caps))
         view_proof_check(load->client, load->caps, load->graph, proven, load);
@@ -955,16 +951,6 @@ void view_graph_load_alone(struct ch_client *client, const struct ch_caps *caps,
     load->client = client;
     load->skips_views = true;
     ch_table_copy(table, &load->root);
-    step(load);
-}
-
-void view_graph_survey(view_graph_ask_cb *ask_far, const struct ch_caps *caps, const char *database,
-                       const char *table, bool skips_views, view_graph_cb *done, void *arg)
-{
-    struct graph_load *load = load_new(caps, done, arg);
-    load->ask_far = ask_far;
-    load->skips_views = skips_views;
-    load->root = (struct ch_table){.database = mem_strdup(database), .table = mem_strdup(table)};
     step(load);
 }
 

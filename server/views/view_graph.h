@@ -96,13 +96,6 @@ void view_graph_load(struct ch_client *client, struct table_cache *tables,
 void view_graph_load_alone(struct ch_client *client, const struct ch_caps *caps,
                            const struct ch_table *table, view_graph_cb *done, void *arg);
 
-/* Runs a query on another server, and then calls `done`. Only code, error and rows count. */
-typedef void view_graph_ask_cb(void *arg, const char *sql, struct ch_shape shape,
-                               ch_answer_cb *done, void *done_arg);
-/* Walks the graph of that server. Its tables have nothing but their names. */
-void view_graph_survey(view_graph_ask_cb *ask_far, const struct ch_caps *caps, const char *database,
-                       const char *table, bool skips_views, view_graph_cb *done, void *arg);
-
 /* Finds what a SELECT reads. The graph has no table, and one view with only `reads` and `reached`. */
 void view_graph_trace(struct ch_client *client, const struct ch_caps *caps, const char *select,
                       view_graph_cb *done, void *arg);

@@ -9,6 +9,7 @@ import openapi_check
 import servers
 
 REVISIONS = ("8f42924", "7a0c8d8", "7470137", "78173cc", "b05027a", "c4d4f8c", "6897112c", "13e12d9e", "e5b44660")
+PREVIOUS = REVISIONS[-1]  # the only one that may run beside today's build
 
 
 def _once(folder, make):

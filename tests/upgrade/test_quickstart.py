@@ -68,6 +68,8 @@ def send(url, body="", method="POST"):
     ("6897112c", "cluster", False),
     ("13e12d9e", "", True),
     ("13e12d9e", "cluster", False),
+    ("e5b44660", "", True),
+    ("e5b44660", "cluster", False),
 ])
 def test_folder_keeps_its_engine_and_its_data(quickstart, revision, words, left_running):
     url = quickstart(revision, *words.split())

@@ -20,8 +20,7 @@ void implicit_reused_id_clear(struct implicit_reused_id *rerun)
     chxa_record_clear(&rerun->earlier);
 }
 
-/* Returns the meta for a branch of an implicit transaction, or NULL. It goes by the root's id,
- * because a node of 0.3.0 would refuse a new field in the branch's begin. */
+/* Returns the meta for a branch of an implicit transaction, or NULL. It goes by the root's id. */
 const char *implicit_reused_id_branch_meta(const char *root)
 {
     bool is_implicit = chxa_has_prefix(root, IMPLICIT_PREFIX) ||

@@ -351,13 +351,3 @@ void relay_to_node(struct api_call *call)
     api_answer_failure(call, &error);
     relay_free(relay);
 }
-
-bool relay_reaches_nodes(const struct api_call *call, const json_t *nodes)
-{
-    for (size_t i = 0; i < json_array_size(nodes); i++) {
-        const json_t *node = json_array_get(nodes, i);
-        if (member_true(node, "live") && strverscmp(member_text(node, "version"), "0.5.0") < 0)
-            return false;
-    }
-    return call->api->config->forward;
-}

@@ -28,8 +28,6 @@ void relay_statement_or(struct api_call *call, const char *xid, api_handler *her
                         api_handler *leave);
 /* Relays the call to the node in its RELAY_TO, or answers with an error. */
 void relay_to_node(struct api_call *call);
-/* True if every running node of this list can be asked with RELAY_TO. */
-bool relay_reaches_nodes(const struct api_call *call, const json_t *nodes);
 /* Answers a request that met NOT_OWNER here: the owner is down, or has only just begun the
  * transaction. record may be NULL. */
 void relay_answer_missed(struct api_call *call, const char *xid, const struct chxa_record *record);

@@ -108,8 +108,7 @@ static size_t parts_kept_max(const struct txn *txn)
     const struct chxa_record *record = &txn->record;
     if (record->compact)
         return 1;
-    bool merges = (record->batch || record->parent) && !record->copy_of && !txn->noted &&
-                  write_limits_can_merge(txn, NULL);
+    bool merges = (record->batch || record->parent) && !record->copy_of && !txn->noted;
     return merges ? txn->coord->config->parts_per_partition_max : SIZE_MAX;
 }
 

@@ -30,10 +30,6 @@ int copies_check_node(const struct coord *coord, struct error *error)
         return error_set(error, CHXA_E_INVALID_REQUEST,
                          "copies need ClickHouse 23.8 or newer, and this is %s: " WAY_OUT,
                          coord->caps.version);
-    if (!store_writes_record_format(coord->store, CHXA_RECORD_FORMAT_FULL))
-        return error_set(error, CHXA_E_NOT_READY,
-                         "copies must wait until the store is upgraded: stop or upgrade the nodes "
-                         "of older releases, see upgrade.md");
     return 0;
 }
 

@@ -182,13 +182,6 @@ struct question {
     void *arg;
 };
 
-/* True if the asking node has sent marks. Nodes before 0.4.0 send neither a mark nor the name of an
- * auxiliary ZooKeeper. */
-static bool has_marks(const struct question *question)
-{
-    return json_object_get(json_array_get(question->tables, 0), "mark") != NULL;
-}
-
 static void conclude(struct question *question, const struct ch_answer *answer, bool fits)
 {
     if (answer->code == 0 && !fits)
@@ -216,7 +209,7 @@ static void counted(void *arg, const struct ch_answer *answer)
     struct question *question = arg;
     bool fits =
         answer->code == 0 && ch_number(answer->rows, 0, 0) == json_array_size(question->tables);
-    if (fits && has_marks(question))
+    if (fits && json_array_size(question->tables))
         load_marks(question->coord, question->tables, marks_known, question);
     else
         conclude(question, answer, fits);
@@ -235,7 +228,7 @@ void coord_has_replicas(struct coord *coord, const json_t *tables, coord_cb *don
                 member_text(table, "database"), member_text(table, "table"),
                 member_text(table, "path"), member_text(table, "replica"));
         const char *zookeeper = member_text(table, "zookeeper");
-        if (has_marks(question) && coord->caps.has_zookeeper_names)
+        if (coord->caps.has_zookeeper_names)
             sql_put(&sql, " AND zookeeper_name = %q", *zookeeper ? zookeeper : "default");
         buf_puts(&sql, ")");
     }

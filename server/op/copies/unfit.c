@@ -55,8 +55,7 @@ static void one_answered(struct suspect *suspect)
     log_warn("sending clients to other nodes", "reason=\"%s\"", suspect->why);
 }
 
-/* Notes if the other node can write to the table. An older release does not send read_only, and
- * could not take over a transaction either. */
+/* Notes if the other node can write to the table. */
 static void peer_answered(void *arg, const struct peer_answer *answer)
 {
     struct suspect *suspect = arg;

@@ -89,15 +89,14 @@ static void check_here(struct op *op)
     partial_repeat_find_here(op->coord, &round->question, checked, round);
 }
 
-/* Reads a node's response. A node of 0.3.0 has no such route and stores what it gets, so that is
- * REPEAT_NONE. A result that only a later release knows is REPEAT_SOME. */
+/* Reads a node's response. A result that only a later release knows is REPEAT_SOME. */
 static void answered(void *arg, const struct peer_answer *answer)
 {
     enum partial_repeat found = answer->code ? REPEAT_NONE : REPEAT_SOME;
     for (int i = 0; answer->code == 0 && i < REPEAT_N_KINDS; i++)
         if (strcmp(member_text(answer->body, "found"), names[i]) == 0)
             found = (enum partial_repeat)i;
-    checked(arg, answer->code == CHXA_E_ROUTE_NOT_FOUND ? 0 : answer->code, answer->error, found);
+    checked(arg, answer->code, answer->error, found);
 }
 
 static void ask_branch(struct op *op)

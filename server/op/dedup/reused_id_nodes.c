@@ -169,16 +169,13 @@ static enum reused_id_verdict verdict_in(const struct peer_answer *answer)
     return REUSED_UNSEEN;
 }
 
-/* Takes the owner's verdict, or keeps its error. A node of 0.3.0 has no such route: its rows count
- * as kept, as they do in that release. */
+/* Takes the owner's verdict, or keeps its error. */
 static void owner_answered(void *arg, const struct peer_answer *answer)
 {
     struct round *round = arg;
     enum reused_id_verdict verdict = verdict_in(answer);
     if (verdict != REUSED_UNSEEN) {
         judged(round, verdict);
-    } else if (answer->code == CHXA_E_ROUTE_NOT_FOUND) {
-        judged(round, REUSED_RETRY);
     } else {
         if (answer->code)
             error_move(&round->owner_error, answer->error);

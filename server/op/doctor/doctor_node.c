@@ -89,10 +89,14 @@ static void check_node(struct inspection *inspection)
 {
     const char *node = inspection->coord->config->node, *why = coord_trouble(inspection->coord);
     json_t *finding = add_finding(inspection, "node");
+    char *outdated = store_outdated(inspection->coord->store, NULL);
     if (why)
         finding_set(finding, DOCTOR_FAILED, "%s is not ready: %s", node, why);
+    else if (outdated)
+        finding_set(finding, DOCTOR_FAILED, "%s", outdated);
     else
         finding_set(finding, DOCTOR_OK, "%s is ready, chxad " CHXA_VERSION, node);
+    free(outdated);
     inspection_next(inspection);
 }
 

@@ -160,16 +160,17 @@ static void ask_node(struct member *member, const struct doctor_request *request
     char hop[16], copies[24];
     snprintf(hop, sizeof hop, "%u", request->hop);
     snprintf(copies, sizeof copies, "%zu", share->n_replicas);
-    const struct ch_param place[] = {
-        {"database", route->database}, {"table", route->table}, {"hop", hop}};
-    const struct ch_param newer[] = {{"share_copies", copies},
-                                     {"share_user", share->user},
-                                     {"share_secret", share->is_foreign ? NULL : "1"},
-                                     {"share_definers", share->definers},
-                                     {"share_writer", share->tried_as}};
-    ch_params_add_all(&params, place, sizeof place / sizeof *place);
-    if (member_checks_readers(request->coord, member->node))
-        ch_params_add_all(&params, newer, sizeof newer / sizeof *newer);
+    const struct ch_param own[] = {
+        {"database", route->database},
+        {"table", route->table},
+        {"hop", hop},
+        {"share_copies", copies},
+        {"share_user", share->user},
+        {"share_secret", share->is_foreign ? NULL : "1"},
+        {"share_definers", share->definers},
+        {"share_writer", share->tried_as},
+    };
+    ch_params_add_all(&params, own, sizeof own / sizeof *own);
     const struct peer_request asked = {
         .node = member->node,
         .method = "POST",

@@ -6,7 +6,7 @@
 #include "op/copies/copies.h"
 #include "op/node/growth/growth.h"
 #include "op/node/node.h"
-#include "op/shards/branch.h"
+#include "op/shards/peers.h"
 #include "op/shards/shards.h"
 #include "op/txn/txn.h"
 #include "op/write/batch.h"
@@ -92,15 +92,11 @@ static void begin_recorded(void *arg, const struct store_result *result)
     }
 }
 
-/* Nodes of older releases could not read the record of a branch, or of one with `compact`. */
-static int check_formats(const struct begin *begin, struct error *error)
+/* Refuses a branch of an outdated node, whose shares would lack what we check them by. */
+static int check_parent(const struct begin *begin, struct error *error)
 {
-    const struct coord *coord = begin->op.coord;
-    if (begin->record.compact && !store_writes_record_format(coord->store, CHXA_RECORD_FORMAT_FULL))
-        return error_set(error, CHXA_E_NOT_READY,
-                         "compact must wait until the store is upgraded: stop or upgrade the nodes "
-                         "of older releases, see upgrade.md");
-    return begin->record.parent ? branch_gate(coord, error) : 0;
+    const char *owner = begin->record.parent_owner;
+    return owner ? peers_check_release(begin->op.coord->peers, owner, error) : 0;
 }
 
 /* A full store refuses only new ids, so that a repeat still learns its outcome. */
@@ -121,7 +117,7 @@ static void begin_record(struct op *op)
 {
     struct begin *begin = (struct begin *)op;
     struct coord *coord = op->coord;
-    if (copies_begin(coord, &begin->record, &op->error) || check_formats(begin, &op->error)) {
+    if (copies_begin(coord, &begin->record, &op->error) || check_parent(begin, &op->error)) {
         op->txn->loaded = false; /* the record was never read */
         op_end(op, op->error.code);
         return;

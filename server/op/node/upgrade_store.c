@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Stage 2 of a store's upgrade (store.h): rewrites the finished records of older releases, and adds
+ * Upgrades a store of 0.1.0 ("formats" in store.h): rewrites its finished records, and adds
  * all records to the indexes. Requests are served meanwhile, and several nodes may do it at once.
  *
  * Each record is converted by one change, and the last change says that all are. After a crash, the
@@ -67,7 +67,7 @@ static void list_again(struct upgrade_store *upgrade)
 static bool needs_it(const struct chxa_record *record)
 {
     return chxa_state_kind(record->state) == CHXA_KIND_FINAL
-               ? record->format < CHXA_RECORD_FORMAT_PLAIN
+               ? record->format < CHXA_RECORD_FORMAT_CONVERTED
                : record->sink != NULL;
 }
 
@@ -175,7 +175,7 @@ static void upgrade_store_finished(struct op *op, int code)
 {
     (void)code;
     op->coord->node->retention = NULL;
-    op->coord->node->retention_due_ms = 0; /* its interval depends on the stage */
+    op->coord->node->retention_due_ms = 0; /* its interval depends on the indexes */
 }
 
 static void upgrade_store_release(struct op *op)

@@ -29,10 +29,10 @@ static void answered(void *arg, const struct peer_answer *answer)
     bool is_missed = answer->code && answer->code != CHXA_E_WRONG_STATE;
     if (is_missed && round->missed)
         *round->missed = true;
-    if (is_missed && answer->code != CHXA_E_INVALID_REQUEST) /* which is an older release's */
+    if (is_missed)
         log_warn("cannot ask a node about its sessions, so a statement goes on unchecked",
                  "error=\"%s\"", error_message(answer->error));
-    else if (answer->code && !is_missed && round->refusal.code == 0)
+    else if (answer->code && round->refusal.code == 0)
         error_move(&round->refusal, answer->error);
     if (--round->n_waiting)
         return;

@@ -55,15 +55,12 @@ char *branch_xid(const struct txn *txn, const char *node);
  * Begins the node's branch of the same root. Returns true, without calling done, if the node is
  * known to take shares already. txn must have a write in flight until done is called. Errors, which
  * may be moved out: MEMBER_UNAVAILABLE; ROLLBACK_ONLY if the branch was rolled back; WRONG_STATE if
- * it is prepared; NOT_READY while older nodes may run; any other error of the node.
+ * it is prepared; any other error of the node.
  */
 typedef void branch_begun_cb(void *arg, int code, struct error *error);
 bool branch_begin(struct txn *txn, const char *node, branch_begun_cb *done, void *arg);
 /* Returns a new object with the fields that every begin of a branch of the same root has. */
 json_t *branch_begin_body(const struct chxa_record *record);
-/* Returns NOT_READY while a node of an older release may run: it would take a branch for an
- * ordinary transaction. */
-int branch_gate(const struct coord *coord, struct error *error);
 
 /* ---- a branch (branch_look.c) ---- */
 

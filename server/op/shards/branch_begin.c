@@ -79,39 +79,13 @@ char *branch_xid(const struct txn *txn, const char *node)
                                                  : chxa_branch_xid(record->token, node);
 }
 
-int branch_gate(const struct coord *coord, struct error *error)
-{
-    if (store_writes_own_formats(coord->store))
-        return 0;
-    return error_set(error, CHXA_E_NOT_READY,
-                     "a transaction cannot span several nodes until the store is upgraded: stop or "
-                     "upgrade the nodes of older releases, see upgrade.md");
-}
-
 struct beginning {
     struct txn *txn;
     char *node, *xid;
     branch_begun_cb *done;
     void *arg;
     struct error error;
-    uv_timer_t timer; /* delivers the refusal of the gate */
 };
-
-static void beginning_closed(uv_handle_t *timer)
-{
-    struct beginning *beginning = timer->data;
-    error_clear(&beginning->error);
-    free(beginning->node);
-    free(beginning->xid);
-    free(beginning);
-}
-
-static void beginning_ends(uv_timer_t *timer)
-{
-    struct beginning *beginning = timer->data;
-    beginning->done(beginning->arg, beginning->error.code, &beginning->error);
-    uv_close((uv_handle_t *)timer, beginning_closed);
-}
 
 static void begun(void *arg, const struct peer_answer *answer)
 {
@@ -134,7 +108,11 @@ static void begun(void *arg, const struct peer_answer *answer)
     } else {
         error_move(&beginning->error, answer->error);
     }
-    beginning_ends(&beginning->timer);
+    beginning->done(beginning->arg, beginning->error.code, &beginning->error);
+    error_clear(&beginning->error);
+    free(beginning->node);
+    free(beginning->xid);
+    free(beginning);
 }
 
 json_t *branch_begin_body(const struct chxa_record *record)
@@ -151,7 +129,7 @@ static void send_begin(struct beginning *beginning)
     struct coord *coord = beginning->txn->coord;
     char *path = mem_printf("/v1/branches/%s", beginning->xid);
     json_t *body = branch_begin_body(record);
-    if (record->compact) /* older nodes refuse the fields */
+    if (record->compact)
         json_object_set_new(body, "compact", json_true());
     if (record->copies) {
         json_object_set_new(body, "copies", json_integer((json_int_t)record->copies));
@@ -180,11 +158,6 @@ bool branch_begin(struct txn *txn, const char *node, branch_begun_cb *done, void
     beginning->xid = branch_xid(txn, node);
     beginning->done = done;
     beginning->arg = arg;
-    uv_timer_init(txn->coord->loop, &beginning->timer);
-    beginning->timer.data = beginning;
-    if (branch_gate(txn->coord, &beginning->error))
-        uv_timer_start(&beginning->timer, beginning_ends, 0, 0);
-    else
-        send_begin(beginning);
+    send_begin(beginning);
     return false;
 }

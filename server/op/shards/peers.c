@@ -213,6 +213,14 @@ bool peers_is_gone(const struct peers *peers, const char *node)
     return found && !found->live;
 }
 
+int peers_check_release(const struct peers *peers, const char *node, struct error *error)
+{
+    char *outdated = store_outdated(peers->store, node);
+    int code = outdated ? error_set(error, CHXA_E_MEMBER_UNAVAILABLE, "%s", outdated) : 0;
+    free(outdated);
+    return code;
+}
+
 /* Returns the error for two live nodes that claim one address: MEMBER_UNAVAILABLE at first, and
  * TARGET_UNSUPPORTED after two session timeouts. A node may replace one whose lock has not ended
  * yet, so only a clash that outlasts the lock is a mistake. */
@@ -378,6 +386,8 @@ int peers_client(struct peers *peers, const char *node, struct ch_client **ret_c
         peers->refresh == REFRESH_HALTED ? NULL : node_named(peers, node);
     if (found == NULL || !found->live)
         return error_set(error, CHXA_E_MEMBER_UNAVAILABLE, "node %s is not running", node);
+    if (peers_check_release(peers, node, error))
+        return error->code;
     if (*peers->config->tls_certificate && strncmp(found->url, "https://", 8) != 0)
         return error_set(error, CHXA_E_MEMBER_UNAVAILABLE,
                          "node %s has no TLS (%s), and node %s sends nothing without it: set "

@@ -57,6 +57,9 @@ int peers_choose(struct peers *peers, const char *const *addresses, size_t n_add
 bool peers_stands_at(struct peers *peers, const char *node, const char *address);
 /* True if the node holds its lock. A killed node does so until its session expires. */
 bool peers_is_live(const struct peers *peers, const char *node);
+/* Returns MEMBER_UNAVAILABLE if the node runs an outdated release (store_outdated). Every request to
+ * such a node fails in that way. */
+int peers_check_release(const struct peers *peers, const char *node, struct error *error);
 /* True if the node has failed to serve our last request, not long ago. */
 bool peers_is_doubted(const struct peers *peers, const char *node);
 /* Returns another node as the store last showed it, valid until the next turn. NULL for this node

@@ -466,7 +466,7 @@ static void check_count(const struct share *share, const json_t *answer, struct 
 {
     uint64_t sent = share->rows->rows, least = (uint64_t)member_number(answer, "rows_least"),
              most = (uint64_t)member_number(answer, "rows_most");
-    if (json_object_get(answer, "rows_most") && (sent < least || sent > most))
+    if (sent < least || sent > most)
         error_set(error, CHXA_E_CLICKHOUSE_REJECTED,
                   "node %s has read %llu rows, but %llu were sent: look for a full disk, and for "
                   "limits in the profile of chxad's account",
@@ -537,8 +537,6 @@ static void write_there(struct share *share, const struct coord_write_params *wr
     snprintf(hop, sizeof hop, "%u", write->share.hop);
     snprintf(types, sizeof types, "%llu", (unsigned long long)write->share.types);
     snprintf(copies, sizeof copies, "%zu", write->share.n_replicas);
-    const bool checks = member_checks_readers(share->op.coord, share->attempt.node);
-    const bool is_recent = member_is_recent(share->op.coord, share->attempt.node);
     const struct ch_param own[] = {
         {"query", write->query},
         {"write_id", write->write_id},
@@ -548,15 +546,15 @@ static void write_there(struct share *share, const struct coord_write_params *wr
         {"share_copies", copies},
         {"share_types", types},
         {"share_view", write->share.view},
-        {"share_user", checks ? write->share.user : NULL},
-        {"share_secret", checks && !write->share.is_foreign ? "1" : NULL},
-        {"share_definers", checks ? write->share.definers : NULL},
-        {"share_writer", is_recent ? write->share.writer : NULL},
+        {"share_user", write->share.user},
+        {"share_secret", write->share.is_foreign ? NULL : "1"},
+        {"share_definers", write->share.definers},
+        {"share_writer", write->share.writer},
         {"share_condition", write->condition ? condition : NULL},
         {"share_zone", write->condition ? share->origin->deletion.zone : NULL},
         {"share_statement", statement_of(write)},
         {"share_batched", write->share.batched ? "1" : NULL},
-        {"share_merges", is_recent && write->share.may_merge ? "1" : NULL},
+        {"share_merges", write->share.may_merge ? "1" : NULL},
     };
     struct ch_params params = {0};
     ch_params_add_all(&params, own, sizeof own / sizeof own[0]);

@@ -16,16 +16,16 @@
  * The member answers with an object:
  *   bytes, parts  what it has staged, for the table and its views
  *   rows_least, rows_most
- *                 bounds on the rows that it has read (write_count.h); 0.2.0 does not say
+ *                 bounds on the rows that it has read (write_count.h)
  *   shares        the shares that these rows have caused in turn
  *   room          the parts that still fit into the fullest partition (write_limits.h)
  *   joins         its views, and those of later hops, allow batches (batch_rules.h)
- *   reads         what these views read (op/write/write_unseen.c); 0.3.0 does not say
- *   reads_id      they, or defaults, have read the query id; 0.3.0 does not say
- *   key_sources   what their merges compare (views/clock_keys.h); 0.3.0 does not say
+ *   reads         what these views read (op/write/write_unseen.c)
+ *   reads_id      they, or defaults, have read the query id
+ *   key_sources   what their merges compare (views/clock_keys.h)
  *   partitions    the ids of those that the table itself has got rows for, with commas between them
  *   overwritten   [database, table, replicated] of each table that loses rows
- *   condition     the hash of the DELETE that it has staged; 0.5.0 takes none
+ *   condition     the hash of the DELETE that it has staged
  *   combining     "database.table" of those, also behind views, whose engines combine rows
  *   replicated    the table is a Replicated one
  *   distributed   the table is a Distributed one

@@ -5,7 +5,6 @@
 #include "op/shards/share_member.h"
 
 #include "base/mem.h"
-#include "ch/ch_version.h"
 #include "op/shards/peers.h"
 #include "op/shards/shards_state.h"
 #include "proto/member.h"
@@ -77,18 +76,6 @@ int member_at_replica(struct coord *coord, const struct cluster_replica *replica
 {
     const char *address = replica->address;
     return peers_choose(coord->peers, &address, 1, ret_node, error);
-}
-
-bool member_checks_readers(struct coord *coord, const char *node)
-{
-    const struct store_node *known = peers_find(coord->peers, node);
-    return known && known->record_format >= CHXA_RECORD_FORMAT_CAUSES;
-}
-
-bool member_is_recent(struct coord *coord, const char *node)
-{
-    const struct store_node *known = peers_find(coord->peers, node);
-    return known && known->version && ch_version_compare(known->version, "0.5") >= 0;
 }
 
 bool member_is_local(struct coord *coord, const struct cluster_shard *shard, const char *node)

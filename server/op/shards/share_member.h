@@ -25,10 +25,6 @@ int member_choose(struct txn *txn, const struct cluster_route *route,
 /* Finds the live node beside one replica, as peers_choose does. The caller frees *ret_node. */
 int member_at_replica(struct coord *coord, const struct cluster_replica *replica, char **ret_node,
                       struct error *error);
-/* False if the node runs a release that refuses share_user, share_secret and share_definers. */
-bool member_checks_readers(struct coord *coord, const char *node);
-/* False if the node runs a release that refuses share_merges and share_writer. */
-bool member_is_recent(struct coord *coord, const char *node);
 /* True if a direct INSERT that prefers the local replica needs no connection for the rows that this
  * node gets. ClickHouse may not know that an address is its own. */
 bool member_is_local(struct coord *coord, const struct cluster_shard *shard, const char *node);

@@ -10,8 +10,6 @@
 #include "op/shards/shards_state.h"
 #include "op/shards/share_access.h"
 #include "op/shards/share_member.h"
-#include "op/shards/share_survey.h"
-#include "op/shards/share_upgrade.h"
 #include "op/txn/write_limits.h"
 #include "proto/member.h"
 #include "record/record_branch.h"
@@ -46,10 +44,8 @@ struct forward {
     struct share **running;
     size_t n_running;
     json_t *staged, *reads;
-    struct survey survey; /* of the shares whose members have told no reads */
-    json_t *key;          /* of an overwrite: the first that a member has told, with its "node" */
-    json_t *answers;      /* of an overwrite: by node */
-    struct error error;   /* the first */
+    json_t *key;        /* of an overwrite: the first that a member has told, with its "node" */
+    struct error error; /* the first */
     bool spoiled;
     json_t *clock_defaults; /* NULL: a member's views would treat joined writes differently */
     size_t n_joined;        /* the writes of its batch; 0: it is no batch */
@@ -127,9 +123,7 @@ void forward_free(struct forward *forward)
     ch_params_clear(&forward->settings);
     json_decref(forward->staged);
     json_decref(forward->reads);
-    survey_clear(&forward->survey);
     json_decref(forward->key);
-    json_decref(forward->answers);
     json_decref(forward->key_sources);
     json_decref(forward->clock_defaults);
     json_decref(forward->sent);
@@ -279,11 +273,6 @@ bool forward_is_joined(const struct forward *forward)
 json_t *forward_reads(const struct forward *forward)
 {
     return forward->reads;
-}
-
-const struct surveyed *forward_surveyed(const struct forward *forward, size_t i)
-{
-    return i < forward->survey.n ? &forward->survey.items[i] : NULL;
 }
 
 json_t *forward_clock_defaults(const struct forward *forward)
@@ -462,8 +451,7 @@ static int check_joins(struct forward *forward, const struct share_result *resul
 }
 
 /* Refuses a share of an overwrite whose partition key differs from the first that a member has
- * told. All shards lose the same ids, so an id must mean the same rows on each. 0.3.0 tells no key:
- * see share_upgrade.h. */
+ * told. All shards lose the same ids, so an id must mean the same rows on each. */
 static int check_key(struct forward *forward, const struct share_result *result)
 {
     const json_t *key = json_object_get(result->answer, "key");
@@ -524,29 +512,11 @@ static void note_staged(struct forward *forward, const struct share_result *resu
         json_object_set_new(
             staged, "overwrites",
             json_string(strcmp(overwrite, OVERWRITE_WRITTEN) == 0 ? overwrite : ""));
-        json_object_set_new(forward->answers, result->node, json_deep_copy(answer));
     }
-    size_t first = json_array_size(forward->staged) - 1;
     json_array_extend(forward->staged, json_object_get(answer, "shares"));
-    for (size_t i = first;
-         !json_object_get(answer, "reads") && i < json_array_size(forward->staged); i++)
-        survey_add(&forward->survey, json_array_get(forward->staged, i), i == first ? route : NULL);
     json_array_extend(forward->reads, json_object_get(answer, "reads"));
     write_limits_note_room(forward->origin.txn, forward->target,
                            (size_t)member_number(answer, "room"));
-}
-
-static void forward_end(void *arg, struct error *error)
-{
-    struct forward *forward = arg;
-    forward->done(forward->arg, error, forward->spoiled, forward->staged);
-}
-
-static void old_members_checked(void *arg, struct error *error)
-{
-    struct forward *forward = arg;
-    if (error->code || !survey_start(&forward->survey, &forward->origin, forward_end, forward))
-        forward_end(forward, error);
 }
 
 static void share_ended(void *arg, const struct share_result *ended)
@@ -580,9 +550,7 @@ static void share_ended(void *arg, const struct share_result *ended)
     if (forward->n_running)
         return;
     note_joining(forward);
-    if (forward->error.code || !old_members_check(&forward->origin, forward->graph->tables[0].route,
-                                                  forward->answers, old_members_checked, forward))
-        old_members_checked(forward, &forward->error);
+    forward->done(forward->arg, &forward->error, forward->spoiled, forward->staged);
 }
 
 bool forward_start(struct forward *forward, forward_cb *done, void *arg)
@@ -591,7 +559,6 @@ bool forward_start(struct forward *forward, forward_cb *done, void *arg)
     forward->arg = arg;
     forward->staged = mem_made(json_array());
     forward->reads = mem_made(json_array());
-    forward->answers = mem_made(json_object());
     for (size_t i = 0; i < forward->n_rows; i++)
         send_rows(forward, &forward->rows[i], NULL);
     return forward->n_rows > 0;

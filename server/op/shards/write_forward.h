@@ -47,8 +47,6 @@ void forward_note_batch(struct forward *forward, size_t n_writes, uint64_t parti
 bool forward_is_joined(const struct forward *forward);
 /* Returns the `reads` of all members' answers (share.h). */
 json_t *forward_reads(const struct forward *forward);
-/* Returns graph i of the members that tell no `reads` (share_survey.h), or NULL after the last. */
-const struct surveyed *forward_surveyed(const struct forward *forward, size_t i);
 /* Returns an object whose keys are the columns that a batched write must send, so that no now() of
  * a default reaches a key (views/clock_keys.h). It includes the members' columns, as far as
  * forward_is_ready or their answers have shown them. NULL: a member allows no batches. */

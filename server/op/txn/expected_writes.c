@@ -147,8 +147,7 @@ bool expected_writes_leave(struct txn *txn, store_result_cb *done, void *arg)
     struct coord *coord = txn->coord;
     const struct chxa_record *now = &txn->record;
     if (now->state != CHXA_INITIALIZED || now->n_writes <= now->stopped_entries || now->batch ||
-        txn->op || txn->stale || !txn_is_ours(txn) || !store_is_ready(coord->store) ||
-        !store_writes_record_format(coord->store, CHXA_RECORD_FORMAT_FULL))
+        txn->op || txn->stale || !txn_is_ours(txn) || !store_is_ready(coord->store))
         return false;
     struct chxa_record record;
     chxa_record_copy(now, &record);

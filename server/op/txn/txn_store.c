@@ -131,7 +131,7 @@ void txn_store_amended(struct op *op, enum chxa_state state, struct chxa_reason 
     bool is_fenced = txn->record.state == CHXA_INITIALIZED && state != CHXA_ABORTING;
     if (ends_writes && is_fenced && txn->new_meta)
         mem_replace(&record->meta, txn->new_meta);
-    char *summary = store_summary(coord->store, record, &txn->record);
+    char *summary = store_summary(record, &txn->record);
     const char *writes = ends_writes ? txn->encoded : summary;
     store_settle_cas(coord->store, record, writes, is_fenced,
                      clock_monotonic_ms() + coord->config->store_timeout_ms, state_stored, change);

@@ -71,12 +71,6 @@ static size_t fullest_partition(const struct txn *txn, const struct write_pendin
     return most;
 }
 
-bool write_limits_can_merge(const struct txn *txn, const struct ch_table *table)
-{
-    return !(table && table->old_syntax) &&
-           store_writes_record_format(txn->coord->store, CHXA_RECORD_FORMAT_FULL);
-}
-
 int write_limits_check(const struct txn *txn, struct txn_target *target,
                        const struct write_pending *pending, struct error *error)
 {
@@ -94,7 +88,8 @@ int write_limits_check(const struct txn *txn, struct txn_target *target,
     if (parts <= config->parts_per_partition_max && !txn->record.batch && !pending->is_share)
         return 0;
     for (size_t i = 0; i < pending->n_own; i++) {
-        if (pending->may_merge && write_limits_can_merge(txn, &pending->graph->tables[i]))
+        /* The scratch table of one with the old syntax takes no settings, so nothing merges there. */
+        if (pending->may_merge && !pending->graph->tables[i].old_syntax)
             continue;
         const struct chxa_write *entry = pending->entries[i];
         const char *id = "";

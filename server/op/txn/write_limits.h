@@ -32,10 +32,6 @@ struct write_pending {
 int write_limits_check(const struct txn *txn, struct txn_target *target,
                        const struct write_pending *pending, struct error *error);
 
-/* True if the prepare may merge the table's parts. The scratch table of one with the old syntax takes
- * no settings, and nodes of older releases could not read the merged entries. table may be NULL. */
-bool write_limits_can_merge(const struct txn *txn, const struct ch_table *table);
-
 /* True if another batch might pass a limit. The write must then run by itself, because a batched
  * write is answered before its parts are known. open: the batches whose rows are not staged yet. */
 bool write_limits_are_near(const struct txn *txn, const struct txn_target *target, size_t open);

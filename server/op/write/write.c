@@ -401,7 +401,6 @@ static void write_finished(struct op *op, int code)
         if (!write->replaying && !write->batched) {
             write_constraints_warn(write);
             count_write(write);
-            overwrite_join_drops(&txn->record, &write->write);
             txn_add_write(txn, &write->write); /* empties the entry, so nothing may read it later */
             for (size_t i = 1; i < n_filled(write); i++)
                 if (changes_table(&write->views[i - 1]))

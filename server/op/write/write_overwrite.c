@@ -34,10 +34,6 @@ static int check_source(const struct coord_write *write, struct error *error)
     const struct ch_table *table = &write->graph->tables[0];
     bool overwrites_views = write->overwrite.views == COORD_VIEWS_OVERWRITE;
     const char *why = NULL;
-    if (!store_writes_record_format(write->op.coord->store, CHXA_RECORD_FORMAT_FULL))
-        return error_set(error, CHXA_E_NOT_READY,
-                         "an overwrite must wait until the store is upgraded: stop or upgrade the "
-                         "nodes of older releases, see upgrade.md");
     if (table->n_views && write->overwrite.views == COORD_VIEWS_UNSAID)
         return error_set(error, CHXA_E_TARGET_HAS_VIEWS,
                          "%s.%s has materialized views, so an overwrite must say what happens to "
@@ -73,8 +69,7 @@ static void note_statement(struct coord_write *write)
 {
     if (write->overwrite.by != COORD_BY_OPTION)
         overwrite_note_statement(&write->write);
-    else if (write->write.truncates &&
-             store_writes_record_format(write->op.coord->store, CHXA_RECORD_FORMAT_DROPS))
+    else if (write->write.truncates)
         write->overwrite.by = write->verb == HEAD_TRUNCATE ? COORD_BY_TRUNCATE : COORD_BY_DROP;
 }
 

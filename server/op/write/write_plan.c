@@ -267,7 +267,6 @@ static void ask_rules(struct coord_write *write, bool is_anew, view_rules_cb *do
     const struct view_rules_wants wants = {
         .settings_of = share->user,
         .users = share->is_foreign,
-        .cluster_users = share->is_foreign && !share->writer && !share->tried_as,
         .age_ms = is_anew || write->is_trial ? 0 : coord->config->access_cache_ms,
     };
     cluster_rules_load(coord, write->graph, wants, done, write);
@@ -368,12 +367,12 @@ static const char *setting_of(const void *arg, const char *name)
     return write_setting(&profiled->insert, profiled->profile, name);
 }
 
-/* Notes who sends the rows, for the write's batch and its shares. */
+/* Notes who sends the rows, for the write's batch and its shares. A batch may meet a view that the
+ * table does not have yet. */
 static void name_writer(struct coord_write *write)
 {
     const struct access_caller *caller = write->caller;
-    if (write->share.hop || write->share.writer || write->batches ||
-        !(write->graph->n_views || outbox_in(write->graph)))
+    if (write->share.hop || write->share.writer || write->batches)
         return;
     const char *user = write->share.tried_as    ? write->share.tried_as
                        : caller && caller->user ? caller->user
@@ -407,9 +406,7 @@ static int plan_views(struct coord_write *write, const struct caller_profile *pr
         .account = coord->config->clickhouse_user,
         .version = coord->caps.version,
         .user = {user ? user : coord->config->clickhouse_user, roles.items, roles.n},
-        .roles = told == NULL                    ? VIEW_ROLES_UNKNOWN
-                 : member_true(told, "has_left") ? VIEW_ROLES_MAY_BE_LOST
-                                                 : VIEW_ROLES_KNOWN,
+        .may_lose_roles = member_true(told, "has_left"),
         .head = insert.head,
         .is_parsed = insert.is_share || write->share.tried_as,
         .is_guarded = write->caller && !write->caller->is_node,
@@ -649,8 +646,6 @@ static struct insert_quorum quorum_asked(const struct coord_write *write)
         .copies = write->op.txn->record.copies_min,
         .removes = write_removes(write),
         .all_active = write_awaits_replicas(write),
-        .fixes_active =
-            !store_writes_record_format(write->op.coord->store, CHXA_RECORD_FORMAT_ACTIVE),
         .quorum = write_setting(&insert, NULL, "insert_quorum"),
         .parallel = write_setting(&insert, NULL, "insert_quorum_parallel"),
     };

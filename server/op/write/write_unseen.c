@@ -16,7 +16,6 @@
 
 #include "base/log.h"
 #include "base/mem.h"
-#include "op/shards/share_survey.h"
 #include "op/txn/txn_writes.h"
 #include "op/write/write_state.h"
 #include "proto/member.h"
@@ -132,8 +131,7 @@ static int check_own_rows(struct coord_write *write, const struct view_graph *gr
     bool replaces = write->overwrite.value && write->overwrite.views == COORD_VIEWS_OVERWRITE;
     for (size_t i = 0; i < graph->n_tables; i++) {
         const struct ch_table *table = &graph->tables[i];
-        bool may_store = table->n_disks || table->engine == NULL;
-        if (!may_store || !may_read_table(read, table->database, table->table))
+        if (table->n_disks == 0 || !may_read_table(read, table->database, table->table))
             continue;
         const char *why = is_before(graph, i, view) ? ""
                           : replaces ? lacks_preview(write, read, table->database, table->table)
@@ -166,7 +164,7 @@ static int add_reads(struct coord_write *write, const struct place *place)
     for (size_t at = 0; at < graph->n_lookups; at++) {
         const struct lookup *lookup = &graph->lookups[at];
         const struct ch_table *table = &graph->tables[lookup->table];
-        if (graph == write->graph && !write_runs_lookup(write, lookup))
+        if (!write_runs_lookup(write, lookup))
             continue;
         json_t *list =
             list_reads(place, &lookup->reads, "rule",
@@ -280,11 +278,7 @@ static int check_earlier_writes(struct coord_write *write)
  * checked against itself, because its writes would miss each other's rows. */
 int write_check_unseen_on_shards(struct coord_write *write)
 {
-    const struct surveyed *old;
     json_array_extend(write->reads, forward_reads(write->forward));
-    for (size_t i = 0; (old = forward_surveyed(write->forward, i)) != NULL; i++)
-        if (old->graph && add_reads(write, &(struct place){old->graph, old->node, NULL, false}))
-            return write->op.error.code;
     for (size_t i = 0; forward_is_joined(write->forward) && i < json_array_size(write->reads); i++)
         for (size_t j = 0; j < n_filled(write); j++)
             if (check_entry(write, json_array_get(write->reads, i), filled_at(write, j).entry))

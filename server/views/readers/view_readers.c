@@ -457,26 +457,6 @@ static void plan_definer(struct planning *planning, const struct view *first, co
         plan_chain(planning, first, &(struct view_reader){user, NULL, name});
 }
 
-/* Plans the views for everybody as whom rows from an older node may be read: the writer, the writer
- * with each granted role, and each cluster's user. An older node does not send the roles, and 0.3.0
- * sends neither the cluster's user nor whether it has a secret. */
-static void plan_all_possible_readers(struct planning *planning)
-{
-    const struct view_writer *writer = planning->writer;
-    const char *name = writer->user.name;
-    const json_t *row;
-    size_t i;
-    plan_chain(planning, NULL, &(struct view_reader){writer->user, NULL, name});
-    json_array_foreach (json_array_get(writer->rules, RULES_ROLES), i, row) {
-        const struct ch_param role = {"role", member_at(row, ROLE_NAME)};
-        if (strcmp(member_at(row, ROLE_OF_USER), name) == 0)
-            plan_chain(planning, NULL, &(struct view_reader){{name, &role, 1}, NULL, name});
-    }
-    json_array_foreach (json_array_get(writer->rules, RULES_CLUSTER_USERS), i, row)
-        if (*member_at(row, 0))
-            plan_reader(planning, NULL, (struct view_user){.name = member_at(row, 0)});
-}
-
 /* Collects the filters of each view, for every user as whom it may read. Returns the name of a
  * policy that is in the way, or NULL. `error` may be NULL. */
 static const char *plan_filters(const struct view_writer *writer, struct view_filters *filters,
@@ -493,10 +473,8 @@ static const char *plan_filters(const struct view_writer *writer, struct view_fi
             (struct view_user){.name = writer->cluster_user ? writer->cluster_user : "default"});
     else
         plan_reader(&planning, NULL, writer->user);
-    if (!writer->is_foreign && writer->roles == VIEW_ROLES_MAY_BE_LOST)
+    if (!writer->is_foreign && writer->may_lose_roles)
         plan_reader(&planning, NULL, (struct view_user){.name = writer->user.name});
-    if (writer->roles == VIEW_ROLES_UNKNOWN)
-        plan_all_possible_readers(&planning);
     for (const char *at = writer->definers, *end; at && (end = strchr(at, '\n')); at = end + 1) {
         char *definer = mem_strndup(at, (size_t)(end - at));
         plan_definer(&planning, NULL, definer);

@@ -20,13 +20,6 @@
 /* If this setting is off, ClickHouse treats its own shard like any other. */
 #define PREFERS_LOCAL "prefer_localhost_replica"
 
-/* What is known of the roles with which the writer reads. */
-enum view_roles {
-    VIEW_ROLES_KNOWN,
-    VIEW_ROLES_MAY_BE_LOST, /* on a connection to a shard, which leaves the default ones */
-    VIEW_ROLES_UNKNOWN, /* a share of a release before 0.5.0, which may not name the cluster's user */
-};
-
 /* Describes a write, and who sends it. All of it is borrowed. */
 struct view_writer {
     const struct view_graph *graph;
@@ -34,7 +27,7 @@ struct view_writer {
     const char *account; /* the node's */
     const char *version; /* ClickHouse's */
     struct view_user user;
-    enum view_roles roles;
+    bool may_lose_roles;            /* on a connection to a shard, which leaves the default ones */
     const struct insert_head *head; /* of the INSERT into the mirror */
     bool is_parsed;                 /* its rows come from a shard's sender or from an inbox */
     bool is_guarded;                /* its VALUES must pass sql/values_guard.h */

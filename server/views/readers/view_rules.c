@@ -29,7 +29,6 @@ static const char *const queries[] = {
         " FROM system.tables WHERE " CH_LOCAL_DATABASES
         " AND lower(database) != 'information_schema' AND"
         " engine IN ('View', 'Distributed', 'Merge', 'Buffer', 'Alias')",
-    [RULES_CLUSTER_USERS] = "SELECT DISTINCT user FROM system.clusters",
     [RULES_USERS] = "SELECT name FROM system.users",
     [RULES_PROFILES] = APPLIES "name FROM system.settings_profiles",
     [RULES_SETTINGS] = "SELECT profile_name, user_name, role_name, inherit_profile, setting_name,"
@@ -177,7 +176,7 @@ static bool is_needed(const struct rules_load *load, size_t part)
     case RULES_PLAIN_VIEWS:
         return has_filter(load, "(") || has_filter(load, " IN ");
     case RULES_CLUSTER_USERS:
-        return load->wants.cluster_users && has_any_filter(load);
+        return false; /* only another server's rules have them */
     case RULES_USERS:
         return load->wants.users && has_any_filter(load);
     default:

@@ -44,7 +44,6 @@ def test_a_finished_record_is_small(end, checkpointed, engine, node, client):
     getattr(client, end)("job.3:42").ok()
     with stored.opened(node.store) as store:
         assert store.bytes_of("job.3:42") <= 1024 + (0 if checkpointed else 20 * len(parts))
-        assert stored.record(store, "job.3:42")["format"] == (3 if checkpointed else 4)
     node.stop()
     node.start()
     after = client.get("job.3:42").ok()

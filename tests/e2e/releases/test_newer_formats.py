@@ -24,7 +24,7 @@ def test_one_record_stops_only_its_own_sink(damage, upgraded, engine, table, nod
         text = store.text("ab:1")
         text = json.dumps({**json.loads(text), "format": 9}) if damage == "newer" else text[:-5]
         store.set_text("ab:1", text)
-        if not upgraded and isinstance(store, stored.ZooKeeper):  # as long as an older node may come back
+        if not upgraded and isinstance(store, stored.ZooKeeper):  # a node of 0.1.0 has run, so no index is complete
             store.zk.create(f"{store.base}/epochs/old")
             store.set("epochs/old", "http://127.0.0.1:1")
         staged = [path for path in engine.staged() if path.startswith("t-ab:1")]

@@ -47,7 +47,7 @@ def test_words_of_users(engine, node, client, phrase):
     blocked(["table_altered"])
     with stored.opened(node.store) as store:
         record = stored.record(store, "x")
-    assert (record["format"], record["causes"]) == (5, ["table_altered"])
+    assert (record["format"], record["causes"]) == (8, ["table_altered"])
     engine.query(f"DROP TABLE {table}")
     blocked([])
 

@@ -60,15 +60,15 @@ static struct chxa_record record_with(const char *overwrite)
     return record;
 }
 
-/* The releases read records up to format 3, and only writes of format 1. */
-START_TEST(only_an_overwrite_has_the_new_formats)
+/* A stored write opens only with the number that follows from its fields. */
+START_TEST(an_overwrite_has_its_own_format)
 {
     struct chxa_record record = record_with(_i ? "all" : NULL);
     struct chxa_write *read = NULL;
     size_t n = 0;
     char *text = NULL;
     ck_assert_int_eq(chxa_record_encode(&record, &text), 0);
-    ck_assert_uint_eq(chxa_record_format_of(text, strlen(text)), _i ? 4 : 3);
+    ck_assert_uint_eq(chxa_record_format_of(text, strlen(text)), 8);
     free(text);
     ck_assert_int_eq(chxa_writes_encode(record.writes, 1, &text), 0);
     char *format = strstr(text, _i ? "\"format\":2" : "\"format\":1");
@@ -83,7 +83,7 @@ START_TEST(only_an_overwrite_has_the_new_formats)
 }
 END_TEST
 
-START_TEST(a_drop_is_kept_from_older_nodes)
+START_TEST(a_drop_has_its_own_format)
 {
     struct chxa_record record = record_with("1,2");
     struct chxa_write *read = NULL;
@@ -119,7 +119,6 @@ END_TEST
 int main(void)
 {
     return suite_main(60, NULL, NULL, {a_value_has_one_form, ROWS(values)},
-                      {only_an_overwrite_has_the_new_formats, 2},
-                      {a_drop_is_kept_from_older_nodes, 1},
+                      {an_overwrite_has_its_own_format, 2}, {a_drop_has_its_own_format, 1},
                       {a_dropped_write_overwrites_nothing, 1});
 }

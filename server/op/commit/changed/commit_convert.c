@@ -68,8 +68,6 @@ static bool may_convert(const struct commit *commit)
     const struct txn *txn = commit->op.txn;
     const struct chxa_record *record = &txn->record;
     bool is_operators = txn->convert || txn->discard_asked || record->discarding;
-    if (!store_writes_record_format(txn->coord->store, CHXA_RECORD_FORMAT_CAUSES))
-        return false; /* the record could not say who has converted */
     return txn->coord->config->auto_convert && !txn->coord->stopping && !is_operators &&
            !commit->obey && commit->trouble.code == 0 && record->state != CHXA_INITIALIZED &&
            record->converted_to == NULL && !(record->copy_of && commit->checks) &&

@@ -24,8 +24,7 @@ bool commit_must_place(struct commit *commit)
         if (quorum_is_awaited(record, commit->tables[i].target))
             return false; /* its rows must stay until they have that */
     bool waits = (record->branches && !commit->gathered) || commit_find_awaited(commit);
-    return waits && (record->parent || commit_may_have_rivals(commit)) &&
-           store_writes_record_format(commit->op.coord->store, CHXA_RECORD_FORMAT_PLACED);
+    return waits && (record->parent || commit_may_have_rivals(commit));
 }
 
 static void amend_placed(struct op *op, struct chxa_record *record)

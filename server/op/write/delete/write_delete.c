@@ -254,19 +254,7 @@ int write_check_subquery(struct coord_write *write, const char *subquery)
 
 /* ---- the table and the transaction ---- */
 
-static int check_format(const struct coord_write *write, struct error *error)
-{
-    bool is_spread = outbox_in(write->graph) || write->op.txn->record.token;
-    if (store_writes_record_format(write->op.coord->store, is_spread ? CHXA_RECORD_FORMAT_PLACED
-                                                                     : CHXA_RECORD_FORMAT_DELETE))
-        return 0;
-    return error_set(error, CHXA_E_NOT_READY,
-                     "a DELETE%s must wait until the store is upgraded: stop or upgrade the "
-                     "nodes of older releases, see upgrade.md",
-                     is_spread ? " with shards" : "");
-}
-
-/* Refuses a DELETE on an unsuitable table, or while older nodes share the store. */
+/* Refuses a DELETE on an unsuitable table. */
 static int check_deleting(const struct coord_write *write, struct error *error)
 {
     const struct ch_table *table = write_stored_table(write);
@@ -278,7 +266,7 @@ static int check_deleting(const struct coord_write *write, struct error *error)
         return error_set(error, CHXA_E_TARGET_UNSUPPORTED,
                          "a transaction cannot delete from %s.%s: %s", table->database,
                          table->table, why);
-    return check_format(write, error);
+    return 0;
 }
 
 /* Checks the write's entries against the earlier ones. That of a Distributed table also stands for
@@ -300,13 +288,7 @@ static int check_entries(const struct coord_write *write, struct error *error)
 
 int write_check_deletes(struct coord_write *write)
 {
-    const struct chxa_record *record = &write->op.txn->record;
     struct error *error = &write->op.error;
-    if (record->copies && write_removes(write) &&
-        !store_writes_record_format(write->op.coord->store, CHXA_RECORD_FORMAT_PLACED))
-        return error_set(error, CHXA_E_TARGET_UNSUPPORTED,
-                         "beside nodes of older releases, a transaction that removes rows cannot "
-                         "have copies: begin it with copies = 1 and quorum = 2, or upgrade them");
     const struct cluster_route *route = write->graph->tables[0].route;
     int code = 0;
     if (write->condition)
@@ -316,8 +298,6 @@ int write_check_deletes(struct coord_write *write)
                          "a TRUNCATE of a Distributed table does not reach its shards: to empty "
                          "them, send TRUNCATE TABLE %s.%s ON CLUSTER '%s'",
                          route->database, route->table, route->cluster);
-    else if (outbox_in(write->graph) && delete_in(record))
-        code = check_format(write, error);
     if (code || check_entries(write, error) || write_check_reach(write, error))
         return error->code;
     return check_query(write);
