@@ -70,7 +70,7 @@ bool advice_copies_files_gone(const json_t *holder)
     return strcmp(member_text(holder, "files"), "missing") == 0;
 }
 
-/* True if the node has found its files. Also true if it does not say, as in earlier releases. */
+/* True if the node has found its files. Also true if the response does not say. */
 static bool has_files(const json_t *holder)
 {
     const char *files = member_text(holder, "files");

@@ -2185,7 +2185,7 @@ components:
       type: array
       description: >-
         What the reason or the message means, for programs. causes.def lists the names; ignore those that you do not
-        know. Nodes before 0.4.0 do not send this field.
+        know.
       items: {type: string, pattern: "^[a-z_]+$"}
     ErrorDetail:
       type: object

@@ -21,7 +21,7 @@ bool list_is_pattern(const char *sink);
 const char *list_query_sink(const char *query, const char *sink);
 
 /* {running node: its count of that name in GET /v1/nodes?check=all, or null}; kept, see tool.h. It is
- * empty after an error, and with an earlier release. */
+ * empty after an error. */
 json_t *list_node_counts(struct tool *tool, const char *name);
 
 #endif

@@ -9,7 +9,7 @@
  *                              "ttl": its TTL, if any, "expires_s": when that may remove a row}}}
  *
  * A named load's meta is its client's. So its record gets the same in the field `attached`, with
- * a "format", and earlier releases pass over it. Streams, and ids that chxad has made up, get no note.
+ * a "format". Streams, and ids that chxad has made up, get no note.
  *
  * What the commit does not know is left out. Pure.
  */

@@ -42,7 +42,7 @@ char *condition_partition(const char *frozen);
 
 /* Marks a frozen condition as that of an ALTER TABLE … DELETE; malloc'd. The mark is a comment at its
  * end, which makes it format 2. So it reaches the disk and the shards with the text, under the same
- * hash, and a node of an older release passes over it. */
+ * hash. */
 char *condition_to_erase(const char *frozen);
 bool condition_erases(const char *frozen);
 

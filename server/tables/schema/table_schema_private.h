@@ -10,7 +10,7 @@
  *              CONSTRAINT c
  *              rest of c, rest of ORDER BY, rest of the list …      text that we do not understand
  *   format   2. Before 0.3.0 there was no number, no `pieces`, no `replicated` and no `copies`.
- *            3 if it has `drop_limit` (table_replace.h). 0.3.0 takes any number for 2.
+ *            3 if it has `drop_limit` (table_replace.h).
  */
 #ifndef CHXA_CH_TABLE_SCHEMA_PRIVATE_H
 #define CHXA_CH_TABLE_SCHEMA_PRIVATE_H

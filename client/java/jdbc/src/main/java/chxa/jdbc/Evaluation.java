@@ -27,7 +27,7 @@ import java.util.stream.Collectors;
  * Writes VALUES whose expressions the node refuses.
  *
  * <p>The official driver binds times and bytes as expressions. A node stages rows with its own account, so it evaluates
- * few expressions for other users, and older nodes none. We send such rows to ClickHouse as the external data of a
+ * few expressions for other users. We send such rows to ClickHouse as the external data of a
  * SELECT. That takes no grant, and reads them with the parser, the rights and the settings of the user's own INSERT.
  * The answer is the rows in RowBinaryWithDefaults, which we then write.
  */

@@ -51,7 +51,7 @@ final class Failures {
         return answer(failure).filter(answer -> answer.getCode() == SUPPORT_IS_DISABLED).isPresent();
     }
 
-    /** A node with {@code proxy = none} does, and one up to 0.7.0 with {@code proxy = reads}. */
+    /** A node with {@code proxy = none} does. */
     static boolean refusesForms(Throwable failure) {
         return hasStatus(failure, 405, 405);
     }
