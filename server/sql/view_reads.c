@@ -13,6 +13,7 @@
 #include "sql/user_functions.h"
 
 #include <ctype.h>
+#include <jansson.h>
 #include <regex.h>
 #include <stdlib.h>
 #include <string.h>
@@ -37,6 +38,14 @@ static const struct proxy {
     {"Distributed", IN_CLUSTER, false},
 };
 
+size_t view_reads_naming_arguments(const struct insert_lexer *lexer, const struct token *token)
+{
+    for (size_t i = 0; i < sizeof proxies / sizeof *proxies; i++)
+        if (token_is_word(lexer, token, proxies[i].name))
+            return proxies[i].where == HERE ? 2 : 3;
+    return 0;
+}
+
 /* How a table is reached: see struct view_read. */
 struct way {
     const char *definer, *cluster, *current;
@@ -47,6 +56,7 @@ struct way {
 
 struct search {
     struct view_reads reads;
+    json_t *listed; /* a set, with a key for each read */
     const struct view_catalog *catalog;
 };
 
@@ -104,16 +114,18 @@ static void add_read(struct search *search, const char *database, const char *ta
                      const char *pattern, struct way way)
 {
     struct view_reads *reads = &search->reads;
-    for (size_t i = 0; i < reads->n; i++) {
-        const struct view_read *read = &reads->items[i];
-        if (is_same(read->table, table) && is_same(read->database, database) &&
-            is_same(read->pattern, pattern) && is_same(read->databases, way.databases) &&
-            is_same(read->definer, way.definer) && is_same(read->cluster, way.cluster) &&
-            is_same(read->current, way.current) && read->right == way.right &&
-            read->has_addresses == way.has_addresses && read->is_unread == way.is_unread &&
-            read->is_direct == way.is_direct && read->is_named == way.is_named)
-            return;
-    }
+    const char *const texts[] = {database,    table,       pattern,    way.databases,
+                                 way.definer, way.cluster, way.current};
+    struct buf key = {0};
+    buf_printf(&key, "%d%d%d%d%d", (int)way.right, way.has_addresses, way.is_unread, way.is_direct,
+               way.is_named);
+    for (size_t i = 0; i < sizeof texts / sizeof *texts; i++)
+        sql_put(&key, texts[i] ? " %q" : " -", texts[i]);
+    bool is_new = json_object_get(search->listed, buf_str(&key)) == NULL;
+    json_object_set_new_nocheck(search->listed, buf_str(&key), json_true());
+    buf_clear(&key);
+    if (!is_new)
+        return;
     reads->items = mem_grow(reads->items, reads->n, sizeof *reads->items);
     reads->items[reads->n++] = (struct view_read){.database = mem_strdup(database),
                                                   .table = mem_strdup(table),
@@ -412,7 +424,7 @@ static void look_into_dictionary(struct search *search, const char *create, stru
  * view needs SELECT on its source, and not on its table. */
 static void add_source(struct search *search, const char *select, struct way way)
 {
-    struct search own = {.catalog = search->catalog};
+    struct search own = {.listed = mem_made(json_object()), .catalog = search->catalog};
     const char *from = strstr(select, " FROM ");
     add_named(&own, from ? from : "", way);
     way.is_unread = true;
@@ -425,6 +437,7 @@ static void add_source(struct search *search, const char *select, struct way way
         }
     }
     view_reads_clear(&own.reads);
+    json_decref(own.listed);
 }
 
 /* Adds the tables that give this one its rows. */
@@ -485,7 +498,7 @@ static bool has_engine(const char *create, const char *name)
 struct view_reads view_reads_find(const char *select, const char *from_database,
                                   const char *from_table, const struct view_catalog *catalog)
 {
-    struct search search = {.catalog = catalog};
+    struct search search = {.listed = mem_made(json_object()), .catalog = catalog};
     add_select(&search, select,
                (struct way){.right = VIEW_SELECT, .is_direct = true, .is_named = true});
     for (size_t i = 0; i < search.reads.n; i++) {
@@ -510,6 +523,7 @@ struct view_reads view_reads_find(const char *select, const char *from_database,
         if (!read->is_source && (!read->is_unread || read->is_dictionary))
             look_into(&search, i, create);
     }
+    json_decref(search.listed);
     return search.reads;
 }
 

@@ -6,6 +6,7 @@
 #ifndef CHXA_SQL_VIEW_READS_H
 #define CHXA_SQL_VIEW_READS_H
 
+#include "sql/insert_lexer.h"
 #include "sql/view_text.h"
 
 /* Stands for the definer of a view with SQL SECURITY NONE. No row policy limits it. */
@@ -53,6 +54,10 @@ char *view_reads_definer(const char *create);
 
 /* Returns the name (malloc'd) of the table of a materialized view without TO. */
 char *view_reads_inner(const char *name, const char *uuid);
+
+/* Returns how many of its first arguments name a table, if the token is a table function such as
+ * merge or remote. Else 0. */
+size_t view_reads_naming_arguments(const struct insert_lexer *lexer, const struct token *token);
 
 struct view_catalog {
     view_text_find_cb *create;

@@ -36,13 +36,13 @@ struct walk {
     /* The wider answer, which needs no knowledge of clauses: `token` has a place, or follows any
      * JOIN, comma, dot or opening parenthesis. */
     bool may_be_table;
+    size_t depth; /* of brackets. An opening one is still outside, and a closing one inside */
 
     /* Private. */
     bool follows_value;     /* so a word there is a keyword or an alias, and no column or table */
     bool joins_array;       /* `before` is the keyword ARRAY */
     bool in_using;          /* `token` may be in the list of USING a, b */
     enum walk_place called; /* of the arguments, if `token` opens a call */
-    size_t depth;
     unsigned char behind_comma[WALK_DEPTH_MAX]; /* a place for each open bracket */
 };
 

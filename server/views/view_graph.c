@@ -51,8 +51,10 @@ struct graph_load {
     struct ch_table root;
     struct view_graph *graph;
     json_t *definitions;
-    char **wanted; /* names to ask for: database, name, … */
-    size_t n_wanted;
+    /* Three maps of names, as {database: {name: …}}. */
+    json_t *by_name;  /* the entry of `definitions` that counts */
+    json_t *wanted;   /* those to ask for */
+    json_t *is_used;  /* those in `used` */
     json_t *used;     /* the names that this walk has looked up: [[database, name], …] */
     json_t *patterns; /* [database or null, pattern] of names to ask for */
     size_t n_patterns_asked;
@@ -177,7 +179,9 @@ static void load_end(struct graph_load *load)
     json_decref(load->definitions);
     json_decref(load->patterns);
     json_decref(load->used);
-    mem_free_texts(load->wanted, load->n_wanted);
+    json_decref(load->by_name);
+    json_decref(load->wanted);
+    json_decref(load->is_used);
     ch_table_clear(&load->root);
     error_clear(&load->error);
     free(load->slots);
@@ -187,40 +191,47 @@ static void load_end(struct graph_load *load)
 
 /* ---- the walk ---- */
 
+static json_t *names_get(const json_t *names, const char *database, const char *name)
+{
+    return json_object_get(json_object_get(names, database), name);
+}
+
+static void names_set(json_t *names, const char *database, const char *name, json_t *value)
+{
+    if (json_object_get(names, database) == NULL)
+        json_object_set_new_nocheck(names, database, mem_made(json_object()));
+    json_object_set_nocheck(json_object_get(names, database), name, value);
+}
+
 static const json_t *find_definition(const struct graph_load *load, const char *database,
                                      const char *name)
 {
-    for (size_t i = 0; i < json_array_size(load->definitions); i++) {
-        const json_t *definition = json_array_get(load->definitions, i);
-        if (strcmp(member_at(definition, NAME), name) == 0 &&
-            strcmp(member_at(definition, DATABASE), database) == 0)
-            return definition;
-    }
-    return NULL;
+    return names_get(load->by_name, database, name);
+}
+
+/* Takes the row. If two rows have the same name, the first one wins, unless it is empty. */
+static void add_definition(struct graph_load *load, json_t *row)
+{
+    const char *database = member_at(row, DATABASE), *name = member_at(row, NAME);
+    if (*member_at(find_definition(load, database, name), CREATE) == '\0')
+        names_set(load->by_name, database, name, row);
+    json_array_append_new(load->definitions, row);
 }
 
 static void want(struct graph_load *load, const char *database, const char *name)
 {
-    for (size_t i = 0; i < load->n_wanted; i += 2)
-        if (strcmp(load->wanted[i + 1], name) == 0 && strcmp(load->wanted[i], database) == 0)
-            return;
-    load->wanted = mem_realloc(load->wanted, (load->n_wanted + 2) * sizeof *load->wanted);
-    load->wanted[load->n_wanted++] = mem_strdup(database);
-    load->wanted[load->n_wanted++] = mem_strdup(name);
+    names_set(load->wanted, database, name, json_true());
 }
 
 /* Returns the definition that the walk needs, or NULL after adding it to the next query. */
 static const json_t *use_definition(struct graph_load *load, const char *database, const char *name)
 {
-    const json_t *definition = find_definition(load, database, name), *used;
-    size_t i;
+    const json_t *definition = find_definition(load, database, name);
     if (definition == NULL)
         want(load, database, name);
-    json_array_foreach (load->used, i, used)
-        if (strcmp(member_at(used, NAME), name) == 0 &&
-            strcmp(member_at(used, DATABASE), database) == 0)
-            return definition;
-    json_array_append_new(load->used, json_pack("[s, s]", database, name));
+    if (names_get(load->is_used, database, name) == NULL)
+        json_array_append_new(load->used, json_pack("[s, s]", database, name));
+    names_set(load->is_used, database, name, json_true());
     return definition;
 }
 
@@ -529,6 +540,7 @@ static void start_anew(struct graph_load *load)
     load->anew = true;
     load->has_listed_unseen = false;
     json_array_clear(load->definitions);
+    json_object_clear(load->by_name);
     json_array_clear(load->patterns);
     load->n_patterns_asked = 0;
     want(load, load->root.database, load->root.table);
@@ -567,6 +579,7 @@ static int walk(struct graph_load *load)
     load->graph = mem_alloc(sizeof *load->graph);
     load->graph->holders = 1;
     json_array_clear(load->used);
+    json_object_clear(load->is_used);
     if (load->traced)
         return trace(load);
     ensure_table(load->graph, load->root.database, load->root.table);
@@ -779,12 +792,13 @@ static void ask(struct graph_load *load);
 
 static void note_missing(struct graph_load *load)
 {
-    for (size_t i = 0; i < load->n_wanted; i += 2)
-        if (!find_definition(load, load->wanted[i], load->wanted[i + 1]))
-            json_array_append_new(load->definitions,
-                                  json_pack("[o, o, s, s, s, []]",
-                                            json_string_nocheck(load->wanted[i]),
-                                            json_string_nocheck(load->wanted[i + 1]), "", "", ""));
+    const char *database, *name;
+    json_t *names, *unused;
+    json_object_foreach (load->wanted, database, names)
+        json_object_foreach (names, name, unused)
+            if (!find_definition(load, database, name))
+                add_definition(load, json_pack("[o, o, s, s, s, []]", json_string_nocheck(database),
+                                               json_string_nocheck(name), "", "", ""));
 }
 
 static void definitions_answered(void *arg, const struct ch_answer *answer)
@@ -803,22 +817,31 @@ static void definitions_answered(void *arg, const struct ch_answer *answer)
     }
     if (load->in_hex)
         ch_bytes_decode(answer->rows, CREATE, CH_BYTES_ESCAPED);
-    /* If two rows have the same name, the first one wins. */
-    json_array_extend(load->definitions, answer->rows);
+    for (size_t i = 0; i < json_array_size(answer->rows); i++)
+        add_definition(load, json_incref(json_array_get(answer->rows, i)));
     note_missing(load);
-    mem_free_texts(load->wanted, load->n_wanted);
-    load->wanted = NULL;
-    load->n_wanted = 0;
+    json_object_clear(load->wanted);
     load->n_patterns_asked = json_array_size(load->patterns);
     step(load);
 }
 
-static void put_names(struct buf *sql, const struct graph_load *load, size_t first)
+/* Appends the keys of a set, as the items of a list. */
+static void put_keys(struct buf *sql, json_t *set)
 {
-    if (load->n_wanted == 0)
+    const char *comma = "";
+    if (json_object_size(set) == 0)
         buf_puts(sql, "''");
-    for (size_t i = first; i < load->n_wanted; i += 2)
-        sql_put(sql, i == first ? "%q" : ", %q", load->wanted[i]);
+    for (void *at = json_object_iter(set); at; at = json_object_iter_next(set, at), comma = ", ")
+        sql_put(sql, "%s%q", comma, json_object_iter_key(at));
+}
+
+static void put_wanted_names(struct buf *sql, json_t *wanted)
+{
+    json_t *names = mem_made(json_object());
+    for (void *at = json_object_iter(wanted); at; at = json_object_iter_next(wanted, at))
+        json_object_update(names, json_object_iter_value(at));
+    put_keys(sql, names);
+    json_decref(names);
 }
 
 static void ask(struct graph_load *load)
@@ -838,13 +861,13 @@ static void ask(struct graph_load *load)
     buf_puts(&sql, " AS matches FROM system.tables WHERE ");
     if (load->n_patterns_asked < json_array_size(load->patterns)) {
         buf_puts(&sql, "(" CH_LOCAL_DATABASES " OR database IN (");
-        put_names(&sql, load, 0);
+        put_keys(&sql, load->wanted);
         buf_puts(&sql, ")) AND ");
     }
     buf_puts(&sql, "(database IN (");
-    put_names(&sql, load, 0);
+    put_keys(&sql, load->wanted);
     buf_puts(&sql, ") AND name IN (");
-    put_names(&sql, load, 1);
+    put_wanted_names(&sql, load->wanted);
     buf_puts(&sql, ")");
     for (size_t i = load->n_patterns_asked; i < json_array_size(load->patterns); i++) {
         const json_t *pair = json_array_get(load->patterns, i);
@@ -893,7 +916,7 @@ static bool needs_unseen(const struct graph_load *load)
     return false;
 }
 
-/* A trace goes on with those definitions, which go before the empty ones. Without the files, it knows
+/* A trace goes on with those definitions, which replace the empty ones. Without the files, it knows
  * only what the account sees. */
 static void unseen_listed(void *arg, const struct ch_answer *answer)
 {
@@ -908,11 +931,10 @@ static void unseen_listed(void *arg, const struct ch_answer *answer)
         return;
     }
     json_array_foreach (load->traced ? answer->rows : NULL, i, row)
-        json_array_insert_new(load->definitions, 0,
-                              json_pack("[O, O, O, s, O, []]", json_array_get(row, UNSEEN_DATABASE),
-                                        json_array_get(row, UNSEEN_NAME),
-                                        json_array_get(row, UNSEEN_UUID), "",
-                                        json_array_get(row, UNSEEN_CREATE)));
+        add_definition(load,
+                       json_pack("[O, O, O, s, O, []]", json_array_get(row, UNSEEN_DATABASE),
+                                 json_array_get(row, UNSEEN_NAME), json_array_get(row, UNSEEN_UUID),
+                                 "", json_array_get(row, UNSEEN_CREATE)));
     step(load);
 }
 
@@ -920,7 +942,8 @@ static void step(struct graph_load *load)
 {
     if (walk(load))
         load_end(load);
-    else if (load->n_wanted || load->n_patterns_asked < json_array_size(load->patterns))
+    else if (json_object_size(load->wanted) ||
+             load->n_patterns_asked < json_array_size(load->patterns))
         ask(load);
     else if (needs_unseen(load))
         table_unseen_list(load->client, load->caps, unseen_listed, load);
@@ -938,6 +961,9 @@ static struct graph_load *load_new(const struct ch_caps *caps, view_graph_cb *do
     load->definitions = json_array();
     load->patterns = json_array();
     load->used = json_array();
+    load->by_name = json_object();
+    load->wanted = json_object();
+    load->is_used = json_object();
     load->caps = caps;
     load->done = done;
     load->arg = arg;

@@ -428,6 +428,7 @@ static void write_release(struct op *op)
     write_inbox_free(write->inbox);
     write_parts_free(op->coord, write->parts);
     write_values_free(write->values);
+    free(write->unread);
     mem_free_text(write->share.view);
     mem_free_text(write->share.user);
     mem_free_text(write->share.definers);

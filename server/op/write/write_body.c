@@ -14,6 +14,7 @@
 #include "op/txn/answered_writes.h"
 #include "op/txn/write_limits.h"
 #include "op/write/delete/write_delete.h"
+#include "op/write/job/unread_values.h"
 #include "op/write/write_names.h"
 #include "scratch/outbox.h"
 #include "tables/table_replace.h"
@@ -118,6 +119,12 @@ void coord_write_data(struct coord_write *write, const void *data, size_t len)
         coord_write_fail(
             write, CHXA_E_INVALID_REQUEST,
             "a DELETE or TRUNCATE takes no body: put the whole statement into `query`");
+        return;
+    }
+    struct error refusal = {0};
+    if (write->unread && unread_values_put(write->unread, data, len, &refusal)) {
+        coord_write_fail(write, refusal.code, error_message(&refusal));
+        error_clear(&refusal);
         return;
     }
     if (write->collects || (write->kept.len && write->upload == NULL)) {

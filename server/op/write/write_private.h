@@ -116,6 +116,7 @@ struct coord_write {
     struct write_inbox *inbox;   /* or NULL */
     struct write_parts *parts;   /* NULL: the body has rows */
     struct write_values *values; /* guards the uploaded rows; or NULL */
+    struct values_guard *unread; /* see job/unread_values.h; or NULL */
     bool is_uncombined;          /* its INSERT got WRITE_COMBINES = 0 */
     bool body_ended, held_back;
     bool is_over; /* already failed; now checking whether the writer is fenced */

@@ -1,27 +1,49 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See query_tables.h.
+ * See query_tables.h. One walk finds all of them, in linear time.
  */
 #include "sql/job/query_tables.h"
 
 #include "base/mem.h"
+#include "proto/member.h"
 #include "proto/text.h"
-#include "sql/delete/condition.h"
 #include "sql/sql.h"
+#include "sql/view_reads.h"
 #include "sql/walk.h"
 
 #include <stdlib.h>
 
-#define NAMES_MAX 256U
-/* The first arguments of a call name its table. */
-#define CALL_TOKENS_MAX 24U
+/* Stands for an argument that names no table, or whose value only ClickHouse knows. */
+#define UNKNOWN_ARGUMENT "unknown()"
+
+/* A subquery of a WITH. It hides the table of its name behind its own text, up to the end of the
+ * query that defines it. */
+struct namesake {
+    char *name;
+    size_t depth; /* of brackets, at its name */
+    bool hides;
+};
+
+/* A call that may name a table, and whose arguments have not ended yet. */
+struct call {
+    struct buf sql;
+    size_t depth;    /* of brackets, at its name */
+    size_t n_naming; /* so many of its first arguments name the table */
+    size_t n_arguments;
+    bool names_any;
+};
 
 struct scan {
     struct query_tables *tables;
     insert_parameter *parameter;
     void *arg;
-    json_t *seen; /* the bare names, also those of a WITH */
+    struct namesake *namesakes; /* innermost last, as are the calls */
+    struct call *calls;
+    size_t n_namesakes, n_calls;
+    json_t *hidden; /* {name: how many namesakes hide it} */
 };
+
+/* ---- query parameters ---- */
 
 /* Takes a query parameter of this type if one comes next, and returns its value; or NULL. */
 static const char *take_parameter(const struct scan *scan, struct insert_lexer *lexer,
@@ -74,37 +96,145 @@ void query_tables_fill_in(const char *text, size_t len, insert_parameter *parame
     buf_append(out, text + copied, len - copied);
 }
 
+/* ---- subqueries of a WITH ---- */
+
+/* True if the lexer stands before "AS (SELECT", so that its last token names a subquery. */
+static bool defines_subquery(struct insert_lexer lexer)
+{
+    return token_take_word(&lexer, "AS") && token_take_char(&lexer, '(') &&
+           (token_take_word(&lexer, "SELECT") || token_take_word(&lexer, "WITH"));
+}
+
+static void set_hides(struct scan *scan, struct namesake *namesake, bool hides)
+{
+    json_int_t n = member_number(scan->hidden, namesake->name) + hides - namesake->hides;
+    json_object_set_new_nocheck(scan->hidden, namesake->name, json_integer(n));
+    namesake->hides = hides;
+}
+
+/* Forgets the namesakes of the queries at this depth and below. */
+static void end_namesakes(struct scan *scan, size_t depth)
+{
+    while (scan->n_namesakes && scan->namesakes[scan->n_namesakes - 1].depth >= depth) {
+        struct namesake *last = &scan->namesakes[--scan->n_namesakes];
+        set_hides(scan, last, false);
+        free(last->name);
+    }
+}
+
+static void follow_namesakes(struct scan *scan, const struct walk *walk)
+{
+    if (walk_is_at(walk, ") UNION EXCEPT INTERSECT"))
+        end_namesakes(scan, walk->depth);
+    struct namesake *last = scan->n_namesakes ? &scan->namesakes[scan->n_namesakes - 1] : NULL;
+    if (last && last->depth + 1 == walk->depth && walk_is_at(walk, ")"))
+        set_hides(scan, last, true);
+    struct insert_lexer lexer = walk->lexer;
+    char *name = defines_subquery(lexer) ? token_name(&lexer, &walk->token) : NULL;
+    if (name == NULL)
+        return;
+    scan->namesakes = mem_grow(scan->namesakes, scan->n_namesakes, sizeof *scan->namesakes);
+    scan->namesakes[scan->n_namesakes++] = (struct namesake){name, walk->depth, false};
+}
+
+/* ---- calls ---- */
+
 static void add_other(const struct scan *scan, struct buf *sql)
 {
     json_object_set_new(scan->tables->others, buf_str(sql), json_true());
     buf_clear(sql);
 }
 
-/* Adds the beginning of the call whose name comes next, unless it has only numbers. */
-static void add_call(const struct scan *scan, struct insert_lexer lexer)
+/* Begins the call whose name is the walk's token. */
+static void begin_call(struct scan *scan, const struct walk *walk, size_t n_naming)
 {
-    size_t begin = insert_lexer_next(&lexer).begin;
-    bool may_name = false;
-    int depth = token_take_char(&lexer, '(');
-    for (size_t n = 0; depth && n < CALL_TOKENS_MAX; n++) {
-        if (take_parameter(scan, &lexer, "Identifier") || take_parameter(scan, &lexer, "String")) {
-            may_name = true;
-            continue;
-        }
-        struct token token = insert_lexer_next(&lexer);
-        if (token.kind == TOKEN_END || token.kind == TOKEN_ERROR)
-            return;
-        depth += token_is_char(&lexer, &token, '(') - token_is_char(&lexer, &token, ')');
-        may_name |= token.kind != TOKEN_NUMBER && token.kind != TOKEN_CHAR;
-    }
-    if (!may_name)
-        return;
-    struct buf sql = {0};
-    query_tables_fill_in(lexer.text + begin, lexer.pos - begin, scan->parameter, scan->arg, &sql);
-    for (; depth; depth--)
-        buf_puts(&sql, ")");
-    add_other(scan, &sql);
+    struct call call = {.depth = walk->depth, .n_naming = n_naming, .names_any = n_naming > 0};
+    buf_append(&call.sql, walk->lexer.text + walk->token.begin,
+               walk->token.end - walk->token.begin);
+    scan->calls = mem_grow(scan->calls, scan->n_calls, sizeof *scan->calls);
+    scan->calls[scan->n_calls++] = call;
 }
+
+static void end_call(struct scan *scan)
+{
+    struct call *call = &scan->calls[--scan->n_calls];
+    buf_puts(&call->sql, ")");
+    if (call->names_any)
+        add_other(scan, &call->sql);
+    buf_clear(&call->sql);
+}
+
+static const char *any_value(void *arg, const char *name)
+{
+    (void)arg;
+    return *name ? "" : NULL;
+}
+
+/* Takes a name, a string or a query parameter, without asking for its value. */
+static bool take_text(struct insert_lexer *lexer)
+{
+    const struct scan blind = {.parameter = any_value};
+    if (take_parameter(&blind, lexer, "Identifier") || take_parameter(&blind, lexer, "String"))
+        return true;
+    const enum token_kind kind = insert_lexer_next(lexer).kind;
+    return kind != TOKEN_CHAR && kind != TOKEN_END && kind != TOKEN_ERROR;
+}
+
+/* Takes an argument such as db.t. */
+static bool take_path(struct insert_lexer *lexer)
+{
+    return take_text(lexer) && token_take_char(lexer, '.') && take_text(lexer);
+}
+
+/* Takes an argument that view_reads.h can read: a path, a text, or texts that are joined. */
+static bool take_constant(struct insert_lexer *lexer)
+{
+    struct insert_lexer ahead = *lexer;
+    if (take_path(&ahead)) {
+        *lexer = ahead;
+        return true;
+    }
+    ahead = *lexer;
+    bool joins = token_take_word(&ahead, "concat") || token_take_word(&ahead, "REGEXP");
+    if (!joins || !token_take_char(&ahead, '('))
+        return take_text(lexer);
+    do {
+        if (!take_text(&ahead) || (token_take_char(&ahead, '(') && !token_take_char(&ahead, ')')))
+            return false;
+    } while (token_take_char(&ahead, ','));
+    *lexer = ahead;
+    return token_take_char(lexer, ')');
+}
+
+/* Adds the argument that begins at the walk's token. One that names no table may be a password, so
+ * we neither copy it nor ask for its parameters. */
+static void add_argument(const struct scan *scan, struct call *call, const struct walk *walk)
+{
+    struct insert_lexer lexer = walk_lexer(walk);
+    bool is_taken = call->n_arguments < call->n_naming ? take_constant(&lexer) : take_path(&lexer);
+    const struct token next = insert_lexer_peek(&lexer);
+    buf_puts(&call->sql, call->n_arguments++ ? ", " : "(");
+    if (!is_taken || !walk_token_is(walk, &next, ", ) AS")) {
+        buf_puts(&call->sql, UNKNOWN_ARGUMENT);
+        return;
+    }
+    query_tables_fill_in(lexer.text + walk->token.begin, lexer.pos - walk->token.begin,
+                         scan->parameter, scan->arg, &call->sql);
+    call->names_any = true;
+}
+
+static void follow_call(struct scan *scan, const struct walk *walk)
+{
+    struct call *call = scan->n_calls ? &scan->calls[scan->n_calls - 1] : NULL;
+    if (call == NULL || walk->depth != call->depth + 1)
+        return;
+    if (walk_is_behind(walk, "( ,"))
+        add_argument(scan, call, walk);
+    if (walk_is_at(walk, ") ] }"))
+        end_call(scan);
+}
+
+/* ---- tables ---- */
 
 /* True if arguments follow that are not those of a view with parameters, as in v(day = 1). */
 static bool is_function(struct insert_lexer lexer)
@@ -113,6 +243,14 @@ static bool is_function(struct insert_lexer lexer)
         return false;
     insert_lexer_next(&lexer);
     return !token_take_char(&lexer, '=');
+}
+
+static bool asks_dictionary(const struct walk *walk)
+{
+    static const char prefix[] = "dict";
+    return walk->token.kind == TOKEN_WORD && walk->token.end - walk->token.begin >= sizeof prefix &&
+           chxa_has_prefix(walk->lexer.text + walk->token.begin, prefix) &&
+           is_function(walk->lexer);
 }
 
 /* Adds the table that begins at the walk's token, if one does. */
@@ -125,41 +263,38 @@ static void add_table(const struct scan *scan, const struct walk *walk)
         struct buf sql = {0};
         sql_table(&sql, first, second);
         add_other(scan, &sql);
-    } else if (first && is_function(lexer)) {
-        add_call(scan, walk_lexer(walk));
-    } else if (first && json_object_get(scan->seen, first) == NULL) {
-        json_object_set_new_nocheck(scan->seen, first, json_true());
-        if (walk_is_at(walk, "{") || text_names_table(lexer.text, lexer.len, "", first, true))
-            json_object_set_new(scan->tables->bare, first, json_true());
+    } else if (first && (walk_is_at(walk, "{") || !member_number(scan->hidden, first))) {
+        json_object_set_new(scan->tables->bare, first, json_true());
     }
     free(first);
     free(second);
 }
 
-static bool asks_dictionary(const struct insert_lexer *lexer, const struct token *token)
-{
-    static const char prefix[] = "dict";
-    return token->kind == TOKEN_WORD && token->end - token->begin >= sizeof prefix &&
-           chxa_has_prefix(lexer->text + token->begin, prefix);
-}
-
-void query_tables_add(struct query_tables *tables, const char *text, size_t len,
+bool query_tables_add(struct query_tables *tables, const char *text, size_t len,
                       insert_parameter *parameter, void *arg)
 {
     struct scan scan = {
-        .tables = tables, .parameter = parameter, .arg = arg, .seen = mem_made(json_object())};
+        .tables = tables, .parameter = parameter, .arg = arg, .hidden = mem_made(json_object())};
     struct walk walk = {.lexer = {.text = text, .len = len}};
     if (tables->bare == NULL)
         *tables = (struct query_tables){mem_made(json_object()), mem_made(json_object())};
     while (walk_next(&walk)) {
-        if (asks_dictionary(&walk.lexer, &walk.token))
-            add_call(&scan, walk_lexer(&walk));
-        if (walk.place && walk.place != PLACE_ARGUMENT) /* add_call has the arguments */
+        follow_namesakes(&scan, &walk);
+        follow_call(&scan, &walk);
+        if (asks_dictionary(&walk))
+            begin_call(&scan, &walk, 1);
+        else if (walk.place && walk.token.kind != TOKEN_CHAR && is_function(walk.lexer))
+            begin_call(&scan, &walk, view_reads_naming_arguments(&walk.lexer, &walk.token));
+        else if (walk.place && walk.place != PLACE_ARGUMENT) /* its call has an argument */
             add_table(&scan, &walk);
-        if (json_object_size(scan.seen) + json_object_size(tables->others) >= NAMES_MAX)
-            break;
     }
-    json_decref(scan.seen);
+    while (scan.n_calls)
+        end_call(&scan);
+    end_namesakes(&scan, 0);
+    free(scan.calls);
+    free(scan.namesakes);
+    json_decref(scan.hidden);
+    return walk.token.kind == TOKEN_END;
 }
 
 char *query_tables_select(const struct query_tables *tables, const char *database)

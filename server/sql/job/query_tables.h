@@ -16,8 +16,9 @@ struct query_tables {
     json_t *others; /* as SQL: `database`.`table`, and calls that may name one, such as merge(…) */
 };
 
-/* Adds what the text names to *tables, which starts zeroed. It stops at some hundreds of names. */
-void query_tables_add(struct query_tables *tables, const char *text, size_t len,
+/* Adds what the text names to *tables, which starts zeroed. It asks only for the parameters that are
+ * part of a table's name. False if the lexer has failed, so that the rest of the text may name more. */
+bool query_tables_add(struct query_tables *tables, const char *text, size_t len,
                       insert_parameter *parameter, void *arg);
 /* Returns a SELECT for view_graph_trace that names them all (malloc'd), or NULL if there are none. */
 char *query_tables_select(const struct query_tables *tables, const char *database);

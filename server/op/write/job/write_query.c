@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "op/write/delete/write_delete.h"
 #include "op/write/job/missed_rows.h"
+#include "op/write/job/unread_values.h"
 #include "record/record_delete.h"
 
 #include <stdlib.h>
@@ -89,24 +90,39 @@ static void query_checked(void *arg, int code, struct error *error, const struct
     take_result(write, code, error, missed);
 }
 
-static struct query_tables tables_of_query(struct coord_write *write)
+/* Returns false if its VALUES may name more. */
+static bool add_tables_of_query(struct coord_write *write, struct query_tables *tables)
 {
-    bool has_values = insert_head_has_values(&write->head);
-    struct query_tables tables = {0};
-    query_tables_add(&tables, write->query,
-                     has_values ? strlen(write->query) : write->head.data_begin, write_find_name,
-                     write);
-    if (may_select(&write->kept))
-        query_tables_add(&tables, write->kept.data, write->kept.len, write_find_name, write);
-    return tables;
+    const struct buf *rows = &write->kept;
+    size_t len =
+        insert_head_has_values(&write->head) ? strlen(write->query) : write->head.data_begin;
+    bool is_whole = query_tables_add(tables, write->query, len, write_find_name, write);
+    if (may_select(rows))
+        is_whole &= query_tables_add(tables, rows->data, rows->len, write_find_name, write);
+    return is_whole && !write->kept_is_full;
+}
+
+/* From now on, the VALUES may have no subquery. Fails if those so far have one. */
+static int guard_values(struct coord_write *write)
+{
+    struct error *error = &write->op.error;
+    const char *rows = write->query + write->head.data_begin;
+    write->unread = unread_values_new();
+    if (unread_values_put(write->unread, rows, strlen(rows), error) ||
+        unread_values_put(write->unread, "\n", 1, error))
+        return error->code;
+    return unread_values_put(write->unread, buf_str(&write->kept), write->kept.len, error);
 }
 
 static void find_missed(struct coord_write *write)
 {
-    struct query_tables tables = tables_of_query(write);
+    struct query_tables tables = {0};
+    bool is_whole = add_tables_of_query(write, &tables);
     const struct missed_question question = {&tables, write_current_database(write),
                                              &write->write.target};
-    if (!may_miss(write) || missed_rows_find(write->op.txn, &question, query_checked, write))
+    if (may_miss(write) && !is_whole && insert_head_has_values(&write->head) && guard_values(write))
+        op_end(&write->op, write->op.error.code);
+    else if (!may_miss(write) || missed_rows_find(write->op.txn, &question, query_checked, write))
         op_next(&write->op);
     query_tables_clear(&tables);
 }
@@ -131,7 +147,8 @@ void write_query(struct op *op)
         find_missed(write);
         return;
     }
-    struct query_tables tables = tables_of_query(write);
+    struct query_tables tables = {0};
+    add_tables_of_query(write, &tables);
     write_check_keys(write, &tables, find_missed);
     query_tables_clear(&tables);
 }
