@@ -99,7 +99,7 @@ void other_sources_list(struct ch_client *client, const struct ch_caps *caps, co
     ch_select_tables(
         client, CH_JSON_ROWS("ttttt"), seen_listed, listing,
         "SELECT engine, database, name, toString(uuid), if(engine = 'MaterializedView',"
-        " leftUTF8(create_table_query, 2000), engine_full) FROM system.tables"
+        " create_table_query, engine_full) FROM system.tables"
         " WHERE engine IN ('MaterializedView', " OTHER_SOURCES_PASSING ") AND %s"
         " UNION ALL SELECT 'fires', database, name, '', arrayJoin(arrayMap((d, t) ->"
         " concat(d, '.', t), dependencies_database, dependencies_table))"

@@ -16,6 +16,9 @@ OTHERS = {
     "a Buffer": "TO {db}.`the buffer`",
     "a view into a view": "TO {db}.own",
     "a refreshable view": "REFRESH EVERY 1 YEAR APPEND TO {db}.sums EMPTY",
+    "one with a long head": "REFRESH EVERY 1 YEAR DEPENDS ON "
+    + ", ".join(f"{{db}}.{'earlier' * 10}{number}" for number in range(40))
+    + " APPEND TO {db}.sums EMPTY",
 }
 
 
