@@ -127,6 +127,19 @@ def test_without_proof_the_commit_waits(engine, client, xid, live, away, back):
     assert assert_committed(engine, client, xid)["causes"] == [] and engine.count(engine.table("d")) == 1
 
 
+def test_a_view_that_the_record_does_not_name(engine, client, xid, live):
+    """The record names only the first views of a table."""
+    names = [f"{'a' * 120}{number}" for number in range(2)]
+    for name in names:
+        run(engine, f"CREATE MATERIALIZED VIEW {{db}}.{name} TO {{db}}.d AS SELECT k FROM {live}")
+    client.prepared(xid, live, b"1\t1\n")
+    run(engine, "".join(f"DROP VIEW {{db}}.{name}; " for name in names) + "DROP TABLE {db}.d")
+    client.commit(xid).fails("BLOCKED")
+    run(engine, "UNDROP TABLE {db}.d")
+    until(lambda: client.commit(xid).status == 200)
+    assert engine.count(engine.table("d")) == 3
+
+
 def test_a_table_that_the_client_has_written_too(engine, client, xid, live):
     client.written(xid, live, b"1\t1\n")
     client.write(xid, f"INSERT INTO {engine.table('d')} VALUES (2)").ok()

@@ -80,7 +80,7 @@ static bool is_gone(char *path)
 
 static bool are_dropped(const char *server_path, const char *views)
 {
-    bool are = true;
+    bool are = strstr(views, " more, ") == NULL; /* a list that was shortened proves nothing */
     for (const char *end = NULL; are && (end = strstr(views, ", ")); views = end + strlen(", ")) {
         char *name = mem_strndup(views, (size_t)(end - views));
         for (char *dot = strchr(name, '.'); are && dot; dot = strchr(dot + 1, '.')) {
