@@ -3,7 +3,7 @@
  * Notes of the sessions that are bound at other nodes, so that their INSERTs are refused here.
  *
  * A note comes with the news of a BEGIN. A node that was not ready has missed some, so it asks the
- * others for their lists once. A note goes when
+ * others for their lists once; if one is too long, it keeps asking about each session. A note goes when
  *   - its node says that the session is free, by itself or when we check;
  *   - the session gets a ROLLBACK, or ends a transaction of its own here. Its client then believes in
  *     no transaction, and whatever is still bound elsewhere may belong to another job.
@@ -80,6 +80,8 @@ struct question {
     char *node, *token; /* of the session's note when we asked; the token may be NULL */
 };
 
+static void ask_node(struct check *check, const char *node, const char *token, bool lists);
+
 /* Updates our notes from a node's list of its bound sessions. */
 static void take_list(const struct question *question, const json_t *body)
 {
@@ -97,8 +99,12 @@ static void take_list(const struct question *question, const json_t *body)
     }
     const struct sql_news freed = {
         .key = question->check->key, .node = question->node, .token = question->token};
-    if (!is_bound && question->token)
+    if ((size_t)member_number(body, "total") > json_array_size(list)) {
+        sessions->has_short_list = true;
+        ask_node(question->check, question->node, question->token, false);
+    } else if (!is_bound && question->token) {
         strays_forget(sessions, &freed);
+    }
 }
 
 static void answered(void *arg, const struct peer_answer *answer)
@@ -118,10 +124,10 @@ static void answered(void *arg, const struct peer_answer *answer)
     free(check);
 }
 
-static void ask_node(struct check *check, const char *node, const char *token)
+static void ask_node(struct check *check, const char *node, const char *token, bool lists)
 {
-    const struct ch_param param = check->lists ? (struct ch_param){"limit", LISTED_MAX}
-                                               : (struct ch_param){"key", check->key};
+    const struct ch_param param =
+        lists ? (struct ch_param){"limit", LISTED_MAX} : (struct ch_param){"key", check->key};
     const struct peer_request request = {.node = node,
                                          .method = "GET",
                                          .path = "/v1/sessions",
@@ -138,7 +144,8 @@ bool sql_stray_check(const struct sql_turn *turn, void (*done)(void *arg), void 
 {
     struct coord *coord = turn->coord;
     bool has_missed = coord->not_ready || coord->sessions->listed_after != coord->n_outages;
-    if (*turn->key == '\0' || coord->halted || !(has_missed || sql_stray_node(turn)))
+    bool lacks_notes = has_missed || coord->sessions->has_short_list;
+    if (*turn->key == '\0' || coord->halted || !(lacks_notes || sql_stray_node(turn)))
         return true;
     struct check *check = mem_alloc(sizeof *check);
     *check = (struct check){.coord = coord,
@@ -147,13 +154,14 @@ bool sql_stray_check(const struct sql_turn *turn, void (*done)(void *arg), void 
                             .done = done,
                             .arg = arg};
     memcpy(check->key, turn->key, sizeof check->key);
+    coord->sessions->has_short_list &= !check->lists;
     size_t n;
     const struct store_node *nodes = store_directory(coord->store, &n);
     for (size_t i = 0; i < n; i++) {
         const char *node = nodes[i].name, *token = token_of(coord->sessions, turn->key, node);
         if (elsewhere_is_peer(coord, &nodes[i]) &&
-            (check->lists || ((token || has_missed) && !peers_is_doubted(coord->peers, node))))
-            ask_node(check, node, token);
+            (check->lists || ((token || lacks_notes) && !peers_is_doubted(coord->peers, node))))
+            ask_node(check, node, token, check->lists);
     }
     if (check->n_waiting)
         return false;

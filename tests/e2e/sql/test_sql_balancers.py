@@ -9,7 +9,7 @@ import pytest
 from clickhouse_http import ask
 from python_package import chxa
 from real_balancers import HAProxy, Nginx, start_balancer  # noqa: F401
-from rest import Client, until
+from rest import Client, at_once, until
 from sql_session import Session, insert, keys
 from tool import Tool
 
@@ -39,6 +39,20 @@ def start_replicas(start_shards):
         return types.SimpleNamespace(nodes=shards.nodes, table=table, here=here, there=there, stored=stored)
 
     return start
+
+
+@pytest.mark.big
+def test_a_node_has_more_sessions_than_it_lists(start_replicas):
+    both = start_replicas(sessions_per_user_max=20000)
+    both.nodes[1].stop()
+    at_once(8, lambda _: [Session(both.nodes[0]).begin() for _ in range(1251)])
+    later = Session(both.nodes[0]).begin()
+    both.here.begin()
+    both.nodes[1].start()
+    both.there.fails(insert(both.table, 90), STRAYS)
+    Session(both.nodes[1], **later.parameters).fails(insert(both.table, 91), STRAYS)
+    Session(both.nodes[1]).run(insert(both.table, 1))
+    assert both.stored() == [1]
 
 
 @pytest.mark.sample(1)
