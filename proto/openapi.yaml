@@ -52,8 +52,8 @@ paths:
         - name: table
           in: query
           description: >-
-            Only transactions with a write into this table (`table` or `database.table`). They are found from the prepare on,
-            by their first 100 tables.
+            Only transactions with a write into this table (`table` or `database.table`). They are found from the prepare on.
+            One with 100 tables or more matches every name.
           schema: {type: string, minLength: 1}
         - name: in_doubt
           in: query

@@ -51,7 +51,7 @@ json_t *api_record_json(const struct api_call *call, const struct chxa_record *r
 
 /* ---- the answer ---- */
 
-/* The parameter `table`: "table", or "database.table". */
+/* The parameter `table`: "table", or "database.table". A full list may lack it, and so matches. */
 static bool writes_to(const json_t *record, const char *name)
 {
     const json_t *table;
@@ -63,7 +63,7 @@ static bool writes_to(const json_t *record, const char *name)
             (len > tail && full[len - tail - 1] == '.' && strcmp(full + len - tail, name) == 0))
             return true;
     }
-    return false;
+    return i == CHXA_LISTED_TABLES_MAX;
 }
 
 static void copies_known(void *arg)

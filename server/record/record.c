@@ -43,7 +43,6 @@
 #define ROOT_BYTES_MAX      4096u
 #define ROOTS_MAX           1024u
 #define PARTS_MAX           1000000u
-#define TABLES_MAX          100u
 
 /* ---- the fields ---- */
 
@@ -228,10 +227,10 @@ struct chxa_totals chxa_record_totals(const struct chxa_record *record)
 
 static json_t *tables_of(const struct chxa_record *record)
 {
-    const struct chxa_target *seen[TABLES_MAX];
+    const struct chxa_target *seen[CHXA_LISTED_TABLES_MAX];
     size_t n = 0, at;
     json_t *tables = json_array();
-    for (size_t i = 0; i < record->n_writes && n < TABLES_MAX; i++) {
+    for (size_t i = 0; i < record->n_writes && n < CHXA_LISTED_TABLES_MAX; i++) {
         const struct chxa_target *target = &record->writes[i].target;
         for (at = 0; at < n; at++)
             if (strcmp(seen[at]->table, target->table) == 0 &&

@@ -70,8 +70,9 @@ struct chxa_write {
     uint64_t parts_dropped; /* in a summary (record_summary.h): how many parts it had */
 };
 
-#define CHXA_DISCARDED_MAX   10000u       /* ranges */
-#define CHXA_WRITES_TEXT_MAX (512u << 20) /* split over entries by the stores */
+#define CHXA_LISTED_TABLES_MAX 100u         /* in the field `tables` */
+#define CHXA_DISCARDED_MAX     10000u       /* ranges */
+#define CHXA_WRITES_TEXT_MAX   (512u << 20) /* split over entries by the stores */
 
 /* An inclusive range of part numbers. */
 struct chxa_range {

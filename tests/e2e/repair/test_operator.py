@@ -575,6 +575,16 @@ def test_fsck_is_not_confused_by_work(engine, table, client, xid):
     at_once(4, work)
 
 
+@pytest.mark.slow
+def test_the_last_of_many_tables(engine, client, xid):
+    client.begin(f"{xid}.wide").ok(201)
+    for number in range(101):
+        table = engine.make(f"t{number}", "k UInt8", "ENGINE = MergeTree ORDER BY k")
+        client.write(f"{xid}.wide", f"INSERT INTO {table} VALUES (1)").ok()
+    client.prepare(f"{xid}.wide").ok()
+    assert listed(client, table="t100") == ["wide"]
+
+
 @pytest.mark.parametrize("store_name", ["sqlite"])
 def test_a_record_that_cannot_be_read(engine, table, node, client, xid):
     """One damaged record keeps nobody else from work, and is told."""
