@@ -21,7 +21,7 @@ import weakref
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
-from . import _http, _rows, _watch, errors
+from . import _http, _rows, _session, _watch, errors
 from ._error import Error
 from ._login import Login, is_async, session_of
 
@@ -158,6 +158,11 @@ class Node:
         if len({url.startswith("https:") for url in self.urls}) > 1:
             raise errors.Misuse("all nodes must have https, or none")
         self._is_one_cluster = len(self.urls) == 1
+        self._held: _session.Held = {}  # by the client's session, when we last saw it
+        self._carried: _session.Held = {}  # a worker: by the session of the transaction's client
+        if self.client is not None and self.urls[1:]:  # its node may be gone before the first begin
+            with contextlib.suppress(Error):
+                self._read_session(self.url)
 
     def detached(self) -> Node:
         """The same node, on connections that are opened by the process that uses them."""
@@ -165,6 +170,12 @@ class Node:
         vars(node).update(vars(self), _session_id=self._session())
         if self.client is not None:
             node.client, node._client_login = None, Login.of(self.client)
+        return node
+
+    def carrying(self, held: _session.Held) -> Node:
+        """The same node for a worker, whose writes get what another client's session holds."""
+        node = object.__new__(type(self))
+        vars(node).update(vars(self), _carried=held)
         return node
 
     def __getstate__(self) -> Json:
@@ -195,11 +206,22 @@ class Node:
     def _login_of_client(self) -> Login | None:
         return self._client_login if self.client is None else Login.of(self.client)
 
-    def query_with(self, query: Callable[[HttpClient], T]) -> T:
-        """Calls `query` with a client of a node that answers. Only if `connect` returns one."""
-        return self._read(
-            lambda url: self._watched(url, functools.partial(query, cast("HttpClient", self._client_at(url))))
-        )
+    def query_with(self, query: Callable[[HttpClient, dict[str, object]], T]) -> T:
+        """Calls `query` with a client of a node that answers, and the settings that give it the session's database.
+
+        Only if `connect` returns a client.
+        """
+
+        def attempt(url: str) -> T:
+            client, session = cast("HttpClient", self._client_at(url)), self._session_at(url)
+            held = self._held_at(url)
+            settings: dict[str, object] = {"database": held["database"][0]} if "database" in held else {}
+            if session:
+                settings["session_id"] = session
+            with _turn_in(session):
+                return self._watched(url, functools.partial(query, client, settings))
+
+        return self._read(attempt)
 
     def _read(self, attempt: Callable[[str], T]) -> T:
         """A request through clickhouse-connect. It passes once by each server that has no tables yet."""
@@ -281,29 +303,54 @@ class Node:
     def write(self, rows: _rows.Rows, parameters: Mapping[str, object]) -> None:
         """The transaction is named in the URL, and never on the client."""
         client = self.connect()
-        defaults = {**client.params, "database": client.database} if client else {}
-        parameters = {**defaults, **parameters, "query": rows.query, "query_id": None}
-        # Rows stay outside the session, so that threads can send them at the same time.
-        session = (parameters.get("session_id") or self._session()) if rows.is_query else None
-        parameters["session_id"] = session
+        defaults = {name: value for name, value in client.params.items() if name != "session_id"} if client else {}
+        if client and client.database:
+            defaults["database"] = client.database
         headers = {"Content-Type": "application/octet-stream"} | (
             {"Content-Encoding": rows.encoding} if rows.encoding else {}
         )
 
         def send(url: str) -> _http.Answer:
+            given = {**defaults, **self._held_at(url), "session_id": self._session_at(url), **parameters}
+            given |= {"query": rows.query, "query_id": None}
             try:
-                return self._send("POST", url, "/", parameters, headers, rows.body(), is_long=rows.is_query)
+                with contextlib.ExitStack() as turn:
+                    turn.enter_context(_turn_in(given["session_id"]))
+                    if not rows.is_query:  # chxad only looks at the session, so threads send rows at the same time
+                        turn.close()
+                    return self._send("POST", url, "/", given, headers, rows.body(), is_long=rows.is_query)
             except Error as error:
                 if rows.failure:
                     raise rows.failure from None
                 rows.maybe_staged |= not error.outcome_known
                 raise
 
-        with _turn_in(session):
-            answer = self._request(self._moving(str(parameters["chxa_txn"]), send))
+        answer = self._request(self._moving(str(parameters["chxa_txn"]), send))
         summary = answer.headers.get("x-clickhouse-summary")
         if summary and rows.count is None:
             rows.count = int(json.loads(summary)["written_rows"])
+
+    def held(self) -> _session.Held:
+        """What the client's session holds. After a fail-over: what it held before."""
+        if self._session() and self.url == self.urls[0]:
+            self._read(self._read_session)
+        return self._held
+
+    def _read_session(self, url: str) -> None:
+        if session := self._session_at(url):
+            with _turn_in(session):
+                self._held = _session.read(
+                    self._connect_once(url),
+                    session,
+                    lambda parameters: self._send("POST", url, "/", parameters, {}, _session.QUERY).data,
+                )
+
+    def _session_at(self, url: str) -> str | None:
+        return self._session() if url == self.urls[0] else None
+
+    def _held_at(self, url: str) -> _session.Held:
+        """What a request to this node must bring along."""
+        return self._carried if self._session_at(url) else self._held | self._carried
 
     def _session(self) -> str | None:
         """The client's session. A forked process must not share it."""
@@ -416,7 +463,7 @@ class Node:
             for name, value in parameters.items()
             if value is not None
         }
-        node, target = url, f"{url}{path}?{urllib.parse.urlencode(given)}"
+        node, target = url, f"{url}{path}?{urllib.parse.urlencode(given, doseq=True)}"
         try:
             client = self._connect_once(url)
         except Exception as refusal:

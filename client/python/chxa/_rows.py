@@ -9,7 +9,6 @@ import datetime
 import decimal
 import hashlib
 import io
-import secrets
 import tempfile
 import uuid
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -41,7 +40,7 @@ class Rows:
     digest: str = ""
     failure: Exception | None = None  # why they could not be read
     maybe_staged: bool = False  # the answer to an attempt was lost
-    is_query: bool = False  # ClickHouse computes the rows: in the user's session, and perhaps for hours
+    is_query: bool = False  # ClickHouse computes the rows, and may keep the user's session busy for hours
 
     def without_rows(self) -> Rows:
         """An INSERT that needs the same grants as this one."""
@@ -144,12 +143,8 @@ def native(client: HttpClient, table: str, data: Any, **options: Any) -> Rows:
     from clickhouse_connect.driver.exceptions import OperationalError
     from clickhouse_connect.driver.transform import NativeTransform
 
-    # A session runs one query at a time, and other threads may use the client's.
-    session = {"session_id": f"chxa-{secrets.token_hex(12)}", "session_timeout": 1}
     try:
-        context = client.create_insert_context(
-            table, data=data, settings=session if "session_id" in client.params else None, **options
-        )
+        context = client.create_insert_context(table, data=data, **options)
     except OperationalError as error:
         raise errors.Unreachable(f"cannot describe {table}: {error}") from error
 

@@ -86,7 +86,7 @@ class Transaction(Writer):
     """
 
     def __init__(self, node: Node, xid: str, sink: str, epoch: int, quorum: int) -> None:
-        super().__init__(node, xid, epoch)
+        super().__init__(node, xid, epoch, node.held())
         self.rows: int | None = None  # as the node counted them, from the prepare or the commit on
         self._sink, self._quorum = sink, quorum
         self._phase = Phase.OPEN
@@ -180,6 +180,11 @@ class Transaction(Writer):
         """Adds their writes to ours. A write without a receipt must not be committed: its task may have run again."""
         receipts = self._receipts.collect()
         self._writes |= {(write_id, digest) for write_id, digest in receipts if digest}
+        if receipts and self._node.held() != self._held:
+            raise errors.Misuse(
+                f"the client's session has changed since {self.xid} began, and its workers did not see that; "
+                f"roll it back. Send USE and SET before the transaction"
+            )
         record = None if self.replay else self._node.find(self.xid)
         if record is None or record["state"] != "Initialized":
             return

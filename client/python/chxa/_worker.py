@@ -6,6 +6,7 @@ from __future__ import annotations
 import os
 import re
 import secrets
+import urllib.parse
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
@@ -19,12 +20,13 @@ if TYPE_CHECKING:
     from clickhouse_connect.driver.client import Client
 
 WRITE_ID_PREFIX = "worker."
-_TICKET = re.compile(r"chxa1/(write|batch|compare|skip)/([\w.:-]+)/(\d+)/([\w.]+)", re.ASCII)
+_TICKET = re.compile(r"chxa1/(write|batch|compare|skip)/([\w.:-]+)/(\d+)/([\w.]+)(?:/(\S+))?", re.ASCII)
 
 
 def make_ticket(writer: Writer, receipts: Receipts, batch: bool) -> str:
     mode = ("compare" if writer._compare else "skip") if writer.replay else ("batch" if batch else "write")
-    return f"chxa1/{mode}/{writer.xid}/{writer._epoch}/{receipts.xid}"
+    held = f"/{urllib.parse.urlencode(writer._held, doseq=True)}" if writer._held else ""
+    return f"chxa1/{mode}/{writer.xid}/{writer._epoch}/{receipts.xid}{held}"
 
 
 class Worker(Writer):
@@ -34,8 +36,10 @@ class Worker(Writer):
         found = _TICKET.fullmatch(ticket) if isinstance(ticket, str) else None
         if found is None:
             raise errors.Misuse(f"{ticket!r} is not the `ticket` of a transaction")
-        mode, xid, epoch, receipts_xid = found.groups()
-        super().__init__(node, xid, int(epoch))
+        mode, xid, epoch, receipts_xid, encoded = found.groups("")
+        held = urllib.parse.parse_qs(encoded, keep_blank_values=True)
+        node = node.carrying(held)
+        super().__init__(node, xid, int(epoch), held)
         self.ticket = ticket
         self.replay, self._compare, self._batch = mode in ("compare", "skip"), mode != "skip", mode == "batch"
         self._receipts = Receipts(node, xid, receipts_xid)

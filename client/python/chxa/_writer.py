@@ -8,7 +8,7 @@ import threading
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from . import _rows, errors
+from . import _rows, _session, errors
 from ._error import Error
 from ._names import as_id
 from ._node import Node
@@ -61,10 +61,11 @@ class Writer:
     insert at the same time.
     """
 
-    def __init__(self, node: Node, xid: str, epoch: int) -> None:
+    def __init__(self, node: Node, xid: str, epoch: int, held: _session.Held) -> None:
         self.xid = xid
         self.replay = False  # an earlier run has written these rows; the inserts send nothing
         self._node, self._epoch = node, epoch
+        self._held = held  # by the session of the transaction's client, at the begin
         self._compare = True  # a replay needs the digests of its rows
         self._lock = threading.Lock()
         self._running = 0  # inserts
@@ -85,7 +86,7 @@ class Writer:
         """Stages rows of Python values."""
         client = self._client()
         rows = self._node.query_with(
-            lambda client: _rows.native(
+            lambda client, in_session: _rows.native(
                 client,
                 table,
                 data,
@@ -93,6 +94,7 @@ class Writer:
                 database=database,
                 column_type_names=column_type_names,
                 column_oriented=column_oriented,
+                settings=in_session,
             )
         )
         if rows.count or _removes_rows(client, settings):
@@ -224,7 +226,8 @@ class Writer:
         given_id = None if name is None else GIVEN_ID_PREFIX + as_id("the write_id", name, _WRITE_ID_LENGTH_MAX)
         # The same bytes are other rows in another database, or under other settings.
         client = self._node.connect()
-        rows.context = repr((client and client.database, sorted((k, str(v)) for k, v in (settings or {}).items())))
+        database = self._held["database"][0] if "database" in self._held else client and client.database
+        rows.context = repr((database, sorted((k, str(v)) for k, v in (settings or {}).items())))
         with self._counted():
             write_id = self._admit(given_id)
             try:
