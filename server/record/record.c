@@ -139,6 +139,7 @@ void chxa_write_clear(struct chxa_write *write)
         return;
     chxa_target_clear(&write->target);
     free_texts(write_fields, write);
+    chxa_shares_clear(&write->sent);
     for (size_t i = 0; write->parts && i < write->n_parts; i++)
         chxa_part_clear(&write->parts[i]);
     free(write->parts);
@@ -160,6 +161,17 @@ void chxa_record_clear(struct chxa_record *record)
     chxa_writes_free(record->writes, record->n_writes);
     free(record->discarded);
     *record = (struct chxa_record){0};
+}
+
+bool chxa_write_set_shares(struct chxa_write *write, const char *text)
+{
+    struct chxa_shares sent = {0};
+    if (text && !chxa_shares_parse(text, &sent))
+        return false;
+    chxa_shares_clear(&write->sent);
+    write->sent = sent;
+    mem_replace(&write->shares, text);
+    return true;
 }
 
 /* Returns NULL if n is 0. */
@@ -768,7 +780,8 @@ static bool read_write(json_t *json, struct chxa_write *write)
         return chxa_summary_read(json, write) && write_is_good(write);
     bool good = read_fields(write_fields, json, write) &&
                 read_format(json) == write_format(write) && read_roots(json, &write->target) &&
-                read_parts(json, write) && write_is_good(write);
+                read_parts(json, write) && write_is_good(write) &&
+                (write->shares == NULL || chxa_shares_parse(write->shares, &write->sent));
     if (good && write->by_statement && write->view == NULL)
         overwrite_note_statement(write);
     return good;

@@ -13,6 +13,7 @@
 #include "proto/causes.h"
 #include "proto/states.h"
 #include "proto/text.h"
+#include "record/record_share.h"
 
 #include <jansson.h>
 #include <stdbool.h>
@@ -67,7 +68,8 @@ struct chxa_write {
     struct chxa_target target;
     struct chxa_part *parts;
     size_t n_parts;
-    uint64_t parts_dropped; /* in a summary (record_summary.h): how many parts it had */
+    struct chxa_shares sent; /* `shares`, parsed: see chxa_write_set_shares */
+    uint64_t parts_dropped;  /* in a summary (record_summary.h): how many parts it had */
 };
 
 #define CHXA_LISTED_TABLES_MAX 100u         /* in the field `tables` */
@@ -127,6 +129,10 @@ static inline bool chxa_record_has_cause(const struct chxa_record *record, unsig
 /* Each replaces one of the two reasons, with its causes. Only a restore gives a reason that has any. */
 void chxa_record_set_reason(struct chxa_record *record, struct chxa_reason reason);
 void chxa_record_give_reason(struct chxa_record *record, const char *text, unsigned causes);
+
+/* Replaces `shares` and `sent`. text NULL: it has none. Returns false, and changes nothing, if the
+ * text does not parse. */
+bool chxa_write_set_shares(struct chxa_write *write, const char *text);
 
 /* A deep copy, without the writes. */
 void chxa_record_copy(const struct chxa_record *from, struct chxa_record *ret);

@@ -54,26 +54,20 @@ bool chxa_is_share(const struct chxa_record *record, const char *write_id)
            strncmp(write_id + strlen(SHARE), record->token, CHXA_TOKEN_BYTES) == 0;
 }
 
-/* Returns the shares that a client's write names, or NULL. A write that is a share itself gives
- * NULL: it may have caused shares too, but the client's write names those if they count. */
-static json_t *shares_of(const struct chxa_record *root, const struct chxa_write *write)
+struct chxa_shares chxa_shares_of(const struct chxa_record *root, const struct chxa_write *write)
 {
-    return write->shares && !chxa_is_share(root, write->write_id)
-               ? json_loads(write->shares, 0, NULL)
-               : NULL;
+    bool counts = write->sent.n && !write->dropped && !chxa_is_share(root, write->write_id);
+    return counts ? write->sent : (struct chxa_shares){0};
 }
 
 json_t *chxa_shares_at(const struct chxa_record *root, const char *node)
 {
     json_t *ids = json_array();
     for (size_t i = 0; i < root->n_writes; i++) {
-        json_t *shares = shares_of(root, &root->writes[i]);
-        for (size_t j = 0; j < json_array_size(shares); j++) {
-            const json_t *share = json_array_get(shares, j);
-            if (strcmp(member_text(share, "node"), node) == 0)
-                json_array_append_new(ids, json_string(member_text(share, "id")));
-        }
-        json_decref(shares);
+        const struct chxa_shares shares = chxa_shares_of(root, &root->writes[i]);
+        for (size_t j = 0; j < shares.n; j++)
+            if (strcmp(shares.items[j].node, node) == 0)
+                json_array_append_new(ids, json_string(shares.items[j].id));
     }
     return ids;
 }
@@ -107,26 +101,24 @@ static void add_shard(json_t *shards, int64_t shard)
         json_array_insert_new(shards, at, json_integer(shard));
 }
 
-static void add_total(json_t *branch, const json_t *share, const char *name)
+static void add_total(json_t *branch, const char *name, uint64_t more)
 {
-    json_integer_set(json_object_get(branch, name),
-                     member_number(branch, name) + member_number(share, name));
+    json_integer_set(json_object_get(branch, name), member_number(branch, name) + (int64_t)more);
 }
 
 json_t *chxa_branches_sum(const struct chxa_record *root)
 {
     json_t *branches = json_array();
     for (size_t i = 0; chxa_record_is_root(root) && i < root->n_writes; i++) {
-        json_t *shares = shares_of(root, &root->writes[i]);
-        for (size_t j = 0; j < json_array_size(shares); j++) {
-            const json_t *share = json_array_get(shares, j);
-            json_t *branch = branch_at(branches, root, member_text(share, "node"));
-            add_shard(json_object_get(branch, "shards"), member_number(share, "shard"));
-            add_total(branch, share, "rows");
-            add_total(branch, share, "bytes");
-            add_total(branch, share, "parts");
+        const struct chxa_shares shares = chxa_shares_of(root, &root->writes[i]);
+        for (size_t j = 0; j < shares.n; j++) {
+            const struct chxa_share *share = &shares.items[j];
+            json_t *branch = branch_at(branches, root, share->node);
+            add_shard(json_object_get(branch, "shards"), (int64_t)share->shard);
+            add_total(branch, "rows", share->rows);
+            add_total(branch, "bytes", share->bytes);
+            add_total(branch, "parts", share->parts);
         }
-        json_decref(shares);
     }
     return branches;
 }

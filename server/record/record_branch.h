@@ -11,13 +11,7 @@
  *   copy    The same parts at the node of another replica (op/copies/copies.h): a branch whose
  *           `copy_of` is the holder's xid. No root lists it.
  *
- * A client's write names all its shares in `shares`, those at the root's own node too:
- *   [{"node": "n2", "id": "share.<token>.…", "shard": 2, "rows": 10, "bytes": 990, "parts": 1}]
- * Each also has its "table" and the "partitions" with its rows. The share of an overwrite has
- * "overwrites", which is "written" or "" (op/shards/share_overwrite.h). A share with "format": 2 has
- * "views": {table: partitions}. One with "format": 3 also has "combining": [table], for the engines
- * that combine rows. One with "format": 4 also has "replicas" (op/shards/share_replicas.h). Earlier
- * releases pass over these keys. The share of a DELETE has "format": 5 and "deletes": true.
+ * A client's write names all its shares in `shares` (record_share.h), those at the root's own node too.
  * The root's `branches` sums them by node. The entry of the root's own node has the root's xid:
  *   [{"xid": "branch.<token>.n2", "node": "n2", "shards": [2], "rows": 10, "bytes": 990, …}]
  *
@@ -36,11 +30,6 @@
 
 #define CHXA_TOKEN_BYTES 32u /* lower-case hex */
 
-#define CHXA_SHARE_FORMAT_WITH_VIEWS     2
-#define CHXA_SHARE_FORMAT_WITH_COMBINING 3
-#define CHXA_SHARE_FORMAT_WITH_REPLICAS  4
-#define CHXA_SHARE_FORMAT_WITH_DELETES   5
-
 static inline bool chxa_record_is_root(const struct chxa_record *record)
 {
     return record->token && record->parent == NULL;
@@ -57,6 +46,9 @@ char *chxa_share_prefix(const char *token);
 bool chxa_is_share(const struct chxa_record *record, const char *write_id);
 /* True if it has the form of one, with any token. */
 bool chxa_looks_like_share(const char *write_id);
+/* Returns the write's shares if they count, and else none. A write that is a share itself may have
+ * caused shares too, but the client's write names those if they count. */
+struct chxa_shares chxa_shares_of(const struct chxa_record *root, const struct chxa_write *write);
 /* Returns an array with the ids of the shares that count at the node. The root must have its
  * writes. */
 json_t *chxa_shares_at(const struct chxa_record *root, const char *node);

@@ -58,18 +58,20 @@ const struct chxa_write *delete_find(const struct chxa_record *record,
     return NULL;
 }
 
-/* Adds a share's tables to two sets. One without rows of a client has those of a view. */
-static void note_share(const struct chxa_record *root, const json_t *share, json_t *filled,
-                       json_t *deleted)
+/* Adds a share's tables to two sets. One without rows of a client has those of a view. With a DELETE,
+ * the prepare refuses a share that does not say where its rows are (op/shards/share_overwrite.h). */
+static void note_share(const struct chxa_record *root, const struct chxa_share *share,
+                       json_t *filled, json_t *deleted)
 {
-    const char *table = member_text(share, "table");
-    if (member_true(share, "deletes"))
-        json_object_set_new(deleted, table, json_true());
-    if (strcmp(member_text(share, "node"), root->owner) == 0)
+    if (share->table == NULL || share->partitions == NULL)
         return;
-    json_object_update(filled, json_object_get(share, "views"));
-    if (member_number(share, "rows") == 0 && *member_text(share, "partitions"))
-        json_object_set_new(filled, table, json_true());
+    if (share->deletes)
+        json_object_set_new(deleted, share->table, json_true());
+    if (strcmp(share->node, root->owner) == 0)
+        return;
+    json_object_update(filled, share->views);
+    if (share->rows == 0 && *share->partitions)
+        json_object_set_new(filled, share->table, json_true());
 }
 
 json_t *delete_missed_views(const struct chxa_record *root)
@@ -78,13 +80,9 @@ json_t *delete_missed_views(const struct chxa_record *root)
     json_t *deleted = json_object();
     json_t *missed = json_array();
     for (size_t i = 0; i < root->n_writes; i++) {
-        const struct chxa_write *write = &root->writes[i];
-        if (write->shares == NULL || write->dropped || chxa_is_share(root, write->write_id))
-            continue;
-        json_t *shares = json_loads(write->shares, 0, NULL);
-        for (size_t j = 0; j < json_array_size(shares); j++)
-            note_share(root, json_array_get(shares, j), filled, deleted);
-        json_decref(shares);
+        const struct chxa_shares shares = chxa_shares_of(root, &root->writes[i]);
+        for (size_t j = 0; j < shares.n; j++)
+            note_share(root, &shares.items[j], filled, deleted);
     }
     for (void *at = json_object_iter(filled); at; at = json_object_iter_next(filled, at))
         if (json_object_get(deleted, json_object_iter_key(at)) == NULL)

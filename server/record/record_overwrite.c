@@ -205,12 +205,12 @@ bool overwrite_has_rows_in(const struct chxa_write *entry, const char *list)
     json_t *ids = mem_made(json_object());
     bool has = false;
     add_parts(ids, entry, NULL);
-    json_t *shares = entry->shares ? json_loads(entry->shares, 0, NULL) : NULL;
-    for (size_t i = 0; i < json_array_size(shares); i++)
-        overwrite_ids_add(ids, member_text(json_array_get(shares, i), "partitions"));
+    for (size_t i = 0; i < entry->sent.n; i++) {
+        const char *partitions = entry->sent.items[i].partitions;
+        overwrite_ids_add(ids, partitions ? partitions : list);
+    }
     for (void *at = json_object_iter(ids); at && !has; at = json_object_iter_next(ids, at))
         has = chxa_has_word(list, json_object_iter_key(at), strncmp);
-    json_decref(shares);
     json_decref(ids);
     return has;
 }

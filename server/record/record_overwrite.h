@@ -57,7 +57,7 @@ int overwrite_check(const struct chxa_record *record, struct error *error);
 int overwrite_check_kept(const struct chxa_record *record, const json_t *names,
                          struct error *error);
 
-/* True if the entry, or one of its shares, has rows for a partition of the list. */
+/* True if the entry, or one of its shares, has rows for a partition of the list, or may have. */
 bool overwrite_has_rows_in(const struct chxa_write *entry, const char *list);
 /* True if the commit would replace some partitions of the entry's table, and append none of the
  * entry's parts. */

@@ -117,6 +117,25 @@ def test_shards_of_two_releases(engine_name, store_name, start_shards, place):
     assert sharded_days.held_by(shards, "t") == [{(1, 1): 1, **days.old(3)}] * 2
 
 
+@pytest.mark.parametrize("revision", released.REVISIONS[2:])  # since 0.2.0, which brought shards
+def test_the_shares_of_a_release(engine_name, store_name, start_shards, revision):
+    """All nodes stop. One transaction is prepared then, and one is open."""
+    shards = start_shards(kind=released.kind(revision))
+    insert = f"INSERT INTO {shards.make('t', 'k UInt32')} FORMAT TSV"
+    client = old_data.PlainClient(shards.nodes[0].url)
+    for xid in ("prepared", "open"):
+        client.begin(xid).ok(201)
+        until(lambda xid=xid: client.write(xid, insert, b"0\n1\n2\n").status == 200)
+    client.prepare("prepared").ok()
+    shards.nodes[1].stop()
+    for node in shards.nodes:
+        restart_as(node, None)
+    client = Client(shards.nodes[0].url)
+    until(lambda: client.write("open", insert, b"3\n").code != "MEMBER_UNAVAILABLE")
+    assert [client.commit(xid).ok()["rows"] for xid in ("prepared", "open")] == [3, 4]
+    assert shards.counts("t_local") == [4, 3]
+
+
 @pytest.mark.parametrize("revision", ["7a0c8d8", released.REVISIONS[-2]])
 def test_a_node_does_not_join_an_older_one(revision, engine, other, node_of, tree):
     old, new = node_of(other, "old"), node_of(engine)

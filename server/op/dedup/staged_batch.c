@@ -19,11 +19,7 @@ static const char *user_of(const struct chxa_record *record)
 /* True if the write sends rows to shards, and is not an overwrite. */
 static bool appends_to_shards(const struct chxa_write *write)
 {
-    json_t *shares = json_loads(write->shares, 0, NULL);
-    const json_t *first = json_array_get(shares, 0);
-    bool appends = first && json_object_get(first, "overwrites") == NULL;
-    json_decref(shares);
-    return appends;
+    return write->sent.n && write->sent.items[0].overwrites == NULL;
 }
 
 /* Returns the entry whose parts or shares identify the batch: the target's, or behind a Null table
@@ -53,15 +49,13 @@ static const struct chxa_write *own_share(const struct chxa_record *record)
     return NULL;
 }
 
-/* True unless some rows go on through a second Distributed table. */
+/* True if no rows go on through a second Distributed table. */
 static bool has_one_hop(const struct chxa_write *write)
 {
-    json_t *shares = json_loads(write->shares, 0, NULL);
+    const struct chxa_share *shares = write->sent.items;
     bool has_one = true;
-    for (size_t i = 1; i < json_array_size(shares); i++)
-        has_one &= strcmp(member_text(json_array_get(shares, i), "table"),
-                          member_text(json_array_get(shares, 0), "table")) == 0;
-    json_decref(shares);
+    for (size_t i = 0; has_one && i < write->sent.n; i++)
+        has_one = shares[i].table && strcmp(shares[i].table, shares[0].table) == 0;
     return has_one;
 }
 

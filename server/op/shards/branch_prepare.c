@@ -34,12 +34,10 @@ static char *token_in_shares(const struct chxa_record *record)
 {
     char *token = NULL;
     for (size_t i = 0; token == NULL && i < record->n_writes; i++) {
-        const char *text = record->writes[i].shares;
-        json_t *shares = text ? json_loads(text, 0, NULL) : NULL;
-        const char *dot = strchr(member_text(json_array_get(shares, 0), "id"), '.');
+        const struct chxa_shares *shares = &record->writes[i].sent;
+        const char *dot = shares->n ? strchr(shares->items[0].id, '.') : NULL;
         if (dot && strcspn(dot + 1, ".") == CHXA_TOKEN_BYTES)
             token = mem_strndup(dot + 1, CHXA_TOKEN_BYTES);
-        json_decref(shares);
     }
     return token;
 }

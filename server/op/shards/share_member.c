@@ -7,7 +7,6 @@
 #include "base/mem.h"
 #include "op/shards/peers.h"
 #include "op/shards/shards_state.h"
-#include "proto/member.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -25,16 +24,14 @@ static json_t *members_of(struct txn *txn)
         return txn->shards->members;
     txn->shards->members = mem_made(json_object());
     for (size_t i = 0; i < txn->record.n_writes; i++) {
-        const char *text = txn->record.writes[i].shares;
-        json_t *shares = text ? json_loads(text, 0, NULL) : NULL;
-        for (size_t j = 0; j < json_array_size(shares); j++) {
-            const json_t *share = json_array_get(shares, j);
-            char *key = shard_key(member_text(share, "cluster"), member_number(share, "shard"));
+        const struct chxa_shares *shares = &txn->record.writes[i].sent;
+        for (size_t j = 0; j < shares->n; j++) {
+            const struct chxa_share *share = &shares->items[j];
+            char *key = shard_key(share->cluster, (int64_t)share->shard);
             if (json_object_get(txn->shards->members, key) == NULL)
-                json_object_set(txn->shards->members, key, json_object_get(share, "node"));
+                json_object_set_new(txn->shards->members, key, json_string(share->node));
             free(key);
         }
-        json_decref(shares);
     }
     return txn->shards->members;
 }

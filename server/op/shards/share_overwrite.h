@@ -18,7 +18,8 @@
 json_t *shares_written(const struct chxa_record *root);
 
 /* INVALID_REQUEST if a node has rows for an overwritten table, but does not overwrite it. Another
- * replica's REPLACE might remove them. */
+ * replica's REPLACE might remove them. Likewise if a transaction that removes rows has a share that does
+ * not say where its rows are. */
 int shares_check_overwrites(const struct chxa_record *root, struct error *error);
 
 #endif

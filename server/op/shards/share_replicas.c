@@ -72,15 +72,9 @@ int replicas_check(const struct chxa_record *root, json_t *own, struct error *er
     json_t *tables = mem_made(json_object());
     add_node(tables, root->owner, own);
     for (size_t i = 0; i < root->n_writes; i++) {
-        const struct chxa_write *write = &root->writes[i];
-        if (write->shares == NULL || write->dropped || chxa_is_share(root, write->write_id))
-            continue;
-        json_t *shares = json_loads(write->shares, 0, NULL);
-        for (size_t j = 0; j < json_array_size(shares); j++) {
-            const json_t *share = json_array_get(shares, j);
-            add_node(tables, member_text(share, "node"), json_object_get(share, "replicas"));
-        }
-        json_decref(shares);
+        const struct chxa_shares shares = chxa_shares_of(root, &root->writes[i]);
+        for (size_t j = 0; j < shares.n; j++)
+            add_node(tables, shares.items[j].node, shares.items[j].replicas);
     }
     int code = 0;
     for (void *at = json_object_iter(tables); at && !code; at = json_object_iter_next(tables, at))

@@ -125,7 +125,7 @@ json_t *share_answer(const struct txn *txn, const struct txn_target *target,
         add_overwritten(overwritten, graph, entry);
         add_view(views, table, entry);
         if (entry->shares)
-            shares = mem_made(json_loads(entry->shares, 0, NULL));
+            shares = json_incref(entry->sent.json);
     }
     return mem_made(json_pack(
         "{s:I,s:I,s:o,s:I,s:b,s:b,s:b,s:I,s:I,s:b,s:o,s:o,s:o,s:o,s:s*}", "bytes",

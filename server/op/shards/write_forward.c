@@ -566,13 +566,11 @@ bool forward_start(struct forward *forward, forward_cb *done, void *arg)
 
 void forward_add_totals(struct chxa_write *shown)
 {
-    json_t *shares = json_loads(shown->shares, 0, NULL);
-    for (size_t i = 0; i < json_array_size(shares); i++) {
-        const json_t *share = json_array_get(shares, i);
-        if (member_number(share, "rows")) {
-            shown->bytes += (uint64_t)member_number(share, "bytes");
-            shown->parts_dropped += (uint64_t)member_number(share, "parts");
+    for (size_t i = 0; i < shown->sent.n; i++) {
+        const struct chxa_share *share = &shown->sent.items[i];
+        if (share->rows) {
+            shown->bytes += share->bytes;
+            shown->parts_dropped += share->parts;
         }
     }
-    json_decref(shares);
 }

@@ -62,7 +62,7 @@ int forward_list(struct forward *forward, size_t i, struct scratch *outbox, cons
                  uint64_t *ret_rows, struct error *error);
 
 /* The error names shard and node, and may be moved out. spoiled: retire the outboxes. shares: an
- * array as in record/record_branch.h; valid during the call. */
+ * array as in record/record_share.h; valid during the call. */
 typedef void forward_cb(void *arg, struct error *error, bool spoiled, const json_t *shares);
 /* Sends all shares. Returns false, without calling done, if the outboxes got no rows. */
 bool forward_start(struct forward *forward, forward_cb *done, void *arg);

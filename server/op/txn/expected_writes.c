@@ -116,7 +116,7 @@ void expected_writes_drop_others(struct txn *txn, const json_t *names)
         if (chxa_is_share(record, write->write_id) || json_object_get(names, write->write_id))
             continue;
         write->dropped = txn->has_dropped = true;
-        mem_replace(&write->shares, NULL);
+        chxa_write_set_shares(write, NULL);
     }
 }
 

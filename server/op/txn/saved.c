@@ -246,7 +246,7 @@ void saved_stand_alone(struct chxa_record *record)
         struct chxa_write *write = &record->writes[i];
         if (write->shares && write->n_parts == 0)
             write->rows = 0;
-        mem_replace(&write->shares, NULL);
+        chxa_write_set_shares(write, NULL);
     }
 }
 

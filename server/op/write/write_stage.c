@@ -311,11 +311,15 @@ static void forwarded(void *arg, struct error *error, bool spoiled, const json_t
     struct coord_write *write = arg;
     struct op *op = &write->op;
     write->retire = spoiled;
+    char *text = mem_made(json_dumps(shares, JSON_COMPACT));
     int code = error->code;
     if (code)
         error_move(&op->error, error);
-    else
-        write->write.shares = mem_made(json_dumps(shares, JSON_COMPACT));
+    else if (!chxa_write_set_shares(&write->write, text))
+        code = error_set(&op->error, CHXA_E_MEMBER_UNAVAILABLE,
+                         "a shard's node has listed its rows in a form that this chxad cannot "
+                         "read: upgrade this node");
+    free(text);
     if (code || write_check_unseen_on_shards(write))
         write_unstage(write);
     else

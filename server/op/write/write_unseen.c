@@ -209,6 +209,8 @@ static int report_missed_rows(struct coord_write *write, const json_t *read, con
 static int check_path(struct coord_write *write, const json_t *read, const char *path)
 {
     int code = 0;
+    if (strstr(path, member_text(read, "table")) == NULL) /* spares most shares the splitting */
+        return 0;
     for (const char *dot = strchr(path, '.'); code == 0 && dot; dot = strchr(dot + 1, '.')) {
         char *database = mem_strndup(path, (size_t)(dot - path));
         if (may_read_table(read, database, dot + 1))
@@ -218,30 +220,25 @@ static int check_path(struct coord_write *write, const json_t *read, const char 
     return code;
 }
 
-/* True if the JSON text of the shares may name the read's table. This quick test spares most writes
- * the parsing of all earlier shares. */
-static bool may_name(const char *shares, const json_t *read)
-{
-    return shares && (strstr(shares, member_text(read, "table")) || strchr(shares, '\\'));
-}
-
 /* Reports missed rows if the read may be of a table that a write has filled on a shard, directly or
- * through views. `text` has that write's shares as JSON. */
-static int check_shares(struct coord_write *write, const json_t *read, const char *text)
+ * through views. */
+static int check_shares(struct coord_write *write, const json_t *read,
+                        const struct chxa_shares *shares)
 {
-    json_t *shares = may_name(text, read) ? json_loads(text, 0, NULL) : NULL, *partitions;
     int code = 0;
-    for (size_t i = 0; code == 0 && i < json_array_size(shares); i++) {
-        const json_t *share = json_array_get(shares, i);
-        json_t *views = json_object_get(share, "views");
+    for (size_t i = 0; code == 0 && i < shares->n; i++) {
+        const struct chxa_share *share = &shares->items[i];
         const char *path;
-        if (!member_matches(read, "node", member_text(share, "node")))
+        json_t *partitions;
+        if (!member_matches(read, "node", share->node))
             continue;
-        code = check_path(write, read, member_text(share, "table"));
-        json_object_foreach (views, path, partitions)
+        code = share->table ? check_path(write, read, share->table)
+                            : report_missed_rows(write, read, member_text(read, "database"),
+                                                 member_text(read, "table"),
+                                                 "an older release has not noted the table");
+        json_object_foreach (share->views, path, partitions)
             code = code ? code : check_path(write, read, path);
     }
-    json_decref(shares);
     return code;
 }
 
@@ -258,7 +255,7 @@ static int check_entry(struct coord_write *write, const json_t *read,
         why = target->n_roots ? lacks_preview(write, read, target->database, target->table) : "";
     if (why && report_missed_rows(write, read, target->database, target->table, why))
         return write->op.error.code;
-    return check_shares(write, read, entry->shares);
+    return check_shares(write, read, &entry->sent);
 }
 
 /* Checks each of the write's reads against all earlier writes. Only the root does that, and a share

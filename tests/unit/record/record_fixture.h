@@ -68,6 +68,8 @@ static inline struct chxa_write fixture_write(void)
         .n_parts = 2,
     };
     mem_replace(&write.view, NULL);
+    chxa_write_set_shares(&write, "[{\"node\":\"n2\",\"id\":\"share.1\",\"cluster\":\"main\","
+                                  "\"shard\":2,\"rows\":10,\"bytes\":990,\"parts\":1}]");
     mem_replace(&write.overwrite, NULL);
     mem_replace(&write.condition, NULL);
     write.awaits_active = write.by_statement = false;

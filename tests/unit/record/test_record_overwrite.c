@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The values of an overwrite, and the formats that keep it from nodes which would append it.
+ * The values of an overwrite, and its stored formats.
  */
 #include "record/record_overwrite.h"
 

@@ -58,18 +58,20 @@ json_t *footprint_here(const struct chxa_record *record)
 }
 
 /* Adds the partitions that a share fills and replaces, in its table and in those of its views.
- * `value` is the `overwrite` of the share's write. */
-static void add_share(json_t *footprint, const json_t *share, const char *value,
+ * `value` is the `overwrite` of the share's write. A share without a table is only in the footprint
+ * of its own node. */
+static void add_share(json_t *footprint, const struct chxa_share *share, const char *value,
                       const json_t *written)
 {
-    bool replaces = value && json_object_get(share, "overwrites");
+    if (share->table == NULL)
+        return;
+    bool replaces = value && share->overwrites;
     if (replaces && strcmp(value, OVERWRITE_WRITTEN) == 0)
-        value = member_text(written, member_text(share, "id"));
+        value = member_text(written, share->id);
     else if (replaces && strcmp(value, OVERWRITE_ALL) == 0)
         value = NULL;
-    json_t *tables = mem_made(
-        json_pack("{s:O?}", member_text(share, "table"), json_object_get(share, "partitions")));
-    json_object_update(tables, json_object_get(share, "views"));
+    json_t *tables = mem_made(json_pack("{s:s?}", share->table, share->partitions));
+    json_object_update(tables, share->views);
     const char *table = NULL;
     const json_t *ids = NULL;
     json_object_foreach (tables, table, ids) {
@@ -78,14 +80,14 @@ static void add_share(json_t *footprint, const json_t *share, const char *value,
             add_partitions(footprint, table, REPLACES, value);
     }
     json_decref(tables);
-    if (member_true(share, "deletes"))
-        add_partitions(footprint, member_text(share, "table"), REPLACES, NULL);
+    if (share->deletes)
+        add_partitions(footprint, share->table, REPLACES, NULL);
 }
 
 /* Marks the share's tables in which the order of the parts decides which row wins. */
-static void mark_ordered(json_t *footprint, const json_t *share)
+static void mark_ordered(json_t *footprint, const struct chxa_share *share)
 {
-    const json_t *tables = json_object_get(share, "combining");
+    const json_t *tables = share->combining;
     for (size_t i = 0; i < json_array_size(tables); i++) {
         add_partitions(footprint, member_at(tables, i), FILLS, "");
         json_object_set_new(json_object_get(footprint, member_at(tables, i)), ORDERED, json_true());
@@ -101,15 +103,12 @@ json_t *footprint_on_shards(const struct chxa_record *record)
     json_t *nodes = chxa_branches_of(record);
     for (size_t i = 0; i < record->n_writes; i++) {
         const struct chxa_write *write = &record->writes[i];
-        if (write->shares == NULL || write->dropped || chxa_is_share(record, write->write_id))
-            continue;
-        json_t *shares = json_loads(write->shares, 0, NULL);
-        for (size_t j = 0; j < json_array_size(shares); j++) {
-            add_share(footprint, json_array_get(shares, j), write->overwrite, written);
+        const struct chxa_shares shares = chxa_shares_of(record, write);
+        for (size_t j = 0; j < shares.n; j++) {
+            add_share(footprint, &shares.items[j], write->overwrite, written);
             if (json_array_size(nodes) > 1)
-                mark_ordered(footprint, json_array_get(shares, j));
+                mark_ordered(footprint, &shares.items[j]);
         }
-        json_decref(shares);
     }
     json_decref(nodes);
     json_decref(written);

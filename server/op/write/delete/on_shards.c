@@ -209,15 +209,14 @@ static bool is_own_cluster(const struct view_graph *graph, const char *cluster)
 /* Says what is wrong if another node of this cluster gets rows for that table; malloc'd, or NULL. */
 static char *filled_elsewhere(const struct coord_write *write, const struct chxa_target *table)
 {
-    json_t *shares = json_loads(write->write.shares, 0, NULL);
     char *name = mem_printf("%s.%s", table->database, table->table);
     char *what = NULL;
-    for (size_t i = 0; what == NULL && i < json_array_size(shares); i++) {
-        const json_t *share = json_array_get(shares, i);
-        const char *node = member_text(share, "node");
-        const char *cluster = member_text(share, "cluster");
-        bool fills = strcmp(member_text(share, "table"), name) == 0 ||
-                     json_object_get(json_object_get(share, "views"), name);
+    for (size_t i = 0; what == NULL && i < write->write.sent.n; i++) {
+        const struct chxa_share *share = &write->write.sent.items[i];
+        const char *node = share->node;
+        const char *cluster = share->cluster;
+        bool fills = share->table == NULL || strcmp(share->table, name) == 0 ||
+                     json_object_get(share->views, name);
         if (fills && strcmp(node, write->op.coord->config->node) != 0 &&
             is_own_cluster(write->graph, cluster))
             what = mem_printf(
@@ -227,7 +226,6 @@ static char *filled_elsewhere(const struct coord_write *write, const struct chxa
                 name, node, cluster);
     }
     free(name);
-    json_decref(shares);
     return what;
 }
 

@@ -15,6 +15,8 @@
 /* What has happened to a table. The greater sum weighs more. */
 enum change { CHANGED = 1, HAS_ROWS = 2, LOST_ON_SHARDS = 4 };
 
+#define ANY_TABLE "" /* in the place of a table that a share does not name */
+
 struct search {
     json_t *changed; /* {"database.table": its changes} */
     char *database;
@@ -39,18 +41,16 @@ static void add_table(json_t *changed, const struct chxa_target *table, json_int
 
 /* Adds the shards' tables with these changes, if there are any, and the tables that their views have
  * filled. */
-static void add_shares(json_t *changed, const char *text, json_int_t changes)
+static void add_shares(json_t *changed, const struct chxa_shares *shares, json_int_t changes)
 {
-    json_t *shares = text ? json_loads(text, 0, NULL) : NULL;
-    for (size_t i = 0; i < json_array_size(shares); i++) {
-        const json_t *share = json_array_get(shares, i);
-        json_t *views = json_object_get(share, "views");
+    for (size_t i = 0; i < shares->n; i++) {
+        const struct chxa_share *share = &shares->items[i];
+        json_t *views = share->views;
         if (changes)
-            add_path(changed, member_text(share, "table"), changes);
+            add_path(changed, share->table ? share->table : ANY_TABLE, changes);
         for (void *at = json_object_iter(views); at; at = json_object_iter_next(views, at))
             add_path(changed, json_object_iter_key(at), HAS_ROWS);
     }
-    json_decref(shares);
 }
 
 /* Adds the tables of the batches that are not recorded yet. */
@@ -83,7 +83,7 @@ static json_t *list_changed(const struct txn *txn, const struct chxa_target *own
         json_int_t filled = is_own ? 0 : HAS_ROWS;
         if (removes || (!is_own && (entry->rows || entry->overwrite)))
             add_table(changed, &entry->target, lost | (entry->rows ? filled : 0));
-        add_shares(changed, entry->shares, lost | filled);
+        add_shares(changed, &entry->sent, lost | filled);
     }
     add_batches(changed, txn, own);
     return changed;
@@ -110,7 +110,8 @@ static void traced(void *arg, int code, struct error *error, struct view_graph *
             continue;
         char *path =
             mem_printf("%s.%s", read->database ? read->database : search->database, read->table);
-        json_int_t changes = member_number(search->changed, path);
+        json_int_t changes =
+            member_number(search->changed, path) | member_number(search->changed, ANY_TABLE);
         if (changes > worst) {
             worst = changes;
             mem_replace(&table, path);
