@@ -5,7 +5,7 @@ include(GNUInstallDirs)
 include(CMakePackageConfigHelpers)
 
 file(GLOB client_sources CONFIGURE_DEPENDS src/*.c)
-foreach(name causes causes_upgrade errors json_exact socket system_cas text)
+foreach(name causes errors json_exact socket system_cas text)
   list(APPEND client_sources ${PROJECT_SOURCE_DIR}/proto/${name}.c)
 endforeach()
 add_library(chxa_objects OBJECT ${client_sources})

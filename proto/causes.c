@@ -36,8 +36,7 @@ unsigned chxa_causes_from_json(const json_t *names)
 
 unsigned chxa_causes_of(const json_t *object)
 {
-    const json_t *names = json_object_get(object, "causes");
-    return json_is_array(names) ? chxa_causes_from_json(names) : chxa_causes_upgrade(object);
+    return chxa_causes_from_json(json_object_get(object, "causes"));
 }
 
 unsigned chxa_causes_inherited(unsigned causes)

@@ -32,8 +32,7 @@ json_t *chxa_causes_to_json(unsigned causes);
 /* Passes over a name that a later release has added. */
 unsigned chxa_causes_from_json(const json_t *names);
 
-/* The causes of a Transaction or an ErrorDetail of openapi.yaml, or of a stored record, from any
- * release. NULL has none. */
+/* The causes of a Transaction or an ErrorDetail of openapi.yaml. NULL has none. */
 unsigned chxa_causes_of(const json_t *object);
 
 /* True if the object has one of these causes. */
@@ -44,8 +43,5 @@ static inline bool chxa_has_cause(const json_t *object, unsigned causes)
 
 /* What the causes of a branch or a copy mean for the transaction that waits for it. */
 unsigned chxa_causes_inherited(unsigned causes);
-
-/* The same as chxa_causes_of, but from the object's sentences. Only for one without `causes`. */
-unsigned chxa_causes_upgrade(const json_t *object);
 
 #endif

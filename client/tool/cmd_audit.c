@@ -38,12 +38,8 @@ int tool_cmd_audit(struct tool *tool)
     json_t *answer = NULL;
     if (ask_check_id(xid) != TOOL_OK)
         return TOOL_USAGE;
-    if (ask(tool, NULL, "POST", ask_txn_path(xid, "/audit"), NULL, &answer, &error) != TOOL_OK) {
-        int rc = ask_failed(tool, xid, &error);
-        if (error.code == CHXA_ERR_ROUTE_NOT_FOUND)
-            tool_complain("an audit needs chxad 0.5.0 or newer");
-        return rc;
-    }
+    if (ask(tool, NULL, "POST", ask_txn_path(xid, "/audit"), NULL, &answer, &error) != TOOL_OK)
+        return ask_failed(tool, xid, &error);
     if (tool->document)
         json_object_update(tool->document, answer);
     else

@@ -88,7 +88,7 @@ static json_t *ask_owner(struct view *view, const json_t *record, bool is_live)
 
 static void look_up(struct view *view, json_t *record, bool is_live)
 {
-    static const char *const names[] = {"reason", "blocked", "progress"};
+    static const char *const names[] = {"reason", "causes", "blocked", "progress"};
     if (view->looked >= LOOKED_MAX)
         return;
     view->looked++;
@@ -98,8 +98,6 @@ static void look_up(struct view *view, json_t *record, bool is_live)
     for (size_t i = 0; is_same && i < sizeof names / sizeof names[0]; i++)
         if (json_object_get(whole, names[i]))
             json_object_set(record, names[i], json_object_get(whole, names[i]));
-    if (is_same) /* an older owner names none */
-        json_object_set_new(record, "causes", chxa_causes_to_json(chxa_causes_of(whole)));
 }
 
 static bool keep_branches(void *context, json_t *records)

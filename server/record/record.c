@@ -13,6 +13,7 @@
 #include "proto/errors.h"
 #include "proto/json_exact.h"
 #include "proto/member.h"
+#include "record/causes_upgrade.h"
 #include "record/record_branch.h"
 #include "record/record_delete.h"
 #include "record/record_overwrite.h"

@@ -30,7 +30,7 @@ class DeletedRows:
     def _ask(self, xid: str, body: Json) -> str:
         try:
             return str(self._node.post(f"transactions/{xid}/check-rows", body)["rows"])
-        except (errors.TxnNotFound, errors.RouteNotFound):  # the record has expired, or the node is too old
+        except errors.TxnNotFound:  # the record has expired
             return "unsure" if body else "kept"
 
     def destination(self) -> str | None:

@@ -133,7 +133,7 @@ class Node:
     ) -> None:
         self.retry_seconds = retry_seconds
         self.wait_seconds = math.inf if wait_seconds is None else wait_seconds
-        self.idle_seconds = 600.0  # the node's idle_timeout_ms; older nodes do not tell it
+        self.idle_seconds = 600.0  # the node's idle_timeout_ms, until an answer tells it
         self.client: HttpClient | None = None
         self._client_pid = os.getpid()
         self._client_login: Login | None = None  # in the place of a client

@@ -162,6 +162,19 @@ def test_a_check_without_an_answer_leaves_no_doubt(job):
     daily.has([1, 2])
 
 
+class MisroutesChecks(Relay):
+    def passed(self, way, data, source, to):
+        return super().passed(way, data.replace(b"/check-rows", b"/check-none"), source, to)
+
+
+def test_a_wrong_route_does_not_mean_that_the_rows_are_kept(job):
+    daily = job("python").then("TRUNCATE TABLE {t}")
+    with contextlib.closing(MisroutesChecks(("127.0.0.1", int(daily.node.url.rsplit(":", 1)[1])))) as proxy:
+        with pytest.raises(chxa.errors.RouteNotFound), chxa.transaction(chxa.Node(proxy.url), daily.name) as txn:
+            txn.raw_insert(daily.table, ["day", "id"], daily.rows, fmt="CSVWithNames")
+    daily.has([])
+
+
 @DELETES
 @pytest.mark.parametrize("definition", [PLAIN, REPLICATED], ids=["plain", "replicated"])
 @pytest.mark.parametrize("condition", ["id > 0", "id < 10"])

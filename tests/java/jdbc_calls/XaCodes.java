@@ -15,7 +15,7 @@ public final class XaCodes {
                 line.append(' ').append(words.length == 1
                     ? XaTable.ofError(event, ErrorCode.valueOf(row), ErrorCode.valueOf(row).isOutcomeKnown())
                     : XaTable.ofState(event, words[0], words[1].isEmpty() ? null : words[1],
-                        Causes.hasTimedOut(Json.parse("{\"reason\": " + Json.quote(words[2]) + "}"))));
+                        Causes.hasTimedOut(Json.parse(words[2].isEmpty() ? "{}" : "{\"causes\": [\"timed_out\"]}"))));
             }
             System.out.println(line);
         }

@@ -20,7 +20,8 @@ struct fake {
     char id[CHXA_XID_BYTES_MAX + 1];
     enum chxa_txn_state state;
     char meta[128];
-    const char *reason, *heuristic, *given_reason;
+    const char *heuristic, *given_reason;
+    bool timed_out;
     uint64_t writes;
 };
 
@@ -294,10 +295,11 @@ int chxa_forget(struct chxa_client *client, const char *xid, struct chxa_error *
 /* What XA looks at: a record of which only these members are there. */
 static json_t *fake_json(const struct fake *fake)
 {
-    json_t *json = json_pack("{s:s?, s:s?, s:s?, s:s?, s:o?}", "state",
-                             fake->state == CHXA_STATE_ABORTED ? "Aborted" : NULL, "heuristic",
-                             fake->heuristic, "reason", fake->reason, "given_reason",
-                             fake->given_reason, "meta", json_loads(fake->meta, 0, NULL));
+    json_t *json =
+        json_pack("{s:s?, s:s?, s:[s*], s:s?, s:o?}", "state",
+                  fake->state == CHXA_STATE_ABORTED ? "Aborted" : NULL, "heuristic",
+                  fake->heuristic, "causes", fake->timed_out ? "timed_out" : NULL, "given_reason",
+                  fake->given_reason, "meta", json_loads(fake->meta, 0, NULL));
     ck_assert_ptr_nonnull(json);
     return json;
 }

@@ -298,7 +298,7 @@ START_TEST(another_thread_joins)
     is(xa_start(2, TMJOIN), XAER_PROTO);
     fake_add(id_of(3), CHXA_STATE_PREPARED);
     is(xa_start(3, TMJOIN), XAER_PROTO);
-    fake_add(id_of(4), CHXA_STATE_ABORTED)->reason = "idle time-out";
+    fake_add(id_of(4), CHXA_STATE_ABORTED)->timed_out = true;
     is(xa_start(4, TMJOIN), XA_RBTIMEOUT);
     fake_add(id_of(5), CHXA_STATE_ABORTED);
     is(xa_start(5, TMJOIN), XA_RBROLLBACK);
@@ -465,11 +465,11 @@ START_TEST(refused_at_the_end)
     /* ended by its time-out */
     make_idle(4);
     fake_find(id_of(4))->state = CHXA_STATE_ABORTED;
-    fake_find(id_of(4))->reason = "idle time-out";
+    fake_find(id_of(4))->timed_out = true;
     is(xa_prepare(4, TMNOFLAGS), XA_RBTIMEOUT);
     make_idle(5);
     fake_find(id_of(5))->state = CHXA_STATE_ABORTED;
-    fake_find(id_of(5))->reason = "idle time-out";
+    fake_find(id_of(5))->timed_out = true;
     is(xa_commit(5, TMONEPHASE), XA_RBTIMEOUT);
     is(xa_prepare(6, TMNOFLAGS), XAER_NOTA);
     is(xa_commit(6, TMNOFLAGS), XAER_NOTA);

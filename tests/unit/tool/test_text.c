@@ -344,7 +344,7 @@ START_TEST(no_command_that_loses_rows)
                                          "Committed",   "Aborting", "Aborted"};
     static const char *const more[] = {
         "", ",\"reason\":\"r\"", ",\"reason\":\"r\",\"blocked\":true", ",\"heuristic\":\"mixed\"",
-        ",\"reason\":\"t was altered after rows were staged\",\"blocked\":true"};
+        ",\"reason\":\"r\",\"causes\":[\"table_altered\"],\"blocked\":true"};
     for (size_t i = 0; i < sizeof states / sizeof states[0] * sizeof more / sizeof more[0] * 2;
          i++) {
         char *text = tool_printf("{\"xid\":\"x\",\"owner\":\"n\",\"state\":\"%s\"%s}",

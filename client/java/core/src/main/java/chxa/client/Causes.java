@@ -26,13 +26,6 @@ public final class Causes {
     }
 
     private static List<?> of(Json object) {
-        return object.get("causes") instanceof List ? (List<?>) object.get("causes") : upgrade(object);
-    }
-
-    /** Nodes before 0.4.0 name no causes. No other Java code reads chxa's own sentences. */
-    private static List<String> upgrade(Json object) {
-        String reason = String.valueOf(object.text("reason"));
-        boolean isGiven = reason.equals(object.text("given_reason"));
-        return !isGiven && reason.matches("(?s)(idle|transaction) time-out.*") ? List.of(TIMED_OUT) : List.of();
+        return object.get("causes") instanceof List ? (List<?>) object.get("causes") : List.of();
     }
 }

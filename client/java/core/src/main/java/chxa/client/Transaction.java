@@ -169,10 +169,10 @@ public final class Transaction {
         try {
             return client.call(ownerUrl, "POST", path() + "/check-rows", body).text("rows");
         } catch (ChxaException e) {
-            if (e.code() != ErrorCode.TXN_NOT_FOUND && e.code() != ErrorCode.ROUTE_NOT_FOUND) {
+            if (e.code() != ErrorCode.TXN_NOT_FOUND) {
                 throw e;
             }
-            return repeats == null ? "kept" : "unsure"; // the record has expired, or the node is too old
+            return repeats == null ? "kept" : "unsure"; // the record has expired
         }
     }
 

@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Finds the causes in the sentences of 0.3.0 and earlier releases, which had no field for them. Nor has
- * a record that we store while such a node runs. No other C code reads chxa's own sentences.
+ * Finds the causes in the sentences of a record whose format has no field for them. No other code
+ * reads chxa's own sentences.
  *
  * A sentence counts only where a node would have put it: at the start of the text, or of one of the
  * clauses that "; " joins. The names of the record's tables are passed over whole, and so is a reason
  * that a person gave. Columns are not known: one whose name has "; " and then a sentence about a
  * blocked commit adds that cause, which only makes the advice more careful.
  */
-#include "proto/causes.h"
+#include "record/causes_upgrade.h"
 
+#include "proto/causes.h"
 #include "proto/member.h"
 #include "proto/text.h"
 
@@ -190,17 +191,14 @@ static unsigned read_record(const json_t *record, const json_t *tables)
            (strcmp(state, "Prepared") == 0 ? read_clauses(own, false, tables) : 0);
 }
 
-unsigned chxa_causes_upgrade(const json_t *object)
+unsigned chxa_causes_upgrade(const json_t *record)
 {
-    const char *code = member_text(object, "code"), *message = member_text(object, "message");
-    if (*code)
-        return strcmp(code, "CLICKHOUSE_REJECTED") ? read_clauses(message, false, NULL) : 0;
     /* The store has the array as a text. */
-    const json_t *tables = json_object_get(object, "tables");
-    json_t *parsed = json_is_string(tables) && *member_text(object, "reason")
+    const json_t *tables = json_object_get(record, "tables");
+    json_t *parsed = json_is_string(tables) && *member_text(record, "reason")
                          ? json_loads(json_string_value(tables), 0, NULL)
                          : NULL;
-    unsigned causes = read_record(object, parsed ? parsed : tables);
+    unsigned causes = read_record(record, parsed ? parsed : tables);
     json_decref(parsed);
     return causes;
 }
