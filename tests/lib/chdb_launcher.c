@@ -135,8 +135,7 @@ static const struct build {
     {"\xd3\xd8\xf5\x51\x75\x77\xad\x52\x77\x5b\x52\x31\x8a\x19\x37\x84\xb2\xfb\x53\x17", 0x12f9d5c0,
      0x1417c9c0, 0x1417cac0, 0x1417c940, 0x18395cc0, 0x11e77211, "\x41\xb4\x01" /* mov $1,%r12b */},
     {"\x30\x00\x12\xa6\x4d\x02\x65\xa7\x28\x97\x20\xc8\x4e\xb8\x34\x13\xc9\xf1\xd4\xf0", 0xf90d080,
-     0x113ce740, 0x113ce8c0, 0x113ce6c0, 0x145e6540, 0xe3f59c7,
-     "\xeb\x3d" /* jmp */},
+     0x113ce740, 0x113ce8c0, 0x113ce6c0, 0x145e6540, 0xe3f59c7, "\xeb\x3d" /* jmp */},
 };
 static const struct build *build;
 
