@@ -94,7 +94,7 @@ start_shard() {
     install -m 755 "$build/chxad" "$folder/chxad"
     start_process "$folder" "$me" chxad "$folder/chxad" --node "n$1" --listen "127.0.0.1:${chxad_ports[$1]}" \
         --store "zookeeper:127.0.0.1:$zookeeper_port/chxa-$private" --session_timeout_ms 4000 \
-        --clickhouse "http://127.0.0.1:${http_ports[$1]}" --strict_transactions=true "${options[@]}"
+        --clickhouse "http://127.0.0.1:${http_ports[$1]}" "${options[@]}"
     wait_until "$folder" chxad curl --silent --fail --max-time 5 "http://127.0.0.1:${chxad_ports[$1]}/readyz"
 }
 

@@ -1888,7 +1888,7 @@ components:
               description: There are more; `GET /v1/transactions?unfinished=1&sink=…` lists all.
             strict:
               type: boolean
-              description: Present if the node has `strict_transactions`. A writer should then fail a replay that has other rows.
+              description: Always true. The Spark connector of 0.8.0 needs it to fail a replay that has other rows.
     SinkRecover:
       type: object
       required: [epoch]

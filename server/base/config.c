@@ -345,6 +345,13 @@ static void check_together(struct loader *loader)
                 "native_listen = \"%s\": it needs access = clickhouse and proxy = all, because "
                 "each client's own connection reaches ClickHouse",
                 config->native_listen);
+    if (!config->strict_transactions)
+        problem(loader,
+                "strict_transactions = false: remove it, because chxad always refuses what would "
+                "give wrong rows. To read the old rows of a changed table, give the statement "
+                "chxa_committed_reads = 1. To delete at once, send the DELETE to ClickHouse's own "
+                "port. To fill all shards after a TRUNCATE, send that ON CLUSTER. To skip a Spark "
+                "job's rerun that has other rows, give it compare=false");
     if (config->wait_ms_default > config->wait_ms_max)
         problem(loader, "wait_ms_default = %" PRIu64 ": must not be above wait_ms_max = %" PRIu64,
                 config->wait_ms_default, config->wait_ms_max);

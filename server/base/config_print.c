@@ -13,7 +13,7 @@
 /* --help shows these settings first. */
 #define FIRST_KEYS                                                                                 \
     "node listen advertise native_listen store clickhouse clickhouse_user "                        \
-    "clickhouse_password_file retention_ms strict_transactions"
+    "clickhouse_password_file retention_ms"
 
 static void print_value(const struct config *config, const struct config_row *row, FILE *out)
 {
@@ -101,7 +101,7 @@ void config_help(FILE *out)
     fputs("chxad gives the ClickHouse server beside it transactions with two-phase commit.\n\n"
           "usage: chxad --node NAME [--config FILE] [--KEY VALUE | --KEY=VALUE]...\n\n"
           "Start a node, with the account that `chxa grants` describes:\n"
-          "$ sudo -u clickhouse chxad --node n1 --strict_transactions true \\\n"
+          "$ sudo -u clickhouse chxad --node n1 \\\n"
           "      --clickhouse_user chxa --clickhouse_password_file /etc/chxa/password\n\n"
           "  --config FILE   read settings from FILE (`key = value` lines); flags override them\n"
           "  --check-config  print the settings that would be used, and exit (status 2: one is "

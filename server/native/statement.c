@@ -154,7 +154,7 @@ static bool may_pass(struct native_statement *statement, struct error *error)
     struct coord *coord = connection->port->node.coord;
     enum sql_removal removal =
         kind == INSERT_KIND_OTHER
-            ? sql_judge_removal(coord, sql.data, sql.len, &statement->options.own, error)
+            ? sql_judge_removal(sql.data, sql.len, &statement->options.own, error)
             : REMOVAL_IS_WRITE;
     /* A driver may have reconnected between its BEGIN and this DELETE or TRUNCATE. */
     if (removal == REMOVAL_RUNS && insert_head_removes(sql.data, sql.len))

@@ -145,30 +145,6 @@ int delete_check_entry(const struct chxa_record *record, const struct chxa_write
     return check_after(record, record->n_writes, entry, !is_spread, error);
 }
 
-/* Refuses a transaction that would only remove rows from the entry's table, because its query could
- * not see those that were to replace them. */
-static int check_missed(const struct chxa_record *record, const struct chxa_write *entry,
-                        struct error *error)
-{
-    bool removes = false;
-    for (const struct chxa_write *other = record->writes; other < record->writes + record->n_writes;
-         other++) {
-        if (other->dropped || !is_same_table(&other->target, &entry->target))
-            continue;
-        if (other->rows)
-            return 0;
-        removes |= other->condition ||
-                   (other->overwrite && strcmp(other->overwrite, OVERWRITE_WRITTEN) != 0);
-    }
-    if (!removes)
-        return 0;
-    return error_set(
-        error, CHXA_E_INVALID_REQUEST,
-        "the commit would only remove rows from %s.%s: its INSERT gave no row, and has "
-        "missed what this transaction has written into %s. " MISSED_ADVICE,
-        entry->target.database, entry->target.table, entry->missed);
-}
-
 int delete_check(const struct chxa_record *record, struct error *error)
 {
     bool deletes = delete_in(record);
@@ -176,9 +152,6 @@ int delete_check(const struct chxa_record *record, struct error *error)
     for (size_t i = 0; code == 0 && i < record->n_writes; i++)
         if ((deletes || record->writes[i].truncates) && !record->writes[i].dropped)
             code = check_after(record, i, &record->writes[i], true, error);
-    for (size_t i = 0; code == 0 && i < record->n_writes; i++)
-        if (record->writes[i].missed && !record->writes[i].dropped)
-            code = check_missed(record, &record->writes[i], error);
     return code;
 }
 

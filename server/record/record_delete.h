@@ -56,10 +56,4 @@ int delete_check_kept(const struct chxa_record *record, const json_t *names, str
 /* Sets the error, and returns its code. */
 int delete_refuse_size(const struct chxa_target *table, struct error *error);
 
-/* For a query that cannot see what its transaction has written. */
-#define MISSED_ADVICE                                                                              \
-    "Either commit first, or run the job between BEGIN and COMMIT in SQL, and keep such rows in "  \
-    "a temporary table. If the committed rows are enough, give the statement SETTINGS "            \
-    "chxa_committed_reads = 1"
-
 #endif

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The jobs of soak_migrations.py: sinks, named loads, reloads and erasures run beside migrations, kills and freezes.
 
-There are two shards, the first with two replicas. A seed chooses where the tables are, which nodes are strict, the
+There are two shards, the first with two replicas. A seed chooses where the tables are, the
 jobs (soak_jobs.py), the migrations (soak_job_tables.py) and the strikes. The machine decides which of them meet.
 
 Most strikes wait until a node reaches a drawn step. Nobody acts as operator: a killed process is only started again.
@@ -87,8 +87,7 @@ class Round:
         self.clients = []
 
     def start(self):
-        each = {place: {"strict_transactions": self.random.choice(("true", "false"))} for place in range(3)}
-        self.shards.start_nodes(Node, each, commit_retry_ms=200, wait_ms_default=10_000)
+        self.shards.start_nodes(Node, commit_retry_ms=200, wait_ms_default=10_000)
         self.nodes = self.ledger.nodes = [self.shards.nodes[place] for shard in LAYOUTS[self.layout] for place in shard]
         self.tables = JobTables(self.shards.engines, self.layout, self.ledger)
         self.clients = [kind(name, self.nodes, self.tables, self.ledger, self.stop) for name, kind in CLIENTS.items()]

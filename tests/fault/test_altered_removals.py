@@ -114,7 +114,7 @@ def proxy(engine):
 
 @pytest.fixture
 def life(engine, store_name, home, lab, proxy):  # noqa: F811
-    life = Life(home, store_uri(store_name, lab, home), engine, clickhouse=proxy.url, strict_transactions="true")
+    life = Life(home, store_uri(store_name, lab, home), engine, clickhouse=proxy.url)
     yield life
     print(life.server.log_tail(30))
     life.server.kill()

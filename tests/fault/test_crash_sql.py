@@ -137,8 +137,6 @@ def test_sample_of_a_job(life, engine):
 
 def test_sample_of_a_token(life, engine):
     """A job without an id fails, dies at a step of its token's claim, and is then run twice more."""
-    life.server.options["strict_transactions"] = "true"
-    life.restart()
     table = engine.make("t", COLUMNS, f"{DEFINITION} SETTINGS non_replicated_deduplication_window = 9")
     steps = [name for name in steps_in_code("FOR_SQL") if name.startswith("token_claim.")]
     faults = [*(f"{step}:after" for step in steps), "token_claim.begin:after:crash:2", "write.repeat:after"]

@@ -43,7 +43,9 @@ def test_a_name_that_was_committed_without_compare(spark, target, folder):  # no
     target.save(numbers(spark, 10, first=10), name="day", compare=True)
     with fails("had 10 rows, and this one has 11"):
         target.save(numbers(spark, 11), name="day", compare=True)
-    target.save(numbers(spark, 12), name="day")
+    with fails("had 10 rows, and this one has 12", "compare=false"):
+        target.save(numbers(spark, 12), name="day")
+    target.save(numbers(spark, 12), name="day", compare=False)
     warning = f"loads nothing into {target.table}. That run had 10 rows, and this one has 12"
     assert warning in (folder / "spark" / "spark.log").read_text()
     target.has_exactly(10)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""With strict, a DELETE through chxa-jdbc is part of its transaction."""
+"""A DELETE through chxa-jdbc is part of its transaction, with any kind of URL."""
 
 import pytest
 
@@ -16,6 +16,7 @@ from reloading import cents  # noqa: F401
 def test_delete(engine, ida, node, cents, jdbc, batch):
     ida.grant("CLUSTER ON *.*")
     url = f"jdbc:chxa:{node.url}/{engine.database}?user={ida.name}&batch={batch}"
-    printed = run([*JVM, "-cp", jdbc, "Reloads", url]).splitlines()
-    assert printed == ["bad row [1,2,3,4]", "committed [1,2,10]", "open [1,2,10]", "plain [2,10]", "xa [10]"]
+    printed = run([*JVM, "-cp", jdbc, "Reloads", url, node.url, engine.database, ida.name]).splitlines()
+    assert printed[:2] == ["bad row [1,2,3,4]"] * 2
+    assert printed[2:] == ["committed [1,2,10]", "open [1,2,10]", "plain [2,10]", "xa [10]"]
     assert cents() == [10]

@@ -32,7 +32,7 @@ def classpath(jars):
 
 
 def test_quick_job(engine, start_node, classpath, tmp_path):
-    node = start_node(engine, "sqlite", strict_transactions="true")
+    node = start_node(engine, "sqlite")
     table = engine.make("t", "n UInt32, s String, twice Int64 DEFAULT 2 * n", "ENGINE = MergeTree ORDER BY n")
     run([*JVM, *OPENS, "-cp", classpath, "QuickJob", tmp_path, node.url, table], env=ENVIRONMENT)
     right = "countIf(s = concat('row ', toString(n)) AND twice = 2 * n)"

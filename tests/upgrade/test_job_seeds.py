@@ -8,11 +8,9 @@ import released
 from drawn_runs import fixture_jobs  # noqa: F401
 from promise import with_seeds
 
-LAX_RELEASE = "c4d4f8c"  # the last one without strict_transactions
-
 
 @with_seeds("0-2999")
 def test_drawn_jobs(jobs, seeds):
     jobs.hold(seeds)
     if seeds[0] < 500:
-        jobs.hold_against(released.kind(LAX_RELEASE))
+        jobs.hold_against(released.kind(released.REVISIONS[-1]))

@@ -19,7 +19,7 @@ class Link(NamedTuple):
 
     @contextlib.contextmanager
     def unguarded(self) -> Iterator[None]:
-        """For a statement that is meant to run at once. With the guard, a strict node would let it remove no row."""
+        """For a statement that is meant to run at once. With the guard, the node would let it remove no row."""
         places = (self.parameters or self.settings, "chxa_txn_required"), (self.headers, "X-Chxa-Transaction-Required")
         guards = [(place, name, place.pop(name)) for place, name in places if place and name in place]
         try:

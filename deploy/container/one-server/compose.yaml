@@ -35,7 +35,6 @@ services:
     entrypoint: [sh, -c, '(umask 077; printenv CHXAD_PASSWORD > /dev/shm/password) && exec chxad "$$@"', chxad]
     command:
       - --node=n1
-      - --strict_transactions=true
       - --listen=0.0.0.0:${CHXAD_PORT:-8124}
       - --advertise=http://127.0.0.1:${CHXAD_PORT:-8124}
       - --clickhouse=http://clickhouse:8123

@@ -117,8 +117,7 @@ enum txn_verb proxy_read_verb(struct proxy *proxy, const char *text, size_t len,
 static void take_other(struct proxy *proxy)
 {
     struct error error = {0};
-    switch (sql_judge_removal(proxy->api->coord, buf_str(&proxy->text), proxy->text.len,
-                              &proxy->in.options, &error)) {
+    switch (sql_judge_removal(buf_str(&proxy->text), proxy->text.len, &proxy->in.options, &error)) {
     case REMOVAL_RUNS:
         proxy_forward(proxy);
         break;

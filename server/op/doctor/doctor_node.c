@@ -35,16 +35,15 @@ struct inspection {
 
 typedef void inspection_step(struct inspection *inspection);
 static inspection_step check_node, check_clickhouse, check_grants, check_profile, check_caller,
-    check_readers, check_inbox, check_store, check_disks, check_mutations, check_strict,
-    list_tables;
+    check_readers, check_inbox, check_store, check_disks, check_mutations, list_tables;
 
 static const struct {
     inspection_step *run;
     bool asks_clickhouse;
 } steps[] = {
-    {check_node, false},  {check_clickhouse, false}, {check_grants, true},  {check_profile, true},
-    {check_caller, true}, {check_readers, true},     {check_inbox, true},   {check_store, false},
-    {check_disks, false}, {check_mutations, false},  {check_strict, false}, {list_tables, true},
+    {check_node, false},  {check_clickhouse, false}, {check_grants, true}, {check_profile, true},
+    {check_caller, true}, {check_readers, true},     {check_inbox, true},  {check_store, false},
+    {check_disks, false}, {check_mutations, false},  {list_tables, true},
 };
 #define N_STEPS (sizeof steps / sizeof steps[0])
 
@@ -424,25 +423,6 @@ static void check_mutations(struct inspection *inspection)
         if (txn->note && (txn->note_causes & CAUSE_MUTATION_AWAITED))
             finding_set(add_finding(inspection, "delete"), DOCTOR_WARNING,
                         "a commit is %s. See chxa show %s", txn->note, txn_xid(txn));
-    inspection_next(inspection);
-}
-
-/* Says whether strict_transactions would have changed anything. There is no finding if it is on. */
-static void check_strict(struct inspection *inspection)
-{
-    const struct coord *coord = inspection->coord;
-    const struct access_caller *caller = inspection->request.caller;
-    bool sees_tables = caller == NULL || caller->is_operator; /* check_readers has asked */
-    if (coord->n_lax)
-        finding_set(add_finding(inspection, "strict"), DOCTOR_WARNING,
-                    "strict_transactions is off, and would have refused or staged %s statement%s "
-                    "since this node started: see its log%s%s",
-                    human_count(HUMAN_ROOM, coord->n_lax), coord->n_lax == 1 ? "" : "s",
-                    sees_tables ? ". The last: " : "", sees_tables ? coord->last_lax : "");
-    else if (!coord->config->strict_transactions)
-        finding_set(add_finding(inspection, "strict"), DOCTOR_OK,
-                    "strict_transactions is off, and would have refused nothing since this node "
-                    "started. If all your jobs have run since then, turn it on");
     inspection_next(inspection);
 }
 

@@ -123,19 +123,13 @@ void sql_temporary_check(struct coord *coord, const struct sql_write *write, acc
     "To run it at once, send it without chxa_txn, chxa_txn_required and their headers, or to "     \
     "ClickHouse's own port"
 
-enum sql_removal sql_judge_removal(struct coord *coord, const char *text, size_t len,
-                                   const struct options *options, struct error *error)
+enum sql_removal sql_judge_removal(const char *text, size_t len, const struct options *options,
+                                   struct error *error)
 {
     bool is_write = insert_head_removes(text, len);
     if (!(options->txn || options->txn_required) || !txn_statement_removes(text, len) ||
         (is_write && temporary_read(text, len, NULL)))
         return REMOVAL_RUNS;
-    if (!coord->config->strict_transactions) {
-        coord_note_lax(
-            coord, "removal", options->txn,
-            "a request that names or requires a transaction removes rows outside of one");
-        return REMOVAL_RUNS;
-    }
     if (is_write)
         return REMOVAL_IS_WRITE;
     error_set(

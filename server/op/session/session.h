@@ -130,10 +130,9 @@ void sql_temporary_check(struct coord *coord, const struct sql_write *write, acc
                          void *arg);
 
 enum sql_removal { REMOVAL_RUNS, REMOVAL_IS_WRITE, REMOVAL_REFUSED };
-/* Applies strict_transactions to a whole statement of a free session that is no INSERT. Without that
- * setting it runs, perhaps with a warning. Sets the error if it is refused. */
-enum sql_removal sql_judge_removal(struct coord *coord, const char *text, size_t len,
-                                   const struct options *options, struct error *error);
+/* Judges a whole statement of a free session that is no INSERT. Sets the error if it is refused. */
+enum sql_removal sql_judge_removal(const char *text, size_t len, const struct options *options,
+                                   struct error *error);
 /* Sets the error for a REMOVAL_IS_WRITE that has no transaction. */
 int sql_refuse_removal(struct error *error);
 

@@ -4,9 +4,7 @@
  */
 #include "op/txn/coordinator.h"
 
-#include "base/log.h"
 #include "base/mem.h"
-#include "base/metrics.h"
 
 #include <assert.h>
 #include <stdatomic.h>
@@ -17,15 +15,6 @@ const char *coord_error_text(const struct coord *coord, int code)
 {
     bool is_store = code == CHXA_E_STORE_UNAVAILABLE || code == CHXA_E_STORE_UNKNOWN;
     return is_store && coord->store_trouble ? coord->store_trouble : chxa_error_text(code);
-}
-
-void coord_note_lax(struct coord *coord, const char *kind, const char *xid, const char *what)
-{
-    coord->n_lax++;
-    mem_replace(&coord->last_lax, what);
-    metrics_count(METRIC_lax_statements_total, 1, kind, NULL);
-    log_warn("a statement may not do what its job expects; strict_transactions would prevent that",
-             "xid=%s what=\"%s\"", xid ? xid : "-", what);
 }
 
 char *coord_op_id(struct coord *coord)

@@ -55,10 +55,6 @@ struct coord {
     int64_t asked_ms;   /* the last time of patience_now_ms */
     uint64_t random_id; /* identifies this process in operation ids */
 
-    /* Statements since the start that strict_transactions would not have let run as they did */
-    uint64_t n_lax;
-    char *last_lax; /* what the last one did, or NULL */
-
     /* Only node/ changes these. */
     uint64_t swept_ms;   /* when the time-outs were last checked; detects a suspended process */
     char *store_trouble; /* why the store is reachable but accepts no changes; or NULL */
@@ -85,8 +81,6 @@ struct coord {
 
 /* Returns the code's text. For a store error, returns the specific cause if it is known. */
 const char *coord_error_text(const struct coord *coord, int code);
-/* Counts and logs such a statement. kind: the metric's label. xid may be NULL. */
-void coord_note_lax(struct coord *coord, const char *kind, const char *xid, const char *what);
 /* Returns a new part number. Any thread. */
 uint64_t coord_number(struct coord *coord);
 /* Return the query id prefix, or a new query id, for a statement of that kind ("write", "attach");

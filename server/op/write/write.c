@@ -397,7 +397,6 @@ static void write_finished(struct op *op, int code)
     if (code) {
         log_failure(write, code);
     } else {
-        write_token_warn(write);
         if (!write->replaying && !write->batched) {
             write_constraints_warn(write);
             count_write(write);

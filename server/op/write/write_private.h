@@ -260,8 +260,6 @@ insert_parameter write_find_name;
 op_step_run *write_first_check(const struct coord_write *write);
 /* True if the write, whose body has ended, may have the token and the rows of another. */
 bool write_token_may_repeat(struct coord_write *write);
-/* Warns, once for a transaction, if only a token protects these rows. It reads the write's entry. */
-void write_token_warn(const struct coord_write *write);
 /* Notes the token of a write that has succeeded, after the transaction has taken its entry. */
 void write_token_remember(struct coord_write *write);
 

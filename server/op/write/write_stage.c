@@ -434,8 +434,6 @@ void write_record(struct op *op)
     for (size_t i = 0; i < n_filled(write); i++) {
         struct filled filled = filled_at(write, i);
         struct chxa_write *entry = filled.entry;
-        if (entry->rows)
-            mem_replace(&own->missed, NULL);
         char *schema = table_schema_add_replicas(filled.scratch->schema, write->share.n_replicas);
         table_drop_limit_add(&schema, entry->overwrite ? write->drop_bytes_max : 0);
         if (!is_described(txn, entry, false, schema))

@@ -5,7 +5,6 @@
 #include "op/write/write_state.h"
 
 #include "base/mem.h"
-#include "base/metrics.h"
 #include "op/write/batch.h"
 #include "op/write/write.h"
 
@@ -15,8 +14,6 @@ void write_open(struct coord *coord)
 {
     coord->writes = mem_alloc(sizeof *coord->writes);
     TAILQ_INIT(&coord->writes->batches);
-    metrics_count(METRIC_lax_statements_total, 0, "read", NULL);
-    metrics_count(METRIC_lax_statements_total, 0, "removal", NULL);
 }
 
 void write_txn_new(struct txn *txn)

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""After a removal on shards, no node lets a query read the removed rows, whatever name it has for them.
+"""After a removal on shards, no query reads the removed rows, whatever name it has for them.
 
-Nor does it let a job take its DELETE's keys from one shard, and its new rows from all.
+Nor may a job take its DELETE's keys from one shard, and its new rows from all.
 """
 
 import contextlib
@@ -50,21 +50,19 @@ def test_each_name_of_the_shards_table(start_shards):
     assert held_by(shards, "t") == [{**old(1, 2), (3, 1): 1, (4, 2): 1}, old(1, 2)]
 
 
-def with_native_port(shards, is_strict):
+def with_native_port(shards):
     node = shards.nodes[0]
     node.stop()
     node.options.update(native_listen="127.0.0.1:0", clickhouse_native=shards.servers[0].address)
-    node.options["strict_transactions"] = str(is_strict).lower()
     return node.start()
 
 
-@pytest.mark.parametrize("is_strict", [False, pytest.param(True, marks=pytest.mark.slow)], ids=["default", "strict"])
-def test_a_name_that_the_session_holds(start_shards, is_strict):
+def test_a_name_that_the_session_holds(start_shards):
     shards = start_shards(connect=deleter)
     versions.skip_unless_ports(shards.servers[0].version)
     for name in "t", "other":
         make(shards, name, engine=REPLICATED)
-    node = with_native_port(shards, is_strict)
+    node = with_native_port(shards)
     values = {"t": "t", "db": shards.database, "local": "t_local", "source": "other"}
     newest = "(SELECT max(day) FROM {t:Identifier})"
     # The native driver connects anew after an error.
@@ -93,8 +91,7 @@ def test_a_name_that_the_session_holds(start_shards, is_strict):
         assert held_by(shards, "t") == [{**old(1, 2), (3, run): 2}, {**old(1, 2), (3, run): 1}]
 
 
-@pytest.mark.parametrize("is_strict", [False, pytest.param(True, marks=pytest.mark.slow)], ids=["default", "strict"])
-def test_keys_of_one_shard_and_rows_of_all(start_shards, is_strict):
+def test_keys_of_one_shard_and_rows_of_all(start_shards):
     shards = start_shards(connect=deleter)
     versions.skip_unless_ports(shards.servers[0].version)
     for name, cluster in ("orders", "all"), ("stage", "{cluster}"):
@@ -108,7 +105,7 @@ def test_keys_of_one_shard_and_rows_of_all(start_shards, is_strict):
         shards.query_all(statement)
     delete, load = "DELETE FROM orders WHERE k IN (SELECT k FROM {})", "INSERT INTO orders SELECT k, {} FROM {}"
     advice = f"read the Distributed table over {shards.database}.stage_local"
-    job = Job(with_native_port(shards, is_strict), "http", shards.database, "admin")
+    job = Job(with_native_port(shards), "http", shards.database, "admin")
     job.run("SET param_keys = 'stage_local'", "SET param_rows = 'stage'")
     for keys, rows in (
         ("stage_local", "stage"),

@@ -139,18 +139,7 @@ def test_no_table_is_half_replaced(shards):
     assert held_by(shards, "t") == [old(1, 2, 3), old(2, 3)]
 
 
-def test_a_truncate_of_one_shard_stores_what_it_does_directly(shards):
-    make(shards, "t"), make(shards, "direct")
-    job = "TRUNCATE {}_local", "INSERT INTO {} SETTINGS distributed_foreground_insert = 1 VALUES (4, 1, 0), (4, 1, 1)"
-    for statement in job:
-        shards.servers[0].query(statement.format(f"`{shards.database}`.direct"))
-    run_job(shards, *(statement.format("t") for statement in job))
-    assert held_by(shards, "t") == held_by(shards, "direct") == [{(4, 1): 1}, {(4, 1): 1, **old(1, 2, 3)}]
-    assert shards.nodes[0].log_tail(100).count("ON CLUSTER 'all'") == 1
-
-
-def test_a_strict_node_refuses_to_fill_shards_that_it_has_not_truncated(start_shards):
-    shards = start_shards(connect=deleter, strict_transactions="true")
+def test_no_write_fills_shards_that_a_truncate_has_missed(shards):
     make(shards, "t")
     assert "ON CLUSTER 'all'" in refusal(shards, "INVALID_REQUEST", "TRUNCATE t_local", insert("t"))
     assert held_by(shards, "t") == UNTOUCHED

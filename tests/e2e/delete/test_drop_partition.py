@@ -156,7 +156,7 @@ def test_a_later_overwrite_waits_for_the_appended_rows(shards):
 
 
 def test_a_second_run_does_not_double_the_appended_rows_of_a_token(start):
-    shards = start(strict_transactions="true")
+    shards = start()
     make(shards, "t", engine="ReplicatedMergeTree")
     session = Session(shards.nodes[0], user="ann", database=shards.database)
 

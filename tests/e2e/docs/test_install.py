@@ -65,7 +65,7 @@ def test_six_commands_lead_to_a_delete_and_an_insert(server, home, start_node):
 
     for command in configure * 2:  # as after a mistake in a later one
         run(command)
-    assert "strict_transactions = true" in run("chxad --config /etc/chxa/chxad.conf --check-config")
+    assert "clickhouse_user = chxa" in run("chxad --config /etc/chxa/chxad.conf --check-config")
     node = start_node(server, "sqlite", config=home / "etc/chxad.conf")
     (home / "orders.csv").write_text("id,day\n3,2026-12-25\n")
     run(load, node.url)

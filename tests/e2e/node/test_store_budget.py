@@ -80,7 +80,7 @@ def test_only_ids_that_nobody_can_ask_for_go_early(engine, table, store_name, st
 
 @both_stores
 def test_a_record_outlasts_the_claim_of_its_job(engine, table, store_name, start_node):
-    node = start_node(engine, store_name, strict_transactions="true", **EAGER)
+    node = start_node(engine, store_name, **EAGER)
     client = Client(node.url)
     job = Session(node).begin()
     job.send(insert(table, 1), insert_deduplication_token="a").ok()

@@ -24,15 +24,10 @@ ORDERS = sqlalchemy.Table(
 )
 
 
-@pytest.fixture
-def strict():
-    return "false"
-
-
 @pytest.fixture(params=["clickhousedb", "clickhouse+http", "clickhouse+native"])
-def shop(request, start_kitchen, strict):
+def shop(request, start_kitchen):
     """With implicit transactions, an INSERT that strays from its transaction would be stored."""
-    shop = start_kitchen("implicit_transactions", strict_transactions=strict)
+    shop = start_kitchen("implicit_transactions")
     shop.dialect = request.param
     shop.port = shop.native if "native" in shop.dialect else shop.http
     for name in "orders", "lines":
@@ -226,7 +221,6 @@ def test_a_lost_answer_to_the_commit(shop):
     relay.close()
 
 
-@pytest.mark.parametrize("strict", ["false", "true"])
 def test_autocommit(shop):
     engine = connect(shop)
     for hasty in engine.execution_options(isolation_level="AUTOCOMMIT"), connect(shop, isolation_level="AUTOCOMMIT"):

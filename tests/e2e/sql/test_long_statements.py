@@ -33,7 +33,7 @@ def job(engine, start_native) -> Job:
         f"CREATE DICTIONARY {engine.database}.d (id UInt64, v UInt8) PRIMARY KEY id"
         " SOURCE(NULL()) LAYOUT(HASHED()) LIFETIME(0)"
     )
-    node = start_native(strict_transactions="true", batch_body_bytes_max=1024)
+    node = start_native(batch_body_bytes_max=1024)
     return Job(node, "http", engine.database, "admin", input_format_values_interpret_expressions=1)
 
 

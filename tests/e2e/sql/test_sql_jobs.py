@@ -41,32 +41,23 @@ class Shop:
     def ids(self, table="orders"):
         return [int(word) for word in self.admin(f"SELECT id FROM {table} ORDER BY id").split()]
 
-    def lax(self, kind):
-        return sum(Client(self.node.url).metrics(f'lax_statements_total.what="{kind}"'))
-
 
 @pytest.fixture
 def shop(engine, start_native):
     return Shop(engine, start_native())
 
 
-@pytest.fixture
-def strict(engine, start_native):
-    return Shop(engine, start_native(strict_transactions="true"))
-
-
 # ---- reads of the transaction's own rows ----
 
 
 @ports
-def test_a_job_that_would_empty_its_table_fails_at_any_node(shop, port):
-    job, script = shop.job(port), ("BEGIN", STAGE, "TRUNCATE orders", "INSERT INTO orders SELECT * FROM stage")
-    job.run(*script[:2], "DELETE FROM orders WHERE id < 9", script[3]).fails("COMMIT", "only remove", *WAYS_OUT)
-    job.run(*script).fails("COMMIT", "only remove")
+def test_a_job_that_would_empty_its_table_fails(shop, port):
+    job, load = shop.job(port), "INSERT INTO orders SELECT * FROM stage"
+    for removal in "DELETE FROM orders WHERE id < 9", "TRUNCATE orders":
+        job.run("BEGIN", STAGE, removal).fails(load, "would miss", *WAYS_OUT)
     assert (shop.ids(), shop.ids("stage")) == (OLD, [])
-    job.run(*script, "INSERT INTO orders VALUES (1, 7)", "COMMIT")
-    assert (shop.ids(), shop.ids("stage"), shop.lax("read")) == ([7], [5, 6], 3)
-    assert "strict_transactions" in shop.node.log_tail(100)
+    job.run("BEGIN", STAGE, "COMMIT", "BEGIN", "TRUNCATE orders", load, "COMMIT")
+    assert shop.ids() == shop.ids("stage") == [5, 6]
 
 
 READS = (
@@ -97,8 +88,8 @@ LOOK_ALIKES = (
 
 
 @pytest.mark.parametrize("batch", [False, True])
-def test_a_strict_node_refuses_each_kind_of_read(strict, batch):
-    database = strict.engine.database
+def test_each_kind_of_read_is_refused(shop, batch):
+    database = shop.engine.database
     for statement in (
         "VIEW inner_view AS SELECT * FROM stage",
         "VIEW outer_view AS SELECT * FROM inner_view",
@@ -106,21 +97,21 @@ def test_a_strict_node_refuses_each_kind_of_read(strict, batch):
         f"TABLE merged ({COLUMNS}) ENGINE = Merge(currentDatabase(), '^stage$')",
         f"MATERIALIZED VIEW fed {PLAIN} AS SELECT * FROM stage",
     ):
-        strict.admin(f"CREATE {statement}")
-    strict.client.begin("x", batch=batch).ok(201)
-    job = strict.job()
+        shop.admin(f"CREATE {statement}")
+    shop.client.begin("x", batch=batch).ok(201)
+    job = shop.job()
     job.run(STAGE, chxa_txn="x")
     for read in READS:
         job.fails(f"INSERT INTO orders {read.format(db=database)}", *WAYS_OUT, chxa_txn="x", param_name="stage")
     job.run(*(f"INSERT INTO orders {read}" for read in LOOK_ALIKES), chxa_txn="x")
-    strict.client.commit("x").ok()
-    assert strict.ids() == [*OLD, 10, 11, 12, 13, 14]
+    shop.client.commit("x").ok()
+    assert shop.ids() == [*OLD, 10, 11, 12, 13, 14]
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("engine_name", ["25.8"])
 def test_reads_of_shards_and_retries_there(start_shards):
-    shards = start_shards(strict_transactions="true")
+    shards = start_shards()
     stage, orders = (shards.make(name, "k UInt8", engine="ReplicatedMergeTree") for name in ("stage", "orders"))
     job = Job(shards.nodes[0], "http", shards.database, "default")
     start = ("BEGIN TRANSACTION 'x'", f"INSERT INTO {stage} VALUES (1), (2)")
@@ -139,16 +130,16 @@ def test_reads_of_shards_and_retries_there(start_shards):
 def test_a_job_stages_its_rows_in_a_temporary_table(engine, start_native, port, user):
     """`keeper` is then the node's own account."""
     account = {"clickhouse_user": user, "clickhouse_password_file": ""} if user == "keeper" else {}
-    strict = Shop(engine, start_native(strict_transactions="true", **account))
-    job = strict.job(port, user=user, **REQUIRED)
+    shop = Shop(engine, start_native(**account))
+    job = shop.job(port, user=user, **REQUIRED)
     job.run(TEMPORARY).run("INSERT INTO tmp VALUES", rows=[(9, 9)]).run("TRUNCATE TABLE tmp")
     job.run("BEGIN", "DROP TABLE tmp", "DROP TEMPORARY TABLE IF EXISTS orders", TEMPORARY)
     job.run("INSERT INTO tmp VALUES", rows=[(1, 5)]).run("INSERT INTO tmp SELECT day, id + 4 FROM orders WHERE id = 2")
     job.run("DELETE FROM orders WHERE day IN (SELECT day FROM tmp)", "INSERT INTO orders SELECT * FROM tmp")
-    assert strict.ids() == OLD
+    assert shop.ids() == OLD
     job.run("COMMIT", "BEGIN", "INSERT INTO tmp VALUES (1, 7)", "ROLLBACK")
     job.run("BEGIN", "INSERT INTO stage SELECT * FROM tmp", "COMMIT").fails(STAGE, "nothing was inserted")
-    assert (strict.ids(), strict.ids("stage")) == ([3, 5, 6], [5, 6, 7])
+    assert (shop.ids(), shop.ids("stage")) == ([3, 5, 6], [5, 6, 7])
 
 
 @ports
@@ -184,13 +175,13 @@ def test_a_removal_beside_a_temporary_namesake_goes_where_it_goes_directly(shop,
 
 
 @pytest.mark.slow
-def test_a_script_of_clickhouse_client(strict, tmp_path):
+def test_a_script_of_clickhouse_client(shop, tmp_path):
     script = f"""BEGIN TRANSACTION; {TEMPORARY}; INSERT INTO tmp VALUES (1, 5), (2, 6);
         ALTER TABLE orders DELETE WHERE day IN (SELECT day FROM tmp); INSERT INTO orders SELECT * FROM tmp; COMMIT;
         INSERT INTO stage SETTINGS implicit_transaction = 1 VALUES (1, 8);
         INSERT INTO orders SELECT * FROM stage SETTINGS chxa_delete = 'id = 3';"""
-    done = run_script(port_of(strict.node), strict.engine, tmp_path, script, "--user", "twin")
-    assert (done.returncode, strict.ids()) == (0, [5, 6, 8]), done.stderr
+    done = run_script(port_of(shop.node), shop.engine, tmp_path, script, "--user", "twin")
+    assert (done.returncode, shop.ids()) == (0, [5, 6, 8]), done.stderr
 
 
 # ---- ALTER ----
@@ -211,13 +202,13 @@ def test_alter_delete_and_drop_partition(shop, port):
     assert (shop.ids(), shop.ids("stage")) == ([5, 7], [5, 7])
 
 
-def test_the_advice_for_a_watermark_works(strict):
+def test_the_advice_for_a_watermark_works(shop):
     start = ("BEGIN", "ALTER TABLE orders DROP PARTITION 3")
     insert = "INSERT INTO orders SELECT 3 AS new, 9 WHERE new > (SELECT max(day) FROM orders {})"
-    job = strict.job().run(*start).fails(insert.format(""), "exclude them")
+    job = shop.job().run(*start).fails(insert.format(""), "exclude them")
     job.run("BEGIN").fails("ALTER TABLE orders ON CLUSTER c DROP PARTITION 3", "does not list the cluster")
     job.run(*start, insert.format("WHERE day != 3") + " SETTINGS chxa_committed_reads = 1", "COMMIT")
-    assert strict.ids() == [1, 2, 9]
+    assert shop.ids() == [1, 2, 9]
 
 
 PARTITIONS = {
@@ -271,9 +262,9 @@ REMOVALS = ("DELETE FROM orders WHERE id = 1", "ALTER TABLE orders DROP PARTITIO
 
 
 @ports
-def test_a_strict_node_removes_no_row_outside_the_transaction(strict, port):
-    job = strict.job(port, user="keeper")
-    client = Client(strict.node.url, headers={"X-ClickHouse-User": "keeper"})
+def test_no_row_is_removed_outside_the_transaction(shop, port):
+    job = shop.job(port, user="keeper")
+    client = Client(shop.node.url, headers={"X-ClickHouse-User": "keeper"})
     for number, removal in enumerate(REMOVALS):
         client.begin(f"x{number}").ok(201)
         job.run(removal, chxa_txn=f"x{number}").fails(removal, "send BEGIN first", **REQUIRED)
@@ -281,17 +272,10 @@ def test_a_strict_node_removes_no_row_outside_the_transaction(strict, port):
         job.fails(f"ALTER TABLE orders {command}", "no row was removed", chxa_txn="x0")
     job.run("CREATE TABLE more AS stage", "ALTER TABLE more ADD COLUMN part UInt8", **REQUIRED)
     client.rollback("x2").ok()
-    assert strict.ids() == OLD
+    assert shop.ids() == OLD
     client.commit("x0").ok()
     job.run(REMOVALS[1])
-    assert strict.ids() == [3]
-
-
-@ports
-def test_another_node_removes_them_with_a_warning(shop, port):
-    shop.job(port, **REQUIRED).run(REMOVALS[1])
-    assert (shop.ids(), shop.lax("removal")) == ([1, 3], 1)
-    assert b"would have refused" in Client(shop.node.url).request("GET", "/v1/doctor").ok().body
+    assert shop.ids() == [3]
 
 
 # ---- retries ----
@@ -348,9 +332,9 @@ def test_a_token_with_the_same_rows_is_a_retry(shop, port, batch):
 
 
 @ports
-def test_a_job_that_relies_on_its_token_runs_once(strict, port):
-    job, insert = strict.job(port, insert_deduplication_token="a"), "INSERT INTO orders VALUES"
-    other = strict.job(port, insert_deduplication_token="a").run("BEGIN").run(insert, rows=[(4, 4)])
+def test_a_job_that_relies_on_its_token_runs_once(shop, port):
+    job, insert = shop.job(port, insert_deduplication_token="a"), "INSERT INTO orders VALUES"
+    other = shop.job(port, insert_deduplication_token="a").run("BEGIN").run(insert, rows=[(4, 4)])
     job.run("BEGIN").fails(insert, "chxa rollback", rows=[(4, 4)])
     other.run("ROLLBACK")
     for begin, row in ("BEGIN", (4, 4)), ("BEGIN TRANSACTION SETTINGS chxa_batch = 1", (5, 5)):
@@ -359,7 +343,7 @@ def test_a_job_that_relies_on_its_token_runs_once(strict, port):
     for _ in range(2):  # a reload doubles nothing, and a table without a window drops nothing
         job.run("BEGIN", "DELETE FROM orders WHERE id = 4").run(insert, "INSERT INTO stage VALUES", rows=[(4, 4)])
         job.run("COMMIT")
-    assert (strict.ids(), strict.ids("stage")) == ([*OLD, 4, 5], [4, 4])
+    assert (shop.ids(), shop.ids("stage")) == ([*OLD, 4, 5], [4, 4])
 
 
 def test_a_token_of_an_implicit_transaction_on_the_native_port(shop):
@@ -417,4 +401,3 @@ def test_a_token_after_a_removal(shop, port):
     ):
         job.run("BEGIN", removal).run("INSERT INTO orders VALUES", rows=[(1, key)], **token).run("COMMIT")
         assert shop.ids() == left
-    assert shop.node.log_tail(200).count("a token does not keep") == 1

@@ -58,7 +58,7 @@ def test_the_verdict_is_that_of_a_write(engine, node, client, xid):
     assert len(grants) == len(expected) and all("SHOW USERS" in grant for grant in grants)
     of_a_user = {"inbox"} if engine.server.is_ordinary else set()
     of_a_user |= set() if engine.is_old else {"readers"}
-    always = {"node", "clickhouse", "grants", "profile", "store", "disk", "strict"}
+    always = {"node", "clickhouse", "grants", "profile", "store", "disk"}
     assert always | of_a_user == set(by_name(report["checks"]))
     rank = "a tested version" if engine.server.version in versions.ALL else "the tested versions"
     assert rank in by_name(report["checks"])["clickhouse"]["message"]

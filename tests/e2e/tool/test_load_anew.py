@@ -62,7 +62,7 @@ def job(home, engine, node, client):
 
 @pytest.fixture
 def sharded(home, start_shards):
-    shards = start_shards(strict_transactions="true")
+    shards = start_shards()
     tables = [shards.table("t_local"), shards.make("t", COLUMNS)]
     return Job(home, shards.engines, shards.nodes[0], shards.client, tables)
 

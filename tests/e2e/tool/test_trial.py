@@ -61,7 +61,7 @@ def engine(lab, engine_name, only_26):
 
 @pytest.fixture
 def node(engine, store_of_engine, start_node):
-    return start_node(engine, store_of_engine, strict_transactions="true")
+    return start_node(engine, store_of_engine)
 
 
 def skip_unless_ordinary(version):
@@ -300,7 +300,7 @@ def test_it_passes_on_one_node(engine, node, lab):
 @pytest.fixture
 def cluster(start_shards, engine_name, only_26):
     skip_unless_ordinary(servers.KINDS[engine_name].version)
-    made = start_shards(2, 2, users=USERS, profiles=PROFILES, each={0: {"strict_transactions": "true"}})
+    made = start_shards(2, 2, users=USERS, profiles=PROFILES)
     made.query_all(f"CREATE DATABASE {DATABASE}")
     yield made
     made.query_all(f"DROP DATABASE {DATABASE} SYNC")

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+import chxa.jdbc.ChxaDataSource;
 import chxa.jdbc.ChxaXADataSource;
 import java.sql.Connection;
 import java.sql.DriverManager;
@@ -11,12 +12,19 @@ import javax.transaction.xa.XAException;
 import javax.transaction.xa.XAResource;
 import javax.transaction.xa.Xid;
 
-/** Argument: a URL. Deletes from the table orders in several ways, and prints its rows after each. */
+/** Arguments: a URL; its plain address, database and user. Deletes from orders, and prints its rows after each way. */
 final class Reloads {
     private Reloads() {
     }
 
     public static void main(String[] args) throws SQLException, XAException {
+        ChxaDataSource plain = new ChxaDataSource();
+        plain.setUrl(args[1]);
+        plain.setDatabase(args[2]);
+        try (Connection connection = plain.getConnection(args[3], "")) {
+            connection.setAutoCommit(false);
+            reload(connection, -1);
+        }
         try (Connection connection = DriverManager.getConnection(args[0])) {
             connection.setAutoCommit(false);
             reload(connection, -1);

@@ -126,7 +126,9 @@ public final class Local {
             "ALTER TABLE a DROP PARTITION 0", "ALTER TABLE a UPDATE s = 'new' WHERE 1")) {
             String named = sql.replace("-- why\n ", "");
             Setup.run(administrator, "INSERT INTO a VALUES (1, 'old')");
-            try (Connection strict = manual("")) {
+            ChxaDataSource source = Setup.configured(new ChxaDataSource()); // its URL is a plain address
+            try (Connection strict = source.getConnection()) {
+                strict.setAutoCommit(false);
                 String refused = sql.replace("DELETE FROM a", "ALTER TABLE a DELETE"); // a DELETE is staged
                 Setup.fails(SQLException.class, "strict=false", () -> Setup.run(strict, refused));
                 Setup.fails(SQLException.class, refused.replace("-- why\n ", ""),
@@ -134,7 +136,8 @@ public final class Local {
                 strict.rollback();
             }
             Setup.expect("old", Setup.value(administrator, "SELECT s FROM a"));
-            try (Connection connection = Setup.configured(new ChxaDataSource()).getConnection()) {
+            source.setStrict(false);
+            try (Connection connection = source.getConnection()) {
                 connection.setAutoCommit(false);
                 Statement statement = connection.createStatement();
                 statement.execute(sql);

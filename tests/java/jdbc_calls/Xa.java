@@ -98,7 +98,9 @@ public final class Xa {
     }
 
     private static void irreversible() throws Exception {
-        XAConnection xa = SOURCE.getXAConnection();
+        ChxaXADataSource lenient = Setup.configured(new ChxaXADataSource());
+        lenient.setStrict(false);
+        XAConnection xa = lenient.getXAConnection();
         XAResource resource = xa.getXAResource();
         for (boolean writes : List.of(false, true)) {
             Xid xid = Setup.xid("truncates " + writes);

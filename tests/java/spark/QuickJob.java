@@ -6,7 +6,7 @@ import org.apache.spark.sql.Dataset;
 import org.apache.spark.sql.Row;
 import org.apache.spark.sql.SparkSession;
 
-/** A named job of 4000 rows whose tasks each fail once near their end. It then runs again, at a strict node. */
+/** A named job of 4000 rows whose tasks each fail once near their end. It then runs again. */
 public final class QuickJob {
     private QuickJob() {
     }

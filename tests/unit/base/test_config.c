@@ -184,6 +184,11 @@ START_TEST(single_problems)
     expect_problem("advertise is not set");
     ck_assert_int_ne(load("--node", "a", "--wait-ms-default", "400000", NULL), 0);
     expect_problem("wait_ms_default = 400000: must not be above wait_ms_max");
+    put_file("node = n1\nstrict_transactions = true\n", 0600);
+    ck_assert_int_eq(load("--config", path, NULL), 0);
+    ck_assert_int_ne(load("--node", "a", "--strict_transactions=false", NULL), 0);
+    ck_assert_ptr_nonnull(strstr(error_message(&error), "chxa_committed_reads = 1"));
+    expect_problem("strict_transactions = false: remove it");
     ck_assert_int_ne(load("--node", "a", "--http-head-bytes-max", "1024", NULL), 0);
     expect_problem("must not be below http_url_bytes_max");
     ck_assert_int_ne(load("--node", "a", "--zzzzzzzzzzzzzzzzzzzz", "--cluster", "b", NULL), 0);

@@ -229,18 +229,11 @@ static char *filled_elsewhere(const struct coord_write *write, const struct chxa
     return what;
 }
 
-/* Only a strict node refuses this after a TRUNCATE: 0.5.0 took that, and a job may mean it. */
 static int check_filled_elsewhere(const struct coord_write *write, const struct chxa_write *entry,
                                   struct error *error)
 {
-    struct coord *coord = write->op.coord;
     char *what = filled_elsewhere(write, &entry->target);
-    bool is_truncate = entry->overwrite && strcmp(entry->overwrite, OVERWRITE_ALL) == 0;
-    int code = 0;
-    if (what && is_truncate && !coord->config->strict_transactions)
-        coord_note_lax(coord, "removal", write->op.xid, what);
-    else if (what)
-        code = error_set(error, CHXA_E_INVALID_REQUEST, "roll back: %s", what);
+    int code = what ? error_set(error, CHXA_E_INVALID_REQUEST, "roll back: %s", what) : 0;
     free(what);
     return code;
 }

@@ -13,7 +13,7 @@
 #include <stdlib.h>
 
 /* What has happened to a table. The greater sum weighs more. */
-enum change { CHANGED = 1, HAS_ROWS = 2, LOST_ON_SHARDS = 4 };
+enum change { CHANGED = 1, HAS_ROWS = 2 };
 
 #define ANY_TABLE "" /* in the place of a table that a share does not name */
 
@@ -78,26 +78,16 @@ static json_t *list_changed(const struct txn *txn, const struct chxa_target *own
         if (chxa_is_share(record, entry->write_id))
             continue;
         bool removes = entry->condition || entry->truncates;
-        /* A Distributed table has no disks. */
-        json_int_t lost = removes && entry->target.n_roots == 0 ? LOST_ON_SHARDS : 0;
         json_int_t filled = is_own ? 0 : HAS_ROWS;
         if (removes || (!is_own && (entry->rows || entry->overwrite)))
-            add_table(changed, &entry->target, lost | (entry->rows ? filled : 0));
-        add_shares(changed, &entry->sent, lost | filled);
+            add_table(changed, &entry->target, entry->rows ? filled : 0);
+        add_shares(changed, &entry->sent, (removes ? CHANGED : 0) | filled);
     }
     add_batches(changed, txn, own);
     return changed;
 }
 
 /* ---- what the query reads ---- */
-
-static bool has_lost_on_shards(json_t *changed)
-{
-    json_int_t all = 0;
-    for (void *at = json_object_iter(changed); at; at = json_object_iter_next(changed, at))
-        all |= json_integer_value(json_object_iter_value(at));
-    return all & LOST_ON_SHARDS;
-}
 
 static void traced(void *arg, int code, struct error *error, struct view_graph *graph)
 {
@@ -118,11 +108,7 @@ static void traced(void *arg, int code, struct error *error, struct view_graph *
         }
         free(path);
     }
-    const struct missed missed = {
-        .table = table,
-        .has_rows = worst & HAS_ROWS,
-        .lost_on_shards = code ? has_lost_on_shards(search->changed) : worst & LOST_ON_SHARDS,
-    };
+    const struct missed missed = {.table = table, .has_rows = worst & HAS_ROWS};
     search->done(search->arg, code, error, &missed);
     free(table);
     json_decref(search->changed);

@@ -21,8 +21,6 @@ struct missed_question {
 struct missed {
     const char *table; /* "database.table", or NULL if the query misses nothing */
     bool has_rows;     /* the table has got new ones */
-    /* A statement has removed rows from it on shards. After an error: from any table. */
-    bool lost_on_shards;
 };
 typedef void missed_cb(void *arg, int code, struct error *error, const struct missed *missed);
 /* Returns true, without calling done or asking ClickHouse, if there is nothing to miss. Neither the

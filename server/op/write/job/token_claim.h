@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Keeps a job without an id from storing a token's rows in two transactions, at a strict node.
+ * Keeps a job without an id from storing a token's rows in two transactions.
  *
  * Its *claim* is an empty transaction, "rows:<hash>", whose meta is the id of the one that has staged those
  * rows. A repeat is refused, and not dropped: the job's other statements would still run twice.

@@ -1,49 +1,36 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The steps for a write whose own statement would miss what its transaction has changed
- * (missed_rows.h). With strict_transactions it is refused, and so is one that would miss a removal on
- * shards. Otherwise it runs with a warning, and delete_check refuses the one result that no job can
- * want.
+ * (missed_rows.h). It is refused.
  */
 #include "op/write/write_private.h"
 
-#include "base/mem.h"
 #include "op/write/delete/write_delete.h"
 #include "op/write/job/missed_rows.h"
 #include "op/write/job/unread_values.h"
-#include "record/record_delete.h"
 
-#include <stdlib.h>
 #include <string.h>
 
+#define MISSED_ADVICE                                                                              \
+    "Either commit first, or run the job between BEGIN and COMMIT in SQL, and keep such rows in "  \
+    "a temporary table. If the committed rows are enough, give the statement SETTINGS "            \
+    "chxa_committed_reads = 1"
 #define REMOVED_ADVICE                                                                             \
     "It would still see the removed rows. If it must not, as for a max() or a NOT IN, exclude "    \
-    "them "                                                                                        \
-    "in its WHERE. Then give it SETTINGS chxa_committed_reads = 1"
+    "them in its WHERE. Then give it SETTINGS chxa_committed_reads = 1"
 
 static void take_result(void *arg, int code, struct error *error, const struct missed *missed)
 {
     struct coord_write *write = arg;
-    struct op *op = &write->op;
-    const char *table = missed->table;
-    bool is_strict = op->coord->config->strict_transactions || missed->lost_on_shards;
     if (write_gave_up(write))
         return;
-    if (table && is_strict) {
-        op_fail(op, CHXA_E_INVALID_QUERY,
+    if (missed->table)
+        op_fail(&write->op, CHXA_E_INVALID_QUERY,
                 "the statement reads %s, and would miss what this transaction has changed "
                 "there. %s",
-                table,
-                missed->lost_on_shards && !missed->has_rows ? REMOVED_ADVICE : MISSED_ADVICE);
-        return;
-    }
-    if (table) {
-        char *what = mem_printf("a write into %s.%s misses what its transaction has changed in %s",
-                                write->write.target.database, write->write.target.table, table);
-        coord_note_lax(op->coord, "read", op->xid, what);
-        free(what);
-    }
-    op_next_or_end(op, is_strict ? code : 0, error);
+                missed->table, missed->has_rows ? MISSED_ADVICE : REMOVED_ADVICE);
+    else
+        op_next_or_end(&write->op, code, error);
 }
 
 static bool may_miss(const struct coord_write *write)
@@ -83,13 +70,6 @@ void write_condition(struct op *op)
 
 /* ---- query ---- */
 
-static void query_checked(void *arg, int code, struct error *error, const struct missed *missed)
-{
-    struct coord_write *write = arg;
-    mem_replace(&write->write.missed, missed->has_rows ? missed->table : NULL);
-    take_result(write, code, error, missed);
-}
-
 /* Returns false if its VALUES may name more. */
 static bool add_tables_of_query(struct coord_write *write, struct query_tables *tables)
 {
@@ -122,7 +102,7 @@ static void find_missed(struct coord_write *write)
                                              &write->write.target};
     if (may_miss(write) && !is_whole && insert_head_has_values(&write->head) && guard_values(write))
         op_end(&write->op, write->op.error.code);
-    else if (!may_miss(write) || missed_rows_find(write->op.txn, &question, query_checked, write))
+    else if (!may_miss(write) || missed_rows_find(write->op.txn, &question, take_result, write))
         op_next(&write->op);
     query_tables_clear(&tables);
 }

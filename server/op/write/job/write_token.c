@@ -4,13 +4,12 @@
  * insert_deduplication_token, statement and rows, into a table that would drop it. Its client gets
  * the response of a replay. Only such a repeat costs a query.
  *
- * A strict node also looks beyond a transaction that has no id of its client's: see token_claim.h.
+ * It also looks beyond a transaction that has no id of its client's: see token_claim.h.
  *
  * The tokens are in memory. A restart rolls back a session's transaction anyway.
  */
 #include "op/write/write_private.h"
 
-#include "base/log.h"
 #include "base/mem.h"
 #include "op/txn/upward.h"
 #include "op/write/job/token_claim.h"
@@ -74,29 +73,13 @@ bool write_token_may_repeat(struct coord_write *write)
     if (write->token.insert == NULL || (write->head.reads && write->graph->tables[0].route))
         return false;
     write->token.is_first = !has_twin(write) && find_earlier(write) == NULL;
-    return !write->token.is_first ||
-           (write->op.coord->config->strict_transactions && relies_on_token(write));
-}
-
-static bool has_new_token(const struct coord_write *write)
-{
-    return *write->token.digest && !write->replaying;
-}
-
-void write_token_warn(const struct coord_write *write)
-{
-    const struct txn *txn = write->op.txn;
-    if (has_new_token(write) && txn->write->tokens == NULL &&
-        !txn->coord->config->strict_transactions && relies_on_token(write))
-        log_warn("a token does not keep a second run from doubling rows: use BEGIN TRANSACTION "
-                 "'id', or strict_transactions",
-                 "xid=%s", txn_xid(txn));
+    return !write->token.is_first || relies_on_token(write);
 }
 
 void write_token_remember(struct coord_write *write)
 {
     struct txn *txn = write->op.txn;
-    if (!has_new_token(write))
+    if (*write->token.digest == '\0' || write->replaying)
         return;
     if (txn->write->tokens == NULL)
         txn->write->tokens = mem_made(json_object());

@@ -25,8 +25,7 @@ public abstract class AbstractDataSource implements CommonDataSource, Serializab
     private int copies;
     private int copiesMin;
     private Properties driverProperties = new Properties();
-    private boolean strict;
-    private boolean strictIsSet;
+    private boolean strict = true;
 
     AbstractDataSource() {
     }
@@ -120,16 +119,15 @@ public abstract class AbstractDataSource implements CommonDataSource, Serializab
     }
 
     public boolean isStrict() {
-        return strictIsSet ? strict : Configuration.isJdbcUrl(url);
+        return strict;
     }
 
     /**
      * Whether a connection refuses what it cannot do in a transaction: statements that a rollback would not undo, and isolation above
-     * READ COMMITTED. Otherwise it warns. The default is false, or true with a {@code jdbc:chxa:} URL.
+     * READ COMMITTED. Otherwise it warns. The default is true.
      */
     public void setStrict(boolean strict) {
         this.strict = strict;
-        strictIsSet = true;
     }
 
     final Configuration configuration() {
@@ -152,8 +150,8 @@ public abstract class AbstractDataSource implements CommonDataSource, Serializab
         if (copiesMin != 0) {
             all.setProperty("copiesMin", String.valueOf(copiesMin));
         }
-        if (strictIsSet) {
-            all.setProperty("strict", String.valueOf(strict));
+        if (!strict) {
+            all.setProperty("strict", "false");
         }
         return new Configuration(url, all);
     }

@@ -50,7 +50,7 @@ final class Configuration {
         }
         batch = takeFlag("batch", false);
         compact = takeFlag("compact", false);
-        strict = takeFlag("strict", isJdbcUrl(url));
+        strict = takeFlag("strict", true);
         official.putIfAbsent("user", "default");
         official.putIfAbsent("password", "");
         if (nodes.size() > 1) { // otherwise a machine that is off costs minutes before the next one is asked

@@ -15,6 +15,11 @@ enum Effect {
     private static final List<String> HARMLESS = List.of("SELECT", "FROM", "(", "SHOW", "DESC", "DESCRIBE", "EXISTS",
         "EXPLAIN", "CHECK", "WATCH", "USE", "SET", "KILL", "SYSTEM");
 
+    /** True if the statement may change or remove stored rows, and is certainly no INSERT. */
+    static boolean changesRows(String sql) {
+        return List.of("DELETE", "TRUNCATE", "ALTER", "UPDATE").stream().anyMatch(new Tokens(sql, 0)::is);
+    }
+
     static Effect of(String sql) {
         Tokens tokens = new Tokens(sql, 0);
         if (tokens.is("INSERT")) {

@@ -57,7 +57,9 @@ final class Router {
             connection.withoutSending(() -> official.send(settings));
             return ofRows.apply(atAnyNode(work, () -> delete(work, sql, settings)));
         }
-        settings.setOption(Links.TRANSACTION_REQUIRED, "1"); // in case the node sees an INSERT where we see none
+        if (!Effect.changesRows(sql)) { // the node would refuse that, and strict=false asks to run it
+            settings.setOption(Links.TRANSACTION_REQUIRED, "1"); // in case the node sees an INSERT where we see none
+        }
         if (effect == Effect.NONE) {
             return connection.atHome(Repeat.ALWAYS, () -> official.send(settings));
         }

@@ -48,7 +48,6 @@ final class Sink {
     private String scope = "";
     private Fingerprint fingerprint; // only in foreachBatch
     private LogicalPlan query; // null: not found
-    private boolean isStrict; // the node is
     private long place; // in the statement's text
     private String batchTime = ""; // as in the id, with its dot; "": not known
     private String lastBatchTime = "";
@@ -146,7 +145,6 @@ final class Sink {
      */
     long lastBatch(ChxaClient client, String overwrite) throws ChxaException {
         Json state = client.sink(name);
-        isStrict = state.flag("strict");
         Json checkpoint = state.object("checkpoint");
         if (checkpoint.isEmpty()) {
             return -1;
@@ -278,7 +276,7 @@ final class Sink {
     /**
      * Compares a replay with the last commit. Returns a sentence with both numbers of rows, or "" if one is not known.
      *
-     * @throws IllegalStateException if the rows differ, with the option compare or at a strict node
+     * @throws IllegalStateException if the rows differ, as far as the option compare asks
      */
     String compare(long rows, long checksum) {
         if (lastMeta.get("rows") == null) {
@@ -299,14 +297,13 @@ final class Sink {
     }
 
     /**
-     * A strict node must let a true replay pass. Its values may differ, as with a load time, so only their number
-     * counts. Even that may differ in a sample, or in a micro-batch that Spark computes again. And a job that selects
-     * what its table lacks has no rows at all.
+     * A true replay must pass. Its values may differ, as with a load time, so only their number counts. Even that may
+     * differ in a sample, or in a micro-batch that Spark computes again. And a job that selects what
+     * its table lacks has no rows at all.
      */
     private boolean countMustHold() {
         boolean isSameMicroBatch = !batchTime.isEmpty() && batchTime.equals(lastBatchTime);
-        return isStrict && !options.has("compare") && !isSameMicroBatch
-            && query != null && !new Fingerprint(query).rowsVary();
+        return !options.has("compare") && !isSameMicroBatch && query != null && !new Fingerprint(query).rowsVary();
     }
 
     /** The fields that the checksum covers, out of this many. Null: the tasks need no checksum. */
