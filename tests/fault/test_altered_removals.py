@@ -37,6 +37,7 @@ JOBS = {
     "delete": ["DELETE FROM {t} WHERE day = 1", NEW, NEWER],
     "overwrite": [NEW.replace("VALUES", "SETTINGS chxa_overwrite = 'written' VALUES"), NEWER],
     "erasure": ["ALTER TABLE {t} DELETE WHERE v = 0 AND day = 1"],
+    "erasure by day": ["ALTER TABLE {t} DELETE WHERE day = 1 AND 'v' != ''"],
     "drop": [DROP, BESIDE, NEW, "ALTER TABLE {t} DROP PARTITION 2", NEWER],
     "drop another": [DROP, BESIDE],
     "truncate": ["TRUNCATE TABLE {t}", NEW, BESIDE],
@@ -126,7 +127,7 @@ def assert_needed_nobody(job):
     until(lambda: not job.engine.staged(), job.engine.staged)
 
 
-@pytest.mark.parametrize("name", JOBS)
+@pytest.mark.parametrize("name", [name for name in JOBS if name != "erasure"])
 @pytest.mark.parametrize("kind", [pytest.param(PLAIN, marks=pytest.mark.slow), "ReplicatedReplacingMergeTree"])
 def test_while_the_node_is_down(engine, life, name, kind):
     job = Job(engine, life, name, kind)
@@ -254,6 +255,88 @@ def test_the_column_of_the_condition_is_dropped(engine, life):
     assert "do not add it again" in job.client.commit(job.xid).fails("BLOCKED").error["message"]
     assert post(life.client, job.xid, "resolve", {"action": "discard", "reason": "test"}).ok()["heuristic"] == "hazard"
     assert engine.count(job.table) == 9
+
+
+class HourlyJob(Job):
+    """Reloads the rows of a condition, in a table with one row an hour for three days."""
+
+    def __init__(self, engine, life, condition, kind=REPLICATED):
+        self.engine, self.life, self.xid = engine, life, f"job{next(serial)}"
+        columns = "id UInt32, at DateTime('UTC'), c UInt16, run UInt8, day Date ALIAS toDate(at)"
+        self.table = self.make(self.xid, kind, "ORDER BY id", columns)
+        rows = "SELECT number AS id, toDateTime('2026-12-24', 'UTC') + id * 3600 AS at, toUInt16(id) AS c"
+        engine.query(f"INSERT INTO {self.table} {rows}, 0 FROM numbers(72)")
+        self.reloaded = engine.value(f"SELECT sum(id) FROM {self.table} WHERE {condition}")
+        again = engine.query(f"SELECT id, at, c, 1 FROM {self.table} WHERE {condition}")
+        self.client.begin(self.xid).ok(201)
+        self.client.write(self.xid, f"DELETE FROM {self.table} WHERE {condition}").ok()
+        self.client.write(self.xid, f"INSERT INTO {self.table} FORMAT TSV", again.encode()).ok()
+        self.client.prepare(self.xid).ok()
+
+    def assert_ends(self, xid=None):
+        until(lambda: self.client.commit(self.xid).status == 200)
+        found = self.engine.value(f"SELECT count(), uniqExact(id), sum(id * run) FROM {self.table}")
+        assert found == f"72\t72\t{self.reloaded}"
+
+    def assert_blocked(self):
+        assert "may now mean other rows" in self.client.commit(self.xid).fails("BLOCKED").error["message"]
+        assert self.engine.value(f"SELECT count(), sum(run) FROM {self.table}") == "72\t0"
+
+
+BY_DATE, BY_ALIAS = "toDate(at) = '2026-12-25'", "day = '2026-12-25'"
+TOKYO, UTC = (f"MODIFY COLUMN at DateTime('{zone}')" for zone in ("Asia/Tokyo", "UTC"))
+SHIFTED, UNSHIFTED = (f"MODIFY COLUMN day Date ALIAS toDate(at){more}" for more in (" + 1", ""))
+
+
+@pytest.mark.parametrize(
+    "engine_name,condition,change,undo",
+    [
+        ("25.8", BY_DATE, TOKYO, UTC),
+        ("26.12", "sipHash64(c) % 4 = 1", "MODIFY COLUMN c UInt32", "MODIFY COLUMN c UInt16"),
+        ("26.12", BY_ALIAS, TOKYO, UTC),  # 25.8 takes no ALIAS in a DELETE
+        ("26.12", BY_ALIAS, SHIFTED, UNSHIFTED),
+    ],
+    ids=["zone", "wider", "behind an alias", "alias"],
+)
+@pytest.mark.parametrize("kind", [pytest.param(PLAIN, marks=pytest.mark.slow), REPLICATED])
+def test_a_column_of_the_condition_is_changed(engine, life, condition, change, undo, kind):
+    job = HourlyJob(engine, life, condition, kind)
+    with job.down():
+        job.alter(change)
+    job.assert_blocked()
+    job.alter(undo)
+    job.assert_ends()
+
+
+@pytest.mark.parametrize("engine_name", ["26.12"])
+def test_an_alias_is_changed_before_the_decision(engine, life):
+    job = HourlyJob(engine, life, BY_ALIAS)
+    job.alter(SHIFTED)
+    job.assert_blocked()
+    job.client.rollback(job.xid).ok()
+
+
+def test_an_operator_accepts_a_changed_condition(engine, life):
+    job = HourlyJob(engine, life, "c < 24")
+    with job.down():
+        job.alter("MODIFY COLUMN c UInt32")
+    job.assert_blocked()
+    post(life.client, job.xid, "resolve", {"action": "convert"}).ok((200, 202))
+    job.assert_ends()
+
+
+@pytest.mark.parametrize(
+    "place,change",
+    [("commit.decide:after", "MODIFY COLUMN c UInt32"), ("commit.bar:before:2", TOKYO)],
+    ids=["other column", "queued"],
+)
+def test_a_change_that_leaves_the_delete_alone(engine, life, place, change):
+    job = HourlyJob(engine, life, BY_DATE)
+    with job.down(place):
+        pending = f"SELECT count() FROM system.mutations WHERE database = '{engine.database}' AND NOT is_done"
+        until(lambda: engine.value(pending) == "0")
+        job.alter(change)
+    assert_needed_nobody(job)
 
 
 def test_a_rebuild_while_the_mutation_runs(engine, life):

@@ -696,7 +696,8 @@ static void commit_looked(struct op *op)
         return;
     }
     bool all_settled = true;
-    for (size_t i = 0; table->refused && i < table->n_parts; i++) {
+    bool must_fit = table->refused && !(commit_owes_delete(table) && table->deletion->change);
+    for (size_t i = 0; must_fit && i < table->n_parts; i++) {
         table->parts[i].hopeless = !is_settled(&table->parts[i]);
         all_settled = all_settled && !table->parts[i].hopeless;
     }

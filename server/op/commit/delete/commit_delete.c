@@ -14,6 +14,7 @@
  * Invariants
  *   - A DELETE is sent only after the decision, while all parts of its table are staged and none was
  *     sent. So a second one does no harm.
+ *   - Unless an operator converts, it is not sent after a change to a column of its condition.
  *   - The disk has a fence's name before the fence exists. It gets the next name only after "hush".
  *   - The journal says done only when the mutation is durable, its fence is dropped, and no statement
  *     that has passed the fence is running. After that, no DELETE is ever sent.
@@ -34,6 +35,8 @@
 #include "record/record_delete.h"
 #include "staging/delete/staging_delete.h"
 #include "tables/delete/table_delete.h"
+#include "tables/schema/table_lossless.h"
+#include "tables/schema/table_operands.h"
 #include "tables/table_replace.h"
 
 #include <inttypes.h>
@@ -62,6 +65,7 @@ void commit_delete_free(struct commit_delete *deletion)
     joined_delete_clear(&deletion->joined);
     free(deletion->fence);
     free(deletion->tried);
+    free(deletion->change);
     free(deletion->old_part);
     free(deletion);
 }
@@ -71,12 +75,49 @@ static struct commit_delete *deletion_of(const struct op *op)
     return commit_table((const struct commit *)op)->deletion;
 }
 
+static bool is_same(const char *staged, const char *now)
+{
+    return strcmp(staged, now) == 0;
+}
+
+/* Notes in `change` why the joined condition may mean other rows than at its write. */
+static void find_change(const struct commit *commit)
+{
+    const struct chxa_record *record = &commit->op.txn->record;
+    const struct commit_table *table = commit_table(commit);
+    struct commit_delete *deletion = table->deletion;
+    bool is_accepted = record->converted_to && !chxa_record_has_cause(record, CAUSE_AUTO_CONVERTED);
+    mem_replace(&deletion->change, NULL);
+    for (size_t i = 0; !is_accepted && !deletion->change && i < record->n_writes; i++) {
+        const struct chxa_target *target = &record->writes[i].target;
+        if (target->schema && target_equal(target, table->target) &&
+            !is_same(target->schema, table->now.schema))
+            deletion->change = table_operands_changed(target->schema, table->now.schema,
+                                                      buf_str(&deletion->joined.condition));
+    }
+}
+
 int commit_delete_look(struct commit *commit, struct error *error)
 {
-    struct commit_delete *deletion = deletion_of(&commit->op);
+    const struct commit_table *table = commit_table(commit);
+    struct commit_delete *deletion = table->deletion;
     deletion->is_confirmed = false;
-    return staged_delete_read(commit->op.xid, deletion->entry, &deletion->note, &deletion->fence,
-                              error);
+    mem_replace(&deletion->change, NULL);
+    if (staged_delete_read(commit->op.xid, deletion->entry, &deletion->note, &deletion->fence,
+                           error))
+        return error->code;
+    /* A lossy change stops the commit anyway, and a later step reports a file that is missing. */
+    struct error ignored = {0};
+    if (!deletion->note.done &&
+        !txn_schemas_pass(commit->op.txn, table->target, is_same, table->now.schema) &&
+        txn_schemas_pass(commit->op.txn, table->target, table_schema_is_lossless,
+                         table->now.schema) &&
+        staged_delete_join(&commit->op.txn->record, table->target, &deletion->joined, &ignored) ==
+            0)
+        find_change(commit);
+    joined_delete_clear(&deletion->joined);
+    error_clear(&ignored);
+    return 0;
 }
 
 bool commit_owes_delete(const struct commit_table *table)
@@ -117,6 +158,22 @@ static void refuse_without_journal(struct commit *commit)
                      "hazard: the transaction's journal under %s/chxa is gone or has gone back, so "
                      "%s.%s may have the new rows already, and the DELETE would take them",
                      target->roots[0], target->database, target->table);
+    fail(commit, &commit->op.error);
+}
+
+/* Fails the step because of `change`. */
+static void refuse_change(struct commit *commit)
+{
+    const struct commit_table *table = commit_table(commit);
+    const char *advice = !commit_is_decided(commit) ? ", or roll back and run the job again"
+                         : table->refused ? " until the commit has ended. Convert only if the "
+                                            "condition still means the same rows"
+                                          : " until the commit has ended";
+    error_set_caused(
+        &commit->op.error, CHXA_E_BLOCKED, table->refused ? CAUSE_TABLE_ALTERED : 0,
+        "%s.%s was altered after its DELETE was written, so the condition may now mean "
+        "other rows: %s. Undo that ALTER%s",
+        table->target->database, table->target->table, table->deletion->change, advice);
     fail(commit, &commit->op.error);
 }
 
@@ -185,6 +242,8 @@ void commit_try(struct op *op)
     bool was_just_tried = dry_run_take_note(op->txn, &table->now) && !commit->blocks;
     if (!deletion->note.linked)
         refuse_without_journal(commit);
+    else if (deletion->change)
+        refuse_change(commit);
     else if (deletion->tried && strcmp(deletion->tried, table->now.shape) == 0 && !commit->blocks)
         ask_database(commit, database_tried);
     else if (was_just_tried && commit->one_phase)
@@ -219,14 +278,15 @@ static void fence_dropped(void *arg, const struct ch_answer *answer)
 }
 
 /* Checks that no part was sent and that the table still fits. Then drops the last fence, so that a
- * DELETE which is still on its way fails. */
+ * DELETE which is still on its way fails. After a `change`, nothing is converted until "find" has shown
+ * that the DELETE came before it. */
 void commit_bar(struct op *op)
 {
     struct commit *commit = (struct commit *)op;
     const struct commit_table *table = commit_table(commit);
     if (!is_untouched(table)) {
         refuse_without_journal(commit);
-    } else if (commit_check_removal(commit)) {
+    } else if (table->deletion->change == NULL && commit_check_removal(commit)) {
         fail(commit, &op->error);
     } else if (table->deletion->fence == NULL) {
         op_goto(op, commit_find);
@@ -376,6 +436,8 @@ static void arm_work(struct op *op)
     op->work_code =
         staged_delete_join(&op->txn->record, table->target, &deletion->joined, &op->work_error);
     if (op->work_code == 0)
+        find_change((struct commit *)op);
+    if (op->work_code == 0 && deletion->change == NULL)
         op->work_code = staged_delete_fence(op->xid, deletion->entry, deletion->fence,
                                             op->coord->config->fsync, &op->work_error);
     commit_look_at_definition(table);
@@ -387,8 +449,12 @@ static void armed(struct op *op)
     struct commit *commit = (struct commit *)op;
     if (op->work_code)
         fail(commit, &op->work_error);
+    else if (commit_table(commit)->altered)
+        op_goto(op, commit_check);
+    else if (deletion_of(op)->change)
+        refuse_change(commit);
     else
-        op_goto(op, commit_table(commit)->altered ? commit_check : commit_fence);
+        op_goto(op, commit_fence);
 }
 
 /* Chooses the name of a new fence, and stores it before the fence exists, so that recovery can drop
@@ -485,7 +551,10 @@ static void entered(struct op *op)
     if (commit_work_failed(op))
         return;
     deletion_of(op)->note.done = true;
-    commit_plan((struct commit *)op);
+    if (deletion_of(op)->change) /* "look" has let the parts pass, although they may not fit */
+        op_goto(op, commit_look);
+    else
+        commit_plan((struct commit *)op);
 }
 
 void commit_enter(struct op *op)

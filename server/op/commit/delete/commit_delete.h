@@ -15,11 +15,12 @@ struct commit_delete {
     char *fence;                    /* the name of the last one; or NULL */
     struct joined_delete joined;    /* only from "arm" to "queue" */
     char *tried;                    /* the table's shape at its last dry run; or NULL */
-    bool was_armed;                 /* this operation has named a fence */
-    bool is_confirmed;              /* ClickHouse has just accepted the statement with that fence */
-    bool is_found;                  /* by commit_search_mutation */
-    bool is_abandoned;              /* nobody will learn whether the mutation has finished */
-    char *old_part;                 /* for "review": it is from before the mutation */
+    char *change;      /* an ALTER after which the condition may mean other rows; or NULL */
+    bool was_armed;    /* this operation has named a fence */
+    bool is_confirmed; /* ClickHouse has just accepted the statement with that fence */
+    bool is_found;     /* by commit_search_mutation */
+    bool is_abandoned; /* nobody will learn whether the mutation has finished */
+    char *old_part;    /* for "review": it is from before the mutation */
     op_step_run *searched;
 };
 
