@@ -123,6 +123,7 @@ void ch_table_clear(struct ch_table *table)
     free(table->zookeeper_name);
     free(table->zookeeper_path);
     free(table->replica_path);
+    free(table->replica_id);
     free(table->hot_disk);
     free(table->server_path);
     free(table->schema);
@@ -154,6 +155,7 @@ void ch_table_copy(const struct ch_table *from, struct ch_table *ret)
     copy.zookeeper_name = mem_strdup(from->zookeeper_name);
     copy.zookeeper_path = mem_strdup(from->zookeeper_path);
     copy.replica_path = mem_strdup(from->replica_path);
+    copy.replica_id = mem_strdup(from->replica_id);
     copy.hot_disk = mem_strdup(from->hot_disk);
     copy.server_path = mem_strdup(from->server_path);
     copy.schema = mem_strdup(from->schema);
@@ -227,13 +229,25 @@ int ch_table_check_writable(const struct ch_table *table, struct error *error)
  * not read from ZooKeeper since the server started reports version 0, whatever its ALTERs. Such a
  * table is read-only, so we check that first. */
 #define VERSION                                                                                    \
-    "(SELECT any(if(metadata_version = 0 AND " REPLICA ".1 > 1, '" VERSION_UNREAD                  \
+    "(SELECT any(if(metadata_version = 0 AND %s.1 > 1, '" VERSION_UNREAD                           \
     "', toString(metadata_version))) FROM system.tables WHERE database = %q AND name = %q)"
-/* The state (0: not listed, 1: writable, 2: read-only) and the path. ClickHouse evaluates equal
- * subqueries once. */
+/* The state (0: not listed, 1: writable, 2: read-only), the path, and replica_id. ClickHouse
+ * evaluates equal subqueries once. */
 #define REPLICA                                                                                    \
-    "(SELECT sum(1 + is_readonly), any(zookeeper_path) FROM system.replicas"                       \
-    " WHERE database = %q AND table = %q)"
+    "(SELECT sum(1 + is_readonly), any(zookeeper_path), any(concat(%s, ':', replica_path))"        \
+    " FROM system.replicas WHERE database = %q AND table = %q)"
+
+/* Appends the cells from TABLE_VERSION to TABLE_REPLICA_ID. */
+static void put_replica(struct buf *sql, const struct ch_caps *caps, const char *database,
+                        const char *name)
+{
+    struct buf replica = {0};
+    sql_put(&replica, REPLICA, caps->has_zookeeper_names ? "zookeeper_name" : "'default'", database,
+            name);
+    const char *row = buf_str(&replica);
+    sql_put(sql, VERSION ", toString(%s.1), %s.2, %s.3", row, database, name, row, row, row);
+    buf_clear(&replica);
+}
 
 /* Appends a filter for these tables. `column` is the system table's column for the table name. */
 static void put_which(struct buf *sql, struct loading *const *loadings, size_t n,
@@ -271,8 +285,7 @@ static char *load_sql(const struct ch_caps *caps, struct loading *const *loading
             caps->has_uuid ? "toString(uuid)" : "''", caps->has_unique_key ? "unique_key" : "''",
             caps->has_disks ? "storage_policy" : "''");
     if (with_version)
-        sql_put(&sql, VERSION ", toString(" REPLICA ".1), " REPLICA ".2", database, name, database,
-                name, database, name, database, name);
+        put_replica(&sql, caps, database, name);
     else
         buf_puts(&sql, caps->has_metadata_version ? "''" : "version()");
     if (with_version && caps->hides_zookeepers)
@@ -345,6 +358,7 @@ enum table_text { /* of the row 'table', in the order of load_sql */
                   TABLE_VERSION,
                   TABLE_REPLICA,
                   TABLE_REPLICA_PATH,
+                  TABLE_REPLICA_ID,
                   TABLE_HIDDEN,
 };
 
@@ -644,6 +658,8 @@ static int read_rows(struct loading *loading, const json_t *rows)
     read_schema(loading, rows, texts);
     read_shape(table, texts);
     read_signs(loading, rows, texts);
+    if (*member_at(texts, TABLE_REPLICA_ID))
+        mem_replace(&table->replica_id, member_at(texts, TABLE_REPLICA_ID));
     /* An Alias does not hand on such columns. Its view (view_graph.h) does likewise, so count it. */
     table->n_views += is_alias && has_ephemeral(rows);
     const char *create = member_at(texts, TABLE_CREATE_QUERY);

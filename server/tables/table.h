@@ -130,6 +130,7 @@ struct ch_table {
     /* A short hash of its path in ZooKeeper, so all replicas have the same; "": none, or unknown. */
     char path_hash[17];
     char *zookeeper_name, *zookeeper_path, *replica_path; /* of a writable replica; NULL: unknown */
+    char *replica_id; /* "<its ZooKeeper's name>:<its own path>" of any replica; NULL: unknown */
     bool account_has_no_quorum; /* insert_quorum is 0 for the node's account; false if unknown */
     bool old_syntax;            /* MergeTree(date, key, granularity): part names carry dates */
     /* The ALTER count of a replicated table. ClickHouse 26.2 and later applies the missing ALTERs
@@ -289,6 +290,12 @@ bool table_schema_same_table(const char *staged, const char *now);
 /* Pure. Returns a malloc'd copy that says to how many replicas of its shard a direct INSERT may send
  * the rows (cluster_shard_n_replicas). A conversion needs that: see table_schema_misplaced. */
 char *table_schema_add_replicas(const char *schema, size_t copies);
+
+/* Pure. Adds the table's replica_id to a schema, so that its other replicas can be found after a DROP.
+ * Does nothing for NULL. */
+void table_schema_add_replica_id(char **schema, const char *replica_id);
+/* Pure. Returns that (malloc'd): "" if it is not known, and NULL if the table was not replicated. */
+char *table_schema_replica_id(const char *schema);
 
 /* Pure. True if the table was tiered. */
 bool table_schema_is_tiered(const char *schema);

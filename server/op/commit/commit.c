@@ -494,7 +494,7 @@ static void commit_checked(void *arg, int code, struct error *error, struct ch_t
     commit->away_ms = 0;
     if (code == CHXA_E_TARGET_NOT_FOUND && !commit->obey) {
         error_move(&op->error, error);
-        commit_ask_retired(op, table->target, missing_judged);
+        commit_ask_retired(op, table->target, &op->error, missing_judged);
         return;
     }
     if (code == CHXA_E_TARGET_NOT_FOUND || code == CHXA_E_TARGET_UNSUPPORTED) {

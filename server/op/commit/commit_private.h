@@ -248,9 +248,11 @@ bool commit_checks_renames(struct commit *commit, struct commit_table *table,
 
 /* ---- commit_views.c ---- */
 
-/* Finds out whether a table that ClickHouse does not list is retired. Sends no query. */
+/* Finds out whether a table that ClickHouse does not list is retired. `missing` has the error for
+ * that table, and may get a better message. */
 typedef void commit_retired_cb(struct op *op, bool is_retired);
-void commit_ask_retired(struct op *op, const struct chxa_target *target, commit_retired_cb *done);
+void commit_ask_retired(struct op *op, const struct chxa_target *target, struct error *missing,
+                        commit_retired_cb *done);
 /* Gives up the current table, which is retired. */
 void commit_retire_table(struct commit *commit);
 /* Names in the outcome each view that the current table has got since the prepare, if its check has

@@ -362,7 +362,7 @@ static void target_loaded(void *arg, int code, struct error *error, struct ch_ta
     const struct chxa_target *target = convert->targets[convert->at];
     if (code == CHXA_E_TARGET_NOT_FOUND) {
         error_move(&op->work_error, error);
-        commit_ask_retired(op, target, missing_judged);
+        commit_ask_retired(op, target, &op->work_error, missing_judged);
         return;
     }
     if (code) {

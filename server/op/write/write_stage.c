@@ -436,6 +436,7 @@ void write_record(struct op *op)
         struct chxa_write *entry = filled.entry;
         char *schema = table_schema_add_replicas(filled.scratch->schema, write->share.n_replicas);
         table_drop_limit_add(&schema, entry->overwrite ? write->drop_bytes_max : 0);
+        table_schema_add_replica_id(&schema, i ? filled.table->replica_id : NULL);
         if (!is_described(txn, entry, false, schema))
             entry->target.schema = mem_strdup(schema);
         free(schema);

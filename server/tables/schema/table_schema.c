@@ -6,6 +6,7 @@
 
 #include "base/buf.h"
 #include "base/mem.h"
+#include "proto/member.h"
 #include "proto/text.h"
 #include "sql/insert_lexer.h"
 #include "sql/sql.h"
@@ -282,4 +283,25 @@ char *table_schema_add_route(const char *schema, const char *fingerprint)
 char *table_schema_add_replicas(const char *schema, size_t copies)
 {
     return copies > 1 ? mem_printf("{\"copies\":%zu,%s", copies, schema + 1) : mem_strdup(schema);
+}
+
+void table_schema_add_replica_id(char **schema, const char *replica_id)
+{
+    if (replica_id == NULL)
+        return;
+    json_t *root = mem_made(json_loads(*schema, 0, NULL));
+    json_object_set_new(root, "format", json_integer(SCHEMA_FORMAT_WITH_REPLICA));
+    json_object_set_new(root, "replica", json_string(replica_id));
+    free(*schema);
+    *schema = mem_made(json_dumps(root, JSON_COMPACT));
+    json_decref(root);
+}
+
+char *table_schema_replica_id(const char *schema)
+{
+    json_t *root = json_loads(schema, 0, NULL);
+    bool may_be = schema_is_old(root) || member_true(root, "replicated");
+    char *replica_id = may_be ? mem_strdup(member_text(root, "replica")) : NULL;
+    json_decref(root);
+    return replica_id;
 }

@@ -11,6 +11,7 @@
  *              rest of c, rest of ORDER BY, rest of the list …      text that we do not understand
  *   format   2. Before 0.3.0 there was no number, no `pieces`, no `replicated` and no `copies`.
  *            3 if it has `drop_limit` (table_replace.h).
+ *            4 if it has `replica`, the replica_id of a view's table (table.h).
  */
 #ifndef CHXA_CH_TABLE_SCHEMA_PRIVATE_H
 #define CHXA_CH_TABLE_SCHEMA_PRIVATE_H
@@ -18,9 +19,10 @@
 #include <jansson.h>
 #include <stdbool.h>
 
-#define SCHEMA_FORMAT            2
-#define SCHEMA_FORMAT_WITH_LIMIT 3
-#define PIECE_SETTING            "setting "
+#define SCHEMA_FORMAT              2
+#define SCHEMA_FORMAT_WITH_LIMIT   3
+#define SCHEMA_FORMAT_WITH_REPLICA 4
+#define PIECE_SETTING              "setting "
 
 enum column_cell { COLUMN_TYPE, COLUMN_STORED, COLUMN_RULE };
 

@@ -158,6 +158,34 @@ def test_shards(shards):
     assert shards.counts("e_local") == [1, 1]
 
 
+@pytest.mark.parametrize("then", ["repaired", "dropped everywhere"])
+def test_a_view_is_dropped_on_one_replica(start_shards, then):
+    shards = start_shards(n_shards=1, n_replicas=2)
+    for name in "t", "sums":
+        shards.make(name, "k UInt8", engine="ReplicatedMergeTree")
+    here, there = shards.engines
+    shards.query_all("CREATE MATERIALIZED VIEW {db}.v TO {db}.sums_local AS SELECT k FROM {db}.t_local")
+    created = [here.value(f"SHOW CREATE {shards.table(name)} FORMAT TSVRaw") for name in ("sums_local", "v")]
+    shards.client.prepared("x", shards.table("t_local"), b"7\n")
+    drop = "DROP VIEW {db}.v SYNC; DROP TABLE {db}.sums_local SYNC"
+    run(here, drop)
+    shards.nodes[0].stop()
+    client = Client(shards.nodes[0].start().url)
+    assert "still lists its replica" in client.commit("x").fails("BLOCKED").error["message"]
+    assert shards.counts("t_local") == [0, 0]
+    if then == "repaired":
+        for statement in created:
+            here.query(statement)
+        until(lambda: "table_recreated" in client.commit("x").fails("BLOCKED").error["causes"])
+        post(client, "x", "resolve", {"action": "convert"}).ok((200, 202))
+    else:
+        run(there, drop)
+    until(lambda: client.commit("x").status == 200)
+    assert ("view_dropped" in client.get("x")["causes"]) == (then != "repaired")
+    for name in ("t_local", "sums_local") if then == "repaired" else ("t_local",):
+        until(lambda name=name: shards.counts(name) == [1, 1])
+
+
 @pytest.mark.slow
 def test_copies_and_a_quorum(pair):  # noqa: F811
     pair.prepared("x")

@@ -9,15 +9,21 @@
  * ClickHouse's lists prove no DROP: they also lack a table that is detached, hidden or still loading.
  * Its files do. A table keeps its folder store/<uuid> under every name. A DROP moves its definition to
  * metadata_dropped/, and removes that only after the folder.
+ *
+ * A DROP removes only one replica, and the others would have kept the rows. So a replicated table is
+ * retired only if ZooKeeper lists no other replica.
  */
 #include "op/commit/commit_private.h"
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "ch/ch_ask.h"
 #include "op/commit/commit.h"
 #include "op/txn/txn_writes.h"
 #include "proto/member.h"
+#include "sql/sql.h"
 #include "staging/part_dirs.h"
+#include "tables/replica.h"
 #include "tables/schema/table_schema.h"
 
 #include <errno.h>
@@ -46,13 +52,20 @@ static bool is_of_view(const struct chxa_record *record, const struct chxa_write
 
 /* ---- dropped views ---- */
 
-/* Returns the views that have staged rows for the table, each with a comma behind it; malloc'd. NULL if
- * anybody else has. */
-static char *views_into(const struct txn *txn, const struct chxa_target *target)
+/* A conversion's writes know nothing of the views that have made their rows. */
+static const struct txn *before_conversions(const struct txn *txn)
 {
     const struct txn *origin = NULL;
     while ((origin = commit_origin_of(txn->coord, txn_xid(txn))))
         txn = origin;
+    return txn;
+}
+
+/* Returns the views that have staged rows for the table, each with a comma behind it; malloc'd. NULL if
+ * anybody else has. */
+static char *views_into(const struct txn *txn, const struct chxa_target *target)
+{
+    txn = before_conversions(txn);
     struct buf views = {0};
     const char *last = "";
     for (size_t i = 0; i < txn->record.n_writes; i++) {
@@ -121,6 +134,7 @@ struct retirement {
     const struct chxa_target *target;
     bool is_proven;
     struct op *op;
+    struct error *missing;
     commit_retired_cb *done;
 };
 
@@ -137,22 +151,74 @@ static void prove(uv_work_t *work)
     free(uuid);
 }
 
-static void proven(uv_work_t *work, int status)
+/* Ends the question. `doubt` says why a table that was dropped here is not retired, or is NULL. */
+static void answer_with(struct retirement *retirement, const char *doubt)
 {
-    struct retirement *retirement = (struct retirement *)work;
-    retirement->done(retirement->op, status == 0 && retirement->is_proven);
+    if (doubt)
+        error_set(retirement->missing, retirement->missing->code,
+                  "%s.%s was dropped with its view, but %s. To give it the rows, create it again, "
+                  "and convert. If it is gone for good, discard them",
+                  retirement->target->database, retirement->target->table, doubt);
+    retirement->done(retirement->op, retirement->is_proven && doubt == NULL);
     free(retirement->server_path);
     free(retirement->views);
     free(retirement);
 }
 
-void commit_ask_retired(struct op *op, const struct chxa_target *target, commit_retired_cb *done)
+static void replicas_listed(void *arg, const struct ch_answer *answer)
+{
+    char *doubt = NULL;
+    if (answer->code)
+        doubt = mem_printf("chxad cannot look for its other replicas: %s",
+                           error_message(answer->error));
+    else if (ch_row_count(answer->rows))
+        doubt = mem_printf("ZooKeeper still lists its replica %s, as it also does for some minutes "
+                           "after a DROP without SYNC",
+                           ch_text(answer->rows, 0, 0));
+    answer_with(arg, doubt);
+    free(doubt);
+}
+
+/* Returns the table_schema_replica_id of the table's first write. */
+static char *replica_at_write(const struct txn *txn, const struct chxa_target *target)
+{
+    const struct chxa_record *record = &before_conversions(txn)->record;
+    for (size_t i = 0; i < record->n_writes; i++)
+        if (record->writes[i].target.schema && target_equal(&record->writes[i].target, target))
+            return table_schema_replica_id(record->writes[i].target.schema);
+    return mem_strdup("");
+}
+
+static void proven(uv_work_t *work, int status)
+{
+    struct retirement *retirement = (struct retirement *)work;
+    const struct op *op = retirement->op;
+    retirement->is_proven &= status == 0;
+    char *zookeeper = retirement->is_proven ? replica_at_write(op->txn, retirement->target) : NULL;
+    char *path = zookeeper ? strchr(zookeeper, ':') : NULL;
+    char *name = path ? strrchr(path, '/') : NULL;
+    if (name) {
+        struct buf sql = {0};
+        *path++ = *name++ = '\0';
+        buf_puts(&sql, "SELECT name");
+        replica_put_from(strcmp(zookeeper, "default") ? zookeeper : NULL, path, &sql);
+        sql_put(&sql, " AND name != %q ORDER BY name", name);
+        ch_select(op->coord->client, CH_ROWS("t"), replicas_listed, retirement, "%b", &sql);
+    } else {
+        answer_with(retirement, zookeeper ? "it may have other replicas" : NULL);
+    }
+    free(zookeeper);
+}
+
+void commit_ask_retired(struct op *op, const struct chxa_target *target, struct error *missing,
+                        commit_retired_cb *done)
 {
     struct retirement *retirement = mem_alloc(sizeof *retirement);
     *retirement = (struct retirement){.server_path = mem_strdup(op->coord->caps.roots[0]),
                                       .views = views_into(op->txn, target),
                                       .target = target,
                                       .op = op,
+                                      .missing = missing,
                                       .done = done};
     uv_queue_work(op->coord->loop, &retirement->work, prove, proven);
 }
