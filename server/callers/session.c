@@ -65,6 +65,7 @@ struct session_entry {
     size_t n_users; /* asks, holds, turns, a touch and the timer */
     struct ask_list asks;
     bool lifts;        /* the look lifts the session's limits */
+    bool compares;     /* it has the guard's if_other, because if_set has failed */
     struct buf answer; /* of the last look; a session's is not kept */
     uint64_t read_ms;  /* when the usual answer came, or a session's period began */
     unsigned n_empty;  /* looks of that period that found nothing; 0: it may hold something */
@@ -326,8 +327,9 @@ static void look_send(struct session_entry *entry)
 {
     const struct sessions *sessions = entry->sessions;
     const struct ask *ask = TAILQ_FIRST(&entry->asks);
-    const char *guard = ask->name.guard ? buf_str(&ask->name.guard->sql) : "";
-    char *sql = session_answer_sql(guard, sessions->caps->lacks_get_setting, entry->lifts);
+    const struct session_guard *guard = ask->name.guard;
+    const char *checks = guard ? buf_str(entry->compares ? &guard->if_other : &guard->if_set) : "";
+    char *sql = session_answer_sql(checks, sessions->caps->lacks_get_setting, entry->lifts);
     bool lifts_filter = entry->lifts && sessions->caps->has_filter;
     char *lifted = mem_printf("%s%s", sql, lifts_filter ? " SETTINGS filter = ''" : "");
     const struct ch_statement statement = {.sql =
@@ -367,7 +369,7 @@ static void entry_pump(struct session_entry *entry)
         return;
     }
     entry->state = ENTRY_LOOKS;
-    entry->lifts = false;
+    entry->lifts = entry->compares = false;
     session_kept_clear(&entry->kept);
     look_send(entry);
 }
@@ -569,6 +571,9 @@ static void answered(void *arg, const struct ch_answer *answer)
         entry_locked(entry);
     } else if (answer->ch_code == CH_SESSION_NOT_FOUND && session_memory_expects(&entry->memory)) {
         session_memory_gone(&entry->memory);
+        look_send(entry);
+    } else if (answer->ch_code == CH_FUNCTION_THROW_IF_VALUE_IS_NON_ZERO && !entry->compares) {
+        entry->compares = true;
         look_send(entry);
     } else if (read_failure(entry, answer, &error)) {
         look_failed(entry, &error);

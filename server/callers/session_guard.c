@@ -4,6 +4,7 @@
  */
 #include "callers/session_guard.h"
 
+#include "base/hash.h"
 #include "base/mem.h"
 #include "sql/sql.h"
 
@@ -12,8 +13,7 @@
 #include <string.h>
 
 #define PLACEHOLDER "chxa:unset"
-/* A longer value counts as different, to keep the look within max_query_size. */
-#define VALUE_BYTES_MAX 64U
+#define CHECK       "repeat('', throwIf({%s:String} != %q%s)), "
 
 void session_guard_add(struct session_guard *guard, const struct ch_param *param)
 {
@@ -21,13 +21,18 @@ void session_guard_add(struct session_guard *guard, const struct ch_param *param
     if (!isalpha((unsigned char)*name) && *name != '_') /* no statement can name it */
         return;
     ch_params_add(&guard->params, param->name, PLACEHOLDER);
-    sql_put(&guard->sql, "repeat('', throwIf(NOT has([%q, %q], {%s:String}))), ", PLACEHOLDER,
-            strlen(param->value) <= VALUE_BYTES_MAX ? param->value : PLACEHOLDER, name);
+    char digest[HASH_HEX_BYTES + 1];
+    hash_of(param->value, strlen(param->value), digest);
+    char *differs = mem_printf(" AND lower(hex(SHA256({%s:String}))) != '%s'", name, digest);
+    sql_put(&guard->if_set, CHECK, name, PLACEHOLDER, "");
+    sql_put(&guard->if_other, CHECK, name, PLACEHOLDER, differs);
+    free(differs);
 }
 
 void session_guard_clear(struct session_guard *guard)
 {
     ch_params_clear(&guard->params);
-    buf_clear(&guard->sql);
+    buf_clear(&guard->if_set);
+    buf_clear(&guard->if_other);
     *guard = (struct session_guard){0};
 }

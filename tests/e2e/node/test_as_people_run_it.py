@@ -2,6 +2,7 @@
 """chxad depends on nothing of the server but the tables that it writes, and names a cause that its user can change."""
 import concurrent.futures
 import contextlib
+import hashlib
 import os
 
 import pytest
@@ -9,6 +10,7 @@ import pytest
 import servers
 from callers import user
 from clickhouse_http import ask
+from jobs import Job, StatementError
 from native_clients import driver, port_of, refusal, start_native  # noqa: F401
 from rest import Client, until
 from sql_session import keys
@@ -163,6 +165,30 @@ def test_an_idle_node_is_not_in_the_query_log(own, start_node):
     before = logged()
     client.wait_for_more("clickhouse_statement_seconds_count.*select", 14)  # a look at the addresses is among so many
     assert before and logged() == before
+
+
+def test_the_log_shows_no_value_that_it_would_hide(own, start_node):
+    secret = "Secret-7"
+    table = own.make("t", "k UInt8, s String", "ENGINE = MergeTree ORDER BY k")
+    own.make("far", "k UInt8, s String", "ENGINE = MergeTree ORDER BY k")
+    job = Job(start_node(own, "zookeeper"), "http", own.database, "admin", async_insert=0).run("BEGIN")
+    for source in (
+        "VALUES (1, {pw:String})",
+        "VALUES (2, hex(SHA256({pw:String})))",
+        "VALUES (3, (SELECT 'x' FROM numbers(1) WHERE {pw:String} != ''))",
+    ):
+        job.run(f"INSERT INTO t {source}", param_pw=secret)
+    job.run("COMMIT", "BEGIN", "INSERT INTO t VALUES (4, '')")
+    remote = f"remote('127.0.0.1:{own.server.tcp_port}', {own.database}.far, 'admin', {{pw:String}})"
+    with contextlib.suppress(StatementError):  # the password is wrong
+        job.run(f"INSERT INTO t SELECT * FROM {remote}", param_pw=secret)
+    job.run("ROLLBACK")
+    assert own.count(table) == 3
+    own.query("SYSTEM FLUSH LOGS")
+    log = own.query("SELECT query FROM system.query_log")
+    assert "chxa:unset" in log and "remote(" in log
+    assert [line for line in log.splitlines() if secret in line] == []
+    assert hashlib.sha256(secret.encode()).hexdigest() not in log
 
 
 # ---- messages ----
