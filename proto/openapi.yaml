@@ -814,8 +814,7 @@ paths:
                     additionalProperties: {type: boolean}
                   reads: {type: array, items: {type: object}, description: The tables that give rows there.}
                   further: {type: array, items: {type: object}, description: What that server reads at other servers.}
-                  policies: {type: array, items: {type: array}, description: Missing if the account may not see them.}
-                  hides_policies: {type: boolean, description: "Instead of `policies`: whether one may cover what is read."}
+                  policies: {type: array, items: {type: array}}
                   roles: {type: array, items: {type: array}}
                   functions: {type: array, items: {type: array}}
                   views: {type: array, items: {type: array}}

@@ -17,6 +17,7 @@
         <query>GRANT ALL ON chxa_s_*.*</query>
         <query>GRANT SELECT ON system.*</query>
         <query>GRANT SHOW TABLES, SHOW COLUMNS ON *.*</query>
+        <query>GRANT SHOW ROW POLICIES ON *.*</query>
         <query>GRANT TABLE ENGINE ON *</query>
       </grants>
     </chxa>

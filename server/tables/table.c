@@ -25,7 +25,6 @@
 #include "sql/view_text.h"
 #include "staging/staging_lock.h"
 #include "tables/hidden/table_hidden.h"
-#include "tables/hidden/view_count.h"
 #include "tables/schema/table_schema.h"
 #include "tables/table_disks.h"
 #include "tables/table_file.h"
@@ -75,7 +74,6 @@ struct loading {
     const struct ch_caps *caps;
     ch_table_cb *done;
     void *arg;
-    enum table_ask ask;
     bool views_only; /* everything else is cached */
     bool is_counted; /* a plain table: its signs give the number of its views */
     struct table_freshness fresh;
@@ -773,7 +771,7 @@ static void check_disks(uv_work_t *work)
         loading->code = read_secrets(loading);
 }
 
-static void hand_over(struct loading *loading)
+static void loading_end(struct loading *loading)
 {
     loading->cache->n_loading--;
     loading->table.fresh = loading->fresh;
@@ -785,32 +783,6 @@ static void hand_over(struct loading *loading)
     free(loading->definition);
     free(loading->table_path);
     free(loading);
-}
-
-/* If ClickHouse refuses to count, the table may have views, and their graph gets the error. */
-static void views_counted(void *arg, int code, struct error *error, uint64_t n_runs)
-{
-    struct loading *loading = arg;
-    loading->table.n_views = code != 0 || n_runs > 0;
-    if (code && code != CHXA_E_CLICKHOUSE_REJECTED) {
-        loading->code = code;
-        error_move(&loading->error, error);
-    }
-    hand_over(loading);
-}
-
-/* Ends the load. An empty list of views counts only with a proof. */
-static void loading_end(struct loading *loading)
-{
-    struct ch_table *table = &loading->table;
-    bool is_unproven = !loading->code && !table->n_views && view_count_is_needed(loading->caps);
-    if (is_unproven && loading->ask == TABLE_VIEWS) {
-        view_count_ask(loading->cache->client, loading->caps, table->database, table->table,
-                       views_counted, loading);
-    } else {
-        table->is_recalled |= is_unproven;
-        hand_over(loading);
-    }
 }
 
 /* ---- the cache ---- */
@@ -1452,7 +1424,6 @@ void table_cache_request(struct table_cache *cache, const struct ch_caps *caps,
     together->loadings = mem_array(n, sizeof(struct loading *));
     for (size_t i = 0; i < n; i++) {
         together->loadings[i] = loading_new(cache, caps, &wanted[i], done);
-        together->loadings[i]->ask = request->ask;
         together->loadings[i]->fresh = request->fresh;
     }
     together->fault_step = fault_step_take();

@@ -47,8 +47,10 @@ struct ch_caps {
     bool has_dependencies;        /* system.tables.loading_dependencies_database */
     bool limits_size;             /* the server's configuration sets a limit of table_size.h */
     bool asks_grants;       /* the account may not insert everywhere, and CHECK GRANT tells where */
-    bool sees_all_tables;   /* it has GRANT_SEE; false if unknown. health.c keeps this current */
-    bool hides_views;       /* without that, system.tables may not list all views of a table */
+    bool sees_all_tables;   /* the last answer to account_grants_ask was a yes */
+    uint64_t sight_ms;      /* when account_grants_ask found that out; monotonic */
+    bool hides_policies;    /* without GRANT_POLICIES, system.row_policies is silently empty */
+    bool lacks_check_grant; /* the server is known to be older than 24.11 */
     bool checks_references; /* a table that a view names cannot be dropped */
     /* ATTACH PART into a replicated table may deduplicate equal parts (since 23.8). Also true for
      * some earlier versions. */
@@ -89,7 +91,6 @@ struct ch_caps {
     /* A view's rows fire the views that read from that view, not from its target. */
     bool views_fire_by_name;
     bool views_reread_table; /* a view that reads its source twice sees all rows, not just new */
-    bool plans_lack_views;   /* view_count.h has not found the views of the probe */
 };
 
 struct ch_disk {      /* where staged parts of tables on this disk live */

@@ -10,7 +10,7 @@
 #include "ch/ch_profile.h"
 #include "ch/ch_version.h"
 #include "sql/sql.h"
-#include "tables/hidden/view_count.h"
+#include "tables/hidden/account_grants.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -341,10 +341,12 @@ static bool is_known_before(const struct ch_caps *caps, const char *version)
 static void read_old_habits(struct ch_caps *caps)
 {
     caps->lacks_tokens = is_known_before(caps, "26.8");
+    caps->hides_policies = !is_known_before(caps, "26.12");
+    caps->lacks_check_grant = is_known_before(caps, "24.11");
     /* 20.10 brought getSetting and insert_quorum_parallel. */
     if (caps->has_parallel_quorum || !is_known_before(caps, "20.10"))
         return;
-    caps->lacks_access_control = true;
+    caps->lacks_access_control = caps->sees_all_tables = true;
     caps->lacks_get_setting = true;
     caps->lacks_query_parameters = true;
     caps->lacks_insert_settings = true;
@@ -381,7 +383,6 @@ static void caps_read(const json_t *rows, struct ch_caps *caps)
     caps->has_parallel_quorum = has_row(rows, "setting", "insert_quorum_parallel");
     caps->has_filter = has_row(rows, "setting", "filter");
     read_old_habits(caps);
-    caps->hides_views = !is_known_before(caps, "26.10");
     caps->has_lazy_tables =
         has_row(rows, "column databases", "engine_full") && caps->version &&
         ch_version_compare(caps->version, "25.9") >= 0; /* 25.8 has no such setting */
@@ -442,13 +443,12 @@ static void try_settings(void *arg, int code, struct error *error)
                        try_settings, probe);
 }
 
-static void sight_answered(void *arg, const struct ch_answer *answer)
+/* The node starts without the grant too, because it must end its transactions. */
+static void sight_known(void *arg, int code, struct error *error)
 {
-    struct caps_probe *probe = arg;
-    probe->caps.sees_all_tables = ch_grants(answer);
-    if (answer->code == CHXA_E_CLICKHOUSE_REJECTED)
-        error_clear(answer->error);
-    try_settings(probe, answer->error->code, answer->error);
+    if (code != CHXA_E_CANCELLED)
+        error_clear(error);
+    try_settings(arg, error->code, error);
 }
 
 /* An older server does not know the statement. */
@@ -458,8 +458,8 @@ static void grant_answered(void *arg, const struct ch_answer *answer)
     probe->caps.asks_grants = ch_denies(answer);
     if (answer->code == CHXA_E_CLICKHOUSE_REJECTED)
         error_clear(answer->error);
-    if (answer->code == 0)
-        ch_run(probe->client, NULL, sight_answered, probe, VIEW_COUNT_CHECK_GRANT);
+    if (answer->error->code == 0 && !probe->caps.lacks_access_control)
+        account_grants_ask(probe->client, &probe->caps, sight_known, probe);
     else
         try_settings(probe, answer->error->code, answer->error);
 }

@@ -13,7 +13,6 @@
 #include "sql/select_text.h"
 #include "sql/sql.h"
 #include "sql/table_engine.h"
-#include "tables/hidden/table_unseen.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -36,68 +35,12 @@ void other_sources_put_databases(const char *own, struct buf *sql)
             own, own);
 }
 
-/* ---- the list ---- */
-
-struct listing {
-    struct ch_client *client;
-    const struct ch_caps *caps;
-    json_t *rows;
-    ch_answer_cb *done;
-    void *arg;
-};
-
-/* Nobody tells us the source of a view that we cannot see, so it counts as one of its own. */
-static void add_unseen(json_t *rows, const json_t *unseen)
+void other_sources_list(struct ch_client *client, const char *own, ch_answer_cb *done, void *arg)
 {
-    const char *create = member_at(unseen, UNSEEN_CREATE);
-    bool is_view = chxa_has_prefix(create, "CREATE MATERIALIZED VIEW ");
-    char *engine = is_view ? NULL : table_engine_of(create);
-    char *kind = engine ? mem_printf("'%.*s'", (int)strcspn(engine, "( "), engine) : NULL;
-    if (is_view || (kind && strstr(OTHER_SOURCES_PASSING, kind)))
-        json_array_append_new(rows, json_pack("[o, O, O, O, o]",
-                                              is_view ? json_string("MaterializedView")
-                                                      : json_stringn(kind + 1, strlen(kind) - 2),
-                                              json_array_get(unseen, UNSEEN_DATABASE),
-                                              json_array_get(unseen, UNSEEN_NAME),
-                                              json_array_get(unseen, UNSEEN_UUID),
-                                              json_string_nocheck(is_view ? create : engine)));
-    free(engine);
-    free(kind);
-}
-
-static void unseen_listed(void *arg, const struct ch_answer *answer)
-{
-    struct listing *listing = arg;
-    struct ch_answer whole = *answer;
-    for (size_t i = 0; i < json_array_size(answer->rows); i++)
-        add_unseen(listing->rows, json_array_get(answer->rows, i));
-    whole.rows = answer->code ? NULL : listing->rows;
-    listing->done(listing->arg, &whole);
-    json_decref(listing->rows);
-    free(listing);
-}
-
-static void seen_listed(void *arg, const struct ch_answer *answer)
-{
-    struct listing *listing = arg;
-    if (answer->code || !table_unseen_may_exist(listing->caps)) {
-        listing->done(listing->arg, answer);
-        free(listing);
-    } else {
-        listing->rows = mem_made(json_copy(answer->rows));
-        table_unseen_list(listing->client, listing->caps, unseen_listed, listing);
-    }
-}
-
-void other_sources_list(struct ch_client *client, const struct ch_caps *caps, const char *own,
-                        ch_answer_cb *done, void *arg)
-{
-    struct listing *listing = mem_alloc(sizeof *listing);
     struct buf databases = {0};
-    *listing = (struct listing){.client = client, .caps = caps, .done = done, .arg = arg};
     other_sources_put_databases(own, &databases);
     ch_select_tables(
-        client, CH_JSON_ROWS("ttttt"), seen_listed, listing,
+        client, CH_JSON_ROWS("ttttt"), done, arg,
         "SELECT engine, database, name, toString(uuid), if(engine = 'MaterializedView',"
         " create_table_query, engine_full) FROM system.tables"
         " WHERE engine IN ('MaterializedView', " OTHER_SOURCES_PASSING ") AND %s"

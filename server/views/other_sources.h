@@ -18,7 +18,6 @@
 #include "base/buf.h"
 #include "ch/ch_ask.h"
 #include "record/record.h"
-#include "tables/table.h"
 
 /* For system.tables: the engines that hand their rows to another table, besides views. */
 #define OTHER_SOURCES_PASSING "'Alias', 'Buffer', 'Distributed'"
@@ -28,10 +27,9 @@ bool other_sources_matter(const struct chxa_record *record);
 
 /* Appends a condition on `database`: those that can have a user's views. own: the node's database. */
 void other_sources_put_databases(const char *own, struct buf *sql);
-/* Lists this server's views and forwarding tables, for the checks below, also those that the account
- * may not see. `own` is the node's database. The callback is as for table_unseen_list. */
-void other_sources_list(struct ch_client *client, const struct ch_caps *caps, const char *own,
-                        ch_answer_cb *done, void *arg);
+/* Lists this server's views and forwarding tables, for the checks below. The list is whole only if the
+ * account sees all tables (account_grants.h). `own` is the node's database. */
+void other_sources_list(struct ch_client *client, const char *own, ch_answer_cb *done, void *arg);
 /* Returns OUTSIDE_OVERWRITE if the overwrite would delete rows that came from another source. */
 int other_sources_check(const struct chxa_record *record, const json_t *rows, struct error *error);
 

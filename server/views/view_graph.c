@@ -19,11 +19,8 @@
 #include "sql/table_engine.h"
 #include "sql/table_text.h"
 #include "sql/view_text.h"
-#include "tables/hidden/table_unseen.h"
-#include "tables/hidden/view_count.h"
 #include "tables/table_file.h"
 #include "views/clock_keys.h"
-#include "views/view_proof.h"
 #include "views/view_swaps.h"
 
 #include <jansson.h>
@@ -60,7 +57,6 @@ struct graph_load {
     size_t n_patterns_asked;
     char *traced; /* the SELECT of view_graph_trace, or NULL */
     bool skips_views;
-    bool has_listed_unseen;
     struct slot *slots;
     size_t n_loading;
     uv_work_t work;
@@ -538,7 +534,6 @@ static bool source_at(const struct graph_load *load, size_t i, const char **ret_
 static void start_anew(struct graph_load *load)
 {
     load->anew = true;
-    load->has_listed_unseen = false;
     json_array_clear(load->definitions);
     json_object_clear(load->by_name);
     json_array_clear(load->patterns);
@@ -881,63 +876,6 @@ static void ask(struct graph_load *load)
     buf_clear(&sql);
 }
 
-/* A view or table may have come or gone since the walk, so the first refusal starts over. */
-static void proof_failed(struct graph_load *load, struct error *error)
-{
-    if (error->code == CHXA_E_TARGET_HAS_VIEWS && !load->anew) {
-        start_anew(load);
-        ask(load);
-    } else {
-        load->code = error->code;
-        error_move(&load->error, error);
-        load_end(load);
-    }
-}
-
-static void proven(void *arg, int code, struct error *error)
-{
-    if (code)
-        proof_failed(arg, error);
-    else
-        load_secrets(arg);
-}
-
-/* True if the walk's result may depend on tables that the account cannot see. */
-static bool needs_unseen(const struct graph_load *load)
-{
-    if (load->has_listed_unseen || !table_unseen_may_exist(load->caps))
-        return false;
-    for (size_t i = 0; i < load->graph->n_views; i++) {
-        const struct view_reads *reads = &load->graph->views[i].reads;
-        for (const struct view_read *read = reads->items; read < reads->items + reads->n; read++)
-            if (load->traced ? read->is_missing : view_proof_is_pattern(read))
-                return true;
-    }
-    return false;
-}
-
-/* A trace goes on with those definitions, which replace the empty ones. Without the files, it knows
- * only what the account sees. */
-static void unseen_listed(void *arg, const struct ch_answer *answer)
-{
-    struct graph_load *load = arg;
-    const json_t *row;
-    size_t i;
-    load->has_listed_unseen = true;
-    if ((answer->code && answer->code != CHXA_E_ACCESS_DENIED) ||
-        (!load->traced &&
-         view_proof_check_patterns(load->client, load->graph, answer->rows, answer->error))) {
-        proof_failed(load, answer->error);
-        return;
-    }
-    json_array_foreach (load->traced ? answer->rows : NULL, i, row)
-        add_definition(load,
-                       json_pack("[O, O, O, s, O, []]", json_array_get(row, UNSEEN_DATABASE),
-                                 json_array_get(row, UNSEEN_NAME), json_array_get(row, UNSEEN_UUID),
-                                 "", json_array_get(row, UNSEEN_CREATE)));
-    step(load);
-}
-
 static void step(struct graph_load *load)
 {
     if (walk(load))
@@ -945,12 +883,8 @@ static void step(struct graph_load *load)
     else if (json_object_size(load->wanted) ||
              load->n_patterns_asked < json_array_size(load->patterns))
         ask(load);
-    else if (needs_unseen(load))
-        table_unseen_list(load->client, load->caps, unseen_listed, load);
     else if (load->traced)
         load_end(load);
-    else if (!load->skips_views && view_count_is_needed(load->caps))
-        view_proof_check(load->client, load->caps, load->graph, proven, load);
     else
         load_secrets(load);
 }

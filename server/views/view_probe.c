@@ -9,7 +9,6 @@
 #include "base/mem.h"
 #include "ch/ch_ask.h"
 #include "sql/sql.h"
-#include "tables/hidden/view_count.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -34,7 +33,7 @@ static const char *const statements[] = {
 
 struct probe {
     struct ch_client *client;
-    char *name, *database; /* of the test's database: plain, and quoted */
+    char *database; /* quoted */
     struct ch_caps *caps;
     view_probe_cb *done;
     void *arg;
@@ -46,21 +45,8 @@ static void run(struct probe *probe);
 static void probe_end(struct probe *probe, int code, struct error *error)
 {
     probe->done(probe->arg, code, error);
-    free(probe->name);
     free(probe->database);
     free(probe);
-}
-
-/* The first view has run, and one of the two behind it. A count of 0 proves something only if this
- * one is right. */
-static void counted(void *arg, int code, struct error *error, uint64_t n_runs)
-{
-    struct probe *probe = arg;
-    probe->caps->plans_lack_views = n_runs != 2;
-    if (code && code != CHXA_E_CLICKHOUSE_REJECTED)
-        probe_end(probe, code, error);
-    else
-        run(probe);
 }
 
 static void answered(void *arg, const struct ch_answer *answer)
@@ -88,10 +74,7 @@ static void answered(void *arg, const struct ch_answer *answer)
         return;
     }
     probe->at = answer->code ? DROP : probe->at + 1;
-    if (probe->at == DROP && answer->code == 0 && caps->hides_views)
-        view_count_ask(probe->client, caps, probe->name, "source", counted, probe);
-    else
-        run(probe);
+    run(probe);
 }
 
 static void run(struct probe *probe)
@@ -115,6 +98,6 @@ void view_probe(struct ch_client *client, const char *database, struct ch_caps *
     struct buf quoted = {0};
     sql_identifier(&quoted, database);
     struct probe *probe = mem_alloc(sizeof *probe);
-    *probe = (struct probe){client, mem_strdup(database), buf_take(&quoted), caps, done, arg, 0};
+    *probe = (struct probe){client, buf_take(&quoted), caps, done, arg, 0};
     run(probe);
 }

@@ -82,7 +82,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
 def serve(engine):
     port = int(re.search(r"<http_port>(\d+)", pathlib.Path("config.xml").read_text()).group(1))
     os.makedirs("data/metadata", exist_ok=True)  # or else the engine never drops a table
-    # As a server does. chxad reads these, because the only user here may not look at row policies.
+    # As a server does. chxad looks there for the secrets of clusters.
     os.makedirs("data/preprocessed_configs", exist_ok=True)
     for name in ("config.xml", "users.xml"):
         shutil.copy(name, "data/preprocessed_configs")

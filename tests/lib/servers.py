@@ -29,6 +29,7 @@ import threading
 import time
 import urllib.parse
 import uuid
+from xml.etree import ElementTree
 import weakref
 
 import versions
@@ -437,6 +438,15 @@ def grants_xml(grants):
     return "<grants>" + "".join(f"<query>{grant}</query>" for grant in grants) + "</grants>"
 
 
+def showing_policies(text: str) -> str:
+    """A user without <grants> may do everything but see the row policies, which chxad's account must."""
+    root = ElementTree.fromstring(text)
+    for user in root.iterfind("users/*"):
+        if user.find("grants") is None and user.find("access_management") is None:
+            ElementTree.SubElement(user, "access_management").text = "1"
+    return ElementTree.tostring(root, encoding="unicode")
+
+
 def documented_grants():
     """Its example database is every test's."""
     text = (ROOT / "deploy" / "docs" / "security.md").read_text()
@@ -491,6 +501,8 @@ class ClickHouse26(ClickHouse):
             defaults = ""
         defaults += "".join("<{0}>{1}</{0}>".format(*flag[2:].split("=", 1)) for flag in self.flags)
         users = self.with_own(USERS_26.format(grants=grants, default_grants=default_grants, defaults=defaults))
+        if not versions.has_users(self.version) or versions.numbers(self.version) >= (26, 12):
+            users = showing_policies(users)
         self.folder.joinpath("chxa.password").write_text("secret")
         self.folder.joinpath("users.xml").write_text(versions.users(self.version, users))
 

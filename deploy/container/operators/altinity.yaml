@@ -30,6 +30,7 @@ spec:
         - GRANT ALL ON chxa_s_*.*
         - GRANT SELECT ON system.*
         - GRANT SHOW TABLES, SHOW COLUMNS ON *.*
+        - GRANT SHOW ROW POLICIES ON *.*
         - GRANT TABLE ENGINE ON *
       loader/password:
         valueFrom: {secretKeyRef: {name: chxa, key: loader}}

@@ -43,6 +43,7 @@
 #include "record/record_delete.h"
 #include "record/record_overwrite.h"
 #include "staging/part_verify.h"
+#include "tables/hidden/account_grants.h"
 #include "tables/table_room.h"
 #include "tables/table_size.h"
 #include "tables/table_types.h"
@@ -60,6 +61,7 @@ struct prepare {
     size_t n_targets, at;
     struct table_freshness fresh; /* the moment at which its writes had ended */
     unsigned failed_merges, failed_syncs;
+    bool needs_sight;         /* "check" has yet to ask for the account's grant: account_grants.h */
     bool needs_other_sources; /* "check" has yet to look for other sources: views/other_sources.h */
     bool merges;              /* it is in the first pass */
     struct ch_table table;    /* the current target */
@@ -180,6 +182,10 @@ static void start_targets(struct prepare *prepare)
         op_end(op, op->error.code);
         return;
     }
+    /* Rows are never removed on the strength of a cached yes. */
+    prepare->needs_sight = !prepare->again && txn_has_new_rows(op->txn) &&
+                           !op->coord->caps.lacks_access_control &&
+                           (!op->coord->caps.sees_all_tables || removal_in(&op->txn->record));
     prepare->needs_other_sources = !prepare->again && other_sources_matter(&op->txn->record);
     prepare->fresh = table_cache_now(op->coord->tables);
     prepare->targets = txn_targets(op->txn, &prepare->n_targets);
@@ -442,10 +448,27 @@ static void other_sources_checked(void *arg, int code, struct error *error)
         op_goto(op, prepare_check);
 }
 
+static void sight_told(void *arg, int code, struct error *error)
+{
+    struct prepare *prepare = arg;
+    struct op *op = &prepare->op;
+    prepare->needs_sight = code != 0;
+    if (code) {
+        error_move(&op->error, error);
+        prepare_failed(op, code);
+    } else {
+        op_goto(op, prepare_check);
+    }
+}
+
 static void prepare_check(struct op *op)
 {
     struct prepare *prepare = (struct prepare *)op;
     const struct chxa_target *target = prepare->targets[prepare->at];
+    if (prepare->needs_sight) {
+        account_grants_ask(op->coord->client, &op->coord->caps, sight_told, op);
+        return;
+    }
     if (prepare->needs_other_sources) {
         cluster_other_sources_check(op->coord, &op->txn->record, other_sources_checked, op);
         return;
@@ -861,6 +884,7 @@ static void prepare_finished(struct op *op, int code)
     struct prepare *prepare = (struct prepare *)op;
     branch_round_free(prepare->round);
     op->txn->drain = NULL;
+    code = account_grants_explain(op->coord->client, code, &op->error);
     if (code == 0 && prepare->one_phase)
         commit_start_checked(op->txn, &prepare->fresh);
     else

@@ -16,6 +16,7 @@
 #include "op/node/node.h"
 #include "proto/human.h"
 #include "sql/sql.h"
+#include "tables/hidden/account_grants.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -171,10 +172,18 @@ static void guess_needs(struct inspection *inspection)
     }
 }
 
-static void grants_known(struct inspection *inspection)
+/* Ends the check of the grants. `code` is that of account_grants_ask. */
+static void sight_told(void *arg, int code, struct error *error)
 {
+    struct inspection *inspection = arg;
     const char *user = inspection->coord->config->clickhouse_user;
-    if (json_array_size(json_object_get(inspection->finding, "grants")) == 0)
+    if (error && error->grant) {
+        finding_set(inspection->finding, DOCTOR_FAILED,
+                    "chxad's account %s lacks grants, so all writes are refused", user);
+        finding_grant(inspection->finding, "%s", error->grant);
+    } else if (code)
+        finding_fail(inspection->finding, inspection->coord, error);
+    else if (json_array_size(json_object_get(inspection->finding, "grants")) == 0)
         finding_set(inspection->finding, DOCTOR_OK, "chxad's account %s may stage rows", user);
     else
         finding_set(inspection->finding,
@@ -185,6 +194,15 @@ static void grants_known(struct inspection *inspection)
                     "tables with materialized views are refused. Mend this, then restart chxad: %s",
                     inspection->coord->caps.views_trouble);
     inspection_next(inspection);
+}
+
+static void grants_known(struct inspection *inspection)
+{
+    struct coord *coord = inspection->coord;
+    if (coord->caps.version == NULL || coord->caps.lacks_access_control || coord->halted)
+        sight_told(inspection, 0, NULL);
+    else
+        account_grants_ask(coord->client, &coord->caps, sight_told, inspection);
 }
 
 static void need_told(void *arg, const struct ch_answer *answer)

@@ -14,6 +14,7 @@
 #include "proto/member.h"
 #include "proto/text.h"
 #include "scratch/inbox.h"
+#include "tables/hidden/account_grants.h"
 #include "views/readers/view_rules.h"
 
 #include <stdlib.h>
@@ -317,9 +318,9 @@ static bool ends_unanswered(struct survey *survey, const struct ch_answer *answe
         return false;
     if (answer->ch_code == CH_ACCESS_DENIED) {
         finding_set(survey->finding, DOCTOR_WARNING,
-                    "chxad's account may not see users' rights and row policies, which this check "
-                    "and an audit need");
-        finding_grant(survey->finding, VIEW_RULES_GRANT "%i", coord->config->clickhouse_user);
+                    "chxad's account may not see users' rights and row policies, which this check, "
+                    "audits, materialized views and a DELETE's subqueries need");
+        finding_grant(survey->finding, ACCOUNT_RULES_GRANT "%i", coord->config->clickhouse_user);
     } else {
         finding_set(survey->finding, DOCTOR_WARNING, "cannot tell who can read scratch tables: %s",
                     answer->code ? error_message(answer->error) : "the node is stopping");

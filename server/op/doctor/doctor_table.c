@@ -224,7 +224,7 @@ static void check_views(struct exam *exam)
 {
     struct coord *coord = exam->coord;
     const struct ch_table *table = &exam->graph->tables[0];
-    if (table->n_views || table->is_recalled)
+    if (table->n_views)
         view_graph_load(coord->client, coord->tables, &coord->caps, table, views_loaded, exam);
     else
         exam_next(exam, NULL);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Asks ClickHouse for its version every few seconds, to learn whether it answers. Every second check
- * asks instead whether the account still sees all tables (view_count.h, table_unseen.h).
+ * Asks ClickHouse for its version every few seconds, to learn whether it answers. Every
+ * access_cache_ms, it also asks whether the account still sees all tables (account_grants.h).
  *
  *   down    No check has succeeded for clickhouse_down_ms. /readyz then says so.
  *   silent  Neither a check nor any other statement was answered for session_timeout_ms, and another
@@ -19,12 +19,13 @@
 #include "ch/ch_ask.h"
 #include "ch/ch_version.h"
 #include "op/node/node_state.h"
-#include "tables/hidden/view_count.h"
+#include "tables/hidden/account_grants.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-#define ASK_MAX_MS 5000u
+#define ASK_MAX_MS   5000u
+#define SIGHT_MIN_MS 1000u
 /* A longer pause between two sweeps was this process's own, and says nothing about ClickHouse. */
 #define SWEEP_MAX_MS 1000u
 /* A machine that shuts down ends both processes. This node then has no reason to wait. */
@@ -122,12 +123,9 @@ static void answered(void *arg, const struct ch_answer *answer)
     mem_replace(&node->missed, is_up ? NULL : error_message(answer->error));
     if (coord->stopping || node->seen_ms == 0) /* recovery says what it waits for */
         return;
-    if (answer->code == 0 && node->asks_sight)
-        coord->caps.sees_all_tables = ch_grants(answer);
-    else if (answer->code == 0)
+    if (answer->code == 0)
         check_version(coord, answer->body);
-    if (!node->asks_sight || answer->code)
-        note_loading(coord, answer->code == 0 && strstr(answer->body, "\t1"));
+    note_loading(coord, answer->code == 0 && strstr(answer->body, "\t1"));
     if (is_up)
         note_up(coord);
     else
@@ -159,20 +157,36 @@ static void send_check(struct coord *coord)
     uint64_t half_ms = coord->config->session_timeout_ms / 2;
     uint64_t timeout_ms = half_ms > ASK_MAX_MS ? half_ms : ASK_MAX_MS;
     bool may_load = coord->loading || ch_client_waited_ms(coord->client) >= WAITED_MS;
-    struct coord_node *node = coord->node;
-    bool has_check_grant =
-        coord->caps.version && ch_version_compare(coord->caps.version, "24.11") >= 0;
-    node->asks_sight = has_check_grant && !node->asks_sight && !node->missed;
     const struct ch_statement statement = {
-        .sql = node->asks_sight                     ? VIEW_COUNT_CHECK_GRANT
-               : may_load && coord->caps.has_loader ? LOADING_SQL
-                                                    : VERSION_SQL,
+        .sql = may_load && coord->caps.has_loader ? LOADING_SQL : VERSION_SQL,
         .is_health_check = true,
         .is_routine = true,
         .timeout_ms = down_ms ? least(down_ms, timeout_ms) : timeout_ms,
     };
-    node->asking = true;
+    coord->node->asking = true;
     ch_query(coord->client, &statement, answered, coord);
+}
+
+/* ---- the account's sight ---- */
+
+static void sight_known(void *arg, int code, struct error *error)
+{
+    struct coord *coord = arg;
+    (void)code;
+    (void)error;
+    coord->node->asks_sight = false;
+}
+
+/* Renews a yes. After any other answer, the next write asks. */
+static void renew_sight(struct coord *coord, uint64_t now_ms)
+{
+    uint64_t age_ms = coord->config->access_cache_ms;
+    if (!coord->caps.sees_all_tables || coord->caps.lacks_access_control || coord->stopping ||
+        coord->node->asks_sight || coord->node->missed ||
+        now_ms < coord->caps.sight_ms + (age_ms > SIGHT_MIN_MS ? age_ms : SIGHT_MIN_MS))
+        return;
+    coord->node->asks_sight = true;
+    account_grants_ask(coord->client, &coord->caps, sight_known, coord);
 }
 
 /* ---- silence ---- */
@@ -216,4 +230,5 @@ void health_sweep(struct coord *coord, uint64_t now_ms, uint64_t passed_ms)
                                       node->missed ? node->missed : "ClickHouse seems frozen"));
     if (is_due(coord, now_ms))
         send_check(coord);
+    renew_sight(coord, now_ms);
 }

@@ -38,7 +38,7 @@ struct coord_node {
     uint64_t seen_ms;      /* the last success; 0: recovery waits for the first answer */
     uint64_t asked_ms;     /* the end of the last check */
     bool asking;           /* one is in flight */
-    bool asks_sight;       /* it, or the last one, asks for the account's grant, not the version */
+    bool asks_sight;       /* so is the question whether the account still sees all tables */
     char *missed;          /* why the last one failed, or NULL */
     uint64_t answers;      /* ch_client_answers at the last sweep */
     uint64_t silent_ms;    /* for how long a check has waited while that number stood still */

@@ -382,6 +382,18 @@ bool txn_insists(const struct op *op, int code)
            (txn->promised || txn->record.blocked);
 }
 
+bool txn_has_new_rows(const struct txn *txn)
+{
+    const char *xid = txn_xid(txn);
+    const char *tail = strrchr(xid, ':');
+    if (tail == NULL || strcmp(tail, CHXA_TAIL_CONVERTED) != 0)
+        return !txn->record.copy_of && !chxa_record_has_cause(&txn->record, CAUSES_OF_RESTORE);
+    char *head = mem_strndup(xid, (size_t)(tail - xid));
+    const struct txn *origin = txn_find(txn->coord, head);
+    free(head);
+    return origin == NULL || !txn_is_open(origin) || origin->record.state == CHXA_INITIALIZED;
+}
+
 void txn_op_finished(struct txn *txn, struct op *op, enum txn_event event, int code)
 {
     assert(txn->op == op);

@@ -183,6 +183,9 @@ int record_is_elsewhere(const struct chxa_record *record, struct error *error);
 /* True if the operation must retry: the error is retryable, the node is not stopping, and a client
  * got 202 or the commit is blocked. */
 bool txn_insists(const struct op *op, int code);
+/* False if the transaction only carries rows that another one has promised: it is a copy, a restore,
+ * or the conversion of a prepared transaction. */
+bool txn_has_new_rows(const struct txn *txn);
 /* An exclusive operation calls this from its `finished`. */
 void txn_op_finished(struct txn *txn, struct op *op, enum txn_event event, int code);
 

@@ -44,6 +44,7 @@
 #include "op/write/write.h"
 #include "op/write/write_state.h"
 #include "record/record_overwrite.h"
+#include "tables/hidden/account_grants.h"
 #include "views/clock_keys.h"
 
 #include <stdlib.h>
@@ -56,7 +57,7 @@ static const struct op_step write_steps[] = {
     {"admit", write_admit, STEP_LEADS, FOR_ALL},
     /* known write_id: check that statement and body are the same */
     {"compare", write_compare, STEP_LEADS, FOR_SOME},
-    /* check that the caller may insert into the table */
+    /* check that the node's account sees all tables, and that the caller may insert */
     {"access", write_access, STEP_LEADS, FOR_ALL},
     /* if query parameters name tables that are checked: ask the session for them */
     {"names", write_names, STEP_READS, FOR_SQL},
@@ -378,6 +379,7 @@ static void write_finished(struct op *op, int code)
 {
     struct coord_write *write = (struct coord_write *)op;
     struct txn *txn = op->txn;
+    code = account_grants_explain(op->coord->client, code, &op->error);
     struct coord_reply reply = {.code = code, .error = &op->error, .replay = write->replaying};
     struct chxa_write shown;
     give_scratch_back(write, code);

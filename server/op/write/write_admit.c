@@ -11,6 +11,7 @@
 #include "op/txn/answered_writes.h"
 #include "op/write/delete/write_delete.h"
 #include "op/write/write_state.h"
+#include "tables/hidden/account_grants.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -476,12 +477,27 @@ static struct ch_params access_settings(const struct coord_write *write)
     return settings;
 }
 
+static void sight_told(void *arg, int code, struct error *error)
+{
+    struct coord_write *write = arg;
+    if (write_gave_up(write))
+        return;
+    if (code)
+        op_next_or_end(&write->op, code, error);
+    else
+        op_goto(&write->op, write_access);
+}
+
 void write_access(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
     const struct insert_head *head = &write->head;
     if (write_gave_up(write))
         return;
+    if (!op->coord->caps.sees_all_tables && !write->replaying && txn_has_new_rows(op->txn)) {
+        account_grants_ask(op->coord->client, &op->coord->caps, sight_told, write);
+        return;
+    }
     if (write->verb == HEAD_DELETE) {
         if (access_delete(write->caller, write->write.target.database, write->write.target.table,
                           access_told, write))

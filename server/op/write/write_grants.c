@@ -20,6 +20,7 @@
 #include "op/write/write_state.h"
 #include "proto/member.h"
 #include "sql/sql.h"
+#include "tables/hidden/account_grants.h"
 #include "views/readers/policy_files.h"
 #include "views/readers/view_grants.h"
 
@@ -86,7 +87,7 @@ static void refuse(struct grant_check *check, const struct view_need *need, bool
                   need->lookup ? "rule of a table" : "materialized view", need->user,
                   buf_str(&grant));
         buf_clear(&grant);
-        sql_put(&grant, VIEW_RULES_GRANT "%i", check->write->op.coord->config->clickhouse_user);
+        sql_put(&grant, ACCOUNT_RULES_GRANT "%i", check->write->op.coord->config->clickhouse_user);
         error_advise_grant(&error, buf_str(&grant));
     }
     check_end(check, &error);

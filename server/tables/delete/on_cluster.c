@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See on_cluster.h. One query returns four lists. A table that our account cannot see comes from its file.
+ * See on_cluster.h. One query returns four lists.
  */
 #include "tables/delete/on_cluster.h"
 
@@ -11,7 +11,6 @@
 #include "sql/distributed_engine.h"
 #include "sql/sql.h"
 #include "sql/table_engine.h"
-#include "tables/hidden/table_unseen.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -19,8 +18,7 @@
 #define IS_PLAIN_DATABASE                                                                          \
     "database IN (SELECT name FROM system.databases WHERE engine IN ('Atomic', 'Ordinary', "       \
     "'Replicated'))"
-#define ANY_REPLICAS "1000000"
-#define SPREADERS    "system.tables WHERE " IS_PLAIN_DATABASE " AND engine = 'Distributed'"
+#define SPREADERS "system.tables WHERE " IS_PLAIN_DATABASE " AND engine = 'Distributed'"
 
 enum { LIST_MACROS, LIST_CLUSTERS, LIST_TABLES, LIST_SPREADERS };
 enum { CLUSTER_NAME, CLUSTER_SERVERS, CLUSTER_N_SERVERS, CLUSTER_N_SHARDS, CLUSTER_N_LOCAL };
@@ -33,7 +31,6 @@ struct search {
     struct ch_client *client;
     const struct ch_caps *caps;
     struct on_cluster statement;
-    json_t *unlisted; /* those of its reads that system.tables has not listed */
     json_t *lists;
     const json_t *cluster;
     json_t *spreader; /* the Distributed table; or NULL */
@@ -182,7 +179,6 @@ static void search_end(struct search *search, struct error *failure)
     else
         search->done(search->arg, judge(search, &way, &error), &error, &way);
     error_clear(&error);
-    json_decref(search->unlisted);
     json_decref(search->lists);
     free(search);
 }
@@ -200,7 +196,7 @@ static void grant_checked(void *arg, const struct ch_answer *answer)
     }
 }
 
-/* An account that sees all tables also sees other people's Distributed tables, so ask about one from
+/* The account also sees other people's Distributed tables, so ask about one from
  * another database. */
 static void choose(struct search *search)
 {
@@ -216,54 +212,12 @@ static void choose(struct search *search)
         search_end(search, NULL);
 }
 
-/* Removes the table from the unlisted reads. False: it is none of them. */
-static bool take_read(struct search *search, const char *database, const char *table)
-{
-    size_t before = json_array_size(search->unlisted);
-    for (size_t i = before; i-- > 0;) {
-        const json_t *read = json_array_get(search->unlisted, i);
-        if (strcmp(member_at(read, 0), database) == 0 && strcmp(member_at(read, 1), table) == 0)
-            json_array_remove(search->unlisted, i);
-    }
-    return json_array_size(search->unlisted) < before;
-}
-
-/* Nobody tells us how many replicas such a table has, so only its path can show that it is sharded.
- * Without the files, the search goes by what the account sees. */
-static void unseen_listed(void *arg, const struct ch_answer *answer)
-{
-    struct search *search = arg;
-    for (size_t i = 0; i < json_array_size(answer->rows); i++) {
-        const json_t *row = json_array_get(answer->rows, i);
-        if (!take_read(search, member_at(row, UNSEEN_DATABASE), member_at(row, UNSEEN_NAME)))
-            continue;
-        char *engine = table_engine_of(member_at(row, UNSEEN_CREATE));
-        bool is_replicated = engine && chxa_has_prefix(engine, "Replicated");
-        json_array_append_new(json_array_get(search->lists, LIST_TABLES),
-                              json_pack("[O, O, o, s]", json_array_get(row, UNSEEN_DATABASE),
-                                        json_array_get(row, UNSEEN_NAME),
-                                        json_string_nocheck(engine ? engine : ""),
-                                        is_replicated ? ANY_REPLICAS : "0"));
-        free(engine);
-    }
-    if (answer->code && answer->code != CHXA_E_ACCESS_DENIED)
-        search_end(search, answer->error);
-    else
-        choose(search);
-}
-
 static void listed(void *arg, const struct ch_answer *answer)
 {
     struct search *search = arg;
     search->lists = json_incref(json_array_get(answer->rows, 0));
-    const json_t *tables = json_array_get(search->lists, LIST_TABLES);
-    for (size_t i = 0; i < json_array_size(tables); i++)
-        take_read(search, member_at(json_array_get(tables, i), TABLE_DATABASE),
-                  member_at(json_array_get(tables, i), TABLE_NAME));
     if (answer->code)
         search_end(search, answer->error);
-    else if (json_array_size(search->unlisted) && table_unseen_may_exist(search->caps))
-        table_unseen_list(search->client, search->caps, unseen_listed, search);
     else
         choose(search);
 }
@@ -288,12 +242,8 @@ void on_cluster_find(struct ch_client *client, const struct ch_caps *caps,
     struct search *search = mem_alloc(sizeof *search);
     struct buf replicas = {0};
     struct buf tables = {0};
-    *search = (struct search){.client = client,
-                              .caps = caps,
-                              .statement = *statement,
-                              .unlisted = json_deep_copy(statement->reads),
-                              .done = done,
-                              .arg = arg};
+    *search = (struct search){
+        .client = client, .caps = caps, .statement = *statement, .done = done, .arg = arg};
     put_tables(statement, "table", &replicas);
     put_tables(statement, "name", &tables);
     ch_select_tables(

@@ -76,24 +76,21 @@ static void list_elements_with_tag(const char *xml, const char *tag, bool wants_
     }
 }
 
-/* Appends the row policies of users.xml to `text`, and its GRANTs to `grants`. Returns false if the
+/* Appends the GRANTs of users.xml. Returns false if the
  * file cannot be read. */
-static bool add_from_xml(const char *server_path, struct buf *text, struct buf *grants)
+static bool add_from_xml(const char *server_path, struct buf *grants)
 {
     char *users = read_xml(server_path, "users.xml");
     if (users == NULL)
         return false;
-    for (const char *at = users, *end;
-         (at = strstr(at, "<databases")) && (end = strstr(at, "</databases>")); at = end)
-        buf_append(text, at, (size_t)(end - at));
     list_elements_with_tag(users, "query", true, grants);
     free(users);
     return true;
 }
 
-/* Appends the row policies that were created in SQL to `text`, and the GRANTs to `grants`. Returns
+/* Appends the GRANTs that were given in SQL. Returns
  * false if any file in access/ cannot be read. */
-static bool add_from_sql(const char *server_path, struct buf *text, struct buf *grants)
+static bool add_from_sql(const char *server_path, struct buf *grants)
 {
     char *path = mem_printf("%s/access", server_path);
     struct dirent **entries = NULL;
@@ -104,9 +101,7 @@ static bool add_from_sql(const char *server_path, struct buf *text, struct buf *
         if (suffix && strcmp(suffix, ".sql") == 0) {
             char *definition = read_text(server_path, "access", entries[i]->d_name);
             is_whole = is_whole && definition;
-            if (definition && chxa_has_prefix(definition, "ATTACH ROW POLICY"))
-                buf_puts(text, definition);
-            else if (definition && strstr(definition, "\nATTACH GRANT "))
+            if (definition && strstr(definition, "\nATTACH GRANT "))
                 buf_printf(grants, "%s\n", strstr(definition, "\nATTACH GRANT "));
             free(definition);
         }
@@ -117,32 +112,28 @@ static bool add_from_sql(const char *server_path, struct buf *text, struct buf *
     return is_whole;
 }
 
-struct policy_files policy_files_read(const char *server_path, bool wants_text)
+struct policy_files policy_files_read(const char *server_path, bool wants_grants)
 {
     struct policy_files files = {0};
     char *config = server_path ? read_xml(server_path, "config.xml") : NULL;
     if (config == NULL)
         return files;
-    struct buf text = {0}, grants = {0}, secretive = {0};
+    struct buf grants = {0}, secretive = {0};
     bool has_sql = strstr(config, "<local_directory") || strstr(config, "<access_control_path");
     bool has_others = strstr(config, "</replicated>") || strstr(config, "<memory/>");
     files.are_strict = is_off(config, "<users_without_row_policies_can_read_rows");
-    if (wants_text && !has_others && add_from_xml(server_path, &text, &grants) &&
-        (!has_sql || add_from_sql(server_path, &text, &grants))) {
-        files.text = mem_strdup(buf_str(&text));
+    if (wants_grants && !has_others && add_from_xml(server_path, &grants) &&
+        (!has_sql || add_from_sql(server_path, &grants)))
         files.grants = mem_strdup(buf_str(&grants));
-    }
     list_elements_with_tag(config, "secret", false, &secretive);
     files.secretive = secretive.len ? buf_take(&secretive) : NULL;
     buf_clear(&grants);
-    buf_clear(&text);
     free(config);
     return files;
 }
 
 void policy_files_clear(struct policy_files *files)
 {
-    free(files->text);
     free(files->grants);
     free(files->secretive);
     *files = (struct policy_files){0};
@@ -154,15 +145,4 @@ bool policy_files_has_secret(const struct policy_files *files, const char *clust
     bool has = files->secretive && strstr(files->secretive, line);
     free(line);
     return has;
-}
-
-bool policy_files_may_cover(const char *files, const struct view_read *read)
-{
-    if (files == NULL || *files == '\0')
-        return files == NULL;
-    const char *names[] = {read->database, strstr(files, ".*") ? NULL : read->table};
-    for (size_t i = 0; i < 2; i++)
-        if (names[i] && !strpbrk(names[i], "`\\\"'<>&\t\n") && !strstr(files, names[i]))
-            return false;
-    return true;
 }

@@ -5,7 +5,7 @@
 #ifndef CHXA_VIEWS_READERS_POLICY_FILES_H
 #define CHXA_VIEWS_READERS_POLICY_FILES_H
 
-#include "sql/view_reads.h"
+#include <stdbool.h>
 
 /* The server_path for policy_files_read, in SQL; "" if it is not known. */
 #define POLICY_FILES_PATH "ifNull((SELECT any(path) FROM system.disks WHERE name = 'default'), '')"
@@ -14,27 +14,20 @@ struct policy_files {
     /* users_without_row_policies_can_read_rows is off: a table with a policy for somebody is empty
      * for those who have none. No system table shows this setting. */
     bool are_strict;
-    /* The definitions of all policies, in SQL and in XML (malloc'd). NULL: not asked for, or some
-     * may be where we cannot read them. */
-    char *text;
-    /* With the same condition: all GRANTs and REVOKEs, one a line, each with TO or FROM. */
+    /* All GRANTs and REVOKEs, one a line, each with TO or FROM (malloc'd). NULL: not asked for, or
+     * some may be where we cannot read them. */
     char *grants;
     /* The clusters with a secret, each between line breaks (malloc'd). NULL: none is known. */
     char *secretive;
 };
 
 /* Reads the configuration files under ClickHouse's data path. The result is empty if server_path is
- * NULL. `text` and `grants` are only filled in with wants_text. Blocks: call it on a worker
+ * NULL. `grants` is only filled in with wants_grants. Blocks: call it on a worker
  * thread. */
-struct policy_files policy_files_read(const char *server_path, bool wants_text);
+struct policy_files policy_files_read(const char *server_path, bool wants_grants);
 void policy_files_clear(struct policy_files *files);
 
 /* True if the files show that the cluster has a <secret>. False if they could not be read. */
 bool policy_files_has_secret(const struct policy_files *files, const char *cluster);
-
-/* True if the table may have a policy, judging by whether its names occur in `files`, the text of
- * struct policy_files. If that is NULL, any table may. So may a name with special characters, which
- * could be escaped there. */
-bool policy_files_may_cover(const char *files, const struct view_read *read);
 
 #endif

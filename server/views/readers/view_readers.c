@@ -11,7 +11,6 @@
 #include "sql/setting.h"
 #include "sql/sql.h"
 #include "sql/user_functions.h"
-#include "views/readers/policy_files.h"
 #include "views/readers/view_definer.h"
 #include "views/readers/view_policies.h"
 
@@ -354,10 +353,10 @@ static void check_unknown_policies(const struct view_writer *writer, const struc
                 view->database, view->name, member_text(server, "untold"));
         server = find_server_with(writer, view, read, "hidden");
         if (server && view_read_gets_rows(read, writer->current))
-            error_set(error, CHXA_E_TARGET_HAS_VIEWS,
-                      "a row policy on %s may change the rows of the materialized view %s.%s, and "
-                      "chxad's account may not look at it. Run this there: " VIEW_RULES_GRANT "%s",
-                      member_text(server, "hidden"), view->database, view->name, writer->account);
+            error_set(error, CHXA_E_ACCESS_DENIED,
+                      "the materialized view %s.%s reads from %s, and on that server %s",
+                      view->database, view->name, member_text(server, "hidden"),
+                      member_text(server, "why"));
     }
 }
 
@@ -564,35 +563,6 @@ static void check_caller_policies(const struct view_writer *writer, const struct
             view->database, view->name, policy, writer->user.name, writer->account);
 }
 
-/* ---- rules that the account may not see ---- */
-
-/* Refuses the view if it has a definer other than the writer, or reads a table that may have a
- * policy. This is for an account that may not read the access rules, so the error names the missing
- * grant. */
-static void check_without_rules(const struct view_writer *writer, const struct view *view,
-                                struct error *error)
-{
-    const char *files = json_string_value(json_array_get(writer->rules, RULES_FILES));
-    bool may_differ = view->definer && *view->definer && !is_user(&writer->user, view->definer);
-    for (size_t i = 0; i < view->reads.n; i++)
-        may_differ =
-            may_differ || (view_read_gets_rows(&view->reads.items[i], writer->current) &&
-                           (policy_files_may_cover(files, &view->reads.items[i]) ||
-                            policy_elsewhere(writer, view, &view->reads.items[i], &writer->user)));
-    if (!may_differ) {
-        check_unknown_policies(writer, view, &writer->user, error);
-        return;
-    }
-    struct buf grant = {0};
-    sql_put(&grant, VIEW_RULES_GRANT "%i", writer->account);
-    error_set(error, CHXA_E_TARGET_HAS_VIEWS,
-              "a row policy or a DEFINER may change the rows of the materialized view %s.%s, and "
-              "chxad's account may not look at them. ",
-              view->database, view->name);
-    error_advise_grant(error, buf_str(&grant));
-    buf_clear(&grant);
-}
-
 /* ---- views that ask who the user is ---- */
 
 /* Returns what the rules of the table's columns ask, as user_functions_in does. */
@@ -674,22 +644,18 @@ static const char *planned_setting(const void *arg, const char *name)
 int view_readers_plan(const struct view_writer *writer, struct view_plan *plan, struct error *error)
 {
     const struct view_graph *graph = writer->graph;
-    bool is_hidden = json_is_true(json_array_get(writer->rules, RULES_ARE_HIDDEN));
     struct view_writer planned = *writer;
     planned.setting = planned_setting;
     planned.arg = &(struct planned_settings){writer, &plan->settings};
-    if (!is_hidden &&
-        (writer->has_settings || view_definer_choose(writer, &plan->settings, error) == 0))
+    if (writer->has_settings || view_definer_choose(writer, &plan->settings, error) == 0)
         plan_filters(&planned, &plan->filters, error);
     if (error->code == 0)
         view_filters_check(&plan->filters, graph, error);
     for (size_t i = 0; error->code == 0 && i < graph->n_views; i++) {
         const struct view *view = &graph->views[i];
-        if (is_hidden)
-            check_without_rules(&planned, view, error);
-        else if (view->definer && !is_user(&planned.user, view->definer))
+        if (view->definer && !is_user(&planned.user, view->definer))
             check_role_functions(&planned, view, error);
-        if (!is_hidden && error->code == 0)
+        if (error->code == 0)
             check_caller_policies(&planned, view, error);
         check_remote_user_functions(&planned, view, error);
     }

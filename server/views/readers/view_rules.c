@@ -7,9 +7,9 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "ch/ch_ask.h"
-#include "ch/ch_codes.h"
 #include "ch/ch_shared.h"
 #include "proto/member.h"
+#include "tables/hidden/account_grants.h"
 #include "views/readers/policy_files.h"
 
 #include <stdlib.h>
@@ -58,7 +58,6 @@ struct rules_load {
     struct view_rules_kept *kept;
     uint64_t asked_ms, n_drops; /* when that part was asked for */
     bool with_profiles;         /* it is RULES_ROLES, and that query has the profiles too */
-    bool is_hidden;
     uv_work_t work;
     struct policy_files files;
 };
@@ -200,7 +199,7 @@ static void load_end(struct rules_load *load, struct error *error)
 static void read_files(uv_work_t *work)
 {
     struct rules_load *load = work->data;
-    load->files = policy_files_read(load->graph->tables[0].server_path, load->is_hidden);
+    load->files = policy_files_read(load->graph->tables[0].server_path, false);
 }
 
 /* Adds what the files say to the rules, and ends the load. */
@@ -211,9 +210,6 @@ static void files_read(uv_work_t *work, int status)
     if (status != 0)
         error_set(&error, CHXA_E_CANCELLED, "the node is stopping");
     json_array_set_new(load->rules, RULES_ARE_STRICT, json_boolean(load->files.are_strict));
-    json_array_set_new(load->rules, RULES_ARE_HIDDEN, json_boolean(load->is_hidden));
-    if (load->files.text)
-        json_array_set_new(load->rules, RULES_FILES, json_string_nocheck(load->files.text));
     load_end(load, &error);
     error_clear(&error);
 }
@@ -299,8 +295,7 @@ static bool take_from_cache(struct rules_load *load)
  * ClickHouse's files if policies may matter, and ends the load. */
 static void load_next(struct rules_load *load)
 {
-    while (load->part < N_QUERIES &&
-           (load->is_hidden || !is_needed(load, load->part) || take_from_cache(load)))
+    while (load->part < N_QUERIES && (!is_needed(load, load->part) || take_from_cache(load)))
         load->part++;
     if (load->part < N_QUERIES) {
         load->asked_ms = clock_monotonic_ms();
@@ -312,7 +307,7 @@ static void load_next(struct rules_load *load)
                              ROLES_AND_PROFILES, queries[RULES_ROLES], queries[RULES_PROFILES]);
         else
             view_rules_ask(load->client, (enum view_rules_part)load->part, part_answered, load);
-    } else if (load->is_hidden || has_any_filter(load)) {
+    } else if (has_any_filter(load)) {
         load->work.data = load;
         uv_queue_work(ch_client_loop(load->client), &load->work, read_files, files_read);
     } else {
@@ -351,18 +346,15 @@ static void take_roles_and_profiles(struct rules_load *load, const json_t *rows)
     json_decref(profiles);
 }
 
-/* Stores the rows of one part, and goes on to the next. If the account may not read them, the rules
- * count as hidden, which is no error. */
+/* Stores the rows of one part, and goes on to the next. */
 static void part_answered(void *arg, const struct ch_answer *answer)
 {
     struct rules_load *load = arg;
-    if (answer->code && answer->ch_code != CH_ACCESS_DENIED) {
+    if (account_grants_explain(load->client, answer->code, answer->error)) {
         load_end(load, answer->error);
         return;
     }
-    if (answer->code)
-        load->is_hidden = true;
-    else if (load->with_profiles)
+    if (load->with_profiles)
         take_roles_and_profiles(load, answer->rows);
     else
         take_rows(load, load->part, answer->rows);

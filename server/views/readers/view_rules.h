@@ -14,10 +14,6 @@
 
 #include <jansson.h>
 
-/* What the node's account needs on a server where SELECT on system.* does not show the rules. */
-#define VIEW_RULES_GRANT                                                                           \
-    "GRANT SHOW ROW POLICIES, SHOW USERS, SHOW ROLES, SHOW SETTINGS PROFILES ON *.* TO "
-
 enum view_rules_part {
     RULES_POLICIES,      /* rows */
     RULES_ROLES,         /* rows */
@@ -28,16 +24,14 @@ enum view_rules_part {
     RULES_PROFILES,      /* rows */
     RULES_SETTINGS,      /* rows, in the order in which they apply */
     RULES_ARE_STRICT,    /* true: see struct policy_files */
-    RULES_ARE_HIDDEN,    /* true: the account lacks VIEW_RULES_GRANT, and the rows are missing */
     RULES_ARE_KEPT,      /* true: some parts are from struct view_rules_kept */
-    RULES_FILES,         /* if hidden: the text of struct policy_files, or null */
     /* Null, or objects about the other servers that the views read. Each has the index of its
      * `view`, the `cluster` and `has_addresses` of that view's struct view_read, and one of these:
      *   policies, roles, functions, views  the first four parts, of one server. With them come the
      *                 `reads` there, as objects with members of struct view_read, and the `definer`
      *                 of those that have none of their own, and `has_secret` and `user`
      *   untold        the address of a server whose rules must be known, and are not
-     *   hidden        the same, because the account lacks VIEW_RULES_GRANT there
+     *   hidden        the same, because the account lacks a grant there; `why` names it
      *   asks_user     the address of a server where what is read has currentUser() or its like
      *   asks_roles    the same for roles and profiles, if they are those of our reader
      *   is_elsewhere  no address is our server's, so remote() reads as its own user
@@ -83,7 +77,7 @@ struct view_rules_wants {
     uint64_t age_ms; /* kept rows will do if they are younger. Roles will not for a policy */
 };
 
-/* The callback owns the rules. Errors as in ch_ask.h. */
+/* The callback owns the rules. Errors as in ch_ask.h and account_grants_explain. */
 typedef void view_rules_cb(void *arg, int code, struct error *error, json_t *rules);
 /* Loads the parts of the rules that can matter to the graph. `far` becomes RULES_FAR, and may be
  * NULL. `kept` is the node's cache, which this reads and updates. It must live until the

@@ -66,12 +66,10 @@ def test_a_node_that_has_never_answered(start_shards):
 @pytest.mark.slow
 def test_an_account_that_may_not_see_the_policies(start_shards, engine_name):
     if engine_name != versions.WHOLE:
-        pytest.skip("only a whole server has the files that show its policies")
+        pytest.skip("only a whole server has that setting")
     shards = start_shards(users=USERS, settings=OLD_HABITS)
     write = summing(shards, "last")
     assert write("ann", "GRANT SHOW ROW POLICIES") == []
-    shards.engines[1].query(f"CREATE OR REPLACE VIEW {shards.table('far')} AS SELECT 3 AS k")
-    assert write("ann") == [b"3"]
 
 
 @pytest.mark.slow

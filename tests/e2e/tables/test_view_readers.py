@@ -235,9 +235,8 @@ def test_a_write_with_the_definers_value(tenants):
 @pytest.mark.parametrize("tenants", [OLD_HABITS], ids=["old configuration"], indirect=True)
 def test_a_server_that_hides_its_policies(tenants):
     tenants.run(view(), "CREATE ROW POLICY p ON mid USING 0 TO ALL")
-    tenants.gives(ALL)
     tenants.run("CREATE ROW POLICY p ON cust USING 1 TO ann")
-    tenants.gives(ALL, "GRANT SHOW ROW POLICIES")
+    refused(tenants.write("writes"), "ACCESS_DENIED", "GRANT SHOW ROW POLICIES, SHOW USERS")
     tenants.run(*tenants.finding("ann", 7)["grants"])
     tenants.gives(ALL, POLICY)  # here the account sees no rows without a policy of its own
     tenants.run("ALTER ROW POLICY p ON cust TO ann, staging")

@@ -19,6 +19,7 @@
 #include "proto/member.h"
 #include "record/record_branch.h"
 #include "sql/sql.h"
+#include "tables/hidden/account_grants.h"
 #include "views/other_sources.h"
 
 #include <stdlib.h>
@@ -36,6 +37,7 @@ struct check {
     const struct chxa_record *record;
     json_t *tables;          /* each answer takes its `replicas` out */
     json_t *kept, *replaced; /* of all answers */
+    char *denial;            /* of a node whose account may not look; or NULL */
     bool are_alike;
     size_t n_running;
     cluster_other_sources_cb *done; /* NULL: answered */
@@ -54,6 +56,7 @@ static void conclude(struct check *check, struct error *error)
         json_decref(check->tables);
         json_decref(check->kept);
         json_decref(check->replaced);
+        free(check->denial);
         free(check);
     }
 }
@@ -83,7 +86,8 @@ static const char *find_kept(const struct check *check)
 }
 
 /* Ends the check, unless an outstanding answer could still change the result. Refuses if a source
- * would keep its rows. Only warns about a replica for which no node has answered. */
+ * would keep its rows. Only warns about a replica for which no node has answered, unless a node
+ * that lacks a grant may stand beside it. */
 static void conclude_if_complete(struct check *check)
 {
     const char *replica = NULL;
@@ -94,6 +98,11 @@ static void conclude_if_complete(struct check *check)
         return;
     if (refusal)
         error_set(&error, CHXA_E_OUTSIDE_OVERWRITE, "%s", refusal);
+    else if (table && check->denial)
+        error_set(&error, CHXA_E_ACCESS_DENIED,
+                  "views=overwrite must know the views at the replica %s of %s, but another node "
+                  "says: %s",
+                  replica, table, check->denial);
     else if (table && check->done && !check->are_alike)
         log_warn("views=overwrite cannot see a server whose views' tables may no longer match "
                  "their sources",
@@ -103,7 +112,7 @@ static void conclude_if_complete(struct check *check)
 }
 
 /* Merges one node's answer into the check, and ticks off its replicas. A refusal ends the check;
- * any other failure counts as no answer. */
+ * any other failure counts as no answer, but a missing grant is noted. */
 static void node_answered(void *arg, const struct peer_answer *answer)
 {
     struct check *check = arg;
@@ -115,6 +124,8 @@ static void node_answered(void *arg, const struct peer_answer *answer)
                         json_is_string(replica) ? json_string_value(replica) : "");
     json_object_update(check->kept, json_object_get(answer->body, "kept"));
     json_object_update(check->replaced, json_object_get(answer->body, "replaced"));
+    if (answer->code == CHXA_E_ACCESS_DENIED)
+        mem_replace(&check->denial, error_message(answer->error));
     if (answer->code == CHXA_E_OUTSIDE_OVERWRITE)
         conclude(check, answer->error);
     else
@@ -233,7 +244,7 @@ static struct check *check_new(struct coord *coord, const struct chxa_record *re
 void cluster_other_sources_check(struct coord *coord, const struct chxa_record *record,
                                  cluster_other_sources_cb *done, void *arg)
 {
-    other_sources_list(coord->client, &coord->caps, coord->config->database, own_flows_listed,
+    other_sources_list(coord->client, coord->config->database, own_flows_listed,
                        check_new(coord, record, done, arg));
 }
 
@@ -263,6 +274,7 @@ struct reply {
 /* Passes the answer or the error to the callback, and frees the reply. */
 static void reply_end(struct reply *reply, struct error *error)
 {
+    account_grants_explain(reply->coord->client, error->code, error);
     reply->done(reply->arg, error->code, error,
                 error->code ? NULL
                             : json_pack("{s:O, s:O, s:O}", "replicas", reply->replicas, "kept",
@@ -372,10 +384,20 @@ static void replicas_known(void *arg, const struct ch_answer *answer)
             }
     }
     if (json_object_size(reply->replicas))
-        other_sources_list(reply->coord->client, &reply->coord->caps,
-                           reply->coord->config->database, flows_listed, reply);
+        other_sources_list(reply->coord->client, reply->coord->config->database, flows_listed,
+                           reply);
     else
         reply_end(reply, answer->error);
+}
+
+static void sight_told(void *arg, int code, struct error *error)
+{
+    struct reply *reply = arg;
+    if (code)
+        reply_end(reply, error);
+    else
+        ch_select_tables(reply->coord->client, CH_JSON_ROWS("ttt"), replicas_known, reply,
+                         "SELECT " NAME_SQL ", zookeeper_path, replica_name FROM system.replicas");
 }
 
 void cluster_other_sources_answer(struct coord *coord, const json_t *question,
@@ -393,6 +415,8 @@ void cluster_other_sources_answer(struct coord *coord, const json_t *question,
                             .done = done,
                             .arg = arg};
     list_overwritten_here(reply);
-    ch_select_tables(coord->client, CH_JSON_ROWS("ttt"), replicas_known, reply,
-                     "SELECT " NAME_SQL ", zookeeper_path, replica_name FROM system.replicas");
+    if (coord->caps.lacks_access_control)
+        sight_told(reply, 0, NULL);
+    else /* the answer allows a removal, so a cached yes will not do */
+        account_grants_ask(coord->client, &coord->caps, sight_told, reply);
 }

@@ -164,17 +164,22 @@ static void note_user_functions(struct inquiry *inquiry, const json_t *remote_re
         add_finding(inquiry, remote_read, "asks_roles");
 }
 
-/* Adds a node's answer to the findings if its server has policies. Warns if it could not read
- * them. */
+/* Notes that the account lacks a grant on the server that is read. `why` names it. */
+static void note_hidden(struct inquiry *inquiry, const json_t *remote_read, const char *why)
+{
+    mark_shard_known(inquiry, remote_read);
+    json_object_set_new(add_finding(inquiry, remote_read, "hidden"), "why", json_string(why));
+}
+
+/* Adds a node's answer to the findings if its server has policies, or it has not listed them. */
 static void take_policies(struct inquiry *inquiry, const json_t *remote_read, json_t *answer)
 {
     const json_t *policies = json_object_get(answer, "policies");
-    if (policies == NULL && json_object_get(answer, "hides_policies") == NULL)
-        warn_policies_unknown(inquiry, remote_read, "the account may not look at them");
-    else
+    if (policies)
         mark_shard_known(inquiry, remote_read);
-    if (member_true(answer, "hides_policies"))
-        add_finding(inquiry, remote_read, "hidden");
+    else
+        note_hidden(inquiry, remote_read,
+                    "chxad's account may not see the row policies: run chxa doctor there");
     if (json_array_size(policies)) {
         copy_origin(answer, remote_read);
         copy_login(answer, remote_read);
@@ -285,7 +290,9 @@ static void told(void *arg, int code, struct error *error, json_t *answer)
     struct question *question = arg;
     struct inquiry *inquiry = question->inquiry;
     const json_t *remote_read = question->remote_read;
-    if (code) {
+    if (code == CHXA_E_ACCESS_DENIED && !member_true(remote_read, "is_call")) {
+        note_hidden(inquiry, remote_read, error_message(error));
+    } else if (code) {
         warn_policies_unknown(inquiry, remote_read, error_message(error));
         if (!question->is_too_old)
             note_silence(inquiry, remote_read);

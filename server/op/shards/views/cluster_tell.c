@@ -6,12 +6,11 @@
 
 #include "base/mem.h"
 #include "ch/ch_ask.h"
-#include "ch/ch_codes.h"
 #include "op/shards/views/remote_reads.h"
 #include "op/txn/coordinator.h"
 #include "proto/member.h"
 #include "sql/user_functions.h"
-#include "views/readers/policy_files.h"
+#include "tables/hidden/account_grants.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -25,12 +24,11 @@ static const char *const told_parts[] = {
 
 struct telling {
     struct ch_client *client;
+    const struct ch_caps *caps;
+    char *reads;
     struct view_graph *graph;
     size_t part; /* that is being read */
     json_t *answer;
-    uv_work_t work;
-    char *server_path;
-    struct policy_files files;
     view_rules_cb *done;
     void *arg;
 };
@@ -38,63 +36,23 @@ struct telling {
 /* Passes the answer or the error to the callback, and frees the state. */
 static void telling_end(struct telling *telling, struct error *error)
 {
+    account_grants_explain(telling->client, error->code, error);
     telling->done(telling->arg, error->code, error,
                   error->code ? NULL : json_incref(telling->answer));
     view_graph_release(telling->graph);
     json_decref(telling->answer);
-    policy_files_clear(&telling->files);
-    free(telling->server_path);
+    free(telling->reads);
     free(telling);
 }
 
-static void read_files(uv_work_t *work)
-{
-    struct telling *telling = work->data;
-    telling->files = policy_files_read(*telling->server_path ? telling->server_path : NULL, true);
-}
-
-/* Tells from ClickHouse's files whether a policy that the account may not see can cover a read. */
-static void files_read(uv_work_t *work, int status)
-{
-    struct telling *telling = work->data;
-    const struct view_reads *reads = &telling->graph->views->reads;
-    struct error error = {0};
-    bool hides = false;
-    for (size_t i = 0; i < reads->n; i++)
-        hides |= !reads->items[i].is_unread &&
-                 policy_files_may_cover(telling->files.text, &reads->items[i]);
-    json_object_set_new(telling->answer, "hides_policies", json_boolean(hides));
-    if (status != 0)
-        error_set(&error, CHXA_E_CANCELLED, "the node is stopping");
-    telling_end(telling, &error);
-    error_clear(&error);
-}
-
-static void path_read(void *arg, const struct ch_answer *answer)
-{
-    struct telling *telling = arg;
-    if (answer->code) {
-        telling_end(telling, answer->error);
-        return;
-    }
-    telling->server_path = mem_strdup(ch_text(answer->rows, 0, 0));
-    telling->work.data = telling;
-    uv_queue_work(ch_client_loop(telling->client), &telling->work, read_files, files_read);
-}
-
 /* Adds one part of the access rules to the answer, and asks for the next. Ends early if there are
- * no policies, because the other parts then do not matter. If the account may not read them, the
- * files must tell. */
+ * no policies, because the other parts then do not matter. */
 static void part_read(void *arg, const struct ch_answer *answer)
 {
     struct telling *telling = arg;
     json_object_set(telling->answer, told_parts[telling->part++], answer->rows);
-    if (answer->ch_code == CH_ACCESS_DENIED) {
-        json_object_del(telling->answer, "policies");
-        ch_select(telling->client, CH_JSON_ROWS("t"), path_read, telling,
-                  "SELECT " POLICY_FILES_PATH);
-    } else if (answer->code == 0 && telling->part < sizeof told_parts / sizeof *told_parts &&
-               json_array_size(json_object_get(telling->answer, "policies"))) {
+    if (answer->code == 0 && telling->part < sizeof told_parts / sizeof *told_parts &&
+        json_array_size(json_object_get(telling->answer, "policies"))) {
         view_rules_ask(telling->client, (enum view_rules_part)telling->part, part_read, telling);
     } else {
         telling_end(telling, answer->error);
@@ -170,10 +128,26 @@ static void reads_traced(void *arg, int code, struct error *error, struct view_g
         remote_reads_list(telling->client, graph, remote_reads_listed, telling);
 }
 
+static void sight_told(void *arg, int code, struct error *error)
+{
+    struct telling *telling = arg;
+    if (code)
+        telling_end(telling, error);
+    else
+        view_graph_trace(telling->client, telling->caps, telling->reads, reads_traced, telling);
+}
+
 void cluster_tell(struct coord *coord, const char *reads, view_rules_cb *done, void *arg)
 {
     struct telling *telling = mem_alloc(sizeof *telling);
-    *telling = (struct telling){
-        .client = coord->client, .answer = mem_made(json_object()), .done = done, .arg = arg};
-    view_graph_trace(coord->client, &coord->caps, reads, reads_traced, telling);
+    *telling = (struct telling){.client = coord->client,
+                                .caps = &coord->caps,
+                                .reads = mem_strdup(reads),
+                                .answer = mem_made(json_object()),
+                                .done = done,
+                                .arg = arg};
+    if (coord->caps.sees_all_tables)
+        sight_told(telling, 0, NULL);
+    else
+        account_grants_ask(coord->client, &coord->caps, sight_told, telling);
 }

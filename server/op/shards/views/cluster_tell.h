@@ -6,8 +6,7 @@
  *   reads     the tables that give rows here: see RULES_FAR in views/readers/view_rules.h
  *   further   the remote reads that these lead to, as through a second Distributed table
  *   asks      if anything read asks for the `user` or the `roles`; `alias`: a named table's column does
- *   policies  missing if the account may not see them; with any, also roles, functions and views
- *   hides_policies  in their place: false if ClickHouse's files rule out any on what is read
+ *   policies  with any, also roles, functions and views
  *
  * Threads: the loop's. The callback comes on a later turn, exactly once, and owns the answer.
  */
@@ -18,7 +17,7 @@
 #include "views/readers/view_rules.h"
 
 /* Reports what reading these tables involves on this server. `reads` is that member of a remote
- * read. */
+ * read. ACCESS_DENIED, with the grant to give: the account may not see all tables, or the rules. */
 void cluster_tell(struct coord *coord, const char *reads, view_rules_cb *done, void *arg);
 
 #endif

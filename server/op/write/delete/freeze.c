@@ -297,7 +297,6 @@ static void filters_known(void *arg, const struct ch_answer *answer)
         .params = &write->own.params,
         .caller = {write->caller->login ? write->caller->login : user_of(write),
                    write->caller->roles.items, write->caller->roles.n},
-        .account = freeze->op.coord->config->clickhouse_user,
         .rules = freeze->rules,
         .rows = answer->rows,
     };

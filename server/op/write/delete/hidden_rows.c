@@ -31,9 +31,6 @@ struct reach {
 
 static bool has_policies(const json_t *rules)
 {
-    const char *files = json_string_value(json_array_get(rules, RULES_FILES));
-    if (json_is_true(json_array_get(rules, RULES_ARE_HIDDEN)))
-        return files == NULL || *files;
     return json_array_size(json_array_get(rules, RULES_POLICIES)) > 0;
 }
 
@@ -180,28 +177,6 @@ static int check_policies(const struct reach *reach, const struct hidden_rows *f
     return code;
 }
 
-/* Without its grant, the account knows only the text of ClickHouse's files, if that. */
-static int check_files(const struct reach *reach, const struct hidden_rows *facts,
-                       struct error *error)
-{
-    const char *files = json_string_value(json_array_get(facts->rules, RULES_FILES));
-    bool may_hide = files == NULL || (*files && reach->reads_any);
-    const char *name = NULL;
-    const json_t *is_table = NULL;
-    json_object_foreach (reach->names, name, is_table)
-        may_hide = may_hide || (json_is_true(is_table) && strstr(files, name));
-    if (!may_hide)
-        return 0;
-    struct buf grant = {0};
-    sql_put(&grant, VIEW_RULES_GRANT "%i", facts->account);
-    error_set(error, CHXA_E_ACCESS_DENIED,
-              "a row policy could make this DELETE remove more than a direct one, and chxad's "
-              "account may not look at the policies. ");
-    error_advise_grant(error, buf_str(&grant));
-    buf_clear(&grant);
-    return error->code;
-}
-
 /* Reads {'table':'filter',…}, whose keys may also be aliases. */
 static int check_filters(const struct reach *reach, const char *filters, struct error *error)
 {
@@ -220,9 +195,7 @@ static int check_filters(const struct reach *reach, const char *filters, struct 
 static int check_reach(const struct reach *reach, const struct hidden_rows *facts,
                        struct error *error)
 {
-    int code = json_is_true(json_array_get(facts->rules, RULES_ARE_HIDDEN))
-                   ? check_files(reach, facts, error)
-                   : check_policies(reach, facts, error);
+    int code = check_policies(reach, facts, error);
     for (size_t i = 0; code == 0 && i < ch_row_count(facts->rows); i++)
         if (strcmp(ch_text(facts->rows, i, ROW_KIND), "filters") == 0)
             code = check_filters(reach, ch_text(facts->rows, i, ROW_TEXT), error);

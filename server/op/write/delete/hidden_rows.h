@@ -27,13 +27,11 @@ struct hidden_rows {
     const char *database;  /* of its bare names */
     const struct ch_params *params;
     struct view_user caller;
-    const char *account;
     const json_t *rules; /* loaded with `all_policies` */
     const json_t *rows;  /* the answer to that query, with the caller's login */
 };
 
-/* INVALID_QUERY: hidden rows could make the DELETE remove more. ACCESS_DENIED: the account may not
- * see the policies that would tell. */
+/* INVALID_QUERY: hidden rows could make the DELETE remove more. */
 int hidden_rows_check(const struct hidden_rows *facts, struct error *error);
 
 #endif
