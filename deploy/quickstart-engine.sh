@@ -58,11 +58,7 @@ choose_engine() {
         if [[ -n $misfit ]]; then
             clickhouse_program > /dev/null || apt-cache show clickhouse-server > /dev/null 2>&1 \
                 || die "ClickHouse 25.8 cannot run here: $misfit. Install a ClickHouse, and set CLICKHOUSE_URL"
-            [[ -z $asked && ! -d $data/$whole ]] \
-                || die "ClickHouse 25.8 cannot run here: $misfit. --debian starts Debian's 18.16, with data of its own"
-            say "  ClickHouse 25.8 cannot run here: $misfit."
-            say "  Falling back to Debian's ClickHouse 18.16."
-            private=clickhouse
+            die "ClickHouse 25.8 cannot run here: $misfit. --debian starts Debian's 18.16, with data of its own"
         fi
         usual=$private
     elif [[ -z $asked ]]; then
