@@ -10,7 +10,12 @@ import pytest
 
 from conftest import JVM, OUT, compile_programs, resolve
 
-DEAD_LETTERS = {"errors.tolerance": "all", "errors.deadletterqueue.topic.name": "dead"}
+DEAD_LETTERS = {
+    "errors.tolerance": "all",
+    "errors.deadletterqueue.topic.name": "dead",
+    "sink.unknown.fields": "fail",
+    "sink.exact.numbers": "true",
+}
 BY_N = "ENGINE = MergeTree ORDER BY n"
 
 _numbers = itertools.count()
@@ -102,7 +107,7 @@ class Task:
     def run(self, seconds):
         """It must not fail meanwhile."""
         status = self.send("run", seconds=seconds)
-        assert not status["failure"]
+        assert not status["failure"], status["failure"]
         return status
 
     def finish(self, seconds=100):

@@ -122,12 +122,10 @@ def test_field_that_gets_no_column(engine, node, connect, options, new, message)
     assert engine.rows(f"SELECT n, s != '' FROM {table}") == [["1", "1"]]
 
 
-@pytest.mark.parametrize(
-    ("options", "field"), [({"auto.evolve": "false"}, TEXT), ({"sink.unknown.fields": "skip"}, POINT)]
-)
+@pytest.mark.parametrize(("options", "field"), [({"auto.evolve": "false"}, TEXT), ({}, POINT)])
 def test_field_that_is_skipped(engine, node, connect, options, field):
     table = engine.make("t", "n Int64", BY_N)
-    assert not connect.load(node, [record(1, s=field)], {**EVOLVE, **options})
+    assert not connect.load(node, [record(1, s=field)], {**EVOLVE, **options, "sink.unknown.fields": "skip"})
     assert engine.query(f"SELECT * FROM {table}") == "1\n"
 
 

@@ -98,7 +98,7 @@ def test_manual_has_every_key(connect):
 
 
 def test_official_configuration(engine, node, connect):
-    """Its defaults come with its keys: unknown fields are skipped, and the transformed topic names the table."""
+    """With its keys, the transformed topic names the table, and bad records are skipped without a queue."""
     table = engine.make("orders", "n Int64, at DateTime64(3), price Decimal(9, 1), s String DEFAULT 'none'", BY_N)
     host, port = node.address.split(":")
     options = {
@@ -106,6 +106,8 @@ def test_official_configuration(engine, node, connect):
         "database": None,
         "sink.commit.interval.ms": None,
         "errors.deadletterqueue.topic.name": None,
+        "sink.unknown.fields": "skip",
+        "sink.exact.numbers": "false",
         "hostname": host,
         "port": port,
         "ssl": "false",

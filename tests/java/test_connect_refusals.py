@@ -3,8 +3,7 @@
 
 import pytest
 
-from conftest import OUT
-from connect_driver import BY_N, connect  # noqa: F401
+from connect_driver import BY_N, DEAD_LETTERS, DriverError, connect  # noqa: F401
 from servers import ClickHouseError
 
 DEBEZIUM = {"sink.envelope": "debezium"}
@@ -71,12 +70,37 @@ def test_fields_without_a_place(engine, node, connect, unknown):
         assert "ClickHouse computes the columns [m] itself" in dead[3]
 
 
-def test_unknown_fields_of_a_tuple(engine, node, connect):
-    """The manual names this setting."""
+@pytest.mark.sample(4)
+@pytest.mark.parametrize("official", [{}, {"exactlyOnce": "true"}, {"auto.evolve": "false"}, {"auto.evolve": "true"}])
+@pytest.mark.parametrize(
+    ("fields", "cause", "way_out", "stored"),
+    [
+        ({"cents": 990}, "set sink.unknown.fields=skip", {"sink.unknown.fields": "skip"}, "0\t[]"),
+        ({"amount": "19.999"}, "set sink.exact.numbers=false", {"sink.exact.numbers": "false"}, "19.99\t[]"),
+        ({"places": [{"city": "a", "postcode": "1"}]}, "postcode", {"sink.unknown.fields": "skip"}, "0\t[('a','')]"),
+    ],
+    ids=["field", "digits", "tuple"],
+)
+def test_one_set_of_defaults(engine, node, connect, official, fields, cause, way_out, stored):
+    table = engine.make("t", "n Int64, amount Decimal(9, 2), places Array(Tuple(city String, zip String))", BY_N)
+    connect.append([{"n": 1, **fields}])
+    task = connect.start(node, official)
+    assert cause in task.failure() and engine.count(table) == 0
+    task.send("kill")
+    connect.start(node, {**official, **way_out}).finish()
+    assert engine.value(f"SELECT amount, places FROM {table}") == stored
+
+
+@pytest.mark.parametrize("unknown", ["fail", "skip"])
+def test_tolerance_needs_a_choice_for_tuples(engine, node, connect, unknown):
+    """By default, a record whose tuple has an unknown field would vanish."""
     table = engine.make("t", "n Int64, pair Tuple(a Int8)", BY_N)
-    strict = {"sink.settings.input_format_json_ignore_unknown_keys_in_named_tuple": 0}
-    assert list(connect.load(node, [{"n": 0, "pair": {"a": 1}}, {"n": 1, "pair": {"a": 1, "b": 2}}], strict)) == [1]
-    assert engine.query(f"SELECT * FROM {table}") == "0\t(1)\n"
+    connect.append([{"n": 0, "pair": {"a": 1}}, {"n": 1, "pair": {"a": 1, "b": 2}}])
+    task = connect.start(node, {**DEAD_LETTERS, "sink.unknown.fields": None})
+    assert "Tuple of the column pair would drop its whole record. Set sink.unknown.fields=skip" in task.failure()
+    task.send("kill")
+    dead = connect.load(node, [], {"sink.unknown.fields": unknown})
+    assert (list(dead), engine.count(table)) == (([1], 1) if unknown == "fail" else ([], 2))
 
 
 def test_half_a_surrogate_pair(engine, node, connect):
@@ -106,10 +130,19 @@ def test_time_formats(engine, node, connect):
     assert "Use HH" in dead[3]
 
 
-def test_misspelt_option(node, connect):
-    log = OUT / "driver.log"
-    before = log.stat().st_size
-    options = {"sink.qourum": 2, "sink.write-mode": "first", "sink.settings.max_threads": 1, "sink.threads": 1}
-    connect.send("connector", config=connect.config(node, options))
-    warnings = [line for line in log.read_bytes()[before:].decode().splitlines() if "is not an option" in line]
-    assert [line.split("orders: ")[1].split()[0] for line in warnings] == ["sink.qourum", "sink.write-mode"]
+@pytest.mark.parametrize(
+    ("options", "keys"),
+    [
+        ({"sink.quorom": 2, "chxa.urls": "a", "ssl.ca": "b"}, ["chxa.urls", "sink.quorom", "ssl.ca"]),
+        ({"hostname": "chxad", "sink.envelop": "debezium", "sink.settings.max_threads": 1}, ["sink.envelop"]),
+        ({"hostname": "chxad", "errors.tolerance": "all"}, ["sink.exact.numbers", "sink.unknown.fields"]),
+        ({"auto.evolve": "true", "errors.tolerance": "ALL", "sink.unknown.fields": "skip"}, ["sink.exact.numbers"]),
+    ],
+    ids=["misspelt", "misspelt beside official", "tolerant", "half stated"],
+)
+def test_refused_configuration(node, connect, options, keys):
+    """Also by the task, because a worker does not validate again what it has stored."""
+    errors = connect.send("validate", config=connect.config(node, options))
+    assert [key for key, messages in errors.items() if messages and key in messages[0]] == keys
+    with pytest.raises(DriverError, match=".*".join(keys)):
+        connect.start(node, options)

@@ -69,9 +69,6 @@ public final class Driver {
             new ChxaSinkConnector().validate(config).configValues()
                 .forEach(value -> errors.put(value.name(), value.errorMessages()));
             return errors;
-        case "connector":
-            new ChxaSinkConnector().start(config);
-            return null;
         case "alter":
             return alter(config, command.get("offsets"));
         case "metrics":

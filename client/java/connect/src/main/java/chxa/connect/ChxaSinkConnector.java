@@ -32,9 +32,6 @@ public final class ChxaSinkConnector extends SinkConnector {
     public void start(Map<String, String> given) {
         properties = given;
         OfficialKeys.remarks(given).forEach(remark -> LOG.warn("{}: {}", given.get("name"), remark));
-        for (String key : Options.unknownKeys(given)) {
-            LOG.warn("{}: {} is not an option of this connector, and has no effect", given.get("name"), key);
-        }
     }
 
     @Override
@@ -74,6 +71,7 @@ public final class ChxaSinkConnector extends SinkConnector {
         if (given.containsKey("name") && !Options.isName(given.get("name"))) {
             errors.put("name", Options.BAD_NAME);
         }
+        errors.putAll(Options.refusals(given));
         errors.forEach((key, message) -> results.computeIfAbsent(key, ConfigValue::new).addErrorMessage(message));
         return new Config(new ArrayList<>(results.values()));
     }

@@ -22,7 +22,7 @@ import org.apache.kafka.common.config.ConfigException;
  * The keys of ClickHouse's own Kafka Connect sink, as of its version 1.5.
  *
  * <p>Each of them works, or is refused with what to do instead, or asks for something that this connector always does;
- * the log then says so. A configuration with one of these keys also gets that connector's defaults.
+ * the log then says so. With one of these keys, the topic after the transforms names the table, as it does there.
  */
 final class OfficialKeys {
     private static final String OFFSETS = "rows and offsets are always committed together, without KeeperMap";
@@ -131,7 +131,6 @@ final class OfficialKeys {
         }
         Map<String, String> own = settings((List<?>) values.get("clickhouseSettings"));
         own.put("sink.table.topic", "transformed");
-        own.put("sink.exact.numbers", "false");
         if (values.get("hostname") != null) {
             own.put(Options.URL, url((Boolean) values.get("ssl"), values.get("hostname"), values.get("port")));
         }

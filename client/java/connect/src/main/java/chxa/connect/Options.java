@@ -13,8 +13,8 @@ import java.util.Locale;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
+import java.util.TreeMap;
 import java.util.function.Consumer;
-import java.util.stream.Collectors;
 import org.apache.kafka.common.config.AbstractConfig;
 import org.apache.kafka.common.config.ConfigDef;
 import org.apache.kafka.common.config.ConfigDef.Importance;
@@ -28,7 +28,11 @@ final class Options {
     static final String URL = "chxa.url";
     static final String SETTINGS_PREFIX = "sink.settings.";
     static final String IMMUTABLE_COLUMNS = "sink.immutable.columns";
+    static final String UNKNOWN_FIELDS = "sink.unknown.fields";
+    static final String EXACT_NUMBERS = "sink.exact.numbers";
     static final String NO_URL = "set chxa.url to the address of chxad, such as http://10.0.0.1:8124";
+    static final String CHOOSE_UNKNOWN_FIELDS = "Set " + UNKNOWN_FIELDS + "=skip to drop the field, or "
+        + UNKNOWN_FIELDS + "=fail to leave out the record";
     static final String BAD_NAME = "the connector's name must have 1-100 characters of A-Z a-z 0-9 . _ -";
     static final ConfigDef KEYS = OfficialKeys.define(defineRecords(defineWriting(defineConnection(new ConfigDef()))));
 
@@ -43,6 +47,7 @@ final class Options {
     final String databaseSeparator; // null: a topic's name has no database
     final boolean skipsMissingTables;
     final boolean skipsUnknownFields;
+    final boolean statesUnknownFields;
     final ColumnTypes newColumnTypes; // null: the connector adds no columns
     final String cluster; // for its ALTERs; empty: none
     final boolean toleratesErrors;
@@ -63,6 +68,10 @@ final class Options {
 
     /** @throws ConfigException with the key that is wrong */
     Options(Map<String, String> given) {
+        Map<String, String> refusals = refusals(given);
+        if (!refusals.isEmpty()) { // a worker does not validate a configuration that it has stored
+            throw new ConfigException(String.join(". ", refusals.values()));
+        }
         official = OfficialKeys.isUsed(given);
         config = new AbstractConfig(KEYS, OfficialKeys.translate(given, KEYS.parse(given)), false);
         name = given.get("name");
@@ -80,18 +89,19 @@ final class Options {
         hasTransforms = !given.getOrDefault("transforms", "").isBlank();
         databaseSeparator = config.getBoolean("enableDbTopicSplit") ? config.getString("dbTopicSplitChar") : null;
         skipsMissingTables = config.getBoolean("suppressTableExistenceException");
-        toleratesErrors = given.getOrDefault("errors.tolerance", "").trim().equalsIgnoreCase("all");
+        toleratesErrors = toleratesErrors(given);
         skipsBadRecords = official && toleratesErrors;
         debezium = config.getString("sink.envelope").equals("debezium");
         immutableColumns = new LinkedHashSet<>(config.getList(IMMUTABLE_COLUMNS));
         textFormat = TextFormat.valueOf(config.getString("sink.string.format").toUpperCase(Locale.ROOT));
-        exactNumbers = config.getBoolean("sink.exact.numbers");
+        exactNumbers = config.getBoolean(EXACT_NUMBERS);
         timeFormats = OfficialKeys.timeFormats(config.getString("dateTimeFormats"));
         config.originalsWithPrefix(SETTINGS_PREFIX).forEach((key, value) -> parameters.put(key, (String) value));
         newColumnTypes = !Boolean.parseBoolean(config.getString("auto.evolve")) ? null
             : new ColumnTypes(Boolean.parseBoolean(config.getString("auto.evolve.struct.to.json")));
         cluster = Objects.toString(config.getString("clusterName"), "");
-        skipsUnknownFields = skipsUnknownFields(official && newColumnTypes == null);
+        skipsUnknownFields = skipsUnknownFields();
+        statesUnknownFields = given.containsKey(UNKNOWN_FIELDS);
         if (config.getString("sink.views").equals("skip")) {
             parameters.put("views", "skip");
         }
@@ -107,20 +117,37 @@ final class Options {
         threads = config.getInt("sink.threads");
     }
 
-    private boolean skipsUnknownFields(boolean byDefault) {
+    private boolean skipsUnknownFields() {
         String setting = parameters.remove("input_format_skip_unknown_fields");
-        String chosen = config.getString("sink.unknown.fields");
-        if (chosen != null) {
-            return chosen.equals("skip");
-        }
-        return setting == null ? byDefault : setting.equals("1") || setting.equalsIgnoreCase("true");
+        String chosen = config.getString(UNKNOWN_FIELDS);
+        return chosen != null ? chosen.equals("skip") : setting != null && setting.matches("1|(?i)true");
     }
 
-    /** Keys that look like this connector's, and are not. Configurations with them have always been accepted. */
-    static List<String> unknownKeys(Map<String, String> given) {
-        return given.keySet().stream().filter(key -> key.matches("(sink|chxa|ssl)[._].*"))
-            .filter(key -> !key.startsWith(SETTINGS_PREFIX) && !KEYS.names().contains(key)).sorted()
-            .collect(Collectors.toList());
+    private static boolean toleratesErrors(Map<String, String> given) {
+        return "all".equalsIgnoreCase(String.valueOf(given.get("errors.tolerance")).trim());
+    }
+
+    /** The keys that only look like this connector's, and those that must be stated but are not; each with why. */
+    static Map<String, String> refusals(Map<String, String> given) {
+        Map<String, String> refusals = new TreeMap<>();
+        for (String key : given.keySet()) {
+            if (key.matches("(sink|chxa|ssl)[._].*") && !key.startsWith(SETTINGS_PREFIX) && !KEYS.names().contains(key)
+                && !key.equals(ChxaSinkConnector.TASK)) {
+                refusals.put(key, key + " is not an option of this connector. Correct it, or remove it");
+            }
+        }
+        if (OfficialKeys.isUsed(given) && toleratesErrors(given)) {
+            if (given.get(UNKNOWN_FIELDS) == null) {
+                refusals.put(UNKNOWN_FIELDS, "ClickHouse's own sink drops a field without a column, and with "
+                    + "errors.tolerance=all this connector would drop its whole record. " + CHOOSE_UNKNOWN_FIELDS);
+            }
+            if (given.get(EXACT_NUMBERS) == null) {
+                refusals.put(EXACT_NUMBERS, "ClickHouse's own sink cuts off a decimal's extra digits, and with "
+                    + "errors.tolerance=all this connector would drop its whole record. Set " + EXACT_NUMBERS
+                    + "=false to cut them off, or " + EXACT_NUMBERS + "=true to leave out the record");
+            }
+        }
+        return refusals;
     }
 
     static boolean isName(String name) {
@@ -230,7 +257,7 @@ final class Options {
                 "Tables of single topics: topic=table, with commas between them.")
             .define("sink.table.topic", Type.STRING, "original", ValidString.in("original", "transformed"),
                 Importance.MEDIUM, "Which topic names the table: the original one, or the one after the transforms.")
-            .define("sink.unknown.fields", Type.STRING, null, unsetOr(ValidString.in("fail", "skip")),
+            .define(UNKNOWN_FIELDS, Type.STRING, null, unsetOr(ValidString.in("fail", "skip")),
                 Importance.MEDIUM, "A field without a column: fail (the record does not fit) or skip.")
             .define("sink.envelope", Type.STRING, "none", ValidString.in("none", "debezium"), Importance.MEDIUM,
                 "debezium: change events become rows with _version and is_deleted.")
@@ -238,7 +265,7 @@ final class Options {
                 "Columns of a mirror's ORDER BY or PARTITION BY that no update changes.")
             .define("sink.string.format", Type.STRING, "json", ValidString.in("json", "csv", "tsv"), Importance.LOW,
                 "Format of records that are strings or bytes: json, csv, tsv.")
-            .define("sink.exact.numbers", Type.BOOLEAN, true, Importance.MEDIUM,
+            .define(EXACT_NUMBERS, Type.BOOLEAN, true, Importance.MEDIUM,
                 "Refuse a number that would lose digits in its column. false: ClickHouse cuts them off.");
     }
 }

@@ -29,11 +29,14 @@ import java.util.concurrent.ConcurrentHashMap;
 import org.apache.kafka.connect.data.Field;
 import org.apache.kafka.connect.data.Schema;
 import org.apache.kafka.connect.data.Struct;
+import org.apache.kafka.connect.errors.ConnectException;
 import org.apache.kafka.connect.errors.DataException;
 import org.apache.kafka.connect.sink.SinkRecord;
 
 /** A table of ClickHouse as it was read last, and how a record becomes one of its rows. Thread-safe. */
 final class Table {
+    private static final String SKIP_IN_TUPLES = "input_format_json_ignore_unknown_keys_in_named_tuple";
+
     final TableSchema schema;
     /** Names no column, so that a check of it also notices an added one. */
     final Insert wholeTable;
@@ -58,6 +61,9 @@ final class Table {
         wholeTable = Insert.json(schema, List.of(), Map.of());
         Map<String, String> parameters = new HashMap<>(options.parameters);
         parameters.put("input_format_skip_unknown_fields", options.skipsUnknownFields ? "1" : "0");
+        if (!options.skipsUnknownFields && parameters.putIfAbsent(SKIP_IN_TUPLES, "0") == null) {
+            requireChoiceForTuples();
+        }
         typed = TypedRows.ofMaps(schema, parameters);
         json = new JsonRow(schema, parameters);
         Insert jsonInsert = Insert.jsonLines(schema, parameters);
@@ -69,6 +75,21 @@ final class Table {
         values = new Values(options);
         changeColumns = options.debezium ? new ChangeColumns(schema, destinations, options.immutableColumns) : null;
         definitionsQuery = options.debezium ? destinations.definitionsQuery() : null;
+    }
+
+    /** ClickHouse drops an unknown field of a tuple. Nobody who relies on that may lose the whole record instead. */
+    private void requireChoiceForTuples() {
+        columns.forEach((name, type) -> {
+            if (options.toleratesErrors && !options.statesUnknownFields && hasNamedTuple(type)) {
+                throw new ConnectException("with errors.tolerance=all, an unknown field in the Tuple of the column "
+                    + name + " would drop its whole record. " + Options.CHOOSE_UNKNOWN_FIELDS);
+            }
+        });
+    }
+
+    private static boolean hasNamedTuple(ClickHouseType type) {
+        return type.name().equals("Tuple") && Values.isNamed(type)
+            || type.types().stream().anyMatch(Table::hasNamedTuple);
     }
 
     /** Whether both have the same columns for a change event's version, its delete and its key. */

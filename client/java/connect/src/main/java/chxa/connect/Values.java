@@ -218,7 +218,8 @@ final class Values {
         }
         int scale = isInteger(type) ? 0 : type.number(1);
         if (number.scale() > scale) {
-            throw new IllegalArgumentException(value + " would lose digits after the point");
+            throw new IllegalArgumentException(value + " would lose digits after the point"
+                + (isInteger(type) ? "" : ". To cut them off, set " + Options.EXACT_NUMBERS + "=false"));
         }
         long digits = number.signum() == 0 ? 0 : (long) number.precision() - number.scale();
         if (digits > (isInteger(type) ? INTEGER_DIGITS_MAX : type.number(0) - scale)) {
