@@ -134,7 +134,7 @@ def test_values_that_do_not_fit(spark, engine, node):
         ("UInt64", "18446744073709551616BD", "does not fit"), ("Int32", "4294967301L", "OVERFLOW"),
         ("Decimal(4, 2)", "100.5", "OVERFLOW"), ("Int32", "'1'", "CANNOT_SAFELY_CAST"),
         ("Date", "date'1960-01-01'", "1960-01-01"), ("Date32", f"date'{beyond}'", beyond),
-        ("DateTime", "timestamp'1960-01-01'", "1960-01-01"), ("DateTime64(3)", "timestamp'9999-12-31'", "9999-12-31"),
+        ("DateTime", "timestamp'1960-01-01'", "1960-01-01"), ("DateTime64(3)", f"timestamp'{beyond}'", beyond),
         ("Int64", "bigint(NULL)", "not Nullable"), ("Array(String)", "array('a', NULL)", "not Nullable"),
         ("Tuple(a Int32)", "named_struct('a', int(NULL))", "not Nullable"),
         ("Map(String, UInt8)", "map('a', -1Y)", "-1 does not fit"),

@@ -20,15 +20,16 @@ CERTAIN = [
     *("Wed, 01 May 2024 12:00:00 GMT", "Wed May 01 12:00:00 UTC 2024", "01-May-2024 12:00 +2", "1 March 2024"),
     *("May 1, 2024 1:05:07 PM", "September 30, 2024 12:05 AM", "1714557600", "1714557600123"),
     *("2024-05-01 12:00:00 +0000 UTC", "2024-05-01 12:00:00 MSK", "2024-05-01+02:00", "13-11-2024"),
-    *("1970-01-01T00:00:00Z", "1970-01-01T00:00:05.5Z", "1972-01-01T00:00:00Z", "1969-10-26T05:30:00Z"),
-    *("1969-10-26T06:30:00Z", "1931-01-01T00:00:00+01:00", "1900-01-01T00:00:00Z", "0001-01-01T00:00:00Z"),
-    *("2024-11-03T05:30:00Z", "2024-11-03T06:30:00Z", "2024-03-10T02:30:00", "1969-12-31T10:00:00"),
+    *("1970-01-01T00:00:00Z", "1970-01-01T00:00:05.5Z", "1972-01-01T00:00:00Z"),
+    *("2024-11-03T05:30:00Z", "2024-11-03T06:30:00Z", "2024-03-10T02:30:00"),
 ]
 # No DateTime takes these.
 FINE = [
-    *("1714557600.25", "2286-11-20T17:46:39Z", "2290-07-01T12:00:00.5Z", "9999-12-31T23:59:59.999Z"),
-    *("2299-12-31 23:59:59", "9999-12-31 23:59:59", "9999-12-31T23:59:59Z"),
+    *("1714557600.25", "2286-11-20T17:46:39Z", "2290-07-01T12:00:00.5Z", "2299-12-31 23:59:59"),
+    *("1969-10-26T05:30:00Z", "1969-10-26T06:30:00Z", "1931-01-01T00:00:00+01:00", "1969-12-31T10:00:00"),
 ]
+# Only newer servers have these years.
+WIDE = ["9999-12-31T23:59:59.999Z", "9999-12-31 23:59:59", "9999-12-31T23:59:59Z", "0001-01-02T00:00:00Z"]
 GUESSED = ["03/04/2024 10:00:00", "03/14/2024 10:00:00", "10:30:00", "12", "1714557600123456", "May 1", "oops"]
 TEXTS = {"due": "05/06/2024", "paid": "2024-05-01T12:00:00.250+02:00", "plain": "2024-05-01 12:00:00"}
 FREELY = {"date_time_input_format": "best_effort"}
@@ -74,27 +75,13 @@ def test_beside_inferred_types(engine, node, connect, route):
         ({"a": text, "b": text, "c": [None, text], "m": {text: 1}, "k": {"s": text, "t": text}, "w": text}, FREELY)
         for text in CERTAIN
     ]
-    cases += [({"j": {"at": {"utc": text}, "s": text}}, FREELY) for text in CERTAIN[:8] + CERTAIN[-8:-2]]
+    cases += [({"j": {"at": {"utc": text}, "s": text}}, FREELY) for text in CERTAIN[:8] + FINE[-4:-1]]
     cases += [({"x": text}, FREELY) for text in (CERTAIN[2], "1714557600", "20240501")]
-    cases += [({"b": text, "c": [text]}, FREELY) for text in FINE]
+    is_wide = engine.value("SELECT toYear(toDateTime64('9999-12-31 00:00:00', 0, 'UTC'))") == "9999"
+    cases += [({"b": text, "c": [text]}, FREELY) for text in FINE + (WIDE if is_wide else [])]
     cases += [({column: text}, {}) for text in GUESSED for column in "ab"]
     cases += [({"j": TEXTS}, {}), *(({"d": text, "v": text}, {}) for text in TEXTS.values())]
     compare(engine, node, connect, columns, cases, ROUTES[route])
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("route", ROUTES)
-def test_an_offset_that_leaves_the_years_of_four_digits(engine, node, connect, route):
-    texts = ["0001-01-01T00:00:00+01:00", "9999-12-31T23:59:59-05:00", "9999-12-31T23:59:59.9999999-08:00"]
-    columns = "a DateTime64(3, 'UTC'), b DateTime64(6, 'America/New_York'), c DateTime64(0, 'Asia/Tokyo')"
-    records = [{"n": n, **dict.fromkeys("abc", text)} for n, text in enumerate(texts)]
-    if engine.value("SELECT getSetting('date_time_input_format')") != "basic":
-        compare(engine, node, connect, columns, [(record, FREELY) for record in records], ROUTES[route])
-        return
-    table = engine.make("t", f"n Int64, {columns}", BY_N)  # a direct INSERT refuses an offset
-    assert not connect.load(node, records, ROUTES[route])
-    ends = ", ".join(f"multiIf({name} < '1900-01-03', 'first', {name} > '2299-12-29', 'last', '')" for name in "abc")
-    assert engine.rows(f"SELECT {ends} FROM {table} ORDER BY n") == [["first"] * 3, ["last"] * 3, ["last"] * 3]
 
 
 @pytest.mark.slow
@@ -102,14 +89,12 @@ def test_first_and_last_days_with_a_schema(engine, node, connect):
     """They arrive as objects of java.time. Only a server with the years 0 to 9999 stores them exactly."""
     is_wide = engine.value("SELECT toDate32('9999-12-31')") == "9999-12-31"
     table = engine.make("t", "n Int64, t DateTime64(3, 'UTC'), d Date32", BY_N)
-    texts, days = ["0001-01-01T00:00:00+01:00", "9999-12-31T23:59:59-05:00"], [-719162, 2932896]
+    texts, days = ["0001-01-01T01:00:00+01:00", "9999-12-31T18:59:59-05:00"], [-719162, 2932896]
     fields = [{"t": typed("string", "io.debezium.time.ZonedTimestamp", text)} for text in texts]
     fields += [{"d": typed("int32", "org.apache.kafka.connect.data.Date", day)} for day in (*days, days[1] + 1)]
     records = [with_schema(struct(n=typed("int64", None, n), **one)) for n, one in enumerate(fields)]
-    assert sorted(connect.load(node, records, {"test.converter": "schema"})) == ([4] if is_wide else [2, 3, 4])
+    assert sorted(connect.load(node, records, {"test.converter": "schema"})) == ([4] if is_wide else [0, 1, 2, 3, 4])
     if not is_wide:
-        ends = engine.rows(f"SELECT t < '1900-01-03', t > '2299-12-29' FROM {table} ORDER BY n")
-        assert ends == [["1", "0"], ["0", "1"]]
         return
     direct = engine.make("direct", "n Int64, t DateTime64(3, 'UTC'), d Date32", BY_N)
     values = [{"t": text} for text in texts] + [{"d": "0001-01-01"}, {"d": "9999-12-31"}]
@@ -153,17 +138,17 @@ def test_instants_where_types_are_inferred(engine, node, connect):
 
 @pytest.mark.parametrize("counts_ticks", [False, pytest.param(True, marks=pytest.mark.slow)])
 def test_numbers_in_the_columns_unit(engine, node, connect, counts_ticks):
-    """From 26.8 on, a number that is a time as seconds stays that time, unless a setting says otherwise."""
+    """From 26.8 on, a number that is a likely time as seconds stays that time, unless a setting says otherwise."""
     is_new = versions.numbers(engine.server.version) >= (26, 8)
     options = {"sink.settings.input_format_read_datetime_number_as_raw_value": 1} if is_new and counts_ticks else {}
     table = engine.make("t", "n Int64, a DateTime64(3), b Array(DateTime64(6)), c Nullable(DateTime64(9))", BY_N)
     large = [
         (1718000000123, 1718000000123456, 1718000000123456789),
         (-382879444027, -382879444027001, -382879444027000001),
-        (253402300800, 253402300800, 253402300800),
-        (-62167219201, -62167219201, -62167219201),
+        (10413792000, 10413792000, 10413792000),
+        (-2208988801, -2208988801, -2208988801),
     ]
-    small = [(253402300799, 1718000000, 1), (-62135596800, -1, 0)]
+    small = [(10413791999, 1718000000, 1), (-2208988800, -1, 0)]
     records = [{"n": n, "a": a, "b": [b], "c": c} for n, (a, b, c) in enumerate(large + small)]
     assert not connect.load(node, records, options)
     if is_new and not counts_ticks:

@@ -51,6 +51,18 @@ def test_older_node(program, engine, node, lab, start_node):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("engine_name", ["25.8"])
+def test_newer_node(program, engine, node, lab, start_node):
+    """It stands for the same server after an upgrade."""
+    new = Engine(lab.clickhouse("26.12"), engine.database)
+    new.clean_staged()
+    new.create()
+    other = start_node(new, "sqlite", group=1)
+    converse([f"-Dother={other.url}", *program, node.url, engine.database, "newerNode"], [engine, new])
+    new.drop()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("engine_name", ["25.8"])
 def test_profile(both_ways, engine_name, start_node, tmp_path):
     server = servers.clickhouse(engine_name, tmp_path / "clickhouse")
     setting, usual = "input_format_json_empty_as_default", server.with_own

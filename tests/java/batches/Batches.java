@@ -218,8 +218,8 @@ public final class Batches {
         point.put("lat", 2);
         Instant instant = Instant.parse("2024-06-10T06:13:20.123456Z");
         return new Object[][] {
-            {"Enum8('a' = 1, 'b' = 2)", null, "a"},
-            {"Array(Enum8('a' = 1))", Arrays.asList((Object) null), "['a']"},
+            {"Enum8('a' = 1, 'b' = 2) DEFAULT 'b'", null, "b"},
+            {"Array(Nullable(Enum8('a' = 1)))", Arrays.asList((Object) null), "[NULL]"},
             {"Tuple(e Enum8('a' = 1), n Int8)", null, "('a',0)"},
             {"Tuple(e Enum8('a' = 1), n Int8)", Map.of("n", 1), "('a',1)"},
             {"Array(Tuple(Enum8('a' = 1), Int8))", Arrays.asList((Object) null), "[('a',0)]"},
@@ -240,7 +240,8 @@ public final class Batches {
             {"Time64(6)", Duration.ofNanos(-1000), "-00:00:00.000001"},
             {"JSON(max_dynamic_paths=16)", "{\"a\":\n\"b\"}", "{\"a\":\"b\"}"},
             {"Variant(String, Int64)", 1, "1"},
-            {"Nested(a Int32, b String)", List.of(Map.of("a", 1, "b", "x"), Map.of("a", 2)), "[1,2]\t['x','']"},
+            {"Nested(a Int32, b String, e Enum8('a' = 1))", List.of(Map.of("a", 1, "b", "x"), Map.of("a", 2)),
+                "[1,2]\t['x','']\t['a','a']"},
         };
     }
 
@@ -288,7 +289,6 @@ public final class Batches {
             {"DateTime64(3)", "13/11/1957 12:35:55", "1957-11-13 12:35:55.000"},
             {"DateTime64(4)", "13/11/2024 12:35:55.1957", "2024-11-13 12:35:55.1957"},
             {"String", text, text},
-            {"DateTime", "9999-12-31T23:59:59Z", "2106-02-07 06:28:15"},
             {"DateTime", "2106-01-01 00:00:00", "2106-01-01 00:00:00"},
             {"DateTime", "0000-00-00 00:00:00", "1970-01-01 00:00:00"},
             {"Nullable(DateTime64(3))", "0000-00-00 00:00:00.000000", "1970-01-01 00:00:00.000"},

@@ -12,13 +12,16 @@ import java.net.URI;
 import java.net.URLEncoder;
 import java.nio.charset.StandardCharsets;
 import java.sql.Connection;
+import java.sql.Date;
 import java.sql.DriverManager;
 import java.sql.PreparedStatement;
 import java.sql.ResultSet;
+import java.sql.SQLDataException;
 import java.sql.SQLException;
 import java.sql.SQLTransactionRollbackException;
 import java.sql.Statement;
 import java.sql.Timestamp;
+import java.sql.Types;
 import java.time.Instant;
 import java.util.ArrayList;
 import java.util.List;
@@ -332,6 +335,39 @@ public final class Local {
         }
         Setup.expect(List.of("('00FF','FE0100','FD','C3A961','http://a')"), Setup.column(administrator,
             "SELECT toString((hex(bytes), hex(fixed), hex(stream), hex(reader), url)) FROM texts"));
+    }
+
+    /** A time that its column cannot hold is refused, or with saturate moved into the range. */
+    static void timesThatDoNotFit() throws Exception {
+        Setup.run(administrator, "CREATE OR REPLACE TABLE ours (n Int8, day Date, at Nullable(DateTime('UTC')), "
+            + "fine DateTime64(3, 'UTC'), s String) ENGINE = MergeTree ORDER BY n");
+        String sql = "INSERT INTO ours VALUES (abs(?), ?, ?, ?, ?)";
+        Instant early = Instant.parse("1965-03-04T10:00:00Z");
+        try (Connection ours = manual(""); PreparedStatement insert = ours.prepareStatement(sql)) {
+            for (Setup.Action set : List.<Setup.Action>of(() -> insert.setDate(2, Date.valueOf("9999-12-31")),
+                () -> insert.setString(2, "1965-03-04"), () -> insert.setTimestamp(3, Timestamp.from(early)),
+                () -> insert.setObject(3, Timestamp.from(early)), () -> insert.setObject(3, early, Types.TIMESTAMP))) {
+                Setup.expect("22008", Setup.fails(SQLDataException.class, "does not fit", set).getSQLState());
+            }
+            Setup.fails(SQLDataException.class, "calendar", () -> insert.setString(4, "2026-02-31 10:00:00"));
+            bind(insert, 1, "2149-06-06", null, Instant.parse("2280-01-01T00:00:00.5Z"), "2026-02-31");
+            ours.commit();
+        }
+        try (Connection ours = manual("?clickhouse_setting_date_time_overflow_behavior=saturate");
+            PreparedStatement insert = ours.prepareStatement(sql)) {
+            bind(insert, 2, Date.valueOf("9999-12-31"), early, early, "9999-12-31");
+            ours.commit();
+        }
+        Setup.expect(List.of("(1,'2149-06-06',NULL,'2280-01-01 00:00:00.500','2026-02-31')",
+            "(2,'2149-06-06','1970-01-01 00:00:00','1965-03-04 10:00:00.000','9999-12-31')"),
+            Setup.column(administrator, "SELECT toString(tuple(*)) FROM ours ORDER BY n"));
+    }
+
+    private static void bind(PreparedStatement insert, Object... values) throws SQLException {
+        for (int i = 0; i < values.length; i++) {
+            insert.setObject(i + 1, values[i]);
+        }
+        insert.execute();
     }
 
     /** Beside an expression, a time is stored as with autocommit, or refused. */

@@ -7,6 +7,7 @@ import java.net.InetAddress;
 import java.sql.Connection;
 import java.sql.Date;
 import java.sql.PreparedStatement;
+import java.sql.SQLDataException;
 import java.sql.SQLException;
 import java.sql.Time;
 import java.sql.Timestamp;
@@ -172,8 +173,11 @@ public final class Values {
                 for (Binding binding : BINDINGS) {
                     String values = " VALUES (" + key + ", ?)";
                     k += 2;
-                    SQLException wanted = insert(official, "INSERT INTO official" + values, k, List.of(binding), 2);
                     SQLException got = insert(ours, "INSERT INTO ours" + values, k, List.of(binding), 2);
+                    if (got instanceof SQLDataException && type.matches("(Nullable\\()?Date(Time)?\\b.*")) {
+                        continue; // a time before 1970, which the official driver turns into another
+                    }
+                    SQLException wanted = insert(official, "INSERT INTO official" + values, k, List.of(binding), 2);
                     if ((wanted == null) != (got == null)) {
                         throw new AssertionError("value " + BINDINGS.indexOf(binding) + " for " + type + " with " + key
                             + ": expected " + wanted + ", got " + got);

@@ -6,6 +6,7 @@ import java.io.IOException;
 import java.io.InputStreamReader;
 import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
+import java.time.Instant;
 import java.time.LocalDateTime;
 import java.util.ArrayList;
 import java.util.Arrays;
@@ -280,6 +281,16 @@ public final class BothWays {
             writer.write(typed(encoder(table, mode), 2, n -> Map.of("n", n, "s", "a")), "a");
         }
         writer.end().commit();
+    }
+
+    /** The table was read at 25.8, which takes an early time as its ticks. The other node would read seconds. */
+    static void newerNode() throws IOException {
+        TableSchema table = table("t DateTime64(3)");
+        chxa = ChxaClient.connect(System.getProperty("other"));
+        writer = new BatchWriter(chxa, "job", chxa.fence("job"));
+        IntFunction<Map<String, ?>> early = n -> Map.of("t", Instant.ofEpochMilli(-1500));
+        expectChange(json(table, Map.of(), 1, early));
+        expect(List.of("0\t-1.500"), stored(json(TableSchema.read(chxa, database, "t"), Map.of(), 1, early)));
     }
 
     /** The user's profile has input_format_json_empty_as_default. */

@@ -19,11 +19,6 @@ final class OfficialValues {
         if (value instanceof Long && (Long) value < 0 && type.name().equals("UInt64") && schema.name() == null) {
             return new BigInteger(Long.toUnsignedString((Long) value)); // Java has no unsigned numbers
         }
-        if (value instanceof LocalDate && type.name().equals("Date32")) {
-            int year = ((LocalDate) value).getYear();
-            // As a text, ClickHouse moves it into its range.
-            return year >= 0 && year < 1900 || year > 2299 && year <= 9999 ? value.toString() : value;
-        }
         if (!type.name().startsWith("DateTime")) {
             return value;
         }

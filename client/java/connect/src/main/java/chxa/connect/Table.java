@@ -6,6 +6,7 @@ import chxa.client.ClickHouseType;
 import chxa.client.Destinations;
 import chxa.client.Insert;
 import chxa.client.JsonRow;
+import chxa.client.SqlType;
 import chxa.client.TableSchema;
 import chxa.client.TypedRows;
 import java.nio.ByteBuffer;
@@ -169,8 +170,17 @@ final class Table {
         ChangeEvent.requireAvailable(fields);
         Map<String, Object> old = changeColumns.reach(fields, event, () -> fields(null, event.before()));
         changeColumns.fill(fields, event);
+        if (event.isDelete() || old != null) {
+            dropNulls(old == null ? fields : old);
+        }
         encode(old, fields, batch, tag);
         return true;
+    }
+
+    /** A delete has a null for what the source has not logged, which an enum would refuse. */
+    private void dropNulls(Map<String, Object> delete) {
+        delete.entrySet().removeIf(field -> field.getValue() == null && columns.containsKey(field.getKey())
+            && !SqlType.isNullable(columns.get(field.getKey())));
     }
 
     /** @param old the delete that must be stored or refused together with the row; null: none */

@@ -4,9 +4,6 @@ package chxa.connect;
 import chxa.client.ClickHouseType;
 import java.math.BigDecimal;
 import java.nio.ByteBuffer;
-import java.time.Instant;
-import java.time.Year;
-import java.time.ZoneOffset;
 import java.util.ArrayList;
 import java.util.Collection;
 import java.util.LinkedHashMap;
@@ -27,11 +24,6 @@ final class Values {
     private static final List<String> UNIONS = List.of("io.confluent.connect.avro.Union",
         "io.confluent.connect.protobuf.Union", "io.confluent.connect.json.OneOf", "connect_union_");
     private static final int INTEGER_DIGITS_MAX = 78; // of UInt256
-    private static final long NANOS_PER_SECOND = 1_000_000_000;
-    private static final long YEAR_0 = startOf(0);
-    private static final long YEAR_1900 = startOf(1900);
-    private static final long YEAR_2300 = startOf(2300);
-    private static final long YEAR_10000 = startOf(10_000);
 
     private final boolean exact; // a number is refused where ClickHouse would cut digits off
     private final boolean official;
@@ -84,29 +76,7 @@ final class Values {
         if (official && schema != null && type != null) {
             value = OfficialValues.read(schema, value, type);
         }
-        if (value instanceof Long && is(type, "DateTime64")) {
-            return inUnitOf(type, (Long) value);
-        }
         return exact && type != null ? exactly(value, type) : value;
-    }
-
-    /**
-     * From 26.8 on, ClickHouse reads a number as seconds, and so would store milliseconds as the year 9999. A number
-     * that is a time only in the column's unit becomes that time. ClickHouse decides about the others.
-     */
-    private static Object inUnitOf(ClickHouseType column, long number) {
-        if (number >= YEAR_0 && number < YEAR_10000) {
-            return number;
-        }
-        long perSecond = (long) Math.pow(10, column.number(0));
-        long seconds = Math.floorDiv(number, perSecond);
-        return seconds < YEAR_1900 || seconds >= YEAR_2300 ? number
-            : Instant.ofEpochSecond(seconds, Math.floorMod(number, perSecond) * (NANOS_PER_SECOND / perSecond));
-    }
-
-    /** In seconds since 1970. */
-    private static long startOf(int year) {
-        return Year.of(year).atDay(1).atStartOfDay().toEpochSecond(ZoneOffset.UTC);
     }
 
     /** The value of a Nested column, of which the table has one array for each part. */

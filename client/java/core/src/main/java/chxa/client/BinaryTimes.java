@@ -11,6 +11,7 @@ import java.time.LocalDateTime;
 import java.time.OffsetDateTime;
 import java.time.ZoneOffset;
 import java.time.ZonedDateTime;
+import java.util.Map;
 
 /** The dates and times of {@link BinaryValues}. */
 final class BinaryTimes {
@@ -20,14 +21,14 @@ final class BinaryTimes {
 
     private final TableSchema table;
     private final boolean takesAnyYear;
-    private final boolean numbersAreTicks;
+    private final TimeRanges ranges;
     private boolean lacksZones;
 
-    /** @param takesAnyYear whether a DateTime64 gets every instant that its bits can hold */
-    BinaryTimes(TableSchema table, boolean takesAnyYear) {
+    /** @param takesAnyYear whether a DateTime64 also gets the instants that are not {@link #isOrdinary} */
+    BinaryTimes(TableSchema table, Map<String, String> parameters, boolean takesAnyYear) {
         this.table = table;
         this.takesAnyYear = takesAnyYear;
-        numbersAreTicks = !table.isServerAtLeast(26, 8);
+        ranges = new TimeRanges(table, parameters);
     }
 
     static Instant ofTicks(long ticks, int precision) {
@@ -39,17 +40,15 @@ final class BinaryTimes {
         String zone = type.timeZone(table.timeZone());
         switch (type.name()) {
         case "Date":
-            return (value, row) -> row.date(day(value));
+            return (value, row) -> row.date(ranges.day(day(value), type));
         case "Date32":
-            return (value, row) -> row.date32(requireDate32(day(value)));
+            return (value, row) -> row.date32(ranges.day(day(value), type));
         case "DateTime":
-            return (value, row) -> row.dateTime(
-                isWhole(value) ? Instant.ofEpochSecond(((Number) value).longValue()) : instant(value, zone));
+            return (value, row) -> row.dateTime(time(value, type, zone));
         default:
             int precision = type.number(0);
             return (value, row) -> {
-                Instant time = numbersAreTicks && isWhole(value) ? ofTicks(((Number) value).longValue(), precision)
-                    : instant(value, zone);
+                Instant time = time(value, type, zone);
                 require(takesAnyYear || isOrdinary(time));
                 row.dateTime64(time, precision);
             };
@@ -60,11 +59,10 @@ final class BinaryTimes {
         return time.isAfter(FIRST) && time.isBefore(END);
     }
 
-    private LocalDate requireDate32(LocalDate day) {
-        if (!table.fitsIntoDate32(day)) {
-            throw new ArithmeticException(day + " does not fit into Date32");
-        }
-        return day;
+    private Instant time(Object value, ClickHouseType type, String zone) {
+        Instant time = isWhole(value) ? ranges.ofNumber(((Number) value).longValue(), type) : instant(value, zone);
+        require(time != null);
+        return ranges.instant(time, type);
     }
 
     private static LocalDate day(Object value) {

@@ -15,7 +15,7 @@ import java.util.regex.Pattern;
  */
 final class EarlyTimes {
     /** Earlier times are outside the range of these servers, in any form. */
-    static final Instant FIRST = Instant.parse("1900-01-01T00:00:00Z");
+    private static final Instant FIRST = Instant.parse("1900-01-01T00:00:00Z");
     private static final String ISO =
         "(19[0-7]\\d-\\d\\d-\\d\\d)[ T](\\d\\d:\\d\\d:\\d\\d[.]\\d{1,9})\\d* ?(Z|[+-]\\d\\d(?::?\\d\\d)?)?";
     private static final Pattern STRING = Pattern.compile('"' + ISO + '"');
@@ -29,10 +29,9 @@ final class EarlyTimes {
         serverZone = table.timeZone();
     }
 
-    /** The number for what a clock in the column's zone shows; null if the server reads its text right. */
-    String ticks(LocalDateTime clock, ClickHouseType type) {
-        Instant time = misread(clock, type.timeZone(serverZone));
-        return time == null ? null : number(time, type);
+    /** The time that a clock in the column's zone shows; null if the server reads its text right. */
+    Instant misread(LocalDateTime clock, ClickHouseType type) {
+        return misread(clock, type.timeZone(serverZone));
     }
 
     static String number(Instant time, ClickHouseType type) {
@@ -73,11 +72,6 @@ final class EarlyTimes {
 
     static boolean isMisread(Instant time) {
         return time.getNano() != 0 && isEarly(time);
-    }
-
-    /** What these servers make of a time in UTC before {@link #FIRST}. */
-    static Instant onFirstDay(Instant time) {
-        return FIRST.plusNanos(time.atOffset(ZoneOffset.UTC).toLocalTime().toNanoOfDay());
     }
 
     static boolean isEarly(Instant time) {

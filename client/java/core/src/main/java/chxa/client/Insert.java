@@ -180,6 +180,11 @@ public final class Insert {
     void requireUnchanged(ChxaClient client, String node) throws ChxaException {
         if (table != null) {
             requireSameIn(table.readAgain(client, node));
+            if (table.misreadsTicks(client, node)) {
+                throw new ChxaException(ErrorCode.SCHEMA_CHANGED, "SCHEMA_CHANGED: the rows for " + table.name()
+                    + " were made for a ClickHouse before 26.8, and this one reads their times differently. Read the "
+                    + "table again", null, null);
+            }
         }
     }
 

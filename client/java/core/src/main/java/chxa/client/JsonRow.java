@@ -25,7 +25,8 @@ import java.util.function.BiConsumer;
  * INSERT of that JSON gives it. Bytes are a string of those bytes. {@link Literals} has the numbers, dates and times. A
  * column's type decides only where JSON has no word for a value, or where ClickHouse would store nonsense:
  * <ul>
- * <li>A null for a column that cannot be NULL is its default. So is a null for an enum within an array or a tuple.
+ * <li>A null for a column that cannot be NULL is its default. An enum has no empty value, so there a null is refused,
+ *     unless the column has a DEFAULT.
  * <li>A string with a JSON object in it is that object for the type {@code JSON}.
  * <li>A list of maps fills the columns of a flattened {@code Nested}.
  * <li>A time, also as a text that leaves nothing to guess, gets a form that every parser reads: see {@link JsonTimes}.
@@ -34,6 +35,8 @@ import java.util.function.BiConsumer;
  * <p>Use by one thread.
  */
 public final class JsonRow {
+    /** Stands for a value that is missing, where a null would be refused. */
+    static final Object DEFAULT = new Object();
     private static final int DEPTH_MAX = 200;
     private static final byte[] HEX = "0123456789abcdef".getBytes(StandardCharsets.US_ASCII);
 
@@ -122,7 +125,8 @@ public final class JsonRow {
         try {
             if (type == null && table.nested(name) != null && fillsNested(value)) {
                 flatten(name, value, this::put);
-            } else if (value != null || type == null || isNullable(type)) {
+            } else if (value != DEFAULT
+                && (value != null || type == null || isNullable(type) || refusesNull(table, name))) {
                 comma(1);
                 if (type == null) {
                     key(name);
@@ -153,6 +157,14 @@ public final class JsonRow {
             || type.contains("Variant") && type.contains("DateTime64");
     }
 
+    static boolean isEnum(ClickHouseType type) {
+        return type.name().startsWith("Enum");
+    }
+
+    static boolean refusesNull(TableSchema table, String column) {
+        return isEnum(table.columns().get(column)) && table.lacksBinaryDefault(column);
+    }
+
     private static boolean isNullable(ClickHouseType type) {
         return type.name().equals("Nullable") || type.name().equals("Variant") || type.name().equals("Dynamic");
     }
@@ -174,7 +186,7 @@ public final class JsonRow {
                         throw new IllegalArgumentException(
                             "an element of a Nested is a record with fields, not " + element);
                     }
-                    column.add(((Map<?, ?>) element).get(field));
+                    column.add(member((Map<?, ?>) element, field, table.nested(name).get(field)));
                     isGiven |= ((Map<?, ?>) element).containsKey(field);
                 }
                 if (isGiven || column.isEmpty() || !table.hasDefault(name + "." + field)) {
@@ -184,12 +196,19 @@ public final class JsonRow {
         }
     }
 
+    private static Object member(Map<?, ?> record, String name, ClickHouseType type) {
+        return isEnum(type) && !record.containsKey(name) ? DEFAULT : record.get(name);
+    }
+
     private void value(Object value, ClickHouseType declared, int depth) {
         if (depth > DEPTH_MAX) {
             throw new IllegalArgumentException("the value is nested more than " + DEPTH_MAX + " deep");
         }
         ClickHouseType type = declared.name().equals("Nullable") ? declared.types().get(0) : declared;
-        if (value == null) {
+        if (value == null && isEnum(declared)) {
+            throw new IllegalArgumentException("null is no value of " + declared + ". Make it Nullable"
+                + (depth == 0 ? ", or give the column a DEFAULT" : ""));
+        } else if (value == null || value == DEFAULT) {
             nothing(declared);
         } else if (value instanceof CharSequence) {
             text(value.toString(), type);
@@ -217,10 +236,10 @@ public final class JsonRow {
 
     /** ClickHouse would store 0 for an enum, also if it has no such value. Nobody could read the table then. */
     private void nothing(ClickHouseType type) {
-        if (type.name().startsWith("Enum")) {
+        if (isEnum(type)) {
             text(Collections.min(type.values().entrySet(), Map.Entry.comparingByValue()).getKey(), type);
         } else if (type.name().equals("Tuple") && hasEnum(type)) {
-            tuple(Collections.nCopies(type.types().size(), null), type, 0);
+            tuple(Collections.nCopies(type.types().size(), DEFAULT), type, 0);
         } else {
             add("null");
         }
@@ -299,7 +318,7 @@ public final class JsonRow {
         }
         if (isTuple && isNamed(type) && !tuplesAsObjects) {
             List<Object> values = new ArrayList<>();
-            type.fieldNames().forEach(name -> values.add(map.get(name)));
+            type.fieldNames().forEach(name -> values.add(member(map, name, type.types().get(values.size()))));
             list(values, type, depth);
             return;
         }

@@ -4,12 +4,10 @@ package chxa.client;
 import java.io.UncheckedIOException;
 import java.time.DateTimeException;
 import java.time.Instant;
+import java.time.LocalDate;
 import java.time.LocalDateTime;
-import java.time.ZoneId;
-import java.time.ZoneOffset;
 import java.time.format.DateTimeFormatter;
 import java.time.temporal.Temporal;
-import java.util.HashMap;
 import java.util.Map;
 import java.util.regex.Pattern;
 
@@ -19,29 +17,26 @@ import java.util.regex.Pattern;
  *
  * <p>An instant is a string of its seconds since 1970, with ten digits: all parsers of all versions agree on that. A
  * number would not do for a DateTime64, because it counts ticks before 26.8, and seconds since.
+ *
+ * <p>The methods throw IllegalArgumentException for a time that its column cannot hold: see {@link TimeRanges}.
  */
 final class JsonTimes {
-    static final long DATETIME_SECONDS_MAX = 0xffffffffL;
     private static final long TEN_DIGITS_MAX = 9_999_999_999L;
     /** MySQL's zero date. ClickHouse's usual parser reads it as 0, but {@code best_effort} as a day of this year. */
     private static final Pattern ZERO_DATE = Pattern.compile("0000-00-00([ T]00:00:00([.]0+)?Z?)?");
     private static final LocalDateTime DATETIME_FIRST = LocalDateTime.parse("1970-01-02T00:00"); // in every zone
     private static final int DATETIME_YEAR_MAX = 2106;
     private static final int DATETIME64_YEAR_MAX = 2299;
-    // In a text, ClickHouse takes the year 0000 for a recent one, and refuses the year 10000.
-    private static final Instant TEXT_FIRST = Instant.parse("0001-01-01T00:00:00Z");
-    private static final Instant TEXT_LAST = Instant.parse("9999-12-31T23:59:59.999999999Z");
-    private static final ZoneOffset EAST = ZoneOffset.ofHours(14);
-    private static final ZoneOffset WEST = ZoneOffset.ofHours(-12);
 
+    final TimeRanges ranges;
     private final TableSchema table;
     private final String format; // the user's date_time_input_format
     private final boolean knowsServerZone;
     private final EarlyTimes earlyTimes; // null: the server reads them right
-    private final Map<String, ZoneId> zones = new HashMap<>();
 
     JsonTimes(TableSchema table, Map<String, String> parameters) {
         this.table = table;
+        ranges = new TimeRanges(table, parameters);
         format = table.timeFormat(parameters);
         knowsServerZone = parameters.getOrDefault("session_timezone", "").isEmpty();
         earlyTimes = table.parsesEarlyTimesExactly() ? null : new EarlyTimes(table);
@@ -65,48 +60,54 @@ final class JsonTimes {
 
     /** What to write in the place of a text; null: the text itself, which the user's setting decides about. */
     String instead(String text, ClickHouseType type) {
+        if (type.name().equals("Date") || type.name().equals("Date32")) {
+            return insteadOfDay(text, type);
+        }
         if (!takesOnlyTimes(type) || takesNumbers(type) && text.indexOf(':') < 0) {
             return null;
         }
-        ClickHouseType column = timeIn(type);
         Temporal time = ZERO_DATE.matcher(text).matches() ? Instant.EPOCH
             : TimeTexts.read(text, format.equals("best_effort_us"));
         if (time == null) {
             if (needsTicks(type)) {
                 EarlyTimes.refuseOtherText(text);
             }
+            LocalDateTime year = TimeTexts.yearOf(text);
+            if (year != null) {
+                ranges.clock(year, timeIn(type));
+            }
             return null;
-        } else if (time instanceof Instant) {
-            return needsItsOffset((Instant) time, type) ? null : instant((Instant) time, type);
-        } else if (column.name().equals("DateTime") && ((LocalDateTime) time).getYear() > DATETIME_YEAR_MAX) {
-            return instant(Instant.MAX, type); // ClickHouse would wrap it around: the year 9999 becomes 2027
         }
-        return local((LocalDateTime) time, type);
+        return time instanceof Instant ? instant((Instant) time, type) : local((LocalDateTime) time, type);
     }
 
-    /** Whether to send the original text: in UTC its year is out of range, and the user's parser reads offsets. */
-    private boolean needsItsOffset(Instant time, ClickHouseType type) {
-        return !format.equals("basic") && timeIn(type).name().equals("DateTime64")
-            && (time.isAfter(TEXT_LAST) || time.isBefore(TEXT_FIRST) && !needsTicks(type));
+    private String insteadOfDay(String text, ClickHouseType type) {
+        LocalDate day = ZERO_DATE.matcher(text).matches() ? null : TimeTexts.day(text);
+        LocalDate held = day == null ? null : ranges.day(day, type);
+        return held == null || held.equals(day) ? null : quoted(held);
     }
 
-    /** For any type. A DateTime gets the nearest time that it can hold. */
-    String instant(Instant time, ClickHouseType type) {
+    /** For any type. */
+    String instant(Instant given, ClickHouseType type) {
         ClickHouseType column = timeIn(type);
         if (column == null) {
-            LocalDateTime clock = isInferredAsTime(type) && BinaryTimes.isOrdinary(time) ? clockAt(time, type) : null;
-            return clock == null ? quoted(time) : local(clock, type);
+            boolean isTime = isInferredAsTime(type) && BinaryTimes.isOrdinary(given);
+            LocalDateTime clock = isTime ? clockAt(given, type) : null;
+            return clock == null ? quoted(given) : local(clock, type);
         }
+        Instant time = ranges.instant(given, column);
         if (column.name().equals("DateTime")) {
-            long seconds = Math.max(0, Math.min(time.getEpochSecond(), DATETIME_SECONDS_MAX));
+            long seconds = time.getEpochSecond();
             return column == type ? Long.toString(seconds) : text(Instant.ofEpochSecond(seconds), type);
         }
-        if (needsTicks(type) && time.isBefore(EarlyTimes.FIRST)) {
-            return EarlyTimes.number(EarlyTimes.onFirstDay(time), type);
-        }
-        boolean takesTicks = column == type && format.equals("basic") && !table.isServerAtLeast(26, 8);
+        boolean takesTicks = column == type && format.equals("basic") && !table.readsNumbersAsSeconds();
         return takesTicks && EarlyTimes.isEarly(time) || needsTicks(type) && EarlyTimes.isMisread(time)
-            ? EarlyTimes.number(time, type) : text(time, type);
+            ? ticks(time, type) : text(time, type);
+    }
+
+    private String ticks(Instant time, ClickHouseType type) {
+        table.noteTicksInJson();
+        return EarlyTimes.number(time, type);
     }
 
     private String text(Instant time, ClickHouseType type) {
@@ -114,33 +115,22 @@ final class JsonTimes {
             return since1970(time);
         }
         LocalDateTime clock = clockAt(time, timeIn(type));
-        return clock == null ? quoted(withOffset(time)) : clockFor(clock, timeIn(type));
-    }
-
-    /** Whether its year is between 1 and 9999 in some time zone. */
-    static boolean hasText(Instant time) {
-        return !time.isBefore(TEXT_FIRST.minusSeconds(EAST.getTotalSeconds()))
-            && !time.isAfter(TEXT_LAST.minusSeconds(WEST.getTotalSeconds()));
-    }
-
-    /** In UTC, unless the year is out of range there. */
-    private static String withOffset(Instant time) {
-        ZoneOffset offset = time.isBefore(TEXT_FIRST) ? EAST : time.isAfter(TEXT_LAST) ? WEST : null;
-        return offset == null ? time.toString() : DateTimeFormatter.ISO_OFFSET_DATE_TIME.format(time.atOffset(offset));
+        return quoted(clock == null ? time : clockText(clock, timeIn(type)));
     }
 
     /** What a clock in the column's time zone shows. ClickHouse reads the text, for Java's zones have other rules. */
-    String local(LocalDateTime clock, ClickHouseType type) {
-        String ticks = needsTicks(type) ? earlyTimes.ticks(clock, type) : null;
-        if (ticks != null) {
-            return ticks;
+    String local(LocalDateTime given, ClickHouseType type) {
+        LocalDateTime clock = timeIn(type) == null ? given : ranges.clock(given, timeIn(type));
+        Instant misread = needsTicks(type) ? earlyTimes.misread(clock, type) : null;
+        if (misread != null) {
+            return ticks(misread, type);
         }
         // Without a fraction, the parser basic would infer a DateTime, and move the time into its range.
         boolean isBeyond = clock.isBefore(DATETIME_FIRST) || clock.getYear() >= DATETIME_YEAR_MAX;
         if (isInferredAsTime(type) && isBeyond && clock.getNano() == 0) {
             return quoted(wallClock(clock) + ".0");
         }
-        return clockFor(clock, timeIn(type));
+        return quoted(clockText(clock, timeIn(type)));
     }
 
     /**
@@ -149,22 +139,17 @@ final class JsonTimes {
      *
      * @param column null if it is no time
      */
-    private static String clockFor(LocalDateTime clock, ClickHouseType column) {
+    static String clockText(LocalDateTime clock, ClickHouseType column) {
         if (column != null && column.name().equals("DateTime")) {
-            return quoted(wallClock(clock.withNano(0)));
+            return wallClock(clock.withNano(0));
         }
         boolean needsFraction = column != null && clock.getYear() >= DATETIME64_YEAR_MAX && clock.getNano() == 0;
-        return quoted(wallClock(clock) + (needsFraction ? ".0" : ""));
+        return wallClock(clock) + (needsFraction ? ".0" : "");
     }
 
     /** Beside a column of times, a time of Java has always become a time where ClickHouse infers the type. */
     private boolean isInferredAsTime(ClickHouseType type) {
         return type.name().equals("Dynamic") && table.hasTimes();
-    }
-
-    /** By Java's rules. */
-    ZoneId zone(ClickHouseType type) {
-        return zones.computeIfAbsent(type.timeZone(table.timeZone()), name -> ZoneId.of(name, ZoneId.SHORT_IDS));
     }
 
     private boolean needsTicks(ClickHouseType type) {
@@ -180,11 +165,9 @@ final class JsonTimes {
             return null;
         }
         try {
-            LocalDateTime clock = LocalDateTime.ofInstant(time, zone(type));
+            LocalDateTime clock = LocalDateTime.ofInstant(time, ranges.zone(type));
             if (!BinaryTimes.isOrdinary(time)) {
-                boolean hasFourDigits = clock.getYear() >= 1 && clock.getYear() <= 9999;
-                Instant nearest = time.isBefore(TEXT_FIRST) ? TEXT_FIRST : time.isAfter(TEXT_LAST) ? TEXT_LAST : time;
-                return hasFourDigits ? clock : LocalDateTime.ofInstant(nearest, ZoneOffset.UTC);
+                return clock;
             }
             String zone = type.timeZone(table.timeZone());
             clock = clock.plusSeconds(time.getEpochSecond() - table.zones().instant(clock, zone).getEpochSecond());

@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 package chxa.client;
 
-import static chxa.client.JsonTimes.DATETIME_SECONDS_MAX;
-
 import java.math.BigDecimal;
 import java.math.BigInteger;
 import java.math.MathContext;
@@ -23,8 +21,7 @@ import java.util.UUID;
 /**
  * Numbers, dates and times as the JSON that ClickHouse reads into a type without loss.
  *
- * <p>ClickHouse wraps an integer that is too large, and moves a date to the nearest one that it can hold. These are
- * refused here.
+ * <p>ClickHouse wraps an integer that is too large, so that is refused here. {@link TimeRanges} checks the times.
  */
 final class Literals {
     static final Map<String, Integer> INTEGER_BITS = new HashMap<>();
@@ -40,10 +37,8 @@ final class Literals {
     private static final int POWER_MAX = 308;
     /** The fast parser has a neighbour of this one. */
     private static final int POWER_INEXACT = 126;
-    private static final long DATE_DAYS_MAX = 0xffff;
     private static final int EXPONENT_MAX = 400;
 
-    private final TableSchema table;
     private final boolean floatsAreExact;
     private final JsonTimes times;
 
@@ -55,7 +50,6 @@ final class Literals {
     }
 
     Literals(TableSchema table, JsonTimes times) {
-        this.table = table;
         floatsAreExact = table.parsesFloatsExactly();
         this.times = times;
     }
@@ -87,8 +81,9 @@ final class Literals {
                 type);
         } else if (isDate(type)) {
             return date(LocalDate.ofEpochDay(value), type);
-        } else if (type.name().equals("DateTime")) {
-            require(value >= 0 && value <= DATETIME_SECONDS_MAX, value, type);
+        } else if (isDateTime(type)) {
+            Instant time = times.ranges.ofNumber(value, type);
+            return time == null ? Long.toString(value) : times.instant(time, type);
         }
         return Long.toString(value);
     }
@@ -110,12 +105,22 @@ final class Literals {
             if (bits != null) {
                 requireBits(whole, whole.signum() < 0, whole.bitLength(), bits, type);
             }
-            require(!isDate(type) && !isDateTime(type), whole, type);
+            require(!isDate(type), whole, type);
         }
+        requireSeconds(value, type);
         return value.toPlainString();
     }
 
+    /** Servers that take such a number for a time read it as seconds. */
+    private void requireSeconds(Number value, ClickHouseType type) {
+        if (isDateTime(type)) {
+            require(TimeRanges.isPlausibleAsSeconds(value.doubleValue()), value, type);
+            times.ranges.instant(Instant.ofEpochSecond((long) Math.floor(value.doubleValue())), type);
+        }
+    }
+
     private String floating(Number value, ClickHouseType type) {
+        requireSeconds(value, type);
         double number = value.doubleValue();
         if (!Double.isFinite(number)) {
             return Double.isNaN(number) ? "\"nan\"" : number > 0 ? "\"inf\"" : "\"-inf\"";
@@ -200,19 +205,10 @@ final class Literals {
 
     /** For an integer it is milliseconds. For a date it is the day in UTC. */
     private String instant(Instant value, ClickHouseType type) {
-        if (type.name().equals("DateTime")) {
-            require(value.getEpochSecond() >= 0 && value.getEpochSecond() <= DATETIME_SECONDS_MAX, value, type);
-            return Long.toString(value.getEpochSecond());
-        }
         if (INTEGER_BITS.containsKey(type.name())) {
             return integer(value.toEpochMilli(), type);
         }
-        LocalDate day = LocalDate.ofInstant(value, ZoneOffset.UTC);
-        if (isDate(type)) {
-            return date(day, type);
-        }
-        require(!isDateTime(type) || JsonTimes.hasText(value), value, type);
-        return times.instant(value, type);
+        return isDate(type) ? date(LocalDate.ofInstant(value, ZoneOffset.UTC), type) : times.instant(value, type);
     }
 
     /** What a clock in the column's time zone shows. */
@@ -220,11 +216,6 @@ final class Literals {
         if (isDate(type) || INTEGER_BITS.containsKey(type.name())) {
             return instant(value.toInstant(ZoneOffset.UTC), type);
         }
-        if (type.name().equals("DateTime")) {
-            long seconds = value.atZone(times.zone(type)).toEpochSecond();
-            require(seconds >= 0 && seconds <= DATETIME_SECONDS_MAX, value, type);
-        }
-        require(!isDateTime(type) || value.getYear() >= 1 && value.getYear() <= 9999, value, type);
         return times.local(value, type);
     }
 
@@ -236,10 +227,7 @@ final class Literals {
         if (INTEGER_BITS.containsKey(type.name())) {
             return integer(value.toEpochDay(), type);
         }
-        require(!type.name().equals("Date") || value.toEpochDay() >= 0 && value.toEpochDay() <= DATE_DAYS_MAX, value,
-            type);
-        require(!type.name().equals("Date32") || table.fitsIntoDate32(value), value, type);
-        return quoted(value);
+        return quoted(isDate(type) ? times.ranges.day(value, type) : value);
     }
 
     /** For an integer it is milliseconds. */

@@ -71,6 +71,11 @@ public final class SqlText {
             .collect(Collectors.toList());
     }
 
+    /** Whether the text has this word outside of its strings, with or without arguments. */
+    static boolean mentions(String text, String word) {
+        return tokens(text).stream().anyMatch(token -> word.equals(token.group(1)));
+    }
+
     /** Whether the expression names this column, or a part of it such as {@code column.1}. */
     public static boolean names(String expression, String column) {
         return tokens(expression).stream().filter(token -> token.group(1) != null && token.group(2) == null)

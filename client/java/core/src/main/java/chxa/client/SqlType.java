@@ -252,13 +252,14 @@ public final class SqlType {
     public UnaryOperator<Object> into(ClickHouseType column, boolean nullIsDefault) {
         ClickHouseType plain = column.name().equals("Nullable") ? column.types().get(0) : column;
         UnaryOperator<Object> present = fits(plain) ? notNull(plain, nullIsDefault) : null;
+        Object ofNull = JsonRow.isEnum(column) ? JsonRow.DEFAULT : null;
         boolean takesNull = nullIsDefault || isNullable(column);
         return present == null ? null : value -> {
             if (value == null && !takesNull) {
                 throw new IllegalArgumentException(
                     "a NULL for ClickHouse's type " + column.name() + ", which is not Nullable");
             }
-            return value == null ? null : present.apply(value);
+            return value == null ? ofNull : present.apply(value);
         };
     }
 

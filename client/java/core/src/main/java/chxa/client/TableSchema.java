@@ -2,7 +2,6 @@
 package chxa.client;
 
 import java.net.URI;
-import java.time.LocalDate;
 import java.util.Collections;
 import java.util.Comparator;
 import java.util.HashMap;
@@ -12,9 +11,10 @@ import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
+import java.util.stream.Collectors;
 
 /**
- * A table of ClickHouse as it was when it was read. Immutable. Two are equal if they have the same name and columns.
+ * A table of ClickHouse as it was when it was read. Thread-safe. Two are equal if their names and columns are.
  */
 public final class TableSchema {
     private static final String DISTRIBUTED = "Distributed";
@@ -30,6 +30,7 @@ public final class TableSchema {
     private final Json about; // the server, and the table's engine
     private final ServerZones zones;
     private final boolean hasTimes;
+    private volatile boolean hasTicksInJson; // rows for it have had a number that counts the ticks of a DateTime64
 
     private TableSchema(String name, List<Json> described, Json about, ServerZones zones) {
         this.name = name;
@@ -65,10 +66,10 @@ public final class TableSchema {
     public static TableSchema read(ChxaClient client, String database, String table) throws ChxaException {
         String name = ChxaClient.quote(database) + "." + ChxaClient.quote(table);
         HttpExchange.Answer described = describe(client, null, name);
-        boolean hasDate32 = rowsOf(described).stream() // or else the server may lack the function
-            .anyMatch(column -> !isComputed(column) && ClickHouseType.parse(column.text("type")).contains("Date32"));
+        String types = rowsOf(described).stream().map(column -> column.text("type")).collect(Collectors.joining(" "));
         String statement = "SELECT timezone() AS zone, version() AS version, engine, engine_full, sorting_key, "
-            + "database, name, " + (hasDate32 ? "toDate32OrZero('" + LAST_DAY + "')" : "''") + " AS last_day, "
+            + "database, name, " + lastDay(types, "Date32", "") + " AS last_day, "
+            + lastDay(types, "DateTime64", ", 0, 'UTC'") + " AS last_time, "
             + "(SELECT count() FROM system.settings WHERE " + TypedRows.unusualSettings() + ") AS unusual, "
             + "(SELECT count() FROM system.settings WHERE name = 'precise_float_parsing' AND value = '1') AS precise, "
             + "(SELECT any(value) FROM system.settings WHERE name = 'date_time_input_format') AS times "
@@ -94,6 +95,12 @@ public final class TableSchema {
                 null, null);
         }
         return new TableSchema(name, rowsOf(described), about.get(0), new ServerZones(client));
+    }
+
+    /** What the server makes of that day in this type. It may lack the function unless a column has the type. */
+    private static String lastDay(String types, String type, String arguments) {
+        return SqlText.mentions(types, type) ? "toString(to" + type + "OrZero('" + LAST_DAY + "'" + arguments + "))"
+            : "''";
     }
 
     private static boolean isComputed(Json column) {
@@ -274,7 +281,11 @@ public final class TableSchema {
     }
 
     boolean isServerAtLeast(int major, int minor) {
-        String[] numbers = about.text("version").split("[.]");
+        return isAtLeast(about.text("version"), major, minor);
+    }
+
+    private static boolean isAtLeast(String version, int major, int minor) {
+        String[] numbers = version.split("[.]");
         int own = Integer.parseInt(numbers[0]);
         return own > major || own == major && Integer.parseInt(numbers[1]) >= minor;
     }
@@ -303,10 +314,32 @@ public final class TableSchema {
         return isServerAtLeast(26, 3);
     }
 
-    /** Newer servers have the years 0 to 9999, and the others 1900 to 2299. */
-    boolean fitsIntoDate32(LocalDate day) {
-        return day.getYear() >= 1900 && day.getYear() <= 2299
-            || day.getYear() >= 0 && day.getYear() <= 9999 && LAST_DAY.equals(about.text("last_day"));
+    /** Whether its Date32 has the years 0 to 9999, and not only 1900 to 2299. */
+    boolean hasWideDates() {
+        return LAST_DAY.equals(about.text("last_day"));
+    }
+
+    /** Likewise for its DateTime64. */
+    boolean hasWideTimes() {
+        return about.text("last_time").startsWith(LAST_DAY);
+    }
+
+    /** In JSON, and for a DateTime64. Older servers read a number as its ticks. */
+    boolean readsNumbersAsSeconds() {
+        return readsNumbersAsSeconds(about.text("version"));
+    }
+
+    private static boolean readsNumbersAsSeconds(String version) {
+        return isAtLeast(version, 26, 8);
+    }
+
+    void noteTicksInJson() {
+        hasTicksInJson = true;
+    }
+
+    /** Whether this node's server, as after an upgrade, would take the ticks in our rows for seconds. */
+    boolean misreadsTicks(ChxaClient client, String node) throws ChxaException {
+        return hasTicksInJson && readsNumbersAsSeconds(client.query(node, "SELECT version()").body);
     }
 
     ServerZones zones() {

@@ -42,6 +42,9 @@ final class TimeTexts {
         .collect(Collectors.toUnmodifiableList());
     /** Not with slashes, for then many countries have the month first. */
     private static final Pattern DAY_FIRST = Pattern.compile(DAY + "[-.]" + MONTH + "[-.]" + YEAR + THEN_CLOCK);
+    /** As the parser of a Date reads it, which takes any separator. */
+    private static final Pattern DATE = Pattern.compile("(?s)" + YEAR + "\\D?" + MONTH + "\\D?" + DAY + "(?:\\D.*)?");
+    private static final Pattern YEAR_LAST = Pattern.compile("(?s)\\d\\d?[-/.]\\d\\d?[-/.]" + YEAR + "(?:\\D.*)?");
     private static final Pattern SINCE_1970 = Pattern.compile("(?<seconds>\\d{9,10})" + FRACTION);
     private static final Pattern MILLISECONDS = Pattern.compile("\\d{13}");
 
@@ -52,6 +55,7 @@ final class TimeTexts {
      * A LocalDateTime, or an Instant if the text has a zone; null for any other text.
      *
      * @param monthFirst whether the user has {@code best_effort_us}
+     * @throws IllegalArgumentException if the calendar or the clock has no such time
      */
     static Temporal read(String text, boolean monthFirst) {
         String lower = text.strip().toLowerCase(Locale.ROOT);
@@ -64,22 +68,62 @@ final class TimeTexts {
         for (Pattern form : FORMS) {
             Matcher parts = form.matcher(lower);
             if (parts.matches()) {
-                return time(parts);
+                return time(parts, text);
             }
         }
         Matcher parts = DAY_FIRST.matcher(lower);
-        return !monthFirst && parts.matches() ? time(parts) : null;
+        return !monthFirst && parts.matches() ? time(parts, text) : null;
     }
 
-    /** Null: the calendar or the clock has no such time. */
-    private static Temporal time(Matcher parts) {
+    /**
+     * The day in a text for a Date; null if it has another form.
+     *
+     * @throws IllegalArgumentException if the calendar has no such day
+     */
+    static LocalDate day(String text) {
+        Matcher parts = DATE.matcher(text.strip());
+        return parts.matches() ? day(parts, text) : null;
+    }
+
+    /** As {@link #day}, but only for a text that begins like 2024-05-01, and so is not likely to be something else. */
+    static LocalDate dashedDay(String text) {
+        boolean hasDashes = text.length() >= 10 && text.charAt(4) == '-' && text.charAt(7) == '-';
+        return hasDashes && !text.startsWith("0000-00-00") ? day(text) : null;
+    }
+
+    /** The middle of the year of a text such as 03/04/2024, whose day is a guess; null for other texts. */
+    static LocalDateTime yearOf(String text) {
+        Matcher parts = YEAR_LAST.matcher(text.strip());
+        return parts.matches() ? LocalDateTime.of(number(parts, "year"), 7, 1, 0, 0) : null;
+    }
+
+    private static LocalDate day(Matcher parts, String text) {
+        try {
+            return LocalDate.of(number(parts, "year"), month(parts.group("month")), number(parts, "day"));
+        } catch (DateTimeException e) {
+            throw new IllegalArgumentException(text + " is not a day of the calendar", e);
+        }
+    }
+
+    /** Null: ClickHouse may read it in another way, as it does with 12-31-2024, or with a number of seconds. */
+    private static Temporal time(Matcher parts, String text) {
+        int month = month(parts.group("month"));
+        if ((month < 1 || month > MONTHS.size()) && parts.pattern() != FORMS.get(0)) {
+            return null;
+        }
+        LocalDate day = day(parts, text);
         int hour = number(parts, "hour");
         if (parts.group("half") != null && hour <= 12) {
             hour = hour % 12 + (parts.group("half").equals("pm") ? 12 : 0);
         }
+        int minute = number(parts, "minute");
+        int second = number(parts, "second");
+        // ISO 8601 has 24:00:00 for the end of a day, and 60 for a leap second.
+        if (minute > 59 || second > 60 || hour > 24 || hour == 24 && minute + second > 0) {
+            throw new IllegalArgumentException(text + " is not a time of the day");
+        }
+        LocalDateTime clock = day.atTime(0, minute, 0, nanos(parts)).plusHours(hour).plusSeconds(second);
         try {
-            LocalDateTime clock = LocalDate.of(number(parts, "year"), month(parts.group("month")), number(parts, "day"))
-                .atTime(hour, number(parts, "minute"), number(parts, "second"), nanos(parts));
             return parts.group("zone") == null ? clock : clock.toInstant(offset(parts.group("zone")));
         } catch (DateTimeException e) {
             return null;

@@ -56,11 +56,11 @@ public final class TypedRows {
 
     /** What the rows are like. */
     public enum Mode {
-        /** A column may be left out, or be null without being Nullable. It then gets its default. */
+        /** A column may be left out, or be null without being Nullable: see {@link JsonRow}. */
         WITH_DEFAULTS,
         /** Such rows are rare, so they may travel as JSON. ClickHouse then checks the types of the others. */
         COMPLETE,
-        /** Never JSON: a row that would need it is refused. A DateTime64 takes any instant that its bits can hold. */
+        /** Never JSON: a row that would need it is refused. */
         BINARY_ONLY
     }
 
@@ -69,6 +69,7 @@ public final class TypedRows {
         private final int index;
         private final BinaryValues.Encoder encoder;
         private final boolean isNullable;
+        private final boolean refusesNull;
         /** Written for a missing value; ABSENT: ClickHouse fills it in. */
         private final Object standIn;
 
@@ -78,6 +79,7 @@ public final class TypedRows {
             this.index = index;
             encoder = encoders.of(type);
             isNullable = SqlType.isNullable(type);
+            refusesNull = JsonRow.refusesNull(table, name);
             // No encoder takes null for a tuple.
             standIn = !table.lacksBinaryDefault(name) ? ABSENT : type.values().isEmpty() ? null
                 : Collections.min(type.values().values());
@@ -96,7 +98,7 @@ public final class TypedRows {
         insert = mode == Mode.BINARY_ONLY ? checked
             : readsBothAlike(table, parameters) ? checked.orJson(mode == Mode.WITH_DEFAULTS)
             : Insert.json(table, checked.columns(), parameters);
-        BinaryValues encoders = new BinaryValues(new BinaryTimes(table, mode == Mode.BINARY_ONLY));
+        BinaryValues encoders = new BinaryValues(new BinaryTimes(table, parameters, mode == Mode.BINARY_ONLY));
         columns = new Column[insert.columns().size()];
         for (int i = 0; i < columns.length; i++) {
             columns[i] = new Column(insert.columns().get(i), i, table, encoders);
@@ -183,7 +185,8 @@ public final class TypedRows {
         if (column != null) {
             next = column.index + 1;
             require(values[column.index] == ABSENT);
-            values[column.index] = value == null && !column.isNullable ? ABSENT : value;
+            require(value != null || !column.refusesNull);
+            values[column.index] = value == JsonRow.DEFAULT || value == null && !column.isNullable ? ABSENT : value;
         } else if (table.nested(name) != null) {
             require(JsonRow.fillsNested(value));
             json.flatten(name, value, this::put);

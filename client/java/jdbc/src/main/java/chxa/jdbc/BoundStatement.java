@@ -1,14 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
 package chxa.jdbc;
 
+import com.clickhouse.client.api.DataTypeUtils;
 import com.clickhouse.client.api.query.QuerySettings;
 import com.clickhouse.jdbc.PreparedStatementImpl;
 import com.clickhouse.jdbc.ResultSetImpl;
 import com.clickhouse.jdbc.internal.ParsedPreparedStatement;
+import java.sql.Date;
 import java.sql.ResultSetMetaData;
 import java.sql.SQLException;
+import java.sql.SQLType;
 import java.sql.SQLWarning;
+import java.sql.Timestamp;
+import java.time.Instant;
+import java.time.LocalDate;
+import java.time.LocalDateTime;
+import java.time.OffsetDateTime;
+import java.time.ZonedDateTime;
+import java.time.temporal.TemporalAccessor;
 import java.util.Arrays;
+import java.util.Calendar;
+import java.util.TimeZone;
 
 /**
  * The official driver's prepared statement, whose requests go through the {@link Router}.
@@ -19,6 +31,7 @@ import java.util.Arrays;
 final class BoundStatement extends PreparedStatementImpl {
     private final ChxaConnection owner;
     private final Warnings warnings = new Warnings();
+    private final BoundTimes times;
     private final boolean hasResultSet;
     private final boolean isQuery;
     /** The batch is one INSERT of many rows, and not a statement for each. */
@@ -29,6 +42,7 @@ final class BoundStatement extends PreparedStatementImpl {
     BoundStatement(ChxaConnection owner, String sql, ParsedPreparedStatement parsed) throws SQLException {
         super(owner, sql, parsed);
         this.owner = owner;
+        times = new BoundTimes(owner, sql);
         hasResultSet = parsed.isHasResultSet();
         isQuery = hasResultSet && Effect.of(sql) == Effect.NONE;
         joinsBatch = parsed.getAssignValuesGroups() == 1 && parsed.getAssignValuesListStartPosition() >= 0
@@ -86,6 +100,72 @@ final class BoundStatement extends PreparedStatementImpl {
         }
         currentUpdateCount = executeUpdateImpl(sql, localSettings);
         return false;
+    }
+
+    @Override
+    public void setString(int index, String value) throws SQLException {
+        super.setString(index, (String) fitted(index, value));
+    }
+
+    @Override
+    public void setDate(int index, Date value, Calendar calendar) throws SQLException {
+        Object day = value == null ? null : DataTypeUtils.toLocalDate(value, zoneOf(calendar));
+        super.setObject(index, fitted(index, day));
+    }
+
+    @Override
+    public void setTimestamp(int index, Timestamp value, Calendar calendar) throws SQLException {
+        Object time = value == null ? null : DataTypeUtils.toZonedDateTime(value, zoneOf(calendar));
+        super.setObject(index, fitted(index, time));
+    }
+
+    @Override
+    public void setObject(int index, Object value) throws SQLException {
+        super.setObject(index, fitted(index, value));
+    }
+
+    @Override
+    public void setObject(int index, Object value, int type) throws SQLException {
+        super.setObject(index, fitted(index, value), type);
+    }
+
+    @Override
+    public void setObject(int index, Object value, int type, int scale) throws SQLException {
+        super.setObject(index, fitted(index, value), type, scale);
+    }
+
+    @Override
+    public void setObject(int index, Object value, SQLType type) throws SQLException {
+        super.setObject(index, fitted(index, value), type);
+    }
+
+    @Override
+    public void setObject(int index, Object value, SQLType type, int scale) throws SQLException {
+        super.setObject(index, fitted(index, value), type, scale);
+    }
+
+    private TimeZone zoneOf(Calendar calendar) {
+        return (calendar == null ? defaultCalendar : calendar).getTimeZone();
+    }
+
+    /** The value, or what its column gets in its place. */
+    private Object fitted(int index, Object value) throws SQLException {
+        String text = times.substitute(index, asSent(value));
+        return text == null ? value : text;
+    }
+
+    /** The text, day or instant that the official driver sends for a value that may be a time; else null. */
+    private Object asSent(Object value) {
+        if (value instanceof Date) {
+            return ((Date) value).toLocalDate();
+        } else if (value instanceof Timestamp) {
+            return value.toString();
+        } else if (value instanceof LocalDateTime) {
+            return ((LocalDateTime) value).atZone(zoneOf(null).toZoneId()).toInstant();
+        } else if (value instanceof OffsetDateTime || value instanceof ZonedDateTime) {
+            return Instant.from((TemporalAccessor) value);
+        }
+        return value instanceof String || value instanceof LocalDate || value instanceof Instant ? value : null;
     }
 
     @Override

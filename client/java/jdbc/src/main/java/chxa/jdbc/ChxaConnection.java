@@ -33,6 +33,7 @@ final class ChxaConnection extends ConnectionImpl {
     }
 
     final boolean strict;
+    final Configuration configuration;
     final Router router;
     final int nodeCount;
     private final Links links;
@@ -48,6 +49,7 @@ final class ChxaConnection extends ConnectionImpl {
     /** Sends nothing. */
     ChxaConnection(Configuration configuration, Branches branches) throws SQLException {
         super(configuration.officialUrl(configuration.nodes.get(0)), configuration.officialProperties(null, null));
+        this.configuration = configuration;
         this.branches = branches;
         local = branches == null ? new LocalTransaction(configuration) : null;
         strict = configuration.strict;

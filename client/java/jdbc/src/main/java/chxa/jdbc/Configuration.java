@@ -8,8 +8,10 @@ import java.net.URLDecoder;
 import java.net.URLEncoder;
 import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Locale;
+import java.util.Map;
 import java.util.Properties;
 import java.util.StringJoiner;
 
@@ -17,6 +19,7 @@ import java.util.StringJoiner;
 final class Configuration {
     private static final String PREFIX = "jdbc:chxa:";
     private static final int USUAL_PORT = 8124;
+    private static final String SETTING_PREFIX = "clickhouse_setting_";
     private static final String CONNECT_MS = "3000";
 
     final List<String> nodes;
@@ -139,6 +142,14 @@ final class Configuration {
             other.official.setProperty("password", password == null ? "" : password);
         }
         return other;
+    }
+
+    /** The settings of ClickHouse among the properties. */
+    Map<String, String> serverSettings() {
+        Map<String, String> settings = new HashMap<>();
+        official.stringPropertyNames().stream().filter(name -> name.startsWith(SETTING_PREFIX))
+            .forEach(name -> settings.put(name.substring(SETTING_PREFIX.length()), official.getProperty(name)));
+        return settings;
     }
 
     /** It has the login, and the official driver's files for TLS. */

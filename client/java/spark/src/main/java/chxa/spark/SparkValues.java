@@ -31,9 +31,6 @@ import org.apache.spark.unsafe.types.UTF8String;
 /** Tells {@link SqlType} how to read values of Spark's internal form. */
 final class SparkValues {
     private static final long MICROS = 1_000_000;
-    /** ClickHouse would show another time for one outside of these. */
-    private static final Instant TIME_FIRST = Instant.parse("1900-01-01T00:00:00Z");
-    private static final Instant TIME_END = Instant.parse("2300-01-01T00:00:00Z");
     /** Spark has these as the Java values that they are. */
     private static final Map<DataType, Kind> PLAIN = Map.of(DataTypes.BooleanType, Kind.BOOLEAN,
         DataTypes.ByteType, Kind.TINYINT, DataTypes.ShortType, Kind.SMALLINT, DataTypes.IntegerType, Kind.INT,
@@ -82,11 +79,7 @@ final class SparkValues {
 
     private static Instant instant(Object value) {
         long micros = (Long) value;
-        Instant time = Instant.ofEpochSecond(Math.floorDiv(micros, MICROS), Math.floorMod(micros, MICROS) * 1000);
-        if (time.isBefore(TIME_FIRST) || !time.isBefore(TIME_END)) {
-            throw new IllegalArgumentException(time + " is outside of ClickHouse's years, 1900 to 2299");
-        }
-        return time;
+        return Instant.ofEpochSecond(Math.floorDiv(micros, MICROS), Math.floorMod(micros, MICROS) * 1000);
     }
 
     /** Spark's own {@code get} looks up the type for each value, so the common types have a shorter way. */
