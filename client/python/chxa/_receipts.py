@@ -6,18 +6,26 @@ write without rows, whose id has the id and the digest of the real write. Receip
 because a replay has no open one. The first worker begins it. It is rolled back before it is read, so the list is final.
 
 A write without a receipt shows in the real transaction's record. That does not list batched writes, so a worker
-announces those first, with a receipt that has no digest.
+announces those first, with a receipt that has no digest. The receipt of a write without rows has a mark.
 """
 
 from __future__ import annotations
 
 import secrets
 from collections.abc import Mapping
+from typing import NamedTuple
 
 from . import _rows, errors
 from ._node import Json, Node
 
 _REASON = "it only held the receipts of workers"
+_NO_ROWS = "-"
+
+
+class Receipt(NamedTuple):
+    write_id: str
+    digest: str  # "": an announcement
+    has_rows: bool  # or may have
 
 
 class Receipts:
@@ -28,7 +36,8 @@ class Receipts:
 
     def add(self, write_id: str, rows: _rows.Rows, settings: Mapping[str, object] | None) -> None:
         """Before the rows were read, this announces the write."""
-        parameters = {**(settings or {}), "chxa_txn": self.xid, "chxa_write_id": f"{write_id}:{rows.digest}"}
+        receipt = f"{write_id}:{rows.digest}{_NO_ROWS if rows.count == 0 else ''}"
+        parameters = {**(settings or {}), "chxa_txn": self.xid, "chxa_write_id": receipt}
         parameters.pop("decompress", None)  # an empty body is not compressed
         parameters.pop("chxa_delete", None)  # its subqueries would run again
         try:
@@ -48,7 +57,8 @@ class Receipts:
             return False
         return True
 
-    def collect(self) -> set[tuple[str, str]]:
-        """Closes them, and returns the id and the digest of each write; "" for an announcement."""
+    def collect(self) -> list[Receipt]:
+        """Closes them, and returns them."""
         writes = self._node.get(f"transactions/{self.xid}")["writes"] if self.close() else []
-        return {(write_id, digest) for write in writes for write_id, _, digest in [write["write_id"].rpartition(":")]}
+        found = {write["write_id"].rpartition(":") for write in writes}  # a view repeats its write's id
+        return [Receipt(write_id, end.removesuffix(_NO_ROWS), not end.endswith(_NO_ROWS)) for write_id, _, end in found]

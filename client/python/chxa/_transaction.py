@@ -7,6 +7,7 @@ a name has the sink "" and the epoch 0. The subclasses in _once.py and _sink.py 
 
 from __future__ import annotations
 
+import collections
 import contextlib
 import enum
 import itertools
@@ -179,7 +180,7 @@ class Transaction(Writer):
     def _collect_from_workers(self) -> None:
         """Adds their writes to ours. A write without a receipt must not be committed: its task may have run again."""
         receipts = self._receipts.collect()
-        self._writes |= {(write_id, digest) for write_id, digest in receipts if digest}
+        self._writes |= {(one.write_id, one.digest) for one in receipts if one.digest}
         if receipts and self._node.held() != self._held:
             raise errors.Misuse(
                 f"the client's session has changed since {self.xid} began, and its workers did not see that; "
@@ -188,12 +189,19 @@ class Transaction(Writer):
         record = None if self.replay else self._node.find(self.xid)
         if record is None or record["state"] != "Initialized":
             return
-        staged = {write["write_id"] for write in record.get("writes", ())} | {write_id for write_id, _ in receipts}
+        staged = {write["write_id"] for write in record.get("writes", ())} | {one.write_id for one in receipts}
         unconfirmed = staged - {write_id for write_id, _ in self._writes}
         if any(write_id.startswith((WRITE_ID_PREFIX, GIVEN_ID_PREFIX)) for write_id in unconfirmed):
             raise errors.FailedBefore(
                 f"{self.xid} may have rows of an insert that has not returned: a worker still runs, was killed, or "
                 f"got an error; roll it back. Wait for all workers, and give a write_id to inserts that may be repeated"
+            )
+        inserts = [one for one in receipts if one.digest and one.has_rows]
+        times = collections.Counter(one.digest for one in inserts)
+        if any(times[one.digest] > 1 and one.write_id.startswith(WRITE_ID_PREFIX) for one in inserts):
+            raise errors.FailedBefore(
+                f"workers have inserted the same rows twice into {self.xid}, so a task may have run again; roll it "
+                f"back. Give each insert a write_id: the same one for a repeat, and another for rows that count twice"
             )
 
     # ---- the end ----

@@ -50,15 +50,15 @@ def test_forks_store_every_insert_and_a_replay_compares_them(shop, client, batch
             python_tasks.insert(txn, 2)
         return txn
 
-    assert run([7, 7, 8]).rows == 5
-    assert run([8, 7, 7]).replay
+    assert run([6, 7, 8]).rows == 5
+    assert run([8, 7, 6]).replay
     with pytest.raises(errors.WriteIdReused):
-        run([7, 8, 8])
+        run([6, 7, 8, 8])
     assert run([9], compare=False).replay
     with chxa.transaction(shop.client, "day-1") as txn:  # it does not matter who inserts
-        for number in (1, 2, 7, 7, 8):
+        for number in (1, 2, 6, 7, 8):
             python_tasks.insert(txn, number)
-    assert shop.column("orders") == [1, 2, 7, 7, 8]
+    assert shop.column("orders") == [1, 2, 6, 7, 8]
     assert client.list(unfinished=1).ok()["transactions"] == []
 
 
@@ -68,12 +68,12 @@ def test_pools_take_the_transaction_as_an_argument(shop, method):
     with concurrent.futures.ProcessPoolExecutor(1 + (method == "fork"), multiprocessing.get_context(method)) as pool:
         for _ in ("the load", "its replay"):
             with chxa.transaction(shop.client, "day-1") as txn:
-                assert list(pool.map(python_tasks.insert, itertools.repeat(txn), [1, 1, 2])) == [1, 1, 1]
+                assert list(pool.map(python_tasks.insert, itertools.repeat(txn), [0, 1, 2])) == [1, 1, 1]
         with chxa.Sink(shop.client, "job").transaction(4) as txn:
             pool.submit(python_tasks.insert, txn, 3).result()
         with pytest.raises(errors.WrongState, match="is Committed") as raised:
             pool.submit(python_tasks.insert, txn, 4).result()
-    assert raised.value.outcome_known and shop.column("orders") == [1, 1, 2, 3]
+    assert raised.value.outcome_known and shop.column("orders") == [0, 1, 2, 3]
 
 
 def test_another_program_joins_with_the_ticket(shop, engine, node):
@@ -133,8 +133,8 @@ def test_after_a_kill_of_the_whole_job_the_next_run_stores_each_row_once(shop, e
 
     def job(client, day):
         with chxa.transaction(client, f"day-{day}") as txn:
-            for writer in (worker_of(txn), worker_of(txn), txn):
-                python_tasks.insert(writer, day)
+            for writer, write_id in ((worker_of(txn), "a"), (worker_of(txn), "b"), (txn, None)):
+                python_tasks.insert(writer, day, write_id)
         return txn.replay
 
     for place in itertools.count(0, 3):
@@ -143,6 +143,23 @@ def test_after_a_kill_of_the_whole_job_the_next_run_stores_each_row_once(shop, e
         if not killed:
             break
     assert replays == {False, True} and shop.column("orders") == sorted([*range(0, place + 1, 3)] * 3)
+
+
+@pytest.mark.parametrize("batch", [False, pytest.param(True, marks=pytest.mark.slow)])
+def test_a_task_that_runs_twice_needs_a_write_id(shop, batch):
+    def run(*write_ids):
+        with chxa.transaction(shop.client, batch=batch) as txn:
+            for write_id in write_ids:
+                python_tasks.insert(worker_of(txn), 1, write_id)
+                if not batch:  # equal, but without rows
+                    worker_of(txn).raw_insert("orders", insert_block="n,text\n", fmt="CSVWithNames")
+        return shop.column("orders")
+
+    for write_ids in ((None, None), ("a", None)):
+        with pytest.raises(errors.FailedBefore, match="same rows twice.*write_id"):
+            run(*write_ids)
+    assert run("a", "a") == [1]
+    assert run("a", "b") == [1, 1, 1]
 
 
 def test_a_write_id_is_for_one_set_of_rows(shop):
@@ -210,7 +227,7 @@ def test_a_worker_at_another_node(start_pair, forward):
             for node in nodes:
                 elsewhere = node is nodes[1] and not forward
                 with pytest.raises(errors.NotOwner) if elsewhere else contextlib.nullcontext():
-                    chxa.join(chxa.Node(node.url), txn.ticket).raw_insert(table, insert_block="1\n", fmt="CSV")
+                    chxa.join(chxa.Node(node.url), txn.ticket).raw_insert(table, None, node.url[-5:], fmt="CSV")
     assert engines[0].count(table) == 1 + forward
     assert Client(nodes[0].url).list(unfinished=1).ok()["transactions"] == []
 
@@ -218,8 +235,8 @@ def test_a_worker_at_another_node(start_pair, forward):
 def twice_through_workers(node, table, rows, **options):
     for replay in (False, True):
         with chxa.transaction(chxa.Node(node.url), "day-1", **options) as txn:
-            for _ in range(2):
-                worker_of(txn).raw_insert(table, insert_block=rows, fmt="CSV")
+            for write_id in "ab":
+                worker_of(txn).raw_insert(table, insert_block=rows, fmt="CSV", write_id=write_id)
         assert txn.replay == replay
 
 
