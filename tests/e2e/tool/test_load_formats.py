@@ -77,7 +77,7 @@ def test_an_error_starts_with_one_short_line(make):
     codes = make("codes", ", ".join(f"code_{i} FixedString(1)" for i in range(80)))
     good = ",".join(["a"] * 80) + "\n"
     rows = "\n\n" + good + "\n" + ",".join(["a"] * 70 + ["too long"] + ["a"] * 9) + "\n" + good
-    codes.refuses("codes.csv", rows, 5, 'code_70 (FixedString(1)): ')
+    codes.refuses("codes.csv", rows, 5, 'code_70 (FixedString(1)): ', "--no-header")
 
 
 @pytest.mark.slow
@@ -165,6 +165,18 @@ def test_what_loaded_before_still_loads(make, engine):
         notes.run(name, content, options, 0)
         assert engine.value(f"SELECT hex(note) FROM {notes.table}") == stored
         notes.take_rows()
+
+
+def test_a_line_is_dropped_or_kept_only_on_evidence(make):
+    people = make("people")
+    for quoted in ('"",""', ',""'):
+        people.loads("p.csv", f"name,city\nAnn,Oslo\n{quoted}\n,\nBo,Rome\n", [["", ""], *PEOPLE], says="1 empty line")
+    rows = "Ann,Oslo\nBo,Rome\n"
+    people.refuses("p.csv", "Kunde,Ort\n" + rows, 1, "a header or a row", advice="--no-header --skip-lines 1")
+    people.loads("p.csv", "Kunde,Ort\n" + rows, PEOPLE, "--no-header", "--skip-lines", "1")
+    people.refuses("p.csv", rows, 1, "a header or a row")
+    for way_out in (["--no-header"], ["--format", "CSV"]):
+        people.loads("p.csv", rows, PEOPLE, *way_out)
 
 
 def test_files_that_differ_from_each_other(make):

@@ -47,7 +47,8 @@ def test_files_of_one_load_that_differ(make):
         return loader.tool(*loader.words, *options, *paths, exit=status).err
 
     people, prices = make("people"), make("prices", "name String, price Float64")
-    assert "b.csv, line 1: it has no header" in load(people, "city,name\nOslo,Ann\n", "Rome,Bo\n", status=1)
+    said = load(people, "city,name\nOslo,Ann\n", "Rome,Bo\n", "--format", "CSV", status=1)
+    assert "b.csv, line 1: it has no header" in said
     header = "name,city\nAnn,Oslo\n"
     assert "could be a header" in load(people, header, "Kunde,Stadt\nBo,Rome\n", "--dry-run", status=1)
     load(people, header, "Bo,Rome\n", "--all-rows")

@@ -383,13 +383,13 @@ def test_quotes_with_backslashes(make):
     rows = '"he said \\"hi\\"",Oslo\n"a\\\\b, \\"c\\"",Rome\n'
     stored = [['a\\b, "c"', "Rome"], ['he said "hi"', "Oslo"]]
     people.loads("spark.csv", "name,city\n" + rows, stored, says="backslashes")
-    late = "Ann,Oslo\n" * 10_000 + rows
+    late = "name,city\n" + "Ann,Oslo\n" * 10_000 + rows
     assert (
         "allow_double_quotes"
-        not in people.refuses("late.csv", late, 10_001, "closing quote", advice="--backslash-quotes").err
+        not in people.refuses("late.csv", late, 10_002, "closing quote", advice="--backslash-quotes").err
     )
     people.loads("late.csv", late, [PEOPLE[0]] * 10_000 + stored, "--backslash-quotes")
-    people.loads("path.csv", '"C:\\dir\\",Oslo\n', [["C:\\dir\\", "Oslo"]])
+    people.loads("path.csv", '"C:\\dir\\",Oslo\n', [["C:\\dir\\", "Oslo"]], "--no-header")
 
 
 @pytest.mark.slow
@@ -466,7 +466,7 @@ def test_a_dry_run_asks_once_for_a_right_that_the_user_lacks(make):
     people = make("people")
     tap = Tap(types.SimpleNamespace(url=people.tool.environment["CHXA_URL"]))
     try:
-        path = people.file("a.csv", "Ann,Oslo\n")
+        path = people.file("a.csv", "name,city\nAnn,Oslo\n")
         done = people.tool(*people.words, "--dry-run", path, CHXA_URL=tap.url)
     finally:
         tap.close()

@@ -109,7 +109,8 @@ def test_a_load_states_its_writes(engine, start_node, tmp_path):
     try:
         relay.target = split_url(start_node(engine, "sqlite", advertise=relay.url).url)
         people = Loader(engine, relay, tmp_path, "people")
-        load = (*people.words, "--txn", "x", people.file("a.csv", "Ann,Oslo\n"), people.file("b.csv", "Bo\n"))
+        paths = people.file("a.csv", "Ann,Oslo\n"), people.file("b.csv", "Bo\n")
+        load = (*people.words, "--no-header", "--txn", "x", *paths)
         people.tool(*load, exit=1)
         people.file("b.csv", "Bo,Rome\n")
         people.tool(*load)
@@ -142,6 +143,6 @@ def test_the_node_describes_a_target(engine, client):
 @once
 def test_the_quorum_is_passed_on(engine, node, client, tmp_path):
     people = Loader(engine, node, tmp_path, "people")
-    assert "not replicated" in people.run("a.csv", "Ann,Oslo\n", ("--txn", "x", "--quorum", "2"), 1).err
+    assert "not replicated" in people.run("a.csv", "name,city\nAnn,Oslo\n", ("--txn", "x", "--quorum", "2"), 1).err
     assert client.get("x")["quorum"] == 2
     client.rollback("x").ok()

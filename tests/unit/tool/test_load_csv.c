@@ -46,7 +46,7 @@ static const struct {
     {PEOPLE, "TSV", "\"name\"\t\"city\"\n\"Ann\"\t\"C:\\new\"\n", "\"Ann\",\"C:\\new\"\n",
      "FORMAT CSV"},
     {PEOPLE, "TSVRaw", "a\\\tb\n", "a\\\tb\n", "FORMAT TabSeparatedRaw"},
-    {PEOPLE, ".TSV", "one\\ntwo\tA\\tb\n", "one\\ntwo\tA\\tb\n", NULL},
+    {PEOPLE, ".TSV", "name\tcity\none\\ntwo\tA\\tb\n", "one\\ntwo\tA\\tb\n", NULL},
     {PEOPLE, "TSV", "CORP\\tom\t\\\\\\\\nas\\\\x\n", "CORP\\tom\t\\\\\\\\nas\\\\x\n", NULL},
     {GAPS, "CSV", "\"NULL\",null\n1,\n", "\\N,\\N\n1,\n", NULL},
     {GAPS, "TSV", "NULL\t\n", "\\N\t\\N\n", NULL},
@@ -111,15 +111,15 @@ static const struct {
     {SUMS, "CSV", TWO "Subtotal,,3\nc,z,1\n", 3, "totals"},
     {"name String;n UInt8", "CSV", "a,1\nb,2\nAll,3\nMean,1\n", 3, "totals"},
     {"id UInt8;a String;n UInt8", "CSV", "1,a,2\n2,b,3\n,,5\n", 3, "totals"},
-    {PEOPLE, ".TSV", "a\tCORP\\tom\n", 1, "backslashes"},
-    {PEOPLE, ".TSV", "a\tdocs\\file.txt\n", 1, "backslashes"},
+    {PEOPLE, ".TSV", "name\tcity\na\tCORP\\tom\n", 2, "backslashes"},
+    {PEOPLE, ".TSV", "name\tcity\na\tdocs\\file.txt\n", 2, "backslashes"},
     {PEOPLE, "TSV", "a\t\\\\nas\\Films\n", 1, "backslashes"},
     {SALES, "CSV", "Who,When,How much\n", 1, "\"When\" is not a date"},
     {"x String;y String;z String", "CSV", "a,b,\"c\nd,e,f\ng,h,5\"\n", 1, "only ends in line 3"},
     {PEOPLE, "CSV", "BZh11AY&SY\x81\t\x01", 0, "bzip2"},
     {PEOPLE, "CSV", "\x81\x02\t\x01\xff", 1, "not UTF-8"},
     {PEOPLE, "TSV", "a\tC:\\new\n", 1, "backslashes"},
-    {PEOPLE, ".TSV", "a\tb\nc\t\"Oslo, N\"\n", 2, "is in quotes"},
+    {PEOPLE, ".TSV", "name\tcity\nc\t\"Oslo, N\"\n", 2, "is in quotes"},
 };
 
 START_TEST(a_file_is_refused_in_line)

@@ -57,7 +57,7 @@ static const struct {
 
 START_TEST(a_file_has_rows)
 {
-    struct loader loader = {.columns = files[_i].columns, .format = ".CSV"};
+    struct loader loader = {.columns = files[_i].columns, .format = "CSV"};
     char *text = tool_strdup(files[_i].text);
     for (char *at = text; (at = strchr(at, '~')) != NULL;)
         *at++ = '\0';

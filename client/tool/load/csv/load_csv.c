@@ -428,7 +428,9 @@ static enum outcome check_shape(struct load_csv *csv, struct load_fault *fault)
 {
     struct load_record *record = &csv->record;
     size_t filled = load_record_width(record), width = csv->layout.width;
-    bool is_quoted = record->fields[0].quote && (width == 1 || !csv->layout.header_line);
+    bool is_quoted = false; /* which makes it a row: an empty line has no quotes */
+    for (size_t i = 0; i < record->n; i++)
+        is_quoted = is_quoted || record->fields[i].quote;
     if (filled == 0 && (record->n != width || !(csv->keeps_blank || is_quoted))) {
         csv->blank_lines++;
         return SKIP;

@@ -211,6 +211,31 @@ static bool check_no_rule(struct detection *detection)
                        "this line is a rule, but the line above it names no column");
 }
 
+/* Refuses a file that seems to have no header, if no column could tell a header from a row. */
+static bool check_first_is_row(struct detection *detection)
+{
+    const struct load_reading *reading = detection->reading;
+    if (detection->format.is_given || reading->no_header || reading->all_rows)
+        return true;
+    for (size_t i = 0; i < reading->table.n_expected; i++)
+        if (!load_kind_is_free(reading->table.columns[i].kind))
+            return true;
+    struct load_sample sample = load_sample_start(detection->text, detection->layout->dialect);
+    bool may_be_row =
+        load_sample_next(&sample, 1) &&
+        load_record_fit(reading, &sample.record, NULL, detection->layout->width) != LOAD_MISFIT;
+    load_sample_end(&sample);
+    if (!may_be_row)
+        return true;
+    uint64_t line = load_text_line_of(detection->text, sample.begin);
+    return load_refuse(detection->fault, line,
+                       tool_printf("if it is a row, say --no-header. If it is a header, use the "
+                                   "table's names, or say --no-header --skip-lines %" PRIu64,
+                                   line),
+                       "\"%s\" names no column, and could be a header or a row",
+                       load_excerpt(sample.begin, strcspn(sample.begin, "\r\n")));
+}
+
 /* True if the header's names do not count: by the user's setting, or for an old server, which
  * always ignored them, when --query lists the columns in their place. */
 static bool goes_by_position(const struct detection *detection, const struct load_record *header)
@@ -293,7 +318,7 @@ bool load_layout_detect(const struct load_reading *reading, struct load_format f
     ret_layout->dialect = guess.dialect;
     if (guess.header == NULL && format.header == LOAD_HEADER_POSSIBLE) {
         use_table_order(&detection);
-        return check_no_rule(&detection);
+        return check_no_rule(&detection) && check_first_is_row(&detection);
     }
     struct load_sample sample = load_sample_start(text, guess.dialect);
     sample.next = guess.header ? guess.header : sample.next;
