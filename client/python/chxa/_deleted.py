@@ -13,7 +13,7 @@ import threading
 
 from . import errors
 from ._error import Error
-from ._node import Json, Node, log
+from ._node import Json, Node
 
 _CLEANUP_SECONDS = 3  # it times out anyway
 
@@ -47,19 +47,13 @@ class DeletedRows:
         if repeat := self._repeat:
             self._node.touch(repeat, self._begin, {})
 
-    def are_gone(self, *, same_bytes: bool) -> bool:
-        """Call it after the last insert. It asks again, because the block itself may have deleted them."""
+    def fate(self, *, same_bytes: bool) -> str:
+        """The node's word for the rows. Call it after the last insert: the block itself may have deleted them."""
         if self._answer is None:
             body: Json = {"repeats": self._xid, "same_bytes": same_bytes}
             self._answer = self._ask(self._repeat, body) if self._repeat else self._ask(self._xid, {})
             self.close()
-            if self._answer in ("unsure", "unstaged"):
-                log.warning(
-                    "some or all rows of %s may have been deleted since its commit. "
-                    "chxad cannot tell, so look at the table",
-                    self._xid,
-                )
-        return self._answer == "gone"
+        return self._answer
 
     def close(self) -> None:
         repeat, self._repeat = self._repeat, None

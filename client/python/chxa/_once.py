@@ -34,14 +34,8 @@ def _sha256(digests: Iterable[str]) -> str:
     return hashlib.sha256("".join(sorted(digests)).encode()).hexdigest()
 
 
-def _digests(writes: set[tuple[str, str]]) -> dict[str, str]:
-    """Sums up each part of Rows.digest. A write without types is its own outline."""
-    parts = [digest.split(".") for _, digest in writes]
-    return {
-        "sha256": _sha256(one[0] for one in parts),
-        "outline": _sha256(one[1] if one[1:] else one[0] for one in parts)[:16],
-        "types": _sha256("".join(one[1:]) for one in parts)[:16],
-    }
+def _digest_of(writes: set[tuple[str, str]]) -> str:
+    return _sha256(digest for _, digest in writes)
 
 
 class _Attempt(Transaction):
@@ -50,7 +44,7 @@ class _Attempt(Transaction):
         self._shown = {} if sink == f"once:{name}" else {"name": name}  # for people, where the id differs
 
     def _meta(self) -> Any:
-        return {**_digests(self._writes), **self._shown}
+        return {"sha256": _digest_of(self._writes), **self._shown}
 
 
 class _Unnamed(Transaction):
@@ -88,9 +82,9 @@ class _Replay(Transaction):
 
     def _meta(self) -> Any:
         earlier = self._earlier_meta if isinstance(self._earlier_meta, dict) else {}
-        same = {name for name, digest in _digests(self._writes).items() if earlier.get(name) == digest}
-        is_same = "sha256" in same
-        if self._deleted and self._deleted.are_gone(same_bytes=is_same):
+        is_same = earlier.get("sha256") == _digest_of(self._writes)
+        rows = self._deleted.fate(same_bytes=is_same) if self._deleted else "kept"
+        if rows == "gone":
             raise errors.WriteIdReused(
                 f"an earlier run has committed {self.xid}, but its rows in a table have been deleted, dropped or "
                 f"truncated since, and nothing of this run was loaded. To load again, remove what is left of that "
@@ -99,9 +93,14 @@ class _Replay(Transaction):
                 f"txn.overwrite, in a transaction without a name"
             )
         if self._compare and self._writes and not is_same:
-            if same != {"outline"}:
-                raise errors.WriteIdReused(self._explain(earlier.get("sha256") == _sha256(())))
-            log.warning("cannot compare the values with those of %s, because a column's type has changed", self.xid)
+            raise errors.WriteIdReused(self._explain(earlier.get("sha256") == _sha256(())))
+        if rows != "kept":
+            raise errors.WriteIdReused(
+                f"an earlier run has committed {self.xid}, but some or all of its rows may have been deleted since, "
+                f"and nothing of this run was loaded. chxad cannot tell, so look at the tables. To leave them as they "
+                f"are, pass accept_deleted=True. To load again, first delete what is left of that run, and free the "
+                f"name with `chxa retire {self._sink}`"
+            )
         return self._earlier_meta
 
     def _explain(self, without_writes: bool) -> str:
@@ -158,7 +157,7 @@ def transaction(
 
     If an earlier run has prepared or committed it, `replay` is true and the inserts send nothing.
     The end of the block then raises WriteIdReused if this run's rows differ, unless `compare` is false.
-    It also does if the committed rows were deleted since, unless `accept_deleted` is true.
+    It also does if committed rows may have been deleted since, unless `accept_deleted` is true.
 
     Without a name, each run commits its rows. None is refused, because it may be a name that went missing.
     """

@@ -34,10 +34,7 @@ class Rows:
     compress: bool = False  # the chunks are not compressed yet
     count: int | None = None  # of the rows, if the library or the node has told it
     context: str = ""  # what else decides their meaning
-    types: Sequence[str] = ()  # of the columns, if the chunks are encoded for them
-    # Once all chunks were read: the SHA-256 of the context, the statement and the chunks. With `types`, short hashes
-    # of the outline and of the types follow, each after a dot. The outline is what an ALTER of a type leaves as it is.
-    digest: str = ""
+    digest: str = ""  # once all chunks were read: the SHA-256 of the context, the statement and the chunks
     failure: Exception | None = None  # why they could not be read
     maybe_staged: bool = False  # the answer to an attempt was lost
     is_query: bool = False  # ClickHouse computes the rows, and may keep the user's session busy for hours
@@ -58,10 +55,6 @@ class Rows:
             self.failure = error  # an HTTP library would take an OSError for one of the network
             raise
         self.digest = digest.hexdigest()
-        if self.types:
-            outline = (self.context, self.table, list(self.column_names or ()), self.count)
-            for one in (outline, self.types):  # a receipt's id has room for no more
-                self.digest += "." + hashlib.sha256(repr(one).encode()).hexdigest()[:5]
 
     def body(self) -> Iterator[bytes]:
         if not (self.compress and self.encoding):
@@ -158,8 +151,7 @@ def native(client: HttpClient, table: str, data: Any, **options: Any) -> Rows:
     if context.empty:
         return Rows(context.table, context.column_names, None, chunks).without_rows()
     encoding, count = client.write_compression, context.row_count
-    types = [kind.name for kind in context.column_types]
-    return Rows(context.table, context.column_names, None, chunks, encoding, compress=True, count=count, types=types)
+    return Rows(context.table, context.column_names, None, chunks, encoding, compress=True, count=count)
 
 
 def library_of(df: Any) -> str | None:

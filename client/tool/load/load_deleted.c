@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Refuses the replay of a committed load whose rows were deleted since: it would succeed, and leave
- * the table without them.
+ * Refuses the replay of a committed load whose rows may have been deleted since: it would succeed,
+ * and leave the table without them.
  *
  * After a DELETE or a copy, the node may need the rows themselves to tell. The files are then read once more,
  * into a transaction that is rolled back.
@@ -46,21 +46,20 @@ static int ask_rows(struct load *load, const struct load *repeat, const char **r
 static int conclude(struct load *load, const char *rows)
 {
     struct chxa_error error = {.code = CHXA_ERR_WRITE_ID_REUSED};
-    if (strcmp(rows, "unsure") == 0 || strcmp(rows, "unstaged") == 0)
-        tool_complain("warning: some or all rows of %s may have been deleted since its commit. "
-                      "chxad cannot tell, so look at the table",
-                      load->xid);
-    if (strcmp(rows, "gone") != 0)
+    bool are_gone = strcmp(rows, "gone") == 0;
+    if (strcmp(rows, "kept") == 0)
         return TOOL_OK;
-    snprintf(error.message, sizeof error.message,
-             "%s %s, but its rows have been deleted, dropped or truncated since", load->xid,
-             load->past);
+    snprintf(error.message, sizeof error.message, "%s %s, but %s", load->xid, load->past,
+             are_gone ? "its rows have been deleted, dropped or truncated since"
+                      : "some or all of its rows may have been deleted since. chxad cannot tell, "
+                        "so look at the table");
     if (load->tool->document)
         json_object_set_new(load->tool->document, "error", ask_error_json(&error));
     tool_complain("%s. Nothing was loaded", error.message);
-    tool_complain("to load them again, free the id: chxa forget %s%s. The table's views then get "
-                  "them again too. To leave them deleted, give --accept-deleted",
-                  chxa_dashes(load->xid), load->xid);
+    tool_complain("to load them again, %sfree the id: chxa forget %s%s. The table's views then get "
+                  "them again too. To leave the table as it is, give --accept-deleted",
+                  are_gone ? "" : "delete those that are left, and ", chxa_dashes(load->xid),
+                  load->xid);
     return TOOL_REFUSED;
 }
 

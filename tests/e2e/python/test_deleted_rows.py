@@ -42,8 +42,7 @@ def test_rows_that_are_left(job, way):
     daily = job(way)
     for step in OTHER_DAY, OTHER_DAY.replace("10)", "11)"), MERGE, "DELETE FROM {t} WHERE id = 10":
         assert "deleted" not in daily.then(step).stores()
-    said = daily.then("DELETE FROM {t} WHERE id = 2").stores([1])
-    assert way == "python" or "may have been deleted" in said
+    daily.then("DELETE FROM {t} WHERE id = 2").doubts([1])
     daily.rows += f"{DAY},3\n"
     assert re.search("with other rows|differs from", daily.run(status=5))
     daily.has([1])
@@ -55,8 +54,8 @@ def test_a_view_and_another_table_keep_their_rows(engine, node):
     engine.query(f"CREATE MATERIALIZED VIEW {engine.table('v')} TO {totals} AS SELECT * FROM {orders}")
     client = connect(node.url, engine)
 
-    def load(first=lambda: None):
-        with chxa.transaction(client, "day") as txn:
+    def load(first=lambda: None, **options):
+        with chxa.transaction(client, "day", **options) as txn:
             for number, table in enumerate(("customers", "orders", "orders")):
                 txn.insert(table, [[datetime.date(2100, 12 - number, 25), number]])
             first()
@@ -64,7 +63,9 @@ def test_a_view_and_another_table_keep_their_rows(engine, node):
     load()
     engine.query(f"TRUNCATE TABLE {totals}")
     engine.query(f"ALTER TABLE {orders} DROP PARTITION 210011")
-    load()
+    with pytest.raises(chxa.errors.WriteIdReused, match="may have been deleted"):
+        load()
+    load(accept_deleted=True)
     with pytest.raises(chxa.errors.WriteIdReused, match="chxa retire once:day"):
         load(lambda: engine.query(f"TRUNCATE TABLE {orders}"))
     assert [engine.count(table) for table in (orders, totals, customers)] == [0, 0, 1]

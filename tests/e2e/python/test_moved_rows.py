@@ -1,10 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """The replay of a named load goes by its rows: not by their parts, and not by what defaults have added."""
 
+import subprocess
+
 import pytest
 
 from daily_job import COLUMNS, DAY, DELETE, MERGE, MONTHLY, OTHER_DAY, PLAIN, REPLICATED, Job, job  # noqa: F401
 from python_package import chxa, engine_name, store_name  # noqa: F401
+from tool import CHXA
 
 pytestmark = pytest.mark.parametrize("engine_name", ["25.8"])
 STAMPED = f"{COLUMNS}, at DateTime64(6) DEFAULT now64(6), tag UUID MATERIALIZED generateUUIDv4()"
@@ -56,9 +59,8 @@ def test_rows_that_were_replaced_or_changed(job, engine, caplog):
     replace_day(daily, DAY, "toUInt32(12)").fails_until_freed()
 
     fill = f"INSERT INTO {copy} SELECT day + 1, id FROM {{t}}"
-    said = daily.then(f"CREATE TABLE {copy} AS {{t}}", fill, f"EXCHANGE TABLES {{t}} AND {copy}").stores()
-    assert DOUBT in said
-    assert "forget" not in said
+    said = daily.then(f"CREATE TABLE {copy} AS {{t}}", fill, f"EXCHANGE TABLES {{t}} AND {copy}").doubts()
+    assert "delete those that are left" in said
 
 
 @pytest.mark.sample(1)
@@ -74,11 +76,12 @@ def test_rows_that_were_replaced_or_changed(job, engine, caplog):
 )
 def test_a_default_that_differs_in_each_run(job, caplog, way, definition, tells_kept):
     daily = job(way, definition, STAMPED).then(OTHER_DAY, OTHER_DAY.replace("10)", "11)"), MERGE)
-    assert is_kept(daily.then("DELETE FROM {t} WHERE id = 10"), caplog) == tells_kept
+    daily.then("DELETE FROM {t} WHERE id = 10")
+    assert is_kept(daily, caplog) if tells_kept else daily.doubts()
     daily.then(DELETE).fails_until_freed()
 
 
-def test_what_proves_nothing(job, node, caplog):
+def test_what_proves_nothing(job, node):
     """All rows are there, but the replay has none, or others."""
     daily = job("python", PLAIN, f"{COLUMNS}, n UInt64")
     table, sent = daily.table, iter(range(9))
@@ -91,17 +94,19 @@ def test_what_proves_nothing(job, node, caplog):
         "has_more": lambda txn: txn.raw_insert(table, None, f'{{"day":"{DAY}","id":7,"z":1}}', fmt="JSONEachRow"),
     }
 
-    def load(*names):
-        for name in names:
-            with chxa.transaction(chxa.Node(node.url, user="admin"), name, compare=False) as txn:
-                inserts[name](txn)
+    def load(name, **options):
+        with chxa.transaction(chxa.Node(node.url, user="admin"), name, compare=False, **options) as txn:
+            inserts[name](txn)
 
-    load(*inserts)
+    for name in inserts:
+        load(name)
     daily.then(OTHER_DAY, MERGE, "DELETE FROM {t} WHERE id = 10")
-    load("skips", "counts", "values", "selects")
-    daily.then("ALTER TABLE {t} ADD COLUMN z UInt8")
-    load("has_more")
-    assert caplog.text.count(DOUBT) == len(inserts)
+    for name in inserts:
+        if name == "has_more":
+            daily.then("ALTER TABLE {t} ADD COLUMN z UInt8")
+        with pytest.raises(chxa.errors.WriteIdReused, match=DOUBT):
+            load(name)
+        load(name, accept_deleted=True)
     daily.has([1, 2, 3, 4, 5, 6, 7])
 
 
@@ -113,11 +118,14 @@ def test_the_same_file_after_add_column(job):
 
 @pytest.mark.slow
 def test_rows_that_go_to_any_shard(start_shards, tmp_path):
-    """A shard gets other rows in each run, so it cannot miss them."""
+    """A shard gets other rows in each run, so it may doubt, but never says that they are gone."""
     shards = start_shards()
     shards.make("t", STAMPED, "ORDER BY id", key="rand()")
     daily = Job(shards.engines[0], shards.nodes[0], tmp_path, "file", shards.table("t"))
     for step in OTHER_DAY, OTHER_DAY.replace("10)", "11)"), MERGE, "DELETE FROM {t} WHERE id = 10":
         shards.query_all(step.replace("{t}", "{db}.t_local"))
+    words = ("load", "-t", daily.table.replace("`", ""), "--format", "CSVWithNames", "--txn", daily.name, daily.file)
     for _ in range(6):
-        daily.stores()
+        done = subprocess.run([CHXA, *words], env=daily.tool.environment, capture_output=True, text=True, check=False)
+        assert done.returncode == 0 or DOUBT in done.stderr, done.stderr
+    daily.has([1, 2])
