@@ -1989,6 +1989,7 @@ components:
       required: [clickhouse, columns, settings, limits]
       properties:
         clickhouse: {type: string, description: ClickHouse's version.}
+        timezone: {type: string, description: "That of ClickHouse, for times in columns without one."}
         read_only: {type: boolean, description: The table is a replica that is read-only now.}
         columns:
           type: array

@@ -137,6 +137,7 @@ static void settings_came(void *arg, const struct ch_answer *answer)
     json_object_set_new(inquiry->answer, "settings", settings);
     row = json_array_get(rows, 0);
     json_object_set_new(inquiry->answer, "clickhouse", json_string(member_at(row, 2)));
+    json_object_set_new(inquiry->answer, "timezone", json_string(member_at(row, 4)));
     const char *current = inquiry->current ? inquiry->current : inquiry->call->session.database;
     inquiry->database = mem_strdup(head->database ? head->database
                                    : current      ? current
@@ -161,8 +162,9 @@ static void session_known(void *arg, int code, struct error *error)
         return;
     }
     struct inquiry *inquiry = arg;
-    ch_select_tables(inquiry->call->api->clickhouse, CH_JSON_ROWS("tttt"), settings_came, inquiry,
-                     "SELECT name, value, version(), currentDatabase() FROM system.settings WHERE"
+    ch_select_tables(inquiry->call->api->clickhouse, CH_JSON_ROWS("ttttt"), settings_came, inquiry,
+                     "SELECT name, value, version(), currentDatabase(), timezone()"
+                     " FROM system.settings WHERE"
                      " match(name, '^(input_format_|format_csv_|format_tsv_|date_time_input_)')"
                      " OR name = 'max_partitions_per_insert_block'");
 }

@@ -74,6 +74,7 @@ struct load_column {
     const char *most; /* its largest value, or that of 64 bits */
     size_t most_digits;
     uint32_t first_day, last_day; /* as in 19700101 */
+    const char *zone;             /* of a DateTime; NULL: UTC */
     const char *folded;           /* the name as load_table_find compares it */
     const char *constant;         /* its default, if that is a plain number or string; or NULL */
     struct load_label *labels;    /* of an Enum */
@@ -100,6 +101,7 @@ struct load_table {
     bool has_all_years; /* from 26.7 on, a DateTime64 holds the years 0 to 9999 */
     /* Before 26.3, best_effort reads 1969-12-31 23:59:58.25 as 23:59:57.75. */
     bool mirrors_fractions;
+    const char *zone; /* of times in a column without one; NULL: UTC */
     json_t *settings; /* the server's, by name */
     json_t *given;    /* the user's, by name */
 };

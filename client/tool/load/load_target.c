@@ -26,6 +26,8 @@ static void take_answer(struct load *load, json_t *answer)
     table->is_old = strtoul(member_text(answer, "clickhouse"), NULL, 10) < 19;
     table->has_all_years = strverscmp(member_text(answer, "clickhouse"), "26.7") >= 0;
     table->mirrors_fractions = strverscmp(member_text(answer, "clickhouse"), "26.3") < 0;
+    const char *zone = load_table_given(table, "session_timezone");
+    table->zone = zone && *zone ? zone : json_string_value(json_object_get(answer, "timezone"));
     table->settings = json_object_get(answer, "settings");
     json_array_foreach (json_object_get(answer, "columns"), i, column)
         load_table_add(table, member_text(column, "name"), member_text(column, "type"),

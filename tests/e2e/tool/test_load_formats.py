@@ -167,6 +167,30 @@ def test_what_loaded_before_still_loads(make, engine):
         notes.take_rows()
 
 
+@pytest.mark.both_pairs
+@pytest.mark.usefixtures("only_26")
+def test_a_value_that_does_not_fit_is_rounded_or_refused(make):
+    prices = make("prices", "d Decimal(9, 2), ds Array(Decimal(9, 2))")
+    rounded = [[1.1, []], [20, [-0.13]]]
+    prices.loads("a.csv", '1.0999999999999999,[]\n19.999,[-0.125]\n', rounded)
+    prices.loads("a.json", '{"d": 1.0999999999999999}\n{"d": "19.999", "ds": [-0.125]}\n', rounded)
+    prices.loads("a.csv", "1.25,[]\n" * 9000 + "19.999,[]\n" + "1.25,[]\n" * 99, [[1.25, []]] * 9099 + [[20, []]])
+    prices.run("a.csv", "9999999.999,[]\n", (), 1)
+
+    def parquet(cast, *values):
+        select = f"SELECT {cast.format('arrayJoin(' + repr(list(values)) + ')')} AS d FORMAT Parquet"
+        return prices.engine.query(select, raw=True)
+
+    for cast in ("toDecimal64({}, 3)", "toDecimal128({}, 18)", "toFloat64({})", "{}"):
+        prices.refuses("a.parquet", parquet(cast, "1.25", "19.999", "30.5"), 0, "19.999")
+        prices.loads("a.parquet", parquet(cast, "1.25", "2.504"), [[1.25, []], [2.5, []]])
+
+    times, late = make("times", "at DateTime('UTC')"), "2106-02-07 23:00:00\n"
+    times.refuses("a.csv", late, 1, "out of range", advice="DateTime64")
+    times.loads("a.csv", "2106-02-07 06:28:15\n", [["2106-02-07 06:28:15"]])
+    times.run("a.csv", late, ("--setting", "date_time_overflow_behavior=saturate"), 0)
+
+
 def test_a_line_is_dropped_or_kept_only_on_evidence(make):
     people = make("people")
     for quoted in ('"",""', ',""'):

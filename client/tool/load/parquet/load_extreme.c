@@ -31,25 +31,31 @@ static const char *judge_integer(const struct load_column *column,
                                                                         : NULL;
 }
 
-/* Judges a float for a Decimal column. ClickHouse multiplies in the float's own precision, and cuts
- * the rest off: 19.99 becomes 19.98. */
+/* Judges a number for a Decimal column. ClickHouse cuts off the digits that the column lacks. It
+ * multiplies a float in the float's own precision, so even 19.99 becomes 19.98. */
 static const char *judge_decimal(const struct load_column *column,
                                  const struct load_extreme *extreme)
 {
-    double value = (double)(extreme->value < 0 ? -extreme->value : extreme->value), unit = 1;
-    bool is_narrow = extreme->float_bytes == sizeof(float);
+    long double value = fabsl(extreme->value), unit = 1, slack = 0;
     for (unsigned i = 0; i < column->scale; i++)
         unit *= 10;
-    double product = is_narrow ? (double)((float)value * (float)unit) : value * unit;
-    if (product >= (is_narrow ? 0x1p24 : 0x1p53)) /* the float has fewer digits than the column */
-        return NULL;
-    double stored = (double)(uint64_t)product / unit, next = (double)((uint64_t)product + 1) / unit;
-    if (is_narrow) {
-        stored = (double)(float)stored;
-        next = (double)(float)next;
+    long double product = value * unit, limit = 0x1p56L;
+    if (extreme->float_bytes == sizeof(float)) {
+        product = (float)value * (float)unit;
+        limit = 0x1p24L;
+    } else if (extreme->float_bytes) {
+        product = (double)value * (double)unit;
+        limit = 0x1p53L;
+    } else {
+        slack = product * 0x1p-61L; /* the error of our own arithmetic */
     }
-    return stored < value && next <= value ? "is a float, whose last digit ClickHouse would lower"
-                                           : NULL;
+    if (!(product < limit)) /* we have fewer digits than the column */
+        return NULL;
+    product += slack;
+    if (product - (long double)(uint64_t)product < 0.5L)
+        return NULL;
+    return extreme->float_bytes ? "is a float, whose last digit ClickHouse would lower"
+                                : "has more digits than the column, and would not be rounded";
 }
 
 static bool is_narrow_float(const struct load_column *column)
@@ -131,6 +137,8 @@ static const char *judge_text(const struct load_table *table, const struct load_
     enum load_verdict verdict = load_value_check(&notation, column, at, len, LOAD_QUOTED, &value);
     if (verdict != LOAD_VALUE_RESPELLED)
         return verdict == LOAD_VALUE_BAD ? value.problem : NULL;
+    if (column->is_decimal && memchr(at, ' ', len) == NULL)
+        return "has more digits than the column, and would not be rounded";
     bool is_count = column->kind == LOAD_TIME && load_time_is_count(at, len, LOAD_QUOTED);
     bool is_zero = load_gap_of(&notation, column, at, len, LOAD_QUOTED) == LOAD_GAP_ZERO;
     return (is_count && !value.is_mended) || (is_zero && !column->is_nullable)
@@ -145,7 +153,7 @@ static const char *judge_number(const struct load_table *table, const struct loa
     long double value = extreme->value;
     if (column->kind == LOAD_INTEGER && kind == LOAD_FIELD_NUMBER)
         return judge_integer(column, extreme);
-    if (column->is_decimal && extreme->float_bytes)
+    if (column->is_decimal && kind == LOAD_FIELD_NUMBER)
         return judge_decimal(column, extreme);
     if (is_narrow_float(column))
         return isfinite(value) && isinf((float)value) ? "is out of range" : NULL;
@@ -177,7 +185,8 @@ bool load_extreme_check(const struct load_table *table, const struct load_column
     } else {
         flaw.problem = judge_number(table, column, kind, extreme, &flaw.shown);
         if (column->is_decimal)
-            flaw.advice = "write the column as a decimal or as text, or load CSV";
+            flaw.advice =
+                "write the column as a decimal of the table's scale, or load CSV, which is rounded";
     }
     if (flaw.problem == NULL)
         return true;
@@ -202,6 +211,7 @@ bool load_extreme_has_holes(const struct load_column *column, const struct load_
          is_narrow_float(column)))
         return true;
     return field->kind == LOAD_FIELD_NUMBER &&
-           (column->kind == LOAD_ENUM || (column->is_decimal && field->is_float) ||
+           (column->kind == LOAD_ENUM ||
+            (column->is_decimal && (field->is_float || field->scale > column->scale)) ||
             (column->kind == LOAD_INTEGER && (field->is_float || field->scale)));
 }

@@ -4,9 +4,12 @@
  */
 #include "load_time.h"
 
+#include "client/tool/tool.h"
+
 #include <ctype.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <strings.h>
 #include <time.h>
 
@@ -307,6 +310,21 @@ static bool holds(const struct load_column *column, int64_t seconds)
                              : seconds >= INT64_C(-62167219200) && seconds < INT64_C(253402300800);
 }
 
+/* Returns the Unix time at which the clocks of the column's zone show this time. */
+static int64_t seconds_in_zone(const struct load_column *column, struct tm parts)
+{
+    const char *own = getenv("TZ");
+    own = own ? tool_strdup(own) : NULL;
+    setenv("TZ", column->zone ? column->zone : "UTC", 1);
+    parts.tm_isdst = -1;
+    int64_t seconds = mktime(&parts);
+    if (own)
+        setenv("TZ", own, 1);
+    else
+        unsetenv("TZ");
+    return seconds;
+}
+
 static enum load_verdict refuse_mirrored(struct load_value *value)
 {
     return load_value_bad(value, "is before 1970, where best_effort misreads a fraction",
@@ -371,14 +389,19 @@ enum load_verdict load_time_send(const struct load_notation *notation,
     struct instant instant = {.ticks = ticks_of(column, time->fraction, time->fraction_len)};
     if (notation->mirrors_fractions && time->year < 1970 && instant.ticks)
         return refuse_mirrored(value);
-    if (!time->has_zone)
-        return is_good ? LOAD_VALUE_GOOD : spell_text(column, time, instant.ticks, value);
     struct tm parts = {.tm_year = (int)time->year - 1900,
                        .tm_mon = (int)time->month - 1,
                        .tm_mday = (int)time->day,
                        .tm_hour = (int)time->hour,
                        .tm_min = (int)time->minute,
                        .tm_sec = (int)time->second};
+    /* Only near the ends of a DateTime does its range depend on the zone. */
+    bool is_at_end = !column->is_wide && (time->year < 1970 || time->year > 2105);
+    if (!time->has_zone && is_at_end && !notation->may_overflow &&
+        !holds(column, seconds_in_zone(column, parts)))
+        return out_of_range(column, value);
+    if (!time->has_zone)
+        return is_good ? LOAD_VALUE_GOOD : spell_text(column, time, instant.ticks, value);
     instant.seconds = timegm(&parts) - time->offset;
     if (!holds(column, instant.seconds) && !(is_good && notation->may_overflow))
         return out_of_range(column, value);

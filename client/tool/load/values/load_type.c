@@ -116,6 +116,7 @@ struct load_table *load_type_parts(const struct load_table *table, const char *n
     *parts = (struct load_table){.name = name,
                                  .is_old = table->is_old,
                                  .has_all_years = table->has_all_years,
+                                 .zone = table->zone,
                                  .settings = table->settings,
                                  .given = table->given};
     return parts;
@@ -187,6 +188,8 @@ static void set_days(struct load_column *column, enum load_kind kind, bool is_wi
 static void read_time(struct load_column *column, const struct load_table *table, const char *rest)
 {
     set_days(column, LOAD_TIME, take(&rest, "64"), table->is_old);
+    if (!column->is_wide)
+        column->zone = take(&rest, "(") && *rest == '\'' ? take_quoted(&rest).name : table->zone;
     if (column->is_wide)
         column->scale = take(&rest, "(") && load_is_digit(*rest) ? (unsigned)(*rest - '0') : 3;
     if (column->is_wide && table->has_all_years) {

@@ -6,6 +6,7 @@
 
 #include "client/tool/tool.h"
 #include "load_date.h"
+#include "load_decimal.h"
 #include "load_gap.h"
 #include "load_integer.h"
 
@@ -170,10 +171,14 @@ static enum load_verdict check_number(const struct load_notation *notation,
             return load_value_bad(value, "is not a number with a decimal comma", NULL);
         if (is_integer)
             return check_respelled(notation, column, value);
+        if (column->is_decimal)
+            load_decimal_round(column, value->text, strlen(value->text), value);
         return overflows_float(column, value->text, strlen(value->text))
                    ? load_value_bad(value, "is out of range", NULL)
                    : LOAD_VALUE_RESPELLED;
     }
+    if (column->is_decimal && is_real(at, at + len, '.'))
+        return load_decimal_round(column, at, len, value) ? LOAD_VALUE_RESPELLED : LOAD_VALUE_GOOD;
     if (!is_integer && is_real(at, at + len, '.'))
         return overflows_float(column, at, len) ? load_value_bad(value, "is out of range", NULL)
                                                 : LOAD_VALUE_GOOD;

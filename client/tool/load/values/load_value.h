@@ -3,7 +3,8 @@
  * Checks that ClickHouse will read a value as it was meant.
  *
  * ClickHouse stores 4294967297 in a UInt32 as 1, and 2024-25-11 as 1970-01-01. Such values are
- * refused. ClickHouse still parses all others; at most their spelling changes, as from 12,5 to 12.5.
+ * refused. ClickHouse still parses all others; at most their spelling changes, as from 12,5 to 12.5,
+ * or a decimal is rounded.
  */
 #ifndef CHXA_TOOL_LOAD_VALUE_H
 #define CHXA_TOOL_LOAD_VALUE_H
@@ -191,10 +192,12 @@ load_kind_is_plain(enum load_kind kind, const struct load_notation *notation,
                (len < column->most_digits ||
                 (len == column->most_digits && at[minus] < column->most[0]) ||
                 (len == column->most_digits && memcmp(at + minus, column->most, len) <= 0));
-    case LOAD_REAL: /* at most one point, and not at the end */
+    case LOAD_REAL: /* at most one point, not at the end, and nothing to round */
         others &= ~minus;
-        return others == 0 || ((others & (others - 1)) == 0 && others >> (len - 1) == 0 &&
-                               at[__builtin_ctz(others)] == '.' && !notation->decimal_comma);
+        return others == 0 ||
+               ((others & (others - 1)) == 0 && others >> (len - 1) == 0 &&
+                at[__builtin_ctz(others)] == '.' && !notation->decimal_comma &&
+                (!column->is_decimal || len - 1 - (size_t)__builtin_ctz(others) <= column->scale));
     default:
         return false;
     }
