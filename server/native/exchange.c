@@ -410,8 +410,8 @@ void exchange_sweep(struct native_statement *statement, uint64_t now_ms)
         exchange_break(statement, CHXA_E_CLICKHOUSE_UNAVAILABLE,
                        "ClickHouse does not answer, and none of the INSERT's rows were kept");
     else if (waits_for_rows(statement) && client->is_reading &&
-             now_ms >= sent_ms + config->http_body_idle_timeout_ms)
+             now_ms >= sent_ms + config->native_rows_idle_timeout_ms)
         exchange_break(statement, CHXA_E_REQUEST_TIMEOUT,
-                       "the rows paused for longer than http_body_idle_timeout_ms, so none were "
+                       "the rows paused for longer than native_rows_idle_timeout_ms, so none were "
                        "kept");
 }

@@ -4,6 +4,9 @@
  *
  * A fault in a file cancels the upload, so the node keeps none of that write's rows. The library
  * repeats a write that the node could not take; the body then starts again at its first file.
+ *
+ * chxad, ClickHouse and proxies all end an upload that pauses. So the last bytes from a pipe are held
+ * back, and go out one by one while the pipe is silent. The body stays the same.
  */
 #include "client/tool/ask.h"
 #include "client/tool/load/csv/load_siblings.h"
@@ -12,6 +15,9 @@
 #include "load_rejection.h"
 
 #include <inttypes.h>
+
+#define RESERVE_BYTES ((size_t)16 << 10) /* lasts for over four hours */
+#define TRICKLE_MS    1000
 
 /* One file's part of a write. */
 struct share {
@@ -111,19 +117,46 @@ static bool end_file(struct body *body)
     return true;
 }
 
+/* Makes rows.out longer than the reserve, or ends the body. Returns how many of its bytes may go out
+ * now, or -1. */
+static ptrdiff_t fill_body(struct body *body)
+{
+    struct load_bytes *out = &body->rows.out;
+    struct load_input *input = &body->input;
+    size_t reserve = input->source.is_file ? 0 : RESERVE_BYTES;
+    int64_t since_ms = tool_clock_ms(CLOCK_MONOTONIC);
+    while (out->len - body->handed <= reserve && !body->ended) {
+        out->len -= body->handed;
+        if (out->len)
+            memmove(out->data, out->data + body->handed, out->len);
+        body->handed = 0;
+        if (load_interrupted || body->fault.code)
+            return -1;
+        input->source.patience_ms = out->len ? TRICKLE_MS : 0;
+        bool is_read =
+            input->ended ? end_file(body) : load_input_read(input, &body->rows, &body->fault);
+        input->source.patience_ms = 0;
+        if (body->fault.code == CHXA_ERR_PENDING) {
+            body->fault = (struct load_fault){0};
+            return 1;
+        }
+        if (!is_read)
+            return -1;
+        progress_set(&body->load->progress, input->source.at);
+        if (reserve && out->len && tool_clock_ms(CLOCK_MONOTONIC) - since_ms >= TRICKLE_MS)
+            return 1; /* it is slow, but never silent */
+    }
+    return (ptrdiff_t)(out->len - body->handed - (body->ended ? 0 : reserve));
+}
+
 static ptrdiff_t read_body(void *context, void *buffer, size_t room)
 {
     struct body *body = context;
-    struct load_bytes *out = &body->rows.out;
-    while (body->handed == out->len && !body->ended) {
-        body->handed = out->len = 0;
-        if (load_interrupted || body->fault.code ||
-            !(body->input.ended ? end_file(body)
-                                : load_input_read(&body->input, &body->rows, &body->fault)))
-            return -1;
-        progress_set(&body->load->progress, body->input.source.at);
-    }
-    size_t n = out->len - body->handed < room ? out->len - body->handed : room;
+    const struct load_bytes *out = &body->rows.out;
+    ptrdiff_t ready = fill_body(body);
+    if (ready < 0)
+        return -1;
+    size_t n = (size_t)ready < room ? (size_t)ready : room;
     if (n)
         load_copy(buffer, out->data + body->handed, n);
     else

@@ -11,6 +11,7 @@
 #include "base/budget.h"
 #include "base/mem.h"
 #include "ch/ch_ask.h"
+#include "ch/ch_codes.h"
 #include "op/txn/answered_writes.h"
 #include "op/txn/write_limits.h"
 #include "op/write/delete/write_delete.h"
@@ -373,8 +374,13 @@ static void inserted(void *arg, const struct ch_answer *answer)
         op_fail(op, CHXA_E_CLICKHOUSE_REJECTED, "ClickHouse answered before all rows were sent");
     } else if (answer->code == CHXA_E_CLICKHOUSE_REJECTED) {
         error_move(&op->error, answer->error);
-        if (ch_may_repeat(answer->ch_code, error_message(&op->error),
-                          write->caller && write->head.reads))
+        if (answer->ch_code == CH_SOCKET_TIMEOUT && !write->head.reads)
+            error_set(&op->error, CHXA_E_REQUEST_TIMEOUT,
+                      "the rows paused for longer than ClickHouse's http_receive_timeout, so none "
+                      "were kept: send them again. %s",
+                      error_message(&op->error));
+        else if (ch_may_repeat(answer->ch_code, error_message(&op->error),
+                               write->caller && write->head.reads))
             error_set(&op->error, CHXA_E_BUSY, "ClickHouse is overloaded: try again. %s",
                       error_message(&op->error));
         write_settings_explain(answer->ch_code, &op->error);

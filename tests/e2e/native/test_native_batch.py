@@ -63,7 +63,7 @@ def test_large_inserts_keep_their_place_among_small_ones(engine, start_native):
 @pytest.mark.parametrize("ending", ["cancel", "close", "pause"])
 @pytest.mark.sample(1)
 def test_a_half_sent_insert_fails_alone(engine, start_native, xid, ending):
-    table, node = engine.make("t", "k UInt32", PLAIN), start_native(kind=Skipping, http_body_idle_timeout_ms=60_000)
+    table, node = engine.make("t", "k UInt32", PLAIN), start_native(kind=Skipping, native_rows_idle_timeout_ms=60_000)
     link = open_insert(join(engine, node, xid), INSERT)
     send_keys(link, 90, 91)
     if ending == "close":
@@ -74,7 +74,7 @@ def test_a_half_sent_insert_fails_alone(engine, start_native, xid, ending):
     else:
         until(lambda: len(Client(node.url).get(xid).ok()["writes"]) == 2)
         node.skip(61)
-        assert "http_body_idle_timeout_ms" in last_words(link)
+        assert "native_rows_idle_timeout_ms" in last_words(link)
     Client(node.url).commit(xid).ok()
     assert keys(engine, table) == [1, 2]
 

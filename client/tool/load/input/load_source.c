@@ -8,6 +8,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -102,9 +103,19 @@ static ssize_t read_pipe(struct load_source *source, void *buffer, size_t room)
     return n;
 }
 
+static bool is_silent(const struct load_source *source)
+{
+    return source->patience_ms && !source->is_file && source->at >= source->taken &&
+           poll(&(struct pollfd){.fd = source->fd, .events = POLLIN}, 1, source->patience_ms) == 0;
+}
+
 ptrdiff_t load_source_read(struct load_source *source, void *buffer, size_t room,
                            struct load_fault *fault)
 {
+    if (!source->has_ended && is_silent(source)) {
+        load_fail(fault, CHXA_ERR_PENDING, "the pipe is silent");
+        return -1;
+    }
     ssize_t n = -1;
     errno = EINTR;
     while (n < 0 && errno == EINTR && !load_interrupted)

@@ -27,12 +27,13 @@ struct load_source {
     int copy;           /* of a pipe; -1: none */
     uint64_t taken;     /* bytes read from the pipe */
     bool has_ended;     /* the pipe has */
+    int patience_ms; /* if a pipe is silent for so long, a read fails with PENDING; 0: it waits */
 };
 
 /* Opens a file or a pipe. "-" is standard input. Close the source only after success. */
 bool load_source_open(struct load_source *source, const char *path, struct load_fault *fault);
 /* Reads up to `room` bytes. Returns their number, 0 at the end, or -1. If a file has changed
- * meanwhile, its end is an error. */
+ * meanwhile, its end is an error. After PENDING, it may be called again. */
 ptrdiff_t load_source_read(struct load_source *source, void *buffer, size_t room,
                            struct load_fault *fault);
 /* Closes the source, and takes over this file in its place, from its start. */
