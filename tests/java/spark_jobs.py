@@ -137,7 +137,7 @@ def test_names(spark, target):
         its_id = subprocess.run([sys.executable, "-B", "-c", in_python, other], check=True, stdout=subprocess.PIPE,
                                 cwd=servers.ROOT / "client" / "python", text=True).stdout.strip()
         meta = target.client.sink(f"once:{its_id}")["checkpoint"]["meta"]
-        assert meta == {"table": target.table, "rows": 100 if other == name else 0}
+        assert meta.pop("row_hashes") and meta == {"table": target.table, "rows": 100 if other == name else 0}
 
     second = Target(target.engine, target.node, "second")
     with fails(f"has loaded the table {target.table}", "chxa retire"):
@@ -150,7 +150,7 @@ def test_names(spark, target):
     with fails("was committed by another client", "chxa retire"):
         target.save(numbers(spark, 1), name="by-python")
 
-    for batch, first in (0, 100), (0, 100), (5, 110), (5, 110), (0, 100), (6, 120):
+    for batch, first in (0, 100), (0, 100), (5, 110), (5, 110), (6, 120):
         target.save(numbers(spark, 10, first=first), name="each", batch_id=batch)
     target.has_exactly(130)
 
@@ -172,12 +172,16 @@ def test_another_write_under_one_name(spark, target, tmp_path):
         "growing": growing,
     }
 
+    lax = {"growing": {"compare": False}}
+
     def load(batch, number):
         for name, make in kinds.items():
             for _ in range(2):
-                target.save(make(batch.sparkSession, 1), name=name, batch_id=number)
+                target.save(make(batch.sparkSession, 1), name=name, batch_id=number, **lax.get(name, {}))
             with fails(f"once:{name} belongs to another write", "its own name"):
-                target.save(make(batch.sparkSession, 2), name=name, batch_id=number)
+                target.save(make(batch.sparkSession, 2), name=name, batch_id=number, **lax.get(name, {}))
+        with fails("once:growing belongs to another write", "compare=false"):  # only the query is the same
+            target.save(growing(batch.sparkSession, 1), name="growing", batch_id=number)
         target.save(spark.sql("SELECT 1L n, 'row' s"), name="local", batch_id=number)  # only the rows are the same
 
     add_file(tmp_path / "source", 0)
@@ -186,10 +190,18 @@ def test_another_write_under_one_name(spark, target, tmp_path):
     assert target.rows("n") == [["1"]] * len(kinds)
 
 
-def test_a_job_that_runs_again_with_other_rows(spark, target):
-    for first in 0, 10:
-        target.save(numbers(spark, 10, first=first), name="once")
-    target.has_exactly(10)
+def test_own_numbers_and_a_new_checkpoint(spark, target, tmp_path):
+    def run(folder):
+        writer = stream_of(spark, tmp_path / folder).writeStream.trigger(availableNow=True)
+        writer = writer.foreachBatch(lambda rows, number: target.save(rows, name="own", batch_id=number + 1))
+        writer.option("checkpointLocation", str(tmp_path / f"{folder}-checkpoint")).start().awaitTermination()
+
+    add_file(tmp_path / "old", 0)
+    add_file(tmp_path / "new", 100)
+    run("old")
+    with fails("once:own with other rows"):
+        run("new")
+    target.has_exactly(100)
 
 
 def test_a_restarted_batch_with_other_rows(spark, target, tmp_path):

@@ -3,28 +3,19 @@ package chxa.spark;
 
 import java.util.Arrays;
 import java.util.HashMap;
-import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
-import java.util.Set;
-import java.util.stream.Collectors;
-import java.util.stream.IntStream;
 import org.apache.spark.sql.catalyst.catalog.CatalogTable;
-import org.apache.spark.sql.catalyst.expressions.ExprId;
-import org.apache.spark.sql.catalyst.expressions.Expression;
 import org.apache.spark.sql.catalyst.expressions.ExpressionWithRandomSeed;
 import org.apache.spark.sql.catalyst.expressions.Literal;
 import org.apache.spark.sql.catalyst.expressions.NamedExpression;
 import org.apache.spark.sql.catalyst.expressions.XXH64;
 import org.apache.spark.sql.catalyst.plans.logical.LogicalPlan;
-import org.apache.spark.sql.catalyst.plans.logical.Project;
 import org.apache.spark.sql.catalyst.plans.logical.Range;
-import org.apache.spark.sql.catalyst.plans.logical.Sample;
 import org.apache.spark.sql.catalyst.plans.logical.SubqueryAlias;
 import org.apache.spark.sql.catalyst.plans.logical.View;
 import org.apache.spark.sql.catalyst.trees.TreeNode;
-import org.apache.spark.sql.catalyst.trees.TreePattern;
 import org.apache.spark.sql.connector.catalog.Table;
 import org.apache.spark.sql.execution.datasources.FileFormat;
 import org.apache.spark.sql.execution.datasources.jdbc.JDBCOptions;
@@ -35,70 +26,33 @@ import scala.Some;
 import scala.collection.Iterable;
 
 /**
- * Tells whether two writes of one stream are the same: they are if they have the same query, or the same rows.
- *
- * <p>Neither is enough alone. The same query gives other rows once its source has changed. And Spark knows an RDD or a
- * function only as an object, so a program that builds its DataFrame again may get another query.
+ * Tells whether two writes of one stream are the same: they are if they have the same rows. With {@code compare=false},
+ * the same query is enough, although it gives other rows once its source has changed. Spark knows an RDD or a function
+ * only as an object, so a program that builds its DataFrame again may get another query.
  *
  * <p>Values that change with each run, such as those of rand() and now(), are left out of the rows. The query's shape
  * then stands for them. Spark's own canonical plan is of no use here, because it depends on random seeds.
  */
 final class Fingerprint {
-    /** The fields whose values count. The tasks add up a hash of them for each row. */
-    final int[] steadyFields;
+    private final SteadyFields steady;
     private final Map<Object, Integer> ids = new HashMap<>();
-    private final Set<ExprId> varying = new HashSet<>();
     private final long fieldNames;
     private long shape;
     private long objects; // of which only the identity is known
-    private boolean rowsVary; // not just some of their fields
 
-    Fingerprint(LogicalPlan query) {
+    Fingerprint(LogicalPlan query, SteadyFields steady) {
+        this.steady = steady;
         add(query.schema().fieldNames());
         fieldNames = shape;
         add(query);
-        findVarying(query);
-        List<ExprId> fields = idsOf(query, "output");
-        steadyFields =
-            IntStream.range(0, fields.size()).filter(i -> !rowsVary && !varying.contains(fields.get(i))).toArray();
-    }
-
-    /** True if chance or the clock chooses the rows. */
-    boolean rowsVary() {
-        return rowsVary;
     }
 
     long ofQuery() {
-        return shape + objects;
+        return steady.rowsVary() ? shape : shape + objects;
     }
 
     long ofRows(long checksum) {
-        return rowsVary ? shape : checksum + (varying.isEmpty() ? fieldNames : shape);
-    }
-
-    private void findVarying(LogicalPlan node) {
-        Execution.list(node, "children").forEach(child -> findVarying((LogicalPlan) child));
-        for (Object one : Execution.list(node, "expressions")) {
-            Expression value = (Expression) one;
-            if (!value.deterministic() || value.containsPattern(TreePattern.CURRENT_LIKE())
-                || idsOf(value, "references").stream().anyMatch(varying::contains)) {
-                if (node instanceof Project) {
-                    varying.add(((NamedExpression) value).exprId());
-                } else {
-                    rowsVary = true;
-                }
-            }
-        }
-        rowsVary |= node instanceof Sample;
-        if (!(node instanceof Project)) { // a union, for one, passes values on under other ids
-            rowsVary |= idsOf(node, "inputSet").stream().filter(varying::contains)
-                .anyMatch(id -> !idsOf(node, "output").contains(id));
-        }
-    }
-
-    private static List<ExprId> idsOf(Object owner, String fields) {
-        return Execution.list(owner, fields).stream().map(field -> ((NamedExpression) field).exprId())
-            .collect(Collectors.toList());
+        return checksum + (steady.isAllSteady() ? fieldNames : shape);
     }
 
     private void add(Object part) {

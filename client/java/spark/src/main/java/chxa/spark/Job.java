@@ -221,10 +221,10 @@ final class Job implements BatchWrite, StreamingWrite {
                     throw failure(e);
                 }
             }
-            String numbers = batch == lastBatch ? sink.compare(rows, checksum) : "";
-            LOG.warn("an earlier run has committed {}{}, so this run is a replay and loads nothing into {}{}",
+            sink.compare(rows, checksum);
+            LOG.warn("an earlier run has committed {}{}, so this run is a replay and loads nothing into {}",
                 sink.name, sink.isStream || options.has("batch-id") ? " up to batch " + lastBatch : "",
-                options.tableName(), numbers);
+                options.tableName());
             rollBack();
             return;
         }

@@ -63,13 +63,13 @@ final class Options implements Serializable {
         writeBytes = (int) number("write-bytes", WRITE_BYTES_DEFAULT, 1, WRITE_BYTES_MAX);
         batchId = number("batch-id", -1, 0, Long.MAX_VALUE);
         compact = "true".equals(oneOf("compact", "true", "false"));
-        compare = "true".equals(oneOf("compare", "true", "false"));
+        compare = !"false".equals(oneOf("compare", "true", "false")) && has("name");
         acceptsDeleted = "true".equals(oneOf("accept-deleted", "true", "false"));
         oneOf("views", "apply", "skip", "overwrite");
         oneOf("committed-reads", "true", "false");
         oneOf(OVERWRITE_MODE, "static", "dynamic");
         require(batchId < 0 || has("name"), "the option batch-id needs the option name");
-        require(!compare || has("name"), "the option compare needs the option name");
+        require(!"true".equals(get("compare")) || has("name"), "the option compare needs the option name");
         require(!has("overwrite") || !get("overwrite").isBlank(),
             "the option overwrite is empty. It must be all, written, or the ids of partitions");
     }

@@ -26,8 +26,8 @@ import org.slf4j.LoggerFactory;
 
 /**
  * The sink of a named job or of a stream. The store remembers its last commit, with the table, the overwrite and the
- * batch's number as the meta. A name's meta also has the number of rows, and with {@code compare} the sum of their
- * hashes; releases before 0.5.0 stored neither. The names, the meta and the hash are stored, and must not change.
+ * batch's number as the meta. A name's meta also has the number of rows and, unless {@code compare} is off, the sum of
+ * their hashes. Older metas may lack either. The names, the meta and the hash are stored, and must not change.
  *
  * <p>A transaction's id is NAME:RANDOM, or for a micro-batch NAME:TIME.RANDOM. That time tells a batch that Spark
  * repeats from another one with the same number. Only the driver remembers what a name's writes were like.
@@ -47,7 +47,7 @@ final class Sink {
     /** Where a second write under the name is no new run of a job: a stream's run, or a statement. "": nowhere. */
     private String scope = "";
     private Fingerprint fingerprint; // only in foreachBatch
-    private LogicalPlan query; // null: not found
+    private SteadyFields steady; // null: the query was not found
     private long place; // in the statement's text
     private String batchTime = ""; // as in the id, with its dot; "": not known
     private String lastBatchTime = "";
@@ -78,7 +78,7 @@ final class Sink {
         Sink sink = new Sink("once:" + id, false, options);
         V2WriteCommand statement = Execution.findStatement(write);
         if (statement != null) {
-            sink.query = statement.query();
+            sink.steady = new SteadyFields(statement.query());
             sink.findScope(statement, session);
         }
         return sink;
@@ -88,7 +88,7 @@ final class Sink {
         Origin origin = ((LogicalPlan) statement).origin();
         scope = Execution.runOf(session);
         if (!scope.isEmpty()) {
-            fingerprint = new Fingerprint(statement.query());
+            fingerprint = new Fingerprint(statement.query(), steady);
         } else if (origin.sqlText().isDefined() && origin.startIndex().isDefined()) {
             scope = sha256(origin.sqlText().get());
             place = (Integer) origin.startIndex().get();
@@ -186,8 +186,8 @@ final class Sink {
     }
 
     /**
-     * Before a batch is skipped. A stream repeats only its last one. A program that numbers its own batches may repeat
-     * them all.
+     * Before a batch is skipped. A stream repeats only its last one. With {@code compare=false}, a program that numbers
+     * its own batches may repeat them all.
      *
      * @throws IllegalStateException if its rows may be new
      */
@@ -204,6 +204,11 @@ final class Sink {
                 + "copy. Go back to the right checkpoint. Or, to load all that this one reads, even rows that "
                 + options.tableName() + " has already, run `chxa retire " + name + "`");
         }
+        if (batch < lastBatch && options.compare) {
+            throw new IllegalStateException(name + " has committed up to batch " + lastBatch + ", so batch " + batch
+                + " would be skipped, and its rows cannot be compared with the earlier ones. For new rows, use a "
+                + "larger batch-id or a new name. If the program repeats its batches, give the option compare=false");
+        }
         if (batch == lastBatch && !isStream && !idsOf(lastOverwrite).equals(idsOf(overwrite))) {
             throw new IllegalStateException(name + lastDeed() + " as batch " + batch + ", so this write is not a "
                 + "repeat of that one. Give each write of a batch its own name");
@@ -213,7 +218,9 @@ final class Sink {
         if (!changesNothing && !remember(checksum, false)) {
             throw new IllegalStateException(name + " belongs to another write of this stream or statement, so the "
                 + "rows of this one would be skipped. Give each write its own name"
-                + (fingerprint == null || options.has("batch-id") ? "" : ", and pass the batch's number as batch-id"));
+                + (fingerprint == null || options.has("batch-id") ? "" : ", and pass the batch's number as batch-id")
+                + (fingerprint == null || !options.compare ? ""
+                    : ". If this is a retry whose rows may differ, give the option compare=false"));
         }
     }
 
@@ -226,7 +233,8 @@ final class Sink {
             return true;
         }
         long[] own = fingerprint == null ? new long[] {place, place}
-            : new long[] {fingerprint.ofQuery(), fingerprint.ofRows(checksum)};
+            : new long[] {options.compare ? fingerprint.ofRows(checksum) : fingerprint.ofQuery(),
+                fingerprint.ofRows(checksum)};
         String key = String.join(" ", options.get("url"), name, Long.toString(options.batchId), scope);
         synchronized (SEEN) {
             long[] first = SEEN.merge(key, own, (old, same) -> commits ? own : old);
@@ -241,7 +249,7 @@ final class Sink {
      * After {@link #lastBatch}: checks that the rows of a named job's commit were not deleted since. Returns true if
      * only the rows can tell. The replay must then stage them, and call {@link #checkStaged}.
      *
-     * @throws IllegalStateException if they are gone
+     * @throws IllegalStateException if they are gone, or may be
      */
     boolean checkKept(ChxaClient client) throws ChxaException {
         if (lastId == null || isStream || options.has("batch-id") || options.acceptsDeleted) {
@@ -255,7 +263,7 @@ final class Sink {
         return false;
     }
 
-    /** @throws IllegalStateException if the table has none of the rows that the replay has staged */
+    /** @throws IllegalStateException if the table may lack rows that the replay has staged */
     void checkStaged(Transaction replay) throws ChxaException {
         judge(replay.checkRows(lastId));
     }
@@ -269,47 +277,50 @@ final class Sink {
                 + "a name");
         }
         if (!rows.equals("kept")) {
-            LOG.warn("some or all rows of {} may have been deleted since its commit", name);
+            throw new IllegalStateException("an earlier run has committed " + name + ", but some of its rows in "
+                + options.tableName() + " may have been deleted since, and nothing of this run was loaded. To leave "
+                + "the table as it is, give the option accept-deleted=true. To load again, delete the other rows of "
+                + "that run too, free the name with `chxa retire " + name + "`, and run again");
         }
     }
 
     /**
-     * Compares a replay with the last commit. Returns a sentence with both numbers of rows, or "" if one is not known.
+     * Compares a replay with the last commit: the sum of the hashes, or the number of rows if it has stored no sum.
      *
-     * @throws IllegalStateException if the rows differ, as far as the option compare asks
+     * @throws IllegalStateException if the rows differ, or cannot be compared
      */
-    String compare(long rows, long checksum) {
-        if (lastMeta.get("rows") == null) {
-            return "";
+    void compare(long rows, long checksum) {
+        if (!options.compare || !options.has("compare") && losesNothing(rows)) {
+            return;
         }
-        long earlier = lastMeta.number("rows");
         String hashes = lastMeta.text("row_hashes");
-        String numbers = "That run had " + earlier + " rows, and this one has " + rows;
-        boolean differs = earlier != rows || hashes != null && !hashes.equals(Long.toHexString(checksum));
-        if (options.compare ? differs : earlier != rows && rows > 0 && countMustHold()) {
-            throw new IllegalStateException("an earlier run has committed " + name + " with other rows, and nothing of "
-                + "this run was loaded. " + numbers + ". Use a new name for new rows, or give the option compare=false "
-                + "to keep the earlier rows. To replace those, "
-                + (lastOverwrite == null && earlier > 0 ? "delete them from " + options.tableName() + ", " : "")
+        boolean isKnown = lastMeta.get("rows") != null;
+        long earlier = lastMeta.number("rows");
+        if (!isKnown || earlier != rows || hashes != null && !hashes.equals(Long.toHexString(checksum))) {
+            throw new IllegalStateException("an earlier run has committed " + name
+                + (isKnown ? " with other rows" : " without noting its rows") + ", and nothing of this run was loaded. "
+                + (isKnown ? "That run had " + earlier + " rows, and this one has " + rows + ". " : "")
+                + "Use a new name for new rows, or give the option compare=false to keep the earlier rows. To replace "
+                + "those, " + (lastOverwrite == null && (earlier > 0 || !isKnown)
+                    ? "delete them from " + options.tableName() + ", " : "")
                 + "free the name with `chxa retire " + name + "`, and run again");
         }
-        return ". " + numbers;
     }
 
     /**
-     * A true replay must pass. Its values may differ, as with a load time, so only their number counts. Even that may
-     * differ in a sample, or in a micro-batch that Spark computes again. And a job that selects what
-     * its table lacks has no rows at all.
+     * A micro-batch that Spark computes again has the same input, even if it then gets other values. And a job that
+     * appends what its table lacks has no rows at its rerun.
      */
-    private boolean countMustHold() {
-        boolean isSameMicroBatch = !batchTime.isEmpty() && batchTime.equals(lastBatchTime);
-        return !options.has("compare") && !isSameMicroBatch && query != null && !new Fingerprint(query).rowsVary();
+    private boolean losesNothing(long rows) {
+        return !batchTime.isEmpty() && batchTime.equals(lastBatchTime) || rows == 0 && lastOverwrite == null;
     }
 
     /** The fields that the checksum covers, out of this many. Null: the tasks need no checksum. */
     int[] steadyFields(int count) {
-        return fingerprint != null ? fingerprint.steadyFields
-            : options.compare ? IntStream.range(0, count).toArray() : null;
+        if (fingerprint == null && !options.compare) {
+            return null;
+        }
+        return steady == null ? IntStream.range(0, count).toArray() : steady.places;
     }
 
     String meta(long batch, String overwrite, long rows, long checksum) {
