@@ -125,7 +125,7 @@ def test_records(engine, node, broker, feed, start_worker, classpath):
         topics=topic, errors__tolerance="all", errors__deadletterqueue__topic__name=f"{topic}-dead",
         errors__deadletterqueue__topic__replication__factor=1, errors__deadletterqueue__context__headers__enable="true",
         transforms="route", transforms__route__type="org.apache.kafka.connect.transforms.RegexRouter",
-        transforms__route__regex=".*", transforms__route__replacement="elsewhere",
+        transforms__route__regex=".*", transforms__route__replacement="elsewhere", sink__unknown__fields="fail",
     )
     until(lambda: engine.count(table) == 2, worker.log_tail, 100)
     seen = engine.query(f"SELECT * FROM {table} WHERE n = 1 FORMAT TSV").rstrip("\n").split("\t")
