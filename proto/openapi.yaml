@@ -1160,7 +1160,7 @@ paths:
                             `active`: its transaction is open. `ended`: its transaction has ended, but the client has not
                             sent ROLLBACK. `refused`: its BEGIN failed. `lost`: its native connection has closed.
                         xid: {type: string, nullable: true}
-                        expires_in_ms: {type: integer, description: When it is freed if nobody uses it.}
+                        expires_in_ms: {type: integer, description: From then on it may lose its place to a newer session. A lost one is freed then.}
         default: {$ref: "#/components/responses/Failed"}
     delete:
       tags: [cluster]

@@ -12,7 +12,7 @@
 static const struct table_column columns[] = {
     {"KEY", false, 0, 0},     {"NODE", false, 3, 0},     {"USER", false, 0, 0},
     {"STATE", false, 0, 0},   {"SESSION", false, 1, 36}, {"TRANSACTION", false, 2, 0},
-    {"FREE IN", false, 4, 0},
+    {"EXPIRES", false, 4, 0},
 };
 
 static void add_row(struct table *table, const char *node, const json_t *session)

@@ -49,13 +49,30 @@ static void read_option(const struct reader *reader, enum option_id id, bool tak
             set_option(reader, row, head->headers[i].value);
 }
 
+/* Refuses the native port's spelling of an option, which would be ignored. */
+static int check_query_parameters(const struct http_request *request, struct error *error)
+{
+    static const char parameter[] = "param_";
+    const struct http_head *head = http_request_head(request);
+    for (size_t i = 0; i < head->n_params; i++) {
+        const char *name = head->params[i].name;
+        if (chxa_has_prefix(name, parameter) &&
+            chxa_has_prefix(name + strlen(parameter), OPTION_PREFIX))
+            return error_set(error, CHXA_E_INVALID_REQUEST,
+                             "%.100s works only on the native port: over HTTP, send the option as "
+                             "a setting or a header, without param_",
+                             name);
+    }
+    return 0;
+}
+
 int request_options_read(const struct http_request *request, const char *own,
                          struct options *options, struct error *error)
 {
     const struct reader reader = {http_request_head(request), own, options, error};
     for (enum option_id id = 0; id < OPTION_COUNT; id++)
         read_option(&reader, id, id == OPTION_txn);
-    return error->code;
+    return error->code ? error->code : check_query_parameters(request, error);
 }
 
 /* Takes an entry of a SETTINGS clause if it is one of our options. Returns true if so, which

@@ -314,7 +314,13 @@ static void token_found(void *arg, int code, struct error *error)
 int insert_refuse_bare(const struct native_statement *statement, struct error *error)
 {
     if (insert_head_removes(statement->query.sql.data, statement->query.sql.len))
-        return sql_refuse_removal(error);
+        return error_set(error, CHXA_E_WRONG_STATE,
+                         "this statement has no transaction, so no row was removed: send BEGIN "
+                         "first. If you did, the client has lost that connection and its "
+                         "transaction. To run it at once, send it to ClickHouse's own port%s",
+                         node_of(statement)->config->implicit_transactions
+                             ? ", or without chxa_txn_required"
+                             : "");
     return error_set(
         error, CHXA_E_WRONG_STATE,
         "this INSERT has no transaction, and nothing was inserted. Send BEGIN TRANSACTION "

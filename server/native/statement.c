@@ -152,17 +152,23 @@ static bool may_pass(struct native_statement *statement, struct error *error)
     enum insert_kind kind = insert_head_kind(sql.data, sql.len, true);
     const struct connection *connection = statement->connection;
     struct coord *coord = connection->port->node.coord;
-    enum sql_removal removal =
-        kind == INSERT_KIND_OTHER
-            ? sql_judge_removal(sql.data, sql.len, &statement->options.own, error)
-            : REMOVAL_IS_WRITE;
+    const struct sql_loose loose = {.text = sql.data,
+                                    .len = sql.len,
+                                    .is_whole = true,
+                                    .names_txn = statement->options.own.txn != NULL,
+                                    .needs_txn = statement->options.own.txn_required != NULL,
+                                    .has_temporary = connection->has_temporary};
+    enum sql_verdict verdict =
+        kind == INSERT_KIND_OTHER ? sql_judge_loose(&loose, error) : LOOSE_IS_WRITE;
     /* A driver may have reconnected between its BEGIN and this DELETE or TRUNCATE. */
-    if (removal == REMOVAL_RUNS && insert_head_removes(sql.data, sql.len))
+    bool removes =
+        insert_head_removes(sql.data, sql.len) && !temporary_read(sql.data, sql.len, NULL);
+    if (removes && is_implicit(statement))
         return sql_orphans_check_removal(coord, statement->caller->login,
                                          statement->caller->address, connection->n_disowned,
                                          error) == 0;
-    if (removal != REMOVAL_IS_WRITE)
-        return removal == REMOVAL_RUNS;
+    if (!removes && verdict != LOOSE_IS_WRITE)
+        return verdict == LOOSE_RUNS;
     if (kind == INSERT_KIND_UNREADABLE) {
         const char *problem = insert_head_problem(sql.data, sql.len);
         error_set(error, CHXA_E_INVALID_QUERY,
@@ -172,7 +178,7 @@ static bool may_pass(struct native_statement *statement, struct error *error)
     } else if (statement->options.own.txn) {
         statement->txn = TXN_NAMED;
         memcpy(statement->xid, statement->options.own.txn, strlen(statement->options.own.txn) + 1);
-    } else if (asks_for_transaction(statement)) {
+    } else if (!removes && asks_for_transaction(statement)) {
         statement->txn = TXN_IMPLICIT;
         options_make_implicit(&statement->options.own);
     } else if (connection->has_temporary) {

@@ -75,6 +75,7 @@ bool temporary_start(struct native_statement *statement)
         .options = &statement->options.own,
         .database = statement->session.database,
         .xid = statement->xid,
+        .is_bound = statement->turn.is_bound,
         .ask = ask,
         .ask_arg = statement,
     };

@@ -330,14 +330,34 @@ static bool at_removing_command(struct reader reader)
             (at_word(&reader, "WHERE") || at_word(&reader, "IN")));
 }
 
-bool txn_statement_removes(const char *text, size_t len)
+/* True if the command UPDATE begins here, and not a column of that name. */
+static bool at_update(struct reader reader)
+{
+    if (!take_word(&reader, "UPDATE") || reader.token.kind == TOKEN_CHAR)
+        return false;
+    advance(&reader);
+    return take_char(&reader, '=') || take_char(&reader, '.');
+}
+
+bool txn_statement_changes_rows(const char *text, size_t len)
 {
     struct reader reader = reader_of(text, len);
-    if (insert_head_removes(text, len))
+    if (insert_head_removes(text, len) || at_word(&reader, "UPDATE") ||
+        (txn_statement_sort(text, len, true) == VERB_OTHER && !txn_statement_is_single(text, len)))
         return true;
     if (!take_word(&reader, "ALTER") || !take_word(&reader, "TABLE"))
         return false;
-    while (!at_end(&reader) && !at_removing_command(reader))
+    advance(&reader); /* the table may be called `update` */
+    while (!at_end(&reader) && !at_removing_command(reader) && !at_update(reader))
         advance(&reader);
     return !at_end(&reader);
+}
+
+bool txn_statement_keeps_tables(const char *text, size_t len)
+{
+    struct reader reader = reader_of(text, len);
+    bool keeps = take_word(&reader, "CREATE") ? !at_word(&reader, "OR")
+                 : take_word(&reader, "KILL") ? at_word(&reader, "QUERY")
+                                              : at_word(&reader, "CHECK");
+    return keeps && !has_parallel(&reader);
 }

@@ -61,7 +61,10 @@ void txn_statement_read(const char *text, size_t len, bool whole,
 enum txn_verb txn_statement_sort(const char *text, size_t len, bool whole);
 /* False if a server may find a second statement in the text, behind PARALLEL WITH. */
 bool txn_statement_is_single(const char *text, size_t len);
-/* True if the statement takes rows out of a table, whether or not a transaction can do that. */
-bool txn_statement_removes(const char *text, size_t len);
+/* True if the statement may remove or update stored rows, whether or not a transaction can do that. */
+bool txn_statement_changes_rows(const char *text, size_t len);
+/* True for a statement of VERB_OTHER that leaves all tables as they are: the CREATE of something new,
+ * CHECK, and KILL QUERY. */
+bool txn_statement_keeps_tables(const char *text, size_t len);
 
 #endif

@@ -37,7 +37,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     assert(insert_head_parse(text, size, &head, &error) != 0 || verb == VERB_INSERT);
     insert_head_clear(&head);
     error_clear(&error);
-    assert(!txn_statement_removes(text, size) || verb == VERB_INSERT || verb == VERB_OTHER);
+    assert(!txn_statement_changes_rows(text, size) || verb == VERB_INSERT || verb == VERB_OTHER);
     struct query_tables tables = {0};
     query_tables_add(&tables, text, size, any_name, NULL);
     query_tables_clear(&tables);

@@ -470,6 +470,7 @@ static bool passes_as_temporary(struct proxy *proxy)
         .options = &proxy->in.options,
         .database = taken->database ? taken->database : proxy->call->session.database,
         .xid = proxy->xid,
+        .is_bound = proxy->sql.is_bound,
         .caller = proxy->call->caller,
         .params = &params,
     };

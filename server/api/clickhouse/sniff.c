@@ -75,7 +75,7 @@ static bool try_insert(struct proxy *proxy, bool whole)
     }
     error_clear(&error);
     int code =
-        proxy->sql.is_bound && temporary_read(text, len, &head)
+        proxy_is_staged(proxy) && temporary_read(text, len, &head)
             ? 0
             : insert_head_parse_with(text, len, write_params_find, proxy->request, &head, &error);
     if (code == 0 && (whole || (head.source != INSERT_SELECT && head.data_begin < len)))
@@ -113,21 +113,33 @@ enum txn_verb proxy_read_verb(struct proxy *proxy, const char *text, size_t len,
     return statement->verb;
 }
 
-/* Takes a statement that is no INSERT, of a request whose INSERT would be staged. */
-static void take_other(struct proxy *proxy)
+/* Takes a statement that is no INSERT, of a request whose INSERT would be staged. Returns false if it
+ * needs more text. */
+static bool try_other(struct proxy *proxy, bool whole)
 {
+    const struct sql_loose loose = {
+        .text = buf_str(&proxy->text),
+        .len = proxy->text.len,
+        .is_whole = whole,
+        .names_txn = *proxy->xid != '\0',
+        .needs_txn = proxy->needs_txn,
+        .has_temporary = write_params_keep_session(proxy->call),
+    };
     struct error error = {0};
-    switch (sql_judge_removal(buf_str(&proxy->text), proxy->text.len, &proxy->in.options, &error)) {
-    case REMOVAL_RUNS:
+    switch (sql_judge_loose(&loose, &error)) {
+    case LOOSE_UNDECIDED:
+        return false;
+    case LOOSE_RUNS:
         proxy_forward(proxy);
         break;
-    case REMOVAL_IS_WRITE:
+    case LOOSE_IS_WRITE:
         try_insert(proxy, true);
         break;
-    case REMOVAL_REFUSED:
+    case LOOSE_REFUSED:
         proxy_answer_failure(proxy, &error);
         break;
     }
+    return true;
 }
 
 bool proxy_try_unbound(struct proxy *proxy, bool whole)
@@ -154,8 +166,7 @@ bool proxy_try_unbound(struct proxy *proxy, bool whole)
     }
     switch (kind) {
     case INSERT_KIND_OTHER:
-        take_other(proxy);
-        return true;
+        return try_other(proxy, whole);
     case INSERT_KIND_INSERT:
         if (proxy->bound_at == NULL)
             return try_insert(proxy, whole);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The rules for statements that take effect at once, although their client has a transaction in mind:
- * those on temporary tables, and those that remove rows outside BEGIN … COMMIT. See session.h.
+ * those on temporary tables, and those of a request that names or requires a transaction outside BEGIN … COMMIT. See session.h.
  */
 #include "op/session/session_state.h"
 
@@ -15,6 +15,18 @@
 
 #include <stdlib.h>
 #include <string.h>
+
+#define AT_ONCE_ADVICE                                                                             \
+    "To run it at once, send it without chxad's parameters and headers, such as chxa_txn and "     \
+    "chxa_txn_required, or to ClickHouse's own port"
+
+static void refuse_loose(struct error *error)
+{
+    error_set(error, CHXA_E_INVALID_REQUEST,
+              "this request names or requires a transaction, but a rollback could not undo its "
+              "statement, so it was not run. A transaction changes rows only with INSERT, DELETE, "
+              "TRUNCATE and DROP PARTITION. " AT_ONCE_ADVICE);
+}
 
 /* ---- temporary tables ---- */
 
@@ -86,8 +98,11 @@ void sql_temporary_check(struct coord *coord, const struct sql_write *write, acc
     const char *option = write->options->committed_reads;
     bool may_miss = coord->config->committed_reads || (option && strcmp(option, "1") == 0);
     struct error error = {0};
-    if (!session_has_target(write->session, write->head) &&
-        (write->head->verb == HEAD_DDL || coord->caps.drops_any_as_temporary))
+    bool is_lasting = !session_has_target(write->session, write->head) &&
+                      (write->head->verb == HEAD_DDL || coord->caps.drops_any_as_temporary);
+    if (is_lasting && !write->is_bound)
+        refuse_loose(&error);
+    else if (is_lasting)
         error_set(
             &error, CHXA_E_WRONG_STATE,
             SQL_IRREVERSIBLE_TEXT
@@ -117,26 +132,29 @@ void sql_temporary_check(struct coord *coord, const struct sql_write *write, acc
     }
 }
 
-/* ---- removals ---- */
+/* ---- outside BEGIN … COMMIT ---- */
 
-#define AT_ONCE_ADVICE                                                                             \
-    "To run it at once, send it without chxa_txn, chxa_txn_required and their headers, or to "     \
-    "ClickHouse's own port"
-
-enum sql_removal sql_judge_removal(const char *text, size_t len, const struct options *options,
-                                   struct error *error)
+enum sql_verdict sql_judge_loose(const struct sql_loose *loose, struct error *error)
 {
-    bool is_write = insert_head_removes(text, len);
-    if (!(options->txn || options->txn_required) || !txn_statement_removes(text, len) ||
-        (is_write && temporary_read(text, len, NULL)))
-        return REMOVAL_RUNS;
-    if (is_write)
-        return REMOVAL_IS_WRITE;
-    error_set(
-        error, CHXA_E_INVALID_REQUEST,
-        "this request names or requires a transaction, but a rollback could not undo its ALTER, so "
-        "no row was removed. Use DELETE, TRUNCATE or DROP PARTITION. " AT_ONCE_ADVICE);
-    return REMOVAL_REFUSED;
+    const char *text = loose->text;
+    size_t len = loose->len;
+    if (!loose->names_txn && !loose->needs_txn)
+        return LOOSE_RUNS;
+    enum txn_verb verb = txn_statement_sort(text, len, loose->is_whole);
+    if (verb == VERB_UNDECIDED)
+        return loose->names_txn ? LOOSE_UNDECIDED : LOOSE_RUNS;
+    struct insert_head head = {0};
+    bool may_be_temporary = temporary_read(text, len, &head);
+    bool is_temporary = head.verb == HEAD_TEMPORARY;
+    insert_head_clear(&head);
+    if (verb == VERB_READ || verb == VERB_SET || is_temporary ||
+        (loose->names_txn ? txn_statement_keeps_tables(text, len)
+                          : !txn_statement_changes_rows(text, len)))
+        return LOOSE_RUNS;
+    if (insert_head_removes(text, len) || (may_be_temporary && loose->has_temporary))
+        return LOOSE_IS_WRITE;
+    refuse_loose(error);
+    return LOOSE_REFUSED;
 }
 
 int sql_refuse_removal(struct error *error)

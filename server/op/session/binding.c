@@ -139,7 +139,7 @@ void binding_set_state(struct coord *coord, struct binding *binding, enum sql_st
     mem_replace(&binding->token, NULL);
 }
 
-/* Returns how long the session stays bound without use. */
+/* Returns how long an orphan stays without use, or how long another session is sure of its place. */
 static uint64_t lifetime_ms(const struct config *config, const struct binding *binding)
 {
     return binding->is_orphan ? config->idle_timeout_ms : config->retention_ms;
@@ -311,7 +311,7 @@ void sql_turn_staged(struct sql_turn *turn, bool overwrites)
 
 /* ---- after a restart ---- */
 
-/* Returns how long a restored session stays bound. Its marker is as old as the BEGIN, and the
+/* Returns the lifetime_ms that is left for a restored session. Its marker is as old as the BEGIN, and the
  * transaction may have run for long. A script also needs time to find the node again, whatever the
  * wall clock says. */
 static uint64_t time_left_ms(const struct config *config, const struct session_marker *marker)
@@ -505,8 +505,9 @@ void bindings_sweep(struct coord *coord, uint64_t now_ms)
         } else if (is_idle && !binding->has_place && n_placeless > PLACELESS_MAX) {
             n_placeless--;
             binding_expire(coord, binding, NULL, NULL);
-        } else if (is_idle && now_ms >= binding->expires_ms && n_expired++ < EXPIRED_PER_SWEEP) {
-            log_info("session freed: it was not used for too long", "xid=%s",
+        } else if (is_idle && binding->is_orphan && now_ms >= binding->expires_ms &&
+                   n_expired++ < EXPIRED_PER_SWEEP) {
+            log_info("session freed: its connection was lost long ago", "xid=%s",
                      binding->xid ? binding->xid : "-");
             binding_expire(coord, binding, NULL, NULL);
         }

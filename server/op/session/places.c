@@ -5,6 +5,7 @@
 #include "op/session/session_state.h"
 
 #include "base/clock.h"
+#include "base/log.h"
 #include "base/mem.h"
 #include "base/metrics.h"
 
@@ -25,8 +26,46 @@ static json_int_t places_of(const struct coord_sessions *sessions, const char *u
     return json_integer_value(json_object_get(sessions->places, user));
 }
 
-int place_check(const struct coord *coord, const struct binding *binding, struct error *error)
+/* True if the session is in use, so that it must not be freed: its client's next INSERT
+ * would go straight into its table. */
+static bool is_active(struct coord *coord, const struct binding *binding)
 {
+    return binding->n_turns || binding->is_newer ||
+           (binding->state != SQL_FAILED && binding_txn(coord, binding));
+}
+
+/* Returns the oldest session of that user (NULL: of any) that may lose its place; or NULL. */
+static struct binding *find_expired(struct coord *coord, const char *user)
+{
+    uint64_t now_ms = clock_monotonic_ms();
+    struct binding *binding;
+    TAILQ_FOREACH (binding, &coord->sessions->active, link)
+        if (binding->has_place && now_ms >= binding->expires_ms && !is_active(coord, binding) &&
+            (user == NULL || strcmp(user, user_of(binding)) == 0))
+            break;
+    return binding;
+}
+
+/* Frees expired sessions until the user has a place, if there are enough of them. */
+static void make_room(struct coord *coord, const char *user)
+{
+    while (!coord->not_ready) {
+        bool has_all =
+            (uint64_t)places_of(coord->sessions, user) >= coord->config->sessions_per_user_max;
+        if (!has_all && coord->sessions->n_places < PLACES_MAX)
+            return;
+        struct binding *expired = find_expired(coord, has_all ? user : NULL);
+        if (expired == NULL)
+            return;
+        log_info("session freed: a newer one needs its place", "xid=%s",
+                 expired->xid ? expired->xid : "-");
+        binding_expire(coord, expired, NULL, NULL);
+    }
+}
+
+int place_find(struct coord *coord, const struct binding *binding, struct error *error)
+{
+    make_room(coord, user_of(binding));
     json_int_t n = places_of(coord->sessions, user_of(binding));
     if ((uint64_t)n >= coord->config->sessions_per_user_max)
         return error_set(error, CHXA_E_BUSY,
@@ -64,14 +103,6 @@ static bool is_chosen(const struct binding *binding, const struct sql_choice *ch
     return sql_state_is_bound(binding->state) &&
            (choice->user == NULL || strcmp(choice->user, user_of(binding)) == 0) &&
            (choice->key == NULL || chxa_has_prefix(binding->key, choice->key));
-}
-
-/* True if the session is in use, so that an operator must not free it: its client's next INSERT
- * would go straight into its table. */
-static bool is_active(struct coord *coord, const struct binding *binding)
-{
-    return binding->n_turns || binding->is_newer ||
-           (binding->state != SQL_FAILED && binding_txn(coord, binding));
 }
 
 static json_t *binding_json(struct coord *coord, const struct binding *binding)

@@ -115,6 +115,7 @@ struct sql_write {
     const struct options *options;
     const char *database; /* the current one */
     const char *xid;      /* of its transaction; "": it has none */
+    bool is_bound;
     /* To ask the session: on its native connection, or else with this caller and these URL parameters. */
     coord_ask *ask;
     void *ask_arg;
@@ -129,11 +130,24 @@ bool sql_write_is_temporary(const struct sql_write *write);
 void sql_temporary_check(struct coord *coord, const struct sql_write *write, access_cb *done,
                          void *arg);
 
-enum sql_removal { REMOVAL_RUNS, REMOVAL_IS_WRITE, REMOVAL_REFUSED };
-/* Judges a whole statement of a free session that is no INSERT. Sets the error if it is refused. */
-enum sql_removal sql_judge_removal(const char *text, size_t len, const struct options *options,
-                                   struct error *error);
-/* Sets the error for a REMOVAL_IS_WRITE that has no transaction. */
+/* A statement of a free session that is no INSERT. */
+struct sql_loose {
+    const char *text;
+    size_t len;
+    bool is_whole;      /* otherwise it is a read, and more text follows */
+    bool names_txn;     /* so the rules of BEGIN apply, except that it may create something */
+    bool needs_txn;     /* an INSERT in its place would be refused, so it may change no row */
+    bool has_temporary; /* its session may have temporary tables */
+};
+enum sql_verdict {
+    LOOSE_UNDECIDED, /* more text is needed */
+    LOOSE_RUNS,
+    LOOSE_IS_WRITE, /* it goes the way of an INSERT, as between BEGIN and COMMIT */
+    LOOSE_REFUSED,
+};
+/* Lets it change rows at once only where an INSERT would. Sets the error if it is refused. */
+enum sql_verdict sql_judge_loose(const struct sql_loose *loose, struct error *error);
+/* Sets the error for a removal over HTTP that requires a transaction, and has none. */
 int sql_refuse_removal(struct error *error);
 
 /* ---- native connections ----
@@ -253,7 +267,7 @@ void bindings_open(struct coord *coord);
 void bindings_restore(struct coord *coord, const struct session_markers *markers);
 /* Rolls back the open transactions of an earlier process's sessions. Returns how many remain. */
 size_t bindings_abort_open(struct coord *coord);
-/* Keeps the transactions of running statements alive, and frees the sessions that have expired. */
+/* Keeps the transactions of running statements alive, and frees the orphans that have expired. */
 void bindings_sweep(struct coord *coord, uint64_t now_ms);
 /* Returns the set of the xids whose records a session may still read (a new object). */
 json_t *bindings_xids(const struct coord *coord);

@@ -110,8 +110,10 @@ void strays_forget(struct coord_sessions *sessions, const struct sql_news *freed
 
 /* ---- places.c ---- */
 
-/* Checks that the binding's user may bind one more session. BUSY: a limit is reached. */
-int place_check(const struct coord *coord, const struct binding *binding, struct error *error);
+/* Checks that the binding's user may bind one more session, and frees an expired one if that takes it.
+ * Time alone frees none, because the rest of its script would go straight into its tables. BUSY: a limit
+ * is reached. */
+int place_find(struct coord *coord, const struct binding *binding, struct error *error);
 /* Makes the binding count against the limits, or no longer. */
 void place_set(struct coord_sessions *sessions, struct binding *binding, bool has_place);
 void places_collect_metrics(void *coord);

@@ -140,7 +140,7 @@ static void ask_for_place(struct statement *statement, const struct sql_request 
     else if (binding->session_id == NULL)
         binding->session_id = chxa_text_repair(request->session_id, SHOWN_ID_BYTES_MAX);
     if (had_place ||
-        (!request->is_stranger && place_check(coord, binding, &statement->op.error) == 0))
+        (!request->is_stranger && place_find(coord, binding, &statement->op.error) == 0))
         place_set(coord->sessions, binding, true);
 }
 

@@ -1,15 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """Transactions in SQL: what each event does to a session and its transaction."""
 
-import os
-import time
-
 import pytest
 
 import servers
 from clickhouse_http import ask
 from fixtures import sqlite as store_name  # noqa: F401
 from rest import Client, until
+from skipping import Skipping
 from sql_session import SESSION_IS_LOCKED, Session, insert, keys, markers
 
 COLUMNS = "k UInt32, s String"
@@ -273,18 +271,20 @@ def test_a_node_without_its_store_knows_its_sessions(engine, start_node, table):
     assert keys(engine, table) == [2]
 
 
-@pytest.mark.slow
-def test_a_session_is_freed_after_the_retention(engine, start_node, table):
-    node = start_node(engine, "sqlite", retention_ms=1000)
-    alive = Session(node).begin()
-    Session(node).begin().fails("BEGIN")
-    until(lambda: len(markers(engine)) == 1)
-    alive.run(insert(table, 1))
+def test_time_frees_no_session_until_its_place_is_needed(engine, start_node, table):
+    node = start_node(engine, "sqlite", kind=Skipping, retention_ms=600_000, sessions_per_user_max=2)
+    oldest, paused = Session(node).begin(), Session(node).begin()
+    node.skip(100_000)
+    until(lambda: not Client(node.url).list(unfinished=1).ok()["transactions"])
+    node.idle(601)
+    for statement in f"TRUNCATE TABLE {table}", insert(table, 1):
+        paused.fails(statement)
+    assert len(markers(engine)) == 2
+    Session(node).begin().run(insert(table, 2))
+    oldest.fails("COMMIT", "no transaction")
+    assert Session(node).send("BEGIN").status == 503
+    paused.fails(insert(table, 3))
     assert keys(engine, table) == []
-    os.utime(markers(engine)[0], (time.time() - 10**7,) * 2)
-    node.kill()
-    node.start()
-    until(lambda: markers(engine) == [])
 
 
 def test_a_blocked_commit_keeps_the_session(engine, store_name, start_node, table):

@@ -269,13 +269,71 @@ def test_no_row_is_removed_outside_the_transaction(shop, port):
         client.begin(f"x{number}").ok(201)
         job.run(removal, chxa_txn=f"x{number}").fails(removal, "send BEGIN first", **REQUIRED)
     for command in "DETACH PARTITION 1", "DROP PART '1_0_0_0'", "(DELETE WHERE 1)", "REPLACE PARTITION 1 FROM stage":
-        job.fails(f"ALTER TABLE orders {command}", "no row was removed", chxa_txn="x0")
+        job.fails(f"ALTER TABLE orders {command}", "could not undo", chxa_txn="x0")
     job.run("CREATE TABLE more AS stage", "ALTER TABLE more ADD COLUMN part UInt8", **REQUIRED)
     client.rollback("x2").ok()
     assert shop.ids() == OLD
     client.commit("x0").ok()
-    job.run(REMOVALS[1])
+    job.run(*((REMOVALS[1],) if port == "http" else ("BEGIN", REMOVALS[1], "COMMIT")))
     assert shop.ids() == [3]
+
+
+def test_a_driver_that_has_lost_its_transaction_removes_no_row(shop):
+    job = shop.job("native").run("BEGIN")
+    job.driver.disconnect()
+    for removal in REMOVALS:
+        job.fails(removal, "no row was removed", "send BEGIN first", "ClickHouse's own port")
+    job.fails(REMOVALS[2], "send BEGIN first", chxa_overwrite="all")
+    job.run(TEMPORARY, "INSERT INTO tmp SELECT 1, 1", "TRUNCATE TABLE tmp", "TRUNCATE TEMPORARY TABLE tmp")
+    job.fails(REMOVALS[2], "send BEGIN first")
+    assert shop.ids() == OLD
+    job.run("BEGIN", REMOVALS[0], "COMMIT")
+    Job(shop.engine.server, "http", shop.engine.database).run(REMOVALS[1])
+    assert shop.ids() == [3]
+
+
+UPDATES = (
+    "ALTER TABLE stage UPDATE day = 9 WHERE 1 SETTINGS mutations_sync = 1",
+    "ALTER TABLE {db}.stage ADD COLUMN more UInt8, UPDATE `day` = 9 WHERE 1",
+    "UPDATE stage SET day = 9 WHERE 1",
+    "CREATE TABLE other AS stage PARALLEL WITH TRUNCATE TABLE stage",
+)
+DDL = (
+    f"CREATE OR REPLACE TABLE stage ({COLUMNS}) {PLAIN}",
+    "DROP TABLE stage",
+    "DROP TABLE {db}.stage",
+    "EXCHANGE TABLES stage AND orders",
+    "ALTER TABLE stage DROP COLUMN day",
+)
+
+
+@ports
+def test_a_request_that_names_a_transaction_obeys_its_rules(shop, port):
+    job, named = shop.job(port, user="keeper"), {"chxa_txn": "x"}
+    client = Client(shop.node.url, headers={"X-ClickHouse-User": "keeper"})
+    shop.admin(STAGE)
+    client.begin("x").ok(201)
+    for statement, settings in *((each, named) for each in UPDATES + DDL), *((each, REQUIRED) for each in UPDATES):
+        job.fails(statement.format(db=shop.engine.database), "could not undo", "without chxad's", **settings)
+    assert job.select("SELECT sum(day) FROM stage", **named) == ["2"]
+    job.run("SET max_threads = 1", "CREATE TABLE more AS stage", "CHECK TABLE stage", TEMPORARY, **named)
+    job.run("ALTER TABLE tmp UPDATE day = 1 WHERE id = 1", "ALTER TABLE more ADD COLUMN `update` UInt8", **REQUIRED)
+    job.run("DROP TABLE tmp", "INSERT INTO more SELECT 1, 7, 0", **named)
+    client.commit("x").ok()
+    job.run(UPDATES[0])
+    assert (job.select("SELECT sum(day) FROM stage"), shop.ids("more")) == (["18"], [7])
+
+
+def test_no_option_is_dropped_for_its_spelling(shop):
+    job, insert = shop.job(), "INSERT INTO orders VALUES (1, 4)"
+    job.fails(insert, "without param_", param_chxa_overwrite="all")
+    job.run("BEGIN").fails(insert, "without param_", param_chxa_overwrite="all")
+    shop.client.begin("x").ok(201)
+    table = shop.engine.table("orders")
+    shop.client.write("x", f"INSERT INTO {table} VALUES (1, 4)", param_chxa_overwrite="all").fails("INVALID_REQUEST")
+    assert shop.ids() == OLD
+    job.run(insert, chxa_overwrite="all")
+    assert shop.ids() == [4]
 
 
 # ---- retries ----
