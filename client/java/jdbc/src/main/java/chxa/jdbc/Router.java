@@ -57,9 +57,8 @@ final class Router {
             connection.withoutSending(() -> official.send(settings));
             return ofRows.apply(atAnyNode(work, () -> delete(work, sql, settings)));
         }
-        if (!Effect.changesRows(sql)) { // the node would refuse that, and strict=false asks to run it
-            settings.setOption(Links.TRANSACTION_REQUIRED, "1"); // in case the node sees an INSERT where we see none
-        }
+        // The guard is for an INSERT that we have not recognized. With it, the node would refuse to change rows.
+        settings.setOption(Links.TRANSACTION_REQUIRED, Effect.changesRows(sql) ? null : "1");
         if (effect == Effect.NONE) {
             return connection.atHome(Repeat.ALWAYS, () -> official.send(settings));
         }
