@@ -489,6 +489,34 @@ paths:
         "307": {$ref: "#/components/responses/ToOwner"}
         default: {$ref: "#/components/responses/Failed"}
 
+  /v1/transactions/{xid}/check-reload:
+    parameters:
+      - {$ref: "#/components/parameters/Xid"}
+    post:
+      tags: [transactions]
+      operationId: checkReload
+      summary: Fails with EMPTY_RELOAD if the commit of an open transaction would only remove rows somewhere
+      description: >-
+        Send it after the last write. It fails if a partition that an overwrite names has rows and gets none, or if an
+        overwrite of `all` would empty its table. TRUNCATE and DROP PARTITION always pass. While batched writes are not
+        staged yet, the response may be BUSY.
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                inserts: {type: boolean, description: "The client meant to insert. So it also fails if the transaction has a DELETE, and no row."}
+                every_partition: {type: boolean, description: An overwrite of `all` counts as naming each partition.}
+      responses:
+        "200":
+          description: It would not.
+          content: {application/json: {schema: {type: object}}}
+        "307": {$ref: "#/components/responses/ToOwner"}
+        default: {$ref: "#/components/responses/Failed"}
+
   /v1/transactions/{xid}/resolve:
     parameters:
       - {$ref: "#/components/parameters/Xid"}

@@ -200,6 +200,22 @@ json_t *overwrite_partitions(const struct chxa_record *record, const struct chxa
     return ids;
 }
 
+void overwrite_add_filled(json_t *ids, const struct chxa_record *record,
+                          const struct chxa_target *table)
+{
+    add_table(ids, record, table, NULL);
+    for (size_t i = 0; i < record->n_writes; i++) {
+        const struct chxa_write *entry = &record->writes[i];
+        for (size_t j = 0; is_same_table(&entry->target, table) && j < entry->sent.n; j++) {
+            const struct chxa_share *share = &entry->sent.items[j];
+            overwrite_ids_add(ids, share->partitions ? share->partitions : "");
+            for (void *at = json_object_iter(share->views); at;
+                 at = json_object_iter_next(share->views, at))
+                overwrite_ids_add(ids, member_text(share->views, json_object_iter_key(at)));
+        }
+    }
+}
+
 bool overwrite_has_rows_in(const struct chxa_write *entry, const char *list)
 {
     json_t *ids = mem_made(json_object());

@@ -57,6 +57,10 @@ int overwrite_check(const struct chxa_record *record, struct error *error);
 int overwrite_check_kept(const struct chxa_record *record, const json_t *names,
                          struct error *error);
 
+/* Adds the partitions in which the table gets rows. For a Distributed one, these are those of its
+ * shards' tables and of their views. */
+void overwrite_add_filled(json_t *ids, const struct chxa_record *record,
+                          const struct chxa_target *table);
 /* True if the entry, or one of its shares, has rows for a partition of the list, or may have. */
 bool overwrite_has_rows_in(const struct chxa_write *entry, const char *list);
 /* True if the commit would replace some partitions of the entry's table, and append none of the

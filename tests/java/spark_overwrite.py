@@ -57,17 +57,18 @@ def test_refused_before_the_first_task(spark, days):
 
 
 def test_modes(spark, days, new):
-    table = days.in_catalog(spark)
+    table, none = days.in_catalog(spark), new.where("false")
     ways = {
-        "save": (lambda: days.save(new, "overwrite"), ALL, WRITTEN),
+        "save": (lambda: days.save(new, "overwrite", allow_empty="true"), ALL, WRITTEN),
         "SQL": (lambda: spark.sql(f"INSERT OVERWRITE {table} VALUES (1, 'new')"), ALL, WRITTEN),
         "insertInto": (lambda: new.write.insertInto(table, overwrite=True), ALL, WRITTEN),
         "overwritePartitions": (lambda: new.writeTo(table).overwritePartitions(), WRITTEN, WRITTEN),
         "dynamic option": (lambda: days.save(new, "overwrite", partitionOverwriteMode="DYNAMIC"), WRITTEN, WRITTEN),
-        "static option": (lambda: days.save(new, "overwrite", partitionOverwriteMode="static"), ALL, ALL),
+        "static": (lambda: days.save(new, "overwrite", partitionOverwriteMode="static", allow_empty="true"), ALL, ALL),
+        "all": (lambda: days.save(new, "overwrite", overwrite="all"), ALL, ALL),
         "named": (lambda: days.save(new, "overwrite", overwrite="1"), WRITTEN, WRITTEN),
-        "no rows": (lambda: days.save(new.where("false"), "overwrite"), [], OLD),
-        "named, no rows": (lambda: days.save(new.where("false"), "overwrite", overwrite="2"), OLD[:1], OLD[:1]),
+        "no rows": (lambda: days.save(none, "overwrite", allow_empty="true"), [], OLD),
+        "named, no rows": (lambda: days.save(none, "overwrite", overwrite="2", allow_empty="true"), OLD[:1], OLD[:1]),
     }
     for name, (write, *results) in ways.items():
         for mode, result in zip(("static", "dynamic"), results):
@@ -75,6 +76,19 @@ def test_modes(spark, days, new):
             days.refill()
             write()
             assert days.rows() == result, (name, mode)
+
+
+def test_no_partition_is_emptied_by_mistake(days, new):
+    for rows, ids in ((new.where("false"), "1"), (new, "1,2"), (new.where("false"), "all")):
+        with fails("EMPTY_RELOAD", "allow-empty=true"):
+            days.save(rows, "overwrite", overwrite=ids)
+    with fails("would empty partition 2", "overwrite=all"):
+        days.save(new, "overwrite")
+    assert days.rows() == OLD
+    days.save(new, "overwrite", overwrite="1,9")
+    assert days.rows() == WRITTEN
+    days.save(new.union(new.selectExpr("2L n", "s")), "overwrite")
+    assert days.rows() == [["1", "new"], ["2", "new"]]
 
 
 def test_failure_keeps_the_old_rows(spark, days, new):
@@ -87,7 +101,7 @@ def test_failure_keeps_the_old_rows(spark, days, new):
 
 
 def test_replay_replaces_nothing(days, new):
-    days.save(new, "overwrite", name="day")
+    days.save(new, "overwrite", name="day", overwrite="all")
     days.refill()
     days.save(new, "overwrite", name="day")
     for mode, more in ("overwrite", {"overwrite": "1"}), ("append", {}):
@@ -103,7 +117,7 @@ def test_another_overwrite_is_no_repeat_of_the_batch(days, new):
         with fails("once:loop has overwritten 1,3 as batch 0", "its own name"):
             days.save(new.limit(0), mode, name="loop", batch_id=0, **more)
     assert days.rows() == WRITTEN
-    days.save(new.limit(0), "overwrite", name="loop", batch_id=1, overwrite="2")
+    days.save(new.limit(0), "overwrite", name="loop", batch_id=1, overwrite="2", allow_empty="true")
     assert days.rows() == ALL
 
 

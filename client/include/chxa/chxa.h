@@ -135,6 +135,7 @@ enum chxa_error_code {
     CHXA_ERR_OWNER_UNAVAILABLE = -45,
     /* rows are outside the partitions that the transaction overwrites */
     CHXA_ERR_OUTSIDE_OVERWRITE = -46,
+    CHXA_ERR_EMPTY_RELOAD = -47,
 
     /* no connection to any node that could serve this; nothing was sent */
     CHXA_ERR_UNREACHABLE = -100,

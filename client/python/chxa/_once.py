@@ -146,6 +146,7 @@ def transaction(
     *,
     compare: bool = True,
     accept_deleted: bool = False,
+    allow_empty: bool = False,
     quorum: int = 0,
     copies: int = 0,
     copies_min: int = 0,
@@ -159,11 +160,15 @@ def transaction(
     The end of the block then raises WriteIdReused if this run's rows differ, unless `compare` is false.
     It also does if committed rows may have been deleted since, unless `accept_deleted` is true.
 
+    Unless `allow_empty` is true, the end raises EmptyReload if an overwrite would empty a partition that it names, or
+    its whole table, or if the inserts after a delete have no rows.
+
     Without a name, each run commits its rows. None is refused, because it may be a name that went missing.
     """
     node = as_node(client)
     if isinstance(name, EllipsisType):
         unnamed = _Unnamed(node, quorum)
+        unnamed._allow_empty = allow_empty
         unnamed._begin(None, batch, compact, timeout_seconds, (copies, copies_min), {})
         return unnamed
     xid = as_id("the name", name, NAME_LENGTH_MAX)
@@ -181,5 +186,6 @@ def transaction(
     if first and first["sink"] != sink and first["state"] != "Aborted":
         raise errors.WrongState(f"another client has a transaction {xid}, which is {first['state']}: use another name")
     txn = _Attempt(node, f"{xid}:{epoch}" if first else xid, sink, epoch, quorum, name)
+    txn._allow_empty = allow_empty
     txn._begin(None, batch, compact, timeout_seconds, (copies, copies_min), {})
     return txn

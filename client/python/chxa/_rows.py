@@ -37,6 +37,7 @@ class Rows:
     digest: str = ""  # once all chunks were read: the SHA-256 of the context, the statement and the chunks
     failure: Exception | None = None  # why they could not be read
     maybe_staged: bool = False  # the answer to an attempt was lost
+    is_removal: bool = False  # its statement deletes
     is_query: bool = False  # ClickHouse computes the rows, and may keep the user's session busy for hours
 
     def without_rows(self) -> Rows:
@@ -101,7 +102,7 @@ def deleting(table: str, condition: str | bytes, cluster: str | None = None) -> 
     if cluster is not None:
         encoded = b"ON CLUSTER %b WHERE %b" % (_literal(cluster.encode()), encoded)
     text = b"INSERT INTO %b SETTINGS chxa_delete = %b FORMAT TabSeparated\n" % (table.encode(), _literal(encoded))
-    return Rows(table, None, None, lambda: iter((text,)), is_query=True)
+    return Rows(table, None, None, lambda: iter((text,)), is_removal=True, is_query=True)
 
 
 def bind(client: HttpClient | None, sql: str, parameters: Parameters) -> tuple[str | bytes, dict[str, str]]:

@@ -66,6 +66,10 @@ class SinkTransaction(Transaction):
             raise errors.Misuse(f"the offsets of {self.xid} were changed after the prepare")
         return self._sent
 
+    def _means_to_insert(self) -> bool:
+        """A batch of changes may well have only deletes."""
+        return False
+
     def _committed(self) -> None:
         super()._committed()
         self._parent.offsets = self._sent
@@ -103,7 +107,13 @@ class Sink:
         self._last: SinkTransaction | None = None
 
     def transaction(
-        self, offsets: Any = None, *, batch: bool = False, compact: bool = False, timeout_seconds: float | None = None
+        self,
+        offsets: Any = None,
+        *,
+        allow_empty: bool = False,
+        batch: bool = False,
+        compact: bool = False,
+        timeout_seconds: float | None = None,
     ) -> SinkTransaction:
         """Begins the next transaction. `offsets` is any JSON value; None keeps the sink's."""
         if self._last is not None and self._last._phase not in (Phase.COMMITTED, Phase.ROLLED_BACK):
@@ -115,6 +125,7 @@ class Sink:
             f"{self.name}:{self.epoch}:{next(self._numbers)}",
             copy.deepcopy(self.offsets) if offsets is None else offsets,
         )
+        txn._allow_empty = allow_empty
         # Its record may go early: the checkpoint tells whether it was committed.
         txn._begin(txn.offsets, batch, compact, timeout_seconds, self._copies, {"X-Chxa-Retention": "checkpoint"})
         self._last = txn

@@ -92,6 +92,7 @@ class Transaction(Writer):
         self._sink, self._quorum = sink, quorum
         self._phase = Phase.OPEN
         self._prepared = self._entered = False
+        self._allow_empty = False  # the commit may remove rows, and put none in their place
         self._write_ids = itertools.count(1)
         self._writes: set[tuple[str, str]] = set()  # id and digest of each insert that has returned
         self._begun: tuple[Json, Mapping[str, str]] | None = None  # body and headers; a replay has none
@@ -288,7 +289,32 @@ class Transaction(Writer):
             )
         if self._phase is Phase.OPEN and self._may_have_workers():
             self._collect_from_workers()
+        if self._phase is Phase.OPEN and not self.replay and not self._allow_empty:
+            self._check_reload()
         return {"meta": json.loads(json.dumps(self._meta(), allow_nan=False))}
+
+    def _means_to_insert(self) -> bool:
+        """A worker's insert without rows leaves no trace."""
+        return self._inserts or self._may_have_workers()
+
+    def _check_reload(self) -> None:
+        if not self._removes and not self._may_have_workers():
+            return
+        way_out = "If the source is meant to have no such rows, begin the transaction with allow_empty=True"
+        try:
+            self._node.post(f"transactions/{self.xid}/check-reload", {"inserts": self._means_to_insert()})
+        except (errors.WrongState, errors.TxnNotFound):
+            pass  # the prepare or the commit says what has become of it
+        except errors.EmptyReload as error:
+            error.args = (f"{error.args[0]}. {way_out}",)
+            raise
+        except errors.RouteNotFound as error:  # a node of the previous release
+            record = self._node.find(self.xid) or {}
+            removes = self._removes or record.get("overwrites") or record.get("deletes")
+            only_deletes = record.get("deletes") and not record.get("overwrites")
+            if removes and not (only_deletes and (record["rows"] or not self._means_to_insert())):
+                error.args = (f"this chxad cannot check that {self.xid} leaves no day empty: upgrade it. {way_out}",)
+                raise
 
     def _expect(self, verb: str, *phases: Phase) -> None:
         if self._phase not in phases:

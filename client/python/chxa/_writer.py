@@ -42,10 +42,11 @@ def _overwrite_value(partitions: str | Iterable[str | int]) -> str:
     return ",".join(ids)
 
 
-def _removes_rows(client: HttpClient, settings: Settings) -> bool:
+def _removes_rows(client: HttpClient | None, settings: Settings) -> bool:
     """Whether an insert overwrites or deletes. It must then be sent even without rows."""
-    has_header = any(name.lower() in ("x-chxa-overwrite", "x-chxa-delete") for name in client.headers)
-    given = {**client.params, **(settings or {})}
+    headers, parameters = (client.headers, client.params) if client else ({}, {})
+    has_header = any(name.lower() in ("x-chxa-overwrite", "x-chxa-delete") for name in headers)
+    given = {**parameters, **(settings or {})}
     return has_header or any(given.get(name) is not None for name in ("chxa_overwrite", "chxa_delete"))
 
 
@@ -68,6 +69,7 @@ class Writer:
         self._held = held  # by the session of the transaction's client, at the begin
         self._compare = True  # a replay needs the digests of its rows
         self._lock = threading.Lock()
+        self._inserts = self._removes = False  # it has tried to, even without rows
         self._running = 0  # inserts
         self._unsettled: set[str] = set()  # ids of the writes that have raised, and whose rows may be staged
 
@@ -97,6 +99,7 @@ class Writer:
                 settings=in_session,
             )
         )
+        self._inserts = True
         if rows.count or _removes_rows(client, settings):
             self._write(rows, settings, write_id)
         return RowCount(rows.count or 0)
@@ -132,6 +135,7 @@ class Writer:
         write_id: str | None = None,
     ) -> RowCount:
         """Stages a pyarrow Table."""
+        self._inserts = True
         self._write(_rows.arrow(self._client(), table, arrow_table, database), settings, write_id)
         return RowCount(arrow_table.num_rows)
 
@@ -162,6 +166,7 @@ class Writer:
 
         Only ClickHouse can count these rows, so the result is None in a replay and for a batched write.
         """
+        self._inserts = True
         with _rows.raw(table, column_names, insert_block, fmt, compression) as rows:
             self._write(rows, settings, write_id)
         return None if rows.count is None else RowCount(rows.count)
@@ -181,6 +186,7 @@ class Writer:
         It waits as long as the transaction lasts, whatever the client's time-outs are. A replay compares the
         statement, does not run it, and returns None.
         """
+        self._inserts = True
         rows = _rows.selected(table, column_names, select)
         self._write(rows, _with_parameters(settings, parameters), write_id)
         return None if rows.count is None else RowCount(rows.count)
@@ -228,6 +234,8 @@ class Writer:
         client = self._node.connect()
         database = self._held["database"][0] if "database" in self._held else client and client.database
         rows.context = repr((database, sorted((k, str(v)) for k, v in (settings or {}).items())))
+        if rows.is_removal or _removes_rows(client, settings):
+            self._removes = True
         with self._counted():
             write_id = self._admit(given_id)
             try:

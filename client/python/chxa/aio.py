@@ -179,11 +179,22 @@ class Sink:
         return self._sink.offsets
 
     def transaction(
-        self, offsets: Any = None, *, batch: bool = False, compact: bool = False, timeout_seconds: float | None = None
+        self,
+        offsets: Any = None,
+        *,
+        allow_empty: bool = False,
+        batch: bool = False,
+        compact: bool = False,
+        timeout_seconds: float | None = None,
     ) -> _Beginning[SinkTransaction]:
         async def begin() -> SinkTransaction:
             txn = await _in_thread(
-                self._sink.transaction, offsets, batch=batch, compact=compact, timeout_seconds=timeout_seconds
+                self._sink.transaction,
+                offsets,
+                allow_empty=allow_empty,
+                batch=batch,
+                compact=compact,
+                timeout_seconds=timeout_seconds,
             )
             return SinkTransaction(txn)
 
@@ -196,6 +207,7 @@ def transaction(
     *,
     compare: bool = True,
     accept_deleted: bool = False,
+    allow_empty: bool = False,
     quorum: int = 0,
     copies: int = 0,
     copies_min: int = 0,
@@ -213,6 +225,7 @@ def transaction(
             name,
             compare=compare,
             accept_deleted=accept_deleted,
+            allow_empty=allow_empty,
             quorum=quorum,
             copies=copies,
             copies_min=copies_min,

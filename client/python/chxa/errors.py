@@ -279,6 +279,12 @@ class OutsideOverwrite(Error):
     code, retryable, outcome_known = "OUTSIDE_OVERWRITE", False, True
 
 
+class EmptyReload(Error):
+    """The commit would remove rows and put none in their place."""
+
+    code, retryable, outcome_known = "EMPTY_RELOAD", False, True
+
+
 class Unreachable(Error):
     """No node that could serve this can be reached."""
 

@@ -11,7 +11,7 @@
  *   load_select.c   sends an INSERT … SELECT, which needs none
  *   load_overwrite.c  --overwrite
  *   load_condition.c  --delete, --delete-from
- *   load_count.c    --min-rows
+ *   load_count.c    --min-rows, and reloads without rows
  *   load_report.c   errors and notes
  *   load_preview.c  --dry-run
  */
@@ -105,8 +105,10 @@ int load_select(struct load *load);
 
 int load_preview(struct load *load);
 
-/* Once all rows are read: refuses fewer than --min-rows, and warns of a load that only removes rows. */
+/* Once all rows are read: refuses fewer than --min-rows, or none for a --delete. */
 int load_count_check(struct load *load);
+/* For an open overwrite that gives a partition no rows: refuses it if that has any now. */
+int load_count_check_emptied(struct load *load);
 
 /* No file has this write id. */
 #define LOAD_OVERWRITE_ID "overwrite:table"

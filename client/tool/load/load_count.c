@@ -1,52 +1,64 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A load with too few rows, as from a pipe whose first command has failed: --min-rows refuses it, and
- * with --overwrite or --delete, a load without any row gets a warning.
+ * Refuses a load with too few rows, as from a pipe whose first command has failed: fewer than
+ * --min-rows, or none in the place of rows that --overwrite or --delete removes.
  */
 #include "client/tool/ask.h"
 #include "client/tool/text.h"
 #include "load.h"
 #include "proto/text.h"
 
-/* Says what the commit of a load without rows would remove; NULL: nothing. */
-static const char *loss_of(const struct tool_options *options)
+static const char way_out[] = "if the source is meant to have no such rows, give --min-rows 0";
+
+static bool may_be_empty(const struct tool_options *options)
 {
-    const char *partitions = options->overwrite;
-    if (options->delete_where)
-        return "only deletes (in the tables of views, only with --delete-from)";
-    if (partitions == NULL || strcmp(partitions, "written") == 0)
-        return NULL;
-    if (strcmp(partitions, "all") == 0)
-        return "empties the whole table";
-    return tool_printf("empties partition%s %s", strchr(partitions, ',') ? "s" : "", partitions);
+    return options->min_rows.given && options->min_rows.value == 0;
 }
 
-static void warn_if_emptying(const struct load *load)
+static int refuse(struct load *load, const struct chxa_error *error)
 {
-    const char *loss = loss_of(load->tool->options);
-    if (loss && load->rows_read == 0 && !load->tool->options->min_rows.given)
-        tool_complain("warning: the load has no rows, so its commit %s. --min-rows 1 refuses "
-                      "such a load; --min-rows 0 allows it without this warning",
-                      loss);
-}
-
-int load_count_check(struct load *load)
-{
-    uint64_t least = load->tool->options->min_rows.value;
-    if (chxa_has_prefix(load->state, "Commit")) /* an earlier run has decided */
-        return TOOL_OK;
-    warn_if_emptying(load);
-    if (load->rows_read >= least)
-        return TOOL_OK;
     load->must_start_over = true;
-    struct chxa_error error = {.code = CHXA_ERR_CLICKHOUSE_REJECTED}; /* as for all bad input */
-    snprintf(error.message, sizeof error.message, "the load has %s row%s, but --min-rows is %s",
-             text_count(load->rows_read), load->rows_read == 1 ? "" : "s", text_count(least));
     if (load->tool->document)
-        json_object_set_new(load->tool->document, "error", ask_error_json(&error));
-    tool_complain("%s", error.message);
+        json_object_set_new(load->tool->document, "error", ask_error_json(error));
+    tool_complain("%s", error->message);
+    if (error->code == CHXA_ERR_EMPTY_RELOAD)
+        tool_complain("%s", way_out);
     if (*load->past)
         tool_complain("%s stays prepared: chxa rollback %s%s ends it", load->xid,
                       chxa_dashes(load->xid), load->xid);
     return TOOL_FAILED;
+}
+
+int load_count_check(struct load *load)
+{
+    const struct tool_options *options = load->tool->options;
+    uint64_t least = options->min_rows.value;
+    struct chxa_error error = {.code = CHXA_ERR_CLICKHOUSE_REJECTED}; /* as for all bad input */
+    if (chxa_has_prefix(load->state, "Commit")) /* an earlier run has decided */
+        return TOOL_OK;
+    if (load->rows_read < least) {
+        snprintf(error.message, sizeof error.message, "the load has %s row%s, but --min-rows is %s",
+                 text_count(load->rows_read), load->rows_read == 1 ? "" : "s", text_count(least));
+        return refuse(load, &error);
+    }
+    if (load->rows_read || options->delete_where == NULL || may_be_empty(options))
+        return TOOL_OK;
+    error = (struct chxa_error){.code = CHXA_ERR_EMPTY_RELOAD,
+                                .message = "the load has no rows, so its commit would only delete"};
+    return refuse(load, &error);
+}
+
+int load_count_check_emptied(struct load *load)
+{
+    struct chxa_error error;
+    json_t *answer = NULL;
+    if (may_be_empty(load->tool->options) ||
+        ask(load->tool, load->owner_url, "POST", ask_txn_path(load->xid, "/check-reload"),
+            tool_keep_json(json_object()), &answer, &error) == TOOL_OK)
+        return TOOL_OK;
+    if (error.code == CHXA_ERR_EMPTY_RELOAD)
+        return refuse(load, &error);
+    tool_complain("a partition gets no rows, and chxad does not say whether it has any; %s",
+                  way_out);
+    return ask_failed(load->tool, load->xid, &error);
 }

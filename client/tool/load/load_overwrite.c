@@ -331,6 +331,20 @@ static int report(struct survey *survey)
     return TOOL_OK;
 }
 
+/* True if a partition that the user has named gets no rows. For all: if none gets any. */
+static bool may_empty(const struct survey *survey)
+{
+    json_t *source = json_object_iter_value(json_object_iter(survey->tables)), *counts = NULL;
+    const char *id = NULL;
+    bool has_filled = false, has_empty = false;
+    json_object_foreach (source, id, counts) {
+        bool is_filled = json_integer_value(json_array_get(counts, NEW_ROWS)) > 0;
+        has_filled = has_filled || is_filled;
+        has_empty = has_empty || !is_filled;
+    }
+    return survey->ids ? has_empty : !has_filled;
+}
+
 int load_overwrite_show(struct load *load)
 {
     if (load->tool->options->overwrite == NULL)
@@ -352,5 +366,6 @@ int load_overwrite_show(struct load *load)
     each_write(&survey, count_new);
     choose_ids(&survey);
     each_write(&survey, count_old);
-    return report(&survey);
+    rc = report(&survey);
+    return rc == TOOL_OK && may_empty(&survey) ? load_count_check_emptied(load) : rc;
 }

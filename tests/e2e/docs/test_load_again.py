@@ -94,3 +94,7 @@ def test_airflow(engine, ida, node, cents):
     for _ in range(2):
         dag["load_orders"](ds="2026-12-25")
         assert cents() == [1, 2, 10, 11]
+    amounts.clear()
+    with pytest.raises(ValueError, match="no orders"):
+        dag["load_orders"](ds="2026-12-25")
+    assert cents() == [1, 2, 10, 11]

@@ -70,7 +70,7 @@ def test_a_refused_delete_leaves_the_transaction_open(client, cents):
 
 @pytest.mark.slow
 def test_other_ways(engine, ida, node, client, cents):
-    with chxa.transaction(client, "no-rows") as txn:
+    with chxa.transaction(client, "no-rows", allow_empty=True) as txn:
         txn.insert("orders", [], settings={"chxa_delete": "cents = 1"})
         txn.prepare()
         assert ([engine.count(name) for name in txn.audit().values()], cents()) == ([0], OLD)

@@ -36,7 +36,7 @@ def test_the_daily_job_of_the_page(engine, node):
         txn.insert_df("orders", page["corrected"])
     assert amounts() == [1, 11]
 
-    with chxa.transaction(client, "empty") as txn:
+    with chxa.transaction(client, "empty", allow_empty=True) as txn:
         for wrong in ([], ["all"], ["1,2"], b"1"):
             with pytest.raises(errors.Misuse):
                 txn.overwrite("orders", wrong)
@@ -48,7 +48,7 @@ def test_the_daily_job_of_the_page(engine, node):
             txn.overwrite("orders", "all")
     assert amounts() == [11]
 
-    with chxa.transaction(client, "no-rows") as txn:
+    with chxa.transaction(client, "no-rows", allow_empty=True) as txn:
         assert txn.insert_df("orders", frame(christmas), settings={"chxa_overwrite": "20261225"}) == 0
     assert amounts() == []
 
@@ -62,6 +62,6 @@ def test_an_overwriting_insert_without_rows_empties_the_day(engine, node, way):
     places = {"setting": settings, "parameter": client.params, "header": client.headers}
     places[way]["X-Chxa-Overwrite" if way == "header" else "chxa_overwrite"] = "1"
     for _ in range(2):  # the second is a replay
-        with chxa.transaction(client, f"empty-{way}") as txn:
+        with chxa.transaction(client, f"empty-{way}", allow_empty=True) as txn:
             assert txn.insert("t", [], settings=settings) == 0
     assert engine.rows(f"SELECT day FROM {table}") == [["2"]]

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""chxa load --min-rows, and the warning for an overwrite without rows."""
+"""chxa load --min-rows."""
 
 import pytest
 
@@ -19,11 +19,7 @@ def test_an_empty_pipe(engine, node, client):
     assert "has 0 rows" in chxa(*guarded, "--dry-run", exit=1).err
     assert held(engine, table) == old(1, 2, 3) and client.list(unfinished=1).ok()["transactions"] == []
     chxa(*guarded, input=rows(1, 1))
-
-    assert "warning: the load has no rows, so its commit empties partition 2." in chxa(*load, "2").err
-    assert "empties the whole table" in chxa(*load, "all", "--dry-run").err
-    assert "warning" not in chxa(*load, "written").err + chxa(*load, "3", "--min-rows", 0).err
-    assert held(engine, table) == {(1, 1): 3}
+    assert held(engine, table) == {(1, 1): 3} | old(2, 3)
 
 
 @pytest.mark.slow

@@ -56,7 +56,7 @@ def test_refusals_and_a_load_without_rows(load, cents):
     assert "session_timezone" in load([10], *DAY, "--setting", "session_timezone=Asia/Tokyo", exit=1).err
     load([10], *DAY, "--dry-run")
     assert cents() == OLD
-    assert "only deletes" in load([], "--delete", "cents = {n:UInt8}", "--setting", "param_n=3").err
+    load([], "--delete", "cents = {n:UInt8}", "--setting", "param_n=3", "--min-rows", 0)
     assert cents() == [1, 2, 4]
 
 
@@ -100,7 +100,7 @@ def test_each_table_of_a_view_needs_an_option(engine, ida, node, load, cents, tm
     assert (cents(), daily(), sales()) == ([1, 2, 20], 20, 30)
     load([40], *DAY, "--views-skip")
     assert (cents(), daily(), sales()) == ([1, 2, 40], 20, 30)
-    assert "only with --delete-from" in load([], *DAY, *one).err  # no view fills a table
+    load([], *DAY, *one, "--min-rows", 0)  # no view fills a table
     assert (cents(), daily(), sales()) == ([1, 2], 0, 30)
 
 

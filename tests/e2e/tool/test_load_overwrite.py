@@ -27,7 +27,7 @@ def test_a_day_is_loaded_again(engine, node, client, tmp_path):
     assert client.list(state="Committed").ok()["transactions"] == client.list(unfinished=1).ok()["transactions"] == []
     assert held(engine, table) == old(1, 2, 3)
 
-    done = chxa(*load, "--overwrite", "1,2,7", "--txn", "day", "--prepare-only")
+    done = chxa(*load, "--overwrite", "1,2,7", "--min-rows", 0, "--txn", "day", "--prepare-only")
     assert [" ".join(line.split()[1:]) for line in done.out.splitlines()[1:4]] == ["1 3 5", "2 3 0", "7 0 0"]
     for other in ((), ("--overwrite", "1")):
         assert "was begun with" in chxa(*load, *other, "--txn", "day", exit=5).err

@@ -176,6 +176,16 @@ public final class Transaction {
         }
     }
 
+    /**
+     * Throws {@code EMPTY_RELOAD} if an {@link #overwrite} would empty a partition that it names, or its whole table, as after a
+     * failed export. Call it after the last write. It changes nothing.
+     *
+     * @param everyPartition whether {@code all} counts as naming each partition
+     */
+    public void checkReload(boolean everyPartition) throws ChxaException {
+        client.call(ownerUrl, "POST", path() + "/check-reload", "{\"every_partition\": " + everyPartition + "}");
+    }
+
     /** Repeats the begin, which starts the idle time anew. */
     public void keepAlive() throws ChxaException {
         HttpExchange.Answer answer = client.within(this).request("PUT", path(), options).send(ownerUrl);

@@ -70,6 +70,11 @@ final class ChxaTable implements SupportsWrite {
         return new ChxaWrite(this, all, info, session);
     }
 
+    /** False: the write comes from {@code save()} or {@code start()}. */
+    boolean isInCatalog() {
+        return catalog != null;
+    }
+
     void requireCurrentOptions(SQLConf session, LogicalWriteInfo info, boolean overwrites) {
         if (catalog != null) {
             catalog.requireCurrent(session, info.options(), overwrites);

@@ -66,7 +66,7 @@ final class ChxaWrite implements SupportsOverwrite, SupportsDynamicOverwrite {
                 Sink sink = options.has("name") ? Sink.ofName(options, this, session) : null;
                 Casts casts = new Casts(session, false);
                 Job job = new Job(options, table.fieldsOf(this, info.schema(), casts), casts,
-                    overwrite(saysDynamic || sessionIsDynamic), sink);
+                    overwrite(saysDynamic || sessionIsDynamic), guard(), sink);
                 job.rehearse();
                 return job;
             }
@@ -76,7 +76,7 @@ final class ChxaWrite implements SupportsOverwrite, SupportsDynamicOverwrite {
                 Options.require(!options.has("name"),
                     "a stream is known by its checkpoint: leave out the option name, or use foreachBatch");
                 return new Job(options, info.schema(), new Casts(session, true), overwrite(saysDynamic),
-                    Sink.ofStream(options, info.queryId()));
+                    Job.Guard.NONE, Sink.ofStream(options, info.queryId()));
             }
 
             @Override
@@ -96,6 +96,17 @@ final class ChxaWrite implements SupportsOverwrite, SupportsDynamicOverwrite {
             && !isDynamic(session);
         Options.require(!takesAll || !isDynamic(Execution.originOf(session)),
             CatalogOptions.staleText(SESSION_MODE, "overwrite"));
+    }
+
+    /** PySpark drops an option that is None, so a save() without one may have been meant for a single day. */
+    private Job.Guard guard() {
+        if (options.allowsEmpty) {
+            return Job.Guard.NONE;
+        }
+        if (options.has("overwrite")) {
+            return Job.Guard.NAMED;
+        }
+        return table.isInCatalog() ? Job.Guard.NONE : Job.Guard.EVERY;
     }
 
     /** Null: nothing. */

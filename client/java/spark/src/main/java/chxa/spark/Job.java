@@ -40,6 +40,7 @@ final class Job implements BatchWrite, StreamingWrite {
     private final StructType schema;
     private final Casts casts;
     private final String overwrite; // null: it appends
+    private final Guard guard;
     private final Sink sink; // null: each run commits
     private final ChxaClient client;
     private final List<String> writes = new ArrayList<>();
@@ -49,15 +50,19 @@ final class Job implements BatchWrite, StreamingWrite {
     private long lastBatch = -1; // that the sink has committed
     private boolean stagesReplay; // only for the node to look for these rows in the table
 
+    /** The partitions that an overwrite must not empty. */
+    enum Guard { NONE, NAMED, EVERY }
+
     private interface Request {
         Json send() throws ChxaException;
     }
 
-    Job(Options options, StructType schema, Casts casts, String overwrite, Sink sink) {
+    Job(Options options, StructType schema, Casts casts, String overwrite, Guard guard, Sink sink) {
         this.options = options;
         this.schema = schema;
         this.casts = casts;
         this.overwrite = overwrite;
+        this.guard = guard;
         this.sink = sink;
         ChxaClient.Builder builder = options.client();
         if (sink != null && sink.isStream) {
@@ -228,6 +233,7 @@ final class Job implements BatchWrite, StreamingWrite {
             rollBack();
             return;
         }
+        checkReload();
         Transaction ending = transaction;
         LOG.info("preparing {} with {} writes into {}", ending.id(), writes.size(), options.tableName());
         String meta = sink == null ? meta() : sink.meta(batch, overwrite, rows, checksum);
@@ -252,6 +258,25 @@ final class Job implements BatchWrite, StreamingWrite {
                                 : "The next run finds out, and doubles nothing") + ". " + e.getMessage(), e);
         }
         LOG.info("committed {}", ending.id());
+    }
+
+    private void checkReload() {
+        if (guard == Guard.NONE || overwrite == null || overwrite.equals("written")) {
+            return;
+        }
+        try {
+            transaction.checkReload(guard == Guard.EVERY);
+        } catch (ChxaException e) {
+            if (e.code() != ErrorCode.EMPTY_RELOAD && e.code() != ErrorCode.ROUTE_NOT_FOUND) {
+                throw failure(e);
+            }
+            String cause = e.code() == ErrorCode.EMPTY_RELOAD ? e.getMessage()
+                : "this chxad cannot check that no partition is left empty, so upgrade it";
+            String all = guard == Guard.EVERY ? ". Name the partitions in the option overwrite, or give overwrite=all"
+                : "";
+            throw new UncheckedIOException("cannot overwrite " + options.tableName() + ": " + cause + all
+                + ". If the source is meant to have no such rows, give the option allow-empty=true", e);
+        }
     }
 
     /** @throws IllegalStateException if an operator has given up rows of it */

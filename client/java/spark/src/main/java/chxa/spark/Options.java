@@ -21,7 +21,7 @@ final class Options implements Serializable {
     private static final Logger LOG = LoggerFactory.getLogger("chxa.spark.retries");
     private static final List<String> OWN = List.of("url", "table", "user", "password", "quorum", "compact", "views",
         "name", "compare", "accept-deleted", "batch-id", "overwrite", "write-bytes", "copies", "copies-min",
-        "committed-reads");
+        "committed-reads", "allow-empty");
     /** Spark passes these on. So it does its internal ones, which begin with two underscores. */
     private static final List<String> SPARKS = List.of("checkpointlocation", "queryname", OVERWRITE_MODE);
     private static final String NAME = "([^.`]+|`(?:[^`\\\\]|\\\\.)+`)";
@@ -38,6 +38,7 @@ final class Options implements Serializable {
     final boolean compact;
     final boolean compare;
     final boolean acceptsDeleted;
+    final boolean allowsEmpty;
     final int writeBytes;
     /** -1: none. */
     final long batchId;
@@ -65,6 +66,7 @@ final class Options implements Serializable {
         compact = "true".equals(oneOf("compact", "true", "false"));
         compare = !"false".equals(oneOf("compare", "true", "false")) && has("name");
         acceptsDeleted = "true".equals(oneOf("accept-deleted", "true", "false"));
+        allowsEmpty = "true".equals(oneOf("allow-empty", "true", "false"));
         oneOf("views", "apply", "skip", "overwrite");
         oneOf("committed-reads", "true", "false");
         oneOf(OVERWRITE_MODE, "static", "dynamic");

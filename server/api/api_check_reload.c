@@ -1,0 +1,43 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * /v1/transactions/{xid}/check-reload: refuses an open transaction whose commit would remove rows and
+ * put none in their place (op/write/empty_reload.h).
+ */
+#include "api/api_private.h"
+
+#include "op/write/empty_reload.h"
+#include "proto/member.h"
+
+#include <string.h>
+
+static void checked(void *arg, int code, struct error *error)
+{
+    if (code)
+        api_answer_error(arg, code, "%s", error_message(error));
+    else
+        api_answer_json(arg, 200, json_object());
+}
+
+static void record_read(void *arg, const struct coord_reply *reply)
+{
+    struct api_call *call = arg;
+    const struct chxa_record *record = reply->record;
+    const struct empty_reload_question question = {.inserts = member_true(call->body, "inserts"),
+                                                   .every_partition =
+                                                       member_true(call->body, "every_partition")};
+    if (reply->code)
+        api_answered(call, reply);
+    else if (!access_owns(call->caller, record->user))
+        api_answer_error(call, CHXA_E_ACCESS_DENIED, "another user has begun %s", call->xid);
+    else if (record->state != CHXA_INITIALIZED)
+        api_answer_error(call, CHXA_E_WRONG_STATE, "%s is not open", call->xid);
+    else if (strcmp(record->owner, call->api->config->node) != 0)
+        api_answered(call, &(struct coord_reply){.code = CHXA_E_NOT_OWNER, .record = record});
+    else
+        empty_reload_check(call->api->coord, call->xid, question, checked, call);
+}
+
+void api_check_reload(struct api_call *call)
+{
+    coord_get(call->api->coord, call->xid, record_read, call);
+}

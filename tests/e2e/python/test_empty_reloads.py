@@ -1,0 +1,126 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A reload whose source has failed changes nothing: in Python, and with `chxa load`."""
+
+import pickle
+
+import pytest
+
+from days import COLUMNS, LAYOUT, deleter, held, make, old, rows, staged
+from python_package import chxa, connect, engine_name, library, store_name  # noqa: F401
+from tool import Tool
+
+errors = chxa.errors
+
+
+def load(node, table, *options, data=b"", status=0):
+    words = ("load", "--user", "admin", "-t", table.replace("`", ""), "--format", "TSV", *options)
+    return Tool(node.url)(*words, input=data, exit=status).err
+
+
+def reload(node, table, partitions, data=b"", views=None, **options):
+    with chxa.transaction(chxa.Node(node.url, user="admin"), **options) as txn:
+        txn.overwrite(table, partitions, views=views)
+        txn.raw_insert(table, None, data, fmt="TSV")
+
+
+@pytest.mark.both_pairs
+def test_the_tool(engine, node, client):
+    table = make(engine, "t", "ReplicatedMergeTree")
+    for options, data, cause in (
+        (["--overwrite", "1", "--txn", "day"], b"", "empty partition 1 of"),
+        (["--overwrite", "1,2", "--min-rows", "1"], rows(1, 1), "empty partition 2 of"),
+        (["--overwrite", "all", "--dry-run"], b"", "would empty partition"),
+        (["--delete", "day = 1"], b"day\trun\tk\n", "would only delete"),
+    ):
+        said = load(node, table, *options, data=data, status=1)
+        assert cause in said
+        assert "--min-rows 0" in said
+    load(node, table, "--overwrite", "written")
+    assert held(engine, table) == old(1, 2, 3)
+    assert client.list(unfinished=1).ok()["transactions"] == []
+    load(node, table, "--overwrite", "1,9", "--txn", "day", data=rows(1, 1))  # 9 has no old rows either
+    load(node, table, "--overwrite", "2", "--min-rows", "0")
+    assert held(engine, table) == {(1, 1): 3} | old(3)
+    load(node, table, "--delete", "day = 3", "--min-rows", "0")
+    load(node, table, "--overwrite", "all", data=rows(2, 2))
+    assert held(engine, table) == {(2, 2): 3}
+
+
+@pytest.mark.parametrize("batch", [False, True])
+def test_python(engine, node, batch):
+    table, client = make(engine, "t"), connect(node.url, engine, username="admin")
+    empty = library("pandas").DataFrame({"day": [], "run": [], "k": []})
+
+    def delete(insert, **options):
+        with chxa.transaction(client, batch=batch, **options) as txn:
+            txn.delete("t", "day = 3")
+            insert(txn)
+
+    for attempt in (
+        lambda: reload(node, table, [1], batch=batch, name="day"),
+        lambda: reload(node, table, [1, 2], rows(1, 1), batch=batch),
+        lambda: reload(node, table, "all", batch=batch),
+        lambda: delete(lambda txn: txn.insert_df("t", empty)),
+        lambda: delete(lambda txn: txn.raw_insert("t", None, "day,run,k\n", fmt="CSVWithNames")),
+        lambda: delete(lambda txn: pickle.loads(pickle.dumps(txn)).insert_df("t", empty)),
+    ):
+        with pytest.raises(errors.EmptyReload, match="allow_empty=True"):
+            attempt()
+    assert held(engine, table) == old(1, 2, 3)
+    reload(node, table, [1, 9], rows(1, 1), batch=batch, name="day")
+    reload(node, table, [2], batch=batch, allow_empty=True)
+    delete(lambda txn: txn.raw_insert("t", None, rows(1, 3, n=1), fmt="TSV"))
+    assert held(engine, table) == {(1, 1): 3, (3, 1): 1}
+    delete(lambda txn: txn.insert_df("t", empty), allow_empty=True)
+    with chxa.transaction(client) as txn:
+        txn.delete("t", "day = 1")
+    assert held(engine, table) == {}
+
+
+def test_the_tables_of_views(engine, node):
+    source, odd = engine.make("source", COLUMNS, "ENGINE = Null"), make(engine, "odd")
+    kept = make(engine, "kept")
+    for name, to, where in (("v", odd, "k % 2"), ("w", kept, "1")):
+        engine.query(f"CREATE MATERIALIZED VIEW {engine.table(name)} TO {to} AS SELECT * FROM {source} WHERE {where}")
+    with pytest.raises(errors.EmptyReload, match="partition 2"):
+        reload(node, source, [1, 2], rows(1, 1), "overwrite")
+    reload(node, source, [1], rows(1, 1, n=1), "overwrite")  # a view may leave all rows out
+    assert [held(engine, odd), held(engine, kept)] == [old(2, 3), {(1, 1): 1} | old(2, 3)]
+
+
+def test_a_replica_that_lacks_the_day(engine, node):
+    path = f"ENGINE = ReplicatedMergeTree('/empty/{engine.name}/{engine.database}', '{{}}') {LAYOUT}"
+    here, there = (engine.make(name, COLUMNS, path.format(name)) for name in ("here", "there"))
+    engine.query(f"SYSTEM STOP FETCHES {here}")
+    engine.query(f"INSERT INTO {there} VALUES (1, 0, 0)")
+    engine.query(f"SYSTEM SYNC REPLICA {here} PULL")
+    with pytest.raises(errors.EmptyReload):
+        reload(node, here, [1])
+    assert engine.count(there) == 1
+
+
+def test_the_request(engine, node):
+    admin = deleter(node.url)
+    xid = staged(admin, make(engine, "t"), "all", rows(1, 1, 2))
+
+    def check(body=None):
+        return admin.request("POST", admin.path(xid, "check-reload"), body)
+
+    check().ok()
+    check(b'{"every_partition": true}').fails("EMPTY_RELOAD")
+    admin.rollback(xid).ok()
+    check().fails("WRONG_STATE")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("engine_name", ["25.8"])
+def test_on_shards(start_shards):
+    shards = start_shards()
+    table, node = shards.make("t", COLUMNS, LAYOUT, key="k"), shards.nodes[0]
+    load(node, table, data=rows(0, 1, 2, n=1, first=1))  # only the other shard has rows
+    assert "partition 2" in load(node, table, "--overwrite", "1,2", data=rows(1, 1, n=1), status=1)
+    with pytest.raises(errors.EmptyReload), chxa.transaction(chxa.Node(node.url, user="admin")) as txn:
+        txn.delete(table, "day = 2")
+        txn.raw_insert(table, None, b"", fmt="TSV")
+    reload(node, table, [1, 9], rows(1, 1, n=1))
+    assert held(shards.engines[0], table) == {(1, 1): 1, (2, 0): 1}
