@@ -463,7 +463,7 @@ paths:
       operationId: checkRows
       summary: Whether the rows of a committed load have been deleted since; it changes nothing
       description: >-
-        The result is always `kept` for an overwrite, a DELETE, a stream's sink, a commit before 0.5.0, and a table
+        The result is always `kept` for a DELETE, a stream's sink, a commit before 0.5.0, and a table
         whose TTL may have removed some rows. While a running DELETE may take them, the response is BUSY. With `same_bytes`, a `DEFAULT
         now()` does not prevent the comparison.
       requestBody:

@@ -49,7 +49,7 @@ static void load_read(void *arg, const struct coord_reply *reply)
         api_answered(call, reply);
     else if (record->state != CHXA_COMMITTED)
         api_answer_error(call, CHXA_E_WRONG_STATE, "%s is not committed", record->xid);
-    else if (record->attached == NULL || chxa_record_removes(record))
+    else if (record->attached == NULL || record->deletes)
         judged(call, 0, NULL, REUSED_RETRY);
     else if (question.repeat && !access_owns(call->caller, record->user))
         judged(call, 0, NULL, REUSED_SPLIT);

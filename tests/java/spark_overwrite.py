@@ -103,10 +103,10 @@ def test_failure_keeps_the_old_rows(spark, days, new):
 def test_replay_replaces_nothing(days, new):
     days.save(new, "overwrite", name="day", overwrite="all")
     days.refill()
-    days.save(new, "overwrite", name="day")
+    days.save(new, "overwrite", name="day", accept_deleted="true")
     for mode, more in ("overwrite", {"overwrite": "1"}), ("append", {}):
         with fails("once:day has overwritten all", "another name"):
-            days.save(new, mode, name="day", **more)
+            days.save(new, mode, name="day", accept_deleted="true", **more)
     assert days.rows() == OLD
 
 

@@ -127,8 +127,10 @@ def test_a_replay_after_other_rows_were_deleted(spark, target):  # noqa: F811
     assert target.staged_rows() == 210, "the replay has not staged its rows"
 
 
-def test_the_replay_of_an_overwrite_does_not_look(spark, target):  # noqa: F811
+def test_the_replay_of_an_overwrite_looks_too(spark, target):  # noqa: F811
     target.save(numbers(spark, 100), "overwrite", name="day")
-    target.save(numbers(spark, 10), "overwrite")
     target.save(numbers(spark, 100), "overwrite", name="day")
-    target.has_exactly(10)
+    target.engine.query(f"TRUNCATE TABLE {target.table}")
+    with fails("truncated", "accept-deleted"):
+        target.save(numbers(spark, 100), "overwrite", name="day")
+    target.has_exactly(0)

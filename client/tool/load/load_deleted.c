@@ -118,7 +118,7 @@ int load_deleted_look(struct load *load)
     const struct tool_options *options = load->tool->options;
     const char *rows = "";
     if (strcmp(load->state, "Committed") != 0 || options->accept_deleted || options->sink ||
-        options->overwrite || options->delete_where)
+        options->delete_where)
         return TOOL_OK;
     int rc = ask_rows(load, NULL, &rows);
     load->needs_rows = strcmp(rows, "unstaged") == 0 && !has_named_pipe(load);

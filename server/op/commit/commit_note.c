@@ -103,7 +103,7 @@ static json_t *note_table(const struct commit *commit, const struct commit_table
 static bool is_named_load(const struct chxa_record *record)
 {
     const char *xid = record->parent ? record->parent : record->xid;
-    if (record->checkpointed || record->copy_of || chxa_record_removes(record))
+    if (record->checkpointed || record->copy_of || record->deletes)
         return false;
     if (record->sink)
         return chxa_has_prefix(record->sink, ADVICE_LOAD_PREFIX);

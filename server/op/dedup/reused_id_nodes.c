@@ -31,7 +31,7 @@ struct round {
     const char *repeat;
     json_t *branches; /* those that are not judged yet */
     bool seen[REUSED_N_VERDICTS];
-    bool has_parts, overwrites, is_load, has_same_bytes;
+    bool has_parts, overwrites, deletes, is_load, has_same_bytes;
     /* About the current root or branch */
     struct chxa_record record; /* without its writes */
     json_t *note;
@@ -65,6 +65,7 @@ static void set_current(struct coord *coord, struct round *round, const struct c
 {
     const struct reused_id_question question = {record, note, round->repeat, round->has_same_bytes};
     round->overwrites |= chxa_record_removes(record);
+    round->deletes |= record->deletes;
     round->has_parts |= record->total_parts != 0;
     chxa_record_copy(record, &round->record);
     round->note = json_incref(note);
@@ -264,11 +265,11 @@ static void next_branch(struct op *op)
 }
 
 /* Reports the verdict on all rows. An INSERT that only removed rows is never a new run, and neither
- * is a load that removed any or stored none. */
+ * is a load that has a DELETE or stored none. */
 static void reused_id_nodes_finished(struct op *op, int code)
 {
     struct round *round = (struct round *)op;
-    round->seen[REUSED_RETRY] |= round->is_load ? round->overwrites || !round->has_parts
+    round->seen[REUSED_RETRY] |= round->is_load ? round->deletes || !round->has_parts
                                                 : round->overwrites && !round->has_parts;
     round->done(round->arg, code, &op->error, reused_id_sum(round->seen));
 }

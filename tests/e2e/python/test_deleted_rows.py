@@ -86,13 +86,41 @@ def test_a_ttl(job, engine, rule, is_added):
     assert "deleted" not in daily.stores([])
 
 
+@pytest.mark.both_pairs
+@pytest.mark.parametrize("definition", [PLAIN, REPLICATED], ids=["plain", "replicated"])
+def test_an_overwrite_whose_rows_are_gone(engine, node, definition):
+    table, row = engine.make("t", COLUMNS, definition), f"{DAY},1\n"
+
+    def python(**options):
+        with chxa.transaction(chxa.Node(node.url, user="admin"), "day", **options) as txn:
+            txn.overwrite(table, ["210012"])
+            txn.raw_insert(table, None, row, fmt="CSV")
+
+    def tool(*options, status=0):
+        words = ("load", "--user", "admin", "-t", f"{engine.database}.t", "--format", "CSV", "--overwrite", "210012")
+        return Tool(node.url)(*words, "--txn", "x", *options, input=row.encode(), exit=status).err
+
+    engine.query(OTHER_DAY.format(t=table))
+    for run in (python, python, tool, tool, python):
+        run()
+        engine.query(MERGE.format(t=table))
+    assert engine.count(table) == 1
+    engine.query(f"TRUNCATE TABLE {table}")
+    assert "truncated" in tool(status=5)
+    with pytest.raises(chxa.errors.WriteIdReused, match="truncated"):
+        python()
+    tool("--accept-deleted")
+    python(accept_deleted=True)
+    assert engine.count(table) == 0
+
+
 def test_what_stays_a_success(engine, node, client):
     table = engine.make("t", COLUMNS, PLAIN)
     admin = chxa.Node(node.url, user="admin")
 
     def load_all():
-        with chxa.transaction(admin, "overwrite") as txn:
-            txn.overwrite(table, ["210012"])
+        with chxa.transaction(admin, "reload") as txn:
+            txn.delete(table, "id = 1")
             txn.raw_insert(table, None, f"{DAY},1\n", fmt="CSV")
         with chxa.transaction(admin, "empty"):
             pass
@@ -110,7 +138,7 @@ def test_what_stays_a_success(engine, node, client):
     def check(xid, body=None):
         return client.request("POST", client.path(xid, "check-rows"), body)
 
-    assert [check(xid).ok()["rows"] for xid in ("lost-answer", "overwrite", "stream")] == ["gone", "kept", "kept"]
+    assert [check(xid).ok()["rows"] for xid in ("lost-answer", "reload", "stream")] == ["gone", "kept", "kept"]
     check("never").fails("TXN_NOT_FOUND")
     check("stream", b'{"repeats": 1}').fails("INVALID_REQUEST")
     check("stream", b'{"repeats": "empty"}').fails("WRONG_STATE")

@@ -27,7 +27,7 @@ def test_the_daily_job_of_the_page(engine, node):
     exec(re.search(r"```python\n(.*?)```", section, re.S)[1], page)
     assert amounts() == [1, 11]
     for name in "run-1", "run-2", "run-1":  # at last, a late retry of the first run
-        with chxa.transaction(client, name) as txn:
+        with chxa.transaction(client, name, accept_deleted=True) as txn:
             txn.overwrite("orders", ["20261225"])
             txn.insert_df("orders", page["orders" if name == "run-1" else "corrected"])
     with pytest.raises(errors.OutsideOverwrite):
