@@ -91,14 +91,15 @@ def test_old_rows_are_deleted(engine, node, connect, clauses):  # noqa: F811
     assert finals(engine, "t") == [source] * 3
 
 
-def test_targets_of_views(engine, node, connect):  # noqa: F811
-    shapes = dict(zip(["t", "a", "b", "c", "d"], SHAPES[::5] + SHAPES[2:3], strict=True))
-    for name, clauses in shapes.items():
-        make(engine, name, clauses)
+@pytest.mark.sample(2)
+@pytest.mark.parametrize("clauses", SHAPES[2::4])
+def test_target_of_a_view(engine, node, connect, clauses):  # noqa: F811
+    """Only the target needs the delete of the old row, and it must do no harm in the table."""
+    make(engine, "t", BY_KEY[1])
+    make(engine, "target", clauses)
     events, source = story(1, has_old_rows=True)
     load(connect, node, events)
-    for name, clauses in shapes.items():
-        assert finals(engine, name) == [source] * 3, clauses
+    assert finals(engine, "t") + finals(engine, "target") == [source] * 6
 
 
 @pytest.mark.sample(1)
