@@ -280,17 +280,26 @@ static unsigned open_files(void)
     return count - 1; /* exclude opendir's own descriptor */
 }
 
+/* Counters are exported as 0 from the start, because rate() misses the first value of a series. A
+ * gauge is exported only once it has a value. */
+static void add_baselines(void)
+{
+#define CHXA_ERROR(number, name, ...) series_of(METRIC_errors_total, #name, NULL);
+#include "proto/errors.def"
+#undef CHXA_ERROR
+    for (unsigned metric = 0; metric < METRIC_COUNT; metric++)
+        if (table[metric].kind != GAUGE && *table[metric].label_a == '\0')
+            series_of((enum metric)metric, NULL, NULL);
+}
+
 void metrics_render(struct buf *out)
 {
+    add_baselines();
     metrics_set(METRIC_build_info, 1, CHXA_VERSION);
     metrics_set(METRIC_resident_memory_bytes, (double)resident_bytes(), NULL);
     metrics_set(METRIC_open_files, (double)open_files(), NULL);
     for (size_t i = 0; i < n_collectors; i++)
         collectors[i].collect(collectors[i].arg);
-    for (unsigned metric = 0; metric < METRIC_COUNT; metric++) {
-        if (*table[metric].label_a ==
-            '\0') /* export from the start, so that rates have a baseline */
-            series_of((enum metric)metric, NULL, NULL);
+    for (unsigned metric = 0; metric < METRIC_COUNT; metric++)
         put_family(out, (enum metric)metric);
-    }
 }

@@ -138,8 +138,8 @@ static void collect_metrics(void *arg)
     }
     metrics_set(METRIC_transactions_blocked, (double)stats.blocked, NULL);
     metrics_set(METRIC_ready, coord->not_ready == NULL && coord->store_trouble == NULL, NULL);
-    if (coord->node->seen_ms)
-        metrics_set(METRIC_clickhouse_up, !coord->node->clickhouse_down && !coord->silence, NULL);
+    metrics_set(METRIC_clickhouse_up,
+                coord->node->seen_ms && !coord->node->clickhouse_down && !coord->silence, NULL);
     branch_collect_metrics(coord);
     copies_collect_metrics(coord);
     metrics_set(METRIC_batches, (double)batch_count_open(coord), NULL);

@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """A real Prometheus, with deploy/prometheus.yml, scrapes a node: each panel of deploy/dashboard.json has something to show."""
 import json
+import shutil
+import subprocess
 import time
 import urllib.parse
 import urllib.request
@@ -57,6 +59,33 @@ def test_every_panel_shows_something(folder, engine, node, client, only_26):
         assert [alert for alert in prometheus.query("ALERTS")] == []
     finally:
         prometheus.stop()
+
+
+def firing(folder, pages, wanted):
+    """Checks which alerts fire after these pages of a node, each of which is scraped for 20 minutes."""
+    values = [dict(line.rsplit(" ", 1) for line in page.splitlines() if not line.startswith("#")) for page in pages]
+    series = [
+        {"series": name, "values": " ".join(page.get(name, "_") for page in values for _ in range(20))}
+        for name in set().union(*values)
+    ]
+    samples = [{"labels": f'{{alertname="{name}"}}', "value": 1} for name in wanted]
+    check = {"expr": "count by (alertname) (ALERTS)", "eval_time": f"{20 * len(pages) - 18}m", "exp_samples": samples}
+    test = {"interval": "1m", "input_series": series, "promql_expr_test": [check]}
+    (folder / "test.yml").write_text(json.dumps({"rule_files": [str(ROOT / "deploy" / "alerts.yml")], "tests": [test]}))
+    done = subprocess.run(["promtool", "test", "rules", folder / "test.yml"], capture_output=True, text=True)
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
+def test_alerts_are_silent_until_the_first_lost_part(tmp_path, engine, client, xid):
+    table = engine.make("t", "n UInt64", "ENGINE = MergeTree ORDER BY n")
+    healthy = client.request("GET", "/metrics").ok().body.decode()
+    assert client.metrics("tls_certificate_expires_seconds|native_connections") == []
+    firing(tmp_path, [healthy, healthy], [])
+    client.written(xid, table, b"1\n")
+    [staged] = [folder for root in engine.roots() for folder in root.glob("chxa/t-*/[0-9]*")]
+    shutil.rmtree(staged)
+    client.prepare(xid).fails("PARTS_LOST")
+    firing(tmp_path, [healthy, client.request("GET", "/metrics").ok().body.decode()], ["ChxaPartsLost"])
 
 
 def expressions(panel):

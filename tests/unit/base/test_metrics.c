@@ -44,7 +44,9 @@ START_TEST(values)
     expect(text, "chxa_staged_bytes 1234567890123");
     expect(text, "chxa_transaction_oldest_seconds{state=\"Prepared\"} 0.5");
     expect(text, "chxa_build_info{version=\"" CHXA_VERSION "\"} 1");
-    expect(text, "chxa_ready 0"); /* never set, without labels: shown */
+    expect(text, "chxa_errors_total{code=\"PARTS_LOST\"} 0"); /* never counted */
+    expect(text, "chxa_batched_writes_total 0");
+    ck_assert_ptr_null(strstr(text, "\nchxa_ready ")); /* never set */
     ck_assert_double_gt(metrics_value("chxa_resident_memory_bytes"), 100000);
     ck_assert_double_ge(metrics_value("chxa_open_files"), 3);
     free(text);
