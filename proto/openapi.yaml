@@ -30,7 +30,7 @@ paths:
     get:
       tags: [transactions]
       operationId: listTransactions
-      summary: List transactions, without their writes; served by any node
+      summary: List your transactions (watchers get all), without their writes; served by any node
       parameters:
         - {$ref: "#/components/parameters/Prefix"}
         - name: state
@@ -890,7 +890,7 @@ paths:
     get:
       tags: [sinks]
       operationId: listSinks
-      summary: List sinks in the order of their names, without their open transactions; served by any node
+      summary: List your sinks (watchers get all) in the order of their names, without their open transactions; served by any node
       parameters:
         - {$ref: "#/components/parameters/Prefix"}
         - {$ref: "#/components/parameters/Page"}
@@ -1054,7 +1054,7 @@ paths:
     get:
       tags: [cluster]
       operationId: fsck
-      summary: Compare this node's disks with the store; changes nothing
+      summary: Compare this node's disks with the store; changes nothing; watchers only
       description: >-
         Checks this node only. Transactions that change during the check are left out. A second fsck at the same time is
         refused with BUSY.

@@ -6,6 +6,7 @@
 #include "api/api_private.h"
 #include "api/caller.h"
 #include "api/relay/relay.h"
+#include "api/seen.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
@@ -14,6 +15,7 @@
 #include "page/page.h"
 #include "proto/json_exact.h"
 #include "proto/text.h"
+#include "sql/sql.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -241,6 +243,8 @@ json_t *api_sink_json(const char *name, const struct store_sink *sink)
                      checkpoint_json(&sink->checkpoint));
 }
 
+static api_handler read_sink;
+
 static void sink_read(void *arg, const struct store_result *result)
 {
     struct api_call *call = arg;
@@ -249,8 +253,16 @@ static void sink_read(void *arg, const struct store_result *result)
         api_answer_code(call, result->code);
         return;
     }
+    if (seen_is_withheld(call, result->sink->user, "sink", sink, read_sink))
+        return;
     json_object_set_new(call->answer, "sink", api_sink_json(sink, result->sink));
     api_answer_with_history(call, call->status, call->answer);
+}
+
+static void read_sink(struct api_call *call)
+{
+    store_sink_get(coord_store(call->api->coord), http_request_param(call->request, "sink"),
+                   sink_read, call);
 }
 
 /* Answers that the store has no such transaction. The transaction may never have begun, or may be
@@ -263,7 +275,7 @@ static void answer_not_found(struct api_call *call, const struct error *error)
     call->status = chxa_error_http(error->code);
     call->answer = api_error_json(error, NULL);
     if (sink)
-        store_sink_get(coord_store(call->api->coord), sink, sink_read, call);
+        read_sink(call);
     else
         api_answer_with_history(call, call->status, call->answer);
 }
@@ -285,8 +297,9 @@ void api_answer_reply(struct api_call *call, const struct coord_reply *reply, bo
         return;
     }
     if (reply->code) {
-        api_answer_error_with(call, chxa_error_http(reply->code), reply->error, reply->record,
-                              NULL);
+        bool is_seen = reply->record && access_sees(call->caller, reply->record->user);
+        api_answer_error_with(call, chxa_error_http(reply->code), reply->error,
+                              is_seen ? reply->record : NULL, NULL);
         return;
     }
     json_t *json = chxa_record_to_json(reply->record, CHXA_SHOWN_TOTALS);
@@ -377,10 +390,52 @@ static void allowed(void *arg, int code, struct error *error)
     call->then(call);
 }
 
+void api_ask_watcher(struct api_call *call, access_cb *done, void *arg)
+{
+    bool is_asked = call->is_watcher_asked;
+    call->is_watcher_asked = true;
+    if (is_asked || access_watch(call->caller, done, arg))
+        done(arg, 0, NULL);
+}
+
+static void watcher_told(void *arg, int code, struct error *error)
+{
+    struct api_call *call = arg;
+    struct error refusal = {0};
+    if (code == 0 && !access_sees_all(call->caller)) {
+        struct buf text = {0};
+        sql_put(&text, "%s. To let user %s see what operators see: GRANT SELECT ON %t TO %i",
+                call->refusal.code ? error_message(&call->refusal) : "this is only for operators",
+                call->caller->user, call->api->config->database, ACCESS_OPERATORS,
+                call->caller->user);
+        code = error_set(&refusal, CHXA_E_ACCESS_DENIED, "%s", buf_str(&text));
+        error = &refusal;
+        buf_clear(&text);
+    }
+    error_clear(&call->refusal);
+    if (code == 0 && coord_not_ready(call->api->coord)) /* the store may be gone */
+        api_answer_code(call, CHXA_E_NOT_READY);
+    else if (code == 0)
+        call->then(call);
+    else {
+        json_decref(call->answer);
+        api_refuse(call, error);
+    }
+    error_clear(&refusal);
+}
+
+void api_check_watcher(struct api_call *call, api_handler *then)
+{
+    call->then = then;
+    api_ask_watcher(call, watcher_told, call);
+}
+
 static void let_in(void *arg, int code, struct error *error)
 {
     struct api_call *call = arg;
-    if (code || !call->operates || access_operate(call->caller, allowed, call))
+    if (code == 0 && call->route->access == WATCHER)
+        api_check_watcher(call, call->then);
+    else if (code || !call->operates || access_operate(call->caller, allowed, call))
         allowed(call, code, error);
 }
 

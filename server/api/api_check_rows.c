@@ -8,6 +8,7 @@
  */
 #include "api/api_private.h"
 
+#include "api/seen.h"
 #include "base/mem.h"
 #include "op/dedup/reused_id.h"
 #include "proto/member.h"
@@ -24,6 +25,12 @@ static const char *const answers[REUSED_N_VERDICTS] = {
 static const char *repeated_xid(const struct api_call *call)
 {
     return json_string_value(json_object_get(call->body, "repeats"));
+}
+
+static bool is_withheld(struct api_call *call, const struct coord_reply *reply)
+{
+    return reply->code == 0 && seen_is_withheld(call, reply->record->user, "transaction",
+                                                reply->record->xid, api_check_rows);
 }
 
 static void judged(void *arg, int code, struct error *error, enum reused_id_verdict verdict)
@@ -45,13 +52,15 @@ static void load_read(void *arg, const struct coord_reply *reply)
         .repeat = repeated_xid(call) ? call->xid : NULL,
         .has_same_bytes = repeated_xid(call) && member_true(call->body, "same_bytes"),
     };
+    if (is_withheld(call, reply))
+        return;
     if (reply->code)
         api_answered(call, reply);
     else if (record->state != CHXA_COMMITTED)
         api_answer_error(call, CHXA_E_WRONG_STATE, "%s is not committed", record->xid);
     else if (record->attached == NULL || record->deletes)
         judged(call, 0, NULL, REUSED_RETRY);
-    else if (question.repeat && !access_owns(call->caller, record->user))
+    else if (question.repeat && !access_is_owner(call->caller, record->user))
         judged(call, 0, NULL, REUSED_SPLIT);
     else
         reused_id_judge(call->api->coord, &question, judged, call);
@@ -93,6 +102,8 @@ static void check_reader(void *arg, const struct coord_reply *reply)
 {
     struct api_call *call = arg;
     struct buf sql = {0};
+    if (is_withheld(call, reply))
+        return;
     if (reply->code == 0 && member_true(call->body, "same_bytes"))
         put_select(reply->record, &sql);
     if (sql.len == 0)
@@ -107,6 +118,8 @@ static void repeat_read(void *arg, const struct coord_reply *reply)
 {
     struct api_call *call = arg;
     const struct chxa_record *record = reply->record;
+    if (is_withheld(call, reply))
+        return;
     if (reply->code)
         api_answered(call, reply);
     else if (record->state != CHXA_INITIALIZED)

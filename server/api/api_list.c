@@ -4,6 +4,7 @@
  */
 #include "api/api_private.h"
 #include "api/checked.h"
+#include "api/seen.h"
 #include "base/clock.h"
 #include "base/mem.h"
 
@@ -23,8 +24,8 @@ static json_int_t age(int64_t now_ms, int64_t since_ms)
     return now_ms > since_ms ? now_ms - since_ms : 0;
 }
 
-/* Finds ClickHouse's message in the reason, because it may quote rejected rows. The reason for a
- * blocked commit is public. */
+/* Finds ClickHouse's message in the reason, because it may quote rejected rows. Watchers do see
+ * the reason for a blocked commit. */
 static const char *find_rows(const struct chxa_record *record)
 {
     bool commits = record->state == CHXA_PREPARED || record->state == CHXA_COMMITTING ||
@@ -38,7 +39,7 @@ json_t *api_record_json(const struct api_call *call, const struct chxa_record *r
     json_t *json = chxa_record_to_json(record, shown);
     int64_t now_ms = clock_wall_ms();
     const char *rows = find_rows(record);
-    if (json && rows && !access_owns(call->caller, record->user)) {
+    if (json && rows && !access_is_owner(call->caller, record->user)) {
         char *reason = mem_printf("%.*s(only user %s sees ClickHouse's message)",
                                   (int)(rows - record->reason), record->reason, record->user);
         json_object_set_new(json, "reason", json_string(reason));
@@ -188,5 +189,5 @@ void api_list(struct api_call *call)
     else if (!narrow(&filter, in_doubt != 0, blocked != 0))
         answer_page(call, &(struct store_result){0});
     else
-        store_list(coord_store(call->api->coord), &filter, answer_page, call);
+        seen_list(call, &filter, answer_page, call);
 }

@@ -15,6 +15,7 @@
  */
 #include "api/api_private.h"
 #include "api/checked.h"
+#include "api/seen.h"
 #include "base/clock.h"
 #include "base/mem.h"
 #include "op/shards/peers.h"
@@ -79,7 +80,7 @@ static void put_page(void *arg, const struct coord_disk *disks, size_t n_disks)
     struct visit *visit = arg;
     struct buf text = {0};
     visit->page.disks = disks;
-    visit->page.n_disks = n_disks;
+    visit->page.n_disks = visit->page.sees_all ? n_disks : 0;
     coord_stats(visit->call->api->coord, &visit->page.stats);
     visit->put(&text, &visit->page);
     api_answer_page(visit->call, 200, NULL, 0, &text);
@@ -108,7 +109,10 @@ static void go_on(struct visit *visit)
     if (!visit->is_read || visit->peers)
         return;
     if (visit->failure.code) {
-        api_answer_error(visit->call, visit->failure.code, "%s", error_message(&visit->failure));
+        if (visit->failure.code == CHXA_E_ACCESS_DENIED)
+            api_refuse(visit->call, &visit->failure);
+        else
+            api_answer_failure(visit->call, &visit->failure);
         visit_free(visit);
     } else if (visit->put == page_put_overview && !coord_not_ready(visit->call->api->coord)) {
         /* If the node began to stop meanwhile, its store may be gone. */
@@ -151,8 +155,10 @@ static void sink_came(void *arg, const struct store_result *result)
     struct question *question = arg;
     struct visit *visit = question->visit;
     const char *name = json_string_value(question->about);
-    if (result->code == 0)
+    if (result->code == 0 && access_sees(visit->call->caller, result->sink->user))
         json_object_set_new(visit->page.sinks, name, api_sink_json(name, result->sink));
+    else if (result->code == 0 && visit->put == page_put_sink)
+        error_set(&visit->failure, CHXA_E_ACCESS_DENIED, "sink %s belongs to another user", name);
     json_decref(question->about);
     free(question);
     if (--visit->asked == 0)
@@ -242,7 +248,7 @@ static void list_after(struct visit *visit, const char *token)
         .after = token,
         .limit = room_left(visit),
     };
-    store_list(coord_store(visit->call->api->coord), &filter, listed, visit);
+    seen_list(visit->call, &filter, listed, visit);
 }
 
 static void read_list(struct visit *visit)
@@ -272,7 +278,7 @@ static void read_commits(struct visit *visit)
         .skip_branches = true,
         .limit = PAGE_COMMITS,
     };
-    store_list(coord_store(visit->call->api->coord), &filter, commits_listed, visit);
+    seen_list(visit->call, &filter, commits_listed, visit);
 }
 
 static store_result_cb sinks_listed;
@@ -284,9 +290,8 @@ static bool shows_loads(const struct visit *visit)
 
 static void list_sinks(struct visit *visit, const char *after)
 {
-    store_sinks(coord_store(visit->call->api->coord),
-                shows_loads(visit) ? ADVICE_LOAD_PREFIX : NULL, after, PAGE_SINKS, sinks_listed,
-                visit);
+    seen_sinks(visit->call, shows_loads(visit) ? ADVICE_LOAD_PREFIX : NULL, after, PAGE_SINKS,
+               sinks_listed, visit);
 }
 
 /* There may be thousands of named loads. Continues behind the last name that one can have. */
@@ -367,7 +372,10 @@ static void got(void *arg, json_t *json, const struct coord_reply *reply)
         return;
     }
     json_array_append_new(visit->page.records, json);
-    ask_branches(visit);
+    if (access_sees(visit->call->caller, json_string_value(json_object_get(json, "user"))))
+        ask_branches(visit);
+    else
+        fail(visit, CHXA_E_ACCESS_DENIED, "this transaction belongs to another user");
 }
 
 static void read_one(struct visit *visit)
@@ -443,6 +451,9 @@ static struct visit *visit_new(struct api_call *call)
     visit->page = (struct page){
         .node = call->api->config->node,
         .cluster = call->api->config->cluster,
+        .user = call->caller->user,
+        .is_anonymous = call->caller->anonymous,
+        .sees_all = access_sees_all(call->caller),
         .now_ms = clock_wall_ms(),
         .trouble = why ? mem_printf("This node is not ready: %s", why) : NULL,
         .warning = coord_store_warning(call->api->coord),
@@ -450,6 +461,21 @@ static struct visit *visit_new(struct api_call *call)
         .xid = call->xid,
     };
     return visit;
+}
+
+/* If ClickHouse cannot tell, the page shows the user's own, and says so. */
+static void watcher_told(void *arg, int code, struct error *error)
+{
+    struct visit *visit = arg;
+    struct coord *coord = visit->call->api->coord;
+    (void)code, (void)error;
+    visit->page.sees_all = access_sees_all(visit->call->caller);
+    if (!coord_not_ready(coord))
+        store_nodes(coord_store(coord), nodes_came, visit);
+    else if (visit->put == page_put_overview) /* show this node only */
+        coord_disks(coord, put_page, visit);
+    else
+        fail(visit, CHXA_E_NOT_READY, coord_not_ready(coord));
 }
 
 static void visit_start(struct api_call *call, void (*read)(struct visit *),
@@ -461,10 +487,7 @@ static void visit_start(struct api_call *call, void (*read)(struct visit *),
     visit->put = put;
     if (put == page_put_overview)
         visit->page.show = show ? show : "doubt";
-    if (coord_not_ready(call->api->coord)) /* show an overview of this node only */
-        coord_disks(call->api->coord, put_page, visit);
-    else
-        store_nodes(coord_store(call->api->coord), nodes_came, visit);
+    api_ask_watcher(call, watcher_told, visit);
 }
 
 /* ---- pages ---- */
@@ -472,7 +495,9 @@ static void visit_start(struct api_call *call, void (*read)(struct visit *),
 void api_page(struct api_call *call)
 {
     const char *xid = http_request_param(call->request, "xid");
-    if (xid == NULL) {
+    if (http_request_param(call->request, "sign_in") && call->caller->anonymous) {
+        api_answer_error(call, CHXA_E_UNAUTHENTICATED, "sign in as a user of ClickHouse");
+    } else if (xid == NULL) {
         const char *show = http_request_param(call->request, "show");
         visit_start(call,
                     show && strcmp(show, "commits") == 0 ? read_commits

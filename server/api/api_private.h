@@ -20,7 +20,7 @@ typedef void api_handler(struct api_call *call);
 #undef HTTP_ROUTE
 
 /* Who may use a route: see routes.def. */
-enum api_access { OPEN = 1, METRICS, USER, OWNER, OPERATOR, PROXIED };
+enum api_access { OPEN = 1, METRICS, USER, OWNER, WATCHER, OPERATOR, PROXIED };
 
 /* A row of routes.def. */
 struct api_route {
@@ -48,10 +48,11 @@ struct api_call {
     uint64_t wait_ms;                 /* the parameter, or the default */
     /* The JSON body and its common fields, if the route accepts them. */
     json_t *body;
-    const char *reason; /* 1-1024 bytes, or NULL; also from the parameter */
-    char *meta;         /* JSON text, or NULL */
-    api_handler *then;  /* called after the access check */
-    bool operates;      /* that check requires an operator */
+    const char *reason;    /* 1-1024 bytes, or NULL; also from the parameter */
+    char *meta;            /* JSON text, or NULL */
+    api_handler *then;     /* called after the access check */
+    bool operates;         /* that check requires an operator */
+    bool is_watcher_asked; /* so access_sees_all and caller->is_operator are final */
     struct error refusal;
     /* For the ClickHouse interface: sends an error, which the metrics have already counted. */
     void (*fail)(struct api_call *call, const struct error *error);
@@ -69,6 +70,10 @@ void api_check_access(struct api_call *call, enum api_access access, api_handler
 /* Returns true if the coordinator refused something that an operator may do. It then takes over the
  * call: it reruns the route's handler for an operator, and refuses anybody else. */
 bool api_asks_operator(struct api_call *call, int code, const struct error *error);
+/* access_watch, once for a call. `done` may come within this call. */
+void api_ask_watcher(struct api_call *call, access_cb *done, void *arg);
+/* Calls `then` for a watcher. Refuses anybody else, with call->refusal if that is set. */
+void api_check_watcher(struct api_call *call, api_handler *then);
 
 /* Each answers and frees the call. */
 void api_answer(struct api_call *call, int status, const struct http_field *headers,

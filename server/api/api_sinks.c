@@ -3,6 +3,7 @@
  * /v1/sinks: list, get (last commit and open transactions), forget, and recover in one request.
  */
 #include "api/relay/relay.h"
+#include "api/seen.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/metrics.h"
@@ -43,8 +44,8 @@ void api_sinks(struct api_call *call)
 {
     uint64_t limit = PAGE_DEFAULT;
     if (api_param_number(call, "limit", 1, PAGE_MAX, &limit) && api_param_prefix(call))
-        store_sinks(coord_store(call->api->coord), http_request_param(call->request, "prefix"),
-                    http_request_param(call->request, "page"), limit, sinks_listed, call);
+        seen_sinks(call, http_request_param(call->request, "prefix"),
+                   http_request_param(call->request, "page"), limit, sinks_listed, call);
 }
 
 /* ---- get, forget ---- */
@@ -64,7 +65,10 @@ static void list_open(struct sink_look *look, const char *after)
 {
     const struct store_filter filter = {
         .sink = look->call->xid, .unfinished = true, .after = after, .limit = OPEN_MAX};
-    store_list(coord_store(look->call->api->coord), &filter, open_listed, look);
+    if (look->forgets) /* another user's transaction counts too */
+        store_list(coord_store(look->call->api->coord), &filter, open_listed, look);
+    else
+        seen_list(look->call, &filter, open_listed, look);
 }
 
 static void answer_forgotten(struct api_call *call, const struct store_sink *sink)
@@ -124,6 +128,14 @@ static void open_listed(void *arg, const struct store_result *result)
     bool more = false;
     int code = result->code;
     for (size_t i = 0; code == 0 && !more && i < result->n_records; i++) {
+        if (!access_sees(call->caller, result->records[i].user)) {
+            json_decref(call->answer);
+            call->answer = NULL;
+            free(look);
+            seen_is_withheld(call, result->records[i].user, "a transaction of sink", call->xid,
+                             api_sink_forget);
+            return;
+        }
         coord_tell_reason(call->api->coord, &result->records[i]);
         more = json_array_size(open) == OPEN_MAX;
         if (!more && json_array_append_new(
@@ -164,11 +176,15 @@ static void sink_read(void *arg, const struct store_result *result)
     if (look->forgets && !access_owns(call->caller, result->sink->user)) {
         struct error error = {0};
         error_set(&error, CHXA_E_ACCESS_DENIED,
-                  "sink %s belongs to user %s: only that user and operators may forget it",
-                  call->xid, result->sink->user);
+                  "sink %s belongs to another user: only that user and operators may forget it",
+                  call->xid);
         free(look);
         api_asks_operator(call, error.code, &error);
         error_clear(&error);
+        return;
+    }
+    if (seen_is_withheld(call, result->sink->user, "sink", call->xid, call->route->handler)) {
+        free(look);
         return;
     }
     if (look->forgets && api_sink_is_unused(result->sink)) {
@@ -230,6 +246,17 @@ static json_t *txn_json(const struct coord_sink_txn *txn)
     return value;
 }
 
+static void operator_told(void *arg, int code, struct error *error)
+{
+    struct api_call *call = arg;
+    if (code)
+        api_refuse(call, error);
+    else if (coord_not_ready(call->api->coord)) /* the store may be gone */
+        api_answer_code(call, CHXA_E_NOT_READY);
+    else /* the entries of anybody else keep their errors */
+        api_check_access(call, call->caller->is_operator ? OPERATOR : USER, api_sink_recover);
+}
+
 static void sink_recovered(void *arg, const struct coord_sink_reply *reply)
 {
     struct api_call *call = arg;
@@ -237,6 +264,11 @@ static void sink_recovered(void *arg, const struct coord_sink_reply *reply)
         return;
     if (reply->code) {
         api_answer_error(call, reply->code, "%s", error_message(reply->error));
+        return;
+    }
+    if (call->caller->wants_operator && !call->is_watcher_asked) { /* for one of the entries */
+        call->caller->wants_operator = false;
+        api_ask_watcher(call, operator_told, call);
         return;
     }
     json_t *answer = api_sink_json(call->xid, reply->sink), *txns = json_array();

@@ -4,6 +4,7 @@
  */
 #include "api/api_private.h"
 #include "api/checked.h"
+#include "api/seen.h"
 
 #include "base/mem.h"
 
@@ -184,6 +185,11 @@ static void got(void *arg, json_t *json, const struct coord_reply *reply)
     struct api_call *call = arg;
     if (reply->code) {
         api_answer_reply(call, reply, false);
+        return;
+    }
+    const char *user = json_string_value(json_object_get(json, "user"));
+    if (seen_is_withheld(call, user, "transaction", call->xid, api_get)) {
+        json_decref(json);
         return;
     }
     call->answer = json_pack("[o]", json);

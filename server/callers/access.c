@@ -220,6 +220,21 @@ bool access_owns(struct access_caller *caller, const char *signature)
     return false;
 }
 
+bool access_is_owner(const struct access_caller *caller, const char *signature)
+{
+    return caller->is_node || signature == NULL || strcmp(caller->user, signature) == 0;
+}
+
+bool access_sees_all(const struct access_caller *caller)
+{
+    return caller == NULL || caller->is_node || caller->is_operator || caller->is_watcher;
+}
+
+bool access_sees(const struct access_caller *caller, const char *signature)
+{
+    return access_sees_all(caller) || access_is_owner(caller, signature);
+}
+
 /* True for another password of the node's account. It has two while its password is changed. */
 static bool is_second_password(const struct access_caller *caller)
 {
@@ -780,4 +795,50 @@ bool access_operate(struct access_caller *caller, access_cb *done, void *arg)
     question->operates = true;
     caller->is_operator = ask(caller, question, done, arg);
     return caller->is_operator;
+}
+
+/* ---- watchers ---- */
+
+struct watch {
+    struct access_caller *caller;
+    access_cb *done;
+    void *arg;
+};
+
+static void watch_told(void *arg, int code, struct error *error)
+{
+    struct watch *watch = arg;
+    watch->caller->is_watcher = code == 0;
+    watch->done(watch->arg, chxa_error_retryable(code) ? code : 0, error);
+    free(watch);
+}
+
+/* The check for an operator has created the table, if it was missing. */
+static void watch_operator_told(void *arg, int code, struct error *error)
+{
+    struct watch *watch = arg;
+    struct access_caller *caller = watch->caller;
+    struct buf sql = {0};
+    sql_put(&sql, "SELECT user FROM %t LIMIT 0", caller->access->config->database,
+            ACCESS_OPERATORS);
+    struct question question = {.sql = sql.data, .selects = true, .settings = caller->roles};
+    make_key(caller, &question);
+    if (code == CHXA_E_CLICKHOUSE_UNAVAILABLE) /* do not wait for it a second time */
+        watch_told(watch, counts_unanswered(caller, find_yes(caller->access, &question)) ? 0 : code,
+                   error);
+    else if (code == 0 || chxa_error_retryable(code))
+        watch_told(watch, code, error);
+    else if (access_select(caller, buf_str(&sql), watch_told, watch))
+        watch_told(watch, 0, error);
+    buf_clear(&sql);
+}
+
+bool access_watch(struct access_caller *caller, access_cb *done, void *arg)
+{
+    struct watch *watch = mem_alloc(sizeof *watch);
+    *watch = (struct watch){caller, done, arg};
+    if (!access_operate(caller, watch_operator_told, watch))
+        return false;
+    free(watch);
+    return true;
 }

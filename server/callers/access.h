@@ -18,7 +18,8 @@
  * another password of the node's account counts as the node's only if it has the account's rights in
  * the node's database.
  *
- * An operator is a user who may insert into the table `operators` of the node's database.
+ * An operator is a user who may insert into the table `operators` of the node's database. A watcher
+ * is an operator, or a user who may select from it. Only watchers see other users' transactions.
  *
  * Threads: the loop's.
  */
@@ -76,6 +77,7 @@ struct access_caller {
     bool anonymous;            /* the request names no user */
     bool is_node;              /* the node's own account, with its default roles */
     bool is_operator;          /* false until checked */
+    bool is_watcher;           /* likewise; read it with access_sees_all */
     bool wants_operator;       /* refused, but an operator may do it; set by access_owns */
 };
 
@@ -110,6 +112,8 @@ bool access_enter(struct access_caller *caller, access_cb *done, void *arg);
 bool access_proxy(struct access_caller *caller, access_cb *done, void *arg);
 /* Checks that the caller is an operator, and sets is_operator. Call access_enter first. */
 bool access_operate(struct access_caller *caller, access_cb *done, void *arg);
+/* Checks whether the caller is an operator, or else a watcher. To be neither is no error. */
+bool access_watch(struct access_caller *caller, access_cb *done, void *arg);
 
 /* The details of an INSERT that grants can restrict: table, columns, settings. Copied. */
 struct access_insert {
@@ -153,5 +157,11 @@ bool access_is_same(const struct access_caller *caller, const struct access_call
  * the node itself (caller NULL), and for a NULL signature. This compares names; op/node/may_end.h
  * also checks the login. */
 bool access_owns(struct access_caller *caller, const char *signature);
+/* The same for what shows rows: an operator's grant does not count, but the node's account does. */
+bool access_is_owner(const struct access_caller *caller, const char *signature);
+/* True if the caller is known to be a watcher. */
+bool access_sees_all(const struct access_caller *caller);
+/* True if the caller is known to be allowed to see a transaction or sink with this signature. */
+bool access_sees(const struct access_caller *caller, const char *signature);
 
 #endif

@@ -54,11 +54,17 @@ static void put_top(struct buf *out, const struct page *page)
 {
     html_put(out,
              "<header>\n<a class=\"home\" href=\"/ui/\">chxa</a>\n"
-             "<span>node <b>%s</b> of %s</span>\n<time>%s</time>\n"
+             "<span>node <b>%s</b> of %s%s%s</span>\n<time>%s</time>\n"
              "<form action=\"/ui/\"><input name=\"xid\" required maxlength=\"280\" "
              "placeholder=\"transaction id\" aria-label=\"transaction id\"> "
              "<button>Show</button></form>\n</header>\n<main>\n",
-             page->node, page->cluster, TIME(page->now_ms));
+             page->node, page->cluster, page->user ? ", signed in as " : "",
+             page->user ? page->user : "", TIME(page->now_ms));
+    if (!page->sees_all)
+        html_put(out,
+                 page->is_anonymous ? "<p>%s <a href=\"/ui/?sign_in=1\">Sign in</a></p>\n"
+                                    : "<p>%s</p>\n",
+                 "You see only your own transactions and sinks.");
     if (page->trouble)
         html_put(out, "<p class=\"alarm\">%s</p>\n", page->trouble);
     if (page->warning)
@@ -604,7 +610,8 @@ void page_put_overview(struct buf *out, const struct page *page)
                  page->next, at >= LIST_SINKS ? lists[at].show : "transactions");
     html_put(out, "</section>\n");
     put_nodes(out, page);
-    put_disks(out, page);
+    if (page->sees_all)
+        put_disks(out, page);
     put_foot(out);
 }
 

@@ -14,6 +14,9 @@
 /* A page's data. JSON values follow openapi.yaml, and are NULL if not requested or unreadable. */
 struct page {
     const char *node, *cluster;
+    const char *user;  /* who is signed in; NULL with access = none */
+    bool is_anonymous; /* the browser has named none */
+    bool sees_all;     /* else the page has only that user's transactions and sinks */
     int64_t now_ms;
     char *warning;            /* about the store's size, or NULL; owned */
     char *trouble;            /* why the node does not serve, or what could not be read; owned */

@@ -226,6 +226,7 @@ static void op_free(struct store_op *op)
     free(op->checkpoint.meta);
     free(op->after);
     free(op->prefix);
+    free(op->user);
     free(op);
 }
 
@@ -618,6 +619,7 @@ static void op_take_filter(struct store_op *op, const struct store_filter *filte
     op->filter.prefix = op->prefix = mem_strdup(filter->prefix);
     op->filter.owner = op->owner = mem_strdup(filter->owner);
     op->filter.sink = op->sink = mem_strdup(filter->sink);
+    op->filter.user = op->user = mem_strdup(filter->user);
     op->filter.after = op->after = mem_strdup(filter->after);
     if (op->filter.limit == 0)
         op->filter.limit = 1;
@@ -699,6 +701,8 @@ bool store_filter_matches(const struct store_filter *filter, const struct chxa_r
     if (filter->owner && strcmp(filter->owner, record->owner) != 0)
         return false;
     if (filter->sink && (record->sink == NULL || !sink_matches(filter->sink, record->sink)))
+        return false;
+    if (filter->user && record->user && strcmp(filter->user, record->user) != 0)
         return false;
     if (filter->skip_branches && record->parent)
         return false;

@@ -207,7 +207,7 @@ struct store_checkpoint {
     int64_t committed_ms;
 };
 struct store_sink {
-    char *user; /* the owner: the first named user of the sink; or NULL */
+    char *user; /* the owner, see changes_user in store_sink.c; or NULL */
     uint64_t epoch;
     uint64_t begun;            /* transactions ever begun; at least the highest sink_number */
     uint64_t forgotten_age_ms; /* the store's age when it was forgotten; 0: it is in use */
@@ -275,6 +275,7 @@ struct store_filter {
     unsigned states;           /* bit per enum chxa_state; 0: all */
     const char *prefix;        /* xid prefix; NULL: any */
     const char *owner;         /* NULL: any */
+    const char *user;          /* only records of this user or of none; NULL: any */
     const char *sink;          /* NULL: any; "job.*": all that begin with "job." */
     int64_t created_before_ms; /* 0: any */
     /* Only records that finished before this store age; 0: any. An upgraded store does not scan the
@@ -300,7 +301,7 @@ struct store_filter {
 
 /* Lists records without their writes. The order depends on the store, and is stable while nothing
  * changes. A page scans a bounded number of records. With a narrow filter it may be short, or even
- * empty, although `next` is set. */
+ * empty, although `next` is set. That token names the last record scanned. */
 void store_list(struct store *store, const struct store_filter *filter, store_result_cb *done,
                 void *arg);
 

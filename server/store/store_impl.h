@@ -85,8 +85,8 @@ struct store_op {
     bool ours;              /* get: see store_get_ours */
     bool is_counter;        /* sink_get, sink_raise: the entry is the history or the age */
     struct store_checkpoint checkpoint; /* if .xid is set: the sink's new checkpoint, if newer */
-    struct store_filter filter;         /* list, sinks; points to owner, sink, after and prefix */
-    char *after, *prefix;
+    struct store_filter filter;         /* list, sinks; its texts are members of the op */
+    char *after, *prefix, *user;
 
     /* The result. ret.record and ret.sink, if set, point to the next two fields. */
     struct store_result ret;

@@ -102,11 +102,12 @@ static enum store_sink_change forget(const struct store_op *op, struct store_sin
     return SINK_CHANGED;
 }
 
-/* The first named user gets the sink. An operator's recover with a newer epoch releases it. */
+/* The first named user gets the sink. An operator's recover with a newer epoch releases it. Only a
+ * begin takes it then, because the operator may repeat that recover, also at other nodes. */
 static bool changes_user(const struct store_op *op, const struct store_sink *sink)
 {
     if (op->sink_user)
-        return sink->user == NULL;
+        return sink->user == NULL && (op->kind != STORE_OP_SINK_RAISE || sink->begun == 0);
     return op->kind == STORE_OP_SINK_RAISE && sink->user && sink->epoch < op->sink_epoch;
 }
 

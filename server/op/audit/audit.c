@@ -126,8 +126,7 @@ static void record_read(void *arg, const struct coord_reply *reply)
     }
     chxa_record_copy(record, &audit->record);
     if (!access_owns(audit->caller, record->user))
-        op_fail(op, CHXA_E_ACCESS_DENIED, TXN_OTHER_USER, op->xid, record->user,
-                audit->caller->user);
+        op_fail(op, CHXA_E_ACCESS_DENIED, TXN_OTHER_USER, op->xid, audit->caller->user);
     else if (record->state != CHXA_PREPARED)
         op_fail(op, CHXA_E_WRONG_STATE,
                 "only a prepared transaction can be audited: transaction %s is %s", op->xid,

@@ -115,8 +115,7 @@ static void record_read(void *arg, const struct coord_reply *reply)
     if (reply->code) {
         move_end(move, reply);
     } else if (!access_owns(move->caller, record->user)) {
-        error_set(&error, CHXA_E_ACCESS_DENIED, TXN_OTHER_USER, record->xid, record->user,
-                  move->caller->user);
+        error_set(&error, CHXA_E_ACCESS_DENIED, TXN_OTHER_USER, record->xid, move->caller->user);
         refuse(move, record, &error);
     } else if (stand_in_is_due(move->coord, record, TXN_ROLLBACK)) {
         const struct stand_in_request request = {.xid = record->xid,

@@ -36,15 +36,17 @@ struct inspection {
 
 typedef void inspection_step(struct inspection *inspection);
 static inspection_step check_node, check_clickhouse, check_grants, check_profile, check_caller,
-    check_readers, check_inbox, check_store, check_disks, check_mutations, list_tables;
+    check_readers, check_inbox, check_watcher, check_store, check_disks, check_mutations,
+    list_tables;
 
 static const struct {
     inspection_step *run;
     bool asks_clickhouse;
 } steps[] = {
-    {check_node, false},  {check_clickhouse, false}, {check_grants, true}, {check_profile, true},
-    {check_caller, true}, {check_readers, true},     {check_inbox, true},  {check_store, false},
-    {check_disks, false}, {check_mutations, false},  {list_tables, true},
+    {check_node, false},   {check_clickhouse, false}, {check_grants, true},
+    {check_profile, true}, {check_caller, true},      {check_readers, true},
+    {check_inbox, true},   {check_watcher, true},     {check_store, false},
+    {check_disks, false},  {check_mutations, false},  {list_tables, true},
 };
 #define N_STEPS (sizeof steps / sizeof steps[0])
 
@@ -365,11 +367,30 @@ static void check_inbox(struct inspection *inspection)
 
 /* ---- store and disks ---- */
 
+static void watcher_told(void *arg, int code, struct error *error)
+{
+    (void)code, (void)error; /* the caller then sees less */
+    inspection_next(arg);
+}
+
+static void check_watcher(struct inspection *inspection)
+{
+    if (access_watch(inspection->request.caller, watcher_told, inspection))
+        inspection_next(inspection);
+}
+
+/* Returns a path or an address for a watcher, and else the general words. */
+static const char *place_or(const struct inspection *inspection, const char *place,
+                            const char *words)
+{
+    return access_sees_all(inspection->request.caller) ? place : words;
+}
+
 static void nodes_listed(void *arg, const struct store_result *result)
 {
     struct inspection *inspection = arg;
     const struct coord *coord = inspection->coord;
-    const char *uri = coord->config->store;
+    const char *uri = place_or(inspection, coord->config->store, "the store");
     size_t n_live = 0, n_nodes = 0;
     for (size_t i = 0; result->code == 0 && i < result->n_nodes; i++) {
         n_live += result->nodes[i].live;
@@ -408,7 +429,7 @@ static void check_store(struct inspection *inspection)
                     "stand in for it");
     else
         finding_set(finding, DOCTOR_FAILED, "%s is not open: check the setting store",
-                    coord->config->store);
+                    place_or(inspection, coord->config->store, "the store"));
     inspection_next(inspection);
 }
 
@@ -418,12 +439,13 @@ static void disks_seen(void *arg, const struct coord_disk *disks, size_t n_disks
     for (const struct coord_disk *disk = disks; disk < disks + n_disks; disk++) {
         json_t *finding = add_finding(inspection, "disk");
         bool is_low = disk->free_bytes < disk->bytes / 100 * FREE_PERCENT_MIN;
+        const char *path = place_or(inspection, disk->path, "a disk");
         if (disk->trouble)
-            finding_set(finding, DOCTOR_FAILED, "%s: %s (" STAGING_DISK_ADVICE ")", disk->path,
+            finding_set(finding, DOCTOR_FAILED, "%s: %s (" STAGING_DISK_ADVICE ")", path,
                         disk->trouble);
         else
-            finding_set(finding, is_low ? DOCTOR_WARNING : DOCTOR_OK, "%s%s, %s%s of %s free",
-                        disk->path, disk->has_store ? " (the store)" : "", is_low ? "only " : "",
+            finding_set(finding, is_low ? DOCTOR_WARNING : DOCTOR_OK, "%s%s, %s%s of %s free", path,
+                        disk->has_store ? " (the store)" : "", is_low ? "only " : "",
                         human_size(HUMAN_ROOM, disk->free_bytes),
                         human_size(HUMAN_ROOM, disk->bytes));
     }
@@ -438,7 +460,8 @@ static void check_mutations(struct inspection *inspection)
 {
     const struct txn *txn;
     TAILQ_FOREACH (txn, &inspection->coord->txns, link)
-        if (txn->note && (txn->note_causes & CAUSE_MUTATION_AWAITED))
+        if (txn->note && (txn->note_causes & CAUSE_MUTATION_AWAITED) &&
+            access_sees(inspection->request.caller, txn->record.user))
             finding_set(add_finding(inspection, "delete"), DOCTOR_WARNING,
                         "a commit is %s. See chxa show %s", txn->note, txn_xid(txn));
     inspection_next(inspection);

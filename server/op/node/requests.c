@@ -387,7 +387,7 @@ static bool answer_beside_blocked(struct waiter *waiter)
     return true;
 }
 
-/* Reading is allowed for every user. */
+/* For a read, the API decides who may see the record. */
 static bool refuse_other_user(struct waiter *waiter)
 {
     const struct txn *txn = waiter->txn;
@@ -396,7 +396,7 @@ static bool refuse_other_user(struct waiter *waiter)
     if (looks || waiter->started || waiter->joined || record->state == CHXA_UNKNOWN ||
         access_owns(waiter->caller, record->user))
         return false;
-    waiter_answer_error(waiter, CHXA_E_ACCESS_DENIED, TXN_OTHER_USER, txn_xid(txn), record->user,
+    waiter_answer_error(waiter, CHXA_E_ACCESS_DENIED, TXN_OTHER_USER, txn_xid(txn),
                         waiter->caller->user);
     return true;
 }

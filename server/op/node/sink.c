@@ -201,8 +201,11 @@ static void looked(void *arg, const struct coord_reply *reply)
 {
     struct coord_sink_txn *txn = arg;
     const struct chxa_record *record = reply->record;
-    take_record(txn, record);
-    if (reply->code == 0 && (record->sink == NULL || strcmp(record->sink, txn->recover->sink) != 0))
+    bool is_other =
+        reply->code == 0 && (record->sink == NULL || strcmp(record->sink, txn->recover->sink) != 0);
+    if (!is_other || access_sees(txn->recover->caller, record->user))
+        take_record(txn, record);
+    if (is_other)
         error_set(&txn->error, CHXA_E_INVALID_REQUEST, "transaction %s does not belong to sink %s",
                   txn->xid, txn->recover->sink);
     else if (reply->code && (reply->code != CHXA_E_TXN_NOT_FOUND || txn->event == TXN_COMMIT))

@@ -378,6 +378,10 @@ static enum chxa_state take_record(struct statement *statement, const struct chx
 {
     if (record == NULL || (statement->created_ms && statement->created_ms != record->created_ms))
         return CHXA_UNKNOWN;
+    if (!access_sees(statement->request.caller, record->user)) {
+        mem_replace(&statement->state_text, "another user's");
+        return record->state;
+    }
     const char *name = chxa_state_name(record->state);
     const char *reason = record->reason ? record->reason : record->given_reason;
     free(statement->state_text);
@@ -526,9 +530,11 @@ static void begun(void *arg, const struct coord_reply *reply)
         return;
     }
     if (exists) {
+        bool is_seen = access_sees(statement->request.caller, reply->record->user);
         error_set(&statement->op.error, CHXA_E_WRONG_STATE,
                   "transaction %s exists already, and is %s. Joining it could double its rows: %s",
-                  statement->xid, statement->state_text, advice_for(record));
+                  statement->xid, statement->state_text,
+                  advice_for(is_seen ? record : CHXA_UNKNOWN));
     } else if (reply->code) {
         error_set(&statement->op.error, reply->code, "%s", error_message(reply->error));
     } else {

@@ -18,7 +18,7 @@
 
 /* Arguments: the xid, the transaction's user, the caller. */
 #define TXN_OTHER_USER                                                                             \
-    "transaction %s was begun by user %s: only that user and operators may do this, not %s"
+    "transaction %s belongs to another user: only that user and operators may do this, not %s"
 
 /* The id of the doctor's self-test is this, and the node's name. */
 #define TXN_SELF_TEST_PREFIX "chxa-self-test:"

@@ -222,7 +222,7 @@ static void admit(struct coord_write *write, struct txn *txn)
                check_attempt(write, txn, &op->error)) {
         op_end(op, op->error.code);
     } else if (!is_share && !access_owns(write->caller, user)) {
-        op_fail(op, CHXA_E_ACCESS_DENIED, TXN_OTHER_USER, op->xid, user, write->caller->user);
+        op_fail(op, CHXA_E_ACCESS_DENIED, TXN_OTHER_USER, op->xid, write->caller->user);
     } else if (op->tries == 1 && txn->record.state == CHXA_INITIALIZED &&
                stand_in_is_due(coord, &txn->record, TXN_WRITE)) {
         stand_in(coord, &(struct stand_in_request){.xid = op->xid, .event = TXN_WRITE}, stood_in,

@@ -177,12 +177,13 @@ def test_a_transaction_is_its_users(clients, guarded, xid):
     alice, bob, olga = (clients[name] for name in ("alice", "bob", "olga"))
     alice.begin(xid).ok(201)
     alice.write(xid, INSERT, ROW, write_id="w").ok()
-    assert bob.get(xid).ok()["user"] == "alice"
+    bob.get(xid).fails("ACCESS_DENIED")
+    assert olga.get(xid).ok()["user"] == "alice"
     bob.begin(xid).fails("ACCESS_DENIED")
     bob.write(xid, f"INSERT INTO {DATABASE}.clicks FORMAT TSV", ROW, write_id="w").fails("ACCESS_DENIED")
     for verb in ("prepare", "commit", "rollback"):
         refused = bob.request("POST", bob.path(xid, verb)).fails("ACCESS_DENIED")
-        assert "begun by user alice" in refused.error["message"]
+        assert "belongs to another user" in refused.error["message"]
         assert "chxa" in refused.error["message"] and "operators" in refused.error["message"]
     alice.prepare(xid).ok()
     bob.rollback(xid).fails("ACCESS_DENIED")
@@ -206,15 +207,15 @@ def test_staged_rows_are_not_for_everybody(guarded, only_26, node):
 
 
 def test_rows_that_were_refused_are_their_users(clients, xid):
-    """ClickHouse's message quotes them, and bob may not read the table."""
-    alice, bob = clients["alice"], clients["bob"]
+    """ClickHouse's message quotes them, and olga may not read the table."""
+    alice, olga = clients["alice"], clients["olga"]
     alice.written(xid, INSERT, b"2024-01-01\txyzzy\tmore\n", batch=True, sink=xid)
     assert "xyzzy" in alice.prepare(xid).fails("ROLLBACK_ONLY").error["message"]
     sink = "/v1/sinks/" + xid
     assert "xyzzy" in alice.get(xid)["reason"]
-    for path in (bob.path(xid), sink, "/v1/transactions"):
-        assert b"xyzzy" not in bob.request("GET", path).ok().body
-    assert "roll back" in bob.get(xid)["reason"]
+    for path in (olga.path(xid), sink, "/v1/transactions"):
+        assert b"xyzzy" not in olga.request("GET", path).ok().body
+    assert "roll back" in olga.get(xid)["reason"]
 
 
 def test_what_only_operators_do(clients, xid):
@@ -247,7 +248,7 @@ def test_a_sink_is_its_users(clients, xid):
     alice.begin(xid, sink=sink, epoch=1).ok(201)
     bob.begin(xid + "b", sink=sink, epoch=9).fails("ACCESS_DENIED")
     recover(bob, 9).fails("ACCESS_DENIED")
-    assert bob.request("GET", f"/v1/sinks/{sink}").ok()["epoch"] == 1
+    assert alice.request("GET", f"/v1/sinks/{sink}").ok()["epoch"] == 1
     alice.prepare(xid).ok()
     assert recover(alice, 2).ok()["complete"]
     assert recover(olga, 3).ok()["complete"]
@@ -530,11 +531,11 @@ def test_the_tool(guarded, clients, folder, node, xid):
         files[name] = folder / f"password-{name}"
         files[name].write_text(password)
         files[name].chmod(0o600)
-    assert "alice" in tool("show", xid, "--user", "bob", "--password-file", files["bob"]).out
-    assert "alice" in tool("show", xid, CHXA_USER="bob", CHXA_PASSWORD=PASSWORDS["bob"]).out
+    assert "alice" in tool("show", xid, "--user", "olga", "--password-file", files["olga"]).out
+    assert "alice" in tool("show", xid, CHXA_USER="olga", CHXA_PASSWORD=PASSWORDS["olga"]).out
     assert "--user" in tool("list", exit=1, CHXA_USER="bob", CHXA_PASSWORD="wrong").err
     refused = tool("rollback", xid, "--yes", "--user", "bob", "--password-file", files["bob"], exit=1)
-    assert "begun by user alice" in refused.err and "operators" in refused.err
+    assert "belongs to another user" in refused.err and "operators" in refused.err
     tool("rollback", xid, "--yes", "--user", "olga", "--password-file", files["olga"])
     alice = clients["alice"]
     assert alice.get(xid)["ended_by"] == "olga"
@@ -582,13 +583,13 @@ def test_no_password_in_the_log(clients, node, xid):
 
 
 def test_the_page_in_a_browser(guarded, node, clients, xid):
-    """Who is let in may look; only an operator's forms do anything; what another site's page sends does nothing."""
+    """Its user may look; only an operator's forms do anything; what another site's page sends does nothing."""
     alice = clients["alice"]
     alice.prepared(xid, INSERT, ROW)
     browser = Browser()
     try:
         browser.call("Network.enable")
-        browser.call("Network.setExtraHTTPHeaders", headers=basic("bob"))
+        browser.call("Network.setExtraHTTPHeaders", headers=basic("alice"))
         browser.open(f"{node.url}/ui/transactions/{xid}")
         assert "Begun by alice from 127.0.0.1" in browser.text()
         browser.click("Commit…")

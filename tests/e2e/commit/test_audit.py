@@ -126,7 +126,7 @@ def test_who_may_audit(engine, ida, node, client):
     prepare(client, "x", table)
     ida.revoke(f"SELECT ON {ida.database}.*")
     grant = client.audit("x").fails("ACCESS_DENIED").error["message"].partition("To allow it: ")[2]
-    assert "was begun by" in other.client(node).audit("x").fails("ACCESS_DENIED").error["message"]
+    assert "belongs to another user" in other.client(node).audit("x").fails("ACCESS_DENIED").error["message"]
     other.grant("INSERT ON chxa.operators")
     other.revoke(f"SELECT ON {table}")
     assert "GRANT SELECT" in other.client(node).audit("x").fails("ACCESS_DENIED").error["message"]

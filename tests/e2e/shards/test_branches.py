@@ -145,7 +145,8 @@ def test_only_operators_may_speak_for_a_root(start_shards):
     shards = start_shards(users=ann)
     branch = branch_of(shards.client.prepared("x", shards.make("t", COLUMNS), BOTH))
     user = Client(shards.nodes[1].url, headers={"X-ClickHouse-User": "ann", "X-ClickHouse-Key": "a"})
-    user.get(branch).ok()
+    user.request("GET", "/v1/nodes").ok()
+    user.get(branch).fails("ACCESS_DENIED")
     to_branch(user, f"branch.{'f' * 32}.n2", parent="x", parent_owner="n1").fails("ACCESS_DENIED")
     for verb in ("prepare", "check", "try", "look"):
         to_branch(user, branch, verb).fails("ACCESS_DENIED")

@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from rest import until
+from rest import Client, until
 from tool import Tool
 from web_page import browser, shoot  # noqa: F401
 
@@ -73,3 +73,14 @@ def test_a_shard_that_is_blocked(shards):
     obstacle.rmdir()
     until(lambda: shards.client.commit("load-1").status == 200)
     assert shards.counts("t_local") == [3, 2]
+
+
+def test_an_operator_recovers_a_sink_at_two_nodes(shards):
+    """The first node releases the sink. At the second, only the transaction refuses."""
+    shards.make("t", "k UInt32")
+    loaders = [Client(node.url, headers={"X-ClickHouse-User": "admin"}) for node in shards.nodes]
+    for number, loader in enumerate(loaders):
+        loader.prepared(f"job:{number}", shards.table("t_local"), b"1\n", sink="job", epoch=1)
+    Tool(shards.nodes[0].url)("recover", "job", "--force", "--commit", "job:0", "--commit", "job:1")
+    assert [engine.count(shards.table("t_local")) for engine in shards.engines] == [1, 1]
+    loaders[0].begin("job:2", sink="job", epoch=3).ok(201)
