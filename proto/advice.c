@@ -423,8 +423,8 @@ static void advise_checkpoint(struct advice *advice)
     say_stake(advice);
     choice(advice);
     say_client(advice, "If the job is not running, start");
-    say(advice, "The client commits or rolls back, as its last checkpoint says, so no row is lost "
-                "or doubled.");
+    say(advice, "Start it from its last checkpoint. It then commits or rolls back as that says, so "
+                "no row is lost or doubled.");
     choice(advice);
     say(advice, "Only if that client never comes back, find out where the next reader of its "
                 "source will resume. If it resumes after these rows, commit them. Otherwise a "

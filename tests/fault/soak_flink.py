@@ -37,6 +37,7 @@ class FlinkJob(servers.Server):
             "rate": ROWS_A_SECOND,
             "interval": "1 s",
             "gap": "1 s",  # or slow commits would leave no time for rows
+            "rollBackUnclaimed": "true",  # it may be killed before its first checkpoint is complete
             "folder": self.folder.as_uri(),
             "org.slf4j.simpleLogger.defaultLogLevel": "warn",
             "org.slf4j.simpleLogger.log.chxa": "info",

@@ -57,6 +57,10 @@ class Session(servers.Server):
         answer = until(lambda: re.search(r"(?m)^-- (done|refused)$", self._log(begin)), self.log, 300)
         assert answer[1] == "done", self.log()[-6000:]
 
+    def start_cluster(self, port):
+        self.spawn()
+        self._ask(f"cluster {port}")
+
     def run(self, statements, settings):
         """Starts the job of these statements, and the JVM if it is not running."""
         if self.process is None or self.process.poll() is not None:

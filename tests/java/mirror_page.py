@@ -127,8 +127,8 @@ def test_flink_cdc_and_loading_again(orders, session, engine, tmp_path):
 def test_more_columns_in_the_key_and_a_truncate(orders, session, engine):
     engine.query(f"DROP TABLE {orders.table} SYNC")
     engine.query(orders.recipe.statements("mirror")[1].replace("ORDER BY id", "ORDER BY (customer, id)"))
-    source, interval, mirror, insert = orders.job()
-    session.run([source, interval, mirror.replace("KEY (id)", "KEY (customer, id)"), insert], FLINK)
+    *before, mirror, insert = orders.job()
+    session.run([*before, mirror.replace("KEY (id)", "KEY (customer, id)"), insert], FLINK)
     orders.follow(session.wait)
     orders.recipe.query("TRUNCATE orders; INSERT INTO orders VALUES (7, 'Flo', 1)")
     session.wait(lambda: engine.count(f"{orders.table} FINAL") == 5)
@@ -143,11 +143,9 @@ def test_without_the_full_replica_identity(orders, session):
         "UPDATE orders SET customer = (SELECT string_agg(md5(n::text), '') FROM generate_series(1, 400) n) WHERE id = 1"
     )
     for mode, words in ("all", "REPLICA IDENTITY"), ("upsert", "__debezium_unavailable_value"):
-        source, interval, mirror, insert = orders.job(
-            None, ("'slot.name'", f"'changelog-mode' = '{mode}', 'slot.name'")
-        )
+        *before, mirror, insert = orders.job(None, ("'slot.name'", f"'changelog-mode' = '{mode}', 'slot.name'"))
         mirror = mirror.split("WITH")[0] + with_options({"connector": "print"})
-        session.run([source, interval, mirror, insert], FLINK)
+        session.run([*before, mirror, insert], FLINK)
 
         def update(words=words):
             orders.recipe.query("UPDATE orders SET amount = amount + 1 WHERE id = 1")

@@ -25,6 +25,7 @@ class Recipe:
         self.source, self.database = source, database
         self.addresses = {"3306": source.port, "5432": source.port}
         self.addresses["http://127.0.0.1:8124"] = ",".join(node.url for node in nodes)
+        self.addresses["/var/lib/flink"] = nodes[0].folder / "flink"
         if source.name == "postgres":
             source.query(f"CREATE DATABASE {database}")
             self.query(self.sql("postgres"))

@@ -42,7 +42,7 @@ class FlinkMirror:
 
     def statements(self):
         (source,) = self.shop.recipe.statements(self.way)
-        interval, mirror, insert = self.shop.recipe.statements("job")
+        interval, _, retention, mirror, insert = self.shop.recipe.statements("job")
         read, written, selected = [], [], ["id"]
         for name, one in self.shop.columns.items():
             kind, expression = self.way == "from_topic" and one.in_topic or (one.flink, one.selected)
@@ -52,6 +52,7 @@ class FlinkMirror:
         more = "".join(f"'{key}' = '{value}', " for key, value in self.more.items())
         return [
             interval.replace("5 s", "3 s"),
+            retention,
             source.replace(PAGE_FIELDS, ", ".join(read)).replace("WITH (", f"WITH ({more}"),
             mirror.replace(PAGE_FIELDS, ", ".join(written)),
             insert.replace("*", ", ".join(selected)),
@@ -63,7 +64,6 @@ class FlinkMirror:
             "table.local-time-zone": "UTC",
             "restart-strategy.type": "none",
             "execution.checkpointing.dir": self.folder.as_uri(),
-            "execution.checkpointing.externalized-checkpoint-retention": "RETAIN_ON_CANCELLATION",
         }
         self.session.run(self.statements(), {**settings, **dict(state)})
 

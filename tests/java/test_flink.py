@@ -17,12 +17,12 @@ def jobs(flink, classes, engine, node, tmp_path):
 
 
 @pytest.mark.slow
-def test_readme(engine, node, jars, flink):
+def test_readme(engine, node, jars, flink, tmp_path):
     engine.make("numbers", "n Int64, text String", "ENGINE = MergeTree ORDER BY n")
     loopback = 'java.util.Map.of("rest.bind-address", "127.0.0.1", "jobmanager.bind-host", "127.0.0.1")'
     classpath = compile_readme(
-        "flink", f"{jars['flink']}:{flink(NEWEST)}", ["chxa.flink.ChxaSink", "org.apache.flink.streaming.api.environment.StreamExecutionEnvironment"],
-        {"http://127.0.0.1:8124": node.url, '.tableName(': f'.databaseName("{engine.database}").tableName(',
+        "flink", f"{jars['flink']}:{flink(NEWEST)}", ["chxa.flink.ChxaSink", "java.util.Map", "org.apache.flink.configuration.Configuration", "org.apache.flink.streaming.api.environment.StreamExecutionEnvironment"],
+        {"http://127.0.0.1:8124": node.url, '.tableName(': f'.databaseName("{engine.database}").tableName(', "/var/lib/flink": str(tmp_path),
          "getExecutionEnvironment()": f"getExecutionEnvironment(org.apache.flink.configuration.Configuration.fromMap({loopback}))"},
     )
     run([*JVM, *OPENS, "-cp", classpath, "Readme"])
@@ -103,9 +103,10 @@ def test_savepoint(jobs):
 
 @pytest.mark.slow
 def test_start_without_state(jobs):
-    """What the old job has left prepared goes, and its rows come again: nobody can tell which of them are wanted."""
+    """What the old job has left prepared goes only if the user says that its rows come again."""
     jobs.run(137, rows=50_000, parallelism=1, halt="before commit 1")  # a second subtask could commit while the first one halts
-    output = jobs.run(rows=50_000)
+    assert "prepared rows of an earlier job" in jobs.run(1, rows=50_000)
+    output = jobs.run(rows=50_000, rollBackUnclaimed="true")
     assert "was Prepared: rolled back" in output
     jobs.check(50_000)
 
@@ -117,7 +118,7 @@ def test_another_job_takes_over(jobs):
     while jobs.engine.count(jobs.table) == 0:
         assert old.poll() is None, old.stdout.read()[-5000:]
         time.sleep(0.1)
-    jobs.run(rows=20_000)
+    jobs.run(rows=20_000, rollBackUnclaimed="true")
     output, _ = old.communicate()
     assert old.returncode == 1 and "another job with the sink name numbers has started" in output, output[-5000:]
 
@@ -127,7 +128,7 @@ def test_another_job_takes_over_before_a_commit(jobs):
     """It has rolled back what the older one has prepared. That one ends, too, without a restart."""
     old = jobs.start(rows=1_000_000, parallelism=1, pause="before commit 1")
     assert any(line.startswith("paused ") for line in old.stdout)
-    jobs.run(rows=1000, parallelism=1, noCheckpoints="true", rate=1_000_000)
+    jobs.run(rows=1000, parallelism=1, rollBackUnclaimed="true")
     output, _ = old.communicate("\n")
     assert old.returncode == 1 and "another job with the sink name numbers has started" in output, output[-5000:]
     assert "The failure is not recoverable" in output

@@ -14,7 +14,6 @@ from flink_jobs import UPDATES
 from flink_sessions import Session
 from rest import Client
 
-RELEASE = ("13e12d9e", "0.7.0")  # the last one without the shuffle
 UNKEYED = "an older row can replace a newer one. The sink cannot prevent that, because "
 REPLACING = "ReplacingMergeTree(version, deleted)"
 # One key with every kind of type: Flink's, ClickHouse's, and its value for the number n, as JSON.
@@ -260,9 +259,7 @@ def test_shards(shared_session, shards, tmp_path):
     assert mirror.is_equal() and all(shards.counts("t_local"))
 
 
-@pytest.fixture(scope="module")
-def released_jar():
-    revision, version = RELEASE
+def released_jar(revision, version):
     source = servers.BUILD / f"java-{revision}"
     jar = source / "client" / "java" / "flink" / "target" / f"flink-connector-chxa-{version}.jar"
     if not jar.exists():
@@ -274,9 +271,25 @@ def released_jar():
 
 
 @pytest.mark.slow
-def test_checkpoints_of_the_release(mirror, session, released_jar, tmp_path):
+def test_a_savepoint_of_0_8(mirror, session, tmp_path):
+    """Its operators have no uid, and the graph decides their ids."""
+    mirror.session = old = Session(tmp_path / "old", session.version, released_jar("e5b44660", "0.8.0"))
+    try:
+        mirror.start(2)
+        mirror.change(1, range(100))
+        state = old.savepoint(tmp_path)
+    finally:
+        old.kill()
+    mirror.session = session
+    mirror.start(3, state)
+    mirror.change(0, range(100))
+    assert mirror.is_equal()
+
+
+@pytest.mark.slow
+def test_checkpoints_before_the_shuffle(mirror, session, tmp_path):
     """With Flink's defaults, and with the shuffle that its planner can be told to add."""
-    old = Session(tmp_path / "old", session.version, released_jar)
+    old = Session(tmp_path / "old", session.version, released_jar("13e12d9e", "0.7.0"))
     try:
         for shuffle, warnings in ("AUTO", 1), ("FORCE", 0):
             setting = {"table.exec.sink.keyed-shuffle": shuffle}

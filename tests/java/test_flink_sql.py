@@ -67,11 +67,11 @@ TYPES = [[cell.strip() for cell in line.split(" | ")] for line in TYPES.strip().
 
 @pytest.mark.parametrize("engine_name", ["18.16"])
 @pytest.mark.slow
-def test_readme(engine, node, sql):
+def test_readme(engine, node, sql, tmp_path):
     """What people copy has to run, with the oldest ClickHouse too."""
     engine.make("orders", "id Int64, amount Decimal(18, 2), note Nullable(String)", "ENGINE = MergeTree ORDER BY id")
     text = (JAVA / "flink" / "README.md").read_text()
-    example = text.split("```sql\n", 1)[1].split("```", 1)[0]
+    example = text.split("```sql\n", 1)[1].split("```", 1)[0].replace("/var/lib/flink", str(tmp_path))
     example = example.replace("http://127.0.0.1:8124", node.url).replace("'table-name'", f"'database-name' = '{engine.database}', 'table-name'")
     for mode in ("streaming", "batch"):
         status, output = sql(example.split(";\n"), OLDEST, mode)

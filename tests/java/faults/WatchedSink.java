@@ -16,12 +16,15 @@ import org.apache.flink.api.connector.sink2.SupportsCommitter;
 import org.apache.flink.api.connector.sink2.SupportsWriterState;
 import org.apache.flink.api.connector.sink2.WriterInitContext;
 import org.apache.flink.core.io.SimpleVersionedSerializer;
+import org.apache.flink.streaming.api.connector.sink2.CommittableMessage;
+import org.apache.flink.streaming.api.connector.sink2.SupportsPreCommitTopology;
 import org.apache.flink.streaming.api.connector.sink2.SupportsPreWriteTopology;
 import org.apache.flink.streaming.api.datastream.DataStream;
 
 /** A ChxaSink with places for faults: "after prepareCommit", "before commit", "after commit". */
 public final class WatchedSink<T>
-    implements Sink<T>, SupportsPreWriteTopology<T>, SupportsCommitter<Committable>, SupportsWriterState<T, String> {
+    implements Sink<T>, SupportsPreWriteTopology<T>, SupportsCommitter<Committable>, SupportsWriterState<T, String>,
+    SupportsPreCommitTopology<Committable, Committable> {
     private static final long serialVersionUID = 1;
     private final ChxaSink<T> sink;
 
@@ -32,6 +35,17 @@ public final class WatchedSink<T>
     @Override
     public DataStream<T> addPreWriteTopology(DataStream<T> rows) {
         return sink.addPreWriteTopology(rows);
+    }
+
+    @Override
+    public DataStream<CommittableMessage<Committable>> addPreCommitTopology(
+        DataStream<CommittableMessage<Committable>> prepared) {
+        return sink.addPreCommitTopology(prepared);
+    }
+
+    @Override
+    public SimpleVersionedSerializer<Committable> getWriteResultSerializer() {
+        return sink.getWriteResultSerializer();
     }
 
     @Override

@@ -17,7 +17,7 @@ import org.apache.flink.streaming.api.environment.StreamExecutionEnvironment;
  * The numbers from 0 into a table (n Int64, s String), a fixed number of them for each checkpoint, with faults at places of the code.
  *
  * <p>System properties: url, table, rows, parallelism, folder (of the checkpoints), from (a checkpoint or savepoint to restore), rate (rows
- * a second, instead of a fixed number for each checkpoint), interval and gap (between checkpoints), noCheckpoints,
+ * a second, instead of a fixed number for each checkpoint), interval and gap (between checkpoints), noCheckpoints, rollBackUnclaimed,
  * copies, copiesMin, batchRows, deadline (seconds), the faults of {@link Trouble}, and those of {@link Fault}.
  * test_flink.py looks at what is in ClickHouse then.
  */
@@ -54,6 +54,9 @@ public final class Job {
             .deadline(Duration.ofSeconds(Integer.getInteger("deadline", 30))).writeIdle(Duration.ofMillis(Integer.getInteger("idle", 10_000)));
         if (Boolean.getBoolean("older")) {
             sink.restoreOlder();
+        }
+        if (Boolean.getBoolean("rollBackUnclaimed")) {
+            sink.rollBackUnclaimedRows();
         }
         if (Boolean.getBoolean("atLeastOnce")) {
             sink.atLeastOnce();

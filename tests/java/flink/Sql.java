@@ -3,6 +3,8 @@ import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
 import org.apache.flink.configuration.Configuration;
 import org.apache.flink.streaming.api.environment.StreamExecutionEnvironment;
 import org.apache.flink.table.api.EnvironmentSettings;
@@ -13,6 +15,8 @@ import org.apache.flink.table.api.bridge.java.StreamTableEnvironment;
  * strategy and a file. It answers with "-- status 0", or with the error and "-- status 1".
  */
 public final class Sql {
+    private static final Pattern SET = Pattern.compile("SET '(.*)' = '(.*)'");
+
     public static void main(String[] args) throws Exception {
         BufferedReader input = new BufferedReader(new InputStreamReader(System.in));
         for (String line; (line = input.readLine()) != null;) {
@@ -41,7 +45,10 @@ public final class Sql {
         StreamTableEnvironment table = StreamTableEnvironment.create(StreamExecutionEnvironment.createLocalEnvironment(1, conf),
             EnvironmentSettings.newInstance().withConfiguration(conf).build());
         for (String statement : Files.readString(script).split(";\n")) {
-            if (!statement.isBlank()) {
+            Matcher setting = SET.matcher(statement);
+            if (setting.matches()) {
+                table.getConfig().set(setting.group(1), setting.group(2));
+            } else if (!statement.isBlank()) {
                 table.executeSql(statement).await();
             }
         }

@@ -246,7 +246,7 @@ public final class Streams {
     static void manyBatches() throws Exception {
         run(numbers(240, false), table("n Int64").sinkName("many").encoder((n, row) -> row.int64(n)).batchRows(2));
         expect("240 240", select("count(), uniqExact(n)"));
-        expect(2, chxa.list("sink=many.0&state=Committed").size());
+        expect(2, chxa.list("sink=many.once-*&state=Committed").size());
         ask("DROP TABLE $t");
         ask("CREATE TABLE $t (n Int64) ENGINE = MergeTree PARTITION BY intDiv(n, 10) ORDER BY n");
         run(numbers(1100, false), sink().encoder((n, row) -> row.int64(n)));

@@ -11,11 +11,14 @@ import org.apache.flink.configuration.Configuration;
 import org.apache.flink.core.execution.JobClient;
 import org.apache.flink.core.execution.SavepointFormatType;
 import org.apache.flink.runtime.client.JobCancellationException;
+import org.apache.flink.runtime.minicluster.MiniCluster;
+import org.apache.flink.runtime.minicluster.MiniClusterConfiguration;
 import org.apache.flink.table.api.TableEnvironment;
 
 /**
  * Starts SQL jobs and lets them run, as Flink's SQL client does. Each line of its input is "start SCRIPT", "cancel" or
- * "stop FOLDER", which makes a savepoint there. It answers "-- done", or with the error and "-- refused".
+ * "stop FOLDER", which makes a savepoint there. "cluster PORT" starts a cluster that outlives its jobs, with its REST
+ * interface on that port. It answers "-- done", or with the error and "-- refused".
  */
 public final class Session {
     private static final Pattern SET = Pattern.compile("SET '(.*)' = '(.*)'");
@@ -31,6 +34,8 @@ public final class Session {
             try {
                 if (words[0].equals("start")) {
                     start(Files.readString(Path.of(words[1])));
+                } else if (words[0].equals("cluster")) {
+                    startCluster(words[1]);
                 } else if (words[0].equals("stop")) {
                     job.stopWithSavepoint(false, words[1], SavepointFormatType.CANONICAL).get();
                     job.getJobExecutionResult().get();
@@ -47,9 +52,17 @@ public final class Session {
         System.exit(0);
     }
 
+    private static void startCluster(String port) throws Exception {
+        Configuration conf = Configuration.fromMap(Map.of("rest.bind-address", "127.0.0.1", "rest.bind-port", port,
+            "jobmanager.bind-host", "127.0.0.1", "web.refresh-interval", "50"));
+        new MiniCluster(new MiniClusterConfiguration.Builder().setConfiguration(conf).setNumSlotsPerTaskManager(8)
+            .build()).start();
+    }
+
     private static void start(String script) {
-        TableEnvironment table = TableEnvironment.create(Configuration.fromMap(
-            Map.of("rest.bind-address", "127.0.0.1", "jobmanager.bind-host", "127.0.0.1")));
+        String mode = script.contains("SET 'execution.runtime-mode' = 'batch'") ? "batch" : "streaming";
+        TableEnvironment table = TableEnvironment.create(Configuration.fromMap(Map.of("execution.runtime-mode", mode,
+            "rest.bind-address", "127.0.0.1", "jobmanager.bind-host", "127.0.0.1")));
         for (String statement : script.split(";\n")) {
             Matcher setting = SET.matcher(statement.strip());
             if (setting.matches()) {

@@ -277,7 +277,7 @@ START_TEST(advice_of_a_job)
                                  "Commit it before you start its client (sink job.*)"));
     ck_assert_ptr_nonnull(
         strstr(member_text(json_array_get(groups, 1), "next"),
-               "start its client (sink job.*). The client commits or rolls back"));
+               "start its client (sink job.*). Start it from its last checkpoint"));
     json_decref(groups);
     json_decref(records);
     json_decref(sink);

@@ -69,6 +69,7 @@ public final class Job {
         return ChxaSink.<Event>builder().url(chxad).sinkName("webhooks").tableName("events").columns("time", "id", "type", "actor")
             .encoder((event, row) -> row.dateTime(Instant.ofEpochMilli(event.timeMillis))
                 .string(event.id).string(event.type).string(event.actor))
+            .rollBackUnclaimedRows() // without a checkpoint, this job reads the topic from its beginning
             .build();
     }
 }

@@ -6,7 +6,10 @@ import chxa.client.ChxaException;
 import chxa.client.ErrorCode;
 import chxa.client.Json;
 import java.util.Collection;
+import java.util.List;
+import java.util.stream.Collectors;
 import org.apache.flink.api.connector.sink2.Committer;
+import org.apache.flink.api.connector.sink2.CommitterInitContext;
 import org.apache.flink.metrics.Counter;
 import org.apache.flink.metrics.groups.SinkCommitterMetricGroup;
 import org.apache.flink.runtime.execution.SuppressRestartsException;
@@ -14,7 +17,7 @@ import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 /**
- * Commits what a complete checkpoint names.
+ * Commits what a complete checkpoint names, or carries out a {@link FinalCommit}.
  *
  * <p>A commit may be repeated at any time, so a crash before, during or after it does no harm: Flink restores the checkpoint and
  * asks for the same commits again.
@@ -22,20 +25,42 @@ import org.slf4j.LoggerFactory;
 final class ChxaCommitter implements Committer<Committable> {
     private static final Logger LOG = LoggerFactory.getLogger(ChxaCommitter.class);
 
+    private final ChxaSink.Builder<?> options;
     private final ChxaClient client;
+    private final long restored; // the checkpoint; 0: none
+    private final FinalCommit end; // null: the job has none, or another subtask carries it out
     private final Commits commits;
     private final Counter heuristic;
+    private boolean abandonsAtClose;
     private volatile long commitMillis;
 
-    ChxaCommitter(ChxaClient client, SinkCommitterMetricGroup metrics) {
-        this.client = client;
+    ChxaCommitter(ChxaSink<?> sink, CommitterInitContext context) {
+        options = sink.options;
+        client = options.client(options.deadline);
+        restored = context.getRestoredCheckpointId().orElse(0);
+        end = sink.job.commitsAtEnd && context.getTaskInfo().getIndexOfThisSubtask() == 0
+            ? new FinalCommit(client, options.sinkName, sink.job.newLineage(context)) : null;
+        abandonsAtClose = end != null && sink.job.isPipelined;
+        SinkCommitterMetricGroup metrics = context.metricGroup();
         commits = new Commits(metrics);
         heuristic = metrics.addGroup("chxa").counter("heuristic");
         metrics.addGroup("chxa").gauge("commitMillis", () -> commitMillis);
     }
 
     @Override
-    public void commit(Collection<CommitRequest<Committable>> requests) {
+    public void commit(Collection<CommitRequest<Committable>> requests) throws ChxaException {
+        if (end == null) {
+            commitEach(requests);
+            return;
+        }
+        List<Committable> all = requests.stream().map(CommitRequest::getCommittable).collect(Collectors.toList());
+        end.decide(all);
+        abandonsAtClose = false;
+        commitEach(requests);
+        end.retire(all);
+    }
+
+    private void commitEach(Collection<CommitRequest<Committable>> requests) {
         for (CommitRequest<Committable> request : requests) {
             Committable committable = request.getCommittable();
             long started = System.nanoTime();
@@ -57,18 +82,31 @@ final class ChxaCommitter implements Committer<Committable> {
                     LOG.error("{}: its {} rows are in the checkpoint, and cannot be committed: {}", committable.id, committable.rows,
                         e.getMessage());
                 }
-                request.signalFailedWithUnknownReason(e.code() == ErrorCode.WRONG_STATE ? rolledBack(committable, e) : e);
+                request.signalFailedWithUnknownReason(explained(committable, e));
             }
             commitMillis = (System.nanoTime() - started) / 1_000_000;
             Pacer.blockedSince(started);
         }
     }
 
-    /** No restart brings the rows back. It would only take the sink's name away from the job that has it now. */
-    private static SuppressRestartsException rolledBack(Committable committable, ChxaException e) {
-        String name = committable.id.split(":")[0].replaceFirst("[.][0-9]+$", "");
-        return new SuppressRestartsException(new IllegalStateException(committable.id + " is in the checkpoint, and was rolled back. "
-            + "Either another job with the sink name " + name + " has started, or an operator did it", e));
+    /** No restart brings back lost rows or a lost record. It would only take the sink's name away from the job that has it now. */
+    private Exception explained(Committable committable, ChxaException e) {
+        String why;
+        if (e.code() == ErrorCode.WRONG_STATE) {
+            why = " is in the checkpoint, and was rolled back. Either another job with the sink name " + options.sinkName
+                + " has started, or an operator did it";
+        } else if (e.code() == ErrorCode.TXN_NOT_FOUND && isRestored(committable)) {
+            why = " is in the checkpoint, and chxad no longer knows whether it was committed. Since then, another job has used the sink "
+                + "name " + options.sinkName + ", or the sink was retired. If the table has these " + committable.rows
+                + " rows, as it does after `flink stop`, accept this state with 'sink.restore-older' = 'allow'";
+        } else {
+            return end == null ? e : end.unfinished("This job", e);
+        }
+        return new SuppressRestartsException(new IllegalStateException(committable.id + why, e));
+    }
+
+    private boolean isRestored(Committable committable) {
+        return Lineage.afterOf(committable.id) < restored;
     }
 
     /** chxad removes a record an hour after the commit, and Flink asks for that commit again whenever it restores this state. */
@@ -76,7 +114,7 @@ final class ChxaCommitter implements Committer<Committable> {
         try {
             return commits.commit(client.transaction(committable.id, committable.ownerUrl));
         } catch (ChxaException e) {
-            if (e.code() == ErrorCode.TXN_NOT_FOUND && hasCommitted(committable.id)) {
+            if (e.code() == ErrorCode.TXN_NOT_FOUND && (options.restoreOlder && isRestored(committable) || hasCommitted(committable.id))) {
                 return Json.parse("{\"replay\": true}");
             }
             throw e;
@@ -85,12 +123,14 @@ final class ChxaCommitter implements Committer<Committable> {
 
     /** Whether what its sink has committed last is this transaction or a later one: Flink commits them in their order. */
     private boolean hasCommitted(String id) throws ChxaException {
-        String last = client.sink(id.split(":")[0]).object("checkpoint").text("xid");
-        return last != null && ChxaWriter.lineageOf(last).equals(ChxaWriter.lineageOf(id))
-            && ChxaWriter.afterOf(last) >= ChxaWriter.afterOf(id);
+        String last = client.sink(Lineage.sinkOf(id)).object("checkpoint").text("xid");
+        return last != null && Lineage.of(last).equals(Lineage.of(id)) && Lineage.afterOf(last) >= Lineage.afterOf(id);
     }
 
     @Override
     public void close() {
+        if (abandonsAtClose) {
+            end.abandon();
+        }
     }
 }

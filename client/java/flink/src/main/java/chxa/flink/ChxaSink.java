@@ -12,7 +12,6 @@ import java.util.Collections;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Objects;
-import java.util.UUID;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
 import org.apache.flink.api.common.typeinfo.Types;
@@ -24,7 +23,10 @@ import org.apache.flink.api.connector.sink2.SupportsCommitter;
 import org.apache.flink.api.connector.sink2.SupportsWriterState;
 import org.apache.flink.api.connector.sink2.WriterInitContext;
 import org.apache.flink.api.java.functions.KeySelector;
+import org.apache.flink.configuration.ExternalizedCheckpointRetention;
 import org.apache.flink.core.io.SimpleVersionedSerializer;
+import org.apache.flink.streaming.api.connector.sink2.CommittableMessage;
+import org.apache.flink.streaming.api.connector.sink2.SupportsPreCommitTopology;
 import org.apache.flink.streaming.api.connector.sink2.SupportsPreWriteTopology;
 import org.apache.flink.streaming.api.datastream.DataStream;
 import org.apache.flink.streaming.api.datastream.KeyedStream;
@@ -36,21 +38,19 @@ import org.slf4j.LoggerFactory;
  * Writes a stream into a table of ClickHouse, every row exactly once.
  *
  * <p>Each subtask has one transaction per checkpoint, and writes it in batches. The rows are prepared with the
- * checkpoint, and appear when it is complete. {@link ChxaWriter} tells how a restarted job recovers.
+ * checkpoint, and appear when it is complete. {@link Takeover} tells how a restarted job recovers, and
+ * {@link FinalCommit} how a job without checkpoints ends.
  *
  * <p>The same class runs on Flink 1.20 and 2.x.
  */
 public final class ChxaSink<T>
-    implements Sink<T>, SupportsPreWriteTopology<T>, SupportsCommitter<Committable>, SupportsWriterState<T, String> {
+    implements Sink<T>, SupportsPreWriteTopology<T>, SupportsCommitter<Committable>, SupportsWriterState<T, String>,
+    SupportsPreCommitTopology<Committable, Committable> {
     private static final long serialVersionUID = 1;
     private static final Logger LOG = LoggerFactory.getLogger(ChxaSink.class);
 
     final Builder<T> options;
-    /** Tells the checkpoints of a job that starts without state from those of earlier ones. The state hands it on. */
-    final String lineage = UUID.randomUUID().toString().substring(0, 8);
-    /** Those of the job that the sink is put into. The interval is not positive if it makes no checkpoints. */
-    long checkpointIntervalMs;
-    long checkpointTimeoutMs;
+    final JobKind job = new JobKind();
     /** Whether all rows of a key are known to reach one subtask. */
     boolean isKeyed;
 
@@ -67,11 +67,16 @@ public final class ChxaSink<T>
     public DataStream<T> addPreWriteTopology(DataStream<T> rows) {
         SinkNames.requireUnique(this, rows.getExecutionEnvironment());
         CheckpointConfig checkpoints = rows.getExecutionEnvironment().getCheckpointConfig();
-        checkpointIntervalMs = checkpoints.getCheckpointInterval();
-        checkpointTimeoutMs = checkpoints.getCheckpointTimeout();
-        if (options.exactlyOnce && !checkpoints.isCheckpointingEnabled()) {
+        job.read(rows, options.sharesName);
+        if (options.exactlyOnce && !job.hasCheckpoints() && job.isPipelined) {
             LOG.warn("{}: this job makes no checkpoints, so its rows appear only when it ends. Set execution.checkpointing.interval",
                 options.sinkName);
+        }
+        if (job.hasCheckpoints() && !job.isOneOff
+            && checkpoints.getExternalizedCheckpointRetention() != ExternalizedCheckpointRetention.RETAIN_ON_CANCELLATION) {
+            LOG.warn("{}: Flink deletes this job's checkpoints when it is cancelled, and you could not restore it. Set "
+                + "execution.checkpointing.dir, and execution.checkpointing.externalized-checkpoint-retention to "
+                + "RETAIN_ON_CANCELLATION", options.sinkName);
         }
         if (options.keyHash != null && checkpoints.isUnalignedCheckpointsEnabled()) {
             LOG.warn("{}: with unaligned checkpoints, an update can overtake a row that another subtask has read, and lose "
@@ -80,6 +85,12 @@ public final class ChxaSink<T>
         DataStream<T> routed = options.keyHash == null ? rows : rows.keyBy(options.keyHash, Types.INT);
         isKeyed = routed instanceof KeyedStream;
         return routed;
+    }
+
+    @Override
+    public DataStream<CommittableMessage<Committable>> addPreCommitTopology(DataStream<CommittableMessage<Committable>> prepared) {
+        job.commitsAtEnd = options.exactlyOnce && job.needsFinalCommit();
+        return job.commitsAtEnd ? prepared.global() : prepared;
     }
 
     @Override
@@ -94,7 +105,12 @@ public final class ChxaSink<T>
 
     @Override
     public Committer<Committable> createCommitter(CommitterInitContext context) {
-        return new ChxaCommitter(options.client(options.deadline), context.metricGroup());
+        return new ChxaCommitter(this, context);
+    }
+
+    @Override
+    public SimpleVersionedSerializer<Committable> getWriteResultSerializer() {
+        return getCommittableSerializer();
     }
 
     @Override
@@ -128,10 +144,12 @@ public final class ChxaSink<T>
         int replayBytes = 16 << 20;
         LinkedHashMap<String, String> parameters = new LinkedHashMap<>();
         String sinkName;
+        boolean sharesName; // with every job that uses the same table in SQL
         TableEncoder<T> rows;
         boolean exactlyOnce = true;
         boolean gzip;
         boolean restoreOlder;
+        boolean rollsBackUnclaimed;
         Duration writeIdle = Duration.ofSeconds(10);
         int quorum;
         private int copies;
@@ -327,6 +345,12 @@ public final class ChxaSink<T>
         /** Accepts a checkpoint that is older than what is committed. The rows since then will be there twice. */
         public Builder<T> restoreOlder() {
             restoreOlder = true;
+            return this;
+        }
+
+        /** A start without state rolls back an earlier job's prepared rows, instead of failing. The source must read them again. */
+        public Builder<T> rollBackUnclaimedRows() {
+            rollsBackUnclaimed = true;
             return this;
         }
 

@@ -41,6 +41,8 @@ public final class ChxaTableFactory implements DynamicTableSinkFactory {
     static final ConfigOption<Views> VIEWS = ConfigOptions.key("sink.views").enumType(Views.class).defaultValue(Views.APPLY);
     static final ConfigOption<Older> RESTORE_OLDER =
         ConfigOptions.key("sink.restore-older").enumType(Older.class).defaultValue(Older.FAIL);
+    static final ConfigOption<Unclaimed> UNCLAIMED_ROWS =
+        ConfigOptions.key("sink.unclaimed-rows").enumType(Unclaimed.class).defaultValue(Unclaimed.FAIL);
     static final ConfigOption<String> VERSION_COLUMN = ConfigOptions.key("sink.version-column").stringType().noDefaultValue();
     static final ConfigOption<String> DELETED_COLUMN = ConfigOptions.key("sink.deleted-column").stringType().noDefaultValue();
     static final ConfigOption<Integer> QUORUM = ConfigOptions.key("sink.quorum").intType().defaultValue(0);
@@ -73,6 +75,8 @@ public final class ChxaTableFactory implements DynamicTableSinkFactory {
 
     enum Older { FAIL, ALLOW }
 
+    enum Unclaimed { FAIL, ROLLBACK }
+
     enum Nulls { FAIL, DEFAULT }
 
     enum BadRows { FAIL, SKIP }
@@ -91,7 +95,7 @@ public final class ChxaTableFactory implements DynamicTableSinkFactory {
     public Set<ConfigOption<?>> optionalOptions() {
         return Set.of(DATABASE_NAME, USERNAME, PASSWORD, DELIVERY_GUARANTEE, WRITE_MODE, FORMAT, COMPRESSION, WRITE_IDLE, REPLAY_BYTES,
             DEADLINE, VIEWS, RESTORE_OLDER, VERSION_COLUMN, DELETED_COLUMN, QUORUM, NULLS, BAD_ROWS, BATCH_ROWS, BATCH_INTERVAL,
-            COPIES, COPIES_MIN,
+            COPIES, COPIES_MIN, UNCLAIMED_ROWS,
             TRUST_STORE, TRUST_STORE_PASSWORD, KEY_STORE, KEY_STORE_PASSWORD, PROXY_HOST, PROXY_PORT, FactoryUtil.SINK_PARALLELISM);
     }
 
@@ -150,6 +154,10 @@ public final class ChxaTableFactory implements DynamicTableSinkFactory {
         if (options.get(RESTORE_OLDER) == Older.ALLOW) {
             sink.restoreOlder();
         }
+        if (options.get(UNCLAIMED_ROWS) == Unclaimed.ROLLBACK) {
+            sink.rollBackUnclaimedRows();
+        }
+        sink.sharesName = true;
         return sink;
     }
 

@@ -5,16 +5,13 @@ import chxa.client.BatchWriter;
 import chxa.client.ChxaClient;
 import chxa.client.ChxaException;
 import chxa.client.ErrorCode;
-import chxa.client.Json;
 import chxa.client.Transaction;
 import java.io.IOException;
-import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collection;
 import java.util.Collections;
 import java.util.EnumSet;
 import java.util.List;
-import java.util.OptionalLong;
 import java.util.Set;
 import org.apache.flink.api.common.operators.ProcessingTimeService;
 import org.apache.flink.api.connector.sink2.CommittingSinkWriter;
@@ -24,38 +21,23 @@ import org.apache.flink.metrics.Counter;
 import org.apache.flink.metrics.MetricGroup;
 import org.apache.flink.metrics.groups.SinkWriterMetricGroup;
 import org.apache.flink.runtime.execution.SuppressRestartsException;
+import org.apache.flink.util.FlinkRuntimeException;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 /**
  * One subtask: a transaction for each checkpoint, begun with its first batch. A checkpoint with very many batches has several.
  *
- * <p>A subtask is the sink NAME.SUBTASK for chxad. Its transactions are called NAME.SUBTASK:LINEAGE:AFTER:EPOCH:RANDOM. AFTER is the
- * last checkpoint before the begin, so the rows belong to the next one. LINEAGE is drawn when a job starts without state, for it then
- * counts its checkpoints from 1 again.
- *
- * <p>What a writer does when it starts from checkpoint R, for its own sink, and for those of subtasks that no longer exist:
- * <ol>
- * <li>It takes the next epoch. Whatever an older instance still sends is refused from then on.
- * <li>It fails if the sink has committed a transaction with AFTER ≥ R: that checkpoint is too old, and its rows would double.
- * <li>It rolls back what was never prepared, and what has AFTER ≥ R: the source will send those rows again. What was prepared before
- * R is part of R, and in the state of some committer, which commits it. After a change of the parallelism that may be any of them.
- * </ol>
- *
- * <p>So every parallelism may follow every other one, and a crash during this start is an ordinary one. A job that starts without state
- * rolls back all that its sinks have open.
+ * <p>{@link Lineage} explains their names, and {@link Takeover} how a writer starts.
  *
  * <p>Every method runs in the task's thread, also the timer's.
  */
 final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSinkWriter<T, Committable> {
     private static final Logger LOG = LoggerFactory.getLogger(ChxaWriter.class);
-    private static final Duration ROLLBACK_DEADLINE = Duration.ofSeconds(5);
-    /** After a sink's name, it names the sink whose epoch counts the starts. */
-    static final String VERSIONS = ".version";
     private static final long KEEP_ALIVE_MS = 30_000;
     /** Well below chxad's limit for a transaction, also with materialized views. */
     private static final int WRITES_MAX = 100;
-    /** No restart helps against these. */
+    /** Only an operator can repair these. */
     private static final Set<ErrorCode> FATAL = EnumSet.of(ErrorCode.UNAUTHENTICATED, ErrorCode.ACCESS_DENIED, ErrorCode.TARGET_NOT_FOUND,
         ErrorCode.TARGET_UNSUPPORTED, ErrorCode.TARGET_HAS_VIEWS, ErrorCode.SETTING_REFUSED, ErrorCode.INVALID_QUERY,
         ErrorCode.INVALID_REQUEST);
@@ -65,6 +47,8 @@ final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSi
     private final ProcessingTimeService time;
     private final SinkWriterMetricGroup metrics;
     private final String lineage;
+    private final String ownSink;
+    private final Versions versions; // null: the table has no column for them
     private final BatchWriter writer;
     private final RowBuffer<T> buffer;
     private final Pacer pacer;
@@ -74,10 +58,10 @@ final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSi
     private long batches; // how many were sent
     private boolean closed;
     private long after;
-    private long version;
+    private boolean hasState; // whether the job may have a checkpoint with more rows to come
+    private boolean hasEnded;
 
     private final Counter replayedWrites;
-    private final Counter rolledBackAtRestore;
     private volatile long sendMillis;
     private volatile long prepareMillis;
 
@@ -91,7 +75,6 @@ final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSi
         own.gauge("prepareMillis", () -> prepareMillis);
         commits = options.exactlyOnce ? null : new Commits(metrics);
         replayedWrites = own.counter("replayedWrites");
-        rolledBackAtRestore = own.counter("rolledBackAtRestore");
 
         try {
             options.rows.open(context.asSerializationSchemaInitializationContext());
@@ -99,105 +82,47 @@ final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSi
             throw new IOException("cannot open the encoder", e);
         }
 
-        int subtask = context.getTaskInfo().getIndexOfThisSubtask();
-        int parallelism = context.getTaskInfo().getNumberOfParallelSubtasks();
-        OptionalLong restored = context.getRestoredCheckpointId();
-        String name = options.sinkName + "." + subtask;
-        lineage = lineages.isEmpty() ? sink.lineage : lineages.iterator().next();
-        after = restored.orElse(0);
-        try {
-            client.requireOneCluster();
-            writer = new BatchWriter(client, name, takeOver(name, restored, lineages)).quorum(options.quorum).gzip(options.gzip)
-                .releaseRecords();
-            // Those of subtasks that no longer exist are shared out.
-            for (Json old : client.sinks(options.sinkName + ".")) {
-                String number = old.text("sink").substring(options.sinkName.length() + 1);
-                if (number.matches("[0-9]{1,9}") && Integer.parseInt(number) >= parallelism && Integer.parseInt(number) % parallelism == subtask) {
-                    takeOver(old.text("sink"), restored, lineages);
-                }
-            }
-            if (options.keyHash != null) {
-                Shuffle.remember(client, options.sinkName);
-            }
-            version = options.versionColumn == null ? 0 : takeVersions();
-            buffer = new RowBuffer<>(options, client, context);
-        } catch (ChxaException e) {
-            throw failed(e);
-        }
-        if (options.versionColumn != null && parallelism > 1 && subtask == 0 && !sink.isKeyed && options.whyUnkeyed != null) {
+        if (options.versionColumn != null && context.getTaskInfo().getNumberOfParallelSubtasks() > 1 && !sink.isKeyed
+            && options.whyUnkeyed != null && context.getTaskInfo().getIndexOfThisSubtask() == 0) {
             LOG.warn("{}: if the rows of one key reach different subtasks, an older row can replace a newer one. The sink cannot "
                 + "prevent that, because {}", options.sinkName, options.whyUnkeyed);
+        }
+        Takeover takeover = new Takeover(sink, client, context, lineages);
+        lineage = takeover.lineage;
+        ownSink = takeover.ownSink;
+        after = context.getRestoredCheckpointId().orElse(0);
+        hasState = after > 0 || sink.job.isRestored;
+        try {
+            client.requireOneCluster();
+            buffer = new RowBuffer<>(options, client, context, this::needsRepair); // before the fence, for it may refuse the job
+            writer = new BatchWriter(client, ownSink, start(sink.job, takeover)).quorum(options.quorum).gzip(options.gzip)
+                .releaseRecords();
+            if (options.keyHash != null && !Lineage.isOneOff(lineage)) {
+                Shuffle.remember(client, options.sinkName);
+            }
+            versions = options.versionColumn == null ? null : new Versions(client, options.sinkName, Lineage.isOneOff(lineage));
+        } catch (ChxaException e) {
+            throw failed(e);
         }
         pacer = new Pacer(sink);
         every(options.writeIdle.toMillis(), this::sendIfQuiet);
         every(KEEP_ALIVE_MS, writer::tick);
     }
 
-    // ---- recovery ----
-
-    /**
-     * The rows of this start get larger versions than all earlier ones, also those of other subtasks: a key may have moved. chxad counts
-     * the starts, so the clocks need not agree. The count begins with the time, for somebody may have made chxad forget the sink.
-     */
-    private long takeVersions() throws ChxaException {
-        String starts = options.sinkName + VERSIONS;
-        for (;;) {
-            long next = Math.max(System.currentTimeMillis() / 1000, client.sink(starts).number("epoch") + 1);
-            try {
-                client.recover(starts, next, Collections.emptyList(), Collections.emptyList());
-                return next << 32;
-            } catch (ChxaException e) {
-                if (e.code() != ErrorCode.FENCED) {
-                    throw e;
-                }
-            }
+    /** Returns the writer's epoch. */
+    private long start(JobKind job, Takeover takeover) throws IOException {
+        FinalCommit end = job.commitsAtEnd && !hasState ? new FinalCommit(client, options.sinkName, lineage) : null;
+        if (end != null) {
+            end.requireUndecided();
         }
-    }
-
-    /** Steps 1 to 3 above for one sink; returns its new epoch. */
-    private long takeOver(String sink, OptionalLong restored, Collection<String> lineages) throws IOException {
-        long epoch = client.fence(sink);
-        Json state = client.sink(sink);
-        String last = state.object("checkpoint").text("xid");
-        if (last != null && restored.isPresent() && options.exactlyOnce && lineages.contains(lineageOf(last))
-            && afterOf(last) >= restored.getAsLong()) {
-            String what = "checkpoint " + restored.getAsLong() + " is older than what " + sink + " has committed: " + last;
-            if (!options.restoreOlder) {
-                throw new SuppressRestartsException(new IllegalStateException(what + ". Its rows since then would be there twice. "
-                    + "Restore the latest checkpoint, or accept this with sink.restore-older"));
-            }
-            LOG.warn("{}. Its rows since then will be there twice", what);
+        if (job.isOneOff) {
+            FinalCommit.awaitOthers(client, options);
         }
-        // What a node cannot roll back now is fenced, and does not have to be waited for.
-        ChxaClient impatient = client.impatient(ROLLBACK_DEADLINE);
-        for (Json open : state.objects("open")) {
-            String id = open.text("xid");
-            boolean ours = restored.isPresent() && afterOf(id) < restored.getAsLong() && !"Initialized".equals(open.text("state"));
-            if (ours) {
-                LOG.info("{} is {} and part of checkpoint {}: left to its committer", id, open.text("state"), restored.getAsLong());
-                continue;
-            }
-            try {
-                impatient.transaction(id, open.text("owner_url")).rollback();
-                rolledBackAtRestore.inc();
-                LOG.info("{} was {}: rolled back, {} rows", id, open.text("state"), open.number("rows"));
-            } catch (ChxaException e) {
-                if (!e.isRetryable()) {
-                    throw e;
-                }
-                LOG.warn("{} is {} at {} and could not be rolled back now. If it is Prepared, do it later with: chxa rollback {}", id,
-                    open.text("state"), open.text("owner_url"), id, e);
-            }
+        long epoch = takeover.run();
+        if (end != null) {
+            end.requireUndecided(); // the committer of the earlier attempt may have lived until now
         }
         return epoch;
-    }
-
-    static String lineageOf(String id) {
-        return id.split(":")[1];
-    }
-
-    static long afterOf(String id) {
-        return Long.parseLong(id.split(":")[2]);
     }
 
     // ---- rows ----
@@ -210,12 +135,11 @@ final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSi
                 beginBatch();
             }
             quiet = false;
-            version++;
-            Exception unfit = buffer.add(record, version);
+            Exception unfit = add(record);
             if (unfit != null && buffer.hasTableChanged()) { // it may have got the column, or a larger type
                 send();
                 beginBatch();
-                unfit = buffer.add(record, version);
+                unfit = add(record);
             }
             if (unfit != null) {
                 buffer.reject(record, unfit);
@@ -229,8 +153,15 @@ final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSi
         }
     }
 
+    private Exception add(T record) throws IOException {
+        return buffer.add(record, versions == null ? 0 : versions.next());
+    }
+
     private void beginBatch() throws ChxaException {
         buffer.followTable();
+        if (versions != null) {
+            versions.overtakeOneOffJobs();
+        }
         long batch = batches;
         if (options.batchInterval != null) {
             later(options.batchInterval.toMillis(), () -> {
@@ -283,12 +214,17 @@ final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSi
         }
         IOException error = new IOException(options.insert() + ": " + e.getMessage(), e);
         if (FATAL.contains(e.code()) && !e.lacksReplicas()) {
-            throw new SuppressRestartsException(error);
+            throw needsRepair(error);
         }
         if (e.code() == ErrorCode.SCHEMA_CHANGED && buffer != null) {
             buffer.requireFit(error);
         }
         return error;
+    }
+
+    /** A job that fails for good may lose its checkpoints. So once it has one, its restart strategy decides. */
+    private RuntimeException needsRepair(Exception error) {
+        return hasState ? new FlinkRuntimeException(error) : new SuppressRestartsException(error);
     }
 
     private interface Step {
@@ -326,6 +262,7 @@ final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSi
     @Override
     public void flush(boolean endOfInput) throws IOException {
         if (endOfInput) {
+            hasEnded = true;
             pacer.end();
         }
         long started = System.nanoTime();
@@ -365,6 +302,7 @@ final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSi
     @Override
     public List<String> snapshotState(long checkpointId) {
         after = checkpointId;
+        hasState |= !hasEnded;
         pacer.checkpoint();
         return Collections.singletonList(lineage);
     }
@@ -377,10 +315,13 @@ final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSi
         writer.close();
         for (Committable unclaimed : prepared) {
             try {
-                client.impatient(ROLLBACK_DEADLINE).transaction(unclaimed.id, unclaimed.ownerUrl).rollback();
+                client.impatient(Leftovers.DEADLINE).transaction(unclaimed.id, unclaimed.ownerUrl).rollback();
             } catch (ChxaException e) {
-                LOG.warn("{} cannot be rolled back now; the next start of this sink does it: {}", unclaimed.id, e.getMessage());
+                LOG.warn("{} cannot be rolled back now; the job's next restart does it: {}", unclaimed.id, e.getMessage());
             }
+        }
+        if (Lineage.isOneOff(lineage) && !hasState) { // a restore would need the sink's last commit
+            Leftovers.retire(client, ownSink);
         }
     }
 }

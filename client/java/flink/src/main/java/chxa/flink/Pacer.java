@@ -71,9 +71,10 @@ final class Pacer {
         if (hook != null) {
             hook.clear();
         }
-        if (context == null || sink.checkpointIntervalMs <= 0) {
+        if (context == null || !sink.job.hasCheckpoints()) {
             return;
         }
+        long intervalMs = sink.job.checkpointIntervalMs;
         long now = nowMs();
         long costMs = BLOCKED_MS.get() - blockedMs;
         long freeMs = Math.max(0, now - releasedAtMs - costMs); // what the rows got without a hold
@@ -82,15 +83,15 @@ final class Pacer {
         lastCostMs = costMs;
 
         // Rows get half of the time, and up to three quarters as the cost grows beyond half the interval.
-        long wantedMs = (long) (usualMs * Math.max(1, Math.min(3, 2.0 * usualMs / sink.checkpointIntervalMs)));
-        long safeMs = Math.min(HOLD_MS_MAX, (sink.checkpointTimeoutMs - costMs - freeMs) / 2);
+        long wantedMs = (long) (usualMs * Math.max(1, Math.min(3, 2.0 * usualMs / intervalMs)));
+        long safeMs = Math.min(HOLD_MS_MAX, (sink.job.checkpointTimeoutMs - costMs - freeMs) / 2);
         long holdMs = Math.min(wantedMs - freeMs, safeMs);
         releasedAtMs = holdMs > 0 && holdUntil(now + holdMs) ? now + holdMs : now;
         context = null;
-        if (usualMs > freeMs && usualMs > sink.checkpointIntervalMs / 2 && now >= warnAtMs) {
+        if (usualMs > freeMs && usualMs > intervalMs / 2 && now >= warnAtMs) {
             LOG.warn("{}: writing and committing a checkpoint takes {} ms, and one is due every {} ms. Checkpoints "
                 + "will complete later, to leave time for rows. Raise execution.checkpointing.interval or "
-                + "execution.checkpointing.min-pause", sink.options.sinkName, usualMs, sink.checkpointIntervalMs);
+                + "execution.checkpointing.min-pause", sink.options.sinkName, usualMs, intervalMs);
             warnAtMs = now + WARN_AGAIN_MS;
         }
     }

@@ -12,6 +12,7 @@ import java.nio.charset.StandardCharsets;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Set;
+import java.util.function.Function;
 import org.apache.flink.api.connector.sink2.WriterInitContext;
 import org.apache.flink.metrics.groups.SinkWriterMetricGroup;
 import org.apache.flink.runtime.execution.SuppressRestartsException;
@@ -23,7 +24,7 @@ import org.slf4j.LoggerFactory;
  *
  * <p>The table is read before the first row of a batch, and again after the batch is staged. If its columns have
  * changed in between, the job fails, and Flink's restart makes those rows anew. If the records no longer fit the table,
- * the job ends for good.
+ * an operator must act.
  *
  * @param <T> the records of the stream
  */
@@ -38,6 +39,7 @@ final class RowBuffer<T> {
     private final ChxaSink.Builder<T> options;
     private final ChxaClient client;
     private final SinkWriterMetricGroup metrics;
+    private final Function<Exception, RuntimeException> needsRepair;
     private final int batchBytes;
     private final boolean isFirstSubtask; // it warns for all
     private final KeptRecords<T> kept; // null: there is no handler to keep them for
@@ -47,7 +49,10 @@ final class RowBuffer<T> {
     private Batch<T> batch;
     private long freshUntil; // as of System.nanoTime()
 
-    RowBuffer(ChxaSink.Builder<T> options, ChxaClient client, WriterInitContext context) throws ChxaException {
+    RowBuffer(ChxaSink.Builder<T> options, ChxaClient client, WriterInitContext context,
+        Function<Exception, RuntimeException> needsRepair) throws ChxaException {
+        // After a restart, an encoder would take the new types for those that it was written for.
+        this.needsRepair = options.rows instanceof ByPosition ? SuppressRestartsException::new : needsRepair;
         this.options = options;
         this.client = client;
         metrics = context.metricGroup();
@@ -76,7 +81,7 @@ final class RowBuffer<T> {
         try {
             encoder = options.bind(options.rows, now);
         } catch (IllegalArgumentException e) {
-            throw new SuppressRestartsException(e);
+            throw needsRepair.apply(e);
         }
         table = now;
         batch = new Batch<>(encoder.insert());
@@ -110,7 +115,7 @@ final class RowBuffer<T> {
         return hasChanged;
     }
 
-    /** Ends the job for good if a restart would not help against a changed table. */
+    /** Says what does not fit, if a restart alone would not help against a changed table. */
     void requireFit(IOException error) {
         try {
             if (table != null) {
@@ -118,7 +123,7 @@ final class RowBuffer<T> {
             }
         } catch (IllegalArgumentException e) {
             e.addSuppressed(error);
-            throw new SuppressRestartsException(e);
+            throw needsRepair.apply(e);
         } catch (ChxaException e) {
             error.addSuppressed(e);
         }

@@ -41,7 +41,7 @@ final class Shuffle {
         if (ofFlink == SinkKeyedShuffle.NONE) {
             return "table.exec.sink.keyed-shuffle is NONE. Remove that setting, and start the job without state";
         }
-        if (mayRestore && exists(client, sinkName + ChxaWriter.VERSIONS) && !exists(client, mark(sinkName))) {
+        if (mayRestore && exists(client, Versions.counter(sinkName, false)) && !exists(client, mark(sinkName))) {
             return "earlier runs of this sink had no shuffle, and Flink could not restore their checkpoints with one. "
                 + "To get it, start the job without state and with a new sink.name";
         }
