@@ -94,7 +94,6 @@ class FlinkMirror:
                 self.shop.add_column()
                 self.start(third, state)
             self.shop.await_equal(self.wait, engine, table)
-            assert "cannot prevent" not in self.session.log() and "FINAL may not" not in self.session.log()
         finally:
             self.session.cancel()
 

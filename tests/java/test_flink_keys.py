@@ -12,9 +12,9 @@ import servers
 from conftest import JVM, NEWEST, OLDEST, OPENS, options, run, with_options
 from flink_jobs import UPDATES
 from flink_sessions import Session
-from rest import Client
+from rest import Client, until
 
-UNKEYED = "an older row can replace a newer one. The sink cannot prevent that, because "
+UNKEYED = "an older row then replace a newer one, because "
 REPLACING = "ReplacingMergeTree(version, deleted)"
 # One key with every kind of type: Flink's, ClickHouse's, and its value for the number n, as JSON.
 KEY = {
@@ -92,20 +92,25 @@ class Mirror:
         settings = {"execution.checkpointing.interval": "200 ms", "restart-strategy.type": "none"}
         self.session.run(self.statements, {**settings, "parallelism.default": parallelism, **dict(more)})
 
+    def is_refused(self, parallelism, state):
+        self.start(parallelism, state)
+        until(lambda: "-- the job has failed" in self.session.log(), self.session.log)
+        assert UNKEYED + "earlier runs of this sink had no shuffle" in self.session.log()
+
     def row(self, n):
         return {**{name: kind[2](n) for name, kind in KEY.items()}, "v": self.values[n]} if n in self.values else None
 
-    def emit(self, subtask, records):
-        """Returns when they are committed."""
+    def emit(self, subtask, records, waits=True):
+        """waits: until they are committed."""
         committed = self.committed()
         (self.folder / "next").write_text("".join(json.dumps(record) + "\n" for record in records))
         (self.folder / "next").rename(self.folder / str(subtask))
-        self.session.until(lambda: self.committed() == committed + len(records))
+        self.session.until(lambda: not waits or self.committed() == committed + len(records))
 
     def committed(self):
         return self.engine.count(self.engine.table("t"))
 
-    def change(self, subtask, numbers):
+    def change(self, subtask, numbers, waits=True):
         """Inserts those keys that are missing, deletes every third of the others, and updates the rest."""
         events = []
         self.changes += 1
@@ -117,7 +122,7 @@ class Mirror:
             if before and after and n == 0:
                 after["twice"] = -0.0  # the same key for ClickHouse
             events.append({"before": before, "after": after, "op": "c" if not before else "u" if after else "d"})
-        self.emit(subtask, events)
+        self.emit(subtask, events, waits)
 
     def cross(self, one, other):
         """Without a shuffle, the changes lose in one direction, because they have the older epoch or a lower count."""
@@ -148,7 +153,6 @@ def test_changes_at_other_subtasks(mirror, session, tmp_path):
     mirror.cross(0, 1)
     assert mirror.is_equal()
     assert mirror.writers() == [0, 1, 2]
-    assert "cannot prevent" not in session.log()
 
 
 @pytest.mark.slow
@@ -165,11 +169,12 @@ def test_a_checkpoint_without_the_shuffle(mirror, session, tmp_path):
     """Flink's own setting gives the graph of 0.7.0. A start without state then gets the shuffle."""
     mirror.start(2, {"table.exec.sink.keyed-shuffle": "NONE"})
     mirror.change(0, range(30))
-    assert session.log().count(UNKEYED + "table.exec.sink.keyed-shuffle is NONE") == 1
-    mirror.start(2, session.savepoint(tmp_path))
+    state = session.savepoint(tmp_path)
+    mirror.is_refused(2, state)
+    assert "set 'table.exec.sink.keyed-shuffle' = 'NONE'" in session.log()
+    mirror.start(2, {"table.exec.sink.keyed-shuffle": "NONE", **state})
     mirror.change(0, range(30))
     assert mirror.is_equal() and mirror.writers() == [0]
-    assert session.log().count(UNKEYED + "earlier runs of this sink had no shuffle") == 1
     session.cancel()
     mirror.start(2)
     mirror.change(0, range(30))
@@ -218,11 +223,10 @@ def test_appends_are_not_shuffled(session, engine, node, tmp_path):
     appends.values = dict.fromkeys(range(30), 1)
     appends.emit(1, [appends.row(n) for n in appends.values])
     assert appends.writers() == [1]
-    assert "cannot prevent" not in session.log()
 
 
 @in_ci_on(OLDEST)
-def test_a_data_stream_is_told(session, engine, node):
+def test_a_data_stream_must_be_keyed(classes, flink, version, engine, node):
     table = engine.make("t", "n Int64, version UInt64", "ENGINE = MergeTree ORDER BY n")
     command = [
         *JVM,
@@ -230,17 +234,41 @@ def test_a_data_stream_is_told(session, engine, node):
         "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
         "-Dorg.slf4j.simpleLogger.logFile=System.out",
     ]
-    output = run([*command, "-cp", session.classpath, "Versioned", node.url, engine.database])
-    assert re.findall(f"(\\w+): if the rows .*{UNKEYED}the stream is not keyed. Put keyBy", output) == ["unkeyed"]
+    output = run([*command, "-cp", f"{classes}:{flink(version)}", "Versioned", node.url, engine.database])
+    assert set(re.findall(f"(\\w+): the rows .*{UNKEYED}the stream is not keyed. Put keyBy", output)) == {"unkeyed"}
     assert engine.count(table) == 30
 
 
-@pytest.mark.slow
-def test_unaligned_checkpoints(mirror, session):
-    mirror.start(2, {"execution.checkpointing.unaligned.enabled": "true"})
-    mirror.cross(0, 1)
+@in_ci_on(NEWEST)
+def test_unaligned_checkpoints(mirror, session, tmp_path):
+    """As a CDC source does, this one sends updates when a checkpoint has passed its snapshot. The sink is slower."""
+    mirror.statements[1] = mirror.statements[1].replace("WITH (", "WITH ('sink.batch-rows' = '1', ")
+    folder = tmp_path / "checkpoints"
+    unaligned = {"execution.checkpointing.unaligned.enabled": "true", "execution.checkpointing.dir": folder.as_uri()}
+    mirror.start(2, {**unaligned, "taskmanager.memory.segment-size": "4 kb"})
+
+    def checkpoint():
+        return max((int(path.parent.name[4:]) for path in folder.glob("*/chk-*/_metadata")), default=0)
+
+    mirror.change(0, range(100), waits=False)
+    session.until(lambda: not (tmp_path / "0").exists())
+    read = checkpoint()
+    session.until(lambda: checkpoint() > read + 1)
+    mirror.change(1, range(90, 100), waits=False)
+    session.until(lambda: mirror.committed() == 110)
     assert mirror.is_equal()
-    assert session.log().count("with unaligned checkpoints, an update can overtake a row") == 1
+
+
+@in_ci_on(OLDEST)
+def test_a_view_that_comes_later(mirror, session, engine):
+    mirror.start(1)
+    for _ in range(2):
+        mirror.change(0, range(3))
+    target = engine.make("by_value", COLUMNS, f"ENGINE = {REPLACING} PARTITION BY v {ORDER}")
+    engine.query(f"CREATE MATERIALIZED VIEW {engine.table('v')} TO {target} AS SELECT * FROM {engine.table('t')}")
+    mirror.change(0, range(3), waits=False)
+    until(lambda: "-- the job has failed" in session.log(), session.log)
+    assert "'sink.immutable-columns' = 'v'" in session.log() and engine.count(target) == 0
 
 
 @pytest.mark.slow
@@ -291,18 +319,19 @@ def test_checkpoints_before_the_shuffle(mirror, session, tmp_path):
     """With Flink's defaults, and with the shuffle that its planner can be told to add."""
     old = Session(tmp_path / "old", session.version, released_jar("13e12d9e", "0.7.0"))
     try:
-        for shuffle, warnings in ("AUTO", 1), ("FORCE", 0):
+        for shuffle, parallelisms in ("AUTO", [1]), ("FORCE", [3, 2]):
             setting = {"table.exec.sink.keyed-shuffle": shuffle}
             mirror.session = old
             mirror.start(2, setting)
             mirror.change(1, range(100))
             state = old.savepoint(tmp_path)
             mirror.session = session
-            for parallelism in 3, 2:
+            if shuffle == "AUTO":
+                mirror.is_refused(2, state)
+            for parallelism in parallelisms:
                 mirror.start(parallelism, {**setting, **state})
                 mirror.change(0, range(100))
                 assert mirror.is_equal()
-                assert session.log().count(UNKEYED) == warnings
                 state = session.savepoint(tmp_path)
     finally:
         old.kill()

@@ -180,5 +180,5 @@ def test_updates(engine, node, sql):
     example = example.replace("http://127.0.0.1:8124", node.url).replace("'table-name'", f"'database-name' = '{engine.database}', 'table-name'")
     words, insert, _ = example.split(";\n")
     status, output = sql([words, insert, "INSERT INTO words VALUES ('a', 1)", words.replace("words", "other"), "INSERT INTO other VALUES ('a', 1)"])
-    assert status == 1 and "need ENGINE = ReplacingMergeTree(version, deleted) and an ORDER BY of the columns that" in output, output[-6000:]
+    assert status == 1 and "lacks a column of the primary key [word]" in output, output[-6000:]
     assert engine.rows(f"SELECT word, n FROM {engine.table('words')} FINAL ORDER BY word") == [["a", "1"], ["b", "1"]]

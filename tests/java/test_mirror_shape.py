@@ -1,67 +1,61 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The warnings of the sink for Flink about the shape of a mirror."""
-
-import re
+"""The sink for Flink refuses a mirror in which an update could leave the old row visible."""
 
 import pytest
 
 from conftest import options
-from flink_jobs import succeed
+from flink_jobs import refuse, succeed
 
-COLUMNS = "id Int32, made Date, _version UInt64, is_deleted UInt8"
+COLUMNS = "id Int32, made Date, v Int32, _version UInt64, is_deleted UInt8"
 REPLACING = "ReplacingMergeTree(_version, is_deleted)"
 MOVING = "PARTITION BY toYYYYMM(made) ORDER BY id"
-OUTSIDE = "its PARTITION BY names a column outside of the primary key [id]"
-# The targets of views: their clauses, the view's condition, and the warning.
-TARGETS = {
-    "fine": (f"{REPLACING} PARTITION BY id % 2 ORDER BY id", "", None),
-    "history": ("MergeTree ORDER BY made", "", None),
-    "moving": (f"{REPLACING} {MOVING}", "", OUTSIDE),
-    "sorted": (f"{REPLACING} ORDER BY (made, id)", "", "its ORDER BY is not just the primary key [id]"),
-    "expiring": (f"{REPLACING} ORDER BY id TTL made + INTERVAL 100 YEAR", "", "it has a TTL"),
-    "unmarked": (
-        "ReplacingMergeTree(_version) ORDER BY id",
-        "",
-        "its ENGINE is not a ReplacingMergeTree with the connector's version and mark of a delete",
-    ),
-    "filtered": (
-        f"{REPLACING} ORDER BY id",
-        "WHERE id > 0",
-        "its view has a WHERE, or writes into a Distributed table",
-    ),
-}
+OPTION = "if these columns never change, set 'sink.immutable-columns' = 'made'"
+IMMUTABLE = {"sink.immutable-columns": "made"}
 
 
-def warnings(log):
-    return set(re.findall(r'FINAL may not show the source in `\w+`\.`(\w+)`: (.*)\. See "Mirror a database"', log))
-
-
-def of_flink(sql, engine, node, **more):
+def job(engine, node, **more):
+    """The key 1 gets two updates, and the key 2 a delete."""
     own = {"sink.version-column": "_version", "sink.deleted-column": "is_deleted", **more}
-    fields = "id INT, made DATE NOT NULL, PRIMARY KEY (id) NOT ENFORCED"
-    create = f"CREATE TABLE t ({fields}) {options(engine, node, 't', **own)}"
-    output = succeed(sql, create, "INSERT INTO t VALUES (1, DATE '2024-01-01')")
-    lines = output.splitlines()
-    planned, running = ("\n".join(line for line in lines if line.startswith("[main]") == by) for by in (True, False))
-    assert warnings(planned) == warnings(running), "those who submit a job may not read its log, and vice versa"
-    return warnings(output)
+    fields = "id INT, made DATE NOT NULL, v INT NOT NULL, PRIMARY KEY (id) NOT ENFORCED"
+    return [
+        f"CREATE TABLE t ({fields}) {options(engine, node, 't', **own)}",
+        "INSERT INTO t SELECT id, DATE '2024-01-01', CAST(COUNT(*) AS INT) "
+        "FROM (VALUES (1), (2), (1), (2), (2)) AS s (id) GROUP BY id HAVING COUNT(*) < 3",
+    ]
 
 
-def test_a_table_and_its_views(engine, node, sql):
-    table = engine.make("t", COLUMNS, f"ENGINE = {REPLACING} {MOVING}")
-    for name, (clauses, where, _) in TARGETS.items():
-        target = engine.make(name, COLUMNS, f"ENGINE = {clauses}")
-        engine.query(
-            f"CREATE MATERIALIZED VIEW {engine.table(f'to_{name}')} TO {target} AS SELECT * FROM {table} {where}"
-        )
-    expected = {("t", OUTSIDE), *((name, target[2]) for name, target in TARGETS.items() if target[2])}
-    assert of_flink(sql, engine, node) == expected
-    assert engine.count(table) == 1
-    assert of_flink(sql, engine, node, sink__views="skip") == {("t", OUTSIDE)}
+def make_view(engine, name, clauses):
+    target = engine.make(name, COLUMNS, f"ENGINE = {clauses}")
+    view = engine.table(f"to_{name}")
+    engine.query(f"CREATE MATERIALIZED VIEW {view} TO {target} AS SELECT * FROM {engine.table('t')}")
+    return target
+
+
+@pytest.mark.parametrize("clauses", [MOVING, "ORDER BY (made, id)"], ids=["partitioned", "sorted"])
+def test_a_column_outside_the_key(engine, node, sql, clauses):
+    table = engine.make("t", COLUMNS, f"ENGINE = {REPLACING} {clauses}")
+    refuse(sql, OPTION, *job(engine, node))
+    succeed(sql, *job(engine, node, **IMMUTABLE))
+    assert engine.rows(f"SELECT id, v FROM {table} FINAL WHERE made = '2024-01-01'") == [["1", "2"]]
+
+
+def test_the_targets_of_views(engine, node, sql):
+    engine.make("t", COLUMNS, f"ENGINE = {REPLACING} PARTITION BY id % 2 ORDER BY id")
+    make_view(engine, "history", "MergeTree ORDER BY made")
+    make_view(engine, "latest", "ReplacingMergeTree(_version) ORDER BY made")
+    succeed(sql, *job(engine, node))
+    moving = make_view(engine, "moving", f"{REPLACING} {MOVING}")
+    refuse(sql, f"of {moving} depends on [made]", *job(engine, node))
+    succeed(sql, *job(engine, node, **IMMUTABLE))
+    assert engine.rows(f"SELECT id, v FROM {moving} FINAL") == [["1", "2"]]
+    keyless = make_view(engine, "keyless", f"{REPLACING} ORDER BY made")
+    refuse(sql, f"ORDER BY of {keyless} lacks a column of the primary key [id]", *job(engine, node, **IMMUTABLE))
+    succeed(sql, *job(engine, node, sink__views="skip"))
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("clauses", "expected"), [("ORDER BY id", set()), (MOVING, {("t_local", OUTSIDE)})])
-def test_the_table_of_the_shards(shards, sql, clauses, expected):
-    shards.make("t", COLUMNS, clauses, "id", engine=REPLACING)
-    assert of_flink(sql, shards.engines[0], shards.nodes[0]) == expected
+def test_the_table_of_the_shards(shards, sql):
+    shards.make("t", COLUMNS, MOVING, "id", engine=REPLACING)
+    refuse(sql, OPTION, *job(shards.engines[0], shards.nodes[0]))
+    succeed(sql, *job(shards.engines[0], shards.nodes[0], **IMMUTABLE))
+    assert shards.query_all("SELECT id, v FROM {db}.t_local FINAL") == ["", "1\t2"]

@@ -230,7 +230,7 @@ def test_delete_after_the_key_has_changed(engine, node, connect_to):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("change", "cause"), [(BY_RAND, "is sharded by rand()"), (BY_BOTH, "ORDER BY of the")], ids=["route", "key"]
+    ("change", "cause"), [(BY_RAND, "is sharded by rand()"), (BY_BOTH, "depends on [s]")], ids=["route", "key"]
 )
 def test_updates_after_the_table_was_replaced(shards, sql, change, cause):
     shards.make("t", CHANGES, "ORDER BY n", "n", engine=REPLACING)

@@ -31,8 +31,6 @@ public final class Destination {
         String engine;
         String engineFull;
         String sortingKey;
-        /** Of the table, or of a column. */
-        boolean hasTtl;
         /** Those that {@code SELECT *} has. */
         final Set<String> ordinary = new LinkedHashSet<>();
         /** Of the columns that have a default or are computed. */
@@ -166,12 +164,6 @@ public final class Destination {
         if (from != null || fields.get(column) == null) {
             inputs.getOrDefault(column, Set.of()).forEach(input -> follow(input, fields, seen, found));
         }
-    }
-
-    /** Whether a view's WHERE, or a Distributed table behind a view, decides where an event arrives. */
-    boolean isSelective() {
-        return !filtered.isEmpty() || from != null
-            && (from.isSelective() || from.isBehindView && from.table.engine.equals("Distributed"));
     }
 
     /** Whether rows arrive with this field, whatever its value is. */

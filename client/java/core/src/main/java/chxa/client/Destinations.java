@@ -29,8 +29,6 @@ public final class Destinations {
     private static final int DEPTH_MAX = 16; // views may form a circle
 
     private final List<Destination> all = new ArrayList<>();
-    /** Why other tables that the rows reach are not among them. */
-    final Set<String> unknown = new LinkedHashSet<>();
     private final ChxaClient client;
     private final boolean followsViews;
     private final Map<List<String>, List<Json>> asked = new HashMap<>(); // by database and name: each node's answer
@@ -46,7 +44,6 @@ public final class Destinations {
         this.client = client;
         this.followsViews = followsViews;
         Destination.Definition table = definition(schema, schema.engine(), schema.engineFull(), schema.sortingKey());
-        table.hasTtl = hasTtl(name);
         Destination first = new Destination(table, null, Map.of(), null);
         all.add(first);
         if (route != null) { // the node tells its engine and key even to a user who may not see it
@@ -105,8 +102,6 @@ public final class Destinations {
                 ? feedOf(select, from.table) : null;
             if (feed != null) {
                 add(target, from, feed, unqualified(select, "filter"), depth, table);
-            } else if (table != null && table.engine.matches(".*ReplacingMergeTree|Distributed|Null")) {
-                unknown.add("the view " + quoted(view) + " is no plain SELECT of one table's rows");
             }
         }
     }
@@ -176,12 +171,10 @@ public final class Destinations {
     private Destination.Definition read(List<String> name) throws ChxaException {
         Json about = ask(name).stream().filter(row -> !lists(row, "columns").isEmpty()).findFirst().orElse(null);
         if (about == null) {
-            unknown.add("its user lacks SHOW COLUMNS on " + quoted(name));
             return null;
         }
         Destination.Definition table =
             definition(quoted(name), about.text("engine"), about.text("engine_full"), about.text("sorting_key"));
-        table.hasTtl = hasTtl(name);
         for (List<String> column : lists(about, "columns")) {
             if (!column.get(1).matches("MATERIALIZED|ALIAS")) {
                 table.ordinary.add(column.get(0));
@@ -191,11 +184,6 @@ public final class Destinations {
             }
         }
         return table;
-    }
-
-    private boolean hasTtl(List<String> name) throws ChxaException {
-        return ask(name).stream()
-            .anyMatch(atNode -> LITERAL.matcher(atNode.text("create_table_query")).replaceAll("''").contains(" TTL "));
     }
 
     /** The answers of the nodes that have it. A shard may have views of its own. */

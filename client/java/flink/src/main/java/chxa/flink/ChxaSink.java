@@ -22,6 +22,7 @@ import org.apache.flink.api.connector.sink2.StatefulSinkWriter;
 import org.apache.flink.api.connector.sink2.SupportsCommitter;
 import org.apache.flink.api.connector.sink2.SupportsWriterState;
 import org.apache.flink.api.connector.sink2.WriterInitContext;
+import org.apache.flink.api.dag.Transformation;
 import org.apache.flink.api.java.functions.KeySelector;
 import org.apache.flink.configuration.ExternalizedCheckpointRetention;
 import org.apache.flink.core.io.SimpleVersionedSerializer;
@@ -31,6 +32,7 @@ import org.apache.flink.streaming.api.connector.sink2.SupportsPreWriteTopology;
 import org.apache.flink.streaming.api.datastream.DataStream;
 import org.apache.flink.streaming.api.datastream.KeyedStream;
 import org.apache.flink.streaming.api.environment.CheckpointConfig;
+import org.apache.flink.streaming.api.transformations.PartitionTransformation;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
@@ -78,13 +80,24 @@ public final class ChxaSink<T>
                 + "execution.checkpointing.dir, and execution.checkpointing.externalized-checkpoint-retention to "
                 + "RETAIN_ON_CANCELLATION", options.sinkName);
         }
-        if (options.keyHash != null && checkpoints.isUnalignedCheckpointsEnabled()) {
-            LOG.warn("{}: with unaligned checkpoints, an update can overtake a row that another subtask has read, and lose "
-                + "against it. Turn execution.checkpointing.unaligned.enabled off while the source reads its snapshot", options.sinkName);
-        }
         DataStream<T> routed = options.keyHash == null ? rows : rows.keyBy(options.keyHash, Types.INT);
         isKeyed = routed instanceof KeyedStream;
+        if (options.versionColumn != null) {
+            alignCheckpoints(routed);
+        }
         return routed;
+    }
+
+    /**
+     * A CDC source sends updates once a checkpoint has passed its snapshot. An unaligned one passes rows that are still on their way,
+     * so an update from another subtask could overtake its row.
+     */
+    private static void alignCheckpoints(DataStream<?> rows) {
+        for (Transformation<?> step : rows.getTransformation().getTransitivePredecessors()) {
+            if (step instanceof PartitionTransformation) {
+                ((PartitionTransformation<?>) step).getPartitioner().disableUnalignedCheckpoints();
+            }
+        }
     }
 
     @Override
@@ -137,7 +150,8 @@ public final class ChxaSink<T>
         Updates updates; // null: the sink sends none
         KeySelector<T, Integer> keyHash; // null: the sink does not shuffle
         /** Why the rows of a key may reach several subtasks, and what to do about that; null: they cannot. */
-        String whyUnkeyed = "the stream is not keyed. Put keyBy, with the columns of the table's ORDER BY, right before sinkTo";
+        String whyUnkeyed = "the stream is not keyed. Put keyBy, with the columns of the table's ORDER BY, right before sinkTo. "
+            + "If each key stays at one subtask anyway, call partitionedByKey() instead";
         String format = "RowBinary";
         private WriteMode writeMode = WriteMode.RANDOM;
         Duration deadline = Duration.ofMinutes(2);
@@ -203,10 +217,16 @@ public final class ChxaSink<T>
          * A column that the sink fills by itself: {@code UInt64}, larger in a row that was written later. Tables of the engine
          * {@code ReplacingMergeTree} keep the latest row by it. The encoder does not write it, and {@link #columns} does not name it.
          *
-         * <p>Only the versions of one subtask are in order, so give the sink a stream that is keyed by the table's ORDER BY.
+         * <p>Only the versions of one subtask are in order, so a sink with several needs a stream that is keyed by the table's ORDER BY.
          */
         public Builder<T> versionColumn(String name) {
             versionColumn = name;
+            return this;
+        }
+
+        /** Promises that all rows of a key reach one subtask without a {@code keyBy}, as from a Kafka topic that is partitioned by it. */
+        public Builder<T> partitionedByKey() {
+            whyUnkeyed = null;
             return this;
         }
 

@@ -3,8 +3,11 @@ package chxa.flink;
 
 import chxa.client.WriteMode;
 import java.time.Duration;
+import java.util.List;
 import java.util.Locale;
 import java.util.Set;
+import java.util.stream.Collectors;
+import java.util.stream.Stream;
 import org.apache.flink.api.common.serialization.SerializationSchema;
 import org.apache.flink.configuration.ConfigOption;
 import org.apache.flink.configuration.ConfigOptions;
@@ -45,6 +48,7 @@ public final class ChxaTableFactory implements DynamicTableSinkFactory {
         ConfigOptions.key("sink.unclaimed-rows").enumType(Unclaimed.class).defaultValue(Unclaimed.FAIL);
     static final ConfigOption<String> VERSION_COLUMN = ConfigOptions.key("sink.version-column").stringType().noDefaultValue();
     static final ConfigOption<String> DELETED_COLUMN = ConfigOptions.key("sink.deleted-column").stringType().noDefaultValue();
+    static final ConfigOption<String> IMMUTABLE_COLUMNS = ConfigOptions.key("sink.immutable-columns").stringType().defaultValue("");
     static final ConfigOption<Integer> QUORUM = ConfigOptions.key("sink.quorum").intType().defaultValue(0);
     static final ConfigOption<Integer> COPIES = ConfigOptions.key("sink.copies").intType().defaultValue(0);
     static final ConfigOption<Integer> COPIES_MIN = ConfigOptions.key("sink.copies-min").intType().defaultValue(0);
@@ -95,7 +99,7 @@ public final class ChxaTableFactory implements DynamicTableSinkFactory {
     public Set<ConfigOption<?>> optionalOptions() {
         return Set.of(DATABASE_NAME, USERNAME, PASSWORD, DELIVERY_GUARANTEE, WRITE_MODE, FORMAT, COMPRESSION, WRITE_IDLE, REPLAY_BYTES,
             DEADLINE, VIEWS, RESTORE_OLDER, VERSION_COLUMN, DELETED_COLUMN, QUORUM, NULLS, BAD_ROWS, BATCH_ROWS, BATCH_INTERVAL,
-            COPIES, COPIES_MIN, UNCLAIMED_ROWS,
+            COPIES, COPIES_MIN, UNCLAIMED_ROWS, IMMUTABLE_COLUMNS,
             TRUST_STORE, TRUST_STORE_PASSWORD, KEY_STORE, KEY_STORE_PASSWORD, PROXY_HOST, PROXY_PORT, FactoryUtil.SINK_PARALLELISM);
     }
 
@@ -121,7 +125,7 @@ public final class ChxaTableFactory implements DynamicTableSinkFactory {
                 sink.setting(key.substring(SETTINGS_PREFIX.length()), value);
             }
         });
-        return new ChxaTableSink(sink, format, context.getPhysicalRowDataType(), primaryKey(context), options.get(DELETED_COLUMN),
+        return new ChxaTableSink(sink, format, context.getPhysicalRowDataType(), updates ? updates(context, options) : null,
             options.get(NULLS) == Nulls.DEFAULT, options.getOptional(FactoryUtil.SINK_PARALLELISM).orElse(null),
             new Shuffle(context.getConfiguration()));
     }
@@ -161,7 +165,9 @@ public final class ChxaTableFactory implements DynamicTableSinkFactory {
         return sink;
     }
 
-    private static Set<String> primaryKey(Context context) {
-        return context.getCatalogTable().getResolvedSchema().getPrimaryKey().map(key -> Set.copyOf(key.getColumns())).orElse(Set.of());
+    private static Updates updates(Context context, ReadableConfig options) {
+        List<String> key = context.getCatalogTable().getResolvedSchema().getPrimaryKey().map(one -> one.getColumns()).orElse(List.of());
+        return new Updates(key, options.get(DELETED_COLUMN), Stream.of(options.get(IMMUTABLE_COLUMNS).split(","))
+            .map(String::strip).filter(name -> !name.isEmpty()).collect(Collectors.toList()));
     }
 }

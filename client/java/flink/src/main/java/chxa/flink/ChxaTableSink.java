@@ -7,7 +7,6 @@ import chxa.client.RowBinary;
 import chxa.client.TableSchema;
 import java.time.Duration;
 import java.util.Arrays;
-import java.util.Set;
 import java.util.stream.IntStream;
 import org.apache.flink.api.common.serialization.SerializationSchema;
 import org.apache.flink.table.api.ValidationException;
@@ -31,19 +30,17 @@ final class ChxaTableSink implements DynamicTableSink {
     private final ChxaSink.Builder<RowData> sink;
     private final EncodingFormat<SerializationSchema<RowData>> format; // null: the sink's own
     private final DataType rowType;
-    private final Set<String> primaryKey;
-    private final String deletedColumn; // null: the table takes inserts only
+    private final Updates updates; // null: the table takes inserts only
     private final boolean nullIsDefault;
     private final Integer parallelism;
     private final Shuffle shuffle;
 
     ChxaTableSink(ChxaSink.Builder<RowData> sink, EncodingFormat<SerializationSchema<RowData>> format, DataType rowType,
-        Set<String> primaryKey, String deletedColumn, boolean nullIsDefault, Integer parallelism, Shuffle shuffle) {
+        Updates updates, boolean nullIsDefault, Integer parallelism, Shuffle shuffle) {
         this.sink = sink;
         this.format = format;
         this.rowType = rowType;
-        this.primaryKey = primaryKey;
-        this.deletedColumn = deletedColumn;
+        this.updates = updates;
         this.nullIsDefault = nullIsDefault;
         this.parallelism = parallelism;
         this.shuffle = shuffle;
@@ -51,20 +48,20 @@ final class ChxaTableSink implements DynamicTableSink {
 
     @Override
     public ChangelogMode getChangelogMode(ChangelogMode requested) {
-        return deletedColumn == null || requested.containsOnly(RowKind.INSERT) ? ChangelogMode.insertOnly() : ChangelogMode.newBuilder()
+        return updates == null || requested.containsOnly(RowKind.INSERT) ? ChangelogMode.insertOnly() : ChangelogMode.newBuilder()
             .addContainedKind(RowKind.INSERT).addContainedKind(RowKind.UPDATE_AFTER).addContainedKind(RowKind.DELETE).build();
     }
 
     @Override
     public SinkRuntimeProvider getSinkRuntimeProvider(Context context) {
         int[] fields = writtenFields(context);
+        DataType written = Projection.of(fields).project(rowType);
         if (format == null) {
-            SqlRows rows = new SqlRows((RowType) rowType.getLogicalType(), fields, deletedColumn, nullIsDefault);
-            sink.updates = deletedColumn == null ? null : new Updates(primaryKey, deletedColumn);
+            SqlRows rows = new SqlRows((RowType) rowType.getLogicalType(), fields, updates == null ? null : updates.deletedColumn, nullIsDefault);
+            sink.updates = updates == null ? null : updates.writing(DataType.getFieldNames(written));
             check(rows, context.isBounded());
             sink.rows = rows;
         } else {
-            DataType written = Projection.of(fields).project(rowType);
             if (LogicalTypeChecks.hasNested(written.getLogicalType(), type -> type.is(LogicalTypeFamily.BINARY_STRING))) {
                 throw new ValidationException("Flink's format json writes bytes in Base64, and ClickHouse would store that text. "
                     + "Leave out sink.format");
@@ -87,7 +84,7 @@ final class ChxaTableSink implements DynamicTableSink {
 
     @Override
     public DynamicTableSink copy() {
-        return new ChxaTableSink(sink, format, rowType, primaryKey, deletedColumn, nullIsDefault, parallelism, shuffle);
+        return new ChxaTableSink(sink, format, rowType, updates, nullIsDefault, parallelism, shuffle);
     }
 
     @Override
@@ -106,7 +103,6 @@ final class ChxaTableSink implements DynamicTableSink {
             TableSchema table = TableSchema.read(client, sink.databaseName, sink.tableName);
             if (sink.updates != null) {
                 sink.updates.check(client, table, sink);
-                sink.updates.warn(client, table, sink);
                 route(client, isBatch);
             }
             sink.bind(rows, table);
@@ -119,8 +115,9 @@ final class ChxaTableSink implements DynamicTableSink {
 
     /** A batch job has only inserts, and they have no order that a shuffle could keep. */
     private void route(ChxaClient client, boolean isBatch) throws ChxaException {
-        String whyNot = isBatch ? null : shuffle.whyNot(client, sink.sinkName);
-        sink.keyHash = isBatch || whyNot != null ? null : new KeyHash((RowType) rowType.getLogicalType(), primaryKey);
+        boolean mayShuffle = !isBatch && !shuffle.isOff();
+        String whyNot = mayShuffle ? shuffle.whyNot(client, sink.sinkName) : null;
+        sink.keyHash = mayShuffle && whyNot == null ? new KeyHash((RowType) rowType.getLogicalType(), updates.primaryKey) : null;
         sink.whyUnkeyed = shuffle.isForced() ? null : whyNot;
     }
 

@@ -83,9 +83,9 @@ final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSi
         }
 
         if (options.versionColumn != null && context.getTaskInfo().getNumberOfParallelSubtasks() > 1 && !sink.isKeyed
-            && options.whyUnkeyed != null && context.getTaskInfo().getIndexOfThisSubtask() == 0) {
-            LOG.warn("{}: if the rows of one key reach different subtasks, an older row can replace a newer one. The sink cannot "
-                + "prevent that, because {}", options.sinkName, options.whyUnkeyed);
+            && options.whyUnkeyed != null) {
+            throw new SuppressRestartsException(new IllegalStateException(options.sinkName + ": the rows of one key could reach "
+                + "different subtasks, and an older row then replace a newer one, because " + options.whyUnkeyed));
         }
         Takeover takeover = new Takeover(sink, client, context, lineages);
         lineage = takeover.lineage;

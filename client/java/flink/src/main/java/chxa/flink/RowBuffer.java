@@ -41,9 +41,9 @@ final class RowBuffer<T> {
     private final SinkWriterMetricGroup metrics;
     private final Function<Exception, RuntimeException> needsRepair;
     private final int batchBytes;
-    private final boolean isFirstSubtask; // it warns for all
     private final KeptRecords<T> kept; // null: there is no handler to keep them for
     private final Set<String> checkedLayouts = new HashSet<>(); // nodes may differ
+    private String definitionsQuery; // null: no layout was checked yet
     private TableSchema table; // null: it cannot be read
     private TableEncoder.Bound<T> encoder;
     private Batch<T> batch;
@@ -56,7 +56,6 @@ final class RowBuffer<T> {
         this.options = options;
         this.client = client;
         metrics = context.metricGroup();
-        isFirstSubtask = context.getTaskInfo().getIndexOfThisSubtask() == 0;
         kept = options.badRowHandler == null ? null : new KeptRecords<>(context.<T>createInputSerializer());
         batchBytes = Math.max(BATCH_BYTES_MIN, Math.min(options.replayBytes, BATCH_BYTES_MAX));
         bind(firstRead());
@@ -190,20 +189,20 @@ final class RowBuffer<T> {
         }
     }
 
-    /** The table may have been replaced since the job was planned. The job restarts until it takes updates again. */
+    /** The table may have been replaced since the job was planned, or got a view. The job restarts until it fits. */
     private void checkLayout(BatchWriter writer) throws IOException {
-        String layout = options.updates == null ? null : writer.layout(table);
-        if (layout == null || checkedLayouts.contains(layout)) {
+        if (options.updates == null) {
+            return;
+        }
+        String layout = writer.layout(table) + (definitionsQuery == null ? "" : writer.query(definitionsQuery));
+        if (checkedLayouts.contains(layout)) {
             return;
         }
         TableSchema now = TableSchema.read(client, options.databaseName, options.tableName);
         try {
-            options.updates.check(client, now, options);
+            definitionsQuery = options.updates.check(client, now, options);
         } catch (IllegalArgumentException e) {
             throw new IOException(e.getMessage(), e);
-        }
-        if (isFirstSubtask) {
-            options.updates.warn(client, now, options);
         }
         checkedLayouts.add(layout);
     }

@@ -36,14 +36,17 @@ final class Shuffle {
         return ofFlink == SinkKeyedShuffle.FORCE;
     }
 
+    /** Whether the user has said that each key stays at one subtask anyway. */
+    boolean isOff() {
+        return ofFlink == SinkKeyedShuffle.NONE;
+    }
+
     /** Returns why the sink must not shuffle, and what to do about that; null if it shall. */
     String whyNot(ChxaClient client, String sinkName) throws ChxaException {
-        if (ofFlink == SinkKeyedShuffle.NONE) {
-            return "table.exec.sink.keyed-shuffle is NONE. Remove that setting, and start the job without state";
-        }
         if (mayRestore && exists(client, Versions.counter(sinkName, false)) && !exists(client, mark(sinkName))) {
             return "earlier runs of this sink had no shuffle, and Flink could not restore their checkpoints with one. "
-                + "To get it, start the job without state and with a new sink.name";
+                + "Load the table again, without state and with a new sink.name. Or, if each key stays at one subtask "
+                + "anyway, set 'table.exec.sink.keyed-shuffle' = 'NONE'";
         }
         return null;
     }

@@ -4,74 +4,69 @@ package chxa.flink;
 import chxa.client.ChxaClient;
 import chxa.client.ChxaException;
 import chxa.client.Destinations;
-import chxa.client.FinalPromise;
+import chxa.client.Mirrors;
 import chxa.client.Route;
 import chxa.client.TableSchema;
 import java.io.Serializable;
-import java.util.Arrays;
-import java.util.HashSet;
+import java.util.LinkedHashSet;
 import java.util.List;
-import java.util.Set;
 import java.util.regex.Pattern;
-import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 
 /** What a table must be like, so that an update or a delete replaces the old row. */
 final class Updates implements Serializable {
     private static final long serialVersionUID = 1;
-    private static final Logger LOG = LoggerFactory.getLogger(Updates.class);
 
-    private final HashSet<String> primaryKey;
-    private final String deletedColumn;
+    final LinkedHashSet<String> primaryKey;
+    final String deletedColumn;
+    private final LinkedHashSet<String> immutable;
+    private final LinkedHashSet<String> fields = new LinkedHashSet<>();
 
-    Updates(Set<String> primaryKey, String deletedColumn) {
-        this.primaryKey = new HashSet<>(primaryKey);
+    /** @param immutable the columns outside the key that the user has declared to never change */
+    Updates(List<String> primaryKey, String deletedColumn, List<String> immutable) {
+        this.primaryKey = new LinkedHashSet<>(primaryKey);
         this.deletedColumn = deletedColumn;
+        this.immutable = new LinkedHashSet<>(immutable);
     }
 
-    /** Throws IllegalArgumentException if the table is not like that. */
-    void check(ChxaClient client, TableSchema table, ChxaSink.Builder<?> sink) throws ChxaException {
-        if (table.isDistributed()) {
-            Route route = Route.read(client, table);
-            checkReplacing(route.engineFull(), route.sortingKey(), sink);
-            String why = route.whyRowsPart();
-            if (why != null) {
-                throw new IllegalArgumentException(
-                    "Old and deleted rows would stay on other servers than their updates: " + why);
-            }
-            return;
+    /** The same for an INSERT that writes these fields. */
+    Updates writing(List<String> written) {
+        Updates copy = new Updates(List.copyOf(primaryKey), deletedColumn, List.copyOf(immutable));
+        copy.fields.addAll(written);
+        return copy;
+    }
+
+    /**
+     * Throws IllegalArgumentException if the table, or the target of one of its views, is not like that.
+     *
+     * @return a query whose answer changes with those tables and views
+     */
+    String check(ChxaClient client, TableSchema table, ChxaSink.Builder<?> sink) throws ChxaException {
+        Route route = table.isDistributed() ? Route.read(client, table) : null;
+        checkEngine(route == null ? table.engineFull() : route.engineFull(), sink);
+        Destinations destinations = new Destinations(client, List.of(sink.databaseName, sink.tableName), table, route,
+            !"skip".equals(sink.parameters.get("views")));
+        new Mirrors(destinations, List.of(sink.versionColumn), deletedColumn).check(primaryKey, fields, immutable,
+            false, names -> "'sink.immutable-columns' = '" + String.join(",", names) + "'");
+        if (route != null && route.whyRowsPart() != null) {
+            throw new IllegalArgumentException(
+                "Old and deleted rows would stay on other servers than their updates: " + route.whyRowsPart());
         }
-        checkReplacing(table.engineFull(), table.sortingKey(), sink);
         // A transaction goes to any node, whatever its keys are. A row replaces another only within the same data.
-        if (sink.url.split(",").length > 1 && !table.isSameAtAllNodes(client)) {
+        if (route == null && sink.url.split(",").length > 1 && !table.isSameAtAllNodes(client)) {
             throw new IllegalArgumentException("Updates of " + sink.table() + " at several nodes need replicas of one "
                 + "ReplicatedReplacingMergeTree: old and deleted rows would stay on the other servers. Or name only "
                 + "one node in url");
         }
+        return destinations.definitionsQuery();
     }
 
-    /** Warns of this table, and of its views' targets, if FINAL may not show the source there. It never fails. */
-    void warn(ChxaClient client, TableSchema table, ChxaSink.Builder<?> sink) {
-        try {
-            Destinations destinations = new Destinations(client, List.of(sink.databaseName, sink.tableName), table,
-                table.isDistributed() ? Route.read(client, table) : null, !"skip".equals(sink.parameters.get("views")));
-            new FinalPromise(destinations, List.of(sink.versionColumn), deletedColumn, LOG::warn)
-                .warnOnce(primaryKey, Set.of());
-        } catch (ChxaException e) {
-            LOG.warn("{}: cannot check the shape of {}: {}", sink.sinkName, sink.table(), e.getMessage());
-        }
-    }
-
-    /** ClickHouse replaces rows that are equal in ORDER BY; Flink updates those that are equal in the primary key. */
-    private void checkReplacing(String engineFull, String orderBy, ChxaSink.Builder<?> sink) {
+    private void checkEngine(String engineFull, ChxaSink.Builder<?> sink) {
         String own = sink.versionColumn + ", " + deletedColumn;
         String engine = engineFull.replace("`", "");
         boolean replaces = engine.matches("(?s)\\w*ReplacingMergeTree\\(('.*', )?" + Pattern.quote(own) + "\\).*");
-        Set<String> sortingKey = new HashSet<>(Arrays.asList(orderBy.replace("`", "").split(", ")));
-        if (primaryKey.isEmpty() || !replaces || !primaryKey.equals(sortingKey)) {
+        if (primaryKey.isEmpty() || !replaces) {
             throw new IllegalArgumentException("Updates of " + sink.table() + " need ENGINE = ReplacingMergeTree(" + own
-                + ") and an ORDER BY of the columns that are the PRIMARY KEY here. To sort by more than the source's "
-                + "key, name those columns in both. The table has " + engine);
+                + ") and an ORDER BY of the columns that are the PRIMARY KEY here. The table has " + engine);
         }
     }
 }
