@@ -782,6 +782,52 @@ paths:
                   found: {type: string, enum: [none, all, some, twin, itself]}
         default: {$ref: "#/components/responses/Failed"}
 
+  /v1/branches/{xid}/added:
+    parameters:
+      - {$ref: "#/components/parameters/Xid"}
+    post:
+      tags: [branches]
+      operationId: checkAddedRows
+      summary: A node asks whether a prepared branch would remove rows that were added after its root's read; operators only
+      parameters:
+        - {$ref: "#/components/parameters/WaitMs"}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [tables]
+              properties:
+                tables: {type: object, description: The notes of server/op/write/job/noted_reads.h.}
+      responses:
+        "200":
+          description: It would not. Otherwise the error is BLOCKED.
+          content: {application/json: {schema: {type: object}}}
+        default: {$ref: "#/components/responses/Failed"}
+
+  /v1/marks:
+    post:
+      tags: [branches]
+      operationId: listMarks
+      summary: A node asks for the highest block numbers of tables that a transaction is about to read; operators only
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [tables]
+              properties:
+                tables: {type: object, description: "`[database, table]` under any key."}
+      responses:
+        "200":
+          description: Under the same keys, the marks of server/tables/delete/table_marks.h.
+          content: {application/json: {schema: {type: object, required: [tables], properties: {tables: {type: object}}}}}
+        default: {$ref: "#/components/responses/Failed"}
+
   /v1/replicas:
     post:
       tags: [branches]

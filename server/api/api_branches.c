@@ -11,6 +11,7 @@
 #include "op/shards/views/cluster_tell.h"
 #include "proto/member.h"
 #include "record/record_branch.h"
+#include "tables/delete/table_marks.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -169,6 +170,50 @@ static void open_branch_read(void *arg, const struct coord_reply *reply)
 void api_branch_overlap(struct api_call *call)
 {
     coord_get(call->api->coord, call->xid, open_branch_read, call);
+}
+
+static void added_checked(void *arg, int code, struct error *error)
+{
+    if (code)
+        api_answer_error(arg, code, "%s", error_message(error));
+    else
+        api_answer_json(arg, 200, json_object());
+}
+
+/* A branch that is past Prepared has had its root's decision. */
+static void prepared_branch_read(void *arg, const struct coord_reply *reply)
+{
+    struct api_call *call = arg;
+    if (reply->code || reply->record->state != CHXA_PREPARED)
+        answered(call, reply);
+    else
+        coord_check_added(call->api->coord, reply->record, json_object_get(call->body, "tables"),
+                          added_checked, call);
+}
+
+void api_branch_added(struct api_call *call)
+{
+    if (json_is_object(json_object_get(call->body, "tables")))
+        coord_get(call->api->coord, call->xid, prepared_branch_read, call);
+    else
+        api_answer_error(call, CHXA_E_INVALID_REQUEST, "tables must be an object");
+}
+
+static void marks_loaded(void *arg, int code, struct error *error, json_t *marks)
+{
+    if (code)
+        api_answer_error(arg, code, "%s", error_message(error));
+    else
+        api_answer_json(arg, 200, json_pack("{s:O}", "tables", marks));
+}
+
+void api_marks(struct api_call *call)
+{
+    json_t *tables = json_object_get(call->body, "tables");
+    if (json_object_size(tables))
+        table_marks_load(call->api->clickhouse, tables, marks_loaded, call);
+    else
+        api_answer_error(call, CHXA_E_INVALID_REQUEST, "tables must name at least one table");
 }
 
 static void replicas_known(void *arg, const struct coord_reply *reply)

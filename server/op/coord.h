@@ -220,6 +220,10 @@ void coord_look_copy(struct coord *coord, const char *xid, uint64_t wait_ms, coo
  * "replica"}]. Else TARGET_UNSUPPORTED. The reply has no record. */
 void coord_has_replicas(struct coord *coord, const json_t *tables, coord_cb *done, void *arg);
 
+/* Runs op/commit/delete/added_rows.h for a prepared branch, with the notes of its root. */
+void coord_check_added(struct coord *coord, const struct chxa_record *branch, json_t *notes,
+                       void (*done)(void *arg, int code, struct error *error), void *arg);
+
 /* ---- fsck ---- */
 
 /* Adds "lost_folders" and "read_only_tables" to each entry of GET /v1/nodes; null where a node was not

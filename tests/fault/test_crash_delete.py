@@ -42,22 +42,26 @@ serial = itertools.count(1)
 
 
 def story_delete(world, fault, alters=False):
-    """The plain table loses the last story's rows by either kind of DELETE, and the replicated one by an option."""
+    """The plain table loses the last story's rows by either kind of DELETE, and the replicated one by an option.
+    The first DELETE reads its table, and a neighbour then adds a row that stays."""
     first = next(serial) * 20
     xid, rows, (plain, replicated) = f"delete:{first}", rows_of(first, 20), world.tables
     delete = f"ALTER TABLE {plain} ON CLUSTER test DELETE" if first % 40 else f"DELETE FROM {plain} ON CLUSTER test"
     world.life.arm("" if alters else fault)
     world.begin(xid)
     for request in (
-        lambda c: c.write(xid, f"{delete} WHERE a > (SELECT 0)", b"", "w0"),
+        lambda c: c.write(xid, f"{delete} WHERE a > (SELECT 0 * count() FROM {plain})", b"", "w0"),
         lambda c: c.write(xid, f"INSERT INTO {plain} FORMAT CSV", rows, "w1"),
         lambda c: c.write(xid, f"INSERT INTO {replicated} FORMAT CSV", rows, "w2", delete="abs(a) > 0"),
         lambda c: c.prepare(xid),
     ):
         world.life.call(request).ok()
+    world.engine.query(f"INSERT INTO {plain} VALUES ('2030-01-01', 0, '')")
     if alters:
         alter_after_decision(world.life, xid, fault, world.engine.query, world.tables)
     assert world.life.call(lambda c: c.commit(xid)).ok()["heuristic"] is None
+    assert world.engine.value(f"SELECT count() FROM {plain} WHERE a = 0") == "1"
+    world.engine.query(f"ALTER TABLE {plain} DROP PARTITION 203001")
     world.expected = []
     world.expect(first)
 
@@ -79,12 +83,14 @@ def test_sample(world):
     visits = visited_by(world, "delete", ())
     assert_visited(visits, set(STEPS) - set(steps_in_code("STEP_CACHED")))
     faults = ["commit.queue:sent:crash:1", "commit.queue:after:lost:2", "commit.attach:after:crash:1"]
-    tell_all(world, "delete", faults + sample_of(visits, ("commit.enter", "commit.place")))
+    tell_all(world, "delete", faults + sample_of(visits, ("commit.enter", "commit.place", "added_rows.scan")))
 
 
 @pytest.mark.big
 @pytest.mark.parametrize("kind", KINDS)
-@pytest.mark.parametrize("heads", ["commit.", ("write.", "freeze.", "prepare.", "dry_run.")], ids=["commit", "before"])
+@pytest.mark.parametrize(
+    "heads", ["commit.", ("write.", "freeze.", "prepare.", "dry_run.", "added_rows.")], ids=["commit", "before"]
+)
 def test_matrix(world, heads, kind):
     faults = faults_of(visited_by(world, "delete", ()), kind)
     tell_all(world, "delete", [fault for fault in faults if fault.startswith(heads)])

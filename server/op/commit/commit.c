@@ -27,6 +27,7 @@
  *   with a copy              decide         vet, perhaps part       clone
  *   the copy attaches        check, quiet   yield                   the end
  *   another node ended it    pass two       outlast                 clear
+ *   any removal              explain, ask   added                   rivals or decide
  *   overwrite in a cluster   explain, ask   rivals                  decide
  *   overwrite                look           survey … seal           the next table
  *   DELETE, undecided        look           try                     the next table
@@ -118,6 +119,8 @@ static const struct op_step commit_steps[] = {
     {"explain", commit_explain, STEP_READS, FOR_ALL},
     /* a root: have each branch run this pass */
     {"ask", commit_ask, STEP_SENDS, FOR_SHARDS},
+    /* if it removes rows from a table that it has read: check that none were added since */
+    {"added", commit_added, STEP_LEADS, FOR_DELETE},
     /* wait for the overwrites that other nodes have decided */
     {"rivals", commit_rivals, STEP_READS, FOR_OVERWRITE},
     /* record Committing; start pass two */
@@ -286,6 +289,7 @@ void commit_forget_tables(struct commit *commit)
     commit->n_lost = commit->n_retired = 0;
     commit->follow = FOLLOW_DUE;
     commit->hazard = commit->explained = commit->asked = commit->recheck = false;
+    commit->checked_added = false;
     error_clear(&commit->trouble);
 }
 
@@ -377,6 +381,8 @@ void commit_continue_pass(struct commit *commit)
         op_goto(op, commit_block);
     else if (commit->checks)
         op_end(op, 0);
+    else if (commit_must_check_added(commit))
+        op_goto(op, commit_added);
     else if (!commit_is_decided(commit))
         op_goto(op, commit_may_have_rivals(commit) ? commit_rivals : commit_decide);
     else if (commit->obey)

@@ -407,6 +407,7 @@ void commit_begin_attempt(struct commit *commit)
 {
     commit_forget_troubles(commit);
     commit->explained = commit->asked = false; /* someone may move files before the retry */
+    commit->checked_added = false;
     for (size_t i = 0; i < commit->n_tables; i++)
         commit->tables[i].looked = false;
 }

@@ -25,6 +25,7 @@ static void before_decision(const struct commit *commit)
     if (record_of(commit)->parent || commit->op.txn->commit->decide_anyway)
         return; /* its root or an operator has decided */
     assert(commit->explained && commit->trouble.code == 0);
+    assert(!commit_must_check_added(commit));
     for (size_t i = 0; i < commit->n_tables; i++) {
         assert(commit->tables[i].was_checked || commit->tables[i].done);
         assert(commit->tables[i].trouble.code == 0);

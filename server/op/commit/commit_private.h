@@ -90,6 +90,7 @@ struct commit {
     bool forgotten;           /* at "record": the journal lacks parts that it had as done */
     bool recheck;             /* after "settle", check the table before the next ALTER */
     bool explained;           /* "explain" has run */
+    bool checked_added;       /* so has "added" */
     char *unexplained;        /* what it found, or NULL */
     struct error trouble;     /* why the commit is blocked, besides its tables' reasons */
     bool overtaken;   /* the table was altered between the last check and the end of the ATTACH */
@@ -176,6 +177,12 @@ void commit_find_roots(struct commit *commit, bool with_node);
 /* Call it in "check", with the tables just read. Returns false if there is nothing to gain.
  * Otherwise it loads what the first pass needs, and runs the step again. */
 bool commit_ahead_ends_step(struct commit *commit);
+
+/* ---- delete/commit_added.c ---- */
+
+op_step_run commit_added;
+/* True if that step is due. */
+bool commit_must_check_added(const struct commit *commit);
 
 /* ---- commit_convert.c ---- */
 

@@ -7,9 +7,9 @@
 
 #include "base/mem.h"
 #include "callers/session_apply.h"
-#include "op/write/batch.h"
 #include "op/write/job/as_caller.h"
 #include "op/write/job/missed_rows.h"
+#include "op/write/job/noted_reads.h"
 #include "sql/job/table_parameters.h"
 #include "sql/job/temporary.h"
 
@@ -42,21 +42,17 @@ struct check {
     const struct session *session;
     char *text, *database, *xid;
     json_t *names; /* see table_parameters.h */
+    struct query_tables tables;
+    bool may_miss; /* it may read the old rows */
     access_cb *done;
     void *arg;
 };
 
-static void checked(void *arg, int code, struct error *error, const struct missed *missed)
+static void check_end(void *arg, int code, struct error *error)
 {
     struct check *check = arg;
-    if (missed->table)
-        code =
-            error_set(error, CHXA_E_INVALID_QUERY,
-                      "the statement reads %s, and would miss what this transaction has changed "
-                      "there. Keep the new rows in a temporary table too and read that, or commit "
-                      "first. To read the old rows, send this statement before that change",
-                      missed->table);
     check->done(check->arg, code, error);
+    query_tables_clear(&check->tables);
     json_decref(check->names);
     free(check->text);
     free(check->database);
@@ -64,19 +60,34 @@ static void checked(void *arg, int code, struct error *error, const struct misse
     free(check);
 }
 
+static void checked(void *arg, int code, struct error *error, const struct missed *missed)
+{
+    struct check *check = arg;
+    struct txn *txn = txn_find(check->asked.coord, check->xid);
+    if (missed->table)
+        code =
+            error_set(error, CHXA_E_INVALID_QUERY,
+                      "the statement reads %s, and would miss what this transaction has changed "
+                      "there. Keep the new rows in a temporary table too and read that, or commit "
+                      "first. To read the old rows, send this statement before that change",
+                      missed->table);
+    if (code || txn == NULL ||
+        noted_reads_add(txn, &check->tables, check->database, check_end, check))
+        check_end(check, code, error);
+}
+
 /* Ends the check at once if `error` is set. */
 static void find_missed(struct check *check, struct error *error)
 {
     const struct txn *txn = txn_find(check->asked.coord, check->xid);
-    struct query_tables tables = {0};
-    const struct missed_question question = {&tables, check->database, NULL};
-    query_tables_add(&tables, check->text, strlen(check->text), table_parameters_find,
+    const struct missed_question question = {&check->tables, check->database, NULL};
+    query_tables_add(&check->tables, check->text, strlen(check->text), table_parameters_find,
                      check->names);
     for (size_t i = 0; i < check->session->n_tables; i++)
-        json_object_del(tables.bare, check->session->tables[i]);
-    if (error->code || txn == NULL || missed_rows_find(txn, &question, checked, check))
+        json_object_del(check->tables.bare, check->session->tables[i]);
+    if (error->code || txn == NULL || check->may_miss ||
+        missed_rows_find(txn, &question, checked, check))
         checked(check, error->code, error, &(struct missed){0});
-    query_tables_clear(&tables);
     error_clear(error);
 }
 
@@ -107,8 +118,7 @@ void sql_temporary_check(struct coord *coord, const struct sql_write *write, acc
             &error, CHXA_E_WRONG_STATE,
             SQL_IRREVERSIBLE_TEXT
             ". For a temporary table that may not exist, write DROP TEMPORARY TABLE IF EXISTS");
-    if (error.code || txn == NULL || may_miss ||
-        (txn->record.n_writes == 0 && batch_count(txn) == 0)) {
+    if (error.code || txn == NULL) {
         done(arg, error.code, &error);
         error_clear(&error);
         return;
@@ -119,6 +129,7 @@ void sql_temporary_check(struct coord *coord, const struct sql_write *write, acc
                             .text = mem_strdup(write->text),
                             .database = mem_strdup(write->database),
                             .xid = mem_strdup(write->xid),
+                            .may_miss = may_miss,
                             .done = done,
                             .arg = arg};
     table_parameters_add(&check->names, write->text, strlen(write->text));

@@ -85,6 +85,8 @@ static const struct op_step write_steps[] = {
     {"condition", write_condition, STEP_READS, FOR_SQL},
     /* likewise for a query, or for VALUES; and that it fits the keys of a DELETE on shards */
     {"query", write_query, STEP_READS, FOR_SQL},
+    /* note which rows the tables have that it reads */
+    {"note", write_note_reads, STEP_READS, FOR_SQL},
     /* decide whether the statement needs an inbox */
     {"source", write_source, STEP_LEADS, FOR_ALL},
     /* inbox: check that the caller may fill one */
@@ -430,6 +432,7 @@ static void write_release(struct op *op)
     write_parts_free(op->coord, write->parts);
     write_values_free(write->values);
     free(write->unread);
+    json_decref(write->unsaved);
     mem_free_text(write->share.view);
     mem_free_text(write->share.user);
     mem_free_text(write->share.definers);

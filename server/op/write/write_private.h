@@ -71,7 +71,8 @@ struct coord_write {
     char
         *partition; /* the id for its IN PARTITION, which "freeze" adds to the condition; or NULL */
     struct write_spread spread;
-    json_t *names; /* see job/write_names.c; or NULL */
+    json_t *unsaved; /* at "record": the notes that it saves (job/noted_reads.h); or NULL */
+    json_t *names;   /* see job/write_names.c; or NULL */
     struct insert_head head;
     struct access_caller *caller; /* a counted reference; NULL: the node itself */
     struct coord_share share;     /* its view is owned */
@@ -257,6 +258,9 @@ bool write_names_ends_step(struct coord_write *write, const char *text, size_t l
 /* Returns the value of such a parameter, from the session or the request. arg is the write. */
 insert_parameter write_find_name;
 /* Returns the first of "condition", "query" and "source" that the write needs. */
+op_step_run write_note_reads;
+/* True if the tables that it reads must be noted (job/noted_reads.h). */
+bool write_notes_reads(const struct coord_write *write);
 op_step_run *write_first_check(const struct coord_write *write);
 /* True if the write, whose body has ended, may have the token and the rows of another. */
 bool write_token_may_repeat(struct coord_write *write);

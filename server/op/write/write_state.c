@@ -23,8 +23,15 @@ void write_txn_new(struct txn *txn)
     TAILQ_INIT(&txn->write->batches);
 }
 
+void txn_reads_clear(struct txn_reads *reads)
+{
+    json_decref(reads->notes);
+    json_decref(reads->traced);
+}
+
 void write_txn_free(struct txn *txn)
 {
+    txn_reads_clear(&txn->write->reads);
     batch_clear(txn);
     json_decref(txn->write->pasts);
     json_decref(txn->write->tokens);

@@ -13,7 +13,17 @@ struct coord_writes {
     json_t *granted; /* {hash of needs: until_ms}, see write_grants.c; or NULL */
 };
 
+/* See job/noted_reads.h. */
+struct txn_reads {
+    int64_t created_ms; /* of the record that they belong to */
+    json_t *notes;      /* or NULL */
+    json_t *traced;     /* a set: each query_tables_select that they cover */
+    bool is_unsaved;
+};
+void txn_reads_clear(struct txn_reads *reads);
+
 struct txn_write {
+    struct txn_reads reads;
     TAILQ_HEAD(, coord_write) writes; /* those in flight */
     json_t *pasts;                    /* by table, see write_written.c; or NULL */
     json_t *tokens;                   /* by digest, see job/write_token.c; or NULL */

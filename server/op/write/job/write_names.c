@@ -73,7 +73,8 @@ static op_step_run *after_names(const struct coord_write *write)
 op_step_run *write_after_access(const struct coord_write *write)
 {
     const struct txn *txn = write->op.txn;
-    bool is_checked = write->condition || txn->record.n_writes || batch_count(txn);
+    bool is_checked =
+        write_notes_reads(write) || write->condition || txn->record.n_writes || batch_count(txn);
     bool has_braces = (write->head.reads && memchr(write->query, '{', write->head.data_begin)) ||
                       (write->condition && strchr(write->condition, '{'));
     return is_checked && has_braces && has_session(write) ? write_names : after_names(write);

@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The steps for a write whose own statement would miss what its transaction has changed
- * (missed_rows.h). It is refused.
+ * (missed_rows.h). It is refused. The last step notes what it reads (noted_reads.h).
  */
 #include "op/write/write_private.h"
 
 #include "op/write/delete/write_delete.h"
 #include "op/write/job/missed_rows.h"
+#include "op/write/job/noted_reads.h"
 #include "op/write/job/unread_values.h"
+#include "proto/text.h"
 
 #include <string.h>
 
@@ -46,10 +48,18 @@ static bool may_select(const struct buf *rows)
     return strlen(buf_str(rows)) < rows->len || strcasestr(buf_str(rows), "select");
 }
 
+bool write_notes_reads(const struct coord_write *write)
+{
+    /* No removal can follow in an implicit transaction. */
+    bool may_remove = write_removes(write) || !chxa_has_prefix(write->op.xid, "insert:");
+    return may_remove && write->caller && write->share.hop == 0 && !write->replaying &&
+           (write->condition || write->head.reads || insert_head_has_values(&write->head));
+}
+
 op_step_run *write_first_check(const struct coord_write *write)
 {
     if (!may_miss(write))
-        return write_may_mix_keys(write) ? write_query : write_source;
+        return write_may_mix_keys(write) || write_notes_reads(write) ? write_query : write_source;
     if (write->condition)
         return write_condition;
     return write->head.reads || insert_head_has_values(&write->head) ? write_query : write_source;
@@ -131,4 +141,35 @@ void write_query(struct op *op)
     add_tables_of_query(write, &tables);
     write_check_keys(write, &tables, find_missed);
     query_tables_clear(&tables);
+}
+
+/* ---- note ---- */
+
+static void reads_noted(void *arg, int code, struct error *error)
+{
+    struct coord_write *write = arg;
+    if (write_gave_up(write))
+        return;
+    if (code)
+        op_next_or_end(&write->op, code, error);
+    else
+        op_goto(&write->op, write_note_reads);
+}
+
+/* Runs again after each note, because a condition has another database than the query. */
+void write_note_reads(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    struct query_tables of_query = {0};
+    struct query_tables of_condition = {0};
+    if (write_notes_reads(write))
+        add_tables_of_query(write, &of_query);
+    if (write_notes_reads(write) && write->condition)
+        query_tables_add(&of_condition, write->condition, strlen(write->condition), write_find_name,
+                         write);
+    if (noted_reads_add(op->txn, &of_query, write_current_database(write), reads_noted, write) &&
+        noted_reads_add(op->txn, &of_condition, write_named_database(write), reads_noted, write))
+        op_next(op);
+    query_tables_clear(&of_query);
+    query_tables_clear(&of_condition);
 }

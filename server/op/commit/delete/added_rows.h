@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Checks that a commit would remove no row that was added after its transaction had read the table
+ * (op/write/job/noted_reads.h). A job that moves rows would lose such a row.
+ *
+ * An overwrite must find no new part in its partitions. A DELETE must match no row of a new part, which
+ * has old rows too once it is merged. A replica first waits until it has fetched what the others have.
+ *
+ * It changes nothing. Threads: the loop's.
+ */
+#ifndef CHXA_OP_COMMIT_DELETE_ADDED_ROWS_H
+#define CHXA_OP_COMMIT_DELETE_ADDED_ROWS_H
+
+#include "op/txn/txn.h"
+
+/* BLOCKED if there are such rows, or if that cannot be ruled out. */
+typedef void added_rows_cb(void *arg, int code, struct error *error);
+
+/* Checks an undecided transaction of this node, with its branches. Without notes, it sends nothing. The
+ * record must not change meanwhile. Each branch answers with coord_check_added. */
+void added_rows_check(const struct txn *txn, added_rows_cb *done, void *arg);
+
+#endif
