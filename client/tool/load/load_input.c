@@ -203,7 +203,8 @@ static bool start_parquet(struct load_input *input, struct load_fault *fault)
 static bool start_text(struct load_input *input, struct load_fault *fault)
 {
     const struct load_reading *reading = input->reading;
-    if (!load_text_open(&input->text, input->unpack, reading->encoding, fault))
+    if (!load_text_open(&input->text, input->unpack, reading->encoding, reading->has_several,
+                        fault))
         return false;
     for (uint64_t i = 0; i < reading->skip_lines; i++) {
         if (input->text.ended && input->text.at == input->text.window.len)

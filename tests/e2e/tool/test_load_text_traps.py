@@ -61,6 +61,21 @@ def test_files_of_one_load_that_differ(make):
     assert prices.take_rows() == [["a", 1.5], ["b", 1250], ["c", 2.5]]
 
 
+def test_the_encoding_of_one_file_does_not_spoil_another(make):
+    people = make("people")
+    text = "name,city\nZoë,Köln\n"
+    legacy, utf8 = people.file("a.csv", text.encode("cp1252")), people.file("b.csv", text.encode())
+    marked, plain = people.file("c.csv", text.encode("utf-8-sig")), people.file("d.csv", b"name,city\nAnn,Oslo\n")
+    words = (*people.words, "--encoding", "windows-1252")
+    said = people.tool(*words, legacy, utf8, exit=1).err
+    assert "b.csv: it looks like UTF-8" in said and people.take_rows() == []
+    people.tool(*words, legacy, marked, plain)
+    people.tool(*people.words, utf8)
+    assert people.take_rows() == [["Ann", "Oslo"], *[["Zoë", "Köln"]] * 3]
+    people.tool(*words, utf8)  # the option can only mean this file
+    assert people.take_rows() == [["ZoÃ«", "KÃ¶ln"]]
+
+
 def test_gaps_as_pandas_and_databases_write_them(make):
     gaps = make("gaps", "id Nullable(UInt32), x Nullable(Float64), day Nullable(Date)")
     rows, stored = "id,x,day\n1.0,NULL,\n,,2024-01-31\n", [[1, None, None], [None, None, "2024-01-31"]]

@@ -134,7 +134,7 @@ bool load_spread_check(const struct load_reading *reading, const struct load_fil
         return true;
     struct load_unpack *unpack =
         load_unpack_open(source, file->encoding, file->is_encoding_given, &ignored);
-    bool is_good = unpack == NULL || !load_text_open(&text, unpack, "binary", &ignored) ||
+    bool is_good = unpack == NULL || !load_text_open(&text, unpack, "binary", false, &ignored) ||
                    check_text(&spread, &text, file->format.header, fault);
     free(spread.record.fields);
     load_text_close(&text);

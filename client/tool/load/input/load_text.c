@@ -80,6 +80,16 @@ static bool starts_with_nuls(const struct load_bytes *bytes)
     return memchr(bytes->data, '\0', len < bytes->len ? len : bytes->len) != NULL;
 }
 
+/* True if the sample is UTF-8, and more than ASCII. Its end may cut a character. */
+static bool is_evidently_utf8(const struct load_bytes *bytes, bool ended)
+{
+    size_t valid = load_utf8_prefix(bytes->data, bytes->len);
+    size_t ascii = 0;
+    while (ascii < valid && (unsigned char)bytes->data[ascii] < 0x80)
+        ascii++;
+    return ascii < valid && bytes->len - valid < (ended ? 1U : 4U);
+}
+
 /* Moves what can be converted from `raw` into the window. */
 static void convert(struct load_text *text)
 {
@@ -142,7 +152,7 @@ static bool read_sample(struct load_text *text, struct load_fault *fault)
 }
 
 bool load_text_open(struct load_text *text, struct load_unpack *unpack, const char *encoding,
-                    struct load_fault *fault)
+                    bool has_siblings, struct load_fault *fault)
 {
     *text = (struct load_text){.unpack = unpack, .line = 1};
     if (!read_sample(text, fault))
@@ -170,6 +180,12 @@ bool load_text_open(struct load_text *text, struct load_unpack *unpack, const ch
                            "name the encoding, such as --encoding utf-16le. If they belong to a "
                            "value, say --encoding utf-8. If a crash left them, get the file again",
                            "the text has NUL bytes, and no byte order mark names its encoding");
+    } else if (has_siblings && !is_native(encoding) && is_evidently_utf8(window, text->ended)) {
+        return load_refuse(
+            fault, 0,
+            "--encoding applies to all files: load this one by itself, without that option, or "
+            "convert the others with iconv",
+            "it looks like UTF-8, whose letters would change if read as %s", encoding);
     }
     if (!is_native(encoding)) {
         text->converter = open_converter(encoding);

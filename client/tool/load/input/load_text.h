@@ -35,11 +35,12 @@ bool load_encoding_is_known(const char *encoding);
 
 /*
  * Fills the window with a sample for detection. Refuses content that is no text, such as a
- * workbook. encoding is the user's, or NULL for UTF-8; a byte order mark overrides it.
+ * workbook. encoding is the user's, or NULL for UTF-8; a byte order mark overrides it. One of
+ * several files is refused if it is evidently UTF-8, and the user has named another encoding.
  * Call load_text_close also after a failure.
  */
 bool load_text_open(struct load_text *text, struct load_unpack *unpack, const char *encoding,
-                    struct load_fault *fault);
+                    bool has_siblings, struct load_fault *fault);
 /* Drops what is consumed, and adds bytes or sets `ended`. Pointers into the window become invalid. */
 bool load_text_more(struct load_text *text, struct load_fault *fault);
 /* Makes the window hold a whole sample again, after lines were consumed. */
