@@ -139,6 +139,25 @@ def test_transactions_end_without_the_grant(shop):
     assert shop.keys("t") == shop.keys("out") == [0, 1, 3]
 
 
+def test_a_copy_and_a_restore_need_no_grant(shop):
+    shop.run(BLIND, place=1)
+    client = shop.start()
+    first, second = shop.shards.nodes
+    client.begin("copied", copies=2).ok(201)
+    for key, xid in enumerate(["copied", "restored"]):
+        shop.write(xid, key).ok()
+        client.prepare(xid).ok()
+    first.bury()
+    other = Client(second.url, headers=client.headers)
+    until(lambda: other.commit("copied").status == 200)
+    other.request("POST", other.path("restored", "abandon"), b'{"reason": "lost"}').ok()
+    shop.run(BLIND)
+    first.start()
+    client.commit(client.request("POST", "/v1/lost?name=t-restored").ok()["xid"]).ok()
+    shop.run("SYSTEM SYNC REPLICA {db}.t", "SYSTEM SYNC REPLICA {db}.out")
+    assert shop.keys("t") == shop.keys("out") == [0, 1]
+
+
 def test_a_system_table_that_the_account_may_not_read(shop):
     client = shop.start()
     for key, table in enumerate(["replicas", "*"]):

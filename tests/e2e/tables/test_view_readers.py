@@ -279,6 +279,20 @@ def test_a_policy_that_is_made_between_two_writes(tenants, xid, batch, limited):
         assert tenants.seen() == (ANNS if limited == "ann" else ALL)[:2]
 
 
+def test_a_view_that_is_made_after_a_batched_write(tenants, xid):
+    tenants.run(ONLY + "ann")
+    ann = Client(tenants.node.url, headers={"X-ClickHouse-User": "ann"})
+    ann.begin(xid, batch=True).ok(201)
+    assert ann.write(xid, tenants.insert, b"1\n2\n").ok()["batched"]
+    tenants.run(view())
+    ann.commit(xid).fails("SCHEMA_CHANGED")
+    ann.rollback(xid).ok()
+    ann.begin(f"{xid}-again", batch=True).ok(201)
+    ann.write(f"{xid}-again", tenants.insert, b"1\n2\n").ok()
+    ann.commit(f"{xid}-again").ok()
+    assert tenants.seen() == ANNS[:2]
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("cluster", ["all", "{cluster}"])
 def test_a_policy_on_another_server(start_shards, cluster):
