@@ -26,24 +26,19 @@ struct flows {
     json_t *down, *up; /* {name: {name: whether a view is involved}} */
 };
 
-void other_sources_put_databases(const char *own, struct buf *sql)
+void other_sources_list(struct ch_client *client, const char *own, ch_answer_cb *done, void *arg)
 {
-    sql_put(sql,
+    struct buf databases = {0}; /* those that can have a user's views */
+    sql_put(&databases,
             "database IN (SELECT name FROM system.databases WHERE engine IN ('Atomic', 'Ordinary',"
             " 'Replicated', 'Memory') AND lower(name) != 'information_schema' AND name != %q AND"
             " NOT startsWith(name, concat(%q, '_s_')))",
             own, own);
-}
-
-void other_sources_list(struct ch_client *client, const char *own, ch_answer_cb *done, void *arg)
-{
-    struct buf databases = {0};
-    other_sources_put_databases(own, &databases);
     ch_select_tables(
         client, CH_JSON_ROWS("ttttt"), done, arg,
         "SELECT engine, database, name, toString(uuid), if(engine = 'MaterializedView',"
         " create_table_query, engine_full) FROM system.tables"
-        " WHERE engine IN ('MaterializedView', " OTHER_SOURCES_PASSING ") AND %s"
+        " WHERE engine IN ('MaterializedView', 'Alias', 'Buffer', 'Distributed') AND %s"
         " UNION ALL SELECT 'fires', database, name, '', arrayJoin(arrayMap((d, t) ->"
         " concat(d, '.', t), dependencies_database, dependencies_table))"
         " FROM system.tables WHERE %s",

@@ -15,18 +15,12 @@
 #ifndef CHXA_VIEWS_OTHER_SOURCES_H
 #define CHXA_VIEWS_OTHER_SOURCES_H
 
-#include "base/buf.h"
 #include "ch/ch_ask.h"
 #include "record/record.h"
-
-/* For system.tables: the engines that hand their rows to another table, besides views. */
-#define OTHER_SOURCES_PASSING "'Alias', 'Buffer', 'Distributed'"
 
 /* True if a table loses rows only because a view fills it. */
 bool other_sources_matter(const struct chxa_record *record);
 
-/* Appends a condition on `database`: those that can have a user's views. own: the node's database. */
-void other_sources_put_databases(const char *own, struct buf *sql);
 /* Lists this server's views and forwarding tables, for the checks below. The list is whole only if the
  * account sees all tables (account_grants.h). `own` is the node's database. */
 void other_sources_list(struct ch_client *client, const char *own, ch_answer_cb *done, void *arg);

@@ -8,8 +8,7 @@ import java.sql.SQLException;
 /**
  * Spells a DELETE as an INSERT without rows that has the setting chxa_delete.
  *
- * <p>A node would run the DELETE itself at once, although its request names a transaction. The INSERT is staged, or
- * refused by a node that is too old for it.
+ * <p>A node of 0.8.0 may run the DELETE itself at once, although its request names a transaction. It stages the INSERT.
  */
 final class Deletes {
     private Deletes() {
