@@ -70,6 +70,10 @@ char *coord_store_warning(const struct coord *coord);
  * while this one holds the staging areas, which is a deadlock. */
 void coord_on_ready(struct coord *coord, void (*ready)(void *arg), void (*outdated)(void *arg),
                     void *arg);
+/* Sets what writes ask where the scratch databases cannot be closed. Call it before the first write. */
+typedef void coord_readers_cb(void *arg, int code, struct error *error);
+typedef void coord_readers_check(struct coord *coord, coord_readers_cb *done, void *arg);
+void coord_set_readers_check(struct coord *coord, coord_readers_check *check);
 
 /* Checks that the caller is not a token that may write nowhere. Each port calls this before a request can
  * change a transaction, a sink or a bound session. Returns as the checks of access.h do. */

@@ -49,6 +49,7 @@ struct making {
     void *arg;
     struct statement *statements;
     size_t n_statements, at, n_sent;
+    size_t first_copy;    /* the statements before it create and close the databases */
     struct error refusal; /* why ClickHouse refused a copy; the cause may be an ALTER */
     int refusal_number;
     char *difference;      /* between a copy and its original; the cause may be an ALTER, too */
@@ -754,7 +755,8 @@ static void answered(void *arg, const struct ch_answer *answer)
         return;
     if (rejected)
         load_again(making);
-    else if (params->is_trial && making->at > 0) /* its CREATE TABLE has succeeded */
+    else if (params->is_trial &&
+             making->at >= making->first_copy) /* its CREATE TABLE has succeeded */
         making_end(making, 0, answer->error, NULL);
     else if (++making->at < making->n_statements)
         run_statement(making);
@@ -788,9 +790,9 @@ void mirror_make(const struct mirror_params *params, struct scratch *ret_copies,
     size_t n_databases = mirror_databases(graph);
     struct making *making = mem_alloc(sizeof *making);
     *making = (struct making){.params = *params, .copies = ret_copies, .done = done, .arg = arg};
-    making->statements =
-        mem_array(n_databases + 3 * (graph->n_tables + graph->n_views + graph->n_swaps),
-                  sizeof *making->statements);
+    making->statements = mem_array(n_databases + PRIVACY_STATEMENTS_MAX +
+                                       3 * (graph->n_tables + graph->n_views + graph->n_swaps),
+                                   sizeof *making->statements);
     for (size_t i = 0; i < n_databases; i++) {
         struct buf sql = {0};
         char *database = mirror_database(graph, params->database, params->name, i);
@@ -798,6 +800,10 @@ void mirror_make(const struct mirror_params *params, struct scratch *ret_copies,
         add_statement(making, &sql, NULL);
         free(database);
     }
+    struct buf policy = {0};
+    for (size_t i = 0; params->privacy && privacy_put_close(params->privacy, i, &policy); i++)
+        add_statement(making, &policy, NULL);
+    making->first_copy = making->n_statements;
     name_copies(making);
     for (size_t i = 0; i < graph->n_tables + graph->n_swaps; i++)
         if (original_of(graph, i))
@@ -809,6 +815,7 @@ void mirror_make(const struct mirror_params *params, struct scratch *ret_copies,
         making->view_databases[i] = copy_of(making, graph->views[i].database);
     add_views(making);
     add_grant_checks(making);
-    making->at = graph->n_views == 0; /* skip CREATE DATABASE for the scratch database */
+    /* Skip CREATE DATABASE for a lasting database that has been used before. */
+    making->at = graph->n_views == 0 && params->privacy == NULL;
     run_statement(making);
 }

@@ -14,6 +14,7 @@
 #define CHXA_CH_MIRROR_H
 
 #include "scratch/inbox.h"
+#include "scratch/privacy.h"
 #include "tables/scratch_table.h"
 #include "views/view_graph.h"
 
@@ -40,8 +41,9 @@ struct mirror_params {
     const char *name;         /* never used before */
     /* Or NULL. The graph has no views then, and the copy is a plain inbox for these columns. */
     const struct inbox_columns *listed;
-    bool is_inbox; /* of either kind */
-    bool is_trial; /* as in struct inbox_columns */
+    const struct privacy *privacy; /* what to close first, or NULL; read only during the call */
+    bool is_inbox;                 /* of either kind */
+    bool is_trial;                 /* as in struct inbox_columns */
     bool fsync;
     struct ch_request **running; /* set while a statement runs, for ch_request_cancel */
     /* Each statement gets a new id, because ClickHouse may still list the previous one as running.

@@ -55,6 +55,7 @@ struct entry {
     struct scratch *tables;      /* the copies, lent to the borrower */
     char *name;                  /* unique among tables, databases and queries */
     char *home;                  /* an inbox's database; else NULL */
+    char *user;                  /* whose database that is */
     struct inbox_columns listed; /* of a plain inbox */
     struct borrower *owner;      /* who waits for this inbox */
     enum entry_state state;
@@ -94,6 +95,7 @@ struct starting {
     struct ch_request *request;
     json_t *leftovers; /* to drop: each row is a name, and an inbox in it or "" */
     size_t at;
+    size_t n_closing; /* statements of privacy_put_close that were sent */
 };
 
 struct scratch_pool {
@@ -103,6 +105,8 @@ struct scratch_pool {
     char *database;
     const struct ch_caps *caps; /* set by scratch_pool_start */
     bool ready;
+    bool is_private;
+    json_t *closed; /* its keys: the users' databases that this process has closed */
     struct starting starting;
     TAILQ_HEAD(entries, entry) entries; /* most recently used first */
     struct borrowers waiting;           /* first come, first served */
@@ -238,6 +242,7 @@ static void entry_free(struct entry *entry)
     view_graph_release(entry->graph);
     free(entry->name);
     free(entry->home);
+    free(entry->user);
     inbox_columns_clear(&entry->listed);
     free(entry->query_id);
     free(entry);
@@ -254,6 +259,24 @@ static void retire_again(struct entry *entry)
 
 static void drop_statement(struct entry *entry);
 
+static bool has_own_policies(const struct entry *entry)
+{
+    return entry->pool->is_private && entry->graph->n_views;
+}
+
+/* Describes the policies of the entry's databases. The caller frees *ret_names, its list of them. */
+static struct privacy privacy_of(const struct entry *entry, char ***ret_names)
+{
+    const struct scratch_pool *pool = entry->pool;
+    size_t n = mirror_databases(entry->graph);
+    *ret_names = mem_array(n, sizeof **ret_names);
+    for (size_t i = 0; i < n; i++)
+        (*ret_names)[i] = mirror_database(entry->graph, entry->home ? entry->home : pool->database,
+                                          entry->name, i);
+    return (struct privacy){*ret_names, n, ch_client_user(pool->client), entry->user,
+                            entry->home ? NULL : pool->config.node};
+}
+
 static void dropped(void *arg, const struct ch_answer *answer)
 {
     struct entry *entry = arg;
@@ -261,7 +284,10 @@ static void dropped(void *arg, const struct ch_answer *answer)
     entry->request = NULL;
     bool gone = answer->code == 0 || answer->ch_code == CH_UNKNOWN_TABLE ||
                 answer->ch_code == CH_UNKNOWN_DATABASE;
-    if (gone && ++entry->n_dropped < mirror_databases(entry->graph)) {
+    size_t n_databases = mirror_databases(entry->graph);
+    /* A policy that we may not drop must not keep its entry's place in the pool. */
+    gone = gone || (entry->n_dropped == n_databases && answer->ch_code == CH_ACCESS_DENIED);
+    if (gone && ++entry->n_dropped < n_databases + has_own_policies(entry)) {
         drop_statement(entry);
         return;
     }
@@ -276,9 +302,23 @@ static void dropped(void *arg, const struct ch_answer *answer)
     step_ended(pool);
 }
 
+static void drop_policies(struct entry *entry)
+{
+    char **names;
+    struct buf sql = {0};
+    const struct privacy privacy = privacy_of(entry, &names);
+    privacy_put_drop(&privacy, &sql);
+    entry->request = ch_run(entry->pool->client, NULL, dropped, entry, "%b", &sql);
+    mem_free_texts(names, privacy.n_databases);
+}
+
 static void drop_statement(struct entry *entry)
 {
     struct scratch_pool *pool = entry->pool;
+    if (entry->n_dropped == mirror_databases(entry->graph)) {
+        drop_policies(entry);
+        return;
+    }
     char *database = mirror_database(entry->graph, entry->home ? entry->home : pool->database,
                                      entry->name, entry->n_dropped);
     entry->request = entry->graph->n_views
@@ -378,7 +418,12 @@ static struct entry *entry_new(struct scratch_pool *pool, struct view_graph *gra
 static void entry_make(struct entry *entry, mirror_cb *done)
 {
     struct scratch_pool *pool = entry->pool;
+    char **names;
+    const struct privacy privacy = privacy_of(entry, &names);
+    bool has_open_home =
+        pool->is_private && entry->home && json_object_get(pool->closed, entry->home) == NULL;
     const struct mirror_params params = {
+        .privacy = has_own_policies(entry) || has_open_home ? &privacy : NULL,
         .client = pool->client,
         .tables = pool->config.tables,
         .caps = pool->caps,
@@ -393,6 +438,7 @@ static void entry_make(struct entry *entry, mirror_cb *done)
         .query_id = &entry->query_id,
     };
     mirror_make(&params, entry->tables, done, entry);
+    mem_free_texts(names, privacy.n_databases);
 }
 
 /* Starts creating a table, which then becomes ENTRY_IDLE. */
@@ -424,11 +470,12 @@ static void entry_lend(struct entry *entry, struct borrower *borrower)
 
 static mirror_cb inbox_made;
 
-static void inbox_create(struct scratch_pool *pool, const char *home, struct borrower *owner)
+static void inbox_create(struct scratch_pool *pool, const char *user, struct borrower *owner)
 {
     struct entry *entry = entry_new(pool, owner->graph);
     inbox_columns_copy(owner->listed, &entry->listed);
-    entry->home = mem_strdup(home);
+    entry->home = inbox_database(pool->database, user);
+    entry->user = mem_strdup(user);
     entry->owner = owner;
     entry_make(entry, inbox_made);
 }
@@ -447,21 +494,22 @@ static void inbox_made(void *arg, int code, struct error *error, struct view_gra
         entry_discard(entry, code);
     } else if (now) {
         view_graph_replace(&owner->graph, now);
-        inbox_create(pool, entry->home, owner);
+        inbox_create(pool, entry->user, owner);
         entry_discard(entry, 0);
     } else {
         pool->created++;
+        json_object_set_new_nocheck(pool->closed, entry->home, json_true());
         entry_lend(entry, owner);
         schedule(pool, owner);
     }
     step_ended(pool);
 }
 
-static void inbox_lend(struct scratch_pool *pool, const char *home, struct borrower *borrower)
+static void inbox_lend(struct scratch_pool *pool, const char *user, struct borrower *borrower)
 {
     struct entry *entry;
     TAILQ_FOREACH (entry, &pool->entries, link)
-        if (entry->state == ENTRY_IDLE && entry->home && strcmp(entry->home, home) == 0 &&
+        if (entry->state == ENTRY_IDLE && entry->home && strcmp(entry->user, user) == 0 &&
             same_graph(entry->graph, borrower->graph) &&
             inbox_columns_equal(&entry->listed, borrower->listed))
             break;
@@ -469,7 +517,7 @@ static void inbox_lend(struct scratch_pool *pool, const char *home, struct borro
         entry_lend(entry, borrower);
         schedule(pool, borrower);
     } else {
-        inbox_create(pool, home, borrower);
+        inbox_create(pool, user, borrower);
     }
 }
 
@@ -638,9 +686,8 @@ static struct borrower *borrower_new(struct scratch_pool *pool, struct view_grap
     return borrower;
 }
 
-void scratch_acquire_inbox(struct scratch_pool *pool, struct view_graph *graph,
-                           const char *database, const struct inbox_columns *listed,
-                           scratch_cb *done, void *arg)
+void scratch_acquire_inbox(struct scratch_pool *pool, struct view_graph *graph, const char *user,
+                           const struct inbox_columns *listed, scratch_cb *done, void *arg)
 {
     struct borrower *borrower = borrower_new(pool, graph, done, arg);
     assert(graph->n_views == 0);
@@ -648,7 +695,7 @@ void scratch_acquire_inbox(struct scratch_pool *pool, struct view_graph *graph,
     if (borrower->error.code)
         schedule(pool, borrower);
     else
-        inbox_lend(pool, database, borrower);
+        inbox_lend(pool, user, borrower);
 }
 
 void scratch_acquire(struct scratch_pool *pool, struct view_graph *graph, scratch_cb *done,
@@ -922,7 +969,7 @@ static void tick(uv_timer_t *timer)
     step_ended(pool); /* a loan may have become a long one */
 }
 
-/* ---- startup: create the database, drop leftovers ---- */
+/* ---- startup: create and close the database, drop leftovers ---- */
 
 static void start_end(struct scratch_pool *pool, struct error *error)
 {
@@ -944,6 +991,45 @@ static bool start_failed(struct scratch_pool *pool, const struct ch_answer *answ
         return false;
     start_end(pool, answer->error);
     return true;
+}
+
+/* The same for a statement about policies. If ClickHouse refuses it for good, the startup goes on, and
+ * the databases stay open. */
+static bool policy_failed(struct scratch_pool *pool, const struct ch_answer *answer)
+{
+    if (answer->ch_code != CH_ACCESS_DENIED && answer->ch_code != CH_ACCESS_STORAGE_READONLY &&
+        answer->ch_code != CH_ACCESS_STORAGE_FOR_INSERTION_NOT_FOUND)
+        return start_failed(pool, answer);
+    log_info(
+        "cannot close the scratch databases with row policies, so writes check who can read them",
+        "error=\"%s\"", error_message(answer->error));
+    pool->is_private = false;
+    return start_failed(pool, &(struct ch_answer){.error = &(struct error){0}});
+}
+
+static void orphans_dropped(void *arg, const struct ch_answer *answer)
+{
+    if (!policy_failed(arg, answer))
+        start_end(arg, &(struct error){0});
+}
+
+/* Drops the policies that have lost their databases. One more name, which no mirror has, shows whether
+ * the account's grants reach the mirrors. */
+static void orphans_listed(void *arg, const struct ch_answer *answer)
+{
+    struct scratch_pool *pool = arg;
+    if (answer->ch_code != CH_ACCESS_DENIED && start_failed(pool, answer))
+        return;
+    struct buf sql = {0};
+    char **names = mem_array(ch_row_count(answer->rows) + 1, sizeof *names);
+    size_t n = 0;
+    names[n++] = mem_printf("%s_s_0", pool->database);
+    for (size_t i = 0; i < ch_row_count(answer->rows); i++)
+        if (mirror_owns(pool->database, ch_text(answer->rows, i, 0)))
+            names[n++] = mem_strdup(ch_text(answer->rows, i, 0));
+    privacy_put_drop(&(struct privacy){names, n, .node = pool->config.node}, &sql);
+    pool->starting.request = ch_run(pool->client, NULL, orphans_dropped, pool, "%b", &sql);
+    mem_free_texts(names, n);
 }
 
 static void leftover_dropped(void *arg, const struct ch_answer *answer);
@@ -987,7 +1073,14 @@ static void drop_next_leftover(struct scratch_pool *pool)
                               "DROP DATABASE IF EXISTS %i", name);
         return;
     }
-    start_end(pool, &none);
+    if (!pool->is_private) {
+        start_end(pool, &none);
+        return;
+    }
+    struct buf sql = {0};
+    privacy_put_orphans(pool->config.node, &sql);
+    pool->starting.request =
+        ch_select(pool->client, CH_ROWS("t"), orphans_listed, pool, "%b", &sql);
 }
 
 static void leftover_dropped(void *arg, const struct ch_answer *answer)
@@ -1029,10 +1122,17 @@ static void leftovers_listed(void *arg, const struct ch_answer *answer)
         drop_next_leftover(pool);
 }
 
-static void database_created(void *arg, const struct ch_answer *answer)
+/* Sends the next statement that closes the database. After the last one, lists the leftovers. */
+static void close_database(void *arg, const struct ch_answer *answer)
 {
     struct scratch_pool *pool = arg;
-    if (!start_failed(pool, answer))
+    const struct privacy privacy = {&pool->database, 1, .account = ch_client_user(pool->client)};
+    struct buf sql = {0};
+    if (pool->starting.n_closing ? policy_failed(pool, answer) : start_failed(pool, answer))
+        return;
+    if (pool->is_private && privacy_put_close(&privacy, pool->starting.n_closing++, &sql))
+        pool->starting.request = ch_run(pool->client, NULL, close_database, pool, "%b", &sql);
+    else
         pool->starting.request = ch_select(
             pool->client, CH_ROWS("tt"), leftovers_listed, pool,
             "SELECT name AS a, '' AS b FROM system.tables WHERE database = %q AND "
@@ -1048,12 +1148,18 @@ void scratch_pool_start(struct scratch_pool *pool, const struct ch_caps *caps,
 {
     assert(!pool->closing && pool->starting.done == NULL && TAILQ_EMPTY(&pool->entries));
     pool->caps = caps;
+    pool->is_private = pool->config.node && !caps->lacks_access_control;
     pool->starting = (struct starting){.done = done, .arg = arg};
-    pool->starting.request = ch_run(pool->client, NULL, database_created, pool,
+    pool->starting.request = ch_run(pool->client, NULL, close_database, pool,
                                     "CREATE DATABASE IF NOT EXISTS %i", pool->database);
 }
 
 /* ---- the pool ---- */
+
+bool scratch_pool_is_private(const struct scratch_pool *pool)
+{
+    return pool->is_private;
+}
 
 int scratch_pool_new(uv_loop_t *loop, struct ch_client *client, const struct scratch_config *config,
                      struct scratch_pool **ret_pool)
@@ -1067,6 +1173,7 @@ int scratch_pool_new(uv_loop_t *loop, struct ch_client *client, const struct scr
     pool->config.database = pool->database;
     pool->watcher = part_watcher_new();
     pool->evicted = mem_made(json_object());
+    pool->closed = mem_made(json_object());
     if (getrandom(&pool->name_token, sizeof pool->name_token, 0) != sizeof pool->name_token)
         abort();
     TAILQ_INIT(&pool->entries);
@@ -1090,6 +1197,7 @@ static void handle_closed(uv_handle_t *handle)
     void *arg = pool->closed_arg;
     part_watcher_free(pool->watcher);
     json_decref(pool->evicted);
+    json_decref(pool->closed);
     free(pool->database);
     free(pool);
     if (on_closed)

@@ -51,6 +51,7 @@ struct scratch_pool;
 
 struct scratch_config {
     const char *database; /* e.g. "chxa"; created when missing */
+    const char *node;     /* names the policies of privacy.h; NULL: the databases stay open */
     struct table_cache *tables;
     size_t tables_max;
     uint64_t idle_ms;
@@ -70,12 +71,16 @@ int scratch_pool_new(uv_loop_t *loop, struct ch_client *client, const struct scr
 void scratch_pool_close(struct scratch_pool *pool, uint64_t deadline_ms,
                         void (*on_closed)(void *arg), void *arg);
 
-/* Creates the database if missing and drops every left-over scratch table, inbox and audit table. Must
+/* Creates and closes the database, and drops every left-over scratch table, inbox, audit table and policy. Must
  * succeed once before the first acquire (NOT_READY). caps must outlive the pool. Tables that cannot be
  * dropped are left. Errors: CLICKHOUSE_*, CANCELLED. */
 typedef void scratch_done_cb(void *arg, int code, struct error *error);
 void scratch_pool_start(struct scratch_pool *pool, const struct ch_caps *caps,
                         scratch_done_cb *done, void *arg);
+
+/* True if the pool closes its databases (privacy.h). False if ClickHouse refused that at the start:
+ * it has no place to store a policy, or the account lacks the grant. */
+bool scratch_pool_is_private(const struct scratch_pool *pool);
 
 /* Lends copies of the graph's tables. The pool keeps its own reference to the graph. Errors:
  * - TARGET_UNSUPPORTED, TARGET_HAS_VIEWS: ClickHouse cannot copy this table or view;
@@ -85,13 +90,12 @@ void scratch_pool_start(struct scratch_pool *pool, const struct ch_caps *caps,
 typedef void scratch_cb(void *arg, int code, struct error *error, struct scratch *scratch);
 void scratch_acquire(struct scratch_pool *pool, struct view_graph *graph, scratch_cb *done,
                      void *arg);
-/* Lends an inbox (inbox.h) in that database, for a graph without views. listed: no columns for a
+/* Lends an inbox (inbox.h) in that user's database, for a graph without views. listed: no columns for a
  * full inbox; it must live until the callback. The rules above hold for it, but a lent inbox does not
  * count against tables_max, because its write may wait for another table. Up to tables_max inboxes
  * stay idle, for rows_idle_ms, and none is replaced in advance. Errors as above. */
-void scratch_acquire_inbox(struct scratch_pool *pool, struct view_graph *graph,
-                           const char *database, const struct inbox_columns *listed,
-                           scratch_cb *done, void *arg);
+void scratch_acquire_inbox(struct scratch_pool *pool, struct view_graph *graph, const char *user,
+                           const struct inbox_columns *listed, scratch_cb *done, void *arg);
 
 /* Call it on a worker thread before each INSERT, for each lent table. False: it has parts that no
  * write has listed, as after a RESTORE, or cannot be read. Retire the tables then. */

@@ -84,8 +84,7 @@ static void ask_about_node(struct trial *trial, const struct trial_server *serve
     (void)ask(trial->tool, server->url, "GET",
               ask_query_add("/v1/doctor", "database", trial->database), NULL, &answer, &error);
     json_array_foreach (json_object_get(answer, "checks"), i, finding)
-        if (strcmp(member_text(finding, "name"), "readers") != 0) /* no job depends on these */
-            note_finding(trial, finding);
+        note_finding(trial, finding);
 }
 
 /* Returns the doctor's finding about a table of the trial, or NULL. */

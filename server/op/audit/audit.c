@@ -20,6 +20,7 @@
 #include "op/txn/txn_writes.h"
 #include "record/record_branch.h"
 #include "scratch/audit_name.h"
+#include "scratch/privacy.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -44,7 +45,7 @@ static const struct op_step audit_steps[] = {
     {"filters", audit_filters, STEP_READS, FOR_AUDIT},
     /* and those with a row policy */
     {"policies", audit_policies, STEP_READS, FOR_AUDIT},
-    /* check the names, and create the caller's database */
+    /* check the names, and create and close the caller's database */
     {"database", audit_database, STEP_SENDS, FOR_AUDIT},
     /* for each target from here on: check that its parts still fit it */
     {"load", audit_load, STEP_LEADS | STEP_CACHED, FOR_AUDIT},
@@ -202,7 +203,23 @@ static int check_name(const struct audit *audit, const struct audit_target *one,
     return 0;
 }
 
-/* Checks the tables' names, and creates the caller's database. Fails if the caller may see none of
+/* Sends the next statement that closes the caller's database. Each audit does, because the user may
+ * have been created again. */
+static void close_database(void *arg, const struct ch_answer *answer)
+{
+    struct audit *audit = arg;
+    const struct coord *coord = audit->op.coord;
+    const struct privacy privacy = {&audit->database, 1, ch_client_user(coord->client),
+                                    .user = audit->caller->login};
+    struct buf sql = {0};
+    if (answer->code == 0 && !coord->stopping && scratch_pool_is_private(coord->pool) &&
+        privacy_put_close(&privacy, audit->n_closing++, &sql))
+        ch_run(coord->client, NULL, close_database, audit, "%b", &sql);
+    else
+        answered(audit, answer);
+}
+
+/* Checks the tables' names, and creates and closes the caller's database. Fails if the caller may see none of
  * the targets. */
 static void audit_database(struct op *op)
 {
@@ -218,7 +235,7 @@ static void audit_database(struct op *op)
         op_fail(op, CHXA_E_ACCESS_DENIED, "cannot audit %s.%s: %s", first->target.database,
                 first->target.table, first->left_out);
     } else {
-        ch_run(op->coord->client, NULL, answered, audit, "CREATE DATABASE IF NOT EXISTS %i",
+        ch_run(op->coord->client, NULL, close_database, audit, "CREATE DATABASE IF NOT EXISTS %i",
                audit->database);
         op_sent(op);
     }

@@ -20,6 +20,7 @@ struct audit {
     struct op op; /* it has an xid, but no txn */
     struct access_caller *caller;
     char *database;            /* the caller's */
+    size_t n_closing;          /* statements of privacy_put_close that were sent */
     struct chxa_record record; /* without its writes */
     struct auditor *auditor;   /* from "turn" on */
     struct audit_target *targets;

@@ -5,15 +5,19 @@
  *
  * A user has what any *holder* has: the user, or a role that they can enable. Only an operator is
  * told the names, because ClickHouse does not show everybody its users and their rights.
+ *
+ * It matters only where the scratch databases cannot be closed (scratch/privacy.h). There, writes ask too.
  */
 #include "op/doctor/doctor_private.h"
 
 #include "base/mem.h"
 #include "ch/ch_ask.h"
 #include "ch/ch_codes.h"
+#include "ch/ch_shared.h"
 #include "proto/member.h"
 #include "proto/text.h"
 #include "scratch/inbox.h"
+#include "sql/sql.h"
 #include "tables/hidden/account_grants.h"
 #include "views/readers/view_rules.h"
 
@@ -33,7 +37,7 @@ static const enum view_rules_part parts[] = {RULES_POLICIES, RULES_ROLES, RULES_
 #define N_PARTS (sizeof parts / sizeof parts[0])
 
 struct survey {
-    const struct doctor_request *request;
+    struct doctor_request request;
     const char *scratch; /* the node's database */
     char *mirrors;       /* what the names of its other databases begin with */
     char *server_path;   /* ClickHouse's own folder */
@@ -44,7 +48,9 @@ struct survey {
     bool is_operator;
     uv_work_t work;
     struct policy_files files;
+    struct error refusal; /* of a write */
     void (*done)(void *arg);
+    coord_readers_cb *checked; /* in its place, for a write */
     void *arg;
 };
 
@@ -108,7 +114,7 @@ static bool is_account(const struct survey *survey, const char *user)
 {
     const json_t *row =
         find_grant(json_object_get(survey->holders[OF_USER], user), "INSERT", survey->mirrors);
-    return strcmp(user, survey->request->coord->config->clickhouse_user) == 0 ||
+    return strcmp(user, survey->request.coord->config->clickhouse_user) == 0 ||
            strcmp(member_at(row, DATABASE), survey->mirrors) == 0;
 }
 
@@ -267,9 +273,9 @@ static void add_revokes(const struct survey *survey, json_t *open, struct grant_
         add_regrants(survey, name, open, names);
 }
 
-static void judge(const struct survey *survey)
+static void judge(struct survey *survey)
 {
-    const struct coord *coord = survey->request->coord;
+    const struct coord *coord = survey->request.coord;
     const struct grant_names names = doctor_account_names(coord, coord->caps.version);
     json_t *open = mem_made(json_object()), *rows;
     struct buf users = {0};
@@ -279,17 +285,25 @@ static void judge(const struct survey *survey)
         if (limit)
             buf_printf(&users, "%s%s (limited by %s)", users.len ? ", " : "", user, limit);
     }
+    if (users.len)
+        error_set(&survey->refusal, CHXA_E_ACCESS_DENIED,
+                  "scratch tables would show these rows to a user who may not see everything, and "
+                  "chxad cannot create row policies against that. For the REVOKE that allows "
+                  "writes, run chxa doctor as an admin or operator");
     if (users.len == 0) {
         finding_set(survey->finding, DOCTOR_OK,
                     "no user with limited access can read scratch tables");
     } else if (survey->is_operator) {
-        finding_set(survey->finding, DOCTOR_WARNING,
-                    "scratch tables show rows that are hidden elsewhere to %s%s", buf_str(&users),
+        finding_set(survey->finding, DOCTOR_FAILED,
+                    "writes are refused, because scratch tables show rows that are hidden "
+                    "elsewhere to %s%s",
+                    buf_str(&users),
                     names.lacks_wildcards ? ". Grant them single databases instead of *.*" : "");
         add_revokes(survey, open, names);
     } else {
-        finding_set(survey->finding, DOCTOR_WARNING,
-                    "scratch tables show some users rows that are hidden elsewhere. For their "
+        finding_set(survey->finding, DOCTOR_FAILED,
+                    "writes are refused, because scratch tables show some users rows that are "
+                    "hidden elsewhere. For their "
                     "names and the REVOKE, run chxa doctor as an admin or operator");
     }
     buf_clear(&users);
@@ -300,7 +314,12 @@ static void judge(const struct survey *survey)
 
 static void survey_end(struct survey *survey)
 {
-    survey->done(survey->arg);
+    if (survey->checked)
+        survey->checked(survey->arg, survey->refusal.code, &survey->refusal);
+    else
+        survey->done(survey->arg);
+    error_clear(&survey->refusal);
+    json_decref(survey->finding);
     json_decref(survey->holders[OF_USER]);
     json_decref(survey->holders[OF_ROLE]);
     json_decref(survey->rules);
@@ -313,7 +332,7 @@ static void survey_end(struct survey *survey)
 /* Ends the survey with a warning, and returns true, if ClickHouse has not sent the rows. */
 static bool ends_unanswered(struct survey *survey, const struct ch_answer *answer)
 {
-    const struct coord *coord = survey->request->coord;
+    const struct coord *coord = survey->request.coord;
     if (answer->code == 0 && !coord->halted)
         return false;
     if (answer->ch_code == CH_ACCESS_DENIED) {
@@ -321,9 +340,18 @@ static bool ends_unanswered(struct survey *survey, const struct ch_answer *answe
                     "chxad's account may not see users' rights and row policies, which this check, "
                     "audits, materialized views and a DELETE's subqueries need");
         finding_grant(survey->finding, ACCOUNT_RULES_GRANT "%i", coord->config->clickhouse_user);
+        struct buf grant = {0};
+        sql_put(&grant, ACCOUNT_RULES_GRANT "%i", coord->config->clickhouse_user);
+        error_set(&survey->refusal, CHXA_E_ACCESS_DENIED,
+                  "chxad can neither create row policies for its scratch tables, nor see who can "
+                  "read them. ");
+        error_advise_grant(&survey->refusal, buf_str(&grant));
+        buf_clear(&grant);
     } else {
-        finding_set(survey->finding, DOCTOR_WARNING, "cannot tell who can read scratch tables: %s",
-                    answer->code ? error_message(answer->error) : "the node is stopping");
+        error_set(&survey->refusal, CHXA_E_CLICKHOUSE_UNAVAILABLE,
+                  "cannot tell who can read scratch tables: %s",
+                  answer->code ? error_message(answer->error) : "the node is stopping");
+        finding_set(survey->finding, DOCTOR_WARNING, "%s", error_message(&survey->refusal));
     }
     survey_end(survey);
     return true;
@@ -347,17 +375,19 @@ static void read_files(uv_work_t *work)
 static void files_read(uv_work_t *work, int status)
 {
     struct survey *survey = work->data;
-    if (status == 0)
+    if (status == 0) {
         judge(survey);
-    else
+    } else {
+        error_set(&survey->refusal, CHXA_E_CANCELLED, "the node is stopping");
         finding_set(survey->finding, DOCTOR_WARNING, "the node is stopping");
+    }
     survey_end(survey);
 }
 
 static void part_loaded(void *arg, const struct ch_answer *answer)
 {
     struct survey *survey = arg;
-    struct ch_client *client = survey->request->coord->client;
+    struct ch_client *client = survey->request.coord->client;
     if (ends_unanswered(survey, answer))
         return;
     json_array_set(survey->rules, parts[survey->at], answer->rows);
@@ -378,25 +408,24 @@ static void grants_loaded(void *arg, const struct ch_answer *answer)
         return;
     json_array_foreach (answer->rows, i, row)
         json_array_append(note_holder(survey, row), row);
-    view_rules_ask(survey->request->coord->client, parts[0], part_loaded, survey);
+    view_rules_ask(survey->request.coord->client, parts[0], part_loaded, survey);
 }
 
 static void operator_told(void *arg, int code, struct error *error)
 {
     struct survey *survey = arg;
-    struct buf sql = {0};
     (void)error;
     survey->is_operator = code == 0;
-    buf_puts(&sql, GRANTS_QUERY);
-    doctor_select(survey->request->coord, NULL, CH_JSON_ROWS(""), &sql, grants_loaded, survey);
+    ch_select_shared(survey->request.coord->client, CH_JSON_ROWS(""), grants_loaded, survey, "%s",
+                     GRANTS_QUERY);
 }
 
-void doctor_readers(const struct doctor_request *request, json_t *finding, void (*done)(void *arg),
-                    void *arg)
+/* Takes the finding over. */
+static struct survey *survey_new(const struct doctor_request *request, json_t *finding, void *arg)
 {
     const struct coord *coord = request->coord;
     struct survey *survey = mem_alloc(sizeof *survey);
-    *survey = (struct survey){.request = request,
+    *survey = (struct survey){.request = *request,
                               .scratch = coord->config->database,
                               .mirrors = mem_printf("%s_s_", coord->config->database),
                               .server_path = mem_strdup(coord->caps.roots[0]),
@@ -404,10 +433,25 @@ void doctor_readers(const struct doctor_request *request, json_t *finding, void 
                               .holders = {mem_made(json_object()), mem_made(json_object())},
                               .rules = mem_made(json_array()),
                               .work.data = survey,
-                              .done = done,
                               .arg = arg};
     while (json_array_size(survey->rules) < RULES_PARTS)
         json_array_append_new(survey->rules, json_null());
+    return survey;
+}
+
+void doctor_readers(const struct doctor_request *request, json_t *finding, void (*done)(void *arg),
+                    void *arg)
+{
+    struct survey *survey = survey_new(request, json_incref(finding), arg);
+    survey->done = done;
     if (access_operate(request->caller, operator_told, survey))
         operator_told(survey, 0, NULL);
+}
+
+void doctor_check_readers(struct coord *coord, coord_readers_cb *done, void *arg)
+{
+    struct survey *survey =
+        survey_new(&(struct doctor_request){.coord = coord}, finding_new("readers"), arg);
+    survey->checked = done;
+    operator_told(survey, CHXA_E_ACCESS_DENIED, NULL);
 }

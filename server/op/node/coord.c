@@ -192,6 +192,7 @@ struct coord *coord_new(uv_loop_t *loop, const struct config *config, const char
     metrics_collect_add(collect_metrics, coord);
     struct scratch_config scratch = {
         .database = coord->config->database,
+        .node = coord->config->node,
         .tables = coord->tables,
         .tables_max = config->scratch_tables_max,
         .idle_ms = config->scratch_idle_ms,
@@ -237,6 +238,11 @@ const char *coord_trouble(const struct coord *coord)
            : coord->store_trouble ? coord->store_trouble
            : coord->loading       ? coord->loading
                                   : coord->node->clickhouse_down;
+}
+
+void coord_set_readers_check(struct coord *coord, coord_readers_check *check)
+{
+    coord->check_readers = check;
 }
 
 void coord_on_ready(struct coord *coord, void (*ready)(void *arg), void (*outdated)(void *arg),

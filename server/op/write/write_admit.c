@@ -488,6 +488,23 @@ static void sight_told(void *arg, int code, struct error *error)
         op_goto(&write->op, write_access);
 }
 
+/* The check takes five queries. Where it is needed, users come from files, and rarely change. */
+#define NO_READERS_MS 60000u
+
+static void readers_told(void *arg, int code, struct error *error)
+{
+    struct coord_write *write = arg;
+    if (code == 0)
+        write->op.coord->no_readers_until_ms = clock_monotonic_ms() + NO_READERS_MS;
+    sight_told(write, code, error);
+}
+
+static bool may_have_readers(const struct coord *coord)
+{
+    return !scratch_pool_is_private(coord->pool) && !coord->caps.lacks_access_control &&
+           clock_monotonic_ms() >= coord->no_readers_until_ms;
+}
+
 void write_access(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
@@ -496,6 +513,10 @@ void write_access(struct op *op)
         return;
     if (!op->coord->caps.sees_all_tables && !write->replaying && txn_has_new_rows(op->txn)) {
         account_grants_ask(op->coord->client, &op->coord->caps, sight_told, write);
+        return;
+    }
+    if (may_have_readers(op->coord) && !write->replaying && txn_has_new_rows(op->txn)) {
+        op->coord->check_readers(op->coord, readers_told, write);
         return;
     }
     if (write->verb == HEAD_DELETE) {

@@ -105,7 +105,7 @@ void write_inbox(struct op *op)
     struct ch_table table;
     ch_table_copy(&write->graph->tables[0], &table);
     struct view_graph *alone = view_graph_alone(&table);
-    scratch_acquire_inbox(op->coord->pool, alone, inbox->database,
+    scratch_acquire_inbox(op->coord->pool, alone, write->caller->user,
                           inbox->is_full ? &none : &inbox->listed, inbox_lent, write);
     view_graph_release(alone);
 }

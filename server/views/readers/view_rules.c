@@ -19,7 +19,8 @@
 
 static const char *const queries[] = {
     [RULES_POLICIES] = APPLIES "name, database, table, select_filter, toUInt8(is_restrictive)"
-                               " FROM system.row_policies WHERE select_filter != ''",
+                               " FROM system.row_policies WHERE select_filter != ''"
+                               " AND NOT startsWith(short_name, '" OWN_POLICY_PREFIX "')",
     [RULES_ROLES] = "SELECT user_name, role_name, granted_role_name,"
                     " toUInt8(granted_role_is_default) FROM system.role_grants",
     [RULES_FUNCTIONS] = "SELECT name, create_query FROM system.functions WHERE create_query != ''",

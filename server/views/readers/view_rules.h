@@ -14,6 +14,9 @@
 
 #include <jansson.h>
 
+/* Begins the names of the policies that close scratch databases. The rules leave those out. */
+#define OWN_POLICY_PREFIX "chxad scratch: "
+
 enum view_rules_part {
     RULES_POLICIES,      /* rows */
     RULES_ROLES,         /* rows */

@@ -11,7 +11,7 @@ pytestmark = [pytest.mark.versions, pytest.mark.parametrize("engine_name", [vers
 
 # The policy is on a table that only the last server reads, through a view.
 POLICY = "<databases><dbfar><hidden><filter>k = 1</filter></hidden></dbfar></databases>"
-USERS = user("ann", ["SELECT, INSERT ON *.*"], POLICY) + user("bob", ["SELECT, INSERT ON *.*"])
+USERS = user("ann", ["SELECT, INSERT ON db*.*"], POLICY) + user("bob", ["SELECT, INSERT ON *.*"])
 OLD_HABITS = """<access_control_improvements>
 <select_from_system_db_requires_grant>false</select_from_system_db_requires_grant>
 </access_control_improvements>"""

@@ -242,7 +242,8 @@ def test_a_shard_that_does_not_know_the_writer(twins):
 def test_policies_of_a_newer_server(start_shards):
     """They are those of users.xml."""
     tables = "<ev><filter>tenant = currentUser() OR id = 7</filter></ev><dim><filter>name != 'b'</filter></dim>"
-    shards = start_shards(users=user("acme", more=f"<databases><dbnew>{tables}</dbnew></databases>"))
+    policies = f"<databases><dbnew>{tables}</dbnew></databases>"
+    shards = start_shards(users=user("acme", ["SELECT, INSERT ON dbnew.*"], policies))
     for statement in (
         "CREATE DATABASE dbnew",
         "CREATE TABLE dbnew.ev (id UInt8, tenant String) ENGINE = MergeTree ORDER BY id",

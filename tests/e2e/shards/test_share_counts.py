@@ -48,7 +48,8 @@ def test_a_row_policy_on_the_outbox(start_shards, engine_name):
     shards = start_shards(users=manager)
     twins = Twins(shards.engines, shards.client, tables(cluster="all")).load()
     for condition in ("k < 10", "0"):
-        shards.engines[0].query(f"CREATE ROW POLICY p ON chxa.* USING {condition} TO ALL", settings={"user": "boss"})
+        policy = f"CREATE ROW POLICY p ON chxa.* AS RESTRICTIVE USING {condition} TO ALL"
+        shards.engines[0].query(policy, settings={"user": "boss"})
         try:
             twins.refuses("CLICKHOUSE_REJECTED", "sees only some of the 120 rows.*row policies")
         finally:

@@ -248,7 +248,7 @@ def test_a_server_that_hides_its_policies(tenants):
 def test_on_shards(start_shards):
     """The policy is one of users.xml."""
     policy = "<databases><dbnames><cust><filter>k = 1</filter></cust></dbnames></databases>"
-    shards = start_shards(users=user("ann", more=policy) + user("bob"))
+    shards = start_shards(users=user("ann", ["SELECT ON dbnames.*", "INSERT ON *.*"], policy) + user("bob"))
     table = shards.make("t", "k UInt8")
     shards.query_all("CREATE DATABASE dbnames")
     shards.query_all(f"CREATE TABLE dbnames.cust {PLAIN} AS SELECT arrayJoin([1, 2, 3]) AS k")

@@ -50,14 +50,13 @@ def test_the_verdict_is_that_of_a_write(engine, node, client, xid):
 
     report = examine(node, engine.database, exit=7)
     checks = [check for check in report["checks"] if check["name"] not in ("disk", "inbox")]
-    expected = {} if versions.has_users(engine.server.version) else {"readers": "warning"}  # no SHOW USERS there
     is_newer = versions.numbers(engine.server.version) > versions.numbers(versions.USUAL)  # only a binary can be
     warned = {check["name"]: check["status"] for check in checks if check["status"] != "ok"}
-    assert checks and warned == {**expected, **({"clickhouse": "warning"} if is_newer else {})}
+    assert checks and warned == ({"clickhouse": "warning"} if is_newer else {})
     grants = set(report["grants"]) - {"GRANT SELECT, INSERT, ALTER DELETE ON `chxa_s_by_default`.* TO `default`;"}
-    assert len(grants) == len(expected) and all("SHOW USERS" in grant for grant in grants)
+    assert not grants
     of_a_user = {"inbox"} if engine.server.is_ordinary else set()
-    of_a_user |= set() if engine.is_old else {"readers"}
+    of_a_user |= set() if engine.is_old or versions.is_whole(engine.server.version) else {"readers"}
     always = {"node", "clickhouse", "grants", "profile", "store", "disk"}
     assert always | of_a_user == set(by_name(report["checks"]))
     rank = "a tested version" if engine.server.version in versions.ALL else "the tested versions"

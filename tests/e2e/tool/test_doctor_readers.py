@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The doctor names the users who could read hidden rows in scratch tables, and its REVOKEs keep them out."""
+"""Where no row policy can be stored, writes wait for the REVOKEs that keep limited users out of scratch tables."""
 
 import re
 
@@ -7,6 +7,7 @@ import pytest
 
 import servers
 import versions
+from rest import Client
 from tool import Tool
 
 ALL = "GRANT SELECT ON *.*"
@@ -39,11 +40,13 @@ def users_xml(advised):
     return f"{users}</users><roles>{holder('analysts', '', [ALL])}</roles><users>"
 
 
-@pytest.mark.versions(since="25.8")
-@pytest.mark.parametrize("engine_name", ["25.8", "26.12"])
+@pytest.mark.versions(since="26.7")
+@pytest.mark.parametrize("engine_name", ["26.12"])
 def test_the_revokes_close_the_scratch_tables(engine_name, home, start_node):
     server = servers.clickhouse(engine_name, home / "clickhouse")
     versions.skip_unless_users(server.version)
+    if versions.is_whole(server.version):
+        pytest.skip("a whole server stores row policies")
     server.profiles = PROFILES
 
     def start(advised):
@@ -51,8 +54,15 @@ def test_the_revokes_close_the_scratch_tables(engine_name, home, start_node):
         server.start()
         return start_node(server, "sqlite")
 
-    def finding(user):
-        [report] = Tool(node.url).json("doctor", "--user", user)["nodes"]
+    def write():
+        server.query("CREATE DATABASE IF NOT EXISTS db")
+        server.query("CREATE TABLE IF NOT EXISTS db.t (k UInt8) ENGINE = MergeTree ORDER BY k")
+        client = Client(node.url)
+        client.begin("x")
+        return client.write("x", "INSERT INTO db.t FORMAT TSV", "2\n")
+
+    def finding(user, status):
+        [report] = Tool(node.url).json("doctor", "--user", user, exit=status)["nodes"]
         return next(check for check in report["checks"] if check["name"] == "readers"), report["grants"]
 
     def reads(user, *databases):
@@ -64,18 +74,21 @@ def test_the_revokes_close_the_scratch_tables(engine_name, home, start_node):
     try:
         node = start([])
         assert readers() == {*NAMED, "unlimited"}
-        check, advised = finding("admin")
-        assert (check["status"], set(re.findall(r"(\w+) \(limited", check["message"]))) == ("warning", {*NAMED}), check
-        check, shown = finding("narrow")
-        assert (check["status"], "tenant" in check["message"], shown) == ("warning", False, [])
+        check, advised = finding("admin", 7)
+        assert (check["status"], set(re.findall(r"(\w+) \(limited", check["message"]))) == ("failed", {*NAMED}), check
+        check, shown = finding("narrow", 7)
+        assert (check["status"], "tenant" in check["message"], shown) == ("failed", False, [])
+        message = write().fails("ACCESS_DENIED").error["message"]
+        assert "chxa doctor" in message and "tenant" not in message
         node.stop()
         server.stop()
 
         node = start(advised)
         assert readers() == {"unlimited"}
         assert reads("writer", "chxa_s_by_writer") and reads("member", "db")
-        check, advised = finding("admin")
+        check, advised = finding("admin", 0)
         assert (check["status"], advised) == ("ok", []), check
+        write().ok()
         node.stop()
     finally:
         server.stop()

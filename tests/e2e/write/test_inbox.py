@@ -389,7 +389,7 @@ def test_a_repeated_write_does_not_read_again(engine, node, xid):
 @pytest.mark.slow
 def test_rows_that_chxad_cannot_see_fail_the_write(engine, node, engine_name):
     table, _ = with_view(engine, "t", "k UInt32")
-    engine.query("CREATE ROW POLICY half ON chxa_s_by_ann.* USING k < 5 TO chxa", settings=KEEPER)
+    engine.query("CREATE ROW POLICY half ON chxa_s_by_ann.* AS RESTRICTIVE USING k < 5 TO chxa", settings=KEEPER)
     try:
         reply = insert("writes", engine, node, f"INSERT INTO {table} SELECT * FROM numbers(10)", user="ann")
     finally:
