@@ -144,6 +144,14 @@ static void named_read(void *arg, const struct coord_reply *reply)
 
 /* ---- after the write ---- */
 
+static void end_with_other_rows(struct implicit_reused_id *rerun)
+{
+    struct error error = {0};
+    error_set(&error, CHXA_E_WRITE_ID_REUSED, QUERY_ID_PROVES_NOTHING, rerun->in->params.write_id,
+              "its rows were stored");
+    call_back(rerun, &error);
+}
+
 /* Acts on the verdict for the staged rows: a new run gets its pointer, a retry is answered as a
  * replay, and anything else is refused. */
 static void judged_again(void *arg, int code, struct error *error, enum reused_id_verdict verdict)
@@ -151,6 +159,8 @@ static void judged_again(void *arg, int code, struct error *error, enum reused_i
     struct implicit_reused_id *rerun = arg;
     if (code == 0 && verdict == REUSED_NEW)
         coord_get(coord_of(rerun), rerun->named, named_read, rerun);
+    else if (code == 0 && verdict == REUSED_RETRY && rerun->may_differ)
+        end_with_other_rows(rerun);
     else if (code == 0 && verdict == REUSED_RETRY)
         rerun->done(rerun->arg, &(struct coord_reply){.record = &rerun->earlier, .replay = true});
     else
@@ -193,6 +203,7 @@ bool implicit_reused_id_staged(struct implicit_reused_id *rerun, const struct ch
     rerun->in->compared = NULL;
     if (insert && strcmp(insert->query_hash, rerun->query_hash) == 0 &&
         strcmp(body_hash, rerun->body_hash) == 0) {
+        rerun->may_differ = rerun->needs_equal_rows && !reused_id_has_rows(&rerun->earlier, staged);
         coord_get(coord_of(rerun), rerun->earlier.xid, earlier_read_again, rerun);
         return true;
     }
@@ -219,8 +230,8 @@ static void name_new_run(struct implicit_reused_id *rerun)
     rerun->is_new = true;
 }
 
-/* Acts on the verdict before the write: refuses the INSERT, treats it as a retry, or starts a new
- * run. */
+/* Acts on the verdict before the write: refuses the INSERT, treats it as a retry, or stages it
+ * as a new run. */
 static void judged(void *arg, int code, struct error *error, enum reused_id_verdict verdict)
 {
     struct implicit_reused_id *rerun = arg;
@@ -228,7 +239,7 @@ static void judged(void *arg, int code, struct error *error, enum reused_id_verd
         end_refused(rerun, code, error);
         return;
     }
-    if (verdict != REUSED_RETRY)
+    if (verdict != REUSED_RETRY || rerun->needs_equal_rows)
         name_new_run(rerun);
     call_back(rerun, &(struct error){0});
 }

@@ -7,6 +7,9 @@
  * one. Before its commit, the transaction that the query id names is replaced by a *pointer*: an
  * empty one whose meta names the new run.
  *
+ * The same text may select other rows. So a repeat that reads is staged in that way even while the
+ * earlier rows are there, and is a retry only if its parts have the same content.
+ *
  * After a crash             a retry finds
  *   before the replacement  the earlier run, and goes on with the same new one.
  *   within it               nothing, and is a first run.
@@ -27,15 +30,22 @@
     "another INSERT had the query id %s (transaction %s); nothing of this one was inserted: give " \
     "each INSERT a query id of its own"
 
-/* The caller owns it, and starts with it zeroed but for the first two members. */
+/* The message for a statement that reads; it takes the query id, and what became of the first one. */
+#define QUERY_ID_PROVES_NOTHING                                                                    \
+    "an equal statement had the query id %s, and %s. This one may select other rows, so it has "   \
+    "changed nothing. Give each run its own query id, or mark a retry with chxa_write_id"
+
+/* The caller owns it, and starts with it zeroed but for the first three members. */
 struct implicit_reused_id {
     struct write_request *in;
     char named[CHXA_XID_BYTES_MAX + 1]; /* by the query id */
+    bool needs_equal_rows;              /* it reads, and has no write id or token of its own */
     char xid[CHXA_XID_BYTES_MAX + 1];   /* of the run that the INSERT belongs to */
     struct chxa_record earlier;         /* without its writes */
 
     /* Private */
-    bool is_new; /* xid is that of a new run, which has no pointer yet */
+    bool is_new;     /* xid is that of a new run, which has no pointer yet */
+    bool may_differ; /* it needs equal rows, and nothing shows that it has staged them */
     char query_hash[HASH_HEX_BYTES + 1], body_hash[HASH_HEX_BYTES + 1]; /* of its INSERT */
     coord_cb *done;
     void *arg;

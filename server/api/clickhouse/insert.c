@@ -224,6 +224,22 @@ static void implicit_written(struct proxy *proxy, const struct chxa_record *reco
         commit_implicit(proxy, record);
 }
 
+/* True if the statement reads, and only its query id could make it a retry. ClickHouse lets a client
+ * use that id again, as in each round of a loop. */
+static bool needs_equal_rows(const struct proxy *proxy)
+{
+    const char *token = setting_of(proxy, INSERT_TOKEN);
+    return proxy->in.taken.head.reads && proxy->in.options.write_id == NULL &&
+           (token == NULL || *token == '\0');
+}
+
+/* True for such a repeat in an open transaction, which cannot stage one write twice. */
+static bool is_unproven_retry(const struct proxy *proxy, const struct coord_reply *reply)
+{
+    return reply->code == 0 && reply->replay && !proxy->implicit && reply->record &&
+           reply->record->state == CHXA_INITIALIZED && needs_equal_rows(proxy);
+}
+
 void proxy_written(void *arg, const struct coord_reply *reply)
 {
     struct proxy *proxy = arg;
@@ -243,6 +259,9 @@ void proxy_written(void *arg, const struct coord_reply *reply)
         answer_reply_error(proxy, reply);
     else if (proxy->implicit)
         implicit_written(proxy, reply->record);
+    else if (is_unproven_retry(proxy, reply))
+        api_answer_error(proxy->call, CHXA_E_WRITE_ID_REUSED, QUERY_ID_PROVES_NOTHING,
+                         proxy->write_id, "is part of this transaction");
     else if (reply->batched) /* the row and byte counts are not known yet */
         proxy_answer_written(proxy, reply->replay, "X-Chxa-Batched", "true");
     else
@@ -342,6 +361,7 @@ static void name_implicit(struct proxy *proxy)
         snprintf(proxy->xid, sizeof proxy->xid, IMPLICIT_XID, made ? made : proxy->write_id);
     free(made);
     proxy->rerun.in = &proxy->in;
+    proxy->rerun.needs_equal_rows = needs_equal_rows(proxy);
     memcpy(proxy->rerun.named, proxy->xid, sizeof proxy->xid);
     proxy->in.sent = retried_batch_hash_new(proxy->api->config);
     const char *token = write_params_setting(&proxy->in.taken, proxy->call, INSERT_TOKEN);

@@ -483,6 +483,29 @@ static void compare_rows(struct op *op)
                             &leeway, rows_found, check);
 }
 
+bool reused_id_has_rows(const struct chxa_record *committed, const struct chxa_record *staged)
+{
+    json_t *tables = commit_note_read(committed);
+    const struct chxa_write *end = staged->writes + staged->n_writes;
+    bool has_own = false;
+    for (const struct chxa_write *write = staged->writes; write < end; write++)
+        has_own = has_own || (write->view == NULL && write->n_parts);
+    bool is_same = tables && !chxa_record_is_root(committed) && !chxa_record_is_root(staged) &&
+                   (has_own || committed->total_parts == chxa_record_totals(staged).parts);
+    for (const struct chxa_write *write = staged->writes; is_same && write < end; write++) {
+        if (write->n_parts == 0 || (has_own && write->view))
+            continue;
+        struct buf key = {0};
+        sql_table(&key, write->target.database, write->target.table);
+        json_int_t content = commit_note_content(staged, &write->target);
+        const json_t *noted = json_object_get(tables, buf_str(&key));
+        is_same = content && content == json_integer_value(json_object_get(noted, "content"));
+        buf_clear(&key);
+    }
+    json_decref(tables);
+    return is_same;
+}
+
 /* ---- the verdict ---- */
 
 enum reused_id_verdict reused_id_sum(const bool seen[REUSED_N_VERDICTS])

@@ -54,6 +54,10 @@ struct reused_id_check *reused_id_check_new(struct coord *coord,
 void reused_id_check_run(struct coord *coord, struct reused_id_check *check, reused_id_cb *done,
                          void *arg);
 
+/* True if the note of `committed` shows that `staged` has the same rows. Its views count only if its
+ * own table keeps no rows. False for rows on other shards, which no note has. */
+bool reused_id_has_rows(const struct chxa_record *committed, const struct chxa_record *staged);
+
 /* Returns the word with which nodes send a verdict. */
 const char *reused_id_verdict_name(enum reused_id_verdict verdict);
 /* Combines the verdicts on several tables or branches into one. */

@@ -132,8 +132,37 @@ def test_a_select_whose_source_has_changed(engine, node):
     job = Job(engine, node, PLAIN, source=f"SELECT k FROM {source}")
     job.run().ok()
     job.then(f"INSERT INTO {source} VALUES (1)").stores([1])
-    job.then(f"INSERT INTO {source} VALUES (2)").repeats([1])
+    job.then(f"INSERT INTO {source} VALUES (2)").is_refused("its rows were stored")
     job.then("TRUNCATE TABLE {t}").stores([1, 2])
+
+
+@pytest.mark.parametrize(
+    "options", [{}, {"chxa_overwrite": "all"}, {"chxa_delete": "k < 10"}], ids=["insert", "overwrite", "delete"]
+)
+def test_a_nightly_job_with_one_query_id(engine, node, options):
+    options = {**options, "user": "admin"} if options else options  # an ordinary user may not delete
+    source = engine.make("source", "k UInt32", PLAIN)
+    job = Job(engine, node, REPLICATED, source=f"SELECT k FROM {source}")
+    job.then(f"INSERT INTO {source} VALUES (1), (2)").stores([1, 2], **options)
+    job.then(f"TRUNCATE TABLE {source}", f"INSERT INTO {source} VALUES (3), (4)")
+    job.is_refused("its rows were stored", **options)
+    job.repeats([1, 2], chxa_write_id=job.id, **options)
+    job.id = new_name()
+    job.stores([3, 4] if options else [1, 2, 3, 4], **options)
+
+
+def test_a_loop_with_one_query_id(engine, node):
+    source, client = engine.make("source", "k UInt32", PLAIN), Client(node.url)
+    job = Job(engine, node, PLAIN, source=f"SELECT max(k) FROM {source}")
+    client.begin("loop").ok(201)
+    job.then(f"INSERT INTO {source} VALUES (1)").run(chxa_txn="loop").ok()
+    reply = job.then(f"INSERT INTO {source} VALUES (2)").run(chxa_txn="loop")
+    assert reply.status == 409 and b"is part of this transaction" in reply.body, reply
+    job.repeats([], chxa_txn="loop", chxa_write_id=job.id)
+    job.id = new_name()
+    job.run(chxa_txn="loop").ok()
+    client.commit("loop").ok()
+    assert job.keys() == [1, 2]
 
 
 @pytest.mark.slow
