@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Refuses a write if a definer lacks a grant for its view, or if the writer would get values through a
- * view or a default without the right to read them (views/readers/view_grants.h). A yes is kept for
+ * Refuses a write if a definer lacks a grant for its view, or if the writer lacks one for what a
+ * view or a default reads (views/readers/view_grants.h). A yes is kept for
  * access_cache_ms.
  *
  * It looks only as far as it must:
@@ -111,27 +111,13 @@ static void ask_as_caller(struct grant_check *check, const char *sql, ch_answer_
     ch_query(check->write->op.coord->client, &statement, done, check);
 }
 
-/* Lets a writer pass who has no SELECT grant at all, and so cannot read what the views store. */
-static void own_grants_shown(void *arg, const struct ch_answer *answer)
-{
-    struct grant_check *check = arg;
-    if (answer->code && answer->code != CHXA_E_CLICKHOUSE_REJECTED)
-        check_end(check, answer->error);
-    else if (answer->code || strstr(answer->body, "SELECT") || strstr(answer->body, "GRANT ALL "))
-        refuse(check, &check->needs.items[0], false);
-    else
-        check_end(check, NULL);
-}
-
-/* Handles the answer to CHECK GRANT. If that has failed and only the writer has needs, asks whether
- * the writer may read anything at all. */
 static void own_grants_checked(void *arg, const struct ch_answer *answer)
 {
     struct grant_check *check = arg;
     if (ch_grants(answer))
         check_end(check, NULL);
-    else if (check->needs.items[check->needs.n - 1].is_writer) /* a definer's come last */
-        ask_as_caller(check, "SHOW GRANTS FINAL", own_grants_shown);
+    else if (answer->code && answer->code != CHXA_E_CLICKHOUSE_REJECTED)
+        check_end(check, answer->error);
     else
         refuse(check, &check->needs.items[check->needs.n - 1], false);
 }

@@ -10,7 +10,6 @@
 #include "proto/text.h"
 #include "sql/insert_lexer.h"
 #include "sql/sql.h"
-#include "tables/cluster.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -160,42 +159,8 @@ static bool has_right(const struct judging *judging, const struct view_needs *ne
     return has;
 }
 
-/* True if the user may SELECT at least one column of database.name. `table` supplies the
- * columns. */
-static bool may_select_any_column(const struct judging *judging, const char *database,
-                                  const char *name, const struct ch_table *table)
-{
-    const struct view_need need = {.right = VIEW_SELECT, .database = database, .table = name};
-    bool reads = has_right_on_column(judging, &need, "");
-    for (size_t i = 0; !reads && i < table->n_columns; i++)
-        reads = has_right_on_column(judging, &need, table->columns[i]);
-    return reads;
-}
-
-/* True if the user may read the table, or the one that gets its rows on the shards. */
-static bool may_read_table(const struct judging *judging, const struct ch_table *table)
-{
-    const struct cluster_route *route = table->route;
-    return may_select_any_column(judging, table->database, table->table, table) ||
-           (route && may_select_any_column(judging, route->database, route->table, table));
-}
-
-/* True if the user may read any view of the graph or its target, and so could see what it
- * joined. */
-static bool may_read_view_output(const struct judging *judging, const struct view_graph *graph)
-{
-    for (const struct view *view = graph->views; view < graph->views + graph->n_views; view++) {
-        const struct ch_table *target = &graph->tables[view->target];
-        if (may_select_any_column(judging, view->database, view->name, target) ||
-            may_read_table(judging, target))
-            return true;
-    }
-    return false;
-}
-
 /* Returns a new object whose keys are the roles that count for the need. A definer has the default
- * roles. For the writer all granted roles count, because any can be enabled to read the view's
- * output. */
+ * roles. For the writer all granted roles count, because the writer can enable any. */
 static json_t *roles_of(const struct view_grants *grants, const struct view_need *need)
 {
     struct ch_params chosen = {0};
@@ -210,7 +175,7 @@ static json_t *roles_of(const struct view_grants *grants, const struct view_need
     return roles;
 }
 
-/* True if the user has the needed grant, or is a writer who cannot read the result anyway. */
+/* True if the user has the needed grant. */
 static bool is_met(const struct view_grants *grants, const struct view_needs *needs,
                    const struct view_need *need, bool assumes_prefixes)
 {
@@ -218,9 +183,7 @@ static bool is_met(const struct view_grants *grants, const struct view_needs *ne
     struct view_need other = *need;
     other.right = VIEW_DICT_GET; /* which also allows to join a dictionary */
     bool has = has_right(&judging, needs, need) ||
-               (need->read && need->read->is_dictionary && has_right(&judging, needs, &other)) ||
-               (need->is_writer && !may_read_view_output(&judging, needs->graph) &&
-                (need->view || !may_read_table(&judging, needs->graph->tables)));
+               (need->read && need->read->is_dictionary && has_right(&judging, needs, &other));
     json_decref(judging.roles);
     return has;
 }

@@ -2,9 +2,6 @@
  *
  * Compares the needs of view_needs.h with the rows of system.grants.
  *
- * A writer who may read none of the views and their tables learns nothing from them, and so needs no
- * grant for them. For a rule of the INSERT's own table, that table counts too.
- *
  * Pure.
  */
 #ifndef CHXA_VIEWS_READERS_VIEW_GRANTS_H

@@ -98,7 +98,7 @@ def test_a_default(shop):
     shop.denies("ann", "dictGet ON dbhr.d")
     shop.denies("no_inbox", "GRANT dictGet ON", ways=("direct", "writes", "batch"))
     shop.stores("trusted")
-    shop.stores("inserter", ways=("writes", "batch"))
+    shop.denies("inserter", "dictGet", ways=("direct", "writes", "batch"))
     report = Tool(shop.node.url).json("doctor", shop.source, "--user", "ann", exit=7)
     assert "GRANT dictGet ON `dbhr`.`d` TO `ann`" in report["nodes"][0]["tables"][0]["grants"]
 
@@ -213,7 +213,7 @@ def test_a_default_of_a_views_table(shop):
         for way in "direct", "writes":
             assert refused(shop.write(way, "inserter")[0], "ACCESS_DENIED", "SELECT", shop.source)
     else:
-        shop.stores("inserter", ways=("writes",))
+        shop.denies("inserter", "dictGet")
     shop.view("SELECT k, 5 AS v FROM {t}", f"DEFAULT {PAY}")
     shop.stores("ann", 5)
     shop.view("SELECT k FROM {t}", f"DEFAULT {PAY}", "DEFINER = trusted")

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A view's definer needs its grants, and so does a writer who could read the view's rows."""
+"""A view's definer needs its grants, and so does the writer, as in a direct INSERT."""
 
 import contextlib
 
@@ -101,16 +101,12 @@ def test_as_directly(tenants, case):
 @pytest.mark.parametrize("tenants", ["", OLD_HABITS], ids=["usual", "old configuration"], indirect=True)
 def test_a_writer_who_may_only_insert(tenants):
     tenants.run(view(), *ONLY_INSERTS)
+    refused(tenants.write("direct"), "Code: 497")
     for way in "writes", "batch":
-        tenants.write(way).ok()
-        assert tenants.seen() == ALL
-    tenants.run("GRANT SELECT ON ev TO ann", "GRANT SELECT ON mid TO ann")
-    if tenants.engine.server.settings != OLD_HABITS:
-        tenants.write("writes").ok()
-    tenants.run(f"CREATE MATERIALIZED VIEW last {PLAIN} AS SELECT k FROM seen")
-    tenants.run("GRANT SELECT ON last TO staff", "GRANT staff TO ann")
-    refused(tenants.write("writes"), "cust")
-    assert "cust" in tenants.finding("ann", 7)["message"]
+        refused(tenants.write(way), "cust")
+    assert tenants.seen() == [] and "cust" in tenants.finding("ann", 7)["message"]
+    tenants.run("GRANT SELECT ON cust TO ann", "GRANT SELECT ON ev TO ann")
+    tenants.gives(ALL, ways=("writes", "batch"))
 
 
 @pytest.mark.slow
