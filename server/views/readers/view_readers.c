@@ -351,6 +351,14 @@ static void check_unknown_policies(const struct view_writer *writer, const struc
                 "chxad's account other rows than a direct INSERT gets, and no node of this "
                 "release answers beside that shard. Start one there, or write with views=skip",
                 view->database, view->name, member_text(server, "untold"));
+        server = find_server_with(writer, view, read, "nodeless");
+        if (server && view_read_gets_rows(read, writer->current) &&
+            !is_user(reader, writer->account))
+            error_set(error, CHXA_E_MEMBER_UNAVAILABLE,
+                      "the materialized view %s.%s reads from %s, whose row policies chxad cannot "
+                      "check, because no node is known beside that shard. Start one there, or give "
+                      "the view the DEFINER %s",
+                      view->database, view->name, member_text(server, "nodeless"), writer->account);
         server = find_server_with(writer, view, read, "hidden");
         if (server && view_read_gets_rows(read, writer->current))
             error_set(error, CHXA_E_ACCESS_DENIED,

@@ -33,6 +33,7 @@ enum view_rules_part {
      *   policies, roles, functions, views  the first four parts, of one server. With them come the
      *                 `reads` there, as objects with members of struct view_read, and the `definer`
      *                 of those that have none of their own, and `has_secret` and `user`
+     *   nodeless      the address of a shard that has no node to tell its rules
      *   untold        the address of a server whose rules must be known, and are not
      *   hidden        the same, because the account lacks a grant there; `why` names it
      *   asks_user     the address of a server where what is read has currentUser() or its like

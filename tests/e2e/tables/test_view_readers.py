@@ -321,6 +321,28 @@ def test_a_policy_on_another_server(start_shards, cluster):
     assert taken(here, seen) == [b"1", b"2"] and warning in shards.nodes[0].log_tail(200)
 
 
+@pytest.mark.parametrize("engine_name", ["25.8"])
+def test_a_server_without_a_node(start_shards, start_node, engine_name):
+    shards = start_shards(users=BOSS + user("ann"))
+    shards.make("cust", "k UInt8")
+    here, there = shards.engines
+    for node in shards.nodes:
+        node.stop()
+    node = start_node(here, "sqlite")
+    there.query(f"INSERT INTO {shards.table('cust_local')} VALUES (1), (2)")
+    table, seen = (here.make(name, "k UInt8", PLAIN) for name in ("ev", "seen"))
+    select = f"SELECT k FROM {table} WHERE k IN (SELECT k FROM {shards.table('cust')})"
+    here.query(f"CREATE MATERIALIZED VIEW {here.table('v')} TO {seen} AS {select}")
+    statement = f"INSERT INTO {table} FORMAT TSV"
+    refused(insert("writes", here, node, statement, ROWS, user="ann"), "no node is known", "DEFINER chxa")
+    assert taken(here, seen) == []
+    here.query(f"ALTER TABLE {here.table('v')} MODIFY SQL SECURITY DEFINER DEFINER = chxa", settings={"user": "boss"})
+    for way in "direct", "writes":
+        insert(way, here, node, statement, ROWS, user="ann").ok()
+        assert taken(here, seen) == [b"1", b"2"]
+    node.stop()
+
+
 FAR = {
     "cluster()": ("cluster('hush', {cust})", True),
     "an unknown cluster": ("cluster(concat('hu', 'sh'), {cust})", True),

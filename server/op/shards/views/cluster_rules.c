@@ -32,8 +32,9 @@ struct inquiry {
      * since, and `lacks_roles` after a cluster without a secret. */
     json_t *remote_reads;
     size_t n_running;
-    json_t *told;   /* as keys of shard_key: the reads for which we know a replica's policies */
-    json_t *silent; /* the remote reads whose node has given no answer */
+    json_t *told;     /* as keys of shard_key: the reads for which we know a replica's policies */
+    json_t *nodeless; /* the reads from servers that have no node at all */
+    json_t *silent;   /* the remote reads whose node has given no answer */
     json_t *found;
     view_rules_cb *done;
     void *arg;
@@ -54,6 +55,7 @@ static void inquiry_end(void *arg, int code, struct error *error, json_t *result
     json_decref(inquiry->remote_reads);
     json_decref(inquiry->told);
     json_decref(inquiry->silent);
+    json_decref(inquiry->nodeless);
     json_decref(inquiry->found);
     free(inquiry);
 }
@@ -278,6 +280,9 @@ static void question_ended(struct inquiry *inquiry)
     json_array_foreach (inquiry->silent, i, remote_read)
         if (!is_shard_known(inquiry, remote_read))
             add_finding(inquiry, remote_read, "untold");
+    json_array_foreach (inquiry->nodeless, i, remote_read)
+        if (!is_shard_known(inquiry, remote_read))
+            add_finding(inquiry, remote_read, "nodeless");
     view_rules_load(inquiry->coord->client, inquiry->graph, inquiry->found, inquiry->wants,
                     &inquiry->coord->shards->rules, inquiry_end, inquiry);
 }
@@ -382,6 +387,8 @@ static void ask_node_of_server(struct inquiry *inquiry, const json_t *remote_rea
         warn_policies_unknown(inquiry, remote_read, error_message(&error));
     if (code && has_node(inquiry->coord, address))
         note_silence(inquiry, remote_read);
+    else if (code && !member_true(remote_read, "is_call"))
+        json_array_append_new(inquiry->nodeless, json_deep_copy(remote_read));
     error_clear(&error);
     free(node);
 }
@@ -424,6 +431,7 @@ void cluster_rules_load(struct coord *coord, struct view_graph *graph,
                                 .remote_reads = mem_made(json_object()),
                                 .told = mem_made(json_object()),
                                 .silent = mem_made(json_array()),
+                                .nodeless = mem_made(json_array()),
                                 .found = mem_made(json_array()),
                                 .done = done,
                                 .arg = arg};

@@ -7,7 +7,7 @@
  * No answer is not an empty answer. If a node gives none, that of another replica counts, or else its
  * own last one. Without either, the rules say that the server is `untold`. In a cluster with a secret,
  * whose shards read as two different users, only a new answer will do. In any other, a server that has
- * no node at all only gets a warning.
+ * no node at all is `nodeless`.
  *
  * Each node also tells whether a plain view or an ALIAS column that is read there asks who the user is,
  * and from which further servers its server reads. cluster_tell.h is the answering side.
