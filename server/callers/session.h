@@ -57,7 +57,8 @@ struct session {
     struct ch_params settings;
     bool sets_roles;
     char **roles, **tables; /* the current roles; the temporary tables */
-    size_t n_roles, n_tables;
+    char **passing;         /* those of the tables that pass their rows on */
+    size_t n_roles, n_tables, n_passing;
     bool is_foreign; /* it runs as another user, or within a transaction of ClickHouse's */
     char digest[HASH_HEX_BYTES + 1]; /* of all this; "": it holds nothing */
 };

@@ -1,22 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * See session_answer.h. An answer has texts with a NUL after each: the user with ClickHouse's own
- * transaction; the database; the roles, and an empty text; the temporary tables, and an empty text.
- * The settings follow, as in profile_compare.c.
+ * transaction; the database; the roles, and an empty text; the temporary tables, and an empty text;
+ * those of them that pass their rows on, and an empty text. The settings follow, as in profile_compare.c.
  */
 #include "callers/session_answer.h"
 
 #include "base/mem.h"
 #include "callers/profile_compare.h"
+#include "sql/job/temporary.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 #define LIST(array)                                                                                \
     "arrayStringConcat(arrayMap(x -> concat(x, '\\0'), arraySort(" array "))), '\\0', "
+#define NAMES      LIST("groupArray(name)")
+#define PASSING_ON LIST("groupArrayIf(name, NOT match(engine, '" TEMPORARY_KEEPS_ROWS "'))")
 #define TABLES                                                                                     \
-    "(SELECT concat(" LIST("groupArray(name)") "'') FROM system.tables"                            \
-                                               " WHERE database = '' AND is_temporary), "
+    "(SELECT concat(" NAMES PASSING_ON "'') FROM system.tables"                                    \
+    " WHERE database = '' AND is_temporary), "
 
 char *session_answer_sql(const char *guard, bool is_old, bool lifts)
 {
@@ -31,7 +34,7 @@ char *session_answer_sql(const char *guard, bool is_old, bool lifts)
 
 /* Pieces of an answer. */
 struct pieces {
-    const char *identity, *database, *roles, *tables;
+    const char *identity, *database, *roles, *tables, *passing;
     struct buf settings; /* borrowed */
 };
 
@@ -53,7 +56,8 @@ static struct pieces pieces_of(const struct buf *answer)
     pieces.database = skip(pieces.identity, end, false);
     pieces.roles = skip(pieces.database, end, false);
     pieces.tables = skip(pieces.roles, end, true);
-    pieces.settings.len = (size_t)(end - skip(pieces.tables, end, true));
+    pieces.passing = skip(pieces.tables, end, true);
+    pieces.settings.len = (size_t)(end - skip(pieces.passing, end, true));
     if (pieces.settings.len)
         pieces.settings.data = answer->data + (answer->len - pieces.settings.len);
     return pieces;
@@ -92,6 +96,7 @@ void session_answer_compare(const struct buf *answer, const struct buf *usual,
     };
     read_list(now.roles, &session.roles, &session.n_roles);
     read_list(now.tables, &session.tables, &session.n_tables);
+    read_list(now.passing, &session.passing, &session.n_passing);
     profile_changes(&now.settings, &before.settings, &session.settings);
     if (session.sets_roles || session.is_foreign || session.n_tables || session.settings.n ||
         strcmp(now.database, before.database) != 0) {
@@ -112,5 +117,6 @@ void session_clear(struct session *session)
     ch_params_clear(&session->settings);
     mem_free_texts(session->roles, session->n_roles);
     mem_free_texts(session->tables, session->n_tables);
+    mem_free_texts(session->passing, session->n_passing);
     *session = (struct session){0};
 }

@@ -24,6 +24,14 @@ bool session_has_target(const struct session *session, const struct insert_head 
     return head->table && !is_lasting && session_has_table(session, head->table);
 }
 
+bool session_passes_on(const struct session *session, const struct insert_head *head)
+{
+    for (size_t i = 0; session_has_target(session, head) && i < session->n_passing; i++)
+        if (strcmp(session->passing[i], head->table) == 0)
+            return true;
+    return false;
+}
+
 int session_check_target(const struct session *session, const struct insert_head *head,
                          struct error *error)
 {

@@ -12,6 +12,8 @@ bool session_has_table(const struct session *session, const char *name);
 /* True if ClickHouse would apply the statement to a temporary table. DELETE FROM and ON CLUSTER never
  * look at those. */
 bool session_has_target(const struct session *session, const struct insert_head *head);
+/* True if that temporary table passes its rows on, as a Distributed one does. */
+bool session_passes_on(const struct session *session, const struct insert_head *head);
 /* Checks that the INSERT can be staged from this session.
  * SETTING_REFUSED: the session runs as another user, or has a transaction of ClickHouse's own.
  * TARGET_UNSUPPORTED: the INSERT goes into one of its temporary tables. */

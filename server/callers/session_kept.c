@@ -42,6 +42,7 @@ static struct session copy_of(const struct session *session)
     ch_params_append(&copy.settings, &session->settings);
     copy.roles = copy_texts(session->roles, session->n_roles);
     copy.tables = copy_texts(session->tables, session->n_tables);
+    copy.passing = copy_texts(session->passing, session->n_passing);
     return copy;
 }
 

@@ -118,6 +118,13 @@ void sql_temporary_check(struct coord *coord, const struct sql_write *write, acc
             &error, CHXA_E_WRONG_STATE,
             SQL_IRREVERSIBLE_TEXT
             ". For a temporary table that may not exist, write DROP TEMPORARY TABLE IF EXISTS");
+    else if (write->head->verb < HEAD_TEMPORARY ? session_passes_on(write->session, write->head)
+                                                : temporary_create_passes_on(write->text))
+        error_set(&error, CHXA_E_TARGET_UNSUPPORTED,
+                  "the temporary table %.200s passes its rows on at once, so a rollback could not "
+                  "undo this statement. Write into a lasting table, or into a temporary one that "
+                  "keeps its rows, such as Memory",
+                  write->head->table);
     if (error.code || txn == NULL) {
         done(arg, error.code, &error);
         error_clear(&error);

@@ -6,6 +6,8 @@
 
 #include "sql/insert_lexer.h"
 #include "sql/txn_statement.h"
+#include "sql/view_reads.h"
+#include "sql/walk.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -77,4 +79,24 @@ bool temporary_read(const char *text, size_t len, struct insert_head *ret_head)
                                      .data_begin = len,
                                      .end = len};
     return true;
+}
+
+bool temporary_create_passes_on(const char *text)
+{
+    struct walk walk = walk_of(text);
+    char *engine = NULL;
+    if (!walk_next(&walk) || !walk_is_at(&walk, "CREATE"))
+        return false;
+    while (walk_next(&walk) && !walk_is_at(&walk, "SELECT")) {
+        struct insert_lexer lexer = walk.lexer;
+        bool is_named = walk_token_is(&walk, &walk.earlier, "TABLE EXISTS"); /* a table `engine` */
+        bool follows = walk_is_behind(&walk, "=") ? walk_token_is(&walk, &walk.earlier, "ENGINE")
+                                                  : walk_is_behind(&walk, "ENGINE") && !is_named;
+        if (engine == NULL && walk.depth == 0 && follows)
+            engine = token_name(&lexer, &walk.token);
+    }
+    bool passes_on =
+        engine && walk_is_at(&walk, "SELECT") && !view_read_matches(TEMPORARY_KEEPS_ROWS, engine);
+    free(engine);
+    return passes_on;
 }

@@ -18,4 +18,9 @@
  * *ret_head, unless that is NULL, gets its verb, its table and the offsets of its rest. */
 bool temporary_read(const char *text, size_t len, struct insert_head *ret_head);
 
+/* A pattern for the engines whose rows end with their temporary table. */
+#define TEMPORARY_KEEPS_ROWS "^(Memory|Null|Set|Join|(Tiny|Stripe)?Log|[A-Za-z]*MergeTree)$"
+/* True for a CREATE that fills a table of any other engine from a query. */
+bool temporary_create_passes_on(const char *text);
+
 #endif

@@ -1,0 +1,27 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A combination that chxad would get only partly right is refused, and its way out works."""
+
+import contextlib
+
+import pytest
+
+from jobs import Job
+from native_clients import start_native  # noqa: F401
+
+pytestmark = pytest.mark.usefixtures("only_26")
+
+PLAIN = "ENGINE = MergeTree ORDER BY k"
+
+
+@pytest.mark.parametrize("engine_name", ["25.8"])  # later ones refuse to create it
+@pytest.mark.parametrize("port", ["http", "native"])
+def test_a_temporary_table_that_passes_its_rows_on(engine, start_native, port: str) -> None:
+    table = engine.make("t", "k UInt8", PLAIN)
+    create = f"CREATE TEMPORARY TABLE {{}} (k UInt8) ENGINE = Distributed('test', {engine.database}, t)"
+    with contextlib.closing(Job(start_native(), port, engine.database, "admin")) as job:
+        job.run(create.format("far"), "BEGIN").fails("INSERT INTO far SELECT 1", "passes its rows on", "Memory")
+        job.run("BEGIN").fails(create.format("filled") + " AS SELECT 2 AS k", "passes its rows on")
+        job.run("BEGIN", create.format("empty"), "DROP TABLE empty")
+        job.run("CREATE TEMPORARY TABLE kept ENGINE = Memory AS SELECT 3 AS k", "INSERT INTO kept SELECT 4")
+        job.run("INSERT INTO t SELECT * FROM kept", "COMMIT")
+    assert engine.query(f"SELECT k FROM {table} ORDER BY k").split() == ["3", "4"]
