@@ -593,6 +593,8 @@ static void use_profile(struct coord_write *write, const struct caller_profile *
     if (write_name_check(write, &op->error) ||
         write_settings_check(&insert, profile, user, &op->error) ||
         write_settings_check_request(&insert, profile, write->caller, &op->error) ||
+        (write->share.hop && write->verb == HEAD_INSERT &&
+         write_settings_check_share(&insert, &op->error)) ||
         outbox_check_zone(&write->graph->tables[0], write->query, &write->head, write->share.types,
                           write->settings.items, write->settings.n, &op->error))
         op_end(op, op->error.code);

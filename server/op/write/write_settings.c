@@ -245,6 +245,11 @@ static bool reads_header(const char *text)
     return strstr(text, HEADER_FUNCTION) != NULL;
 }
 
+static bool reads_database(const char *text)
+{
+    return strstr(text, "currentDatabase(") != NULL;
+}
+
 /* Returns a column whose rule runs and `reads` something, for the caller to free; or NULL. */
 static char *find_column(const struct write_insert *insert, const struct caller_profile *profile,
                          size_t at, bool (*reads)(const char *text))
@@ -261,6 +266,20 @@ static char *find_column(const struct write_insert *insert, const struct caller_
             found = mem_strdup(name);
     json_decref(schema);
     return found;
+}
+
+int write_settings_check_share(const struct write_insert *insert, struct error *error)
+{
+    const struct ch_table *table = &insert->graph->tables[0];
+    char *column = find_column(insert, NULL, 0, reads_database);
+    if (column)
+        error_set(error, CHXA_E_TARGET_UNSUPPORTED,
+                  "column %s of %s.%s calls currentDatabase(), and a shard does not know the "
+                  "request's database: give that column the same DEFAULT in the Distributed table, "
+                  "or send its values",
+                  column, table->database, table->table);
+    free(column);
+    return error->code;
 }
 
 int write_settings_check_request(const struct write_insert *insert,

@@ -54,6 +54,9 @@ int write_settings_check_request(const struct write_insert *insert,
                                  const struct caller_profile *profile,
                                  const struct access_caller *caller, struct error *error);
 
+/* Refuses a share if its table would compute a column from the current database. */
+int write_settings_check_share(const struct write_insert *insert, struct error *error);
+
 /* True if a view, or a default that may run, has queryID() or its like. */
 bool write_settings_read_query_id(const struct write_insert *insert,
                                   const struct caller_profile *profile);

@@ -25,3 +25,15 @@ def test_a_temporary_table_that_passes_its_rows_on(engine, start_native, port: s
         job.run("CREATE TEMPORARY TABLE kept ENGINE = Memory AS SELECT 3 AS k", "INSERT INTO kept SELECT 4")
         job.run("INSERT INTO t SELECT * FROM kept", "COMMIT")
     assert engine.query(f"SELECT k FROM {table} ORDER BY k").split() == ["3", "4"]
+
+
+def test_a_default_of_the_current_database_on_shards(shards) -> None:
+    table = shards.make("t", "k UInt8")
+    add = "ADD COLUMN here String DEFAULT currentDatabase()"
+    shards.query_all(f"ALTER TABLE {{db}}.t_local {add}")
+    job, insert = Job(shards.nodes[0], "http", shards.database, "admin"), "INSERT INTO t (k) VALUES (0), (1)"
+    job.run("BEGIN").fails(insert, "currentDatabase()", "the same DEFAULT")
+    shards.query_all(f"ALTER TABLE {table} {add}")
+    job.run("BEGIN", insert, "COMMIT")
+    stored = [engine.value(f"SELECT here FROM {shards.table('t_local')}") for engine in shards.engines]
+    assert stored == [shards.database] * 2
