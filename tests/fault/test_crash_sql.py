@@ -121,13 +121,13 @@ def test_sample(life, engine):
 @pytest.mark.own_account
 def test_sample_of_a_job(life, engine):
     """Only a job's writes have these steps."""
-    other = engine.make("other", COLUMNS, DEFINITION)
+    other, dropped = (engine.make(name, COLUMNS, DEFINITION) for name in ("other", "dropped"))
     for step in ["", *(name for name in steps_in_code("FOR_SQL") if name.startswith("write."))]:
         script = Script(life, engine, False, life.buried)
         engine.query(f"ALTER TABLE {script.table} MODIFY SETTING non_replicated_deduplication_window = 9")
         script.statements[1:2] = [
             "SET param_one = 'one'",
-            f"ALTER TABLE {script.table} DROP PARTITION tuple()",
+            f"ALTER TABLE {dropped} DROP PARTITION tuple()",
             *[f"INSERT INTO {script.table} SETTINGS insert_deduplication_token = 'a' VALUES (1)"] * 2,
             f"DELETE FROM {other} WHERE 1 IN (SELECT dummy FROM system.{{one:Identifier}})",
         ]

@@ -37,3 +37,15 @@ def test_a_default_of_the_current_database_on_shards(shards) -> None:
     job.run("BEGIN", insert, "COMMIT")
     stored = [engine.value(f"SELECT here FROM {shards.table('t_local')}") for engine in shards.engines]
     assert stored == [shards.database] * 2
+
+
+def test_a_window_that_only_clickhouse_clears(engine, start_native) -> None:
+    table = engine.make("t", "k UInt8", f"{PLAIN} SETTINGS non_replicated_deduplication_window = 9")
+    engine.query(f"INSERT INTO {table} VALUES (1)")
+    job = Job(start_native(), "http", engine.database, "admin")
+    for removal in "TRUNCATE t", "ALTER TABLE t DROP PARTITION tuple()":
+        job.run("BEGIN").fails(removal, "cannot clear", "Use DELETE or chxa_overwrite")
+    job.run("BEGIN", "DELETE FROM t WHERE 1", "INSERT INTO t VALUES (2)", "COMMIT")
+    assert job.select("SELECT k FROM t") == ["2"]
+    job.run("BEGIN", "INSERT INTO t SETTINGS chxa_overwrite = 'all' VALUES (3)", "COMMIT")
+    assert job.select("SELECT k FROM t") == ["3"]

@@ -16,6 +16,7 @@
 #include "proto/text.h"
 #include "record/record_overwrite.h"
 #include "sql/sql.h"
+#include "sql/table_engine.h"
 #include "tables/table_replace.h"
 
 #include <stdlib.h>
@@ -64,6 +65,24 @@ static int refuse(struct coord_write *write, const json_t *rows, size_t row)
     return write->op.error.code;
 }
 
+#define WINDOW     "non_replicated_deduplication_window"
+#define HAS_WINDOW "#" /* in the place of a partition's id */
+
+/* Appends a row if the write's own table has a window that only ClickHouse's own statement clears. */
+static void put_window(const struct coord_write *write, struct buf *sql)
+{
+    const struct ch_table *table = &write->graph->tables[0];
+    uint64_t blocks = UINT64_MAX;
+    if (table->replicated || table->n_disks == 0)
+        return;
+    table_engine_number(table->engine_plain, WINDOW, &blocks);
+    if (blocks)
+        sql_put(sql,
+                " UNION ALL SELECT concat(%q, '.', %q), '" HAS_WINDOW "', 0, 0"
+                " FROM system.merge_tree_settings WHERE name = '" WINDOW "'%s",
+                table->database, table->table, blocks == UINT64_MAX ? " AND value != '0'" : "");
+}
+
 static void sizes_known(void *arg, const struct ch_answer *answer)
 {
     struct coord_write *write = arg;
@@ -71,6 +90,15 @@ static void sizes_known(void *arg, const struct ch_answer *answer)
         return;
     for (size_t row = 0; row < ch_row_count(answer->rows); row++) {
         const char *id = ch_text(answer->rows, row, LARGE_PARTITION);
+        if (strcmp(id, HAS_WINDOW) == 0) {
+            op_fail(
+                &write->op, CHXA_E_TARGET_UNSUPPORTED,
+                "%s has a " WINDOW ", which a transaction cannot clear, so ClickHouse would "
+                "later drop the removed rows as duplicates. Use DELETE or chxa_overwrite, which "
+                "leave that window as it is",
+                ch_text(answer->rows, row, 0));
+            return;
+        }
         if (*id == '\0' || chxa_has_word(write->overwrite.value, id, strncmp)) {
             op_end(&write->op, refuse(write, answer->rows, row));
             return;
@@ -114,12 +142,14 @@ void write_size(struct op *op)
         op_next(op);
         return;
     }
+    struct buf window = {0};
     put_limit(write, &limit);
+    put_window(write, &window);
     ch_select_tables(
         op->coord->client, CH_ROWS("ttnn"), sizes_known, write,
         "SELECT concat(database, '.', table) AS whose, %s AS id, sum(bytes_on_disk) AS "
         "total, %b AS most FROM system.parts WHERE active AND (%b) GROUP BY whose, id "
-        "HAVING most > 0 AND total > most",
-        strcmp(write->overwrite.value, OVERWRITE_ALL) == 0 ? "''" : "partition_id", &limit,
-        &tables);
+        "HAVING most > 0 AND total > most%b",
+        strcmp(write->overwrite.value, OVERWRITE_ALL) == 0 ? "''" : "partition_id", &limit, &tables,
+        &window);
 }
