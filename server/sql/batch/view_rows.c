@@ -25,9 +25,9 @@ static const char aggregates[] =
     "bool_ boundingRatio categorical contingency corr count covar cramersV delta distinct entropy "
     "estimateCompression exponential first_val firstVal flameGraph gini group hierarchicalKMeans "
     "histogram intervalLength kolmogorov kurt largestTriangle last_val lastVal lttb mannWhitney "
-    "max meanZ median mergedJSON min MVTEncode nothing quantile rankCorr regr retention sequence "
-    "simpleLinear singleValue skew sparkbar ST_AsMVT std stochastic string_agg studentT sum "
-    "theilsU timeSeries topK uniq var welchT window";
+    "max meanZ median merge min MVTEncode nothing quantile rankCorr regr retention sequence "
+    "simpleLinear singleValue skew sparkbar ST_AsMVT ST_ConvexHull ST_Intersection ST_Union std "
+    "stochastic string_agg studentT sum theilsU timeSeries topK uniq var welchT window";
 
 /* How the names of settings begin that cut or limit what a SELECT makes of its whole block. */
 static const char settings[] = "limit offset join_default_strictness additional_ max_rows_ "

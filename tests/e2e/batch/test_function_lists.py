@@ -40,7 +40,8 @@ BY_THE_SERVER_OR_QUERY = """
     current_database current_query_id current_schema current_schemas current_setting current_timezone current_user
     defaultProfiles defaultRoles displayName enabledProfiles enabledRoles filesystemAvailable filesystemCapacity
     filesystemUnreserved fullHostName getClientHTTPHeader getMacro getMergeTreeSetting getOSKernelVersion getServerPort
-    getServerSetting getSetting getSettingOrDefault hasColumnInTable hostName hostname initialQueryID
+    getQueryProfileEvent getServerSetting getSetting getSettingOrDefault hasColumnInTable hostName hostname
+    initialQueryID
     initialQueryStartTime initial_query_id initial_query_start_time isConstant pgGetUserById pg_get_userbyid queryID
     query_id revision serverTimeZone serverTimezone serverUUID session_user shardCount shardNum showCertificate tcpPort
     timeZone timezone toColumnTypeName transactionID transactionLatestSnapshot transactionOldestSnapshot user version
@@ -48,9 +49,9 @@ BY_THE_SERVER_OR_QUERY = """
 BY_A_LOOKUP = r"""
     (ai|AI)(Classify|Embed|Extract|Filter|Generate|Redact|Translate) __applyFilter addressTo\w+ assignCentroid
     catboostEvaluate dictGet\w* dictHas dictIsIn file joinGet joinGetOrNull naiveBayesClassifier\w* regionHierarchy
-    regionIn regionTo\w+
+    regionIn regionTo\w+ detectLanguage\w* lemmatize
 """
-BY_THE_ROW_ALONE = r"arrayJoin demangle financialNetPresentValueExtended ipcrypt\w+ unnest"
+BY_THE_ROW_ALONE = r"arrayJoin demangle financialNetPresentValueExtended ipcrypt\w+ rowTime timeAttribute unnest"
 
 
 def texts_of(name):
@@ -81,5 +82,5 @@ def test_every_function_that_is_not_deterministic_was_judged(engine):
     """The column cannot replace the lists: older versions lack it, and it is NULL for some functions."""
     if "deterministic" not in engine.query("DESCRIBE TABLE system.functions").split():
         pytest.skip("this version does not say which functions are deterministic")
-    judged = BY_CHANCE, BY_THE_CLOCK, BY_THE_SERVER_OR_QUERY, BY_A_LOOKUP, BY_THE_ROW_ALONE
+    judged = BY_CHANCE, BY_THE_CLOCK, BY_THE_SERVER_OR_QUERY, BY_A_LOOKUP, BY_THE_ROW_ALONE, WINDOW_FUNCTIONS
     assert unknown(engine, "NOT is_aggregate AND NOT ifNull(deterministic, 0)", *judged) == []
