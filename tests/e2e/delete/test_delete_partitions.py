@@ -67,7 +67,7 @@ def test_a_later_mutation_ends_first(engine, client):
     days.waits(client, xid, "waiting for the mutation")
     count = f"SELECT count() FROM {table} WHERE day = 1 SETTINGS use_query_condition_cache = 0, apply_mutations_on_fly"
     assert [engine.value(f"{count} = {on}") for on in (0, 1)] == ["6", "3"]
-    engine.query(f"DELETE FROM {table} IN PARTITION 9 WHERE 1")
+    engine.query(f"DELETE FROM {table} IN PARTITION 9 WHERE 1 SETTINGS lightweight_deletes_sync = 0")
     if engine.server.version == "25.8":
         until(lambda: "calls it done" in client.get(xid)["reason"], lambda: client.get(xid))
     assert (client.get(xid)["blocked"], client.get(xid)["causes"]) == (False, ["mutation_awaited"])
