@@ -204,7 +204,14 @@ class Processes(Cluster):
             one.spawn()
         for one in stopped:
             one.wait_up()
-        until(lambda: call(self.port, "GET", "/overview")["taskmanagers"] == 2, self.job_manager.log_tail, 200)
+        until(self._has_task_managers, self.job_manager.log_tail, 200)
+
+    def _has_task_managers(self) -> bool:
+        try:
+            known = call(self.port, "GET", "/taskmanagers")["taskmanagers"]
+        except AssertionError:  # it has no leader yet
+            return False
+        return len(known) == len(self.task_managers)
 
     def execute(self, statements: list[str], settings: dict[str, str]) -> None:
         def ask(method: str, path: str, body: object = None) -> Any:

@@ -322,6 +322,12 @@ tier_cdc() {
     CHXA_JAVA_BUILT=1 only_in cdc
 }
 
+tier_flink-cluster() {
+    (cd client/java && mvn -B -q -Dstyle.color=never -pl flink -am package) || return 1
+    use_memory
+    CHXA_FLINK_PROCESSES=1 CHXA_JAVA_BUILT=1 only_in flink-cluster tests/java/test_flink_stories.py
+}
+
 # On 25.8 unless another version is asked for: that is a whole server, as in production.
 tier_jdbc() {
     (cd client/java && mvn -B -q -Dstyle.color=never -pl jdbc -am package) || return 1
