@@ -76,3 +76,13 @@ bool table_stamp_settled(const struct table_stamp *stamp, int64_t now_ms)
     bool is_fine = stamp->changed_ns % TICK_NS != 0;
     return stamp->inode != 0 && age_ms > (is_fine ? FINE_SETTLING_MS : SETTLING_MS);
 }
+
+bool table_stamp_precedes(int dir, const char *name, int64_t time_ms)
+{
+    struct stat file;
+    if (fstatat(dir, name, &file, 0) != 0)
+        return false;
+    int64_t changed_ns = in_ns(file.st_ctim);
+    bool is_fine = changed_ns % TICK_NS != 0;
+    return time_ms - changed_ns / NS_PER_MS > (is_fine ? TICK_NS / NS_PER_MS : SETTLING_MS);
+}

@@ -39,4 +39,8 @@ bool table_stamp_holds(const struct table_stamp *stamp, const char *path);
  * filesystem with coarse timestamps that reuses inode numbers. Pure. */
 bool table_stamp_settled(const struct table_stamp *stamp, int64_t now_ms);
 
+/* True if the file or folder has not changed since that time. False if it cannot be found. dir may be
+ * AT_FDCWD. */
+bool table_stamp_precedes(int dir, const char *name, int64_t time_ms);
+
 #endif

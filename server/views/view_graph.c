@@ -7,6 +7,7 @@
  */
 #include "views/view_graph.h"
 
+#include "base/clock.h"
 #include "base/hash.h"
 #include "base/mem.h"
 #include "ch/ch_ask.h"
@@ -23,6 +24,7 @@
 #include "views/clock_keys.h"
 #include "views/view_swaps.h"
 
+#include <fcntl.h>
 #include <jansson.h>
 #include <stdlib.h>
 #include <string.h>
@@ -45,6 +47,7 @@ struct graph_load {
     const struct ch_caps *caps;
     view_graph_cb *done;
     void *arg;
+    int64_t began_ms;
     struct ch_table root;
     struct view_graph *graph;
     json_t *definitions;
@@ -136,7 +139,16 @@ bool view_graph_is_current(const struct view_graph *graph)
         if (!table->is_settled || !table_stamp_holds(&table->stamp, table->definition))
             return false;
     }
-    return true;
+    const char *server_path =
+        graph->tables[0].server_path; /* known, because that table is settled */
+    bool is_current = true;
+    for (size_t i = 0; is_current && i < graph->n_views; i++) {
+        const struct view *view = &graph->views[i];
+        char *path = table_definition_path(server_path, view->database, view->name);
+        is_current = view->is_alias || table_stamp_precedes(AT_FDCWD, path, graph->asked_ms);
+        free(path);
+    }
+    return is_current;
 }
 
 static bool any_names(const struct view_reads *reads, const char *database, const char *table)
@@ -573,6 +585,7 @@ static int walk(struct graph_load *load)
     view_graph_release(load->graph);
     load->graph = mem_alloc(sizeof *load->graph);
     load->graph->holders = 1;
+    load->graph->asked_ms = load->began_ms;
     json_array_clear(load->used);
     json_object_clear(load->is_used);
     if (load->traced)
@@ -899,6 +912,7 @@ static struct graph_load *load_new(const struct ch_caps *caps, view_graph_cb *do
     load->wanted = json_object();
     load->is_used = json_object();
     load->caps = caps;
+    load->began_ms = clock_wall_ms();
     load->done = done;
     load->arg = arg;
     return load;

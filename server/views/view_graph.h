@@ -51,6 +51,7 @@ struct view_graph {
     size_t n_views;
     struct lookup *lookups;
     size_t n_lookups;
+    int64_t asked_ms;   /* by the wall clock: when its load began */
     bool lacks_lookups; /* its table may have some: see view_graph_load_alone */
     char *shape; /* a hash of tables and views: graphs with the same shape can share copies */
     char *stamp; /* a hash of the views and their targets' routes; changes when any of them does */
@@ -69,8 +70,8 @@ void view_graph_release(struct view_graph *graph);
 /* Holds `graph` in *place, and releases what was there. */
 void view_graph_replace(struct view_graph **place, struct view_graph *graph);
 
-/* True if no table of the graph was altered, renamed or dropped since it was loaded. A doubt means
- * "no". It does not look at the views. Blocks: call it on a worker thread. */
+/* True if no table or view of the graph was altered, renamed or dropped since it was loaded. A doubt
+ * means "no". It does not look for new views. Blocks: call it on a worker thread. */
 bool view_graph_is_current(const struct view_graph *graph);
 
 /* True if a view or a lookup may read stored rows of that table. */

@@ -410,6 +410,7 @@ def three_are_lost(engine, xid, n_tables=1):
         path.parent.rmdir()
 
 
+VIEW_ROWS = {"kept": 20, "old": 0, "new": 20}
 ADD_SPARE = "ADD COLUMN spare UInt8 MATERIALIZED toUInt8(1)"
 
 
@@ -440,6 +441,35 @@ def story_convert(world, fault):
         assert answer["converted_to"] == (None if tried else f"{xid}:converted") and answer["heuristic"] is None, answer
     world.expect(first)
     three_are_lost(engine, xid)
+
+
+def story_new_view(world, fault):
+    """One of two views is replaced while the transaction is prepared. Its commit feeds the views of now, once."""
+    run, life, engine = next(serial), world.life, world.engine
+    xid, source, views = f"new-view:{run}", min(world.tables), {}
+    targets = {name: engine.make(f"{name}{run}", "a UInt64", "ENGINE = MergeTree ORDER BY a") for name in VIEW_ROWS}
+
+    def create(name):
+        views[name] = engine.table(f"{name}_view{run}")
+        engine.query(f"CREATE MATERIALIZED VIEW {views[name]} TO {targets[name]} AS SELECT a FROM {source}")
+
+    try:
+        create("kept")
+        create("old")
+        world.begin(xid)
+        first = world.write(xid)
+        world.end(xid, first, "prepare")
+        engine.query(f"DROP TABLE {views.pop('old')}")
+        create("new")
+        life.arm(fault)
+        answer = life.call(lambda c: c.commit(xid)).ok()
+        assert (answer["converted_to"], answer["heuristic"]) == (f"{xid}:converted", None), answer
+        world.expect(first)
+        assert {name: engine.count(table) for name, table in targets.items()} == VIEW_ROWS, world.log()
+        until(lambda: not engine.staged(), world.log)
+    finally:
+        for table in (*views.values(), *targets.values()):
+            engine.query(f"DROP TABLE {table}")
 
 
 def story_lossless(world, fault):
@@ -575,6 +605,7 @@ STORIES = {
     "discard": story_discard,
     "convert": story_convert,
     "lossless": story_lossless,
+    "new_view": story_new_view,
     "restore": story_restore,
     "abandon": story_abandon,
     "fsck": story_fsck,
@@ -593,6 +624,7 @@ ONLY = {
     "discard": "commit.",
     "convert": ("convert.", "carrier.", "commit.follow"),
     "lossless": ("convert.", "carrier.", "commit.block", "commit.follow", "commit.record", "commit.clear"),
+    "new_view": ("convert.", "commit.views", "commit.block", "commit.follow", "commit.record", "commit.clear"),
     "restore": "restore.",
     "abandon": ("abandon.", "sink_recover."),
     "fsck": "fsck.",
@@ -647,6 +679,7 @@ SAMPLE = {  # heads of the names of steps
     "discard": ("commit.resolve", "commit.discard"),
     "convert": "",
     "lossless": ("convert.drops", "convert.prepare", "convert.record", "commit.follow", "commit.clear"),
+    "new_view": ("commit.views", "convert.views", "convert.record"),
     "restore": "",
     "abandon": ("abandon.", "sink_recover.owners"),
     "fsck": "",

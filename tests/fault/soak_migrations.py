@@ -10,7 +10,8 @@ Two replicas of ClickHouse 25.8 have a chxad each. Both writers read one topic, 
 the same table, each at its own replica. One of the two replicas answers its chxad slowly, and they swap every minute.
 soak_schema.py has the migrations.
 
-Nobody helps. No job may end or stand still, no commit may stay blocked or end as a hazard, and chxad must have
+Nobody helps, unless a changed view blocks a commit.
+No job may end or stand still, no commit may stay blocked or end as a hazard, and chxad must have
 converted some. In the end, each record must be there once for each writer, also in the tables of the views.
 
 The seed chooses the migrations; the machine decides which commits they meet. A run that fails keeps its folder.
@@ -39,7 +40,7 @@ from connect_worker import DistributedWorker, sink  # noqa: E402
 from proxies import SlowProxy  # noqa: E402
 from rest import Client, until  # noqa: E402
 from soak import ended_early  # noqa: E402
-from soak_schema import REPLICATED, TABLES, WRITERS, Schema  # noqa: E402
+from soak_schema import REPLICATED, TABLES, WRITERS, Schema, convert_for_view  # noqa: E402
 from soak_sinks import Ledger  # noqa: E402
 from soak_together import run_jobs  # noqa: E402
 from tables import Engine, is_ours  # noqa: E402
@@ -152,6 +153,7 @@ class Soak:
         for task in self.worker.tasks("connect"):
             assert task["state"] != "FAILED", task["trace"]
         for txn in self.sites[0].transactions(blocked=1):
+            convert_for_view(txn, self.ledger)
             since = self.blocked.setdefault(txn["xid"], now)
             assert now - since < STUCK_SECONDS, f"{txn['xid']} stays blocked: {txn['reason']}"
         caught_up = [site.look(len(self.schema.lines)) for site in self.sites]

@@ -14,7 +14,8 @@ import json
 import random
 import threading
 
-from rest import until
+from operator_calls import post
+from rest import Client, until
 
 WRITERS = ("connect", "flink")
 REPLICATED = ("seen", "events")  # in the order in which they get a column, or a wider type
@@ -100,6 +101,13 @@ EXTRAS = [
     ("local", "PROJECTION by_day", "(SELECT day, count() GROUP BY day)"),
     ("local", "PROJECTION by_tier", "(SELECT tier, n ORDER BY tier)"),
 ]
+
+
+def convert_for_view(txn, ledger):
+    """Does what the manual says if a changed view has blocked a commit. Ours only gains or loses a column."""
+    if "chxad cannot feed the views again" in (txn["reason"] or "") and "--convert" in txn["reason"]:
+        post(Client(txn["owner_url"], timeout=10), txn["xid"], "resolve", {"action": "convert"}, wait_ms=0)
+        ledger.count("requests to convert after a changed view")
 
 
 @dataclasses.dataclass

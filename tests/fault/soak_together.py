@@ -4,7 +4,8 @@
 There are two shards, the first with two replicas. A seed chooses where the tables are, the
 jobs (soak_jobs.py), the migrations (soak_job_tables.py) and the strikes. The machine decides which of them meet.
 
-Most strikes wait until a node reaches a drawn step. Nobody acts as operator: a killed process is only started again.
+Most strikes wait until a node reaches a drawn step. A killed process is only started again, and an operator acts only
+if a changed view blocks a commit.
 ClickHouse is never killed during an ALTER, because a replica can then need repair, with or without chxa.
 """
 
@@ -22,11 +23,12 @@ import traceback
 
 import life
 import servers
-from rest import until
+from rest import Client, until
 from shards import ClickHouses, Shards
 from soak import wait_for
 from soak_job_tables import LAYOUTS, TABLES, JobTables
-from soak_jobs import CLIENTS, GRANTS, USER, Stream
+from soak_jobs import CLIENTS, GRANTS, NO_ANSWER, USER, Stream
+from soak_schema import convert_for_view
 from soak_shards import ShardLedger
 from steps import steps_in_code
 from tables import is_ours
@@ -84,6 +86,7 @@ class Round:
         self.layout = list(LAYOUTS)[seed % len(LAYOUTS)]
         self.shards = Shards(clickhouses, home, f"zookeeper:{clickhouses.servers[0].zookeeper.address}/{home.name}")
         self.stop = threading.Event()
+        self.is_over = threading.Event()
         self.clients = []
 
     def start(self):
@@ -93,7 +96,15 @@ class Round:
         self.clients = [kind(name, self.nodes, self.tables, self.ledger, self.stop) for name, kind in CLIENTS.items()]
         for client in self.clients:
             client.start()
+        threading.Thread(target=self.operate, daemon=True).start()
         until(lambda: self.ledger.counts.get("commits"), "the first commit", STUCK_SECONDS)
+
+    def operate(self):
+        while not self.is_over.wait(2):
+            with contextlib.suppress(*NO_ANSWER):
+                answer = Client(self.shards.nodes[0].url, timeout=10).list(blocked=1)
+                for txn in answer["transactions"] if answer.status == 200 else ():
+                    convert_for_view(txn, self.ledger)
 
     # ---- strikes ----
 
@@ -238,14 +249,15 @@ class Round:
                 yield f"{engine.server.replica}: a mutation does not end: {row}"
 
     def check_records(self):
-        """Only a commit that has left out a dropped column may keep its parts in lost/."""
+        """Only a dropped column or an operator's conversion may leave parts in lost/."""
         kept = {path[len("lost/t-") :].split("/")[0] for path in self.shards.staged() if path.startswith("lost/")}
         for txn in self.transactions():
             if txn["heuristic"]:
                 self.ledger.fault(f"{txn['xid']} ended as {txn['heuristic']}: {txn['reason']}")
             if txn["xid"].endswith(":converted") and txn["state"] == "Committed":
                 self.ledger.count("conversions")
-            if "column_dropped" in (txn.get("causes") or ()):
+            causes = txn.get("causes") or ()
+            if "column_dropped" in causes or (txn["converted_to"] and "auto_converted" not in causes):
                 kept.discard(txn["xid"])
         if kept:
             self.ledger.fault(f"left behind in lost/: {sorted(kept)}")
@@ -271,6 +283,7 @@ def played(clickhouses, home, seed, strikes):
             if not one.ledger.faults:
                 one.shards.close()
         finally:
+            one.is_over.set()
             for node in one.shards.nodes:
                 node.kill()
 

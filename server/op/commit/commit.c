@@ -7,7 +7,7 @@
  * and one chunk (the parts of one ALTER) at a time. Recovery runs the same steps.
  *
  * The plain path
- *   pass one   for each table: check, look.  Then: explain, decide.
+ *   pass one   views.  For each table: check, look.  Then: explain, decide.
  *   pass two   for each chunk: clone, move, send, attach, verify, sync, settle.
  *   the end    quorum, record, clear.
  * commit_continue_pass chooses what follows a table, and commit_plan where a chunk begins.
@@ -21,6 +21,7 @@
  *   a table had trouble      end of a pass  block                   quiet, after a pause
  *   an operator discards     quiet          resolve, later discard  the next table
  *   a lossless ALTER         block          quiet, and convert.c    check
+ *   a new or altered view    block          the same                check
  *   the rows were converted  pass two       follow                  gather or quorum
  *   root, undecided          explain        ask                     decide
  *   root, decided            pass two       gather                  quorum
@@ -111,6 +112,8 @@ static const struct op_step commit_steps[] = {
     {"quiet", commit_quiet, STEP_READS, FOR_SOME},
     /* check that the table exists and its schema fits the parts */
     {"check", commit_check, STEP_READS | STEP_CACHED, FOR_ALL},
+    /* before an attempt's first check: look for new and altered views; back to "check" */
+    {"views", commit_views, STEP_READS | STEP_CACHED, FOR_ALL},
     /* replicated: check that the replica is writable */
     {"replica", commit_replica, STEP_READS, FOR_SOME},
     /* locate the parts, unless known, and plan the work */
@@ -249,7 +252,9 @@ void commit_start(struct txn *txn, bool recovering)
 
 void commit_start_checked(struct txn *txn, const struct table_freshness *fresh)
 {
-    start(txn, false, false)->fresh = *fresh;
+    struct commit *commit = start(txn, false, false);
+    commit->fresh = *fresh;
+    commit->knows_views = true;
 }
 
 void commit_start_check(struct txn *txn)
@@ -289,6 +294,8 @@ void commit_forget_tables(struct commit *commit)
     commit->n_lost = commit->n_retired = 0;
     commit->follow = FOLLOW_DUE;
     commit->hazard = commit->explained = commit->asked = commit->recheck = false;
+    commit->knows_views = false;
+    changed_views_clear(&commit->views);
     commit->checked_added = false;
     error_clear(&commit->trouble);
 }
@@ -350,7 +357,9 @@ static bool any_trouble(const struct commit *commit)
     for (size_t i = 0; i < commit->n_tables; i++)
         if (commit->tables[i].trouble.code)
             return true;
-    return commit->trouble.code != 0;
+    /* After the decision, a changed view blocks only the tables that still lack rows. */
+    return commit->trouble.code != 0 ||
+           (commit_misses_view(commit) && (!commit_is_decided(commit) || commit->n_tables == 0));
 }
 
 /* Makes a table current that is replaced, and not finished yet. False: there is none. */
@@ -515,7 +524,6 @@ static void commit_checked(void *arg, int code, struct error *error, struct ch_t
      * They are consistent once two checks in a row see the same version. */
     bool is_new = table->refused || table->now.metadata_version != found->metadata_version;
     table_found(commit, found);
-    commit_tell_new_views(commit);
     const char *lost = lost_disk(table);
     if (lost) {
         error_set(error, CHXA_E_BLOCKED, "%s.%s is no longer on the disk at %s",
@@ -532,6 +540,7 @@ static void commit_checked(void *arg, int code, struct error *error, struct ch_t
     if (commit->overtaken && table->refused && !commit_reads_missed(commit, table, found))
         commit_tell_overtaken(commit);
     commit->overtaken = false;
+    table->refused = table->refused || commit_views_refuse(commit);
     if (!commit_is_decided(commit) && (table->refused || is_set_read_only(found, &op->error)))
         commit_trouble(commit, &op->error);
     else if (commit->obey && op->txn->record.ended_by_node) /* its replica may be dropped */
@@ -572,6 +581,10 @@ void commit_check(struct op *op)
     }
     if (op->txn->record.picked && !commit->obey) {
         op_goto(op, commit_yield);
+        return;
+    }
+    if (commit_must_check_views(commit)) {
+        op_goto(op, commit_views);
         return;
     }
     bool is_first = commit->tables == NULL;

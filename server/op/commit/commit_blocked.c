@@ -365,11 +365,17 @@ static char *whole_reason(const struct commit *commit)
     size_t n = 0;
     if (store_restored_reason(commit->op.txn))
         buf_printf(&text, "%s; ", store_restored_reason(commit->op.txn));
+    const char *views = commit_misses_view(commit) ? error_message(&commit->views.error) : NULL;
+    if (views) {
+        buf_puts(&text, views);
+        n++;
+    }
     for (size_t i = 0; i < commit->n_tables; i++) {
-        if (commit->tables[i].trouble.code == 0)
+        const struct error *trouble = &commit->tables[i].trouble;
+        if (trouble->code == 0 || (views && strcmp(views, error_message(trouble)) == 0))
             continue;
         if (n++ < REASONS_MAX)
-            buf_printf(&text, "%s%s", n > 1 ? "; " : "", error_message(&commit->tables[i].trouble));
+            buf_printf(&text, "%s%s", n > 1 ? "; " : "", error_message(trouble));
     }
     if (n > REASONS_MAX)
         buf_printf(&text, "; and %zu more tables", n - REASONS_MAX);
@@ -383,6 +389,8 @@ static unsigned all_causes(const struct commit *commit)
     unsigned causes = store_restored_cause(commit->op.txn) | commit->trouble.causes;
     if (commit->op.txn->commit->later_ms && !commit_is_decided(commit))
         causes |= CAUSE_SUPERSEDED;
+    if (commit_misses_view(commit))
+        causes |= commit->views.error.causes;
     for (size_t i = 0; i < commit->n_tables; i++)
         causes |= commit->tables[i].trouble.causes;
     return causes;
@@ -406,6 +414,7 @@ void commit_forget_troubles(struct commit *commit)
 void commit_begin_attempt(struct commit *commit)
 {
     commit_forget_troubles(commit);
+    commit->knows_views = false;
     commit->explained = commit->asked = false; /* someone may move files before the retry */
     commit->checked_added = false;
     for (size_t i = 0; i < commit->n_tables; i++)
@@ -457,6 +466,8 @@ static void refuse_one_phase(struct commit *commit)
 {
     struct op *op = &commit->op;
     struct error *trouble = &commit->trouble;
+    if (trouble->code == 0 && commit_misses_view(commit))
+        trouble = &commit->views.error;
     for (size_t i = commit->n_tables; i > 0; i--)
         if (commit->tables[i - 1].trouble.code)
             trouble = &commit->tables[i - 1].trouble;

@@ -9,6 +9,7 @@
 #include "op/txn/txn.h"
 #include "op/txn/txn_store.h"
 
+#include "op/commit/changed/changed_views.h"
 #include "op/copies/replica_proof.h"
 #include "staging/part_attached.h"
 
@@ -82,17 +83,19 @@ struct commit {
     struct table_freshness fresh; /* for the first check of each table in this pass */
     size_t *chunk; /* the parts of the current ALTER, as indexes into the table's parts */
     size_t n_chunk;
-    struct error rejection;   /* ClickHouse's error for that ALTER */
-    struct error doubt;       /* why clones are still in doubt after "confirm" */
-    bool passing;             /* the rejection is transient: ClickHouse lost its ZooKeeper */
-    bool one_by_one;          /* attach parts singly, to find out which one to discard */
-    bool copy_known, is_copy; /* this attempt has looked whether the staged parts are copies */
-    bool forgotten;           /* at "record": the journal lacks parts that it had as done */
-    bool recheck;             /* after "settle", check the table before the next ALTER */
-    bool explained;           /* "explain" has run */
-    bool checked_added;       /* so has "added" */
-    char *unexplained;        /* what it found, or NULL */
-    struct error trouble;     /* why the commit is blocked, besides its tables' reasons */
+    struct error rejection;     /* ClickHouse's error for that ALTER */
+    struct error doubt;         /* why clones are still in doubt after "confirm" */
+    bool passing;               /* the rejection is transient: ClickHouse lost its ZooKeeper */
+    bool one_by_one;            /* attach parts singly, to find out which one to discard */
+    bool copy_known, is_copy;   /* this attempt has looked whether the staged parts are copies */
+    bool forgotten;             /* at "record": the journal lacks parts that it had as done */
+    bool recheck;               /* after "settle", check the table before the next ALTER */
+    bool knows_views;           /* "views" has run in this attempt */
+    struct changed_views views; /* what it found */
+    bool explained;             /* "explain" has run */
+    bool checked_added;         /* so has "added" */
+    char *unexplained;          /* what it found, or NULL */
+    struct error trouble;       /* why the commit is blocked, besides its tables' reasons */
     bool overtaken;   /* the table was altered between the last check and the end of the ATTACH */
     char *remark;     /* stored with the outcome if that ALTER does not fit the parts */
     unsigned blocks;  /* failed attempts in a row */
@@ -262,9 +265,14 @@ void commit_ask_retired(struct op *op, const struct chxa_target *target, struct 
                         commit_retired_cb *done);
 /* Gives up the current table, which is retired. */
 void commit_retire_table(struct commit *commit);
-/* Names in the outcome each view that the current table has got since the prepare, if its check has
- * happened to list them. That of a replicated table always does. */
-void commit_tell_new_views(struct commit *commit);
+
+op_step_run commit_views;
+/* True if the step "views" is due. */
+bool commit_must_check_views(const struct commit *commit);
+/* True if a new or altered view stands in the way. commit->views.error then says so. */
+bool commit_misses_view(const struct commit *commit);
+/* The same for a decided commit, whose tables must then get no more rows. Sets op.error. */
+bool commit_views_refuse(struct commit *commit);
 
 /* ---- commit_branches.c ---- */
 

@@ -279,27 +279,17 @@ static void target_done(struct prepare *prepare)
     prepare->parts = NULL;
 }
 
-/* True if every write that fed views was staged under the stamp `views`: no view was created,
- * dropped or altered since. With NULL, true if no write depends on views at all. */
-static bool views_hold(const struct prepare *prepare, const char *views)
+static bool views_hold(const struct prepare *prepare, const char *stamp)
 {
-    const struct chxa_record *record = &prepare->op.txn->record;
-    for (size_t i = 0; i < record->n_writes; i++) {
-        const struct chxa_target *staged = &record->writes[i].target;
-        if (staged->views && target_equal(staged, prepare->targets[prepare->at]) &&
-            (views == NULL || strcmp(staged->views, views) != 0))
-            return false;
-    }
-    return true;
+    return record_views_hold(&prepare->op.txn->record, prepare->targets[prepare->at], stamp);
 }
 
 static int views_changed(const struct prepare *prepare, const char *what, struct error *error)
 {
     const struct chxa_target *target = prepare->targets[prepare->at];
     return error_set(error, CHXA_E_SCHEMA_CHANGED,
-                     "%s after rows for %s.%s were staged, and a commit does not feed views: roll "
-                     "back and write again",
-                     what, target->database, target->table);
+                     "%s after rows for %s.%s were staged: roll back and write again", what,
+                     target->database, target->table);
 }
 
 static void table_good(struct prepare *prepare)

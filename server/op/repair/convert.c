@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Convert: unblocks a commit whose table was altered after the rows were staged.
+ * Convert: unblocks a commit whose table or views were altered after the rows were staged.
  *
  * The staged parts are attached to a temporary table with the old schema. An ordinary INSERT copies
  * them into a second transaction, <xid>:converted, which is then prepared. Finally, one change to
@@ -11,6 +11,10 @@
  * takes all of its tables: a record names one conversion, so a part that is left behind could not follow
  * the next ALTER. It goes on only while every change is lossless. It leaves out a dropped column only if
  * no other one shows a sign of having got its values (table_drops.h), and the old parts then stay.
+ *
+ * If views are new or altered, either kind is a replay (changed_views.h). That goes through the record's
+ * entries in place of its tables, so each INSERT is repeated by itself and in its turn. If a replay is
+ * not possible, an operator's conversion copies all tables, and the views miss the rows.
  *
  * commit_convert.c says what becomes of a DELETE or an overwrite.
  *
@@ -38,6 +42,7 @@
 #include "op/repair/repair.h"
 #include "op/repair/repair_state.h"
 #include "op/txn/txn_writes.h"
+#include "op/write/write_replay.h"
 
 #include "base/log.h"
 #include "base/mem.h"
@@ -59,6 +64,8 @@
 #define HOLD_POLL_MS 20u
 #define END_WAIT_MS  60000u
 #define LOSSLESS     "chxad has converted the rows by itself, after an ALTER that loses no value"
+#define REPLAYED                                                                                   \
+    "chxad has converted the rows by itself, to feed a new or altered materialized view"
 #define LEFT_OUT                                                                                   \
     "chxad has converted the rows by itself, after a DROP COLUMN. lost/ has the old ones"
 
@@ -66,7 +73,8 @@ struct convert {
     struct op op;
     char *other; /* <xid>:converted */
     char *reason;
-    const struct chxa_target **targets;
+    struct changed_views views;
+    const struct chxa_target **targets; /* in a replay, that of each entry */
     size_t n_targets, at;
     struct ch_table now;     /* current definition of the target at `at` */
     struct chxa_part *parts; /* its parts, shallow; after "look", only the unattached ones */
@@ -91,8 +99,8 @@ struct convert {
 };
 
 static op_step_run convert_hold, convert_branches, convert_clean, convert_forget, convert_begin,
-    convert_target, convert_look, convert_drops, convert_create, convert_count, convert_write,
-    convert_drop, convert_prepare, convert_record, convert_undo;
+    convert_views, convert_target, convert_look, convert_drops, convert_create, convert_count,
+    convert_write, convert_drop, convert_prepare, convert_record, convert_undo;
 
 static const struct op_step convert_steps[] = {
     /* wait until the commit sleeps, with its parts staged */
@@ -105,6 +113,8 @@ static const struct op_step convert_steps[] = {
     {"forget", convert_forget, STEP_LEADS, FOR_ALL},
     /* begin <xid>:converted */
     {"begin", convert_begin, STEP_LEADS, FOR_ALL},
+    /* look for new and altered views, and list the tables */
+    {"views", convert_views, STEP_READS | STEP_CACHED, FOR_ALL},
     /* find the next table that its parts do not fit, or "prepare" */
     {"target", convert_target, STEP_READS, FOR_ALL},
     /* find its staged parts */
@@ -135,8 +145,9 @@ static struct convert *start(struct txn *txn, bool tries)
     convert->other = mem_printf("%s" CHXA_TAIL_CONVERTED, txn_xid(txn));
     convert->tries = txn->repair->convert_tries = tries;
     txn->convert = &convert->op;
-    mem_replace(&txn->progress, tries ? "trying whether the staged rows can be converted"
-                                      : "converting the staged rows, because a table was altered");
+    mem_replace(&txn->progress,
+                tries ? "trying whether the staged rows can be converted"
+                      : "converting the staged rows, because a table or view has changed");
     op_start(&convert->op, &convert_kind, txn->coord, txn, NULL);
     return convert;
 }
@@ -301,7 +312,61 @@ static void convert_begin(struct op *op)
     free(meta);
 }
 
+/* ---- views ---- */
+
+/* Replaces the targets by that of each entry. Only a table's first entry is sure to have its schema. */
+static void list_entries(struct convert *convert)
+{
+    const struct chxa_record *record = &convert->op.txn->record;
+    const struct chxa_target **of_entries = mem_array(record->n_writes, sizeof *of_entries);
+    for (size_t i = 0; i < record->n_writes; i++)
+        for (size_t j = 0; j < convert->n_targets; j++)
+            if (target_equal(convert->targets[j], &record->writes[i].target))
+                of_entries[i] = convert->targets[j];
+    free(convert->targets);
+    convert->targets = of_entries;
+    convert->n_targets = record->n_writes;
+}
+
+static void views_known(struct op *op, int code)
+{
+    struct convert *convert = (struct convert *)op;
+    const struct changed_views *views = &convert->views;
+    if (code || (convert->is_lossless && views->error.code && !views->can_replay)) {
+        convert_failed(convert, "%s", error_message(&views->error));
+        return;
+    }
+    convert->targets = txn_targets(op->txn, &convert->n_targets);
+    if (views->can_replay)
+        list_entries(convert);
+    op_next(op);
+}
+
+static void convert_views(struct op *op)
+{
+    changed_views_find(op, &((struct convert *)op)->views, views_known);
+}
+
+/* Returns the current entry if a replay gives it this role, or NULL. */
+static const struct chxa_write *entry_with_role(const struct convert *convert,
+                                                enum replay_role role)
+{
+    const struct chxa_record *record = &convert->op.txn->record;
+    const struct chxa_write *entry =
+        convert->views.can_replay ? &record->writes[convert->at] : NULL;
+    return entry && replay_role_of(&convert->views, record, entry) == role ? entry : NULL;
+}
+
 /* ---- target, look ---- */
+
+/* Adds these parts to those that <xid>:converted replaces. */
+static void count_converted(struct convert *convert, size_t first, size_t end)
+{
+    for (size_t i = first; i < end; i++) {
+        convert->numbers = mem_grow(convert->numbers, convert->n_numbers, sizeof *convert->numbers);
+        convert->numbers[convert->n_numbers++] = convert->parts[i].number;
+    }
+}
 
 static void paths_clear(struct convert *convert)
 {
@@ -370,7 +435,8 @@ static void target_loaded(void *arg, int code, struct error *error, struct ch_ta
         return;
     }
     struct error why = {0};
-    if (!convert->is_lossless && txn_check_schema(op->txn, target, table, &why) == 0) {
+    if (!convert->is_lossless && !convert->views.error.code &&
+        txn_check_schema(op->txn, target, table, &why) == 0) {
         convert->at++; /* its parts can be attached as they are */
         op_goto(op, convert_target);
         return;
@@ -396,11 +462,18 @@ static void convert_target(struct op *op)
     if (is_stopping(convert))
         return;
     target_clear(convert);
-    if (convert->targets == NULL)
-        convert->targets = txn_targets(op->txn, &convert->n_targets);
     if (convert->at < convert->n_targets) {
         const struct chxa_target *target = convert->targets[convert->at];
-        convert->parts = record_parts(&op->txn->record, target, &convert->n_parts);
+        struct chxa_record entries = op->txn->record; /* shallow */
+        if (convert->views.can_replay) {
+            entries.writes += convert->at;
+            entries.n_writes = 1;
+        }
+        convert->parts = record_parts(&entries, target, &convert->n_parts);
+        if (entry_with_role(convert, REPLAY_REPLACES)) {
+            count_converted(convert, 0, convert->n_parts);
+            convert->n_parts = 0;
+        }
         bool loses_rows = target->n_roots && (delete_find(&op->txn->record, target) ||
                                               overwrite_find(&op->txn->record, target));
         if (convert->n_parts == 0 && !loses_rows) { /* the table need not even exist */
@@ -410,7 +483,8 @@ static void convert_target(struct op *op)
         }
         table_cache_load(op->coord->tables, &op->coord->caps, TABLE_ANEW, target->database,
                          target->table, target->schema, target_loaded, convert);
-    } else if (convert->n_numbers == 0 && !convert->frees_removal && !is_for_branches(convert)) {
+    } else if (convert->n_numbers == 0 && !convert->frees_removal && !convert->views.error.code &&
+               !is_for_branches(convert)) {
         convert_failed(convert, "the staged rows fit their tables: there is nothing to convert");
     } else {
         op_goto(op, convert->tries ? convert_undo : convert_prepare);
@@ -675,7 +749,11 @@ static void written(void *arg, const struct coord_reply *reply)
     struct convert *convert = arg;
     convert->write = NULL;
     if (reply->code) {
-        convert_failed(convert, "%s", error_message(reply->error));
+        convert_failed(
+            convert, "%s%s", error_message(reply->error),
+            entry_with_role(convert, REPLAY_FEEDS)
+                ? ". Mend that, or undo the change of the views until the commit has ended"
+                : "");
         return;
     }
     const char *schema = reply->write->target.schema; /* NULL: as in an earlier round */
@@ -686,10 +764,7 @@ static void written(void *arg, const struct coord_reply *reply)
                        (unsigned long long)reply->write->rows);
         return;
     }
-    size_t n = convert->n_numbers + convert->end - convert->first;
-    convert->numbers = mem_realloc(convert->numbers, n * sizeof *convert->numbers);
-    for (size_t i = convert->first; i < convert->end; i++)
-        convert->numbers[convert->n_numbers++] = convert->parts[i].number;
+    count_converted(convert, convert->first, convert->end);
     op_next(&convert->op);
 }
 
@@ -733,12 +808,15 @@ static void convert_write(struct op *op)
         .skip_views = true,
         .committed_reads = true, /* a column may have the name of a table that loses rows */
         .overwrite = overwrite,
-        .settings = settings.items,
-        .n_settings = settings.n,
         .flow = flow,
     };
+    const struct chxa_write *fed = entry_with_role(convert, REPLAY_FEEDS);
+    json_t *replay = fed ? write_replay_apply(fed, &params, &settings) : NULL;
+    params.settings = settings.items;
+    params.n_settings = settings.n;
     convert->write = coord_write_start(op->coord, &params, written, convert);
     op_sent(op);
+    json_decref(replay);
     free(write_id);
     free(quorum);
     ch_params_clear(&settings);
@@ -798,7 +876,7 @@ static void convert_prepare(struct op *op)
 
 static const char *own_reason(const struct convert *convert)
 {
-    return convert->leaves_out ? LEFT_OUT : LOSSLESS;
+    return convert->leaves_out ? LEFT_OUT : convert->views.can_replay ? REPLAYED : LOSSLESS;
 }
 
 static void record_amend(struct op *op, struct chxa_record *record)
@@ -916,6 +994,7 @@ static void convert_release(struct op *op)
 {
     struct convert *convert = (struct convert *)op;
     target_clear(convert);
+    changed_views_clear(&convert->views);
     free(convert->targets);
     free(convert->numbers);
     free(convert->name);

@@ -85,6 +85,18 @@ bool record_names_part(const struct chxa_record *record, uint64_t number, uint64
     return false;
 }
 
+bool record_views_hold(const struct chxa_record *record, const struct chxa_target *target,
+                       const char *stamp)
+{
+    for (size_t i = 0; i < record->n_writes; i++) {
+        const struct chxa_target *staged = &record->writes[i].target;
+        if (staged->views && target_equal(staged, target) &&
+            (stamp == NULL || strcmp(staged->views, stamp) != 0))
+            return false;
+    }
+    return true;
+}
+
 /* Fails with SCHEMA_CHANGED if rows that were staged under `schema` do not fit the table now. A
  * NULL schema passes. */
 static int check_schema(const struct txn *txn, const struct chxa_target *target, const char *schema,

@@ -35,6 +35,10 @@ struct chxa_part *record_parts(const struct chxa_record *record, const struct ch
 /* True if the record has this part. It compares the inode too, because part numbers start over with
  * a new store. */
 bool record_names_part(const struct chxa_record *record, uint64_t number, uint64_t inode);
+/* True if every write into the target that fed views was staged under this stamp (view_graph.stamp). With
+ * NULL, true if none of them depends on views at all. */
+bool record_views_hold(const struct chxa_record *record, const struct chxa_target *target,
+                       const char *stamp);
 int txn_check_schema(const struct txn *txn, const struct chxa_target *target,
                      const struct ch_table *now, struct error *error);
 /* True if each schema under which rows were staged for this target passes the test with `now`. */

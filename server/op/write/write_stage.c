@@ -15,6 +15,7 @@
 #include "op/txn/txn_writes.h"
 #include "op/txn/write_limits.h"
 #include "op/write/delete/write_delete.h"
+#include "op/write/write_replay.h"
 #include "op/write/write_state.h"
 #include "staging/delete/staging_delete.h"
 #include "tables/insert_quorum.h"
@@ -437,6 +438,7 @@ void write_record(struct op *op)
     const char *views = write->graph->stamp;
     if (!write->skip_views && !is_described(txn, own, true, views))
         own->target.views = mem_strdup(views);
+    own->replay = write_replay_describe(write);
     for (size_t i = 0; i < n_filled(write); i++) {
         struct filled filled = filled_at(write, i);
         struct chxa_write *entry = filled.entry;

@@ -189,6 +189,20 @@ static bool names_ephemeral(const char *rule, json_t *columns)
     return false;
 }
 
+bool table_keeps_rows_as_sent(const struct ch_table *table)
+{
+    bool keeps = strcmp(table->engine, "MergeTree") == 0;
+    if (!keeps || strstr(table->schema, "EPHEMERAL") == NULL) /* saves most writes the parsing */
+        return keeps;
+    json_t *schema = json_loads(table->schema, 0, NULL);
+    json_t *column = NULL;
+    const char *name = NULL;
+    json_object_foreach (json_object_get(schema, "columns"), name, column)
+        keeps = keeps && !chxa_has_prefix(member_at(column, COLUMN_RULE), "EPHEMERAL");
+    json_decref(schema);
+    return keeps;
+}
+
 /* True for a MATERIALIZED column with a new expression or a changed alias in it, unless that needs
  * values which no part stores: those of an EPHEMERAL column, or of rows that the engine has added
  * up. The others keep their values: now() or a dictionary would give different ones. */

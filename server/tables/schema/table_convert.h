@@ -28,6 +28,10 @@ bool table_schema_same_partitions(const char *staged, const char *now);
 struct buf;
 struct ch_table;
 
+/* True if the table's parts have all that an INSERT has sent: it combines no rows, and has no EPHEMERAL
+ * column. */
+bool table_keeps_rows_as_sent(const struct ch_table *table);
+
 /* Appends the DDL of an empty table with the structure `staged`, and the disks of
  * `now`. *ret_columns lists the columns that an INSERT … SELECT from that table into `now` must
  * copy; some may be MATERIALIZED. If false, *ret_why gives the reason. Both strings are

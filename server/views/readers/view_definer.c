@@ -46,6 +46,11 @@ static const struct effect *effect_of(const char *name)
     return NULL;
 }
 
+bool view_definer_may_change_rows(const char *name)
+{
+    return effect_of(name) != NULL;
+}
+
 /* True if the text contains one of the words, in any letter case, or if there are no words. They
  * are separated by "|". */
 static bool contains_any_word(const char *text, const char *words)

@@ -18,4 +18,7 @@
 int view_definer_choose(const struct view_writer *writer, struct ch_params *changes,
                         struct error *error);
 
+/* True if the setting is in view_settings.def. */
+bool view_definer_may_change_rows(const char *name);
+
 #endif

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A materialized view is dropped or created between the prepare and the commit."""
+"""A materialized view is dropped between the prepare and the commit."""
 
 import contextlib
 
@@ -78,7 +78,7 @@ def test_a_view_with_an_inner_table(engine, client, xid, live):
     create = "CREATE MATERIALIZED VIEW {db}.own ENGINE = MergeTree ORDER BY k AS SELECT k FROM {db}.e"
     run(engine, create)
     client.prepared(xid, live, b"1\t1\n")
-    run(engine, "DROP VIEW {db}.own; " + create)
+    run(engine, "DROP VIEW {db}.own")
     assert f"view {engine.database}.own," in assert_committed(engine, client, xid)["reason"]
 
 
@@ -176,8 +176,6 @@ def test_a_view_is_dropped_on_one_replica(start_shards, then):
     if then == "repaired":
         for statement in created:
             here.query(statement)
-        until(lambda: "table_recreated" in client.commit("x").fails("BLOCKED").error["causes"])
-        post(client, "x", "resolve", {"action": "convert"}).ok((200, 202))
     else:
         run(there, drop)
     until(lambda: client.commit("x").status == 200)
@@ -195,21 +193,3 @@ def test_copies_and_a_quorum(pair):  # noqa: F811
     assert answer.ok()["heuristic"] is None
     assert pair.shards.counts("t_local") == [ROWS] * 2
     until(lambda: not pair[0].client.list(unfinished=1, branches=1).ok()["transactions"], seconds=150, pause=0.5)
-
-
-@pytest.mark.parametrize(
-    "source,then", [("e", "SELECT 1"), ("d", "SELECT 1"), ("e", WIDEN)], ids=["table", "chain", "converted"]
-)
-def test_a_new_view_is_named(engine, node, client, xid, live, source, then):
-    client.prepared(xid, live, b"1\t1\n")
-    client.begin("skips").ok(201)
-    client.write("skips", f"INSERT INTO {live} VALUES (2, 2)", views="skip").ok()
-    client.prepare("skips").ok()
-    create = "CREATE MATERIALIZED VIEW {db}.m ENGINE = MergeTree ORDER BY k POPULATE AS SELECT k FROM {db}"
-    run(engine, f"{create}.{source}; {then}")
-    reason = assert_committed(engine, client, xid)["reason"]
-    assert reason.startswith("the materialized view m was created") and reason.endswith(f"{engine.database}.{source}")
-    assert node.log_tail(100).count(f'"a new view has missed rows" xid={xid} reason="{reason}"') == 1
-    client.prepared("next", live, b"3\t3\n")
-    for other in "skips", "next":
-        assert "view" not in (client.commit(other).ok()["reason"] or "")

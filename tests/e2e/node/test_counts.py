@@ -205,6 +205,9 @@ def counted(node, work):
     calls = {name: int(number) for name, number in re.findall(r"^(\w+)\s+(\d+)$", path.read_text(), re.M)}
     for name in ("total", *WAITS):
         calls.pop(name, None)
+    # A commit looks once at the folder of each database but chxad's own, and other tests have left some.
+    folders = node.clickhouse.folder.glob("data/metadata/*/")
+    calls["newfstatat"] -= sum(folder.is_dir() and not folder.name.startswith("chxa") for folder in folders)
     return {
         kind: sum(calls.values() if names is None else (calls.get(name, 0) for name in names))
         for kind, (names, _, _) in KINDS.items()

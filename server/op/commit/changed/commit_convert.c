@@ -3,8 +3,8 @@
  * What a commit does before and after a conversion (op/repair/convert.c). The step table is in
  * commit.c.
  *
- *   block   If only lossless ALTERs stand in the way, the commit is not blocked. It starts the
- *           conversion, and waits in "quiet". A branch's check makes a dry run instead, because only
+ *   block   If only lossless ALTERs stand in the way, or views that a replay can feed, the commit is not
+ *           blocked. It starts the conversion, and waits in "quiet". A branch's check makes a dry run instead, because only
  *           its root may decide. That branch converts in its second pass.
  *   follow  Commits <xid>:converted. The outcome of that one is part of ours. Commits that clash
  *           with ours wait until then (order/commit_hold.c).
@@ -71,16 +71,22 @@ static bool may_convert(const struct commit *commit)
     return txn->coord->config->auto_convert && !txn->coord->stopping && !is_operators &&
            !commit->obey && commit->trouble.code == 0 && record->state != CHXA_INITIALIZED &&
            record->converted_to == NULL && !(record->copy_of && commit->checks) &&
-           commit_can_convert(txn) && !store_restored_reason(txn);
+           commit_can_convert(txn) && !store_restored_reason(txn) &&
+           (commit->views.can_replay || !commit_misses_view(commit));
 }
 
-/* Returns the schemas of the tables, malloc'd. NULL if one has another trouble than a lossless
+/* Returns the schemas of the tables and the stamps of changed views, malloc'd. NULL if a table has another trouble than a lossless
  * ALTER. */
 static char *lossless_schemas(const struct commit *commit)
 {
     struct buf schemas = {0};
+    char *stamps = json_dumps(commit->views.sources, JSON_COMPACT);
+    buf_puts(&schemas, stamps ? stamps : "");
+    free(stamps);
     for (size_t i = 0; i < commit->n_tables; i++) {
         const struct commit_table *table = &commit->tables[i];
+        if (replay_replaces_table(&commit->views, &commit->op.txn->record, table->target))
+            continue;
         if (table->trouble.code &&
             (table->trouble.code != CHXA_E_SCHEMA_CHANGED ||
              table->trouble.causes != CAUSE_TABLE_ALTERED ||
@@ -125,7 +131,7 @@ bool commit_convert_ends_step(struct commit *commit)
     } else if (conversion == CONVERSION_RUNS) {
         commit->converts = true;
         commit_begin_attempt(commit);
-        txn_note(op->txn, "converting the staged rows, because a table was altered");
+        txn_note(op->txn, "converting the staged rows, because a table or view has changed");
         op_goto(op, commit_quiet);
     }
     return conversion != CONVERSION_FAILS;
@@ -152,6 +158,8 @@ int commit_check_removal(struct commit *commit)
 {
     const struct txn *txn = commit->op.txn;
     const struct commit_table *table = commit_table(commit);
+    if (commit_views_refuse(commit))
+        return commit->op.error.code;
     bool only_removes = commit_is_decided(commit);
     for (size_t i = 0; i < table->n_parts; i++)
         only_removes = only_removes && table->parts[i].fate == FATE_GIVEN_UP;

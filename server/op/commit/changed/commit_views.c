@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A part of the commit step "check": materialized views that were dropped or created since the prepare.
+ * What a commit does about materialized views that have changed since the prepare.
+ *
+ * Each attempt begins with the step "views", which looks for new and altered ones (changed_views.h). If
+ * there is one, the commit attaches nothing more, and converts or blocks as after an ALTER of its tables.
  *
  * A table is *retired* if only views have staged rows for it, and it was dropped together with them.
  * Its rows then go with it, as they would have after a direct INSERT. The outcome has no heuristic, and
@@ -19,6 +22,8 @@
 #include "base/mem.h"
 #include "ch/ch_ask.h"
 #include "op/commit/commit.h"
+#include "op/commit/commit_state.h"
+#include "op/copies/copies.h"
 #include "op/txn/txn_writes.h"
 #include "proto/member.h"
 #include "sql/sql.h"
@@ -242,45 +247,46 @@ void commit_retire_table(struct commit *commit)
     free(views);
 }
 
-/* ---- new views ---- */
+/* ---- new and altered views ---- */
 
-/* False if the list of an entry's views, as in "db.a, db.b and 2 more", lacks this name. */
-static bool may_list(const char *views, const char *name)
-{
-    size_t len = strlen(name);
-    for (const char *dot = strchr(views, '.'); dot; dot = strchr(dot + 1, '.'))
-        if (strncmp(dot + 1, name, len) == 0 && strchr(", ", dot[1 + len]))
-            return true;
-    return strstr(views, " more") != NULL;
-}
-
-/* True if the writes were to feed the table's views, and none has met this one. */
-static bool has_missed(const struct txn *txn, const struct chxa_target *target, const char *view)
-{
-    bool feeds = false;
-    for (size_t i = 0; i < txn->record.n_writes; i++) {
-        const struct chxa_write *entry = &txn->record.writes[i];
-        bool chains = is_of_view(&txn->record, entry) && !txn->coord->caps.views_fire_by_name;
-        if (entry->view && may_list(entry->view, view))
-            return false;
-        feeds |= target_equal(&entry->target, target) && (entry->target.views || chains);
-    }
-    return feeds;
-}
-
-void commit_tell_new_views(struct commit *commit)
+/* An operator who discards or converts has accepted the rows that are staged. */
+static bool heeds_views(const struct commit *commit)
 {
     const struct txn *txn = commit->op.txn;
-    const struct commit_table *table = commit_table(commit);
-    bool lacks_entries =
-        txn->record.copy_of || chxa_record_has_cause(&txn->record, CAUSES_OF_RESTORE);
-    if (table->now.is_recalled || table->n_parts == 0 || commit->checks || lacks_entries)
-        return;
-    for (size_t i = 0; i < json_array_size(table->now.views); i++)
-        if (has_missed(txn, table->target, member_at(table->now.views, i)))
-            tell(commit, "a new view has missed rows",
-                 mem_printf("the materialized view %s was created after the prepare, so it did not "
-                            "get these rows of %s.%s",
-                            member_at(table->now.views, i), table->target->database,
-                            table->target->table));
+    return !commit->obey && !txn->record.converted_to && !txn->record.placed &&
+           !txn->record.discarding && !txn->commit->decide_anyway && !copy_is_spent(txn);
+}
+
+bool commit_must_check_views(const struct commit *commit)
+{
+    return !commit->knows_views && heeds_views(commit);
+}
+
+bool commit_misses_view(const struct commit *commit)
+{
+    return commit->views.error.code && heeds_views(commit);
+}
+
+bool commit_views_refuse(struct commit *commit)
+{
+    bool refuses = commit_is_decided(commit) && commit_misses_view(commit);
+    if (refuses)
+        error_copy(&commit->op.error, &commit->views.error);
+    return refuses;
+}
+
+/* Any other failure blocks the commit like a changed view. */
+static void views_known(struct op *op, int code)
+{
+    struct commit *commit = (struct commit *)op;
+    commit->knows_views = code != CHXA_E_CLICKHOUSE_UNAVAILABLE;
+    if (commit->knows_views)
+        op_goto(op, commit_check);
+    else
+        commit_wait_for_clickhouse(commit, &commit->views.error);
+}
+
+void commit_views(struct op *op)
+{
+    changed_views_find(op, &((struct commit *)op)->views, views_known);
 }

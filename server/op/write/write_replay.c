@@ -1,0 +1,81 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See write_replay.h.
+ */
+#include "op/write/write_replay.h"
+
+#include "base/mem.h"
+#include "op/write/write_private.h"
+#include "proto/member.h"
+#include "scratch/outbox.h"
+#include "tables/schema/table_convert.h"
+#include "views/readers/view_definer.h"
+
+#include <string.h>
+
+/* Adds a setting of the writer, if it matters. False if it cannot be repeated: a filter may be one that
+ * the node has made of a row policy. */
+static bool add_setting(json_t *replay, const char *name, const char *value)
+{
+    return !view_definer_may_change_rows(name) ||
+           (strcmp(name, "additional_table_filters") != 0 &&
+            json_object_set_new(member_object(replay, "settings"), name, json_string(value)) == 0);
+}
+
+static bool add_settings(json_t *replay, const struct coord_write *write)
+{
+    const struct ch_params *planned = &write->plan.settings;
+    bool are_added = true;
+    for (size_t i = 0; i < write->settings.n; i++) {
+        const struct ch_param *setting = &write->settings.items[i];
+        if (!ch_params_find(planned->items, planned->n, setting->name))
+            are_added &= add_setting(replay, setting->name, setting->value);
+    }
+    for (size_t i = 0; i < write->head.n_settings; i++) {
+        const struct insert_setting *setting = &write->head.settings[i];
+        if (!setting->is_local)
+            are_added &= add_setting(replay, setting->name, setting->value);
+    }
+    return are_added;
+}
+
+char *write_replay_describe(const struct coord_write *write)
+{
+    const struct coord_share *share = &write->share;
+    if (write->skip_views || share->writer == NULL || outbox_in(write->graph) ||
+        !table_keeps_rows_as_sent(&write->graph->tables[0]))
+        return NULL;
+    json_t *replay = json_loads(share->writer, 0, NULL);
+    json_object_set_new(replay, "cluster_user", json_string(share->user));
+    json_object_set_new(replay, "definers", json_string(share->definers));
+    if (share->is_foreign)
+        json_object_set_new(replay, "is_foreign", json_true());
+    if (share->n_replicas)
+        json_object_set_new(replay, "n_replicas", json_integer((json_int_t)share->n_replicas));
+    if (write->asks_committed)
+        json_object_set_new(replay, "committed_reads", json_true());
+    char *text = replay && add_settings(replay, write) ? json_dumps(replay, JSON_COMPACT) : NULL;
+    json_decref(replay);
+    return text;
+}
+
+json_t *write_replay_apply(const struct chxa_write *entry, struct coord_write_params *params,
+                           struct ch_params *settings)
+{
+    json_t *replay = json_loads(entry->replay, 0, NULL);
+    json_t *own = json_object_get(replay, "settings");
+    for (void *at = json_object_iter(own); at; at = json_object_iter_next(own, at))
+        ch_params_add(settings, json_object_iter_key(at),
+                      json_string_value(json_object_iter_value(at)));
+    params->skip_views = false;
+    params->committed_reads = member_true(replay, "committed_reads");
+    params->share = (struct coord_share){
+        .is_replay = true,
+        .writer = entry->replay,
+        .user = json_string_value(json_object_get(replay, "cluster_user")),
+        .definers = json_string_value(json_object_get(replay, "definers")),
+        .is_foreign = member_true(replay, "is_foreign"),
+        .n_replicas = (size_t)member_number(replay, "n_replicas"),
+    };
+    return replay;
+}
