@@ -458,10 +458,11 @@ def story_new_view(world, fault):
         create("old")
         world.begin(xid)
         first = world.write(xid)
+        engine.query(f"ALTER TABLE {source} COMMENT COLUMN s '{run}'")  # so that its mutations are read
+        life.arm(fault)
         world.end(xid, first, "prepare")
         engine.query(f"DROP TABLE {views.pop('old')}")
         create("new")
-        life.arm(fault)
         answer = life.call(lambda c: c.commit(xid)).ok()
         assert (answer["converted_to"], answer["heuristic"]) == (f"{xid}:converted", None), answer
         world.expect(first)
@@ -624,7 +625,7 @@ ONLY = {
     "discard": "commit.",
     "convert": ("convert.", "carrier.", "commit.follow"),
     "lossless": ("convert.", "carrier.", "commit.block", "commit.follow", "commit.record", "commit.clear"),
-    "new_view": ("convert.", "commit.views", "commit.block", "commit.follow", "commit.record", "commit.clear"),
+    "new_view": ("prepare.columns", "convert.", "commit.views", "commit.columns", "commit.block", "commit.follow"),
     "restore": "restore.",
     "abandon": ("abandon.", "sink_recover."),
     "fsck": "fsck.",
@@ -679,7 +680,7 @@ SAMPLE = {  # heads of the names of steps
     "discard": ("commit.resolve", "commit.discard"),
     "convert": "",
     "lossless": ("convert.drops", "convert.prepare", "convert.record", "commit.follow", "commit.clear"),
-    "new_view": ("commit.views", "convert.views", "convert.record"),
+    "new_view": ("prepare.columns", "commit.views", "commit.columns", "convert.views", "convert.record"),
     "restore": "",
     "abandon": ("abandon.", "sink_recover.owners"),
     "fsck": "",

@@ -65,8 +65,8 @@ def test_clickhouse_restarts_right_after_the_decision(home):
         table = engine.make("t", "a UInt64, b UInt64", definition)
         engine.query(f"INSERT INTO {table} VALUES (1, 1)")
         life = Life(home / "chxad", f"sqlite:{home}/chxa.db", engine)
-        life.client.prepared("a", f"INSERT INTO {table} FORMAT CSV", b"2,7\n")
-        for command in ("DROP COLUMN b", "ADD COLUMN b UInt64"):
+        life.client.prepared("a", f"INSERT INTO {table} FORMAT CSV", b"2,777\n")
+        for command in ("MODIFY COLUMN b UInt8", "MODIFY COLUMN b UInt64"):
             engine.query(f"ALTER TABLE {table} {command}", settings={"alter_sync": "2", "mutations_sync": "2"})
         life.arm("commit.decide:after:delay=12000,commit.attach:before:delay=15000")
         life.client.commit("a", wait_ms=0).ok(202)
@@ -82,7 +82,7 @@ def test_clickhouse_restarts_right_after_the_decision(home):
         zookeeper.wait_up()
         until(lambda: engine.value("SELECT sum(is_readonly) FROM system.replicas") == "0", seconds=60)
         until(lambda: life.client.commit("a").status == 200, life.server.log_tail, 60)
-        assert engine.query(f"SELECT b FROM {table} WHERE a = 2") == "7\n"
+        assert engine.query(f"SELECT b FROM {table} WHERE a = 2") == "777\n"
         life.stop()
     finally:
         if life:

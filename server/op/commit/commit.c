@@ -7,7 +7,7 @@
  * and one chunk (the parts of one ALTER) at a time. Recovery runs the same steps.
  *
  * The plain path
- *   pass one   views.  For each table: check, look.  Then: explain, decide.
+ *   pass one   views, columns.  For each table: check, look.  Then: explain, decide.
  *   pass two   for each chunk: clone, move, send, attach, verify, sync, settle.
  *   the end    quorum, record, clear.
  * commit_continue_pass chooses what follows a table, and commit_plan where a chunk begins.
@@ -112,8 +112,10 @@ static const struct op_step commit_steps[] = {
     {"quiet", commit_quiet, STEP_READS, FOR_SOME},
     /* check that the table exists and its schema fits the parts */
     {"check", commit_check, STEP_READS | STEP_CACHED, FOR_ALL},
-    /* before an attempt's first check: look for new and altered views; back to "check" */
+    /* before an attempt's first check: look for new and altered views */
     {"views", commit_views, STEP_READS | STEP_CACHED, FOR_ALL},
+    /* … and for columns that only seem to be the staged ones; back to "check" */
+    {"columns", commit_columns, STEP_READS | STEP_CACHED, FOR_ALL},
     /* replicated: check that the replica is writable */
     {"replica", commit_replica, STEP_READS, FOR_SOME},
     /* locate the parts, unless known, and plan the work */
@@ -254,7 +256,7 @@ void commit_start_checked(struct txn *txn, const struct table_freshness *fresh)
 {
     struct commit *commit = start(txn, false, false);
     commit->fresh = *fresh;
-    commit->knows_views = true;
+    commit->knows_changes = true;
 }
 
 void commit_start_check(struct txn *txn)
@@ -294,8 +296,9 @@ void commit_forget_tables(struct commit *commit)
     commit->n_lost = commit->n_retired = 0;
     commit->follow = FOLLOW_DUE;
     commit->hazard = commit->explained = commit->asked = commit->recheck = false;
-    commit->knows_views = false;
+    commit->knows_changes = false;
     changed_views_clear(&commit->views);
+    error_clear(&commit->outdated);
     commit->checked_added = false;
     error_clear(&commit->trouble);
 }
@@ -357,9 +360,9 @@ static bool any_trouble(const struct commit *commit)
     for (size_t i = 0; i < commit->n_tables; i++)
         if (commit->tables[i].trouble.code)
             return true;
-    /* After the decision, a changed view blocks only the tables that still lack rows. */
+    /* After the decision, outdated rows block only the tables that still lack some. */
     return commit->trouble.code != 0 ||
-           (commit_misses_view(commit) && (!commit_is_decided(commit) || commit->n_tables == 0));
+           (commit_is_outdated(commit) && (!commit_is_decided(commit) || commit->n_tables == 0));
 }
 
 /* Makes a table current that is replaced, and not finished yet. False: there is none. */
@@ -540,7 +543,7 @@ static void commit_checked(void *arg, int code, struct error *error, struct ch_t
     if (commit->overtaken && table->refused && !commit_reads_missed(commit, table, found))
         commit_tell_overtaken(commit);
     commit->overtaken = false;
-    table->refused = table->refused || commit_views_refuse(commit);
+    table->refused = table->refused || commit_refuses_outdated(commit);
     if (!commit_is_decided(commit) && (table->refused || is_set_read_only(found, &op->error)))
         commit_trouble(commit, &op->error);
     else if (commit->obey && op->txn->record.ended_by_node) /* its replica may be dropped */
@@ -583,7 +586,7 @@ void commit_check(struct op *op)
         op_goto(op, commit_yield);
         return;
     }
-    if (commit_must_check_views(commit)) {
+    if (commit_must_find_changes(commit)) {
         op_goto(op, commit_views);
         return;
     }

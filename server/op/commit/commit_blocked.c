@@ -365,14 +365,14 @@ static char *whole_reason(const struct commit *commit)
     size_t n = 0;
     if (store_restored_reason(commit->op.txn))
         buf_printf(&text, "%s; ", store_restored_reason(commit->op.txn));
-    const char *views = commit_misses_view(commit) ? error_message(&commit->views.error) : NULL;
-    if (views) {
-        buf_puts(&text, views);
+    const char *outdated = commit_is_outdated(commit) ? error_message(&commit->outdated) : NULL;
+    if (outdated) {
+        buf_puts(&text, outdated);
         n++;
     }
     for (size_t i = 0; i < commit->n_tables; i++) {
         const struct error *trouble = &commit->tables[i].trouble;
-        if (trouble->code == 0 || (views && strcmp(views, error_message(trouble)) == 0))
+        if (trouble->code == 0 || (outdated && strcmp(outdated, error_message(trouble)) == 0))
             continue;
         if (n++ < REASONS_MAX)
             buf_printf(&text, "%s%s", n > 1 ? "; " : "", error_message(trouble));
@@ -389,8 +389,8 @@ static unsigned all_causes(const struct commit *commit)
     unsigned causes = store_restored_cause(commit->op.txn) | commit->trouble.causes;
     if (commit->op.txn->commit->later_ms && !commit_is_decided(commit))
         causes |= CAUSE_SUPERSEDED;
-    if (commit_misses_view(commit))
-        causes |= commit->views.error.causes;
+    if (commit_is_outdated(commit))
+        causes |= commit->outdated.causes;
     for (size_t i = 0; i < commit->n_tables; i++)
         causes |= commit->tables[i].trouble.causes;
     return causes;
@@ -414,7 +414,7 @@ void commit_forget_troubles(struct commit *commit)
 void commit_begin_attempt(struct commit *commit)
 {
     commit_forget_troubles(commit);
-    commit->knows_views = false;
+    commit->knows_changes = false;
     commit->explained = commit->asked = false; /* someone may move files before the retry */
     commit->checked_added = false;
     for (size_t i = 0; i < commit->n_tables; i++)
@@ -466,8 +466,8 @@ static void refuse_one_phase(struct commit *commit)
 {
     struct op *op = &commit->op;
     struct error *trouble = &commit->trouble;
-    if (trouble->code == 0 && commit_misses_view(commit))
-        trouble = &commit->views.error;
+    if (trouble->code == 0 && commit_is_outdated(commit))
+        trouble = &commit->outdated;
     for (size_t i = commit->n_tables; i > 0; i--)
         if (commit->tables[i - 1].trouble.code)
             trouble = &commit->tables[i - 1].trouble;

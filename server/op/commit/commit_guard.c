@@ -24,7 +24,7 @@ static void before_decision(const struct commit *commit)
     assert(!commit_is_decided(commit));
     if (record_of(commit)->parent || commit->op.txn->commit->decide_anyway)
         return; /* its root or an operator has decided */
-    assert(commit->explained && commit->trouble.code == 0 && !commit_misses_view(commit));
+    assert(commit->explained && commit->trouble.code == 0 && !commit_is_outdated(commit));
     assert(!commit_must_check_added(commit));
     for (size_t i = 0; i < commit->n_tables; i++) {
         assert(commit->tables[i].was_checked || commit->tables[i].done);

@@ -90,8 +90,10 @@ struct commit {
     bool copy_known, is_copy;   /* this attempt has looked whether the staged parts are copies */
     bool forgotten;             /* at "record": the journal lacks parts that it had as done */
     bool recheck;               /* after "settle", check the table before the next ALTER */
-    bool knows_views;           /* "views" has run in this attempt */
-    struct changed_views views; /* what it found */
+    bool knows_changes;         /* "views" and "columns" have run in this attempt */
+    struct changed_views views; /* what the first has found */
+    struct error outdated;      /* why the staged rows are outdated; code 0: they are not */
+    bool needs_operator;        /* … and the commit may not convert them by itself */
     bool explained;             /* "explain" has run */
     bool checked_added;         /* so has "added" */
     char *unexplained;          /* what it found, or NULL */
@@ -246,6 +248,16 @@ void commit_tell_missed(struct commit *commit, const struct chxa_target *target)
 /* Gives the record its note, if it wants one. */
 void commit_note_outcome(const struct commit *commit, struct chxa_record *record);
 
+/* ---- commit_outdated.c ---- */
+
+op_step_run commit_views, commit_columns;
+/* True if those steps are due. */
+bool commit_must_find_changes(const struct commit *commit);
+/* True if what they found stands in the way. commit->outdated then says so. */
+bool commit_is_outdated(const struct commit *commit);
+/* The same for a decided commit, whose tables must then get no more rows. Sets op.error. */
+bool commit_refuses_outdated(struct commit *commit);
+
 /* ---- commit_renamed.c ---- */
 
 /* True if parts that the table's ALTERs have missed read rightly in its definition `now`. */
@@ -265,14 +277,6 @@ void commit_ask_retired(struct op *op, const struct chxa_target *target, struct 
                         commit_retired_cb *done);
 /* Gives up the current table, which is retired. */
 void commit_retire_table(struct commit *commit);
-
-op_step_run commit_views;
-/* True if the step "views" is due. */
-bool commit_must_check_views(const struct commit *commit);
-/* True if a new or altered view stands in the way. commit->views.error then says so. */
-bool commit_misses_view(const struct commit *commit);
-/* The same for a decided commit, whose tables must then get no more rows. Sets op.error. */
-bool commit_views_refuse(struct commit *commit);
 
 /* ---- commit_branches.c ---- */
 

@@ -19,6 +19,7 @@
  *
  * It deletes staged parts only while the transaction is Initialized, so none that were promised.
  */
+#include "op/commit/changed/changed_columns.h"
 #include "op/commit/commit.h"
 #include "op/commit/commit_state.h"
 #include "op/commit/compact.h"
@@ -77,14 +78,17 @@ struct prepare {
     bool noted; /* the record and its writes are saved beside the staged rows */
 };
 
-static op_step_run prepare_drain, prepare_keep, prepare_branches, prepare_check, prepare_compact,
-    prepare_try, prepare_limits, prepare_recount, prepare_sync, prepare_copy, prepare_record;
+static op_step_run prepare_drain, prepare_keep, prepare_branches, prepare_columns, prepare_check,
+    prepare_compact, prepare_try, prepare_limits, prepare_recount, prepare_sync, prepare_copy,
+    prepare_record;
 
 static const struct op_step prepare_steps[] = {
     /* refuse new writes, end batches, wait (bounded) for the rest */
     {"drain", prepare_drain, STEP_LEADS, FOR_ALL},
     /* drop writes that do not count; a root asks its branches */
     {"keep", prepare_keep, STEP_SENDS, FOR_SHARDS},
+    /* look for columns that only seem to be the staged ones */
+    {"columns", prepare_columns, STEP_READS | STEP_CACHED, FOR_ALL},
     /* per target: check that schema and views fit the staged rows */
     {"check", prepare_check, STEP_READS | STEP_CACHED, FOR_ALL},
     /* per target: merge the parts of each partition; back to check */
@@ -190,7 +194,7 @@ static void start_targets(struct prepare *prepare)
     prepare->fresh = table_cache_now(op->coord->tables);
     prepare->targets = txn_targets(op->txn, &prepare->n_targets);
     find_merge(prepare);
-    op_goto(op, prepare->n_targets ? prepare_check : prepare_record);
+    op_goto(op, prepare->n_targets ? prepare_columns : prepare_record);
 }
 
 static void drained(struct prepare *prepare)
@@ -268,6 +272,21 @@ static void prepare_keep(struct op *op)
     }
     op_blocking(op, keep_work, kept);
     op_sent(op);
+}
+
+static void columns_known(struct op *op, int code, struct error *error)
+{
+    if (code == 0) {
+        op_next(op);
+        return;
+    }
+    error_move(&op->error, error);
+    prepare_failed(op, code);
+}
+
+static void prepare_columns(struct op *op)
+{
+    changed_columns_find(op, &(struct changed_views){0}, columns_known);
 }
 
 static void target_done(struct prepare *prepare)

@@ -34,6 +34,7 @@
  * commit runs on it then, so the dry run is its exclusive operation.
  */
 #include "op/commit/carrier.h"
+#include "op/commit/changed/changed_columns.h"
 #include "op/commit/commit.h"
 #include "op/commit/commit_private.h"
 #include "op/commit/quorum.h"
@@ -92,6 +93,7 @@ struct convert {
     struct error failure; /* if set: undo, then report it */
     bool tries;           /* dry run: always undo */
     bool is_lossless;     /* the commit has started it */
+    bool is_outdated;     /* see commit_outdated.c */
     bool saw_drops;       /* ClickHouse lists the DROP of each column that `now` lacks */
     bool leaves_out;      /* one of the tables lacks a column */
     bool frees_removal;   /* an altered table gets no parts, but is to lose rows */
@@ -99,8 +101,8 @@ struct convert {
 };
 
 static op_step_run convert_hold, convert_branches, convert_clean, convert_forget, convert_begin,
-    convert_views, convert_target, convert_look, convert_drops, convert_create, convert_count,
-    convert_write, convert_drop, convert_prepare, convert_record, convert_undo;
+    convert_views, convert_columns, convert_target, convert_look, convert_drops, convert_create,
+    convert_count, convert_write, convert_drop, convert_prepare, convert_record, convert_undo;
 
 static const struct op_step convert_steps[] = {
     /* wait until the commit sleeps, with its parts staged */
@@ -115,6 +117,8 @@ static const struct op_step convert_steps[] = {
     {"begin", convert_begin, STEP_LEADS, FOR_ALL},
     /* look for new and altered views, and list the tables */
     {"views", convert_views, STEP_READS | STEP_CACHED, FOR_ALL},
+    /* look for columns that only seem to be the staged ones */
+    {"columns", convert_columns, STEP_READS | STEP_CACHED, FOR_ALL},
     /* find the next table that its parts do not fit, or "prepare" */
     {"target", convert_target, STEP_READS, FOR_ALL},
     /* find its staged parts */
@@ -312,7 +316,7 @@ static void convert_begin(struct op *op)
     free(meta);
 }
 
-/* ---- views ---- */
+/* ---- views, columns ---- */
 
 /* Replaces the targets by that of each entry. Only a table's first entry is sure to have its schema. */
 static void list_entries(struct convert *convert)
@@ -345,6 +349,21 @@ static void views_known(struct op *op, int code)
 static void convert_views(struct op *op)
 {
     changed_views_find(op, &((struct convert *)op)->views, views_known);
+}
+
+static void columns_known(struct op *op, int code, struct error *error)
+{
+    struct convert *convert = (struct convert *)op;
+    convert->is_outdated = code || convert->views.error.code;
+    if (code && (code != CHXA_E_SCHEMA_CHANGED || convert->is_lossless))
+        convert_failed(convert, "%s", error_message(error));
+    else
+        op_next(op);
+}
+
+static void convert_columns(struct op *op)
+{
+    changed_columns_find(op, &((struct convert *)op)->views, columns_known);
 }
 
 /* Returns the current entry if a replay gives it this role, or NULL. */
@@ -435,7 +454,7 @@ static void target_loaded(void *arg, int code, struct error *error, struct ch_ta
         return;
     }
     struct error why = {0};
-    if (!convert->is_lossless && !convert->views.error.code &&
+    if (!convert->is_lossless && !convert->is_outdated &&
         txn_check_schema(op->txn, target, table, &why) == 0) {
         convert->at++; /* its parts can be attached as they are */
         op_goto(op, convert_target);
@@ -483,7 +502,7 @@ static void convert_target(struct op *op)
         }
         table_cache_load(op->coord->tables, &op->coord->caps, TABLE_ANEW, target->database,
                          target->table, target->schema, target_loaded, convert);
-    } else if (convert->n_numbers == 0 && !convert->frees_removal && !convert->views.error.code &&
+    } else if (convert->n_numbers == 0 && !convert->frees_removal && !convert->is_outdated &&
                !is_for_branches(convert)) {
         convert_failed(convert, "the staged rows fit their tables: there is nothing to convert");
     } else {
@@ -621,12 +640,13 @@ static void drops_listed(void *arg, const struct ch_answer *answer)
     const char *column = member_at(gone, convert->saw_drops ? 0 : n);
     char *doubt = convert->is_lossless ? doubt_drops(convert, answer->rows) : NULL;
     if (doubt)
-        convert_failed(convert,
-                       "the column %s may have been renamed, or copied into another one: %s. If it "
-                       "was copied, add %s again, and after the commit repeat the backfill only "
-                       "for this transaction's rows: all others have lost their %s. If it "
-                       "was only dropped, use chxa resolve --convert",
-                       column, doubt, column, column);
+        convert_failed(
+            convert,
+            "the column %s may have been renamed, or copied into another one: %s. If it "
+            "was copied, add %s again and convert, and after the commit repeat the backfill only "
+            "for this transaction's rows: all others have lost their %s. If it "
+            "was only dropped, use chxa resolve --convert",
+            column, doubt, column, column);
     else
         op_next(&convert->op);
     free(doubt);

@@ -10,9 +10,9 @@
  *   TTL changed                     the part keeps the old date: rows expire too early, or never
  *   index dropped or changed        a SELECT that uses an index of that name skips rows
  *   projection dropped              the other replica cannot fetch the part, and both lose it
- * A column that was dropped and re-added with the same type keeps the written values, as after an
- * INSERT. Two columns that swapped names look unchanged, so we also check the server's list of
- * ALTERs. (18.16 cannot rename columns.)
+ * Two columns that swapped names look unchanged, so we also check the server's list of ALTERs. (18.16
+ * cannot rename columns.) op/commit/changed/changed_columns.h finds those that the list has forgotten,
+ * and a column that was dropped and added again.
  */
 #include "tables/schema/table_schema_private.h"
 

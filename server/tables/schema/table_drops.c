@@ -126,14 +126,19 @@ static bool has_forgotten_none(const json_t *rows, uint64_t limit)
     return limit == 0 || n < limit;
 }
 
+static bool may_lack_mutation(const json_t *rows, const struct ch_table *now)
+{
+    return now->replicated ? !has_no_gap(rows)
+                           : !has_forgotten_none(rows, setting_of(now, KEPT, rows, SERVER_KEPT));
+}
+
 char *table_drops_doubt(const json_t *rows, const char *staged, const struct ch_table *now)
 {
     if (has_update(rows))
         return mem_strdup("the table has had an UPDATE, or another backfill");
     if (setting_of(now, LIGHT, rows, SERVER_LIGHT))
         return mem_strdup("the table allows lightweight UPDATEs, which ClickHouse does not list");
-    if (now->replicated ? !has_no_gap(rows)
-                        : !has_forgotten_none(rows, setting_of(now, KEPT, rows, SERVER_KEPT)))
+    if (may_lack_mutation(rows, now))
         return mem_strdup("system.mutations may lack a mutation that was killed or forgotten");
     json_t *before = json_loads(staged, 0, NULL);
     json_t *after = json_loads(now->schema, 0, NULL);
@@ -141,4 +146,23 @@ char *table_drops_doubt(const json_t *rows, const char *staged, const struct ch_
     json_decref(before);
     json_decref(after);
     return doubt;
+}
+
+char *table_drops_replaced(const json_t *rows, const char *staged, const struct ch_table *now)
+{
+    json_t *before = json_loads(staged, 0, NULL);
+    json_t *columns = json_object_get(before, "columns");
+    const json_t *column = NULL;
+    const char *name = NULL;
+    char *why = NULL;
+    json_object_foreach (columns, name, column)
+        for (size_t i = 0; why == NULL && i < ch_row_count(rows); i++)
+            if (table_renames_is_drop(command_at(rows, i), name) && find_column(columns, name))
+                why = mem_printf("the column %s was dropped and added again", name);
+    json_decref(before);
+    /* ClickHouse never forgets its last mutation, so an empty list is complete. */
+    if (why == NULL && ch_row_count(rows) && may_lack_mutation(rows, now))
+        why = mem_strdup("system.mutations may lack a mutation that was killed or forgotten, so "
+                         "columns may have swapped their names, or were dropped and added again");
+    return why;
 }

@@ -30,4 +30,8 @@ bool table_drops_lists(const json_t *rows, const char *column);
  * must list a DROP. staged: the schema of the rows, as table_schema_merge gives it. */
 char *table_drops_doubt(const json_t *rows, const char *staged, const struct ch_table *now);
 
+/* For a table that has a column of each staged name: returns why one of them may be another column
+ * (malloc'd), or NULL. */
+char *table_drops_replaced(const json_t *rows, const char *staged, const struct ch_table *now);
+
 #endif

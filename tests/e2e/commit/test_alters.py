@@ -44,6 +44,7 @@ def new(*statements, **options):
 
 STOP = "SYSTEM STOP MERGES {}"
 DROP_ADD = ("DROP COLUMN b", "ADD COLUMN b UInt32 AFTER a")
+ADDED_AGAIN = "b was dropped and added again"
 ALTERS = {
     "rename": new("RENAME COLUMN b TO x", reason="b was renamed to x", columns="a x c"),
     "rename, unfinished": new(STOP, "RENAME COLUMN b TO x", reason="b was renamed to x", columns="a x c", waits=True),
@@ -51,8 +52,8 @@ ALTERS = {
         "RENAME COLUMN b TO x", "RENAME COLUMN c TO b", "RENAME COLUMN x TO c", reason="b was renamed to c"
     ),
     "drop": Alter("DROP COLUMN b", reason="column b is gone", columns="a c"),
-    "drop and add": Alter(*DROP_ADD),
-    "drop and add, unfinished": Alter(STOP, *DROP_ADD, waits=True),
+    "drop and add": new(*DROP_ADD, reason=ADDED_AGAIN, converts=True),
+    "drop and add, unfinished": new(STOP, *DROP_ADD, reason=ADDED_AGAIN, converts=True, waits=True),
     "drop and add another type": Alter("DROP COLUMN b", "ADD COLUMN b String AFTER a", reason="b was UInt32 and is String"),
     "clear": Alter("CLEAR COLUMN b IN PARTITION tuple()"),
     "clear, unfinished": new(STOP, "CLEAR COLUMN b", waits=True),

@@ -111,8 +111,8 @@ def test_clickhouses_clients_get_an_error(engine, start_native, way):  # noqa: F
 
 @pytest.mark.versions
 @pytest.mark.both_pairs
-def test_a_swap_that_has_left_the_history_loses_no_value(engine, client, xid):
-    """The row is then stored by the names of its columns, as by an INSERT after the renames."""
+def test_a_swap_that_has_left_the_history_blocks(engine, client, xid):
+    """An operator's conversion then stores the row by the names of its columns."""
     settings = "finished_mutations_to_keep = 1, cleanup_delay_period = 1, max_cleanup_delay_period = 1"
     table = engine.make("swapped", "k UInt64, a UInt8, b UInt8", f"ENGINE = MergeTree ORDER BY k SETTINGS {settings}")
     client.prepared(xid, f"INSERT INTO {table} (k, a, b) FORMAT TSV", b"1\t2\t3\n")
@@ -120,5 +120,7 @@ def test_a_swap_that_has_left_the_history_loses_no_value(engine, client, xid):
         engine.query(f"ALTER TABLE {table} RENAME COLUMN {old} TO {new}")
     engine.query(f"ALTER TABLE {table} DELETE WHERE k = 0 SETTINGS mutations_sync = 1")
     until(lambda: engine.value(f"SELECT count() FROM system.mutations WHERE database = '{engine.database}'") == "1")
-    client.commit(xid).ok()
+    assert "may have swapped their names" in client.commit(xid).fails("BLOCKED").error["message"]
+    assert engine.count(table) == 0
+    client.request("POST", client.path(xid, "resolve"), b'{"action": "convert"}').ok()
     assert engine.rows(f"SELECT k, a, b FROM {table}") == [["1", "2", "3"]]

@@ -53,7 +53,7 @@ def assert_waits(engine, client, xid, table):
     assert all(words in error["message"] for words in ("add cents again", "only for this transaction", "--convert"))
     assert (client.get(xid)["state"], engine.count(table)) == ("Prepared", 1)
     run(engine, table, f"{ALTER} ADD COLUMN cents Int64")
-    until(lambda: client.commit(xid).status == 200)
+    client.request("POST", client.path(xid, "resolve"), b'{"action": "convert"}').ok()
     run(engine, table, f"{ALTER} UPDATE amount = cents * 2 WHERE cents != 0", DROP)
     assert engine.rows(f"SELECT id, amount FROM {table} ORDER BY id") == [["1", "2500"], ["2", "2500"]]
 

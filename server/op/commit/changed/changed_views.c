@@ -4,6 +4,7 @@
  */
 #include "op/commit/changed/changed_views.h"
 
+#include "base/fault.h"
 #include "base/mem.h"
 #include "op/txn/txn_writes.h"
 #include "proto/member.h"
@@ -22,6 +23,7 @@ struct search {
     struct op *op;
     struct changed_views *views;
     changed_views_cb *done;
+    char *fault_step; /* the calling step, for fault injection */
     char *server_path;
     struct buf scratch; /* the name of the scratch database's folder */
     const struct chxa_target **sources;
@@ -273,7 +275,9 @@ static void look(uv_work_t *work)
 static void looked(uv_work_t *work, int status)
 {
     (void)status; /* without the files, ClickHouse is asked */
+    fault_step_resume(((struct search *)work)->fault_step);
     ask_next((struct search *)work);
+    fault_step(NULL, NULL);
 }
 
 void changed_views_find(struct op *op, struct changed_views *views, changed_views_cb *done)
@@ -285,6 +289,7 @@ void changed_views_find(struct op *op, struct changed_views *views, changed_view
     *search = (struct search){.op = op,
                               .views = views,
                               .done = done,
+                              .fault_step = fault_step_take(),
                               .server_path = mem_strdup(op->coord->caps.roots[0]),
                               .sources = txn_targets(op->txn, &n_targets),
                               .files = mem_made(json_object())};

@@ -72,7 +72,7 @@ static bool may_convert(const struct commit *commit)
            !commit->obey && commit->trouble.code == 0 && record->state != CHXA_INITIALIZED &&
            record->converted_to == NULL && !(record->copy_of && commit->checks) &&
            commit_can_convert(txn) && !store_restored_reason(txn) &&
-           (commit->views.can_replay || !commit_misses_view(commit));
+           !(commit_is_outdated(commit) && commit->needs_operator);
 }
 
 /* Returns the schemas of the tables and the stamps of changed views, malloc'd. NULL if a table has another trouble than a lossless
@@ -158,7 +158,7 @@ int commit_check_removal(struct commit *commit)
 {
     const struct txn *txn = commit->op.txn;
     const struct commit_table *table = commit_table(commit);
-    if (commit_views_refuse(commit))
+    if (commit_refuses_outdated(commit))
         return commit->op.error.code;
     bool only_removes = commit_is_decided(commit);
     for (size_t i = 0; i < table->n_parts; i++)

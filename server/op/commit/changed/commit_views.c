@@ -1,9 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What a commit does about materialized views that have changed since the prepare.
- *
- * Each attempt begins with the step "views", which looks for new and altered ones (changed_views.h). If
- * there is one, the commit attaches nothing more, and converts or blocks as after an ALTER of its tables.
+ * A part of the commit step "check": materialized views that were dropped since the prepare.
  *
  * A table is *retired* if only views have staged rows for it, and it was dropped together with them.
  * Its rows then go with it, as they would have after a direct INSERT. The outcome has no heuristic, and
@@ -22,8 +19,6 @@
 #include "base/mem.h"
 #include "ch/ch_ask.h"
 #include "op/commit/commit.h"
-#include "op/commit/commit_state.h"
-#include "op/copies/copies.h"
 #include "op/txn/txn_writes.h"
 #include "proto/member.h"
 #include "sql/sql.h"
@@ -245,48 +240,4 @@ void commit_retire_table(struct commit *commit)
                    "A new view of that name does not get them",
                    table->target->database, table->target->table, views ? views : ""));
     free(views);
-}
-
-/* ---- new and altered views ---- */
-
-/* An operator who discards or converts has accepted the rows that are staged. */
-static bool heeds_views(const struct commit *commit)
-{
-    const struct txn *txn = commit->op.txn;
-    return !commit->obey && !txn->record.converted_to && !txn->record.placed &&
-           !txn->record.discarding && !txn->commit->decide_anyway && !copy_is_spent(txn);
-}
-
-bool commit_must_check_views(const struct commit *commit)
-{
-    return !commit->knows_views && heeds_views(commit);
-}
-
-bool commit_misses_view(const struct commit *commit)
-{
-    return commit->views.error.code && heeds_views(commit);
-}
-
-bool commit_views_refuse(struct commit *commit)
-{
-    bool refuses = commit_is_decided(commit) && commit_misses_view(commit);
-    if (refuses)
-        error_copy(&commit->op.error, &commit->views.error);
-    return refuses;
-}
-
-/* Any other failure blocks the commit like a changed view. */
-static void views_known(struct op *op, int code)
-{
-    struct commit *commit = (struct commit *)op;
-    commit->knows_views = code != CHXA_E_CLICKHOUSE_UNAVAILABLE;
-    if (commit->knows_views)
-        op_goto(op, commit_check);
-    else
-        commit_wait_for_clickhouse(commit, &commit->views.error);
-}
-
-void commit_views(struct op *op)
-{
-    changed_views_find(op, &((struct commit *)op)->views, views_known);
 }
