@@ -31,5 +31,5 @@ def test_the_server():
     text = subprocess.check_output([servers.BUILD / "chxad", "--help"], text=True)
     setting = re.compile(r"^  --(\w+)$", re.M)
     assert sorted(setting.findall(text)) == listed("server/base/config.def", r"^CONFIG_\w+\((\w+),")
-    assert len(setting.findall(text.split("\nThe node\n")[0])) == 10
+    assert len(setting.findall(text.split("\nThe node\n")[0])) == 9
     assert width(text) <= 100 and "share/doc/chxa" in text
