@@ -283,8 +283,11 @@ int write_request_take_session(struct write_request *in, struct error *error)
     in->params.database = in->taken.database;
     in->params.settings = in->taken.settings.items;
     in->params.n_settings = in->taken.settings.n;
-    in->params.own = (struct coord_own){
-        .params = in->taken.own.items, .n_params = in->taken.own.n, .reads = in->taken.reads};
+    in->params.own = (struct coord_own){.params = in->taken.own.items,
+                                        .n_params = in->taken.own.n,
+                                        .reads = in->taken.reads,
+                                        .temporary = in->call->session.tables,
+                                        .n_temporary = in->call->session.n_tables};
     return code;
 }
 

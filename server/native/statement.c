@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "base/metrics.h"
 #include "sql/insert_head.h"
+#include "sql/job/read_text.h"
 #include "sql/job/temporary.h"
 
 #include <stdlib.h>
@@ -94,7 +95,7 @@ static void fail_bound(struct native_statement *statement, const struct error *e
 
 void statement_fail(struct native_statement *statement, const struct error *error)
 {
-    if (statement->turn.is_bound) {
+    if (statement->turn.is_bound && !statement->is_read) {
         fail_bound(statement, error);
         return;
     }
@@ -189,6 +190,50 @@ static bool may_pass(struct native_statement *statement, struct error *error)
     return false;
 }
 
+/* ---- a read within a transaction ---- */
+
+static void read_checked(void *arg, int code, struct error *error)
+{
+    struct native_statement *statement = arg;
+    if (code || statement->abort.code) {
+        metrics_error(code ? code : statement->abort.code);
+        statement_fail(statement, code ? error : &statement->abort);
+        return;
+    }
+    pass_on(statement);
+    leave(statement);
+}
+
+static const char *may_miss(struct native_statement *statement, const char *text)
+{
+    return sql_read_may_miss(&statement->turn, statement->caller, &statement->options.own, text);
+}
+
+static void read_looked(struct native_statement *statement)
+{
+    char *text = wire_copy(statement->query.sql);
+    const char *xid = may_miss(statement, text);
+    if (xid)
+        temporary_check_read(statement, text, xid, read_checked);
+    else
+        read_checked(statement, 0, NULL);
+    free(text);
+}
+
+/* Returns true, and passes the statement on or refuses it later, if it may read what its transaction
+ * has changed. */
+static bool checks_read(struct native_statement *statement)
+{
+    if (!statement->turn.is_bound && statement->options.own.txn == NULL)
+        return false;
+    char *text = wire_copy(statement->query.sql);
+    statement->is_read = may_miss(statement, text) != NULL;
+    free(text);
+    if (statement->is_read)
+        look_start(statement, read_looked);
+    return statement->is_read;
+}
+
 /* ---- by the rules ---- */
 
 static void ruled(void *arg, const struct sql_reply *reply)
@@ -258,7 +303,12 @@ static struct native_statement *statement_new(struct connection *connection,
     wire_put_bytes(&statement->packet, packet);
     struct wire wire = wire_over(statement->packet.data, packet.len, packet.len);
     client_packet_read(&wire, connection->revision, &statement->query);
+    struct wire_text sql = statement->query.sql;
+    const char *reads_committed = read_text_take_option(
+        statement->packet.data + (sql.data - statement->packet.data), sql.len);
     native_options_read(&statement->query, &statement->options, error);
+    if (reads_committed)
+        mem_replace(&statement->options.own.committed_reads, reads_committed);
     const struct buf *settings = &statement->options.settings;
     statement->query.settings = (struct wire_text){buf_str(settings), settings->len};
     const struct access_caller *first = connection->caller;
@@ -372,6 +422,8 @@ struct native_statement *statement_start(struct connection *connection, struct w
         runs = false;
     else
         insert_start(statement);
+    if (passes && checks_read(statement))
+        return statement;
     if (passes)
         pass_on(statement);
     else if (!runs)

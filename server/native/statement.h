@@ -69,8 +69,9 @@ struct native_statement {
     enum txn_verb verb;   /* if it begins or ends a transaction; else VERB_UNDECIDED */
     struct error abort;   /* why it must end early */
     struct error failure; /* the answer, once it is known to be an error */
-    bool is_lost;         /* see connection_resume */
-    uint64_t alive_ms;    /* when the waiting client gets the next sign of life; 0: it takes none */
+    bool is_read;      /* it waits to be passed on, and its failure leaves the transaction open */
+    bool is_lost;      /* see connection_resume */
+    uint64_t alive_ms; /* when the waiting client gets the next sign of life; 0: it takes none */
     struct exchange exchange;
     /* an INSERT */
     enum {
@@ -125,6 +126,9 @@ int insert_refuse_bare(const struct native_statement *statement, struct error *e
 
 /* Returns true, and runs or refuses the statement, if it is about a temporary table. */
 bool temporary_start(struct native_statement *statement);
+/* Checks that a read misses nothing of that transaction, once statement->session is known. */
+void temporary_check_read(struct native_statement *statement, const char *text, const char *xid,
+                          access_cb *done);
 /* Lets the write ask its connection, and its DELETE read the temporary tables that its condition names.
  * parameters: the statement's query parameters, as in a URL. */
 void temporary_lend(struct native_statement *statement, struct ch_params *parameters,

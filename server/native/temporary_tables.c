@@ -85,6 +85,22 @@ bool temporary_start(struct native_statement *statement)
     return true;
 }
 
+/* ---- a read, which may mean one ---- */
+
+void temporary_check_read(struct native_statement *statement, const char *text, const char *xid,
+                          access_cb *done)
+{
+    const struct sql_write read = {
+        .text = text,
+        .session = &statement->session,
+        .database = statement->session.database,
+        .xid = xid,
+        .ask = ask,
+        .ask_arg = statement,
+    };
+    sql_read_check(statement->connection->port->node.coord, &read, done, statement);
+}
+
 /* ---- a DELETE that reads one ---- */
 
 void temporary_lend(struct native_statement *statement, struct ch_params *parameters,
@@ -94,6 +110,8 @@ void temporary_lend(struct native_statement *statement, struct ch_params *parame
     const char *database = statement->head.database;
     const char *text = statement->head.verb == HEAD_DELETE ? write->query : write->condition;
     write->own.ask = ask;
+    write->own.temporary = session->tables;
+    write->own.n_temporary = session->n_tables;
     if (text == NULL || session->n_tables == 0)
         return;
     struct query_tables tables = {0};

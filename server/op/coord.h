@@ -375,6 +375,8 @@ struct coord_own {
     const struct coord_filler *filler; /* static; NULL: the node sends the statement, over HTTP */
     coord_ask *ask;                    /* for the filler's connection; or NULL */
     bool has_tables; /* a DELETE's subquery must run there, because of its temporary tables */
+    char *const *temporary; /* the names of its session's temporary tables */
+    size_t n_temporary;
 };
 
 /* What a write says about its table's views. */

@@ -55,7 +55,7 @@ static bool is_number(const char *word)
     return word[strspn(word, DIGITS)] == '\0';
 }
 
-static bool is_function(const char *word)
+bool values_guard_knows(const char *word)
 {
     return chxa_has_word(types, word, strncasecmp) || chxa_has_word(others, word, strncasecmp) ||
            (strncmp(word, "to", 2) == 0 && chxa_has_word(types, word + 2, strncmp));
@@ -70,8 +70,8 @@ static bool end_word(struct values_guard *guard, struct buf *out)
     if (is_number(word) || chxa_has_word(constants, word, strncasecmp))
         guard->last = VALUES_LAST_CONSTANT;
     else if (guard->last == VALUES_LAST_BRACE)
-        guard->last = is_function(word) ? VALUES_LAST_OTHER : VALUES_LAST_PARAMETER;
-    else if (is_function(word))
+        guard->last = values_guard_knows(word) ? VALUES_LAST_OTHER : VALUES_LAST_PARAMETER;
+    else if (values_guard_knows(word))
         guard->last = VALUES_LAST_OTHER;
     else
         return false;

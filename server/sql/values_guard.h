@@ -63,6 +63,8 @@ bool values_guard_put(struct values_guard *guard, const char *data, size_t len, 
 /* Appends what was held back, after the rows have ended. False: the text is refused. */
 bool values_guard_end(struct values_guard *guard, struct buf *out);
 
+/* True for a type or a function that may pass. */
+bool values_guard_knows(const char *word);
 /* Appends the words that may pass, with spaces between them. */
 void values_guard_put_words(struct buf *out);
 

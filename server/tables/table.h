@@ -64,6 +64,7 @@ struct ch_caps {
     bool lacks_access_control;    /* it has no grants, roles or row policies */
     bool lacks_get_setting;       /* the function getSetting */
     bool lacks_query_parameters;  /* {name:Type} */
+    bool lacks_sql_functions;     /* CREATE FUNCTION */
     bool lacks_insert_settings;   /* a SETTINGS clause between an INSERT's table and its SELECT */
     bool ignores_database_header; /* X-ClickHouse-Database */
     bool drops_any_as_temporary;  /* DROP TEMPORARY TABLE also finds a lasting table */

@@ -349,6 +349,7 @@ static void read_old_habits(struct ch_caps *caps)
     caps->lacks_access_control = caps->sees_all_tables = true;
     caps->lacks_get_setting = true;
     caps->lacks_query_parameters = true;
+    caps->lacks_sql_functions = true;
     caps->lacks_insert_settings = true;
     caps->ignores_database_header = true;
     caps->drops_any_as_temporary = true;

@@ -20,6 +20,7 @@
 #include "sql/table_engine.h"
 #include "sql/table_text.h"
 #include "sql/view_text.h"
+#include "sql/walk.h"
 #include "tables/table_file.h"
 #include "views/clock_keys.h"
 #include "views/view_swaps.h"
@@ -333,16 +334,26 @@ static void add_alias_lookups(struct graph_load *load, struct view *view)
     buf_clear(&text);
 }
 
-/* True if a rule or a constraint of the table needs a grant. */
+/* True if the text needs a grant, or has a subquery or a table behind IN. */
+static bool looks_up(const char *text)
+{
+    struct walk walk = walk_of(text);
+    while (walk_next(&walk))
+        if (walk_is_at(&walk, "SELECT") || (walk.place == PLACE_IN && walk_is_before(&walk, ".")))
+            return true;
+    return view_calls_need_grant(text);
+}
+
+/* True if a rule or a constraint of the table reads something. */
 static bool has_lookups(const struct ch_table *table)
 {
     const char *list = table->structure ? table->structure : table->column_list, *name;
     if (list)
-        return view_calls_need_grant(list);
+        return looks_up(list);
     json_t *schema = json_loads(table->schema, 0, NULL), *column;
     bool has = false;
     json_object_foreach (json_object_get(schema, "columns"), name, column)
-        has = has || view_calls_need_grant(member_at(column, 2)); /* of [type, stored, rule] */
+        has = has || looks_up(member_at(column, 2)); /* of [type, stored, rule] */
     json_decref(schema);
     return has;
 }
@@ -376,20 +387,21 @@ static void add_lookups(struct graph_load *load, size_t table)
     struct view_graph *graph = load->graph;
     const char *create =
         find_or_want(load, graph->tables[table].database, graph->tables[table].table);
-    char *list = view_calls_need_grant(create) ? table_engine_columns_of(create) : NULL;
+    char *list = looks_up(create) ? table_engine_columns_of(create) : NULL;
     const char *end = list ? list + strlen(list) : NULL, *next;
     for (const char *at = list; at && at < end && (next = table_text_element(at, end));
          at = next + 1) {
         char *rule = mem_strndup(at, (size_t)(next - at));
         struct insert_lexer lexer = {.text = rule, .len = strlen(rule)};
         struct token first = insert_lexer_next(&lexer);
-        char *name = view_calls_need_grant(rule) ? token_name(&lexer, &first) : NULL;
+        char *name = looks_up(rule) ? token_name(&lexer, &first) : NULL;
         if (name && !is_idle_alias(list, at, next, name)) {
             graph->lookups = mem_grow(graph->lookups, graph->n_lookups, sizeof *graph->lookups);
             graph->lookups[graph->n_lookups++] = (struct lookup){
                 .table = table,
                 .name = mem_strdup(name),
                 .rule = mem_strdup(rule),
+                .needs_grant = view_calls_need_grant(rule),
                 .is_column = !has_kind(at, next, "CONSTRAINT"),
                 .is_default = has_kind(at, next, "DEFAULT"),
                 .reads = find_reads(load, rule, NULL, NULL),

@@ -34,12 +34,13 @@ struct view {
     bool is_alias;  /* it is made up, and stands for an Alias */
 };
 
-/* A column's rule, or a constraint, that needs a grant, as one with dictGet does. */
+/* A column's rule, or a constraint, that reads something: it has dictGet, say, or a subquery. */
 struct lookup {
     size_t table; /* index into graph->tables */
     char *name, *rule;
-    bool is_column;  /* and no constraint */
-    bool is_default; /* it runs only for rows that lack the column */
+    bool needs_grant; /* for a function that it calls */
+    bool is_column;   /* and no constraint */
+    bool is_default;  /* it runs only for rows that lack the column */
     struct view_reads reads;
 };
 

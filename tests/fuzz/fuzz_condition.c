@@ -70,8 +70,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     } else {
         assert(!is_proven(text));
     }
-    if (text_names_table((const char *)data, size, "d", "t", false))
-        assert(text_names_table((const char *)data, size, "d", "t", true));
     check_kept(data, size);
     free(condition_of_command(text));
     error_clear(&error);

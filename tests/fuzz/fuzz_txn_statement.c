@@ -2,9 +2,11 @@
  *
  * Fuzz target of the statements of a session. The input is a request's text.
  */
+#include "base/mem.h"
 #include "fuzz/target.h"
 #include "sql/insert_head.h"
 #include "sql/job/query_tables.h"
+#include "sql/job/read_text.h"
 #include "sql/txn_statement.h"
 
 #define CUTS 16U
@@ -41,9 +43,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct query_tables tables = {0};
     query_tables_add(&tables, text, size, any_name, NULL);
     query_tables_clear(&tables);
-    struct buf filled = {0};
-    query_tables_fill_in(text, size, any_name, NULL, &filled);
-    buf_clear(&filled);
+    char *blanked = mem_alloc(size + 1);
+    memcpy(blanked, text, size);
+    read_text_take_option(blanked, size);
+    read_text_takes_rows(blanked, size);
+    free(blanked);
     /* The start of a text neither passes nor controls. Only a heredoc's end can undo an INSERT. */
     for (size_t len = 0; size < STATEMENT_BYTES_MAX && len <= size; len += size / CUTS + 1) {
         enum txn_verb early = verb_of(text, len, false);

@@ -12,6 +12,7 @@
 #include "http/reply.h"
 #include "sql/insert_head.h"
 #include "sql/setting.h"
+#include "sql/sql.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -145,10 +146,18 @@ static void client_gone(struct http_request *request, void *arg)
         ch_request_cancel(proxy->forwarded); /* ClickHouse sees it and may stop the query */
 }
 
-/* Returns the path and query string for ClickHouse (malloc'd): without the chxa_ parameters, and
- * with this value of readonly, unless it is NULL. */
-static char *make_target(const struct http_head *head, const char *readonly, bool drops_implicit)
+/* True if ClickHouse gets the decoded body, because we have changed its statement. */
+static bool replaces_body(const struct proxy *proxy)
 {
+    return proxy->is_rewritten && proxy->raw.len;
+}
+
+/* Returns the path and query string for ClickHouse (malloc'd): without the chxa_ parameters, and
+ * with the proxy's changes, unless that is NULL. */
+static char *make_target(const struct http_head *head, const struct proxy *proxy)
+{
+    const char *readonly = proxy ? proxy->readonly : NULL;
+    bool drops_implicit = proxy && proxy->implicit_setting == IMPLICIT_DROPPED;
     const char *target = head->target;
     size_t path = strcspn(target, "?"), n = 0;
     struct buf out = {0};
@@ -159,9 +168,15 @@ static char *make_target(const struct http_head *head, const char *readonly, boo
         size_t len = strcspn(++pair, "&");
         const char *name = len ? head->params[n++].name : ""; /* decoded */
         if (strncmp(name, "chxa_", 5) != 0 && !(readonly && strcmp(name, "readonly") == 0) &&
-            !(drops_implicit && strcmp(name, INSERT_IMPLICIT) == 0)) {
+            !(drops_implicit && strcmp(name, INSERT_IMPLICIT) == 0) &&
+            !(proxy && replaces_body(proxy) && strcmp(name, "decompress") == 0)) {
             buf_puts(&out, out.len == path ? "?" : "&");
-            buf_append(&out, pair, len);
+            if (proxy && proxy->is_rewritten && proxy->body_at && strcmp(name, "query") == 0) {
+                buf_puts(&out, "query=");
+                sql_file_name(&out, proxy->text.data, proxy->body_at - 1); /* as in a URL */
+            } else {
+                buf_append(&out, pair, len);
+            }
         }
         pair += len;
     }
@@ -170,7 +185,7 @@ static char *make_target(const struct http_head *head, const char *readonly, boo
 
 bool proxy_is_ping(const struct http_request *request)
 {
-    char *target = make_target(http_request_head(request), NULL, false);
+    char *target = make_target(http_request_head(request), NULL);
     bool plain = strcmp(target, "/ping") == 0 || strcmp(target, "/") == 0;
     free(target);
     return plain && proxy_is_get(request) && http_request_body_bytes(request) == 0;
@@ -271,9 +286,10 @@ static void forward_now(void *arg)
     headers[n++] = (struct ch_param){FORWARDED_FOR, route};
     for (size_t i = 0; i < head->n_headers && n < HEADERS_MAX; i++)
         if (strncasecmp(head->headers[i].name, "X-Chxa-", 7) != 0 &&
-            strcasecmp(head->headers[i].name, FORWARDED_FOR) != 0)
+            strcasecmp(head->headers[i].name, FORWARDED_FOR) != 0 &&
+            !(replaces_body(proxy) && strcasecmp(head->headers[i].name, "Content-Encoding") == 0))
             headers[n++] = (struct ch_param){head->headers[i].name, head->headers[i].value};
-    char *target = make_target(head, proxy->readonly, proxy->implicit_setting == IMPLICIT_DROPPED);
+    char *target = make_target(head, proxy);
     struct ch_proxy_request to = {
         .method = head->method,
         .target = target,
@@ -281,6 +297,12 @@ static void forward_now(void *arg)
         .n_headers = n,
         .body_bytes = http_request_body_bytes(request),
     };
+    if (replaces_body(proxy)) {
+        buf_clear(&proxy->raw);
+        buf_append(&proxy->raw, proxy->text.data + proxy->body_at,
+                   proxy->text.len - proxy->body_at);
+        to.body_bytes = (int64_t)proxy->raw.len;
+    }
     http_request_on_gone(request, client_gone, proxy);
     proxy->forwarded = ch_proxy(proxy->api->clickhouse, &to, &handler, answer_end, proxy);
     free(target);
@@ -346,6 +368,8 @@ static void readonly_known(void *arg, const char *readonly)
 
 void proxy_forward(struct proxy *proxy)
 {
+    if (proxy_checks_read(proxy))
+        return;
     if (proxy->readonly == NULL && needs_readonly(proxy)) {
         proxy->readonly =
             caller_readonly(proxy->api->clickhouse, proxy->call->caller, readonly_known, proxy);

@@ -466,18 +466,6 @@ static void temporary_checked(void *arg, int code, struct error *error)
         proxy_forward(proxy);
 }
 
-/* Adds what a query of ours needs to see the same query parameters as the request. */
-static void add_session_params(const struct proxy *proxy, struct ch_params *params)
-{
-    const struct http_head *head = http_request_head(proxy->request);
-    for (size_t i = 0; i < head->n_params; i++) {
-        const char *name = head->params[i].name;
-        if (chxa_has_prefix(name, "param_") ||
-            chxa_has_word("session_id session_timeout quota_key role", name, strncmp))
-            ch_params_add(params, name, head->params[i].value);
-    }
-}
-
 /* Returns true, and takes the request, if its statement is about a temporary table. */
 static bool passes_as_temporary(struct proxy *proxy)
 {
@@ -497,7 +485,7 @@ static bool passes_as_temporary(struct proxy *proxy)
     if (write.database == NULL || !sql_write_is_temporary(&write) ||
         !write_params_keep_session(proxy->call))
         return false;
-    add_session_params(proxy, &params);
+    proxy_add_session_params(proxy, &params);
     sql_temporary_check(proxy->api->coord, &write, temporary_checked, proxy);
     ch_params_clear(&params);
     return true;

@@ -90,3 +90,14 @@ bool proxy_is_staged(const struct proxy *proxy)
 {
     return *proxy->xid || proxy->implicit || proxy->needs_txn || proxy->sql.is_bound;
 }
+
+void proxy_add_session_params(const struct proxy *proxy, struct ch_params *params)
+{
+    const struct http_head *head = http_request_head(proxy->request);
+    for (size_t i = 0; i < head->n_params; i++) {
+        const char *name = head->params[i].name;
+        if (chxa_has_prefix(name, "param_") ||
+            chxa_has_word("session_id session_timeout quota_key role", name, strncmp))
+            ch_params_add(params, name, head->params[i].value);
+    }
+}

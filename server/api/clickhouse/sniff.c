@@ -184,6 +184,8 @@ bool proxy_try_unbound(struct proxy *proxy, bool whole)
 /* Dispatches the statement by its verb. Returns false if it needs more text. */
 static bool try_statement(struct proxy *proxy, bool whole)
 {
+    if (whole)
+        proxy_take_read_option(proxy);
     enum txn_verb verb = proxy_read_verb(proxy, buf_str(&proxy->text), proxy->text.len, whole);
     if (verb == VERB_UNDECIDED)
         return false;

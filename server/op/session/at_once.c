@@ -1,15 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The rules for statements that take effect at once, although their client has a transaction in mind:
- * those on temporary tables, and those of a request that names or requires a transaction outside BEGIN … COMMIT. See session.h.
+ * reads, those on temporary tables, and those of a request that names or requires a transaction
+ * outside BEGIN … COMMIT. See session.h.
  */
 #include "op/session/session_state.h"
 
 #include "base/mem.h"
 #include "callers/session_apply.h"
+#include "op/write/batch.h"
 #include "op/write/job/as_caller.h"
 #include "op/write/job/missed_rows.h"
 #include "op/write/job/noted_reads.h"
+#include "sql/job/read_text.h"
 #include "sql/job/table_parameters.h"
 #include "sql/job/temporary.h"
 
@@ -28,19 +31,32 @@ static void refuse_loose(struct error *error)
               "TRUNCATE and DROP PARTITION. " AT_ONCE_ADVICE);
 }
 
-/* ---- temporary tables ---- */
+/* ---- what they read ---- */
 
-bool sql_write_is_temporary(const struct sql_write *write)
+#define TEMPORARY_ADVICE                                                                           \
+    "Keep the new rows in a temporary table too and read that, or commit first. To read the old "  \
+    "rows, send this statement before that change"
+#define READ_ADVICE                                                                                \
+    "The transaction stays open. To check its rows, prepare it and use an audit: see audit.md. "   \
+    "To read the committed rows, give the query SETTINGS chxa_committed_reads = 1, or send it "    \
+    "from outside of the transaction"
+
+static bool has_changes(const struct txn *txn)
 {
-    return write->head->verb >= HEAD_TEMPORARY ||
-           (session_has_target(write->session, write->head) &&
-            !options_remove_rows(write->options));
+    return txn && (txn->record.n_writes || batch_count(txn));
+}
+
+static bool reads_committed(const struct options *options)
+{
+    return options->committed_reads && strcmp(options->committed_reads, "1") == 0;
 }
 
 struct check {
     struct as_caller asked;
     const struct session *session;
     char *text, *database, *xid;
+    bool is_read;  /* and fills no temporary table */
+    bool has_rows; /* so the lexer may fail */
     json_t *names; /* see table_parameters.h */
     struct query_tables tables;
     bool may_miss; /* it may read the old rows */
@@ -65,13 +81,11 @@ static void checked(void *arg, int code, struct error *error, const struct misse
     struct check *check = arg;
     struct txn *txn = txn_find(check->asked.coord, check->xid);
     if (missed->table)
-        code =
-            error_set(error, CHXA_E_INVALID_QUERY,
-                      "the statement reads %s, and would miss what this transaction has changed "
-                      "there. Keep the new rows in a temporary table too and read that, or commit "
-                      "first. To read the old rows, send this statement before that change",
-                      missed->table);
-    if (code || txn == NULL ||
+        code = error_set(error, CHXA_E_INVALID_QUERY,
+                         "the statement reads %s, and would miss what this transaction has changed "
+                         "there. %s",
+                         missed->table, check->is_read ? READ_ADVICE : TEMPORARY_ADVICE);
+    if (code || txn == NULL || check->is_read ||
         noted_reads_add(txn, &check->tables, check->database, check_end, check))
         check_end(check, code, error);
 }
@@ -81,8 +95,15 @@ static void find_missed(struct check *check, struct error *error)
 {
     const struct txn *txn = txn_find(check->asked.coord, check->xid);
     const struct missed_question question = {&check->tables, check->database, NULL};
-    query_tables_add(&check->tables, check->text, strlen(check->text), table_parameters_find,
-                     check->names);
+    bool is_whole =
+        check->text && query_tables_add(&check->tables, check->text, strlen(check->text),
+                                        table_parameters_find, check->names);
+    if (!is_whole && !check->has_rows && !check->may_miss && error->code == 0)
+        error_set(
+            error, CHXA_E_INVALID_QUERY,
+            "chxad cannot tell whether the statement reads what this transaction has changed, "
+            "as with a nested comment or in a form. Send it as plain text, or with the "
+            "parameter chxa_committed_reads=1");
     for (size_t i = 0; i < check->session->n_tables; i++)
         json_object_del(check->tables.bare, check->session->tables[i]);
     if (error->code || txn == NULL || check->may_miss ||
@@ -102,12 +123,82 @@ static void names_told(void *arg, const struct ch_answer *answer)
     find_missed(check, &error);
 }
 
+static void check_start(struct coord *coord, const struct sql_write *write, access_cb *done,
+                        void *arg)
+{
+    struct check *check = mem_alloc(sizeof *check);
+    *check = (struct check){
+        .asked = {.coord = coord, .caller = write->caller},
+        .session = write->session,
+        .text = mem_strdup(write->text),
+        .database = mem_strdup(write->database),
+        .xid = mem_strdup(write->xid),
+        .is_read = write->head == NULL,
+        .may_miss = write->head &&
+                    (reads_committed(write->options) || !has_changes(txn_find(coord, write->xid))),
+        .has_rows = write->head && write->head->verb == HEAD_INSERT && !write->head->reads,
+        .done = done,
+        .arg = arg};
+    if (write->text)
+        table_parameters_add(&check->names, write->text, strlen(write->text));
+    if (!table_parameters_put_query(check->names, &check->asked.sql)) {
+        find_missed(check, &(struct error){0});
+    } else if (write->ask) {
+        as_caller_send_connection(&check->asked, write->ask, write->ask_arg, names_told, check);
+    } else {
+        ch_params_append(&check->asked.params, write->params);
+        as_caller_send(&check->asked, names_told, check);
+    }
+}
+
+/* ---- reads ---- */
+
+static const char *any_name(void *arg, const char *name)
+{
+    (void)arg, (void)name;
+    return "any";
+}
+
+static bool may_read_table(const char *text)
+{
+    if (!read_text_takes_rows(text, strlen(text)))
+        return false;
+    struct query_tables tables = {0};
+    bool may_read = !query_tables_add(&tables, text, strlen(text), any_name, NULL) ||
+                    !query_tables_are_none(&tables);
+    query_tables_clear(&tables);
+    return may_read;
+}
+
+const char *sql_read_may_miss(const struct sql_turn *turn, struct access_caller *caller,
+                              const struct options *options, const char *text)
+{
+    const struct txn *txn = turn->binding  ? binding_txn(turn->coord, turn->binding)
+                            : options->txn ? txn_find(turn->coord, options->txn)
+                                           : NULL;
+    bool may_miss = has_changes(txn) && txn_is_open(txn) && !reads_committed(options) &&
+                    access_owns(caller, txn->record.user) && (text == NULL || may_read_table(text));
+    return may_miss ? txn_xid(txn) : NULL;
+}
+
+void sql_read_check(struct coord *coord, const struct sql_write *read, access_cb *done, void *arg)
+{
+    check_start(coord, read, done, arg);
+}
+
+/* ---- temporary tables ---- */
+
+bool sql_write_is_temporary(const struct sql_write *write)
+{
+    return write->head->verb >= HEAD_TEMPORARY ||
+           (session_has_target(write->session, write->head) &&
+            !options_remove_rows(write->options));
+}
+
 void sql_temporary_check(struct coord *coord, const struct sql_write *write, access_cb *done,
                          void *arg)
 {
     const struct txn *txn = txn_find(coord, write->xid);
-    const char *option = write->options->committed_reads;
-    bool may_miss = coord->config->committed_reads || (option && strcmp(option, "1") == 0);
     struct error error = {0};
     bool is_lasting = !session_has_target(write->session, write->head) &&
                       (write->head->verb == HEAD_DDL || coord->caps.drops_any_as_temporary);
@@ -130,24 +221,7 @@ void sql_temporary_check(struct coord *coord, const struct sql_write *write, acc
         error_clear(&error);
         return;
     }
-    struct check *check = mem_alloc(sizeof *check);
-    *check = (struct check){.asked = {.coord = coord, .caller = write->caller},
-                            .session = write->session,
-                            .text = mem_strdup(write->text),
-                            .database = mem_strdup(write->database),
-                            .xid = mem_strdup(write->xid),
-                            .may_miss = may_miss,
-                            .done = done,
-                            .arg = arg};
-    table_parameters_add(&check->names, write->text, strlen(write->text));
-    if (!table_parameters_put_query(check->names, &check->asked.sql)) {
-        find_missed(check, &error);
-    } else if (write->ask) {
-        as_caller_send_connection(&check->asked, write->ask, write->ask_arg, names_told, check);
-    } else {
-        ch_params_append(&check->asked.params, write->params);
-        as_caller_send(&check->asked, names_told, check);
-    }
+    check_start(coord, write, done, arg);
 }
 
 /* ---- outside BEGIN … COMMIT ---- */

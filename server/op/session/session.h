@@ -107,10 +107,10 @@ void sql_find_clickhouses_own(struct coord *coord, sql_own_cb *done, void *arg);
 
 /* ---- statements that run at once (at_once.c) ---- */
 
-/* A statement of VERB_INSERT, once its session is known. */
+/* A statement, once its session is known. */
 struct sql_write {
-    const char *text; /* with as many of its VALUES as have come */
-    const struct insert_head *head;
+    const char *text; /* with as many of its VALUES as have come; NULL: a read that we cannot see */
+    const struct insert_head *head; /* only of VERB_INSERT */
     const struct session *session;
     const struct options *options;
     const char *database; /* the current one */
@@ -129,6 +129,13 @@ bool sql_write_is_temporary(const struct sql_write *write);
  * until then. */
 void sql_temporary_check(struct coord *coord, const struct sql_write *write, access_cb *done,
                          void *arg);
+
+/* Returns the transaction whose changes a statement could miss if it were passed on, or NULL. Asks
+ * nobody. It is the session's own, or the caller's one that the options name. text: as in sql_write. */
+const char *sql_read_may_miss(const struct sql_turn *turn, struct access_caller *caller,
+                              const struct options *options, const char *text);
+/* Checks that such a statement misses nothing, in the way of sql_temporary_check. */
+void sql_read_check(struct coord *coord, const struct sql_write *read, access_cb *done, void *arg);
 
 /* A statement of a free session that is no INSERT. */
 struct sql_loose {

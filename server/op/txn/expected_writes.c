@@ -127,7 +127,7 @@ int expected_writes_check_seen(const struct txn *txn, const struct view_graph *g
     const struct chxa_target source = {.database = graph->tables[0].database,
                                        .table = graph->tables[0].table};
     const struct chxa_write *seen = NULL;
-    for (size_t i = 0; txn->has_dropped && !txn_is_stream(txn) && i < record->n_writes; i++) {
+    for (size_t i = 0; txn->has_dropped && i < record->n_writes; i++) {
         const struct chxa_write *write = &record->writes[i];
         if (seen && is_answered(record, write) && target_equal(&write->target, &source))
             return error_set(error, CHXA_E_PARTS_LOST,

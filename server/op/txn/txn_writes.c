@@ -6,7 +6,6 @@
 
 #include "base/mem.h"
 #include "op/txn/answered_writes.h"
-#include "proto/advice.h"
 #include "record/record_branch.h"
 #include "staging/part_files.h"
 #include "tables/schema/table_convert.h"
@@ -42,11 +41,6 @@ const struct chxa_target **txn_targets(const struct txn *txn, size_t *ret_n)
     *ret_n = add_targets(record, false, targets, 0);
     *ret_n = add_targets(record, true, targets, *ret_n);
     return targets;
-}
-
-bool txn_is_stream(const struct txn *txn)
-{
-    return txn->record.sink && !chxa_has_prefix(txn->record.sink, ADVICE_LOAD_PREFIX);
 }
 
 struct txn_target *txn_find_target(struct txn *txn, const struct chxa_target *named)

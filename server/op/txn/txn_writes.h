@@ -9,9 +9,6 @@
 
 /* Inserts a recorded write in seq order. Takes ownership of its contents. */
 void txn_add_write(struct txn *txn, struct chxa_write *write);
-/* True for a transaction of a stream's sink. A stream keeps no order among its tables, and cuts its
- * writes anywhere. So its views are not meant to see what it has staged. */
-bool txn_is_stream(const struct txn *txn);
 /* Returns the target as this transaction last saw it in this process, or NULL. */
 struct txn_target *txn_find_target(struct txn *txn, const struct chxa_target *named);
 /* Returns a unique mark (part_mark.h) for a part that the operation stages, malloc'd; or NULL if the

@@ -186,18 +186,11 @@ static void check_partitions(struct batch *batch, const char *write_id)
     }
 }
 
-bool batch_must_see(const struct txn *txn, const struct view_graph *reader,
-                    const struct view_graph *filler)
-{
-    return !txn_is_stream(txn) && view_graph_reads_from(reader, filler);
-}
-
 /* True if a later write with that graph must wait for the batch. */
 static bool goes_before(const struct batch *batch, const struct view_graph *graph)
 {
-    return batch_rules_meet(batch->graph, graph) ||
-           batch_must_see(batch->txn, graph, batch->graph) ||
-           batch_must_see(batch->txn, batch->graph, graph);
+    return batch_rules_meet(batch->graph, graph) || view_graph_reads_from(graph, batch->graph) ||
+           view_graph_reads_from(batch->graph, graph);
 }
 
 /* Starts the INSERT of a waiting batch, unless it must follow an earlier one. */

@@ -44,9 +44,6 @@ struct batch_item {
 /* Queues a body. Writes share an INSERT if they have the same header and definitions, and their
  * params the same query, database, settings, writer and options. */
 void batch_put(struct txn *txn, const struct coord_write_params *params, struct batch_item *item);
-/* True if a write with the graph `reader` must see the rows of an earlier one with `filler`. */
-bool batch_must_see(const struct txn *txn, const struct view_graph *reader,
-                    const struct view_graph *filler);
 /* Ends all of the transaction's batches. */
 void batch_end(struct txn *txn);
 /*

@@ -222,6 +222,9 @@ struct coord_write *coord_write_start(struct coord *coord, const struct coord_wr
     write->own.filler = params->own.filler;
     write->own.ask = params->own.ask;
     write->own.has_tables = params->own.has_tables;
+    write->own.temporary = mem_made(json_array());
+    for (size_t i = 0; i < params->own.n_temporary; i++)
+        json_array_append_new(write->own.temporary, json_string_nocheck(params->own.temporary[i]));
     write->created_ms = params->created_ms;
     if (params->token && *params->token) {
         write->token = (struct write_token){.insert = params->dedup, .hash = hash_new()};
@@ -402,7 +405,6 @@ static void write_finished(struct op *op, int code)
         log_failure(write, code);
     } else {
         if (!write->replaying && !write->batched) {
-            write_constraints_warn(write);
             count_write(write);
             txn_add_write(txn, &write->write); /* empties the entry, so nothing may read it later */
             for (size_t i = 1; i < n_filled(write); i++)
@@ -427,6 +429,7 @@ static void write_release(struct op *op)
     ch_params_clear(&write->settings);
     ch_params_clear(&write->own.params);
     json_decref(write->names);
+    json_decref(write->own.temporary);
     forward_free(write->forward);
     write_inbox_free(write->inbox);
     write_parts_free(op->coord, write->parts);

@@ -387,7 +387,6 @@ static void inserted(void *arg, const struct ch_answer *answer)
         if (write->values)
             write_values_explain(write->values, &op->error);
         write_name_tables(write, &op->error);
-        write_constraints_explain(op->txn, &op->error);
         view_filters_explain(&write->plan.filters, answer->ch_code, &op->error);
         op_blocking(op, look_work, looked);
     } else {

@@ -164,7 +164,6 @@ static int read_refusal(const struct coord_write *write, const struct ch_answer 
         return error_set(error, CHXA_E_BUSY, "ClickHouse is overloaded: try again. %s", text);
     error_move(error, answer->error);
     write_name_tables(write, error);
-    write_constraints_explain(write->op.txn, error);
     return error->code;
 }
 

@@ -524,7 +524,7 @@ static char *check_batching(struct coord_write *write, const struct caller_profi
         return mem_strdup("it deletes rows");
     if (write->reads_id)
         return mem_strdup("a default or a view reads the query id");
-    if (batch_must_see(write->op.txn, write->graph, write->graph))
+    if (view_graph_reads_from(write->graph, write->graph))
         return mem_strdup("its views read a table that it fills");
     if (write->inbox && !write_blocks_may_join(write, profile, user))
         return mem_strdup(

@@ -54,7 +54,7 @@ struct coord_write {
     uint64_t epoch;
     uint64_t body_bytes_told; /* declared by the client; 0: unknown */
     bool skip_views, committed_reads, is_trial;
-    bool asks_committed; /* committed_reads is its own option, so it may even read removed rows */
+    bool asks_committed; /* committed_reads is its own option, so its query may read old rows too */
     struct coord_overwrite overwrite; /* its value is owned, and as overwrite_parse returns it */
     struct ch_params settings;        /* after "profile", also those of the caller's profile */
     struct {
@@ -63,10 +63,11 @@ struct coord_write {
         const struct coord_filler *filler;
         coord_ask *ask;
         bool has_tables;
-    } own;               /* as struct coord_own */
-    enum head_verb verb; /* of the statement as it was sent: see delete/write_delete.h */
-    bool erases;         /* that was an ALTER TABLE … DELETE */
-    char *condition;     /* of its DELETE, or NULL; after "freeze", the frozen one */
+        json_t *temporary; /* an array */
+    } own;                 /* as struct coord_own */
+    enum head_verb verb;   /* of the statement as it was sent: see delete/write_delete.h */
+    bool erases;           /* that was an ALTER TABLE … DELETE */
+    char *condition;       /* of its DELETE, or NULL; after "freeze", the frozen one */
     char *drops; /* its DROP PARTITIONs or its IN PARTITION, until their ids are known; or NULL */
     char
         *partition; /* the id for its IN PARTITION, which "freeze" adds to the condition; or NULL */
@@ -317,13 +318,6 @@ void write_find_reads(struct coord_write *write);
 int write_check_reads(struct coord_write *write);
 /* Checks the write's reads once its shares are staged, with what their views have read. */
 int write_check_unseen_on_shards(struct coord_write *write);
-
-/* ---- write_constraints.c ---- */
-
-/* Adds advice to the error of a constraint that names a table which the transaction has written. */
-void write_constraints_explain(const struct txn *txn, struct error *error);
-/* Logs that the write has passed such a constraint, once per transaction. */
-void write_constraints_warn(const struct coord_write *write);
 
 /* ---- write_preview.c ---- */
 

@@ -27,8 +27,6 @@ struct txn_write {
     TAILQ_HEAD(, coord_write) writes; /* those in flight */
     json_t *pasts;                    /* by table, see write_written.c; or NULL */
     json_t *tokens;                   /* by digest, see job/write_token.c; or NULL */
-    bool has_missed_rows;             /* a stream's view has, and the log says so */
-    bool has_blind_constraint;        /* the log says so: write_constraints.c */
     uint64_t last_batch;
     TAILQ_HEAD(batch_list, batch) batches; /* in the order of their first write */
 };

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Finds the tables in which a write's views or defaults would miss rows that they see in a direct
+ * Finds the tables in which a write's views, defaults or constraints would miss rows that they see in a direct
  * INSERT, because the real tables lack all that is staged. A table that a view names gets a preview
  * (write_preview.c). For any other, the write is refused, unless committed_reads allows it.
  *
@@ -14,10 +14,8 @@
  */
 #include "op/write/write_private.h"
 
-#include "base/log.h"
 #include "base/mem.h"
 #include "op/txn/txn_writes.h"
-#include "op/write/write_state.h"
 #include "proto/member.h"
 #include "proto/text.h"
 #include "record/record_branch.h"
@@ -181,27 +179,18 @@ static int add_reads(struct coord_write *write, const struct place *place)
 
 /* ---- earlier writes ---- */
 
-/* Refuses a write whose read would miss staged rows, unless committed_reads allows that. A stream
- * only gets one warning: direct INSERTs could give the same rows, and a refusal would stop it
- * permanently. */
+/* Refuses a write whose read would miss staged rows, unless committed_reads allows that. */
 static int report_missed_rows(struct coord_write *write, const json_t *read, const char *database,
                               const char *table, const char *why)
 {
-    struct txn *txn = write->op.txn;
-    const char *view = reader_of(read);
     if (write->committed_reads)
         return 0;
-    if (!txn_is_stream(txn))
-        return error_set(&write->op.error, CHXA_E_TARGET_HAS_VIEWS,
-                         "the %s %s reads %s.%s, and would miss what this "
-                         "transaction has written there%s%s: commit that first, and send this "
-                         "write in another transaction. " OPTION_ADVICE WRITER_ADVICE NODE_ADVICE,
-                         kind_of(read), view, database, table, *why ? ", because " : "", why);
-    if (!txn->write->has_missed_rows)
-        log_warn("a view misses what its transaction has written to a table that it reads",
-                 "xid=%s view=\"%s\" table=\"%s.%s\"", write->op.xid, view, database, table);
-    txn->write->has_missed_rows = true;
-    return 0;
+    return error_set(&write->op.error, CHXA_E_TARGET_HAS_VIEWS,
+                     "the %s %s reads %s.%s, and would miss what this "
+                     "transaction has written there%s%s: commit that first, and send this "
+                     "write in another transaction. " OPTION_ADVICE WRITER_ADVICE NODE_ADVICE,
+                     kind_of(read), reader_of(read), database, table, *why ? ", because " : "",
+                     why);
 }
 
 /* Reports missed rows if the read may be of a share's "database.table". Both names may contain
@@ -302,8 +291,7 @@ static int add_filter_reads(struct coord_write *write)
 int write_check_reads(struct coord_write *write)
 {
     const struct place place = {write->graph, write->op.coord->config->node,
-                                write_current_database(write),
-                                write->share.hop == 0 && !txn_is_stream(write->op.txn)};
+                                write_current_database(write), write->share.hop == 0};
     json_decref(write->reads);
     write->reads = mem_made(json_array());
     if (add_reads(write, &place) || add_filter_reads(write))

@@ -56,8 +56,4 @@ int condition_prove(const char *printed, struct condition_calls *calls, struct e
 /* Sets the error for a condition that has `what`. */
 int condition_refuse(const char *what, struct error *error);
 
-/* True if the text has the table's name behind its database's, or with `is_current` also by itself. */
-bool text_names_table(const char *text, size_t len, const char *database, const char *table,
-                      bool is_current);
-
 #endif

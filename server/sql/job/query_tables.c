@@ -8,6 +8,7 @@
 #include "proto/member.h"
 #include "proto/text.h"
 #include "sql/sql.h"
+#include "sql/values_guard.h"
 #include "sql/view_reads.h"
 #include "sql/walk.h"
 
@@ -75,8 +76,9 @@ static char *take_name(const struct scan *scan, struct insert_lexer *lexer)
     return token_name(lexer, &token);
 }
 
-void query_tables_fill_in(const char *text, size_t len, insert_parameter *parameter, void *arg,
-                          struct buf *out)
+/* Appends the text, with the values in the place of its parameters of the types Identifier and String. */
+static void fill_in(const char *text, size_t len, insert_parameter *parameter, void *arg,
+                    struct buf *out)
 {
     const struct scan scan = {.parameter = parameter, .arg = arg};
     struct insert_lexer lexer = {.text = text, .len = len};
@@ -218,8 +220,8 @@ static void add_argument(const struct scan *scan, struct call *call, const struc
         buf_puts(&call->sql, UNKNOWN_ARGUMENT);
         return;
     }
-    query_tables_fill_in(lexer.text + walk->token.begin, lexer.pos - walk->token.begin,
-                         scan->parameter, scan->arg, &call->sql);
+    fill_in(lexer.text + walk->token.begin, lexer.pos - walk->token.begin, scan->parameter,
+            scan->arg, &call->sql);
     call->names_any = true;
 }
 
@@ -270,6 +272,19 @@ static void add_table(const struct scan *scan, const struct walk *walk)
     free(second);
 }
 
+/* Adds the walk's token if it may call a function that reads. */
+static void add_called(const struct scan *scan, const struct walk *walk)
+{
+    if (!walk_is_before(walk, "(") || walk_is_behind(walk, ". INTO TABLE") ||
+        walk_is_at(walk, "SELECT FROM JOIN WHERE VALUES IN AS AND OR NOT ON USING OVER"))
+        return;
+    struct insert_lexer lexer = walk->lexer;
+    char *name = token_name(&lexer, &walk->token);
+    if (name && !values_guard_knows(name))
+        json_object_set_new_nocheck(scan->tables->called, name, json_true());
+    free(name);
+}
+
 bool query_tables_add(struct query_tables *tables, const char *text, size_t len,
                       insert_parameter *parameter, void *arg)
 {
@@ -277,10 +292,12 @@ bool query_tables_add(struct query_tables *tables, const char *text, size_t len,
         .tables = tables, .parameter = parameter, .arg = arg, .hidden = mem_made(json_object())};
     struct walk walk = {.lexer = {.text = text, .len = len}};
     if (tables->bare == NULL)
-        *tables = (struct query_tables){mem_made(json_object()), mem_made(json_object())};
+        *tables = (struct query_tables){mem_made(json_object()), mem_made(json_object()),
+                                        mem_made(json_object())};
     while (walk_next(&walk)) {
         follow_namesakes(&scan, &walk);
         follow_call(&scan, &walk);
+        add_called(&scan, &walk);
         if (asks_dictionary(&walk))
             begin_call(&scan, &walk, 1);
         else if (walk.place && walk.token.kind != TOKEN_CHAR && is_function(walk.lexer))
@@ -312,9 +329,17 @@ char *query_tables_select(const struct query_tables *tables, const char *databas
     return buf_take(&select);
 }
 
+bool query_tables_are_none(const struct query_tables *tables)
+{
+    return json_object_size(tables->bare) + json_object_size(tables->others) +
+               json_object_size(tables->called) ==
+           0;
+}
+
 void query_tables_clear(struct query_tables *tables)
 {
     json_decref(tables->bare);
     json_decref(tables->others);
+    json_decref(tables->called);
     *tables = (struct query_tables){0};
 }

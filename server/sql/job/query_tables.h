@@ -10,10 +10,11 @@
 
 #include <jansson.h>
 
-/* Two sets of texts, as the keys of objects. */
+/* Sets of texts, as the keys of objects. */
 struct query_tables {
     json_t *bare;   /* names without a database, unquoted */
     json_t *others; /* as SQL: `database`.`table`, and calls that may name one, such as merge(…) */
+    json_t *called; /* the names that it calls, which may be from CREATE FUNCTION */
 };
 
 /* Adds what the text names to *tables, which starts zeroed. It asks only for the parameters that are
@@ -22,10 +23,8 @@ bool query_tables_add(struct query_tables *tables, const char *text, size_t len,
                       insert_parameter *parameter, void *arg);
 /* Returns a SELECT for view_graph_trace that names them all (malloc'd), or NULL if there are none. */
 char *query_tables_select(const struct query_tables *tables, const char *database);
+/* True if they name nothing, and call nothing that could. */
+bool query_tables_are_none(const struct query_tables *tables);
 void query_tables_clear(struct query_tables *tables);
-
-/* Appends the text, with the values in the place of its parameters of the types Identifier and String. */
-void query_tables_fill_in(const char *text, size_t len, insert_parameter *parameter, void *arg,
-                          struct buf *out);
 
 #endif

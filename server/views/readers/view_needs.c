@@ -97,7 +97,7 @@ static void add_lookups(struct listing *listing, struct view_need need, size_t t
     const struct view_graph *graph = listing->needs.graph;
     for (size_t i = 0; i < graph->n_lookups; i++) {
         need.lookup = &graph->lookups[i];
-        if (need.lookup->table == table &&
+        if (need.lookup->table == table && need.lookup->needs_grant &&
             (need.view ? !view_types_spare(graph, need.view, need.lookup)
                        : listing->writer->runs(listing->writer->arg, need.lookup)))
             add_reads(listing, need, &need.lookup->reads);

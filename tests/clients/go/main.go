@@ -78,7 +78,7 @@ func main() {
 	}
 	inside := connect("go-1", clickhouse.CompressionNone)
 	must(inside.Exec(ctx, "INSERT INTO t VALUES (?, ?)", 1, "exec"))
-	seen["before_commit"] = count(inside)
+	seen["before_commit"] = count(plain)
 	rest("POST", "go-1/commit")
 	seen["after_commit"] = count(plain)
 

@@ -49,8 +49,8 @@ await packed.insert({ table: 't', format: 'JSONEachRow', values: Array.from({ le
 await packed.command({ query: "INSERT INTO t VALUES (4, 'command')" })
 const { Readable } = await import('node:stream')
 await inside.insert({ table: 't', format: 'CSV', values: Readable.from(['5,"csv"\n', '6,"csv"\n'], { objectMode: false }) })
-seen.before_commit = await count(inside, 't')
-seen.before_commit_packed = await count(packed, 't')
+seen.before_commit = await count(inside, 't SETTINGS chxa_committed_reads = 1')
+seen.before_commit_packed = await count(packed, 't SETTINGS chxa_committed_reads = 1')
 seen.state = await rest('POST', '/v1/transactions/node-1/commit')
 seen.after_commit = await count(plain, 't')
 

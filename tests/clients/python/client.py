@@ -54,7 +54,7 @@ connect("python-1", "br").insert("t", [[7, "br"]], column_names=["n", "s"])
 connect("python-1", False).insert("t", [[4, "clear"]], column_names=["n", "s"])
 inside.raw_insert("t", ["n", "s"], "5,raw\n6,raw\n", fmt="CSV")
 inside.command("INSERT INTO t VALUES (8, 'command')")
-seen["before_commit"] = count(inside)
+seen["before_commit"] = count(plain)
 seen["state"] = rest("POST", "/v1/transactions/python-1/commit")
 seen["after_commit"] = count(plain)
 

@@ -40,7 +40,7 @@ def test_the_whole_job_by_hand(engine, node, client, table, xid):
     ask(node.url, chxa_txn=xid, body=f"INSERT INTO {table} SELECT number + 10, 'sel' FROM numbers(5)").ok()
     ask(node.url, method="PUT", chxa_txn=xid, query=f"INSERT INTO {table} FORMAT TSV", body=rows(15, 1)).ok()
     assert engine.count(table) == 0
-    assert ask(node.url, chxa_txn=xid, query=f"SELECT count() FROM {table}").ok().body == b"0\n"
+    assert ask(node.url, query=f"SELECT count() FROM {table}").ok().body == b"0\n"
     client.commit(xid).ok()
     assert numbers(engine, table) == list(range(16))
 

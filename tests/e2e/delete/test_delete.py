@@ -51,7 +51,7 @@ def test_on_the_native_port(engine, eraser, start_native, home):
             SETTINGS lightweight_deletes_sync = 2;
         TRUNCATE TABLE IF EXISTS other;
         INSERT INTO t VALUES (1, 1, 0);
-        SELECT count() FROM t;
+        SELECT count() FROM t SETTINGS chxa_committed_reads = 1;
         COMMIT;
         BEGIN TRANSACTION;
         INSERT INTO t SELECT day, 1, k FROM t WHERE day = 2 SETTINGS chxa_delete = 'toString(day) = ''2''';

@@ -36,7 +36,7 @@ def test_transactions_in_sql(engine, node, table):
     session.execute(INSERT, rows(1, 2, 3))
     session.execute("INSERT INTO t VALUES (4)")
     session.execute("INSERT INTO t SELECT 5 + number FROM numbers(2)")
-    assert session.execute("SELECT count() FROM t") == [(0,)]
+    assert session.execute("SELECT count() FROM t SETTINGS chxa_committed_reads = 1") == [(0,)]
     session.execute("COMMIT")
     assert keys(engine, table) == [1, 2, 3, 4, 5, 6]
 

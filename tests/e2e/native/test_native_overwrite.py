@@ -19,7 +19,7 @@ def test_a_script_replaces_days(engine, node, home):
         BEGIN TRANSACTION;
         INSERT INTO t SETTINGS chxa_overwrite = '1,5' VALUES (1, 1, 0);
         INSERT INTO log VALUES (1, 1, 0);
-        SELECT count() FROM t;
+        SELECT count() FROM t SETTINGS chxa_committed_reads = 1;
         COMMIT;
         BEGIN TRANSACTION;
         INSERT INTO t FROM INFILE 'day.tsv' SETTINGS max_threads = 1, chxa_overwrite = 2 FORMAT TSV;

@@ -83,7 +83,7 @@ def test_to_sql_on_the_engine(shop):
 def test_commit_as_you_go(shop):
     with connect(shop).connect() as connection:
         add(connection, 1, 2)
-        assert connection.scalars(ORDERS.select()).all() == []
+        assert connection.exec_driver_sql("SELECT id FROM orders SETTINGS chxa_committed_reads = 1").all() == []
         connection.exec_driver_sql("/* more */ -- rows\n insert into orders select 3")
         connection.commit()
         add(connection, 4)

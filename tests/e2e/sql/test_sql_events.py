@@ -39,7 +39,7 @@ def test_commit_and_rollback(engine, node, client, table):
     session.run(insert(table, 1), f"INSERT INTO {other} FORMAT TSV\n")
     reply = session.run(f"INSERT INTO {other} FORMAT TSV\n2\tb\n")
     assert reply.headers["X-Chxa-Transaction"] == session.xid
-    assert session.run(f"SELECT count() FROM {table}").body == b"0\n"
+    assert Session(node).run(f"SELECT count() FROM {table}").body == b"0\n"
     reply = session.run("COMMIT")
     assert (reply.body, reply.headers["X-Chxa-Transaction"], reply.headers["X-Chxa-Replay"]) == (b"", session.xid, None)
     assert (keys(engine, table), keys(engine, other), session.state) == ([1], [2], "Committed")

@@ -79,10 +79,10 @@ READS = (
     "SETTINGS chxa_delete = 'id IN (SELECT id FROM outer_view)' VALUES (1, 1)",
 )
 LOOK_ALIKES = (
+    "SELECT day, 13 FROM orders AS stage WHERE stage.id = 1",
     "SELECT 1, stage FROM (SELECT 10 AS stage) ORDER BY 1, stage",
     "WITH stage AS (SELECT 1, 11) SELECT * FROM stage",
     "SELECT 1, 2 + length('FROM stage') -- FROM stage",
-    "SELECT day, 13 FROM orders AS stage WHERE stage.id = 1",
     "SELECT 1, 14 + count() FROM stage SETTINGS chxa_committed_reads = 1",
 )
 
@@ -117,7 +117,7 @@ def test_reads_of_shards_and_retries_there(start_shards):
     start = ("BEGIN TRANSACTION 'x'", f"INSERT INTO {stage} VALUES (1), (2)")
     for source in "stage", "stage_local":
         job.run(*start).fails(f"INSERT INTO {orders} SELECT * FROM {source}", *WAYS_OUT)
-    job.run(*start, f"INSERT INTO {stage} SELECT * FROM {stage} WHERE k > 2")
+    job.run(*start, f"INSERT INTO {stage} SELECT * FROM {stage} WHERE k > 2 SETTINGS chxa_committed_reads = 1")
     job.run(*[f"INSERT INTO {orders} VALUES (1), (2)"] * 2, insert_deduplication_token="a").run("COMMIT")
     assert shards.counts("stage_local") == shards.counts("orders_local") == [1, 1]
 

@@ -276,7 +276,8 @@ for key, compress in enumerate((True, "zstd", "gzip", False)):
     client.query("BEGIN TRANSACTION;")
     client.insert("t", [[key, "a"]], database=sys.argv[2])
     client.command("INSERT INTO t VALUES (%(key)s, 'b')", {"key": key + 10})
-    assert client.command("SELECT count() FROM t") == 2 * key
+    assert "would miss" in fails(client.query, "SELECT count() FROM t")
+    assert client.query("SELECT count() FROM t SETTINGS chxa_committed_reads = 1").first_row[0] == 2 * key
     client.query("COMMIT")
 
 client.command("BEGIN TRANSACTION %(id)s", {"id": "connect"})

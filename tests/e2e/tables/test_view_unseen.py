@@ -119,26 +119,14 @@ def test_a_rule_that_misses_nothing(engine, client, xid, kind, layout):
     client.write(xid, f"INSERT INTO {engine.table('ev')} FORMAT RowBinary", rows).ok()
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("sink, seen", [("stream", b"0"), ("once:load", b"1")])
-def test_only_a_stream_has_no_order_among_its_tables(engine, node, client, xid, sink, seen):
+@pytest.mark.parametrize("batch", [False, True])
+def test_the_views_of_a_sink_see_its_rows(engine, client, xid, batch):
     make_view(engine, "ev", "cust")
-    client.begin(xid, sink=sink, epoch=1).ok(201)
+    client.begin(xid, sink="stream", epoch=1, batch=batch).ok(201)
     write(engine, client, xid, "cust").ok()
     write(engine, client, xid, "ev").ok()
     client.commit(xid).ok()
-    assert taken(engine, engine.table("seen")) == [seen]
-    assert (f'that it reads" xid={xid} ' in node.log_tail(200)) == (sink == "stream")
-
-
-def test_the_clients_own_select_reads_committed_rows(engine, client, xid):
-    table = engine.make("t", "k UInt8", PLAIN)
-    engine.query(f"INSERT INTO {table} VALUES (1)")
-    client.begin(xid).ok(201)
-    for step in 1, 2:
-        client.write(xid, f"INSERT INTO {table} SELECT max(k) + {step} FROM {table}").ok()
-    client.commit(xid).ok()
-    assert taken(engine, table) == [b"1", b"2", b"3"]
+    assert taken(engine, engine.table("seen")) == [b"1"]
 
 
 @pytest.mark.slow

@@ -78,11 +78,11 @@ def test_batches(start_shards, xid, known, names, key):
     assert shards.counts("ev_local") == [0, 0]
 
 
-def test_a_stream_goes_on(shards, xid):
+def test_a_sink_stops_until_committed_rows_are_enough(shards, xid):
     make_view(shards, "cust")
     shards.client.begin(xid, sink="stream", epoch=1).ok(201)
-    for key, name in enumerate(("cust", "ev")):
-        write(shards, xid, name, key).ok()
+    write(shards, xid, "cust", 0).ok()
+    assert "committed_reads" in write(shards, xid, "ev", 1).fails("TARGET_HAS_VIEWS").error["message"]
+    shards.client.write(xid, f"INSERT INTO {shards.table('ev')} FORMAT TSV", b"1\n", committed_reads=1).ok()
     shards.client.commit(xid).ok()
     assert shards.counts("ev_local") == [0, 1]
-    assert "a view misses what its transaction has written" in shards.nodes[0].log_tail(200)

@@ -42,30 +42,7 @@ START_TEST(lists_the_calls_or_refuses)
     error_clear(&error);
 }
 
-static const struct {
-    const char *query;
-    bool names; /* d.g, from the database d */
-} queries[] = {
-    {"SELECT * FROM g", true},
-    {"g = 1", false},
-    {"SELECT g.a, g.b FROM d.g", true},
-    {"SELECT g.a, g.b FROM other.g", false},
-    {"WITH g AS (SELECT * FROM other.g) SELECT * FROM (SELECT * FROM g)", false},
-    {"WITH f AS (SELECT 1), g AS (SELECT * FROM f) SELECT * FROM g", false},
-    {"WITH g AS (SELECT max(a) FROM g) SELECT * FROM g", true},
-    {"WITH g AS (SELECT 1) SELECT * FROM d.g", true},
-    {"WITH g AS (SELECT 1) SELECT 1 UNION ALL SELECT * FROM g", true},
-    {"SELECT * FROM (WITH g AS (SELECT 1) SELECT * FROM g), (SELECT * FROM g)", true},
-};
-
-START_TEST(tells_a_table_from_its_namesakes)
-{
-    const char *query = queries[_i].query;
-    ck_assert_int_eq(text_names_table(query, strlen(query), "d", "g", true), queries[_i].names);
-}
-
 int main(void)
 {
-    return suite_main(0, NULL, NULL, {lists_the_calls_or_refuses, ROWS(conditions)},
-                      {tells_a_table_from_its_namesakes, ROWS(queries)});
+    return suite_main(0, NULL, NULL, {lists_the_calls_or_refuses, ROWS(conditions)});
 }

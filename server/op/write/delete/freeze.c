@@ -231,8 +231,6 @@ static void keep_subquery(struct freeze *freeze, const char *subquery)
         op_fail(&freeze->op, CHXA_E_INVALID_QUERY,
                 "the session has temporary tables, which a subquery of this DELETE could not see: "
                 "name each ordinary table with its database, or use no temporary ones");
-    } else if (write_check_subquery(write, subquery)) {
-        op_next_or_end(&freeze->op, write->op.error.code, &write->op.error);
     } else if (write->own.has_tables) {
         condition_put_keep_as_text(&freeze->asked.sql, subquery, DELETE_BYTES_MAX);
         as_caller_ask_connection(&freeze->asked, write, subquery_answered, freeze);

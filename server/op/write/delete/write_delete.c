@@ -158,100 +158,6 @@ int write_take_removal(struct coord_write *write)
     return head->verb == HEAD_INSERT ? 0 : become_insert(write);
 }
 
-/* ---- reads of rows that have changed ---- */
-
-/* True if the text names the table, itself or through query parameters. */
-static bool names_table(struct coord_write *write, const char *text, size_t len,
-                        const char *current, const struct chxa_target *table)
-{
-    struct buf filled = {0};
-    query_tables_fill_in(text, len, write_find_name, write, &filled);
-    bool is_named = text_names_table(buf_str(&filled), filled.len, table->database, table->table,
-                                     strcmp(current, table->database) == 0);
-    buf_clear(&filled);
-    return is_named;
-}
-
-#define OWN_ADVICE                                                                                 \
-    "If it must not see them, as for a max() or a NOT IN, exclude them in its WHERE, and give it " \
-    "SETTINGS chxa_committed_reads = 1. If it is meant to see them, give the INSERT the setting "
-
-/* Returns the way out for an INSERT that reads the table from which `entry` removes rows. */
-static const char *advice_for(const struct coord_write *write, const struct chxa_write *entry)
-{
-    if (!target_equal(&entry->target, &write->write.target))
-        return "To read the new rows, commit first, or select from their source, such as a "
-               "temporary table. To read the old ones, send this INSERT first";
-    if (entry->drops)
-        return OWN_ADVICE "chxa_overwrite in place of the DROP PARTITION";
-    return entry->condition ? OWN_ADVICE "chxa_delete in place of the DELETE"
-                            : OWN_ADVICE "chxa_overwrite = 'all' in place of the TRUNCATE";
-}
-
-static bool query_names(struct coord_write *write, const struct chxa_target *table)
-{
-    const struct insert_head *head = &write->head;
-    const char *current = write_current_database(write);
-    return names_table(write, write->query, head->target_begin, current, table) ||
-           names_table(write, write->query + head->source_begin,
-                       head->data_begin - head->source_begin, current, table);
-}
-
-/* True if the write's query names the entry's table. For the transaction's Distributed tables, the
- * name of the shards' table counts too, and the other way round. */
-static bool query_reads(struct coord_write *write, const struct chxa_write *entry)
-{
-    const struct txn_target *target = NULL;
-    TAILQ_FOREACH (target, &write->op.txn->targets, link) {
-        const struct ch_table *table = &target->alone->tables[0];
-        if (table->route == NULL)
-            continue;
-        const struct chxa_target outer = {.database = table->database, .table = table->table};
-        const struct chxa_target inner = {.database = table->route->database,
-                                          .table = table->route->table};
-        if ((target_equal(&entry->target, &outer) && query_names(write, &inner)) ||
-            (entry->condition && target_equal(&entry->target, &inner) &&
-             query_names(write, &outer)))
-            return true;
-    }
-    return query_names(write, &entry->target);
-}
-
-/* Refuses an INSERT whose query would see rows that an earlier statement has removed. */
-static int check_query(struct coord_write *write)
-{
-    const struct chxa_record *record = &write->op.txn->record;
-    const struct insert_head *head = &write->head;
-    for (size_t i = 0; head->reads && !write->asks_committed && i < record->n_writes; i++) {
-        const struct chxa_write *entry = &record->writes[i];
-        if ((entry->condition || entry->truncates) && !chxa_is_share(record, entry->write_id) &&
-            query_reads(write, entry))
-            return error_set(
-                &write->op.error, CHXA_E_INVALID_QUERY,
-                "the query names %s.%s, where it would still see the rows that this "
-                "transaction removes. %s. If that is a column's name, put its table before it",
-                entry->target.database, entry->target.table, advice_for(write, entry));
-    }
-    return 0;
-}
-
-int write_check_subquery(struct coord_write *write, const char *subquery)
-{
-    const struct chxa_record *record = &write->op.txn->record;
-    for (size_t i = 0; !write->asks_committed && i < record->n_writes; i++) {
-        const struct chxa_target *table = &record->writes[i].target;
-        if (changes_table(&record->writes[i]) &&
-            names_table(write, subquery, strlen(subquery), write_named_database(write), table))
-            return error_set(
-                &write->op.error, CHXA_E_INVALID_QUERY,
-                "a subquery of the DELETE names %s.%s, and would miss what this "
-                "transaction has changed there: "
-                "commit that first, or keep those rows in a temporary table and read that",
-                table->database, table->table);
-    }
-    return 0;
-}
-
 /* ---- the table and the transaction ---- */
 
 /* Refuses a DELETE on an unsuitable table. */
@@ -300,7 +206,7 @@ int write_check_deletes(struct coord_write *write)
                          route->database, route->table, route->cluster);
     if (code || check_entries(write, error) || write_check_reach(write, error))
         return error->code;
-    return check_query(write);
+    return 0;
 }
 
 void write_plan_removal(struct coord_write *write)

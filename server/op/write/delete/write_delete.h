@@ -20,13 +20,11 @@
 op_step_run write_cluster, write_freeze, write_drops, write_size;
 
 /* Turns a DELETE or a TRUNCATE into its INSERT, once the statement is hashed and its target named. Sets
- * op.error, like the next two. */
+ * op.error, like the next one. */
 int write_take_removal(struct coord_write *write);
 /* Refuses a write that does not fit the transaction's DELETEs, or a DELETE that does not fit its table
  * or the earlier writes. Call it when the tables are known, and again before the write is recorded. */
 int write_check_deletes(struct coord_write *write);
-/* Refuses a subquery of the condition that would miss what the transaction has changed. */
-int write_check_subquery(struct coord_write *write, const char *subquery);
 
 /* Ends the step that has loaded the tables of any write. */
 void write_plan_removal(struct coord_write *write);

@@ -5,19 +5,23 @@
 #include "op/write/job/missed_rows.h"
 
 #include "base/mem.h"
+#include "ch/ch_ask.h"
 #include "op/txn/txn_writes.h"
 #include "op/write/batch.h"
 #include "proto/member.h"
 #include "record/record_branch.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 /* What has happened to a table. The greater sum weighs more. */
-enum change { CHANGED = 1, HAS_ROWS = 2 };
+enum change { CHANGED = 1, HAS_LOST = 2 };
 
 #define ANY_TABLE "" /* in the place of a table that a share does not name */
 
 struct search {
+    struct coord *coord;
+    struct query_tables tables;
     json_t *changed; /* {"database.table": its changes} */
     char *database;
     missed_cb *done;
@@ -49,7 +53,7 @@ static void add_shares(json_t *changed, const struct chxa_shares *shares, json_i
         if (changes)
             add_path(changed, share->table ? share->table : ANY_TABLE, changes);
         for (void *at = json_object_iter(views); at; at = json_object_iter_next(views, at))
-            add_path(changed, json_object_iter_key(at), HAS_ROWS);
+            add_path(changed, json_object_iter_key(at), CHANGED);
     }
 }
 
@@ -63,7 +67,7 @@ static void add_batches(json_t *changed, const struct txn *txn, const struct chx
             const struct chxa_target table = {.database = graph->tables[i].database,
                                               .table = graph->tables[i].table};
             if (batch_filled(txn, table.table) && !(own && target_equal(&table, own)))
-                add_table(changed, &table, HAS_ROWS);
+                add_table(changed, &table, CHANGED);
         }
     }
 }
@@ -78,16 +82,26 @@ static json_t *list_changed(const struct txn *txn, const struct chxa_target *own
         if (chxa_is_share(record, entry->write_id))
             continue;
         bool removes = entry->condition || entry->truncates;
-        json_int_t filled = is_own ? 0 : HAS_ROWS;
+        json_int_t changes = removes ? HAS_LOST : CHANGED;
         if (removes || (!is_own && (entry->rows || entry->overwrite)))
-            add_table(changed, &entry->target, entry->rows ? filled : 0);
-        add_shares(changed, &entry->sent, (removes ? CHANGED : 0) | filled);
+            add_table(changed, &entry->target, changes);
+        add_shares(changed, &entry->sent, removes || !is_own ? changes : 0);
     }
     add_batches(changed, txn, own);
     return changed;
 }
 
 /* ---- what the query reads ---- */
+
+static void search_end(struct search *search, int code, struct error *error,
+                       const struct missed *missed)
+{
+    search->done(search->arg, code, error, missed);
+    query_tables_clear(&search->tables);
+    json_decref(search->changed);
+    free(search->database);
+    free(search);
+}
 
 static void traced(void *arg, int code, struct error *error, struct view_graph *graph)
 {
@@ -108,27 +122,74 @@ static void traced(void *arg, int code, struct error *error, struct view_graph *
         }
         free(path);
     }
-    const struct missed missed = {.table = table, .has_rows = worst & HAS_ROWS};
-    search->done(search->arg, code, error, &missed);
+    const struct missed missed = {.table = table, .has_lost = worst & HAS_LOST};
+    search_end(search, code, error, &missed);
     free(table);
-    json_decref(search->changed);
-    free(search->database);
-    free(search);
+}
+
+/* Returns false if the query names no table. */
+static bool trace(struct search *search)
+{
+    char *select = query_tables_select(&search->tables, search->database);
+    if (select == NULL)
+        return false;
+    view_graph_trace(search->coord->client, &search->coord->caps, select, traced, search);
+    free(select);
+    return true;
+}
+
+static const char *no_parameter(void *arg, const char *name)
+{
+    (void)arg, (void)name;
+    return NULL;
+}
+
+/* Adds what the called functions name, and those that they call in turn. */
+static void functions_listed(void *arg, const struct ch_answer *answer)
+{
+    struct search *search = arg;
+    json_t *called = search->tables.called;
+    for (bool has_added = answer->code == 0; has_added;) {
+        has_added = false;
+        for (size_t i = 0; i < ch_row_count(answer->rows); i++) {
+            const char *name = ch_text(answer->rows, i, 0);
+            const char *create = ch_text(answer->rows, i, 1);
+            if (!json_is_true(json_object_get(called, name)))
+                continue;
+            query_tables_add(&search->tables, create, strlen(create), no_parameter, NULL);
+            json_object_set_new_nocheck(called, name, json_false());
+            has_added = true;
+        }
+    }
+    if (answer->code || !trace(search))
+        search_end(search, answer->code, answer->error, &(struct missed){0});
 }
 
 bool missed_rows_find(const struct txn *txn, const struct missed_question *question,
                       missed_cb *done, void *arg)
 {
-    char *select = query_tables_select(question->tables, question->database);
-    json_t *changed = select ? list_changed(txn, question->own) : NULL;
-    bool is_clear = json_object_size(changed) == 0;
-    if (is_clear) {
+    const struct query_tables *tables = question->tables;
+    bool calls = json_object_size(tables->called) && !txn->coord->caps.lacks_sql_functions;
+    bool names = json_object_size(tables->bare) || json_object_size(tables->others);
+    json_t *changed = calls || names ? list_changed(txn, question->own) : NULL;
+    if (json_object_size(changed) == 0) {
         json_decref(changed);
-    } else {
-        struct search *search = mem_alloc(sizeof *search);
-        *search = (struct search){changed, mem_strdup(question->database), done, arg};
-        view_graph_trace(txn->coord->client, &txn->coord->caps, select, traced, search);
+        return true;
     }
-    free(select);
-    return is_clear;
+    struct search *search = mem_alloc(sizeof *search);
+    *search = (struct search){
+        .coord = txn->coord,
+        .tables = {mem_made(json_copy(tables->bare)), mem_made(json_copy(tables->others)),
+                   mem_made(json_copy(tables->called))},
+        .changed = changed,
+        .database = mem_strdup(question->database),
+        .done = done,
+        .arg = arg,
+    };
+    if (calls)
+        ch_select(txn->coord->client, CH_ROWS("tt"), functions_listed, search,
+                  "SELECT name, create_query FROM system.functions WHERE create_query != ''");
+    else
+        trace(search);
+    return false;
 }

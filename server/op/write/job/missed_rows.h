@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Finds out whether a query reads a table that its transaction has changed. It would then see only
- * the committed rows. Reads through views, and through engines such as Merge, count too.
+ * the committed rows. Reads through views, SQL functions and engines such as Merge count too.
  *
  * Threads: the loop's.
  */
@@ -14,13 +14,14 @@
 struct missed_question {
     const struct query_tables *tables;
     const char *database; /* for their bare names */
-    /* Or NULL. An INSERT may read the old rows of its own table, unless a statement has removed some. */
+    /* Or NULL. The table of an INSERT that itself replaces rows there, and so means the old ones. It
+     * counts only if an earlier statement has removed some. */
     const struct chxa_target *own;
 };
 
 struct missed {
     const char *table; /* "database.table", or NULL if the query misses nothing */
-    bool has_rows;     /* the table has got new ones */
+    bool has_lost;     /* a statement has removed rows from it */
 };
 typedef void missed_cb(void *arg, int code, struct error *error, const struct missed *missed);
 /* Returns true, without calling done or asking ClickHouse, if there is nothing to miss. Neither the

@@ -9,8 +9,10 @@
 #include "op/write/job/missed_rows.h"
 #include "op/write/job/noted_reads.h"
 #include "op/write/job/unread_values.h"
+#include "proto/member.h"
 #include "proto/text.h"
 
+#include <ctype.h>
 #include <string.h>
 
 #define MISSED_ADVICE                                                                              \
@@ -18,8 +20,9 @@
     "a temporary table. If the committed rows are enough, give the statement SETTINGS "            \
     "chxa_committed_reads = 1"
 #define REMOVED_ADVICE                                                                             \
-    "It would still see the removed rows. If it must not, as for a max() or a NOT IN, exclude "    \
-    "them in its WHERE. Then give it SETTINGS chxa_committed_reads = 1"
+    "It would still see the removed rows. Either commit first, or exclude them in its WHERE and "  \
+    "give it SETTINGS chxa_committed_reads = 1. If an INSERT is to replace the rows that it "      \
+    "reads, give it chxa_delete or chxa_overwrite, and send no separate removal"
 
 static void take_result(void *arg, int code, struct error *error, const struct missed *missed)
 {
@@ -30,7 +33,7 @@ static void take_result(void *arg, int code, struct error *error, const struct m
         op_fail(&write->op, CHXA_E_INVALID_QUERY,
                 "the statement reads %s, and would miss what this transaction has changed "
                 "there. %s",
-                missed->table, missed->has_rows ? MISSED_ADVICE : REMOVED_ADVICE);
+                missed->table, missed->has_lost ? REMOVED_ADVICE : MISSED_ADVICE);
     else
         op_next_or_end(&write->op, code, error);
 }
@@ -38,14 +41,24 @@ static void take_result(void *arg, int code, struct error *error, const struct m
 static bool may_miss(const struct coord_write *write)
 {
     const struct txn *txn = write->op.txn;
-    return write->caller && write->share.hop == 0 && !write->committed_reads && !write->replaying &&
+    return write->caller && write->share.hop == 0 && !write->asks_committed && !write->replaying &&
            (txn->record.n_writes || batch_count(txn));
 }
 
-/* True if the rows of VALUES may have a subquery. This only spares most of them the lexer. */
+/* True if the rows of VALUES may have a subquery or a call. This only spares most of them the lexer. */
 static bool may_select(const struct buf *rows)
 {
-    return strlen(buf_str(rows)) < rows->len || strcasestr(buf_str(rows), "select");
+    const char *text = buf_str(rows);
+    if (strlen(text) < rows->len || strcasestr(text, "select"))
+        return true;
+    for (const char *open = text; (open = strchr(open, '(')) != NULL; open++) {
+        const char *behind = open;
+        while (behind > text && isspace((unsigned char)behind[-1]))
+            behind--;
+        if (behind > text && !strchr(",()[", behind[-1]))
+            return true;
+    }
+    return false;
 }
 
 bool write_notes_reads(const struct coord_write *write)
@@ -89,6 +102,8 @@ static bool add_tables_of_query(struct coord_write *write, struct query_tables *
     bool is_whole = query_tables_add(tables, write->query, len, write_find_name, write);
     if (may_select(rows))
         is_whole &= query_tables_add(tables, rows->data, rows->len, write_find_name, write);
+    for (size_t i = 0; i < json_array_size(write->own.temporary); i++)
+        json_object_del(tables->bare, member_at(write->own.temporary, i));
     return is_whole && !write->kept_is_full;
 }
 
@@ -109,7 +124,7 @@ static void find_missed(struct coord_write *write)
     struct query_tables tables = {0};
     bool is_whole = add_tables_of_query(write, &tables);
     const struct missed_question question = {&tables, write_current_database(write),
-                                             &write->write.target};
+                                             write_removes(write) ? &write->write.target : NULL};
     if (may_miss(write) && !is_whole && insert_head_has_values(&write->head) && guard_values(write))
         op_end(&write->op, write->op.error.code);
     else if (!may_miss(write) || missed_rows_find(write->op.txn, &question, take_result, write))

@@ -108,7 +108,7 @@ public class ClientV2 {
             client.register(Row.class, client.getTableSchema("t"));
             client.insert("t", rows).get();
         }
-        seen.put("before_commit", count(inside));
+        seen.put("before_commit", count(plain));
         rest("POST", "/v1/transactions/java-1/commit");
         seen.put("after_commit", count(plain));
 

@@ -90,7 +90,7 @@ public class JdbcV2 {
             statement.executeUpdate("INSERT INTO t SELECT number + 2000, 'select' FROM numbers(10)");
             statement.executeUpdate("INSERT INTO t FORMAT JSONEachRow {\"n\": 2010, \"s\": \"json\"}");
         }
-        seen.put("before_commit", count(inside));
+        seen.put("before_commit", count(plain));
         rest("POST", "/v1/transactions/jdbc-1/commit");
         seen.put("after_commit", count(plain));
 

@@ -1,0 +1,107 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Whatever reads a table that its transaction has changed is refused, unless it asks for the old rows."""
+
+import gzip
+from collections.abc import Iterator
+
+import pytest
+
+from clickhouse_http import ask
+from inbox_users import engine  # noqa: F401
+from jobs import Job
+from native_clients import start_native  # noqa: F401
+from rest import Client
+
+NEW = "INSERT INTO t VALUES (3, 10)"
+OLD_ROWS = "SETTINGS chxa_committed_reads = 1"
+MISSES = "would miss"
+
+ports = pytest.mark.parametrize("port", ["http", "native"])
+
+
+@pytest.fixture
+def node(engine, start_native) -> Iterator:
+    """`t` has (1, 1) and (2, 2). `total` sums it up through a second function. The option is only for views."""
+    for name in "t", "sums":
+        engine.make(name, "d UInt8, v UInt32", "ENGINE = MergeTree ORDER BY d")
+    for statement in (
+        "INSERT INTO t VALUES (1, 1), (2, 2)",
+        "CREATE VIEW shown AS SELECT * FROM t",
+        "CREATE OR REPLACE FUNCTION inner_total AS () -> (SELECT sum(v) FROM t)",
+        "CREATE OR REPLACE FUNCTION total AS () -> inner_total() + 0",
+        "CREATE OR REPLACE FUNCTION twice AS (x) -> 2 * x",
+    ):
+        engine.query(statement, settings={"database": engine.database})
+    yield start_native(committed_reads="true")
+    for name in "total", "inner_total", "twice":
+        engine.query(f"DROP FUNCTION {name}")
+
+
+@ports
+def test_an_insert_that_reads_its_own_table(engine, node, port: str) -> None:
+    job = Job(node, port, engine.database)
+    for rows in "SELECT max(d) + 1, 0 FROM t", "SELECT 3, 0 WHERE 3 NOT IN (SELECT d FROM t)":
+        insert = f"INSERT INTO t {rows}"
+        job.run("BEGIN", insert).fails(insert, MISSES, "commit first", "chxa_committed_reads")
+    insert = "INSERT INTO t SELECT max(d) + 1, 0 FROM t"
+    job.run("BEGIN", insert, "COMMIT", "BEGIN", insert, f"{insert} {OLD_ROWS}", "COMMIT")
+    assert job.select("SELECT d FROM t ORDER BY d") == ["1", "2", "3", "4", "4"]
+
+
+@ports
+@pytest.mark.both_pairs
+def test_a_read_through_a_function(engine, node, port: str) -> None:
+    job = Job(node, port, engine.database)
+    reads = ["INSERT INTO sums SELECT 0, total()", "DELETE FROM sums WHERE v = total()"]
+    reads += ["CREATE TEMPORARY TABLE tmp AS SELECT total() AS v"]
+    for read in reads + ["INSERT INTO sums VALUES (0, total())"] * (port == "http"):
+        job.run("BEGIN", NEW).fails(read, MISSES)
+    job.run("BEGIN", NEW, "INSERT INTO sums SELECT 1, twice(1)", f"{reads[0]} {OLD_ROWS}")
+    job.run(f"{reads[2]} {OLD_ROWS}", "INSERT INTO sums SELECT 2, v FROM tmp", "COMMIT")
+    assert job.select("SELECT v FROM sums ORDER BY d") == ["3", "2", "3"]
+
+
+@ports
+@pytest.mark.parametrize("is_bound", [True, False], ids=["begin", "named"])
+def test_a_select_is_refused_and_its_transaction_goes_on(engine, node, port: str, is_bound: bool) -> None:
+    client = Client(node.url, headers={"X-ClickHouse-User": "twin"})
+    job = Job(node, port, engine.database, **{} if is_bound else {"chxa_txn": "x"})
+    job.run("BEGIN") if is_bound else client.begin("x").ok(201)
+    assert job.select("SELECT max(d) FROM t") == ["2"]
+    job.run(NEW, "SET param_name = 't'")
+    for source in "t", "shown", f"merge('{engine.database}', '^t$')", "{name:Identifier}", "(SELECT total() AS d)":
+        refusal = job.refusal_of(f"SELECT max(d) FROM {source}")
+        assert all(words in refusal for words in (MISSES, "stays open", "audit", "chxa_committed_reads")), refusal
+    job.run("DESCRIBE t", "EXISTS t", "SELECT * FROM t LIMIT 0", "SELECT * FROM t WHERE 1=0")
+    columns = "SELECT name FROM system.columns WHERE database = currentDatabase() AND table = 't'"
+    assert job.select(columns) == ["d", "v"]
+    assert job.select("SELECT count() FROM sums") == ["0"]
+    assert job.select(f"SELECT max(d) FROM t {OLD_ROWS}, max_threads = 1") == ["2"]
+    assert job.select("SELECT max(d) FROM t", chxa_committed_reads=1) == ["2"]
+    assert Job(node, port, engine.database).select("SELECT max(d) FROM t") == ["2"]
+    job.run("CREATE TEMPORARY TABLE t AS SELECT 7 AS d")
+    assert job.select("SELECT d FROM t") == ["7"]
+    job.run("DROP TEMPORARY TABLE t")
+    job.run("COMMIT") if is_bound else client.commit("x").ok()
+    assert job.select("SELECT max(d) FROM t") == ["3"]
+
+
+def test_each_way_to_send_a_select(engine, node) -> None:
+    named = {"user": "keeper", "database": engine.database, "chxa_txn": "x"}
+    Client(node.url, headers={"X-ClickHouse-User": "keeper"}).begin("x").ok(201)
+    ask(node.url, body="DELETE FROM t WHERE d = 2", **named).ok()
+    select = "SELECT max(d) FROM t"
+    for ending, status, said in ("", 400, MISSES), (f" {OLD_ROWS}", 200, "2\n"):
+        text = select + ending
+        for reply in (
+            ask(node.url, "GET", query=text, **named),
+            ask(node.url, body=b"", query=text, **named),
+            ask(node.url, body=text[6:], query="SELECT", **named),
+            ask(node.url, body=gzip.compress(text.encode()), headers={"Content-Encoding": "gzip"}, **named),
+        ):
+            assert reply.status == status and said.encode() in reply.body, reply
+    assert MISSES.encode() in ask(node.url, body=f"CREATE TABLE copy ENGINE = Log AS {select}", **named).body
+    form = f'--b\r\nContent-Disposition: form-data; name="query"\r\n\r\n{select}\r\n--b--\r\n'
+    in_form = {"body": form, "headers": {"Content-Type": "multipart/form-data; boundary=b"}, **named}
+    assert b"cannot tell" in ask(node.url, **in_form).body
+    assert ask(node.url, **in_form, chxa_committed_reads=1).ok().body == b"2\n"
