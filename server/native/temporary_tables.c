@@ -93,6 +93,7 @@ void temporary_check_read(struct native_statement *statement, const char *text, 
     const struct sql_write read = {
         .text = text,
         .session = &statement->session,
+        .options = &statement->options.own,
         .database = statement->session.database,
         .xid = xid,
         .ask = ask,

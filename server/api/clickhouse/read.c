@@ -60,6 +60,7 @@ static void session_known(void *arg, int code, struct error *error)
     const struct sql_write read = {
         .text = text_of(proxy),
         .session = &call->session,
+        .options = &proxy->in.options,
         .database = database ? database : coord_caps(proxy->api->coord)->default_database,
         .xid = xid,
         .caller = call->caller,

@@ -85,7 +85,7 @@ static void checked(void *arg, int code, struct error *error, const struct misse
                          "the statement reads %s, and would miss what this transaction has changed "
                          "there. %s",
                          missed->table, check->is_read ? READ_ADVICE : TEMPORARY_ADVICE);
-    if (code || txn == NULL || check->is_read ||
+    if (code || txn == NULL || txn->record.state != CHXA_INITIALIZED ||
         noted_reads_add(txn, &check->tables, check->database, check_end, check))
         check_end(check, code, error);
 }
@@ -134,8 +134,7 @@ static void check_start(struct coord *coord, const struct sql_write *write, acce
         .database = mem_strdup(write->database),
         .xid = mem_strdup(write->xid),
         .is_read = write->head == NULL,
-        .may_miss = write->head &&
-                    (reads_committed(write->options) || !has_changes(txn_find(coord, write->xid))),
+        .may_miss = reads_committed(write->options) || !has_changes(txn_find(coord, write->xid)),
         .has_rows = write->head && write->head->verb == HEAD_INSERT && !write->head->reads,
         .done = done,
         .arg = arg};
@@ -176,9 +175,11 @@ const char *sql_read_may_miss(const struct sql_turn *turn, struct access_caller 
     const struct txn *txn = turn->binding  ? binding_txn(turn->coord, turn->binding)
                             : options->txn ? txn_find(turn->coord, options->txn)
                                            : NULL;
-    bool may_miss = has_changes(txn) && txn_is_open(txn) && !reads_committed(options) &&
-                    access_owns(caller, txn->record.user) && (text == NULL || may_read_table(text));
-    return may_miss ? txn_xid(txn) : NULL;
+    bool may_miss = has_changes(txn) && txn_is_open(txn) && !reads_committed(options);
+    bool is_noted = txn && txn->record.state == CHXA_INITIALIZED && text;
+    bool is_checked = (may_miss || is_noted) && access_owns(caller, txn->record.user) &&
+                      (text == NULL || may_read_table(text));
+    return is_checked ? txn_xid(txn) : NULL;
 }
 
 void sql_read_check(struct coord *coord, const struct sql_write *read, access_cb *done, void *arg)

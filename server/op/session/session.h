@@ -130,8 +130,8 @@ bool sql_write_is_temporary(const struct sql_write *write);
 void sql_temporary_check(struct coord *coord, const struct sql_write *write, access_cb *done,
                          void *arg);
 
-/* Returns the transaction whose changes a statement could miss if it were passed on, or NULL. Asks
- * nobody. It is the session's own, or the caller's one that the options name. text: as in sql_write. */
+/* Returns the transaction whose changes a statement could miss if it were passed on, or that must note
+ * what it reads (op/write/job/noted_reads.h); or NULL. Asks nobody. It is the session's own, or the caller's one that the options name. text: as in sql_write. */
 const char *sql_read_may_miss(const struct sql_turn *turn, struct access_caller *caller,
                               const struct options *options, const char *text);
 /* Checks that such a statement misses nothing, in the way of sql_temporary_check. */

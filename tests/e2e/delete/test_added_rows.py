@@ -83,6 +83,21 @@ def test_a_row_that_arrives_before_the_removal_and_is_merged(inbox: Inbox) -> No
     assert inbox.keys() == [["1", "2"], []]
 
 
+@pytest.mark.parametrize("port", ["http", "native"])
+def test_rows_that_pass_through_the_client(engine, start_native, port: str) -> None:
+    inbox = Inbox(engine, start_native(), PLAIN, port)
+
+    def move(job: Job) -> Job:
+        keys = job.run("BEGIN").select("SELECT k FROM inbox")
+        return job.run(f"INSERT INTO archive SELECT 1, arrayJoin([{', '.join(keys)}])", "TRUNCATE inbox")
+
+    with contextlib.closing(inbox.job) as job:
+        move(job)
+        inbox.add(1, 2)
+        move(job.fails("COMMIT", *ADDED)).run("COMMIT")
+    assert inbox.keys() == [[], ["1", "2"]]
+
+
 def test_a_part_of_a_partition(inbox: Inbox) -> None:
     keep = "INSERT INTO inbox SELECT * FROM inbox WHERE day != 1 SETTINGS chxa_overwrite = '0'"
     reload = "BEGIN", keep, "INSERT INTO inbox VALUES (1, 5)"
