@@ -530,7 +530,7 @@ static void advise_superseded(struct advice *advice)
     command(advice, "commit", "");
 }
 
-#define CONVERSION_COSTS "Dropped columns are left out, and a narrower type can change values:"
+#define CONVERSION_COSTS "Dropped columns are left out. If a value does not fit, nothing is done:"
 
 /* The choices that keep the rows of a commit for which advice_converts holds. */
 static void offer_conversion(struct advice *advice)
@@ -957,8 +957,59 @@ static void advise(struct advice *advice, json_t *record, const json_t *sink)
     free(advice->next);
 }
 
+/* Adds what one write removes to the keys of an object. */
+static void add_removals(json_t *phrases, const json_t *write)
+{
+    const char *lost = member_text(write, "overwrite");
+    char *table = NULL, *phrase = NULL;
+    add(&table, "", "%s.%s", member_text(write, "database"), member_text(write, "table"));
+    if (strcmp(lost, "all") == 0)
+        add(&phrase, "", "all rows of %s", table);
+    else if (strcmp(lost, "written") == 0)
+        add(&phrase, "", "all rows of %s in the partitions that it writes to", table);
+    else if (*lost)
+        add(&phrase, "", "all rows of %s in partition%s %s", table, strchr(lost, ',') ? "s" : "",
+            lost);
+    if (member_true(write, "deletes"))
+        add(&phrase, "; ", "the rows of %s that its DELETE matches", table);
+    if (phrase)
+        json_object_set_new(phrases, phrase, json_true());
+    free(phrase);
+    free(table);
+}
+
+char *advice_removal(const json_t *record)
+{
+    if (!removes_rows(record) || advice_is(record, "Aborting") || advice_is(record, "Aborted"))
+        return NULL;
+    json_t *phrases = json_object(), *each;
+    const char *phrase;
+    char *text = NULL;
+    size_t i;
+    json_array_foreach (json_object_get(record, "writes"), i, each)
+        add_removals(phrases, each);
+    json_object_foreach (phrases, phrase, each)
+        add(&text, "; ", "%s", phrase);
+    json_decref(phrases);
+    if (text)
+        return text;
+    bool deletes = member_true(record, "deletes");
+    size_t n_tables = json_array_size(json_object_get(record, "tables"));
+    add(&text, "", "%s in %s",
+        !deletes ? "whole partitions"
+        : member_true(record, "overwrites")
+            ? "whole partitions, and the rows that its DELETE matches,"
+            : "the rows that its DELETE matches",
+        n_tables == 1 ? member_at(json_object_get(record, "tables"), 0) : "its tables");
+    return text;
+}
+
 void advice_add(json_t *record, const json_t *live, const json_t *sink)
 {
+    char *removal = advice_removal(record);
+    if (removal)
+        json_object_set_new(record, "removes", json_string(removal));
+    free(removal);
     bool is_live = json_object_get(live, member_text(record, "owner")) != NULL;
     json_object_set_new(record, "in_doubt", json_boolean(advice_in_doubt(record)));
     json_object_set_new(record, "owner_live",

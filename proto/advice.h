@@ -29,6 +29,10 @@ bool advice_is_converting(const json_t *record);
 /* What follows the state's name: ", converting", ", blocked" or "". */
 const char *advice_state_tail(const json_t *record);
 
+/* Says what its commit removes, such as "all rows of shop.orders". NULL if nothing; the caller frees it.
+ * Without `writes`, which also lose that when it ends, it can only name all its tables. */
+char *advice_removal(const json_t *record);
+
 /* Why the transaction is waiting or blocked, or "". A person's note, such as where it was restored
  * from, does not count. */
 const char *advice_obstacle(const json_t *record);
@@ -46,6 +50,7 @@ const char *advice_load_of(const char *sink);
  *   in_doubt
  *   owner_live  true, false, or null if unknown or the transaction has ended
  *   passed      it is Prepared, and its sink has committed a later one since
+ *   removes     advice_removal; missing if that is NULL
  *   why         the reason for its state, or ""
  *   next        what is safe to do, or "". Lines that begin with "chxa " are commands. A line that
  *               begins with "1. " starts a choice, which lasts until the next one

@@ -10,7 +10,7 @@
 #include "proto/member.h"
 #include "proto/text.h"
 
-#include <ctype.h>
+#include <stdlib.h>
 #include <string.h>
 
 json_t *advice_partition(const json_t *records, json_t *(*key_of)(json_t *record))
@@ -31,6 +31,38 @@ json_t *advice_partition(const json_t *records, json_t *(*key_of)(json_t *record
     }
     json_decref(by_key);
     return parts;
+}
+
+static json_t *sink_of(json_t *record)
+{
+    return *member_text(record, "sink") ? json_incref(json_object_get(record, "sink")) : NULL;
+}
+
+static int earlier_first(const void *left, const void *right)
+{
+    int64_t a = member_number(*(json_t *const *)left, "sink_number");
+    int64_t b = member_number(*(json_t *const *)right, "sink_number");
+    return (a > b) - (a < b);
+}
+
+json_t *advice_commit_order(const json_t *records)
+{
+    json_t *parts = advice_partition(records, sink_of), *ordered = json_array(), *part;
+    json_t **sorted = calloc(json_array_size(records) + 1, sizeof(json_t *));
+    size_t i;
+    if (sorted == NULL)
+        abort();
+    json_array_foreach (parts, i, part) {
+        size_t n = json_array_size(part);
+        for (size_t j = 0; j < n; j++)
+            sorted[j] = json_array_get(part, j);
+        qsort(sorted, n, sizeof(json_t *), earlier_first);
+        for (size_t j = 0; j < n; j++)
+            json_array_append(ordered, sorted[j]);
+    }
+    free(sorted);
+    json_decref(parts);
+    return ordered;
 }
 
 static void keep_most(json_t *record, const json_t *other, const char *name)
@@ -101,13 +133,13 @@ static json_t *likeness(json_t *record)
     if (*member_text(record, "sink") == '\0')
         return NULL;
     json_t *job = job_of(record);
-    json_t *key = json_sprintf("%s %s %s %d %s %s %s %d %s %d %s %s", json_string_value(job),
-                               member_text(advice_line_missing(record), "node"),
-                               advice_state(record), advice_copies_at_hand(record),
-                               member_text(record, "owner"), advice_copies_node(record),
-                               member_text(record, "picked"), member_true(record, "passed"),
-                               advice_state_tail(record), member_true(record, "discarding"),
-                               member_text(record, "heuristic"), member_text(record, "reason"));
+    json_t *key = json_sprintf(
+        "%s %s %s %s %d %s %s %s %d %s %d %s %s", json_string_value(job),
+        member_text(record, "removes"), member_text(advice_line_missing(record), "node"),
+        advice_state(record), advice_copies_at_hand(record), member_text(record, "owner"),
+        advice_copies_node(record), member_text(record, "picked"), member_true(record, "passed"),
+        advice_state_tail(record), member_true(record, "discarding"),
+        member_text(record, "heuristic"), member_text(record, "reason"));
     json_decref(job);
     return key;
 }
@@ -188,50 +220,38 @@ static json_t *section_key(json_t *entry)
     if (*member_text(entry, "next") == '\0')
         return NULL;
     json_t *next = general_advice(entry, "XID");
-    json_t *key = json_sprintf("%d %s %s", (int)urgency_of(entry), advice_state(entry),
-                               json_string_value(next));
+    json_t *key = json_sprintf("%d %s %s %s", (int)urgency_of(entry), advice_state(entry),
+                               member_text(entry, "removes"), json_string_value(next));
     json_decref(next);
     return key;
 }
 
-/* Returns the length of a sink's name without its final number. */
-static size_t stem_bytes(const char *sink)
+/* Returns a new string with the first ids of these entries. NULL unless they are blocked commits: for
+ * other transactions, the advice depends on what their client knows of each. */
+static json_t *ids_of(const json_t *alike)
 {
-    size_t bytes = strlen(sink);
-    while (bytes > 0 && isdigit((unsigned char)sink[bytes - 1]))
-        bytes--;
-    return bytes;
-}
-
-/* Counts the blocked entries in the sample's state whose sinks begin with its stem. */
-static size_t count_selected(const json_t *entries, const json_t *sample)
-{
-    const char *sink = member_text(sample, "sink");
-    size_t n = 0;
-    for (size_t i = 0; i < json_array_size(entries); i++) {
-        const json_t *record = sample_of(json_array_get(entries, i));
-        n += member_true(record, "blocked") && advice_is(record, advice_state(sample)) &&
-             strncmp(member_text(record, "sink"), sink, stem_bytes(sink)) == 0;
+    json_t *records = json_array(), *entry;
+    size_t i;
+    json_array_foreach (alike, i, entry)
+        if (json_array_extend(records, json_object_get(entry, "members")) != 0)
+            json_array_append(records, entry);
+    json_t *ordered = advice_commit_order(records), *ids = json_string("");
+    for (i = 0; ids && i < json_array_size(ordered) && i < ADVICE_IDS_MAX; i++) {
+        const json_t *record = json_array_get(ordered, i);
+        const char *xid = member_text(record, "xid");
+        bool fits = member_true(record, "blocked") && *member_text(record, "parent") == '\0' &&
+                    *chxa_dashes(xid) == '\0';
+        json_t *more =
+            fits ? json_sprintf("%s%s%s", json_string_value(ids), i ? " " : "", xid) : NULL;
+        json_decref(ids);
+        ids = more;
     }
-    return n;
+    json_decref(ordered);
+    json_decref(records);
+    return ids;
 }
 
-/* Returns a new string that a shell expands to the ids of a job's blocked commits. NULL unless it
- * selects just `alike` out of `all`. Other transactions get none, because a running job adds to them. */
-static json_t *selection_of(const json_t *alike, const json_t *all)
-{
-    const json_t *sample = sample_of(json_array_get(alike, 0));
-    const char *sink = member_text(sample, "sink");
-    size_t n = json_array_size(alike);
-    if (stem_bytes(sink) == 0 || advice_load_of(sink) || *member_text(sample, "parent") ||
-        *chxa_dashes(member_text(sample, "xid")) || count_selected(alike, sample) != n ||
-        count_selected(all, sample) != n)
-        return NULL;
-    return json_sprintf("$(chxa list -q --blocked --state %s --sink '%.*s*')", advice_state(sample),
-                        (int)stem_bytes(sink), sink);
-}
-
-static json_t *make_section(const json_t *alike, const json_t *all)
+static json_t *make_section(const json_t *alike)
 {
     json_t *first = json_array_get(alike, 0), *why = common_why(alike), *entry;
     bool is_alone = json_array_size(alike) == 1;
@@ -246,10 +266,15 @@ static json_t *make_section(const json_t *alike, const json_t *all)
             json_object_del(rest, "why");
         json_array_append_new(entries, rest);
     }
-    json_t *ids = n > 1 ? selection_of(alike, all) : NULL;
+    json_t *ids = n > 1 ? ids_of(alike) : NULL;
     if (ids || !is_alone)
         json_object_set_new(section, "next",
                             general_advice(first, ids ? json_string_value(ids) : "XID"));
+    if (ids && n > ADVICE_IDS_MAX)
+        json_object_set_new(
+            section, "next",
+            json_sprintf("The commands name the first %u. When those have ended, look again.\n%s",
+                         ADVICE_IDS_MAX, member_text(section, "next")));
     json_decref(ids);
     if (why == NULL)
         json_object_set_new(section, "why", json_string(""));
@@ -265,7 +290,7 @@ json_t *advice_sections(const json_t *entries)
     for (enum urgency urgency = URGENCY_BLOCKED; urgency < URGENCIES; urgency++)
         json_array_foreach (parts, i, part)
             if (urgency_of(json_array_get(part, 0)) == urgency)
-                json_array_append_new(sections, make_section(part, entries));
+                json_array_append_new(sections, make_section(part));
     json_decref(parts);
     return sections;
 }

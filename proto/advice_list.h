@@ -9,11 +9,16 @@
 
 #include <jansson.h>
 
-#define ADVICE_GROUP_MIN 4U /* this many similar transactions or findings form a group */
+#define ADVICE_GROUP_MIN 4U  /* this many similar transactions or findings form a group */
+#define ADVICE_IDS_MAX   20U /* in one command */
 
 /* Returns a new array of arrays, each with the records that have one key, in their order. key_of
  * returns a new string, or NULL for a record that stays alone. */
 json_t *advice_partition(const json_t *records, json_t *(*key_of)(json_t *record));
+
+/* Returns a new array of the records, in which each sink's stand together, in the order of their
+ * begins. They must commit in that order, because a later row may replace an earlier one. */
+json_t *advice_commit_order(const json_t *records);
 
 /*
  * Merges records that look alike, such as 64 dead subtasks of a job, and keeps the order. A group
@@ -29,7 +34,7 @@ json_t *advice_group(const json_t *records);
  *   entries       one or more. They lack the `why` and `next` that the section has for them
  *   why           what all its entries have as `why`, or ""
  *   next          the advice, or "". XID stands for the id, if there are several transactions. But the
- *                 commands for a job's blocked commits select them with $(chxa list -q …)
+ *                 commands for blocked commits name them, up to ADVICE_IDS_MAX
  *   transactions  their number, with all members of groups
  * Its other members are those of its first entry, but summed up as in a group. The caller frees the
  * result.

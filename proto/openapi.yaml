@@ -699,6 +699,14 @@ paths:
       tags: [branches]
       operationId: tryBranch
       summary: A node asks whether the rows of a prepared branch could be converted; operators only
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                change_values: {type: boolean, default: false, description: As for resolve.}
       responses:
         "200":
           description: They could. Nothing has changed.
@@ -1498,6 +1506,7 @@ components:
       properties:
         action: {type: string, enum: [retry, discard, convert, waive_quorum]}
         dry_run: {type: boolean, default: false, description: Only for convert.}
+        change_values: {type: boolean, default: false, description: Only for convert. Go on although values do not fit their new type.}
         reason:
           type: string
           minLength: 1

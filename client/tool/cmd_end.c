@@ -7,6 +7,7 @@
 #include "ask.h"
 #include "proto/advice.h"
 #include "proto/advice_copies.h"
+#include "proto/advice_list.h"
 #include "proto/text.h"
 #include "text.h"
 #include "view.h"
@@ -21,6 +22,15 @@ static const char *do_it(const struct tool *tool, const char *action)
     if (tool->options->waive_quorum)
         return "waive its quorum";
     return tool->command == TOOL_CMD_rollback ? "roll it back" : tool_printf("%s it", action);
+}
+
+static const char *action_of(const struct tool *tool)
+{
+    const struct tool_options *options = tool->options;
+    return options->convert        ? "convert"
+           : options->discard      ? "discard"
+           : options->waive_quorum ? "waive_quorum"
+                                   : tool_command_name(tool->command);
 }
 
 /* On a terminal, confirms several ids with one prompt, unless --yes is given. Commands that lose
@@ -53,7 +63,10 @@ static void put_given_up(const struct tool *tool)
 static const char *describe(const json_t *record)
 {
     int64_t n = member_number(record, "rows");
-    return tool_printf("%s, %s row%s", advice_state(record), text_count(n), n == 1 ? "" : "s");
+    char *removal = advice_removal(record);
+    return tool_printf("%s, %s row%s%s%s", advice_state(record), text_count(n), n == 1 ? "" : "s",
+                       removal ? ", and its commit removes " : "",
+                       removal ? (char *)tool_keep(removal) : "");
 }
 
 /* Follows the state table in PROTOCOL.md. */
@@ -232,13 +245,24 @@ static int finish(struct tool *tool, const json_t *record, const char *action, c
     return ask_report(tool, xid, action, rc, sentence, state, &error);
 }
 
+/* A person may have thought for long. Meanwhile, the id may have come to stand for other rows. */
+static int look_again(struct tool *tool, const json_t *shown, const char *action)
+{
+    const char *xid = member_text(shown, "xid");
+    int rc;
+    const json_t *now = look(tool, xid, action, &rc);
+    if (now == NULL || (member_number(now, "created_ms") == member_number(shown, "created_ms") &&
+                        member_number(now, "prepared_ms") == member_number(shown, "prepared_ms")))
+        return rc;
+    return ask_report(tool, xid, action, TOOL_REFUSED,
+                      "nothing was done: it was prepared, or begun again, meanwhile",
+                      advice_state(now), NULL);
+}
+
 static int end_one(struct tool *tool, const char *xid)
 {
     const struct tool_options *options = tool->options;
-    const char *action = options->convert        ? "convert"
-                         : options->discard      ? "discard"
-                         : options->waive_quorum ? "waive_quorum"
-                                                 : tool_command_name(tool->command);
+    const char *action = action_of(tool);
     int rc;
     const json_t *record = look(tool, xid, action, &rc);
     if (record == NULL)
@@ -263,6 +287,8 @@ static int end_one(struct tool *tool, const char *xid)
         rc = ask_to_lose(tool, xid, "id", action, what,
                          tool_printf("%s: %s. Type the id to %s:", xid, what, do_it(tool, action)));
     }
+    if (rc == TOOL_OK && what && !options->force)
+        rc = look_again(tool, record, action);
     if (rc != TOOL_OK)
         return rc;
     json_t *body = tool_keep_json(json_pack("{s:s*}", "reason", options->reason));
@@ -270,9 +296,57 @@ static int end_one(struct tool *tool, const char *xid)
         json_object_set_new(body, "action", json_string(action));
     if (checked)
         json_object_set_new(body, "checked", json_true());
+    if (options->change_values)
+        json_object_set_new(body, "change_values", json_true());
     if (options->dry_run)
         json_object_set_new(body, "dry_run", json_true());
     return finish(tool, record, action, body);
+}
+
+/* ---- the order of a sink ---- */
+
+/* Returns the transaction, or only its id if there is none. NULL if it cannot be read. */
+static json_t *read_listed(struct tool *tool, const char *xid, struct chxa_error *error,
+                           int *ret_rc)
+{
+    json_t *record;
+    *ret_rc = ask(tool, NULL, "GET", ask_txn_path(xid, ""), NULL, &record, error);
+    if (*ret_rc == TOOL_OK)
+        return json_incref(record);
+    return *ret_rc == TOOL_UNREACHABLE || *ret_rc == TOOL_UNKNOWN ? NULL
+                                                                  : json_pack("{s:s}", "xid", xid);
+}
+
+/* Returns the transactions in the order in which to end them. NULL, after a report, if that is not known. */
+static const json_t *put_in_order(struct tool *tool, const struct tool_list *ids, int *ret_rc)
+{
+    bool may_commit = tool->command == TOOL_CMD_commit || tool->command == TOOL_CMD_resolve;
+    json_t *records = tool_keep_json(json_array());
+    for (size_t i = 0; i < ids->n; i++) {
+        struct chxa_error error;
+        size_t mark = tool_mark();
+        json_t *record = may_commit && ids->n > 1 ? read_listed(tool, ids->items[i], &error, ret_rc)
+                                                  : json_pack("{s:s}", "xid", ids->items[i]);
+        tool_release(mark);
+        if (record == NULL) {
+            ask_report(tool, ids->items[i], action_of(tool), *ret_rc,
+                       "nothing was done, to any of them", NULL, &error);
+            return NULL;
+        }
+        json_object_del(record, "writes"); /* they can be large */
+        json_array_append_new(records, record);
+    }
+    *ret_rc = TOOL_OK;
+    return tool_keep_json(advice_commit_order(records));
+}
+
+/* True unless the transaction is known to add no more rows. */
+static bool may_commit_later(struct tool *tool, const char *xid)
+{
+    struct chxa_error error;
+    int rc;
+    const json_t *now = tool_keep_json(read_listed(tool, xid, &error, &rc));
+    return rc != TOOL_NOT_FOUND && !advice_finished(now) && !advice_is(now, "Aborting");
 }
 
 /* ---- the commands ---- */
@@ -292,9 +366,22 @@ static int each_id(struct tool *tool)
     if (tool->document)
         json_object_set_new(tool->document, "results", json_array());
     tool->ended = tool_keep_json(json_array());
-    for (size_t i = 0; i < ids.n; i++) {
+    const json_t *records = put_in_order(tool, &ids, &rc), *record, *stuck = NULL;
+    size_t i;
+    json_array_foreach (records, i, record) {
         size_t mark = tool_mark();
-        rc = tool_exit_worse(rc, end_one(tool, ids.items[i]));
+        const char *xid = member_text(record, "xid"), *sink = member_text(record, "sink");
+        if (stuck && strcmp(sink, member_text(stuck, "sink")) == 0 && !advice_finished(record)) {
+            ask_report(tool, xid, action_of(tool), rc,
+                       tool_printf("nothing was done: %s must be committed first",
+                                   member_text(stuck, "xid")),
+                       advice_state(record), NULL);
+        } else {
+            int one = end_one(tool, xid);
+            rc = tool_exit_worse(rc, one);
+            if (one != TOOL_OK && *sink && !tool->options->dry_run && may_commit_later(tool, xid))
+                stuck = record;
+        }
         tool_release(mark);
     }
     put_given_up(tool);
@@ -322,6 +409,8 @@ int tool_cmd_resolve(struct tool *tool)
     if (options->convert + options->discard + options->waive_quorum != 1)
         return tool_usage_error(
             "resolve needs --convert or --discard, or --waive-quorum; chxa commit tries again");
+    if (options->change_values && !options->convert)
+        return tool_usage_error("--change-values needs --convert");
     if ((options->discard || options->waive_quorum) && options->reason == NULL)
         return tool_usage_error("resolve --%s needs --reason, which is kept in the record",
                                 options->discard ? "discard" : "waive-quorum");

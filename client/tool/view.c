@@ -13,6 +13,7 @@
 #include "text.h"
 
 #include <ctype.h>
+#include <stdlib.h>
 #include <string.h>
 
 /* The most transactions to fetch one by one, for details that the list omits. A list of ten
@@ -86,11 +87,13 @@ static json_t *ask_owner(struct view *view, const json_t *record, bool is_live)
     return ask(view->tool, NULL, "GET", path, NULL, &whole, &error) == TOOL_OK ? whole : NULL;
 }
 
-static void look_up(struct view *view, json_t *record, bool is_live)
+/* Returns the whole record, if it is still the same. */
+static const json_t *look_up(struct view *view, json_t *record, bool is_live)
 {
-    static const char *const names[] = {"reason", "causes", "blocked", "progress"};
+    static const char *const names[] = {"reason",   "causes",     "blocked",
+                                        "progress", "overwrites", "deletes"};
     if (view->looked >= LOOKED_MAX)
-        return;
+        return NULL;
     view->looked++;
     const json_t *whole = ask_owner(view, record, is_live);
     /* If the state has changed since the listing, the new fields would not match it. */
@@ -98,6 +101,7 @@ static void look_up(struct view *view, json_t *record, bool is_live)
     for (size_t i = 0; is_same && i < sizeof names / sizeof names[0]; i++)
         if (json_object_get(whole, names[i]))
             json_object_set(record, names[i], json_object_get(whole, names[i]));
+    return is_same ? whole : NULL;
 }
 
 static bool keep_branches(void *context, json_t *records)
@@ -130,10 +134,13 @@ void view_complete(struct view *view, json_t *record)
         view->asked_nodes = true;
     }
     bool is_live = json_object_get(view->live, member_text(record, "owner")) != NULL;
-    if (in_doubt || (!finished && json_object_get(record, "writes")))
-        look_up(view, record, is_live);
+    bool is_asked = in_doubt || (!finished && json_object_get(record, "writes"));
+    char *removal = advice_removal(is_asked ? look_up(view, record, is_live) : NULL);
     add_branches(view, record);
     advice_add(record, view->live, in_doubt ? view_sink(view, member_text(record, "sink")) : NULL);
+    if (removal) /* a listed record lacks the writes */
+        json_object_set_new(record, "removes", json_string(removal));
+    free(removal);
     tool_release(mark);
 }
 
@@ -176,7 +183,7 @@ static const char *owner_cell(const json_t *record)
                                                               : owner);
 }
 
-enum note { NOTE_MEMBERS, NOTE_WHY, NOTE_NEXT };
+enum note { NOTE_MEMBERS, NOTE_REMOVES, NOTE_WHY, NOTE_NEXT };
 
 static const char *note(const char *label, const char *text)
 {
@@ -202,6 +209,8 @@ static struct table_row *add_row(struct table *table, const json_t *record)
         row->notes[NOTE_MEMBERS] =
             tool_printf("each: chxa list %s--sink '%s'", advice_finished(record) ? "--all " : "",
                         member_text(record, "sink"));
+    if (json_object_get(record, "removes"))
+        row->notes[NOTE_REMOVES] = tool_printf("removes: %s", member_text(record, "removes"));
     row->notes[NOTE_WHY] = note("why:", member_text(record, "why"));
     return row;
 }

@@ -105,7 +105,9 @@ void api_branch_check(struct api_call *call)
 
 void api_branch_try(struct api_call *call)
 {
-    coord_try_branch(call->api->coord, call->xid, call->wait_ms, answered, call);
+    coord_try_branch(call->api->coord, call->xid,
+                     json_is_true(json_object_get(call->body, "change_values")), call->wait_ms,
+                     answered, call);
 }
 
 void api_branch_look(struct api_call *call)

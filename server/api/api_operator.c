@@ -19,6 +19,7 @@ void api_resolve(struct api_call *call)
                                         [COORD_RESOLVE_CONVERT] = "convert"};
     const char *name = json_string_value(json_object_get(call->body, "action"));
     const json_t *dry_run = json_object_get(call->body, "dry_run");
+    const json_t *changes = json_object_get(call->body, "change_values");
     int action = COORD_RESOLVE_CONVERT;
     while (action > COORD_RESOLVE_NONE && (name == NULL || strcmp(names[action], name) != 0))
         action--;
@@ -28,11 +29,16 @@ void api_resolve(struct api_call *call)
     else if (dry_run && (!json_is_boolean(dry_run) || action != COORD_RESOLVE_CONVERT))
         api_answer_error(call, CHXA_E_INVALID_REQUEST,
                          "dry_run must be true or false, and only convert has it");
+    else if (changes && (!json_is_boolean(changes) || action != COORD_RESOLVE_CONVERT))
+        api_answer_error(call, CHXA_E_INVALID_REQUEST,
+                         "change_values must be true or false, and only convert has it");
+    else if (action == COORD_RESOLVE_CONVERT)
+        coord_convert(call->api->coord, call->caller, call->xid, json_is_true(dry_run),
+                      json_is_true(changes), call->reason, call->wait_ms, api_answered, call);
     else if ((action == COORD_RESOLVE_DISCARD || action == COORD_RESOLVE_WAIVE) && !call->reason)
         api_answer_error(call, CHXA_E_INVALID_REQUEST, "%s needs a reason", name);
     else
-        coord_resolve(call->api->coord, call->caller, call->xid,
-                      json_is_true(dry_run) ? COORD_RESOLVE_TRY : (enum coord_resolve)action,
+        coord_resolve(call->api->coord, call->caller, call->xid, (enum coord_resolve)action,
                       call->reason, call->wait_ms, api_answered, call);
 }
 

@@ -8,10 +8,10 @@
  *
  * An operator ends transactions with a form (POST /ui/end):
  *
- *   nodes ──> the transactions named ──> each is ended ──> the results
+ *   nodes ──> the transactions named ──> each is ended, a sink's in their order ──> the results
  *
  * However many transactions there are, a page has at most PAGE_RECORDS of them. The first page of those
- * in doubt adds at most as many blocked commits from later pages, so that they are not overlooked.
+ * in doubt adds blocked commits from later pages, so that they are not overlooked.
  */
 #include "api/api_private.h"
 #include "api/checked.h"
@@ -22,18 +22,20 @@
 #include "page/page.h"
 #include "proto/advice.h"
 #include "proto/advice_copies.h"
+#include "proto/advice_list.h"
 #include "proto/advice_shards.h"
 #include "proto/member.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-#define PAGE_RECORDS    512u
-#define PAGE_COMMITS    50u
-#define PAGE_SINKS      200u
-#define PEERS_MAX       16u
-#define PEER_TIMEOUT_MS 2000u
-#define FORM_BYTES_MAX  ((size_t)256 * 1024)
+#define PAGE_RECORDS       512u
+#define FIRST_PAGE_RECORDS 1000u /* a form has room for 1024 fields */
+#define PAGE_COMMITS       50u
+#define PAGE_SINKS         200u
+#define PEERS_MAX          16u
+#define PEER_TIMEOUT_MS    2000u
+#define FORM_BYTES_MAX     ((size_t)1024 * 1024)
 
 struct visit {
     struct api_call *call;
@@ -50,6 +52,8 @@ struct visit {
     struct http_head form; /* its fields are the params */
     enum page_action action;
     const char *reason;
+    json_t *marks; /* by the ids that it names: their page_mark, or "" */
+    bool may_change_values;
 };
 
 /* A pending request about one node, sink or transaction. */
@@ -71,6 +75,7 @@ static void visit_free(struct visit *visit)
 {
     page_clear(&visit->page);
     http_head_clear(&visit->form);
+    json_decref(visit->marks);
     error_clear(&visit->failure);
     free(visit);
 }
@@ -175,10 +180,37 @@ static void ask_sink(struct visit *visit, const char *name)
                    question_new(visit, json_string(name)));
 }
 
+/* If the record cannot be read, the page says less exactly what it removes. */
+static void writes_came(void *arg, const struct store_result *result)
+{
+    struct question *question = arg;
+    struct visit *visit = question->visit;
+    json_t *whole = result->record ? chxa_record_to_json(result->record, CHXA_SHOWN_WHOLE) : NULL;
+    if (member_number(whole, "created_ms") == member_number(question->about, "created_ms"))
+        json_object_set(question->about, "writes", json_object_get(whole, "writes"));
+    json_decref(whole);
+    free(question);
+    if (--visit->asked == 0)
+        sinks_known(visit);
+}
+
+/* A listed record lacks its writes, which say what it removes. */
+static void ask_writes(struct visit *visit, json_t *record)
+{
+    if (!advice_in_doubt(record) || json_object_get(record, "writes") ||
+        !(member_true(record, "overwrites") || member_true(record, "deletes")))
+        return;
+    visit->asked++;
+    store_get(coord_store(visit->call->api->coord), member_text(record, "xid"), writes_came,
+              question_new(visit, record));
+}
+
 static void ask_sinks(struct visit *visit)
 {
-    const json_t *record;
+    json_t *record;
     size_t i;
+    json_array_foreach (visit->page.records, i, record)
+        ask_writes(visit, record);
     visit->page.sinks = json_object();
     if (visit->put == page_put_sink)
         ask_sink(visit, visit->page.xid);
@@ -198,7 +230,7 @@ static void add_record(struct visit *visit, struct chxa_record *record, enum chx
 
 static size_t room_left(const struct visit *visit)
 {
-    size_t most = visit->seeks_blocked ? 2 * (size_t)PAGE_RECORDS : PAGE_RECORDS;
+    size_t most = visit->seeks_blocked ? FIRST_PAGE_RECORDS : PAGE_RECORDS;
     return most - json_array_size(visit->page.records);
 }
 
@@ -549,11 +581,62 @@ static void set_result(json_t *record, bool done, const char *result)
     json_object_set_new(record, "result", json_string(result));
 }
 
+/* True if the action can add rows to a table. A sink's transactions then take turns. */
+static bool may_commit(const struct visit *visit)
+{
+    return visit->action != PAGE_ROLLBACK && visit->action != PAGE_ABANDON;
+}
+
+/* True if the record at this place waits for the one before it. */
+static bool is_in_line(const struct visit *visit, size_t at)
+{
+    const char *sink = member_text(json_array_get(visit->page.records, at), "sink");
+    return at > 0 && may_commit(visit) && *sink &&
+           strcmp(sink, member_text(json_array_get(visit->page.records, at - 1), "sink")) == 0;
+}
+
+/* The action on one of the form's transactions. */
+struct turn {
+    struct visit *visit;
+    size_t at; /* in the page's records */
+};
+
+static void take_turn(struct visit *visit, size_t at);
+
+static void one_ended(struct visit *visit)
+{
+    if (--visit->asked == 0)
+        put_form(visit);
+}
+
+/* Gives the turn to the sink's next transaction. If this one may still commit, the rest stay. */
+static void turn_end(struct turn *turn, bool is_done, const char *result)
+{
+    struct visit *visit = turn->visit;
+    json_t *record = json_array_get(visit->page.records, turn->at);
+    size_t at = turn->at + 1;
+    set_result(record, is_done, result);
+    char *held =
+        mem_printf("nothing was done: %s must be committed first", member_text(record, "xid"));
+    while (is_in_line(visit, at) && !advice_finished(record) && !advice_is(record, "Aborting"))
+        set_result(json_array_get(visit->page.records, at++), false, held);
+    if (is_in_line(visit, at))
+        take_turn(visit, at);
+    free(held);
+    free(turn);
+    one_ended(visit);
+}
+
 static void ended(void *arg, const struct coord_reply *reply)
 {
-    struct question *question = arg;
-    struct visit *visit = question->visit;
+    struct turn *turn = arg;
+    json_t *shown = json_array_get(turn->visit->page.records, turn->at);
     const struct chxa_record *record = reply->record;
+    /* A transaction that was already rolling back gives up no rows (advice_given_up). */
+    bool is_new = reply->code == 0 && !advice_is(shown, "Aborting");
+    json_t *now = is_new ? chxa_record_to_json(record, CHXA_SHOWN_TOTALS) : NULL;
+    json_object_update(shown, now);
+    json_decref(now);
     const char *state = record ? chxa_state_name(record->state) : "",
                *reason = record && record->reason ? record->reason : "";
     char *text =
@@ -562,92 +645,124 @@ static void ended(void *arg, const struct coord_reply *reply)
         : reply->pending
             ? mem_printf("%s%s%s; it continues by itself", state, *reason ? "; " : "", reason)
             : mem_strdup(state);
-    /* A transaction that was already rolling back gives up no rows (advice_given_up). */
-    bool is_new = reply->code == 0 && !advice_is(question->about, "Aborting");
-    json_t *now = is_new ? chxa_record_to_json(record, CHXA_SHOWN_TOTALS) : NULL;
-    json_object_update(question->about, now);
-    json_decref(now);
-    set_result(question->about, reply->code == 0, text);
+    turn_end(turn, reply->code == 0, text);
     free(text);
-    free(question);
-    if (--visit->asked == 0)
-        put_form(visit);
 }
 
-static void end_one(struct visit *visit, json_t *record)
+static void act(struct turn *turn, const char *xid)
 {
-    static const enum coord_resolve resolves[PAGE_ACTIONS] = {
-        [PAGE_RETRY] = COORD_RESOLVE_RETRY,
-        [PAGE_CONVERT] = COORD_RESOLVE_CONVERT,
-        [PAGE_DISCARD] = COORD_RESOLVE_DISCARD,
-    };
+    const struct visit *visit = turn->visit;
     struct coord *coord = visit->call->api->coord;
     struct access_caller *caller = visit->call->caller;
     uint64_t wait_ms = visit->call->api->config->wait_ms_default;
-    const char *xid = member_text(record, "xid"), *reason = visit->reason;
-    struct question *question = question_new(visit, record);
-    visit->asked++;
-    if (visit->action == PAGE_ABANDON)
-        coord_abandon(coord, caller, xid, reason, ended, question);
-    else if (resolves[visit->action])
-        coord_resolve(coord, caller, xid, resolves[visit->action], reason, wait_ms, ended,
-                      question);
+    const char *reason = visit->reason;
+    enum page_action action = visit->action;
+    if (action == PAGE_ABANDON)
+        coord_abandon(coord, caller, xid, reason, ended, turn);
+    else if (action == PAGE_CONVERT)
+        coord_convert(coord, caller, xid, false, visit->may_change_values, reason, wait_ms, ended,
+                      turn);
+    else if (action == PAGE_RETRY || action == PAGE_DISCARD)
+        coord_resolve(coord, caller, xid,
+                      action == PAGE_RETRY ? COORD_RESOLVE_RETRY : COORD_RESOLVE_DISCARD, reason,
+                      wait_ms, ended, turn);
     else
-        coord_finish(coord, caller, xid, visit->action == PAGE_COMMIT ? TXN_COMMIT : TXN_ROLLBACK,
-                     reason, NULL, wait_ms, ended, question);
+        coord_finish(coord, caller, xid, action == PAGE_COMMIT ? TXN_COMMIT : TXN_ROLLBACK, reason,
+                     NULL, wait_ms, ended, turn);
 }
 
-/* Runs after all the form's transactions are read. The form may be stale, so we skip any action
- * that the page would no longer offer. */
+/* The form may be stale. So we act only on the transaction that it showed, and only if the page would
+ * still offer the action. */
+static void turn_read(void *arg, const struct coord_reply *reply)
+{
+    struct turn *turn = arg;
+    const struct visit *visit = turn->visit;
+    json_t *shown = json_array_get(visit->page.records, turn->at);
+    const char *mark = member_text(visit->marks, member_text(shown, "xid"));
+    json_t *now = reply->code ? NULL : chxa_record_to_json(reply->record, CHXA_SHOWN_TOTALS);
+    char *mark_now = page_mark(now);
+    if (reply->code)
+        turn_end(turn, false, error_message(reply->error));
+    else if (*mark && strcmp(mark, mark_now) != 0)
+        turn_end(turn, false,
+                 "nothing was done: it was prepared, or begun again, after the page was shown");
+    else if (!page_allows(&visit->page, shown, visit->action))
+        turn_end(turn, false,
+                 "nothing was done: the transaction's state, or its node, does not allow this");
+    else
+        act(turn, reply->record->xid);
+    free(mark_now);
+    json_decref(now);
+}
+
+static void take_turn(struct visit *visit, size_t at)
+{
+    struct turn *turn = mem_alloc(sizeof *turn);
+    *turn = (struct turn){visit, at};
+    visit->asked++;
+    coord_get(visit->call->api->coord, member_text(json_array_get(visit->page.records, at), "xid"),
+              turn_read, turn);
+}
+
+/* Runs after all the form's transactions are read. */
 static void form_read(void *arg)
 {
     struct visit *visit = arg;
-    json_t *record;
-    size_t i;
     give_advice(visit);
-    json_array_foreach (visit->page.records, i, record) {
-        if (json_object_get(record, "result"))
-            continue;
-        if (page_allows(&visit->page, record, visit->action))
-            end_one(visit, record);
-        else
-            set_result(
-                record, false,
-                "nothing was done: the transaction's state, or its node, does not allow this");
-    }
-    if (visit->asked == 0)
-        put_form(visit);
+    json_t *ordered = advice_commit_order(visit->page.records);
+    json_decref(visit->page.records);
+    visit->page.records = ordered;
+    visit->asked++; /* until all have started */
+    for (size_t i = 0; i < json_array_size(ordered); i++)
+        if (!is_in_line(visit, i))
+            take_turn(visit, i);
+    one_ended(visit);
 }
 
+/* A transaction that cannot be read may be the first of its sink, so none is ended then. */
 static void form_got(void *arg, const struct coord_reply *reply)
 {
     struct question *question = arg;
     struct visit *visit = question->visit;
-    const char *xid = json_string_value(question->about);
-    if (reply->code == 0) {
-        json_array_append_new(visit->page.records,
-                              api_record_json(visit->call, reply->record, CHXA_SHOWN_TOTALS));
-    } else {
-        json_t *record = json_pack("{s:s}", "xid", xid);
-        set_result(record, false, error_message(reply->error));
-        json_array_append_new(visit->page.records, record);
-    }
+    json_array_append_new(visit->page.records,
+                          reply->code
+                              ? json_pack("{s:O}", "xid", question->about)
+                              : api_record_json(visit->call, reply->record, CHXA_SHOWN_TOTALS));
+    if (reply->code && reply->code != CHXA_E_TXN_NOT_FOUND)
+        error_copy(&visit->failure, reply->error);
     json_decref(question->about);
     free(question);
-    if (--visit->asked == 0)
+    if (--visit->asked)
+        return;
+    visit->is_read = true;
+    if (visit->failure.code)
+        go_on(visit);
+    else
         checked_add_copies(visit->call, visit->page.records, form_read, visit);
 }
 
 static void read_named(struct visit *visit)
 {
-    const struct http_head *form = &visit->form;
-    for (size_t i = 0; i < form->n_params; i++) {
-        if (strcmp(form->params[i].name, "xid") != 0)
-            continue;
+    const char *xid;
+    const json_t *mark;
+    json_object_foreach (visit->marks, xid, mark) {
         visit->asked++;
-        coord_get(visit->call->api->coord, form->params[i].value, form_got,
-                  question_new(visit, json_string(form->params[i].value)));
+        coord_get(visit->call->api->coord, xid, form_got, question_new(visit, json_string(xid)));
     }
+}
+
+/* Reads a field `xid`: an id, and after a space its page_mark. */
+static int add_named(struct visit *visit, const char *value, struct error *error)
+{
+    size_t len = strcspn(value, " ");
+    char *xid = mem_strndup(value, len);
+    bool is_valid = chxa_xid_valid(xid) && value[len + strspn(value + len, " 0123456789")] == '\0';
+    if (is_valid)
+        json_object_set_new(visit->marks, xid, json_string(value + len + (value[len] == ' ')));
+    free(xid);
+    return is_valid
+               ? 0
+               : error_set(error, CHXA_E_INVALID_XID, "%s", chxa_error_text(CHXA_E_INVALID_XID));
 }
 
 /* Returns false and sets *error if the form is invalid. */
@@ -655,7 +770,7 @@ static bool read_form(struct visit *visit, const char *body, struct error *error
 {
     char *target = mem_printf("/?%s", body);
     const char *action = "";
-    size_t n = 0;
+    visit->marks = json_object();
     visit->form.target = target;
     int code = http_target_decode(&visit->form, error);
     visit->form.target = NULL;
@@ -666,14 +781,16 @@ static bool read_form(struct visit *visit, const char *body, struct error *error
             action = field->value;
         else if (strcmp(field->name, "reason") == 0)
             visit->reason = field->value;
+        else if (strcmp(field->name, "change_values") == 0)
+            visit->may_change_values = true;
         else if (strcmp(field->name, "xid") != 0)
             code = error_set(error, CHXA_E_INVALID_REQUEST, "unknown field %.100s", field->name);
-        else if (!chxa_xid_valid(field->value) || ++n > PAGE_RECORDS)
-            code = error_set(error, CHXA_E_INVALID_XID, "%s", chxa_error_text(CHXA_E_INVALID_XID));
+        else
+            code = add_named(visit, field->value, error);
     }
     while (visit->action < PAGE_ACTIONS && strcmp(page_action_name(visit->action), action) != 0)
         visit->action++;
-    if (code == 0 && (visit->action == PAGE_ACTIONS || n == 0))
+    if (code == 0 && (visit->action == PAGE_ACTIONS || json_object_size(visit->marks) == 0))
         code = error_set(error, CHXA_E_INVALID_REQUEST,
                          "the form has no transaction, or an unknown action");
     if (code == 0 && (visit->reason == NULL || !chxa_reason_valid(visit->reason)))

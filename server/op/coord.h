@@ -175,6 +175,11 @@ enum coord_resolve {
 void coord_resolve(struct coord *coord, struct access_caller *caller, const char *xid,
                    enum coord_resolve action, const char *reason, uint64_t wait_ms, coord_cb *done,
                    void *arg);
+/* coord_resolve with CONVERT, or with TRY. Without may_change_values, it is BLOCKED if a value does
+ * not fit its new type. */
+void coord_convert(struct coord *coord, struct access_caller *caller, const char *xid, bool tries,
+                   bool may_change_values, const char *reason, uint64_t wait_ms, coord_cb *done,
+                   void *arg);
 /* Ends a transaction whose owner is gone. OWNER_ALIVE: the owner is running, or is this node. */
 void coord_abandon(struct coord *coord, struct access_caller *caller, const char *xid,
                    const char *reason, coord_cb *done, void *arg);
@@ -213,8 +218,8 @@ void coord_prepare_branch(struct coord *coord, const char *xid, const char *keep
 void coord_check_branch(struct coord *coord, const char *xid, uint64_t quorum, uint64_t wait_ms,
                         coord_cb *done, void *arg);
 /* Makes a dry run of the conversion of a prepared branch's rows. BLOCKED: it fails. */
-void coord_try_branch(struct coord *coord, const char *xid, uint64_t wait_ms, coord_cb *done,
-                      void *arg);
+void coord_try_branch(struct coord *coord, const char *xid, bool may_change_values,
+                      uint64_t wait_ms, coord_cb *done, void *arg);
 /* Makes a branch read its root and obey it. Replies with the branch's record, in any state. */
 void coord_look(struct coord *coord, const char *xid, uint64_t wait_ms, coord_cb *done, void *arg);
 /* The same for a copy and its holder. With wait_ms, a stand-in waits for its end. */

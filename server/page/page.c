@@ -186,11 +186,10 @@ static const struct {
                        "It cannot be undone."},
     [PAGE_RETRY] = {"retry", "Try again now", "Try again to commit", false,
                     "The commit is tried at once, not only after its pause. No rows are lost."},
-    [PAGE_CONVERT] =
-        {"convert", "Convert rows", "Convert the rows of", false,
-         "The staged rows are rewritten to the table as it is now, and committed. "
-         "Dropped columns are left out, new ones get their defaults. A narrower type can "
-         "change values: a number that is too large wraps around."},
+    [PAGE_CONVERT] = {"convert", "Convert rows", "Convert the rows of", false,
+                      "The staged rows are rewritten to the table as it is now, and committed. "
+                      "Dropped columns are left out, new ones get their defaults. If a value does "
+                      "not fit its new type, nothing is done."},
     [PAGE_DISCARD] = {"discard", "Give up rows", "Give up rows of", true,
                       "What can be committed is committed. All other rows are given up, at most "
                       "these. Afterwards, the transaction's page says which rows to load again."},
@@ -204,6 +203,12 @@ static const struct {
 const char *page_action_name(enum page_action action)
 {
     return actions[action].name;
+}
+
+char *page_mark(const json_t *record)
+{
+    return mem_printf("%" PRId64 " %" PRId64, member_number(record, "created_ms"),
+                      member_number(record, "prepared_ms"));
 }
 
 bool page_allows(const struct page *page, const json_t *record, enum page_action action)
@@ -254,9 +259,19 @@ static void put_action(struct buf *out, const json_t *records, enum page_action 
              "<form method=\"post\" action=\"/ui/end\">\n<p>%s</p>\n",
              actions[action].loses ? "loses" : "keeps", actions[action].button,
              actions[action].effect);
-    json_array_foreach (records, i, record)
-        html_put(out, "<input type=\"hidden\" name=\"xid\" value=\"%s\">\n",
-                 member_text(record, "xid"));
+    const char *removal = member_text(json_array_get(records, 0), "removes"); /* a group has one */
+    if (*removal && action != PAGE_ROLLBACK && action != PAGE_ABANDON)
+        html_put(out, "<p class=\"alarm\"><b>The commit removes %s.</b></p>\n", removal);
+    json_array_foreach (records, i, record) {
+        char *mark = page_mark(record);
+        html_put(out, "<input type=\"hidden\" name=\"xid\" value=\"%s %s\">\n",
+                 member_text(record, "xid"), mark);
+        free(mark);
+    }
+    if (action == PAGE_CONVERT)
+        html_put(out,
+                 "<p><label><input type=\"checkbox\" name=\"change_values\"> Also change values "
+                 "that do not fit: a number that is too large wraps around</label></p>\n");
     html_put(out,
              "<label>Reason, kept with the transaction "
              "<input name=\"reason\" required maxlength=\"1024\"></label>\n"
@@ -326,6 +341,8 @@ static void put_facts(struct buf *out, const json_t *record)
     if (json_array_size(json_object_get(record, "tables")))
         html_put(out, " · ");
     put_size(out, record);
+    if (json_object_get(record, "removes"))
+        html_put(out, " · <b>removes %s</b>", member_text(record, "removes"));
 }
 
 /* One transaction, or a group of similar ones. */

@@ -46,6 +46,9 @@ enum page_action {
 };
 /* "commit"…; the value of the form's field `action`. */
 const char *page_action_name(enum page_action action);
+/* Returns what tells a transaction from an earlier one with its id, and from itself before its
+ * prepare; malloc'd. A form sends it with the id. */
+char *page_mark(const json_t *record);
 /* True if this node can apply the action to that transaction. */
 bool page_allows(const struct page *page, const json_t *record, enum page_action action);
 

@@ -214,7 +214,8 @@ static json_t *resolution(struct commit *commit)
         round->converts = round->converts || is_to_convert(txn, &round->replies[i]);
     }
     if (round->converts)
-        return json_pack("{s:s,s:s*}", "action", "convert", "reason", txn->record.given_reason);
+        return json_pack("{s:s,s:s*,s:o*}", "action", "convert", "reason", txn->record.given_reason,
+                         "change_values", txn->may_change_values ? json_true() : NULL);
     return NULL;
 }
 

@@ -99,6 +99,7 @@ static void start_operation(struct waiter *waiter)
     case TXN_PREPARE:
         if (waiter->keep)
             shares_keep(txn, waiter->keep);
+        txn->may_change_values = waiter->may_change_values;
         if (waiter->role == WAITER_CHECKS)
             commit_start_check(txn);
         else if (waiter->role == WAITER_TRIES)
@@ -365,6 +366,8 @@ static void answer_resolve(struct waiter *waiter)
         if (waits && discards)
             commit_decide_anyway(txn);
         waiter->joined = true;
+        if (txn->convert == NULL && (converts || waiter->resolve == COORD_RESOLVE_CONVERT))
+            txn->may_change_values = waiter->may_change_values;
         if (converts && txn->convert == NULL && !txn->coord->stopping)
             convert_start(txn, waiter->given_reason, tries);
         else if (txn->op)

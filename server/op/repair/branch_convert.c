@@ -6,11 +6,15 @@
 
 #include <stdlib.h>
 
-static void send_next(struct branch_trial *trial)
+static void send_next(struct branch_trial *trial, const struct txn *txn)
 {
+    json_t *body =
+        trial->needed && txn->may_change_values ? json_pack("{s:b}", "change_values", true) : NULL;
     branch_round_send(trial->round,
                       &(struct branch_request){.action = trial->needed ? "try" : "check",
-                                               .wait_ms = BRANCH_PREPARE_WAIT_MS});
+                                               .wait_ms = BRANCH_PREPARE_WAIT_MS,
+                                               .body = body});
+    json_decref(body);
 }
 
 /* Settles the branches that can follow, and sets *error if one cannot. Returns true if there is
@@ -42,9 +46,9 @@ bool branch_trial_ends_step(struct branch_trial *trial, struct op *op, struct er
         trial->round = branch_round_new(op->coord, chxa_branches_elsewhere(&op->txn->record));
         if (trial->round == NULL)
             return false;
-        send_next(trial);
+        send_next(trial, op->txn);
     }
     if (trial->round->n_running == 0 && judge(trial, error))
-        send_next(trial);
+        send_next(trial, op->txn);
     return branch_round_ends_step(trial->round, op);
 }

@@ -16,6 +16,9 @@
  * entries in place of its tables, so each INSERT is repeated by itself and in its turn. If a replay is
  * not possible, an operator's conversion copies all tables, and the views miss the rows.
  *
+ * An operator's conversion fails if a value does not fit its new type, unless it may change values. It
+ * fails only after the last table, so that it can say how many rows that concerns.
+ *
  * commit_convert.c says what becomes of a DELETE or an overwrite.
  *
  * A SELECT reads parts in any order. If the engine's merges go by the order of the rows, the parts
@@ -67,6 +70,8 @@
 #define LOSSLESS     "chxad has converted the rows by itself, after an ALTER that loses no value"
 #define REPLAYED                                                                                   \
     "chxad has converted the rows by itself, to feed a new or altered materialized view"
+#define MISFIT_ADVICE                                                                              \
+    "Undo the ALTER, or let such values change, with chxa resolve --convert --change-values"
 #define LEFT_OUT                                                                                   \
     "chxad has converted the rows by itself, after a DROP COLUMN. lost/ has the old ones"
 
@@ -97,6 +102,9 @@ struct convert {
     bool saw_drops;       /* ClickHouse lists the DROP of each column that `now` lacks */
     bool leaves_out;      /* one of the tables lacks a column */
     bool frees_removal;   /* an altered table gets no parts, but is to lose rows */
+    uint64_t n_misfits;   /* rows with a value that does not fit its new type */
+    char *retyped;        /* the columns of this round that have another type, or NULL */
+    char *misfit;         /* where the first such value is, or may be; or NULL */
     struct branch_trial trial;
 };
 
@@ -127,7 +135,7 @@ static const struct op_step convert_steps[] = {
     {"drops", convert_drops, STEP_READS, FOR_SOME},
     /* fill a carrier that has the old schema */
     {"create", convert_create, STEP_LEADS, FOR_ALL},
-    /* check that it has all rows */
+    /* check that it has all rows, and count those that do not fit */
     {"count", convert_count, STEP_SENDS, FOR_ALL},
     /* INSERT INTO the target SELECT … FROM it */
     {"write", convert_write, STEP_LEADS, FOR_ALL},
@@ -502,6 +510,14 @@ static void convert_target(struct op *op)
         }
         table_cache_load(op->coord->tables, &op->coord->caps, TABLE_ANEW, target->database,
                          target->table, target->schema, target_loaded, convert);
+    } else if (convert->n_misfits) {
+        convert_failed(convert,
+                       "%llu row%s a value that does not fit its new type (%s). " MISFIT_ADVICE,
+                       (unsigned long long)convert->n_misfits,
+                       convert->n_misfits == 1 ? " has" : "s have", convert->misfit);
+    } else if (convert->misfit) {
+        convert_failed(convert, "values may not fit their new type (%s). " MISFIT_ADVICE,
+                       convert->misfit);
     } else if (convert->n_numbers == 0 && !convert->frees_removal && !convert->is_outdated &&
                !is_for_branches(convert)) {
         convert_failed(convert, "the staged rows fit their tables: there is nothing to convert");
@@ -738,6 +754,48 @@ static void convert_create(struct op *op)
     free(staged);
 }
 
+/* Takes the statement's text. */
+static void count_rows(struct convert *convert, struct buf *sql, ch_answer_cb *done)
+{
+    const struct coord *coord = convert->op.coord;
+    const struct ch_params *params = &coord->caps.create_params;
+    const struct ch_statement statement = {
+        .sql = buf_str(sql), .params = params->items, .n_params = params->n, .shape = CH_ROW("n")};
+    ch_query(coord->client, &statement, done, convert);
+    buf_clear(sql);
+}
+
+/* If ClickHouse refuses the comparison, the write goes on: its own error may say more. */
+static void misfits_counted(void *arg, const struct ch_answer *answer)
+{
+    struct convert *convert = arg;
+    const struct chxa_target *target = convert->targets[convert->at];
+    bool is_refused = answer->code == CHXA_E_CLICKHOUSE_REJECTED;
+    uint64_t n = answer->code ? 0 : ch_number(answer->rows, 0, 0);
+    convert->n_misfits += n;
+    if ((n || is_refused) && convert->misfit == NULL)
+        convert->misfit =
+            mem_printf("%s in %s.%s%s%.300s", convert->retyped, target->database, target->table,
+                       is_refused ? ": " : "", is_refused ? error_message(answer->error) : "");
+    carried(arg, is_refused ? 0 : answer->code, answer->error);
+}
+
+static void count_misfits(struct convert *convert)
+{
+    char *staged = staged_schema(convert->op.txn, convert->targets[convert->at]);
+    struct buf sql = {0};
+    buf_puts(&sql, "SELECT countIf(");
+    free(convert->retyped);
+    convert->retyped = table_schema_put_misfit(staged, convert->now.schema, &sql);
+    sql_put(&sql, ") FROM %t", convert->op.coord->config->database, convert->name);
+    free(staged);
+    if (convert->retyped)
+        count_rows(convert, &sql, misfits_counted);
+    else
+        op_next(&convert->op);
+    buf_clear(&sql);
+}
+
 static void counted(void *arg, const struct ch_answer *answer)
 {
     struct convert *convert = arg;
@@ -745,6 +803,8 @@ static void counted(void *arg, const struct ch_answer *answer)
     if (answer->code == 0 && rows != convert->rows)
         convert_failed(convert, "with the old table structure, ClickHouse reads %llu rows of %llu",
                        rows, (unsigned long long)convert->rows);
+    else if (answer->code == 0 && !convert->is_lossless && !convert->op.txn->may_change_values)
+        count_misfits(convert);
     else
         carried(arg, answer->code, answer->error);
 }
@@ -754,12 +814,8 @@ static void convert_count(struct op *op)
     struct convert *convert = (struct convert *)op;
     struct buf sql = {0};
     sql_put(&sql, "SELECT count() FROM %t", op->coord->config->database, convert->name);
-    const struct ch_params *params = &op->coord->caps.create_params;
-    const struct ch_statement statement = {
-        .sql = buf_str(&sql), .params = params->items, .n_params = params->n, .shape = CH_ROW("n")};
-    ch_query(op->coord->client, &statement, counted, convert);
+    count_rows(convert, &sql, counted);
     op_sent(op);
-    buf_clear(&sql);
 }
 
 /* ---- write ---- */
@@ -1019,6 +1075,8 @@ static void convert_release(struct op *op)
     free(convert->numbers);
     free(convert->name);
     free(convert->other);
+    free(convert->retyped);
+    free(convert->misfit);
     free(convert->reason);
     error_clear(&convert->failure);
     free(convert);

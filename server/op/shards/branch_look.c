@@ -226,10 +226,13 @@ void coord_prepare_branch(struct coord *coord, const char *xid, const char *keep
     waiter->keep = shares_parse(keep);
 }
 
-void coord_try_branch(struct coord *coord, const char *xid, uint64_t wait_ms, coord_cb *done,
-                      void *arg)
+void coord_try_branch(struct coord *coord, const char *xid, bool may_change_values,
+                      uint64_t wait_ms, coord_cb *done, void *arg)
 {
-    txn_request(coord, NULL, xid, TXN_PREPARE, NULL, NULL, wait_ms, done, arg)->role = WAITER_TRIES;
+    struct waiter *waiter =
+        txn_request(coord, NULL, xid, TXN_PREPARE, NULL, NULL, wait_ms, done, arg);
+    waiter->role = WAITER_TRIES;
+    waiter->may_change_values = may_change_values;
 }
 
 bool branch_lacks_root(const struct txn *txn)

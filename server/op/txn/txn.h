@@ -73,9 +73,10 @@ struct txn {
     bool is_from_backup;  /* restored from files, so its tables' folders have new inodes, too */
     bool ended_elsewhere; /* through another node, as a reread showed: recovery cleans its folder */
     struct error load_error;
-    struct op *op;      /* the exclusive operation, or NULL */
-    op_step_run *drain; /* if that is a prepare: its step that waits for the writes */
-    struct op *convert; /* a conversion, which the commit waits for; or NULL */
+    struct op *op;          /* the exclusive operation, or NULL */
+    op_step_run *drain;     /* if that is a prepare: its step that waits for the writes */
+    struct op *convert;     /* a conversion, which the commit waits for; or NULL */
+    bool may_change_values; /* as the last conversion was asked for; it goes for the branches too */
     struct ch_request
         *merge; /* the running merge of a prepare, which a rollback cancels; or NULL */
     size_t writes_in_flight;

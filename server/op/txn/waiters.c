@@ -346,6 +346,17 @@ void coord_resolve(struct coord *coord, struct access_caller *caller, const char
     uv_timer_start(&waiter->timer, waiter_timed_out, wait_ms, 0);
 }
 
+void coord_convert(struct coord *coord, struct access_caller *caller, const char *xid, bool tries,
+                   bool may_change_values, const char *reason, uint64_t wait_ms, coord_cb *done,
+                   void *arg)
+{
+    struct waiter *waiter = waiter_add(coord, caller, xid, TXN_COMMIT, done, arg);
+    waiter->resolve = tries ? COORD_RESOLVE_TRY : COORD_RESOLVE_CONVERT;
+    waiter->may_change_values = may_change_values;
+    waiter->given_reason = mem_strdup(reason);
+    uv_timer_start(&waiter->timer, waiter_timed_out, wait_ms, 0);
+}
+
 void coord_get(struct coord *coord, const char *xid, coord_cb *done, void *arg)
 {
     waiter_add(coord, NULL, xid, TXN_BEGIN, done, arg)->read_only = true;

@@ -33,6 +33,7 @@ struct waiter {
     json_t *keep;               /* WAITER_KEEPS: an object with the shares' write ids as its keys */
     struct coord_stated stated; /* prepare, commit; see expected_writes.h */
     enum coord_resolve resolve; /* the operator's action; event is then TXN_COMMIT */
+    bool may_change_values;     /* a conversion, or WAITER_TRIES; see coord_convert */
     bool started;               /* it started the operation, so its answer is not a replay */
     bool joined;                /* it waits for an operation that another request started */
     bool told;        /* answered 202 while queued: it keeps its turn, but gets no second answer */

@@ -299,6 +299,47 @@ bool table_schema_old_table(const char *staged, const struct ch_table *now, bool
     return *ret_why == NULL;
 }
 
+/* Finds the minus signs of numbers, but not those of dates or exponents. */
+#define MINUS "(?:^|[^0-9A-Za-z])-[0-9]"
+
+/* A value fits if it keeps its text, or comes back when it is converted to its old type. A number that
+ * has wrapped between signed and unsigned comes back too, so its sign must also stay. */
+static void put_misfit(struct buf *sql, const char *name, const char *was, const char *is)
+{
+    struct buf old = {0}, new = {0}, back = {0};
+    sql_put(&old, "ifNull(toString(%i), 'NULL')", name);
+    sql_put(&new, "ifNull(toString(CAST(%i, %q)), 'NULL')", name, is);
+    sql_put(&back, "ifNull(toString(CAST(CAST(%i, %q), %q)), 'NULL')", name, is, was);
+    sql_put(sql,
+            "(%s != %s AND (%s != %s OR length(extractAll(%s, %q)) != length(extractAll(%s, %q))))",
+            new.data, old.data, back.data, old.data, new.data, MINUS, old.data, MINUS);
+    buf_clear(&old);
+    buf_clear(&new);
+    buf_clear(&back);
+}
+
+char *table_schema_put_misfit(const char *staged, const char *now, struct buf *sql)
+{
+    json_t *before = json_loads(staged, 0, NULL), *after = json_loads(now, 0, NULL);
+    json_t *old = json_object_get(before, "columns"), *each;
+    struct buf names = {0};
+    const char *name;
+    json_object_foreach (old, name, each) {
+        const char *was = member_at(find_column(old, name), COLUMN_TYPE);
+        const char *is =
+            member_at(find_column(json_object_get(after, "columns"), name), COLUMN_TYPE);
+        if (*was == '\0' || *is == '\0' || strcmp(was, is) == 0 ||
+            is_computed_again(before, after, name))
+            continue;
+        buf_puts(sql, names.len ? " OR " : "");
+        put_misfit(sql, name, was, is);
+        buf_printf(&names, "%s%s %s", names.len ? " or " : "", name, is);
+    }
+    json_decref(before);
+    json_decref(after);
+    return names.len ? buf_take(&names) : NULL;
+}
+
 char *table_schema_misplaced(const char *staged, const struct ch_table *now)
 {
     json_t *before = json_loads(staged, 0, NULL);

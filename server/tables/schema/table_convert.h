@@ -41,6 +41,10 @@ bool table_schema_old_table(const char *staged, const struct ch_table *now, bool
                             bool keeps_values, const char *database, const char *name,
                             struct buf *ret_sql, char **ret_columns, char **ret_why);
 
+/* Appends an expression for a row with the structure `staged`: true if one of its values does not fit
+ * its type in `now`. Returns the columns with another type, malloc'd; NULL if there is none. */
+char *table_schema_put_misfit(const char *staged, const char *now, struct buf *sql);
+
 /* For rows that a Distributed table has sent: returns why `now` must not get them, malloc'd, or NULL.
  * Without internal_replication, each plain table of a shard gets them, but only one replica. */
 char *table_schema_misplaced(const char *staged, const struct ch_table *now);

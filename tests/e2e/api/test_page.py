@@ -200,9 +200,9 @@ def test_forms_that_no_page_sends(engine, client, node):
     assert "nothing was done" in fetch(node, "POST", "/ui/end", form("open", action="commit", reason="x"))[1]
     assert "does not exist" in fetch(node, "POST", "/ui/end", form("none", action="rollback", reason="x"))[1]
     for body in ("", "x", form(action="rollback"), form("a"), form("a", action="drop"), form("a", action="rollback", force=1),
-                 form("<b>", action="rollback"), "xid=a&action=%zz", "xid=a%00b&action=rollback", form(*513 * ["a"], action="rollback")):
+                 form("<b>", action="rollback"), "xid=a&action=%zz", "xid=a%00b&action=rollback", form("a b", action="rollback")):
         assert fetch(node, "POST", "/ui/end", "reason=x&" + body)[0] == 400, body
-    assert fetch(node, "POST", "/ui/end", "xid=" + 300000 * "a")[0] == 413
+    assert fetch(node, "POST", "/ui/end", "xid=" + 1100000 * "a")[0] == 413
     assert client.get("a")["state"] == "Prepared" and client.get("open")["state"] == "Initialized"
     for path, status in (("/ui/transactions/none", 404), ("/ui/transactions/<b>", 400), ("/ui/?xid=%3Cb%3E", 400), ("/ui/?color=red", 400),
                          ("/ui/sinks/a%20b", 400)):
@@ -287,7 +287,7 @@ def test_a_node_that_is_down(start_pair, browser):
     browser.click("Give up for lost node…")
     assert "Do this only if the disk of that node is lost for good" in browser.text()
     browser.fill("reason", "n1 burnt down")
-    browser.click("Give up " + browser.run("document.querySelector('.end[open] [name=xid]').value"))
+    browser.click("Give up " + browser.run("document.querySelector('.end[open] [name=xid]').value").split()[0])
     assert "Aborted" in browser.text() and "2 rows in 1 transaction will not appear" in browser.text()
     # Nobody has to get up for a node that nothing waits for. What the other lists show is not all that may wait.
     for xid in ("a", "b"):

@@ -181,9 +181,8 @@ def test_no_command_takes_commits_that_need_other_advice(engine, client, operato
     alter(engine, table, NARROW)
     alter(engine, renamed, RENAME)
     operator("commit", "x0", "x1", exit=3)
-    assert "$(" in operator("list").out
     operator("commit", "x2", exit=3)
-    assert "$(" not in operator("list").out
+    assert sorted(re.findall("chxa resolve (.*) --convert", operator("list").out)) in (["x0 x1", "x2"], ["x1 x0", "x2"])
 
 
 @pytest.mark.parametrize("by", ["chxad", "operator"])

@@ -1,0 +1,148 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A button or a command acts on exactly what was shown, in the right order, and says what it removes."""
+
+import re
+
+import pytest
+
+from advised import Operator
+from rest import Client
+from web_page import browser, page, shoot  # noqa: F401
+
+pytestmark = pytest.mark.usefixtures("only_26")
+
+COLUMNS, DEFINITION = "k UInt32, v Int32", "ENGINE = ReplacingMergeTree PARTITION BY k ORDER BY k"
+ADMIN = {"X-ClickHouse-User": "admin"}
+
+
+def press(browser, button, title):  # noqa: F811
+    browser.click(f"{button}…")
+    browser.fill("reason", "a test")
+    browser.click(title)
+    return browser.text()
+
+
+def prepare_values(client, table, values):
+    for value in values:
+        client.prepared(f"s-{value}", table, b"1\t%d\n" % value, sink="s", epoch=1)
+
+
+@pytest.mark.parametrize("way", ["page", "tool"])
+def test_a_sink_commits_in_its_order(engine, node, client, table, page, browser, way):  # noqa: F811
+    prepare_values(client, table, range(1, 13))
+    if way == "page":
+        page()
+        assert press(browser, "Commit", "Commit 12 transactions").count("Committed") == 12
+    else:
+        Operator(node.url)("commit", *sorted(f"s-{value}" for value in range(1, 13)))
+    assert engine.rows(f"SELECT v FROM {table} FINAL") == [["12"]]
+
+
+@pytest.mark.parametrize("way", ["page", "tool"])
+def test_none_passes_a_blocked_commit(engine, node, client, table, page, browser, way):  # noqa: F811
+    prepare_values(client, table, [9])
+    engine.query(f"ALTER TABLE {table} MODIFY COLUMN v Int16")
+    prepare_values(client, table, [10, 11, 12])
+    if way == "page":
+        page()
+        text = press(browser, "Commit", "Commit 4 transactions")
+    else:
+        text = Operator(node.url)("commit", "s-10", "s-11", "s-12", "s-9", exit=3).err
+    assert text.count("s-9 must be committed first") == 3 and engine.count(table) == 0
+
+
+def test_an_old_page_ends_no_newer_transaction(engine, client, table, page, browser):  # noqa: F811
+    client.prepared("x", table, b"1\t1\n")
+    page("/ui/transactions/x")
+    client.rollback("x").ok()
+    client.forget("x").ok()
+    client.prepared("x", table, b"2\t2\n3\t3\n")
+    browser.click("End without its rows")
+    assert "begun again" in press(browser, "Roll back", "Roll back x")
+    client.commit("x").ok()
+    assert engine.count(table) == 2
+
+
+def test_a_command_takes_no_other_job(engine, node, client, table, page):  # noqa: F811
+    ids = [f"{sink}-{number}" for sink in ("pay", "payroll") for number in (1, 2)]
+    for key, xid in enumerate(ids):
+        client.prepared(xid, table, b"%d\t5\n" % key, sink=xid[:-2], epoch=1)
+    engine.query(f"ALTER TABLE {table} MODIFY COLUMN v Int16")
+    for xid in ids:
+        client.commit(xid).fails("BLOCKED")
+    Operator(node.url).types(re.search("chxa resolve .* --convert", page("/ui/sinks/pay"))[0])
+    assert engine.rows(f"SELECT k FROM {table} ORDER BY k") == [["0"], ["1"]]
+
+
+def test_values_change_only_on_request(engine, client, table, page, browser):  # noqa: F811
+    client.prepared("x", table, b"1\t5\n2\t500000\n3\t500000\n")
+    engine.query(f"ALTER TABLE {table} MODIFY COLUMN v UInt16")
+    client.commit("x").fails("BLOCKED")
+    page("/ui/transactions/x")
+    assert "2 rows have a value that does not fit" in press(browser, "Convert rows", "Convert the rows of x")
+    assert engine.count(table) == 0
+    page("/ui/transactions/x")
+    browser.run("document.querySelector('[name=change_values]').click()")
+    press(browser, "Convert rows", "Convert the rows of x")
+    assert engine.rows(f"SELECT v FROM {table} ORDER BY k") == [["5"], ["41248"], ["41248"]]
+
+
+@pytest.mark.parametrize(
+    "old, new, fits, misfits",
+    [
+        ("UInt64", "Int64", "7", "18446744073709551615"),
+        ("Array(Int8)", "Array(UInt8)", "[1,2]", "[1,-2]"),
+        ("Float64", "Int32", "-3", "0.5"),
+        ("Decimal(9, 3)", "Decimal(9, 2)", "1.25", "1.255"),
+        ("DateTime", "Date", "2024-01-02 00:00:00", "2024-01-02 03:04:05"),
+        ("Nullable(Int64)", "Nullable(Int8)", "\\N", "300"),
+        ("String", "Nullable(UInt8)", "12", "twelve"),
+    ],
+)
+def test_which_values_fit(engine, node, client, old, new, fits, misfits):
+    table, tool = engine.make("t", f"k UInt8, v {old}", "ENGINE = MergeTree ORDER BY k"), Operator(node.url)
+    client.prepared("fits", table, f"1\t{fits}\n".encode())
+    client.prepared("misfits", table, f"2\t{misfits}\n".encode())
+    engine.query(f"ALTER TABLE {table} MODIFY COLUMN v {new}")
+    tool("commit", "fits", "misfits", exit=3)
+    assert "--change-values" in tool("resolve", "fits", "misfits", "--convert", exit=3).err
+    assert engine.rows(f"SELECT k FROM {table}") == [["1"]]
+    tool("resolve", "misfits", "--convert", "--change-values")
+    assert engine.count(table) == 2
+
+
+def test_a_value_on_another_shard(shards):
+    tool = Operator(shards.nodes[0].url)
+    shards.client.prepared("x", shards.make("t", "k UInt8, v Int32"), b"0\t1\n1\t500000\n")
+    shards.query_all(f"ALTER TABLE {shards.table('t_local')} MODIFY COLUMN v Int16")
+    tool("commit", "x", exit=3)
+    assert "1 row has a value" in tool("resolve", "x", "--convert", exit=3).err
+    assert shards.counts("t_local") == [0, 0]
+    tool("resolve", "x", "--convert", "--change-values")
+    assert shards.counts("t_local") == [1, 1]
+
+
+@pytest.mark.parametrize(
+    "statement, removal, left",
+    [
+        ("TRUNCATE TABLE {}", "all rows of {}", 1),
+        ("ALTER TABLE {} DROP PARTITION 1", "all rows of {} in partition 1", 3),
+        ("DELETE FROM {} WHERE k < 3", "the rows of {} that its DELETE matches", 2),
+    ],
+)
+def test_a_removal_is_shown(engine, node, table, page, browser, statement, removal, left):  # noqa: F811
+    engine.query(f"INSERT INTO {table} VALUES (1, 1), (2, 2), (3, 3)")
+    admin, tool, removal = Client(node.url, headers=ADMIN), Operator(node.url), removal.format(f"{engine.database}.t")
+    admin.begin("x").ok(201)
+    admin.write("x", statement.format(table)).ok()
+    admin.write("x", f"INSERT INTO {table} FORMAT TSV", b"4\t4\n").ok()
+    admin.prepare("x").ok()
+    for words in ("list",), ("show", "x"), ("commit", "--dry-run", "x"):
+        assert removal in " ".join(tool(*words).out.split()), words
+    assert f"removes {removal}" in page("/ui/transactions/x") and f"removes {removal}" in page()
+    browser.click("Commit…")
+    assert f"The commit removes {removal}." in browser.text()
+    shoot(browser, "removal")
+    browser.fill("reason", "a test")
+    browser.click("Commit x")
+    assert engine.count(table) == left and "removed" in page("/ui/?show=commits")
