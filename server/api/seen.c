@@ -60,7 +60,8 @@ static bool is_all_own(const struct listing *listing, const struct store_result 
     const struct access_caller *caller = listing->call->caller;
     bool is_own = !result->next || result->n_records + result->n_sinks == listing->filter.limit;
     for (size_t i = 0; i < result->n_records; i++)
-        is_own = is_own && access_sees(caller, result->records[i].user);
+        is_own = is_own && access_sees(caller, result->records[i].user) &&
+                 !chxa_record_is_claim(&result->records[i]);
     for (size_t i = 0; i < result->n_sinks; i++)
         is_own = is_own && is_own_sink(caller, &result->sinks[i].sink);
     return is_own;

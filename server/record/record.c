@@ -257,6 +257,12 @@ static json_t *tables_of(const struct chxa_record *record)
     return tables;
 }
 
+bool chxa_record_is_claim(const struct chxa_record *record)
+{
+    return record->user == NULL && record->address == NULL &&
+           chxa_has_prefix(record->xid, CHXA_CLAIM_PREFIX);
+}
+
 void chxa_record_sum(struct chxa_record *record, const struct chxa_record *whole)
 {
     json_t *tables = tables_of(whole);

@@ -702,7 +702,8 @@ bool store_filter_matches(const struct store_filter *filter, const struct chxa_r
         return false;
     if (filter->sink && (record->sink == NULL || !sink_matches(filter->sink, record->sink)))
         return false;
-    if (filter->user && record->user && strcmp(filter->user, record->user) != 0)
+    if (filter->user &&
+        (record->user ? strcmp(filter->user, record->user) != 0 : chxa_record_is_claim(record)))
         return false;
     if (filter->skip_branches && record->parent)
         return false;

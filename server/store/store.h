@@ -275,7 +275,7 @@ struct store_filter {
     unsigned states;           /* bit per enum chxa_state; 0: all */
     const char *prefix;        /* xid prefix; NULL: any */
     const char *owner;         /* NULL: any */
-    const char *user;          /* only records of this user or of none; NULL: any */
+    const char *user;          /* only records of this user or of none, and no claims; NULL: any */
     const char *sink;          /* NULL: any; "job.*": all that begin with "job." */
     int64_t created_before_ms; /* 0: any */
     /* Only records that finished before this store age; 0: any. An upgraded store does not scan the

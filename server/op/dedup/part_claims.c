@@ -122,7 +122,8 @@ struct part_claims *part_claims_new(struct coord *coord, const struct chxa_recor
         hash_text(hash, window_name);
         hash_text(hash, key);
         hash_final(hash, digest);
-        claims->all[claims->n++] = (struct claim){key, mem_printf("part:%s", digest), CLAIM_NONE};
+        claims->all[claims->n++] =
+            (struct claim){key, mem_printf(CHXA_CLAIM_PREFIX "%s", digest), CLAIM_NONE};
     }
     return claims;
 }

@@ -8,6 +8,7 @@ import re
 import pytest
 
 import servers
+from clickhouse_http import ask
 from granted import User, ida  # noqa: F401
 from inbox_users import engine  # noqa: F401
 from rest import Client
@@ -149,3 +150,14 @@ def test_an_operator_recovers_a_sink_again(engine, node, ida, planted):  # noqa:
     tool("recover", SINK, "--force", "--commit", "planted-1")
     assert engine.count(planted) == 2
     ida.client(node).begin("next", sink=SINK, epoch=9).ok(201)
+
+
+def test_claims_of_parts_are_not_listed(engine, start_node, store_name, ida, eve):  # noqa: F811
+    """They have no user, but name a table."""
+    node = start_node(engine, store_name, implicit_transactions="true", implicit_deduplication="true")
+    definition = "ENGINE = MergeTree ORDER BY k SETTINGS non_replicated_deduplication_window = 10"
+    table = engine.make("t", "k UInt32", definition)
+    ask(node.url, body="1\n", query=f"INSERT INTO {table} FORMAT TSV", user=ida.name).ok()
+    assert Client(node.url).list(prefix="part:").ok()["transactions"]
+    for filters in {}, {"prefix": "part:"}:
+        assert eve.client(node).list(**filters).ok()["transactions"] == []
