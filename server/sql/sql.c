@@ -70,6 +70,16 @@ void sql_vput(struct buf *out, const char *format, va_list args)
     buf_puts(out, format);
 }
 
+char *sql_text(const char *format, ...)
+{
+    struct buf out = {0};
+    va_list args;
+    va_start(args, format);
+    sql_vput(&out, format, args);
+    va_end(args);
+    return buf_take(&out);
+}
+
 void sql_put(struct buf *out, const char *format, ...)
 {
     va_list args;

@@ -18,6 +18,8 @@ void sql_table(struct buf *out, const char *database, const char *table);
 /* Appends formatted SQL. These take strings: %t `db`.`table` (two arguments), %i `name`, %q 'text',
  * %s unquoted text. %b takes the unquoted text out of a struct buf *, and clears that. */
 void sql_put(struct buf *out, const char *format, ...);
+/* Returns the same as a malloc'd text, such as a statement that a message advises. */
+char *sql_text(const char *format, ...);
 void sql_vput(struct buf *out, const char *format, va_list args);
 /* Undoes TSV/TSVRaw escaping of one field in place (\t \n \\ \' \0 …); returns the new length. */
 size_t sql_tsv_unescape(char *field);

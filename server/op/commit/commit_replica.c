@@ -21,6 +21,7 @@
 #include "op/commit/commit_private.h"
 
 #include "base/mem.h"
+#include "sql/sql.h"
 #include "staging/part_attached.h"
 
 #include <stdlib.h>
@@ -65,6 +66,7 @@ static void strays_known(void *arg, int code, struct error *error,
     struct commit_table *table = commit_table(commit);
     const char *database = table->target->database, *name = table->target->table;
     struct buf renames = {0};
+    char *restart = sql_text("SYSTEM RESTART REPLICA %t", database, name);
     (void)error;
     if (code)
         error_set(
@@ -73,18 +75,19 @@ static void strays_known(void *arg, int code, struct error *error,
             "not load the table; then ClickHouse's log says why",
             database, name);
     else if (put_strays(table, known->registered, &renames))
-        error_set(&op->error, CHXA_E_BLOCKED,
-                  "%s.%s is read-only. If ClickHouse was killed: it does not load the table, "
-                  "because most of its rows are in parts that its ZooKeeper does not know. Wait "
-                  "until ClickHouse has run for 40 s, then %s and run SYSTEM RESTART REPLICA "
-                  "%s.%s. The commit then continues",
-                  database, name, buf_str(&renames), database, name);
+        error_set(
+            &op->error, CHXA_E_BLOCKED,
+            "%s.%s is read-only. If ClickHouse was killed: it does not load the table, "
+            "because most of its rows are in parts that its ZooKeeper does not know. Wait "
+            "until ClickHouse has run for 40 s, then %s and run %s. The commit then continues",
+            database, name, buf_str(&renames), restart);
     else
         error_set(&op->error, CHXA_E_BLOCKED,
                   "%s.%s is read-only, although its ZooKeeper answers and knows all its parts. If "
-                  "it is still read-only 40 s after ClickHouse has started, run SYSTEM RESTART "
-                  "REPLICA %s.%s. If that does not help, ClickHouse's log says why",
-                  database, name, database, name);
+                  "it is still read-only 40 s after ClickHouse has started, run %s. If that does "
+                  "not help, ClickHouse's log says why",
+                  database, name, restart);
+    free(restart);
     buf_clear(&renames);
     part_list_clear(&table->listed);
     commit_trouble(commit, &op->error);

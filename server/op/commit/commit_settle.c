@@ -12,6 +12,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "op/commit/merge_wake.h"
+#include "sql/sql.h"
 #include "staging/part_attached.h"
 
 #include <stdlib.h>
@@ -62,15 +63,16 @@ void commit_tell_doubts(struct commit *commit, const struct tally *tallies)
     const struct chxa_target *target = commit_table(commit)->target;
     const struct tally *both = &tallies[VERDICT_BOTH], *stray = &tallies[VERDICT_STRAY];
     error_clear(&commit->doubt);
+    char *restart = sql_text("SYSTEM RESTART REPLICA %t", target->database, target->table);
     if (stray->n)
         error_set(
             &commit->doubt, CHXA_E_BLOCKED,
             "%zu parts of %s.%s, the first is %s, are on this replica, but not in its "
             "ZooKeeper. ClickHouse may move them to detached/ within minutes. If it does not, "
-            "run SYSTEM RESTART REPLICA %s.%s, at least 40 s after ClickHouse has started. "
+            "run %s, at least 40 s after ClickHouse has started. "
             "The commit then continues",
-            stray->n, target->database, target->table, stray->first->part.name, target->database,
-            target->table);
+            stray->n, target->database, target->table, stray->first->part.name, restart);
+    free(restart);
     if (both->n)
         error_set(&commit->doubt, CHXA_E_BLOCKED,
                   "%zu parts of %s.%s, the first is %s, are published, but ClickHouse has moved "

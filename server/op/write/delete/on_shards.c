@@ -16,6 +16,7 @@
 #include "sql/delete/condition.h"
 #include "sql/job/query_tables.h"
 #include "sql/select_text.h"
+#include "sql/sql.h"
 #include "tables/delete/on_cluster.h"
 
 #include <stdlib.h>
@@ -84,12 +85,14 @@ static void way_found(void *arg, int code, struct error *error, const struct on_
     if (write_gave_up(write))
         return;
     if (way->table && way->partial) {
+        char *statement = sql_text("DELETE FROM %t", way->database, way->table);
         code = error_set(
             error, CHXA_E_INVALID_QUERY,
             "a subquery of the DELETE reads %s, which may have other rows on each server, and a "
             "transaction runs it only here. Read a Distributed table over it. Or, if this server "
-            "has all its rows, write DELETE FROM %s.%s without ON CLUSTER",
-            way->partial, way->database, way->table);
+            "has all its rows, write %s without ON CLUSTER",
+            way->partial, statement);
+        free(statement);
     } else if (way->table) {
         write->spread.database = target->database;
         target->database = mem_strdup(way->database);

@@ -197,13 +197,17 @@ int write_check_deletes(struct coord_write *write)
     struct error *error = &write->op.error;
     const struct cluster_route *route = write->graph->tables[0].route;
     int code = 0;
-    if (write->condition)
+    if (write->condition) {
         code = check_deleting(write, error);
-    else if (write->verb == HEAD_TRUNCATE && route && write->spread.database == NULL)
+    } else if (write->verb == HEAD_TRUNCATE && route && write->spread.database == NULL) {
+        char *statement = sql_text("TRUNCATE TABLE %t ON CLUSTER %q", route->database, route->table,
+                                   route->cluster);
         code = error_set(error, CHXA_E_TARGET_UNSUPPORTED,
                          "a TRUNCATE of a Distributed table does not reach its shards: to empty "
-                         "them, send TRUNCATE TABLE %s.%s ON CLUSTER '%s'",
-                         route->database, route->table, route->cluster);
+                         "them, send %s",
+                         statement);
+        free(statement);
+    }
     if (code || check_entries(write, error) || write_check_reach(write, error))
         return error->code;
     return 0;
