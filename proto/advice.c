@@ -68,6 +68,11 @@ bool advice_converts(const json_t *record)
            !is_undecided_removal(record) && chxa_has_cause(record, CAUSE_TABLE_ALTERED);
 }
 
+bool advice_discards(const json_t *record)
+{
+    return member_true(record, "blocked") && !is_undecided_removal(record);
+}
+
 bool advice_is_converting(const json_t *record)
 {
     return (advice_is(record, "Prepared") || advice_is(record, "Committing")) &&
@@ -79,6 +84,17 @@ const char *advice_state_tail(const json_t *record)
     return advice_is_converting(record)     ? ", converting"
            : member_true(record, "blocked") ? ", blocked"
                                             : "";
+}
+
+const char *advice_shortfall(const json_t *record)
+{
+    const char *heuristic = member_text(record, "heuristic");
+    return *heuristic == '\0' ? ""
+           : strcmp(heuristic, "hazard") == 0
+               ? "it is not known which of its rows are in their tables"
+           : strcmp(heuristic, "rolled_back") == 0 ? "all its rows were given up"
+           : strcmp(heuristic, "mixed") == 0       ? "some of its rows were given up"
+                                                   : heuristic;
 }
 
 const char *advice_obstacle(const json_t *record)

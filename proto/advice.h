@@ -24,6 +24,8 @@ bool advice_finished(const json_t *record);
 
 /* True if an ALTER blocks the commit, so that chxa resolve --convert can rewrite the rows. */
 bool advice_converts(const json_t *record);
+/* True if its commit is blocked, and chxa resolve --discard can give up rows. */
+bool advice_discards(const json_t *record);
 /* True while its owner converts the rows. */
 bool advice_is_converting(const json_t *record);
 /* What follows the state's name: ", converting", ", blocked" or "". */
@@ -32,6 +34,9 @@ const char *advice_state_tail(const json_t *record);
 /* Says what its commit removes, such as "all rows of shop.orders". NULL if nothing; the caller frees it.
  * Without `writes`, which also lose that when it ends, it can only name all its tables. */
 char *advice_removal(const json_t *record);
+
+/* Says which rows a transaction with a heuristic outcome has failed to publish; else "". */
+const char *advice_shortfall(const json_t *record);
 
 /* Why the transaction is waiting or blocked, or "". A person's note, such as where it was restored
  * from, does not count. */

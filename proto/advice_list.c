@@ -226,29 +226,56 @@ static json_t *section_key(json_t *entry)
     return key;
 }
 
-/* Returns a new string with the first ids of these entries. NULL unless they are blocked commits: for
- * other transactions, the advice depends on what their client knows of each. */
-static json_t *ids_of(const json_t *alike)
+/* True if one command can end it together with others. For a transaction that is not blocked, the
+ * choice depends on what its client knows of it. */
+static bool shares_command(const json_t *record)
+{
+    return member_true(record, "blocked") && *member_text(record, "parent") == '\0' &&
+           *chxa_dashes(member_text(record, "xid")) == '\0';
+}
+
+/* Returns a new string with the first ids of these entries, and sets *ret_n to their number. */
+static json_t *ids_of(const json_t *alike, size_t *ret_n)
 {
     json_t *records = json_array(), *entry;
-    size_t i;
+    size_t i, n = 1;
     json_array_foreach (alike, i, entry)
         if (json_array_extend(records, json_object_get(entry, "members")) != 0)
             json_array_append(records, entry);
-    json_t *ordered = advice_commit_order(records), *ids = json_string("");
-    for (i = 0; ids && i < json_array_size(ordered) && i < ADVICE_IDS_MAX; i++) {
-        const json_t *record = json_array_get(ordered, i);
-        const char *xid = member_text(record, "xid");
-        bool fits = member_true(record, "blocked") && *member_text(record, "parent") == '\0' &&
-                    *chxa_dashes(xid) == '\0';
-        json_t *more =
-            fits ? json_sprintf("%s%s%s", json_string_value(ids), i ? " " : "", xid) : NULL;
+    json_t *ordered = advice_commit_order(records), *first = json_array_get(ordered, 0);
+    json_t *ids = json_string(member_text(first, "xid"));
+    for (;
+         n < ADVICE_IDS_MAX && shares_command(first) && shares_command(json_array_get(ordered, n));
+         n++) {
+        json_t *more = json_sprintf("%s %s", json_string_value(ids),
+                                    member_text(json_array_get(ordered, n), "xid"));
         json_decref(ids);
         ids = more;
     }
     json_decref(ordered);
     json_decref(records);
+    *ret_n = n;
     return ids;
+}
+
+/* Gives a section of n transactions its advice, with commands that can be pasted. */
+static void advise_section(json_t *section, const json_t *alike, size_t n)
+{
+    size_t n_named;
+    json_t *ids = ids_of(alike, &n_named);
+    json_t *next = general_advice(json_array_get(alike, 0), json_string_value(ids));
+    const char *text = json_string_value(next);
+    if (n_named == n || strstr(text, "\nchxa ") == NULL)
+        json_object_set(section, "next", next);
+    else if (n_named == 1)
+        json_object_set_new(section, "next",
+                            json_sprintf("The commands name only the first.\n%s", text));
+    else
+        json_object_set_new(
+            section, "next",
+            json_sprintf("The commands name only the first %zu.\n%s", n_named, text));
+    json_decref(next);
+    json_decref(ids);
 }
 
 static json_t *make_section(const json_t *alike)
@@ -266,16 +293,8 @@ static json_t *make_section(const json_t *alike)
             json_object_del(rest, "why");
         json_array_append_new(entries, rest);
     }
-    json_t *ids = n > 1 ? ids_of(alike) : NULL;
-    if (ids || !is_alone)
-        json_object_set_new(section, "next",
-                            general_advice(first, ids ? json_string_value(ids) : "XID"));
-    if (ids && n > ADVICE_IDS_MAX)
-        json_object_set_new(
-            section, "next",
-            json_sprintf("The commands name the first %u. When those have ended, look again.\n%s",
-                         ADVICE_IDS_MAX, member_text(section, "next")));
-    json_decref(ids);
+    if (n > 1 && *member_text(first, "next"))
+        advise_section(section, alike, n);
     if (why == NULL)
         json_object_set_new(section, "why", json_string(""));
     json_object_set_new(section, "entries", entries);

@@ -33,8 +33,8 @@ json_t *advice_group(const json_t *records);
  * operator come first, beginning with blocked commits. Otherwise the order is kept. A section has
  *   entries       one or more. They lack the `why` and `next` that the section has for them
  *   why           what all its entries have as `why`, or ""
- *   next          the advice, or "". XID stands for the id, if there are several transactions. But the
- *                 commands for blocked commits name them, up to ADVICE_IDS_MAX
+ *   next          the advice, or "". Its commands name the first transaction, or the first
+ *                 ADVICE_IDS_MAX blocked commits
  *   transactions  their number, with all members of groups
  * Its other members are those of its first entry, but summed up as in a group. The caller frees the
  * result.

@@ -6,7 +6,7 @@
  *   nodes ──┬──> transactions ──> branches ──> their sinks' last commits ──┬──> disks ──> the page
  *           └──> whether they are ready ───────────────────────────────────┘
  *
- * An operator ends transactions with a form (POST /ui/end):
+ * An operator, or their user, ends transactions with a form (POST /ui/end):
  *
  *   nodes ──> the transactions named ──> each is ended, a sink's in their order ──> the results
  *
@@ -484,6 +484,9 @@ static struct visit *visit_new(struct api_call *call)
         .node = call->api->config->node,
         .cluster = call->api->config->cluster,
         .user = call->caller->user,
+        .is_operator = call->caller->is_operator,
+        .relays = call->api->config->forward,
+        .is_later = http_request_param(call->request, "page") != NULL,
         .is_anonymous = call->caller->anonymous,
         .sees_all = access_sees_all(call->caller),
         .now_ms = clock_wall_ms(),
@@ -502,6 +505,7 @@ static void watcher_told(void *arg, int code, struct error *error)
     struct coord *coord = visit->call->api->coord;
     (void)code, (void)error;
     visit->page.sees_all = access_sees_all(visit->call->caller);
+    visit->page.is_operator = visit->call->caller->is_operator;
     if (!coord_not_ready(coord))
         store_nodes(coord_store(coord), nodes_came, visit);
     else if (visit->put == page_put_overview) /* show this node only */
@@ -686,6 +690,10 @@ static void turn_read(void *arg, const struct coord_reply *reply)
     else if (*mark && strcmp(mark, mark_now) != 0)
         turn_end(turn, false,
                  "nothing was done: it was prepared, or begun again, after the page was shown");
+    else if (advice_is(shown, visit->action == PAGE_ROLLBACK ? "Aborted" : "Committed") &&
+             visit->action != PAGE_ABANDON)
+        turn_end(turn, true,
+                 visit->action == PAGE_ROLLBACK ? "Aborted already" : "Committed already");
     else if (!page_allows(&visit->page, shown, visit->action))
         turn_end(turn, false,
                  "nothing was done: the transaction's state, or its node, does not allow this");
@@ -730,6 +738,9 @@ static void form_got(void *arg, const struct coord_reply *reply)
                               : api_record_json(visit->call, reply->record, CHXA_SHOWN_TOTALS));
     if (reply->code && reply->code != CHXA_E_TXN_NOT_FOUND)
         error_copy(&visit->failure, reply->error);
+    else if (reply->code == 0 && !access_owns(visit->call->caller, reply->record->user))
+        error_set(&visit->failure, CHXA_E_ACCESS_DENIED,
+                  "nothing was done: transaction %s belongs to another user", reply->record->xid);
     json_decref(question->about);
     free(question);
     if (--visit->asked)
@@ -823,7 +834,25 @@ static void form_came(struct http_request *request, void *arg, int code, const c
     error_clear(&error);
 }
 
-void api_page_end(struct api_call *call)
+static void collect_form(struct api_call *call)
 {
     http_request_collect(call->request, FORM_BYTES_MAX, form_came, call);
+}
+
+/* Who is not known to be an operator may still end their own transactions. */
+static void operator_told(void *arg, int code, struct error *error)
+{
+    struct api_call *call = arg;
+    (void)code, (void)error;
+    if (coord_not_ready(call->api->coord))
+        api_answer_code(call, CHXA_E_NOT_READY);
+    else if (call->caller->is_operator)
+        api_check_access(call, OPERATOR, collect_form); /* logs it */
+    else
+        collect_form(call);
+}
+
+void api_page_end(struct api_call *call)
+{
+    api_ask_watcher(call, operator_told, call);
 }

@@ -139,7 +139,7 @@ static bool owner_is_down(const json_t *record)
 static const char *kind_of(const json_t *record)
 {
     if (member_true(record, "blocked") || owner_is_down(record) || advice_line_missing(record) ||
-        strcmp(member_text(record, "heuristic"), "hazard") == 0)
+        *member_text(record, "heuristic"))
         return "alarm";
     return member_true(record, "in_doubt") ? "doubt" : "calm";
 }
@@ -211,18 +211,30 @@ char *page_mark(const json_t *record)
                       member_number(record, "prepared_ms"));
 }
 
+static bool is_relayed(const struct page *page, const json_t *record)
+{
+    return page->relays && member_true(record, "owner_live");
+}
+
+static bool is_users(const struct page *page, const json_t *record)
+{
+    const char *user = member_text(record, "user");
+    return *user == '\0' || strcmp(user, page->user) == 0;
+}
+
 bool page_allows(const struct page *page, const json_t *record, enum page_action action)
 {
     bool is_blocked = member_true(record, "blocked") && !member_true(record, "discarding");
     bool is_prepared = advice_is(record, "Prepared");
-    if (advice_is_converting(record))
+    bool ends = action == PAGE_COMMIT || action == PAGE_ROLLBACK;
+    if (advice_is_converting(record) || !(page->is_operator || (ends && is_users(page, record))))
         return false;
     if (action == PAGE_ABANDON)
         return owner_is_down(record) && !is_here(page, record) && !advice_finished(record) &&
                !advice_copies_at_hand(record);
-    bool ends = action == PAGE_COMMIT || action == PAGE_ROLLBACK;
     bool stands_in = ends && owner_is_down(record) && advice_copies_spare_owner(record);
-    if (!(is_here(page, record) || stands_in) || (ends && *member_text(record, "parent")))
+    if (!(is_here(page, record) || is_relayed(page, record) || stands_in) ||
+        (ends && *member_text(record, "parent")))
         return false;
     switch (action) {
     case PAGE_COMMIT:
@@ -230,8 +242,9 @@ bool page_allows(const struct page *page, const json_t *record, enum page_action
     case PAGE_ROLLBACK:
         return is_prepared || advice_is(record, "Initialized");
     case PAGE_RETRY:
-    case PAGE_DISCARD:
         return is_blocked;
+    case PAGE_DISCARD:
+        return is_blocked && advice_discards(record);
     case PAGE_CONVERT:
         return is_blocked && advice_converts(record);
     default:
@@ -249,17 +262,20 @@ static char *title_of(const json_t *records, enum page_action action)
 }
 
 /* A button that expands to explain the action and ask for a reason. */
-static void put_action(struct buf *out, const json_t *records, enum page_action action)
+static void put_action(struct buf *out, const struct page *page, const json_t *records,
+                       enum page_action action)
 {
     char *title = title_of(records, action);
-    const json_t *record;
+    const json_t *first = json_array_get(records, 0), *record;
+    /* A load balancer may send the form to any node. */
+    const char *node = is_relayed(page, first) ? member_text(first, "owner") : "";
     size_t i;
     html_put(out,
              "<details class=\"end %s\"><summary>%s…</summary>\n"
-             "<form method=\"post\" action=\"/ui/end\">\n<p>%s</p>\n",
+             "<form method=\"post\" action=\"/ui/end%s%s\">\n<p>%s</p>\n",
              actions[action].loses ? "loses" : "keeps", actions[action].button,
-             actions[action].effect);
-    const char *removal = member_text(json_array_get(records, 0), "removes"); /* a group has one */
+             *node ? "?relay_to=" : "", node, actions[action].effect);
+    const char *removal = member_text(first, "removes"); /* a group has one */
     if (*removal && action != PAGE_ROLLBACK && action != PAGE_ABANDON)
         html_put(out, "<p class=\"alarm\"><b>The commit removes %s.</b></p>\n", removal);
     json_array_foreach (records, i, record) {
@@ -280,6 +296,14 @@ static void put_action(struct buf *out, const json_t *records, enum page_action 
     free(title);
 }
 
+static bool allows_all(const struct page *page, const json_t *records, enum page_action action)
+{
+    for (size_t i = 0; i < json_array_size(records); i++)
+        if (!page_allows(page, json_array_get(records, i), action))
+            return false;
+    return true;
+}
+
 /* Buttons for a record or a group. Actions that lose rows are kept apart from the safe ones. */
 static void put_buttons(struct buf *out, const struct page *page, json_t *record)
 {
@@ -287,8 +311,8 @@ static void put_buttons(struct buf *out, const struct page *page, json_t *record
     json_t *records = members ? json_incref(members) : json_pack("[O]", record);
     struct buf losing = {0};
     for (enum page_action action = 0; action < PAGE_ACTIONS; action++)
-        if (page_allows(page, json_array_get(records, 0), action))
-            put_action(actions[action].loses ? &losing : out, records, action);
+        if (allows_all(page, records, action))
+            put_action(actions[action].loses ? &losing : out, page, records, action);
     if (losing.len) {
         html_put(out, "<details><summary>End without its rows</summary>\n");
         buf_append(out, losing.data, losing.len);
@@ -306,7 +330,8 @@ static void put_why(struct buf *out, const struct page *page, const json_t *reco
     if (*why)
         html_put(out, "<p class=\"why\"><b>Why:</b> %s</p>\n", why);
     /* Only the owner knows what a commit is waiting for. */
-    if (member_true(record, "in_doubt") && !is_here(page, record) && !owner_is_down(record)) {
+    if (member_true(record, "in_doubt") && !is_here(page, record) && !owner_is_down(record) &&
+        !page->relays) {
         html_put(out, "<p>Its owner knows more, and can end it: ");
         put_owner_link(out, record);
         html_put(out, "</p>\n");
@@ -341,6 +366,8 @@ static void put_facts(struct buf *out, const json_t *record)
     if (json_array_size(json_object_get(record, "tables")))
         html_put(out, " · ");
     put_size(out, record);
+    if (*member_text(record, "heuristic"))
+        html_put(out, " · <b>%s</b>", advice_shortfall(record));
     if (json_object_get(record, "removes"))
         html_put(out, " · <b>removes %s</b>", member_text(record, "removes"));
 }
@@ -581,10 +608,14 @@ static void put_summary(struct buf *out, const struct page *page)
         down += owner_is_down(record);
     }
     json_decref(listed);
-    const char *more = page->next ? " or more" : "";
-    html_put(out, "<p class=\"summary %s\"><b>%s%s</b> transaction%s in doubt",
-             blocked || down ? "alarm" : "doubt", COUNT(n), more, PLURAL(n));
-    if (blocked)
+    const char *more = page->next && !page->is_later ? " or more" : "";
+    bool is_blocked_list = strcmp(page->show, "blocked") == 0;
+    html_put(out, "<p class=\"summary %s\"><b>%s%s</b> transaction%s %s",
+             blocked || down ? "alarm" : "doubt", COUNT(n), more, PLURAL(n),
+             is_blocked_list ? "blocked" : "in doubt");
+    if (page->is_later)
+        html_put(out, " on this page");
+    if (blocked && !is_blocked_list)
         html_put(out, ", <b>%s</b> blocked", COUNT(blocked));
     if (down)
         html_put(out, ", <b>%s</b> on a node that is down", COUNT(down));
@@ -759,8 +790,9 @@ static void put_begun(struct buf *out, const json_t *record)
 {
     put_event(out, "done", member_number(record, "created_ms"), "Begun");
     if (*member_text(record, "user"))
-        html_put(out, "by %s from %s ", member_text(record, "user"),
-                 member_text(record, "address"));
+        html_put(out, "by %s ", member_text(record, "user"));
+    if (*member_text(record, "user") && *member_text(record, "address"))
+        html_put(out, "from %s ", member_text(record, "address"));
     if (advice_load_of(member_text(record, "sink")))
         html_put(out, "as <a href=\"/ui/sinks/%s\">a named load</a>, ",
                  member_text(record, "sink"));
@@ -951,12 +983,13 @@ void page_put_results(struct buf *out, const struct page *page, enum page_action
              "<tr><th>Transaction</th><th>Result</th><th>Rows</th></tr>\n",
              title);
     json_array_foreach (page->records, i, record) {
-        const char *xid = member_text(record, "xid");
+        const char *xid = member_text(record, "xid"), *shortfall = advice_shortfall(record);
         html_put(out,
-                 "<tr class=\"%s\"><td><a href=\"/ui/transactions/%s\">%s</a></td><td>%s</td>"
+                 "<tr class=\"%s\"><td><a href=\"/ui/transactions/%s\">%s</a></td><td>%s%s%s</td>"
                  "<td>%s</td></tr>\n",
-                 member_true(record, "done") ? "calm" : "alarm", xid, xid,
-                 member_text(record, "result"), COUNT(member_number(record, "rows")));
+                 member_true(record, "done") && !*shortfall ? "calm" : "alarm", xid, xid,
+                 member_text(record, "result"), *shortfall ? "; " : "", shortfall,
+                 COUNT(member_number(record, "rows")));
     }
     html_put(out, "</table></div>\n");
     if (given_up)

@@ -16,7 +16,9 @@ struct page {
     const char *node, *cluster;
     const char *user;  /* who is signed in; NULL with access = none */
     bool is_anonymous; /* the browser has named none */
-    bool sees_all;     /* else the page has only that user's transactions and sinks */
+    bool is_operator;
+    bool relays;   /* the node sends a form on to another one */
+    bool sees_all; /* else the page has only that user's transactions and sinks */
     int64_t now_ms;
     char *warning;            /* about the store's size, or NULL; owned */
     char *trouble;            /* why the node does not serve, or what could not be read; owned */
@@ -25,6 +27,7 @@ struct page {
     json_t *records;          /* Transactions with `why`, `next`… (advice_add) */
     json_t *sinks;            /* SinkStates by name */
     char *next;               /* page token, if there are more records; owned */
+    bool is_later;            /* it is not the first page of its list */
     bool is_whole;            /* records has every in-doubt transaction */
     const char *show;         /* "doubt", "blocked", "open", "commits", "sinks", "loads" */
     const char *xid;          /* the transaction or sink that the page shows */
@@ -49,7 +52,7 @@ const char *page_action_name(enum page_action action);
 /* Returns what tells a transaction from an earlier one with its id, and from itself before its
  * prepare; malloc'd. A form sends it with the id. */
 char *page_mark(const json_t *record);
-/* True if this node can apply the action to that transaction. */
+/* True if this user can apply the action to that transaction, through this node. */
 bool page_allows(const struct page *page, const json_t *record, enum page_action action);
 
 /* Each appends a whole document. */

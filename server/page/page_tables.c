@@ -85,7 +85,7 @@ static void put_commit(struct buf *out, const json_t *record)
     html_put(out, "<tr class=\"%s\"><td>", *heuristic ? "alarm" : "calm");
     put_link(out, member_text(record, "xid"));
     if (*heuristic)
-        html_put(out, "<br><small>heuristic end: %s</small>", heuristic);
+        html_put(out, "<br><small>%s</small>", advice_shortfall(record));
     html_put(out, "</td><td>%s ago</td><td>%s", DURATION(member_number(record, "in_state_ms")),
              member_at(tables, 0));
     if (json_array_size(tables) > 1)

@@ -583,7 +583,7 @@ def test_no_password_in_the_log(clients, node, xid):
 
 
 def test_the_page_in_a_browser(guarded, node, clients, xid):
-    """Its user may look; only an operator's forms do anything; what another site's page sends does nothing."""
+    """Another user's forms do nothing, unless it is an operator; what another site's page sends does nothing."""
     alice = clients["alice"]
     alice.prepared(xid, INSERT, ROW)
     browser = Browser()
@@ -594,6 +594,7 @@ def test_the_page_in_a_browser(guarded, node, clients, xid):
         assert "Begun by alice from 127.0.0.1" in browser.text()
         browser.click("Commit…")
         browser.fill("reason", "its checkpoint has completed")
+        browser.call("Network.setExtraHTTPHeaders", headers=basic("bob"))
         browser.click(f"Commit {xid}")
         assert "ACCESS_DENIED" in browser.text()
         browser.call("Network.setExtraHTTPHeaders", headers=basic("olga"))

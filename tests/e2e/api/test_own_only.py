@@ -161,3 +161,12 @@ def test_claims_of_parts_are_not_listed(engine, start_node, store_name, ida, eve
     assert Client(node.url).list(prefix="part:").ok()["transactions"]
     for filters in {}, {"prefix": "part:"}:
         assert eve.client(node).list(**filters).ok()["transactions"] == []
+
+
+def test_buttons_are_for_whom_they_work(engine, node, ida, eve, planted):  # noqa: F811
+    eve.grant("SELECT ON chxa.operators")
+    pages = [user.client(node).request("GET", "/ui/transactions/planted-1").ok().body.decode() for user in (ida, eve)]
+    assert ["Commit…" in text for text in pages] == [True, False] and f"signed in as {eve.name}" in pages[1]
+    for user, rows in (eve, 1), (ida, 2):
+        send(user.client(node), "POST", "/ui/end", "xid=planted-1&action=commit&reason=x")
+        assert engine.count(planted) == rows

@@ -1,11 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """A button or a command acts on exactly what was shown, in the right order, and says what it removes."""
 
+import pathlib
 import re
 
 import pytest
 
 from advised import Operator
+from certificates import Authority
+from real_balancers import HAProxy, start_balancer  # noqa: F401
 from rest import Client
 from web_page import browser, page, shoot  # noqa: F401
 
@@ -146,3 +149,53 @@ def test_a_removal_is_shown(engine, node, table, page, browser, statement, remov
     browser.fill("reason", "a test")
     browser.click("Commit x")
     assert engine.count(table) == left and "removed" in page("/ui/?show=commits")
+
+
+def test_buttons_behind_a_balancer(start_shards, start_balancer, browser, tmp_path):  # noqa: F811
+    shards = start_shards(forward="true")
+    shards.make("t", "k UInt32")
+    certificate = tmp_path / "both.pem"
+    certificate.write_text("".join(pathlib.Path(name).read_text() for name in Authority(tmp_path).issue()))
+    tls = r"bind \S+", rf"\g<0> ssl crt {certificate}"
+    url = start_balancer(HAProxy, shards.nodes, HAProxy.ROUND_ROBIN, tls).url.replace("http:", "https:")
+    browser.call("Security.setIgnoreCertificateErrors", ignore=True)
+    for number in range(4):
+        shards.clients[number // 2].prepared(f"x{number}", shards.table("t_local"), b"1\n")
+        for _ in range(1 + number % 2):
+            browser.open(f"{url}/ui/transactions/x{number}")
+        assert "Committed" in press(browser, "Commit", f"Commit x{number}")
+    assert shards.counts("t_local") == [2, 2]
+
+
+def test_a_second_click_says_what_is_true(engine, client, table, page, browser):  # noqa: F811
+    client.prepared("x", table, b"1\t1\n")
+    page("/ui/transactions/x")
+    client.commit("x").ok()
+    assert "Committed already" in press(browser, "Commit", "Commit x") and engine.count(table) == 1
+
+
+def test_rows_that_were_given_up(engine, node, client, table, page, browser):  # noqa: F811
+    client.prepared("x", table, b"1\t1\n")
+    client.prepared("waits", table, b"2\t1\n")
+    admin = Client(node.url, headers=ADMIN)
+    admin.begin("removes").ok(201)
+    admin.write("removes", f"DELETE FROM {table} WHERE v = 7").ok()
+    admin.prepare("removes").ok()
+    engine.query(f"ALTER TABLE {table} MODIFY COLUMN v Int16")
+    for xid in "x", "removes":
+        admin.commit(xid).fails("BLOCKED")
+    assert "2 transactions blocked" in page("/ui/?show=blocked")
+    page("/ui/transactions/removes")
+    browser.click("End without its rows")
+    assert "Roll back…" in browser.text() and "Give up rows…" not in browser.text()
+    page("/ui/transactions/x")
+    browser.click("End without its rows")
+    texts = press(browser, "Give up rows", "Give up rows of x"), page("/ui/transactions/x"), page("/ui/?show=commits")
+    assert all("all its rows were given up" in text for text in texts) and engine.count(table) == 0
+
+
+def test_a_shared_command_can_be_pasted(engine, node, client, table):
+    prepare_values(client, table, [9, 10])
+    tool = Operator(node.url)
+    tool.types(re.search("chxa commit .*", tool("list").out)[0])
+    assert engine.rows(f"SELECT v FROM {table}") == [["9"]]

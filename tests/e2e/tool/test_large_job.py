@@ -50,7 +50,7 @@ def test_a_large_job_does_not_bury_a_blocked_commit(node, client, table, block, 
     assert rows_of(listed) == [BLOCKED, *ids]
     assert listed.count("next: ") == 2 and listed.count(HEALTHY) == 1
     assert listed.index(f"chxa commit {BLOCKED}\n") < listed.index(ids[0])
-    assert "each of the 128 transactions above" in listed and listed.index(ids[-1]) < listed.index("chxa commit XID\n")
+    assert "each of the 128 transactions above" in listed and listed.index(ids[-1]) < listed.index(f"chxa commit {ids[0]}\n")
     assert listed.endswith("129 transactions, 129 in doubt, 1 blocked\n")
     assert rows_of(tool("list", "--all").out) == [BLOCKED, *ids]
 
@@ -62,7 +62,7 @@ def test_a_large_job_does_not_bury_a_blocked_commit(node, client, table, block, 
     text = page()
     shoot(browser, "large-job")
     assert "129 transactions in doubt, 1 blocked" in text and text.count(HEALTHY) == 1
-    assert text.index(BLOCKED) < text.index("128 transactions\n") and "256 rows" in text and ids[0] not in text
+    assert text.index(BLOCKED) < text.index("128 transactions\n") and "256 rows" in text and ids[-1] not in text
     assert browser.run("[...document.querySelectorAll('.next ol')].map(list => list.children.length)") == [3, 3]
     browser.click("Each of them")
     shoot(browser, "large-job-unfolded")
