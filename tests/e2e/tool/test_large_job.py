@@ -50,7 +50,8 @@ def test_a_large_job_does_not_bury_a_blocked_commit(node, client, table, block, 
     assert rows_of(listed) == [BLOCKED, *ids]
     assert listed.count("next: ") == 2 and listed.count(HEALTHY) == 1
     assert listed.index(f"chxa commit {BLOCKED}\n") < listed.index(ids[0])
-    assert "each of the 128 transactions above" in listed and listed.index(ids[-1]) < listed.index(f"chxa commit {ids[0]}\n")
+    assert "each of the 128 transactions above" in listed
+    assert listed.index(ids[-1]) < listed.index(f"chxa commit {ids[0]}\n")
     assert listed.endswith("129 transactions, 129 in doubt, 1 blocked\n")
     assert rows_of(tool("list", "--all").out) == [BLOCKED, *ids]
 
