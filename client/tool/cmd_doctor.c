@@ -25,29 +25,12 @@ struct visit {
 
 /* ---- the operand ---- */
 
-/* Reads one name, which may be in backticks, and moves *text behind it. NULL: it is malformed. */
-static const char *read_name(const char **text, const char *ends)
-{
-    const char *at = *text;
-    if (*at != '`') {
-        *text += strcspn(at, ends);
-        return *text > at ? tool_printf("%.*s", (int)(*text - at), at) : NULL;
-    }
-    char *name = tool_alloc(strlen(at)), *end = name;
-    for (at++; *at && *at != '`'; at++) {
-        at += *at == '\\' && at[1];
-        *end++ = *at;
-    }
-    *text = at + (*at != '\0');
-    return *at && *name ? name : NULL;
-}
-
 static bool read_operand(const char *text, struct visit *visit)
 {
-    visit->database = read_name(&text, ".");
+    visit->database = text_read_name(&text, ".");
     if (visit->database && *text == '.') {
         text++;
-        visit->table = read_name(&text, "");
+        visit->table = text_read_name(&text, "");
         return visit->table && *text == '\0';
     }
     return visit->database && *text == '\0';

@@ -86,6 +86,18 @@ static int check_states(const struct tool_options *options)
     return TOOL_OK;
 }
 
+/* Returns [database.]table without backticks, as a record lists it. */
+static const char *plain_table(const char *text)
+{
+    const char *rest = text, *name = text_read_name(&rest, ".");
+    if (name && *rest == '.') {
+        rest++;
+        const char *table = text_read_name(&rest, "");
+        name = table ? tool_printf("%s.%s", name, table) : NULL;
+    }
+    return name && *rest == '\0' ? name : text;
+}
+
 /* The query of GET /v1/transactions: "?…", or "". */
 static const char *make_query(const struct tool_options *options)
 {
@@ -103,7 +115,7 @@ static const char *make_query(const struct tool_options *options)
     if (options->sink)
         query = list_query_sink(query, options->sink);
     if (options->table)
-        query = ask_query_add(query, "table", options->table);
+        query = ask_query_add(query, "table", plain_table(options->table));
     if (options->older_than.given)
         query = ask_query_add(query, "older_than_ms",
                               tool_printf("%" PRIu64, options->older_than.value));

@@ -164,3 +164,21 @@ void text_wrap(FILE *file, const char *label, const char *text, unsigned width)
         line = end + 1;
     }
 }
+
+/* ---- names ---- */
+
+const char *text_read_name(const char **text, const char *ends)
+{
+    const char *at = *text;
+    if (*at != '`') {
+        *text += strcspn(at, ends);
+        return *text > at ? tool_printf("%.*s", (int)(*text - at), at) : NULL;
+    }
+    char *name = tool_alloc(strlen(at)), *end = name;
+    for (at++; *at && *at != '`'; at++) {
+        at += *at == '\\' && at[1];
+        *end++ = *at;
+    }
+    *text = at + (*at != '\0');
+    return *at && *name ? name : NULL;
+}

@@ -23,6 +23,9 @@ size_t text_width(const char *safe);
 /* Length in bytes of the longest prefix of `safe` that fits in `width` columns. */
 size_t text_fit(const char *safe, size_t width);
 
+/* Reads one name, which may be in backticks, and moves *text behind it. NULL: it is malformed. */
+const char *text_read_name(const char **text, const char *ends);
+
 /* Prints `label` and then text, wrapped at spaces to `width` columns (0: no wrapping); further
  * lines are indented to the width of the label. A newline in the text begins a line. The numbered
  * choices of advice.h are indented further. Ends with a newline. */

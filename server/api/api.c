@@ -277,13 +277,15 @@ static bool is_versioned(const char *path)
     return path[0] == '/' && path[1] == 'v' && path[2] >= '0' && path[2] <= '9';
 }
 
-/* "/" belongs to ClickHouse, but a browser gets our page. Browsers list text/html first in Accept.
+/* True for "/ui" without its slash. "/" belongs to ClickHouse, but a browser gets our page. Browsers list text/html first in Accept.
  * So does Java's HttpURLConnection, which some drivers use; we recognise it by image/gif. */
 static bool wants_page(const struct http_request *request)
 {
     const struct http_head *head = http_request_head(request);
     const char *accept = http_request_header(request, "Accept");
     static const char html[] = "text/html";
+    if (strcmp(head->path, "/ui") == 0)
+        return true;
     if (strcmp(head->path, "/") != 0 || head->n_params || !accept ||
         !method_fits("GET", head->method))
         return false;

@@ -52,8 +52,7 @@ json_t *api_record_json(const struct api_call *call, const struct chxa_record *r
 
 /* ---- the answer ---- */
 
-/* The parameter `table`: "table", or "database.table". A full list may lack it, and so matches. */
-static bool writes_to(const json_t *record, const char *name)
+bool api_writes_to(const json_t *record, const char *name)
 {
     const json_t *table;
     size_t i;
@@ -83,7 +82,7 @@ static void answer_page(void *arg, const struct store_result *result)
         json_t *record = checked_json(call, &result->records[i], CHXA_SHOWN_LISTED);
         if (record == NULL)
             code = CHXA_E_INVALID_RECORD;
-        else if (table == NULL || writes_to(record, table))
+        else if (table == NULL || api_writes_to(record, table))
             json_array_append(list, record);
         json_decref(record);
     }

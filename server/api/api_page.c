@@ -25,7 +25,9 @@
 #include "proto/advice_list.h"
 #include "proto/advice_shards.h"
 #include "proto/member.h"
+#include "proto/text.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -225,7 +227,12 @@ static void ask_sinks(struct visit *visit)
 
 static void add_record(struct visit *visit, struct chxa_record *record, enum chxa_shown shown)
 {
-    json_array_append_new(visit->page.records, checked_json(visit->call, record, shown));
+    json_t *json = checked_json(visit->call, record, shown);
+    const char *text = visit->page.xid;
+    if (visit->put != page_put_found || chxa_has_prefix(record->xid, text) ||
+        chxa_has_prefix(member_text(json, "sink"), text) || api_writes_to(json, text))
+        json_array_append(visit->page.records, json);
+    json_decref(json);
 }
 
 static size_t room_left(const struct visit *visit)
@@ -270,8 +277,8 @@ static void list_after(struct visit *visit, const char *token)
 {
     bool is_sink = visit->put == page_put_sink, is_open = strcmp(visit->page.show, "open") == 0;
     struct store_filter filter = {
-        .states = is_sink   ? 0
-                  : is_open ? 1u << CHXA_INITIALIZED
+        .states = is_sink || visit->put == page_put_found ? 0
+                  : is_open                               ? 1u << CHXA_INITIALIZED
                             : 1u << CHXA_PREPARED | 1u << CHXA_COMMITTING | 1u << CHXA_ABORTING,
         .blocked = visit->seeks_blocked || strcmp(visit->page.show, "blocked") == 0,
         .sink = is_sink ? visit->page.xid : NULL,
@@ -528,6 +535,32 @@ static void visit_start(struct api_call *call, void (*read)(struct visit *),
 
 /* ---- pages ---- */
 
+static void sought(void *arg, const struct coord_reply *reply)
+{
+    struct api_call *call = arg;
+    if (reply->code == CHXA_E_TXN_NOT_FOUND) {
+        visit_start(call, read_list, page_put_found);
+        return;
+    }
+    char *place = mem_printf("/ui/transactions/%s", call->xid);
+    api_answer(call, 303, &(struct http_field){"Location", place}, 1, NULL, "", 0);
+    free(place);
+}
+
+/* Leads to the transaction with this id. If there is none, lists the open ones that match. */
+static void search(struct api_call *call, const char *text)
+{
+    text += strspn(text, " ");
+    size_t len = strlen(text);
+    while (len > 0 && text[len - 1] == ' ')
+        len--;
+    snprintf(call->xid, sizeof call->xid, "%.*s", (int)len, text);
+    if (chxa_xid_valid(call->xid) && !coord_not_ready(call->api->coord))
+        coord_get(call->api->coord, call->xid, sought, call);
+    else
+        visit_start(call, read_list, page_put_found);
+}
+
 void api_page(struct api_call *call)
 {
     const char *xid = http_request_param(call->request, "xid");
@@ -541,13 +574,8 @@ void api_page(struct api_call *call)
                     : show && strcmp(show, "loads") == 0 ? read_sinks
                                                          : read_list,
                     page_put_overview);
-    } else if (!chxa_xid_valid(xid)) { /* typed into the search field */
-        api_answer_code(call, CHXA_E_INVALID_XID);
     } else {
-        char *place = mem_printf("/ui/transactions/%s", xid);
-        struct http_field header = {"Location", place};
-        api_answer(call, 303, &header, 1, NULL, "", 0);
-        free(place);
+        search(call, xid);
     }
 }
 

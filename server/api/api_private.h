@@ -106,6 +106,8 @@ coord_cb api_answered;
 /* A record as the caller may see it, with its age. */
 json_t *api_record_json(const struct api_call *call, const struct chxa_record *record,
                         enum chxa_shown shown);
+/* name: "table", or "database.table". A record with a full list may lack it, and so matches. */
+bool api_writes_to(const json_t *record, const char *name);
 /* How much this node can show of a record from coord_get. */
 enum chxa_shown api_shown(const struct api *api, const struct chxa_record *record);
 json_t *api_nodes_json(const struct store_result *result);

@@ -49,15 +49,17 @@ static void put_head(struct buf *out, const char *node, const char *title)
              title, node);
 }
 
+#define SEARCH                                                                                     \
+    "<form action=\"/ui/\"><input name=\"xid\" required maxlength=\"280\" placeholder=\"id, sink " \
+    "or table\" aria-label=\"id, sink or table\"> <button>Show</button></form>\n"
+
 /* The header bar: node, time, and a search field for transactions. */
 static void put_top(struct buf *out, const struct page *page)
 {
     html_put(out,
              "<header>\n<a class=\"home\" href=\"/ui/\">chxa</a>\n"
-             "<span>node <b>%s</b> of %s%s%s</span>\n<time>%s</time>\n"
-             "<form action=\"/ui/\"><input name=\"xid\" required maxlength=\"280\" "
-             "placeholder=\"transaction id\" aria-label=\"transaction id\"> "
-             "<button>Show</button></form>\n</header>\n<main>\n",
+             "<span>node <b>%s</b> of %s%s%s</span>\n<time>%s</time>\n" SEARCH
+             "</header>\n<main>\n",
              page->node, page->cluster, page->user ? ", signed in as " : "",
              page->user ? page->user : "", TIME(page->now_ms));
     if (!page->sees_all)
@@ -777,6 +779,21 @@ void page_put_sink(struct buf *out, const struct page *page)
     put_foot(out);
 }
 
+void page_put_found(struct buf *out, const struct page *page)
+{
+    put_head(out, page->node, page->xid);
+    put_top(out, page);
+    html_put(out, "<section>\n<h2>Open transactions for %s</h2>\n", page->xid);
+    put_list(out, page);
+    if (json_array_size(page->records) == 0)
+        html_put(out, "<p>None has such an id, sink or table. A finished transaction is found only "
+                      "by its whole id.</p>\n");
+    if (page->next)
+        html_put(out, "<p>There may be more: see <code>chxa list</code>.</p>\n");
+    html_put(out, "</section>\n");
+    put_foot(out);
+}
+
 /* ---- one transaction ---- */
 
 /* A line of the timeline. time_ms is 0 if the event has not happened or its time is unknown. */
@@ -1003,10 +1020,10 @@ void page_put_results(struct buf *out, const struct page *page, enum page_action
 void page_put_error(struct buf *out, const char *node, const char *code, const char *message)
 {
     put_head(out, node, code);
-    html_put(
-        out,
-        "<header><a class=\"home\" href=\"/ui/\">chxa</a> <span>node <b>%s</b></span></header>\n"
-        "<main>\n<article class=\"alarm\"><h2>%s</h2>\n<p>%s</p></article>\n",
-        node, code, message);
+    html_put(out,
+             "<header><a class=\"home\" href=\"/ui/\">chxa</a> <span>node <b>%s</b></span>\n" SEARCH
+             "</header>\n"
+             "<main>\n<article class=\"alarm\"><h2>%s</h2>\n<p>%s</p></article>\n",
+             node, code, message);
     put_foot(out);
 }

@@ -58,6 +58,8 @@ bool page_allows(const struct page *page, const json_t *record, enum page_action
 /* Each appends a whole document. */
 void page_put_overview(struct buf *out, const struct page *page);
 void page_put_transaction(struct buf *out, const struct page *page);
+/* The results of the search field; page->xid is its text. */
+void page_put_found(struct buf *out, const struct page *page);
 void page_put_sink(struct buf *out, const struct page *page);
 /* Shows an action's results. Each record has `result` (a sentence) and `done` (false: failed). */
 void page_put_results(struct buf *out, const struct page *page, enum page_action action);

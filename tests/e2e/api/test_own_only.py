@@ -63,6 +63,7 @@ def requests_to(method, pattern, params):
     """Yields (target, body): the route with each planted name, and each parameter that selects."""
     ids = [f"planted-{number}" for number in range(4)] + ["unknown"]
     queries = ["limit=1", "limit=1&prefix=p", f"sink={SINK}", "check=all", "query=INSERT+INTO+db.t+FORMAT+TSV"]
+    queries += ["xid=plant", "xid=planted_table"]
     queries += [f"show={name}" for name in ("blocked", "open", "commits", "sinks", "loads")]
     queries = [query for query in queries if params == "ANY" or query.split("=")[0] in params.strip('"').split()]
     bodies = [json.dumps(body) for body in BODIES] if method in ("POST", "PUT") else [None]

@@ -204,7 +204,7 @@ def test_forms_that_no_page_sends(engine, client, node):
         assert fetch(node, "POST", "/ui/end", "reason=x&" + body)[0] == 400, body
     assert fetch(node, "POST", "/ui/end", "xid=" + 1100000 * "a")[0] == 413
     assert client.get("a")["state"] == "Prepared" and client.get("open")["state"] == "Initialized"
-    for path, status in (("/ui/transactions/none", 404), ("/ui/transactions/<b>", 400), ("/ui/?xid=%3Cb%3E", 400), ("/ui/?color=red", 400),
+    for path, status in (("/ui/transactions/none", 404), ("/ui/transactions/<b>", 400), ("/ui/?xid=%3Cb%3E", 200), ("/ui/?color=red", 400),
                          ("/ui/sinks/a%20b", 400)):
         answer = fetch(node, "GET", urllib.parse.quote(path, safe="/?=%&"))
         assert answer[0] == status and "<b>b" not in answer[1] and "<h2>" in answer[1], (path, answer)

@@ -199,3 +199,16 @@ def test_a_shared_command_can_be_pasted(engine, node, client, table):
     tool = Operator(node.url)
     tool.types(re.search("chxa commit .*", tool("list").out)[0])
     assert engine.rows(f"SELECT v FROM {table}") == [["9"]]
+
+
+def test_a_transaction_is_found(engine, node, client, table, page, browser):  # noqa: F811
+    logs = engine.make("web-logs", COLUMNS, DEFINITION)
+    client.prepared("load-17", logs, b"1\t1\n", sink="shipper", epoch=1)
+    client.prepared("other", table, b"1\t1\n")
+    for text in " load-17 ", "load-", "ship", "web-logs", f"{engine.database}.web-logs":
+        page("/ui/transactions/none")
+        browser.run(f"document.querySelector('header input').value = '{text}'")
+        browser.click("Show")
+        assert "load-17" in browser.text() and "chxa commit other" not in browser.text(), text
+    assert "2 transactions in doubt" in page("/ui")
+    assert Operator(node.url)("list", "-q", "-t", f"`{engine.database}`.`web-logs`").out == "load-17\n"
