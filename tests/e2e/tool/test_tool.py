@@ -440,7 +440,7 @@ def test_a_job_is_one_row(tool, make):
     lines = tool("list").out
     row = next(line for line in lines.splitlines() if line.startswith("6 of clicks-job.*"))
     assert " 12 " in row and "Prepared" in row
-    assert "chxa list --sink 'clicks-job.*'" in lines and not any(xid in lines for xid in alike)
+    assert "chxa list --sink 'clicks-job.*'" in lines and sum(xid in lines for xid in alike) == 1  # in its command
     assert open_ in lines and other in lines and "8 transactions, 7 in doubt" in lines
     each = tool("list", "--sink", "clicks-job.*").out
     assert all(xid in each for xid in (*alike, open_)) and other not in each and "7 transactions, 6 in doubt" in each
