@@ -154,11 +154,14 @@ static void key_known(void *arg, const struct ch_answer *answer)
 static int check(const struct coord_write *write, struct error *error)
 {
     const struct ch_table *table = write_stored_table(write);
-    if (table->route)
-        return error_set(error, CHXA_E_TARGET_UNSUPPORTED,
-                         "%s.%s has no partitions of its own: name %s.%s ON CLUSTER '%s'",
-                         table->database, table->table, table->route->database, table->route->table,
-                         table->route->cluster);
+    if (table->route) {
+        char *local = sql_text("%t ON CLUSTER %q", table->route->database, table->route->table,
+                               table->route->cluster);
+        error_set(error, CHXA_E_TARGET_UNSUPPORTED, "%s.%s has no partitions of its own: name %s",
+                  table->database, table->table, local);
+        free(local);
+        return error->code;
+    }
     if (table->n_disks == 0)
         return error_set(error, CHXA_E_TARGET_UNSUPPORTED,
                          "%s.%s has no partitions of its own: name the table that has, or give an "
