@@ -997,8 +997,8 @@ static bool start_failed(struct scratch_pool *pool, const struct ch_answer *answ
  * the databases stay open. */
 static bool policy_failed(struct scratch_pool *pool, const struct ch_answer *answer)
 {
-    if (answer->ch_code != CH_ACCESS_DENIED && answer->ch_code != CH_ACCESS_STORAGE_READONLY &&
-        answer->ch_code != CH_ACCESS_STORAGE_FOR_INSERTION_NOT_FOUND)
+    if (answer->code != CHXA_E_CLICKHOUSE_REJECTED || ch_refusal_passes(answer->ch_code) ||
+        ch_lacks_keeper(answer->ch_code))
         return start_failed(pool, answer);
     log_info(
         "cannot close the scratch databases with row policies, so writes check who can read them",
