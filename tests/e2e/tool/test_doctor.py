@@ -204,7 +204,8 @@ def renamed(clickhouse, version):
         server.shutdown()
 
 
-def test_a_newer_clickhouse(engine, start_node):
+def test_a_newer_clickhouse(only_26, engine, start_node):
+    """18.16 cannot pass for a newer server, which must answer questions about grants."""
     node = start_node(engine, "sqlite")
     assert "newer than the tested" not in node.log_tail()
     node.stop()
