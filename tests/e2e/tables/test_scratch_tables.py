@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """A table that takes INSERTs can be copied, whatever its history: each schema gets what a direct INSERT gives it."""
 
-import uuid
 
 import pytest
 
@@ -36,9 +35,13 @@ def view(select, name="v", to="o"):
     return f"CREATE MATERIALIZED VIEW {name} TO {to} AS {select}"
 
 
+OLD = "OLD TABLE t "
+LATER_CHECKS = ("allow_dimensions_outside_sorting_key", "allow_floating_point_partition_key", "allow_suspicious_indices")
+
+
 def attached(definition):
     """As a table of an older version is loaded, without the checks of a CREATE."""
-    return "ATTACH TABLE t UUID '{uuid}' " + definition
+    return OLD + definition
 
 
 SCHEMAS = {
@@ -127,11 +130,28 @@ CASES = [
 ]
 
 
+def load_old_table(engine, definition, settings):
+    """Creates it with the checks lifted, and takes that out of its file. From 26.12 on, only a short ATTACH skips them."""
+    known = engine.value(f"SELECT name FROM system.merge_tree_settings WHERE name IN {LATER_CHECKS}").split()
+    lifted, table = ", ".join(f"{name} = 1" for name in known), engine.table("t")
+    engine.query(f"CREATE TABLE {table} {definition} SETTINGS {lifted}", settings=settings)
+    path = engine.value(f"SELECT metadata_path FROM system.tables WHERE database = '{engine.database}' AND name = 't'")
+    file = engine.server.folder / "data" / path
+    engine.query(f"DETACH TABLE {table} SYNC")
+    assert lifted in file.read_text()
+    file.write_text(file.read_text().replace(f"{lifted}, ", ""))
+    engine.query(f"ATTACH TABLE {table}")
+
+
 def run(engine, *statements):
     known = engine.value(f"SELECT name FROM system.settings WHERE name IN {LENIENT}").split()
     for statement in statements:
-        text = statement.replace("{db}", engine.database).replace("{uuid}", str(uuid.uuid4()))
-        engine.query(text, settings={"database": engine.database, **dict.fromkeys(known, 1)})
+        text = statement.replace("{db}", engine.database)
+        settings = {"database": engine.database, **dict.fromkeys(known, 1)}
+        if text.startswith(OLD):
+            load_old_table(engine, text.removeprefix(OLD), settings)
+        else:
+            engine.query(text, settings=settings)
 
 
 def take_rows(engine):
