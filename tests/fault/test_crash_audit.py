@@ -49,8 +49,8 @@ def story_audit(ida, world, fault):
     tables = world.life.call(audit).ok()["tables"]
     assert [one["table"] for one in tables] == [*world.names, "empty"]
     for one in tables[:2]:
-        got = engine.value(f"SELECT uniqExact(a), min(a) FROM {ida.database}.{one['audit_table']}")
-        assert got.split() == ["20", str(first)], world.log()
+        (got,) = ida.rows(f"SELECT uniqExact(a), min(a) FROM {ida.database}.{one['audit_table']}")
+        assert list(got) == ["20", str(first)], world.log()
     world.end(xid, first, "commit" if run % 2 else "rollback")
     until(is_cleared, world.log)
 
