@@ -169,6 +169,8 @@ def test_a_view_is_dropped_on_one_replica(start_shards, then):
     shards.client.prepared("x", shards.table("t_local"), b"7\n")
     drop = "DROP VIEW {db}.v SYNC; DROP TABLE {db}.sums_local SYNC"
     run(here, drop)
+    if then == "repaired":  # another view is back already, so the commit could convert
+        run(here, "CREATE MATERIALIZED VIEW {db}.w ENGINE = MergeTree ORDER BY k AS SELECT k FROM {db}.t_local")
     shards.nodes[0].stop()
     client = Client(shards.nodes[0].start().url)
     assert "still lists its replica" in client.commit("x").fails("BLOCKED").error["message"]

@@ -254,3 +254,20 @@ def test_the_copy_of_a_lost_node_blocks(pair):  # noqa: F811
     pair[1].engine.query(f"DROP VIEW {pair.shards.table('new')}")
     until(lambda: pair[1].client.commit("x").status == 200, seconds=150, pause=0.5)
     pair.has(ROWS, 1)
+
+
+def test_a_view_is_dropped_and_another_one_is_new(engine, client, xid):
+    """As in the middle of a migration. The table of the dropped one gets its rows, as it would without the new one."""
+    client.prepared(xid, make(engine), b"3\t3\n")
+    run(engine, f"DROP VIEW {{db}}.mv; {NEW}.t")
+    assert client.commit(xid).ok()["heuristic"] is None
+    assert [values(engine, name) for name in ("t", "d", "new")] == [[1, 3], [1, 3], [101, 103]]
+
+
+@pytest.mark.parametrize("name", ["mv", "other"])
+def test_a_view_and_its_table_give_way_to_new_ones(engine, client, xid, name):
+    client.prepared(xid, make(engine), b"3\t3\n")
+    run(engine, "DROP VIEW {db}.mv; DROP TABLE {db}.d SYNC; " + f"{NEW}.t".replace(".new", f".{name}"))
+    record = client.commit(xid).ok()
+    assert (record["heuristic"], "view_dropped" in record["causes"]) == (None, name == "other"), record
+    assert [values(engine, one) for one in ("t", name)] == [[1, 3], [101, 103]]

@@ -44,13 +44,25 @@ void changed_views_clear(struct changed_views *views)
 
 /* ---- what a replay would do ---- */
 
+/* True if the source still feeds the entry's table, or a view with the name of the entry's. */
+static bool is_still_fed(const json_t *source, const struct chxa_write *entry)
+{
+    const json_t *fed = json_object_get(source, "fed");
+    char *table = mem_printf("%s.%s", entry->target.database, entry->target.table);
+    bool is = json_object_get(fed, table) || json_object_get(fed, entry->view);
+    free(table);
+    return is;
+}
+
 enum replay_role replay_role_of(const struct changed_views *views, const struct chxa_record *record,
                                 const struct chxa_write *entry)
 {
     const struct chxa_write *own = entry;
     while (own > record->writes && strcmp(own[-1].write_id, entry->write_id) == 0)
         own--;
-    if (!json_object_get(json_object_get(views->sources, own->target.database), own->target.table))
+    const json_t *source =
+        json_object_get(json_object_get(views->sources, own->target.database), own->target.table);
+    if (source == NULL || (own != entry && !is_still_fed(source, entry)))
         return REPLAY_COPIES;
     return own == entry ? REPLAY_FEEDS : REPLAY_REPLACES;
 }
@@ -135,8 +147,26 @@ static void search_end(struct search *search, int code)
 
 static void ask_next(struct search *search);
 
-/* Notes that the current source's views have changed. Takes `what`. */
-static void note_change(struct search *search, char *what, const char *stamp)
+static void add_name(json_t *names, const char *database, const char *name)
+{
+    char *both = mem_printf("%s.%s", database, name);
+    json_object_set_new_nocheck(names, both, json_true());
+    free(both);
+}
+
+/* Returns a new value for changed_views.sources. */
+static json_t *describe(const struct view_graph *now)
+{
+    json_t *fed = mem_made(json_object());
+    for (size_t i = 0; i < now->n_views; i++)
+        add_name(fed, now->views[i].database, now->views[i].name);
+    for (size_t i = 0; i < now->n_tables; i++)
+        add_name(fed, now->tables[i].database, now->tables[i].table);
+    return json_pack("{s:s, s:o}", "stamp", now->stamp, "fed", fed);
+}
+
+/* Notes that the current source's views have changed. Takes `what`. now: NULL if they are unsupported. */
+static void note_change(struct search *search, char *what, const struct view_graph *now)
 {
     const struct chxa_target *source = search->sources[search->at];
     struct changed_views *views = search->views;
@@ -146,7 +176,7 @@ static void note_change(struct search *search, char *what, const char *stamp)
     if (views->sources == NULL)
         views->sources = mem_made(json_object());
     json_object_set_new(member_object(views->sources, source->database), source->table,
-                        json_string(stamp));
+                        now ? describe(now) : json_object());
     free(what);
 }
 
@@ -175,7 +205,7 @@ static void compare(struct search *search, const struct view_graph *now)
                 view ? mem_printf("the materialized view %s.%s was created or altered",
                                   view->database, view->name)
                      : mem_strdup("the materialized views have changed"),
-                now->stamp);
+                now);
     for (size_t i = 1; i < now->n_tables; i++)
         if (now->tables[i].route)
             search->obstacle = "one of them writes into a Distributed table";
@@ -188,7 +218,7 @@ static void graph_loaded(void *arg, int code, struct error *error, struct view_g
     if (code == CHXA_E_TARGET_HAS_VIEWS) {
         note_change(search,
                     mem_printf("the materialized views have changed (%s)", error_message(error)),
-                    "");
+                    NULL);
         search->obstacle = "it does not support one of them";
     } else if (code && code != CHXA_E_TARGET_NOT_FOUND && code != CHXA_E_TARGET_UNSUPPORTED) {
         error_move(&search->views->error, error);

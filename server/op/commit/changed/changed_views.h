@@ -21,7 +21,8 @@
 /* Starts zeroed. */
 struct changed_views {
     struct error error; /* SCHEMA_CHANGED, with the way out; code 0: no view has changed */
-    json_t *sources;    /* {database: {table: its stamp now}} of those whose views have */
+    /* Those whose views have: {database: {table: {stamp, fed: {"database.view or table": true}}}} */
+    json_t *sources;
     bool can_replay;
 };
 
@@ -34,8 +35,8 @@ void changed_views_find(struct op *op, struct changed_views *views, changed_view
 
 /* What a replay does with the parts of an entry. */
 enum replay_role {
-    REPLAY_COPIES,   /* its INSERT has the same views as before, so they are copied without them */
-    REPLAY_FEEDS,    /* they are the rows of an INSERT, and go through the views again */
+    REPLAY_COPIES, /* its INSERT has the same views, or its view was dropped: copied without views */
+    REPLAY_FEEDS,  /* they are the rows of an INSERT, and go through the views again */
     REPLAY_REPLACES, /* the old views have made them, so they are left out */
 };
 enum replay_role replay_role_of(const struct changed_views *views, const struct chxa_record *record,
