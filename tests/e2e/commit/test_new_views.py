@@ -93,6 +93,7 @@ def test_the_first_view_is_in_another_database(engine, client, xid, database):
         run(engine, "DROP DATABASE {db}_more")
 
 
+@pytest.mark.parametrize("engine_name", ["25.8"])  # the others hide the writer's grants from the account
 def test_each_insert_is_repeated_in_its_turn_and_with_its_settings(engine, client, xid):
     table, names = make(engine), engine.make("names", "k UInt8, n Int32", PLAIN)
     client.begin(xid).ok(201)
