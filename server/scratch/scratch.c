@@ -1143,6 +1143,32 @@ static void close_database(void *arg, const struct ch_answer *answer)
             pool->database, pool->database, pool->database, pool->database);
 }
 
+/* A policy on the database would also empty the tables that users keep there. */
+static void tables_listed(void *arg, const struct ch_answer *answer)
+{
+    struct scratch_pool *pool = arg;
+    for (size_t i = 0; pool->is_private && i < ch_row_count(answer->rows); i++) {
+        const char *name = ch_text(answer->rows, i, 0);
+        pool->is_private = scratch_owns(name);
+        if (!pool->is_private)
+            log_info("the scratch database has another table, so it stays open, and writes check "
+                     "who can read it",
+                     "database=%s table=\"%s\"", pool->database, name);
+    }
+    close_database(pool, answer);
+}
+
+static void database_created(void *arg, const struct ch_answer *answer)
+{
+    struct scratch_pool *pool = arg;
+    if (answer->code || !pool->is_private)
+        close_database(pool, answer);
+    else if (!start_failed(pool, answer))
+        pool->starting.request =
+            ch_select(pool->client, CH_ROWS("t"), tables_listed, pool,
+                      "SELECT name FROM system.tables WHERE database = %q", pool->database);
+}
+
 void scratch_pool_start(struct scratch_pool *pool, const struct ch_caps *caps,
                         scratch_done_cb *done, void *arg)
 {
@@ -1150,7 +1176,7 @@ void scratch_pool_start(struct scratch_pool *pool, const struct ch_caps *caps,
     pool->caps = caps;
     pool->is_private = pool->config.node && !caps->lacks_access_control;
     pool->starting = (struct starting){.done = done, .arg = arg};
-    pool->starting.request = ch_run(pool->client, NULL, close_database, pool,
+    pool->starting.request = ch_run(pool->client, NULL, database_created, pool,
                                     "CREATE DATABASE IF NOT EXISTS %i", pool->database);
 }
 

@@ -106,3 +106,20 @@ def test_an_account_that_may_not_close_the_mirrors(tenants: Tenants) -> None:
     tenants.node.start()
     tenants.gives(ALL)
     assert (readable(tenants, "staging"), readable(tenants, "dora")) == ({"mirror"}, set())
+
+
+def test_a_database_with_a_table_of_users_stays_open(tenants: Tenants) -> None:
+    tenants.node.stop()
+    tenants.run(
+        "DROP ROW POLICY IF EXISTS `chxad scratch: restrict`, `chxad scratch: permit` ON chxa.*",
+        f"CREATE TABLE chxa.notes {PLAIN} AS SELECT 1 AS k",
+        view(),
+        "GRANT SELECT ON *.* TO dora",
+        "REVOKE SELECT ON {db}.* FROM dora",
+    )
+    try:
+        tenants.node.start()
+        assert tenants.engine.server.query("SELECT k FROM chxa.notes", settings=BOSS).split() == ["1"]
+        refused(tenants.write("writes"), "ACCESS_DENIED", "run chxa doctor")
+    finally:
+        tenants.run("DROP TABLE chxa.notes SYNC")
