@@ -36,7 +36,11 @@ def view(select, name="v", to="o"):
 
 
 OLD = "OLD TABLE t "
-LATER_CHECKS = ("allow_dimensions_outside_sorting_key", "allow_floating_point_partition_key", "allow_suspicious_indices")
+LATER_CHECKS = (
+    "allow_dimensions_outside_sorting_key",
+    "allow_floating_point_partition_key",
+    "allow_suspicious_indices",
+)
 
 
 def attached(definition):
@@ -131,7 +135,7 @@ CASES = [
 
 
 def load_old_table(engine, definition, settings):
-    """Creates it with the checks lifted, and takes that out of its file. From 26.12 on, only a short ATTACH skips them."""
+    """Creates it with the checks lifted, and edits its file. From 26.12 on, only a short ATTACH skips them."""
     known = engine.value(f"SELECT name FROM system.merge_tree_settings WHERE name IN {LATER_CHECKS}").split()
     lifted, table = ", ".join(f"{name} = 1" for name in known), engine.table("t")
     engine.query(f"CREATE TABLE {table} {definition} SETTINGS {lifted}", settings=settings)
