@@ -585,6 +585,8 @@ START_TEST(rolled_back_too_late)
 START_TEST(rolled_back_before_a_commit)
 {
     struct asked committed, again, rolled_back;
+    coord->caps.roots = mem_array(1, sizeof *coord->caps.roots);
+    coord->caps.roots[coord->caps.n_roots++] = mem_strdup("/nonexistent");
     finish(TXN_COMMIT, 0, &committed);
     struct chxa_record *record = found(CHXA_PREPARED);
     record->n_writes = 1;

@@ -325,7 +325,7 @@ START_TEST(urgent_first_and_equal_advice_once)
     ck_assert_str_eq(ids_of(sections), "c d | decided | far | x:restored | a b | open-1 | "
                                        "xa1:0a: xa1:0b: | plain | open-2");
     const json_t *both = json_array_get(sections, 0), *alone = json_array_get(sections, 1);
-    ck_assert_ptr_nonnull(strstr(member_text(both, "next"), "\nchxa commit XID\n"));
+    ck_assert_ptr_nonnull(strstr(member_text(both, "next"), "\nchxa commit c d\n"));
     ck_assert_int_eq(member_number(both, "rows"), 9 + 11);
     ck_assert_str_eq(member_text(both, "why"), "");
     ck_assert_str_eq(member_text(json_array_get(json_object_get(both, "entries"), 1), "why"),

@@ -22,7 +22,7 @@ static bool heeds_changes(const struct commit *commit)
 
 bool commit_must_find_changes(const struct commit *commit)
 {
-    return !commit->knows_changes && heeds_changes(commit);
+    return !commit->knows_changes && commit->op.txn->record.n_writes && heeds_changes(commit);
 }
 
 bool commit_is_outdated(const struct commit *commit)
