@@ -1149,7 +1149,7 @@ static void tables_listed(void *arg, const struct ch_answer *answer)
     struct scratch_pool *pool = arg;
     for (size_t i = 0; pool->is_private && i < ch_row_count(answer->rows); i++) {
         const char *name = ch_text(answer->rows, i, 0);
-        pool->is_private = scratch_owns(name);
+        pool->is_private = scratch_owns(name) || strcmp(name, pool->config.lasting) == 0;
         if (!pool->is_private)
             log_info("the scratch database has another table, so it stays open, and writes check "
                      "who can read it",

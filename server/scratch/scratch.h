@@ -52,6 +52,8 @@ struct scratch_pool;
 struct scratch_config {
     const char *database; /* e.g. "chxa"; created when missing */
     const char *node;     /* names the policies of privacy.h; NULL: the databases stay open */
+    const char
+        *lasting; /* with `node`: the database's one table of ours that is no scratch table */
     struct table_cache *tables;
     size_t tables_max;
     uint64_t idle_ms;

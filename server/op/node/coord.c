@@ -193,6 +193,7 @@ struct coord *coord_new(uv_loop_t *loop, const struct config *config, const char
     struct scratch_config scratch = {
         .database = coord->config->database,
         .node = coord->config->node,
+        .lasting = ACCESS_OPERATORS,
         .tables = coord->tables,
         .tables_max = config->scratch_tables_max,
         .idle_ms = config->scratch_idle_ms,

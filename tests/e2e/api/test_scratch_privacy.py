@@ -73,6 +73,7 @@ def test_a_start_mends_what_a_crash_or_an_earlier_release_has_left(tenants: Tena
         *(f"DROP DATABASE {name} SYNC" for name in policies(tenants)),
         "CREATE ROW POLICY OR REPLACE `chxad scratch: restrict elsewhere` ON chxa_s_fedcba98765432_1.* USING 0 TO ALL",
         "DROP ROW POLICY IF EXISTS `chxad scratch: restrict`, `chxad scratch: permit` ON chxa.*",
+        "CREATE TABLE IF NOT EXISTS chxa.operators (user String) ENGINE = Null",
         "CREATE DATABASE chxa_s_123456789abcdef0_1",
         f"CREATE TABLE chxa_s_123456789abcdef0_1.t {PLAIN} AS SELECT 1 AS k",
     )
