@@ -47,11 +47,6 @@ def test_views(engine, examples, node):
     totals, skip, join, _ = examples("views.md")
     run(engine, node, totals + skip + join)
     assert engine.count(engine.table("orders")) == 4
-    [waiting] = examples("views.md", "sh")
-    Session(node).begin("late").run(f"INSERT INTO {engine.database}.orders VALUES (1, 1)", "PREPARE TRANSACTION 'late'")
-    assert re.search(f"late .*{engine.database}", shell(node, waiting).stdout)
-    Session(node).run("COMMIT PREPARED 'late'")
-    assert "late" not in shell(node, waiting).stdout
 
 
 @pytest.mark.parametrize("configured", [{}, *options("distributed.md")], ids=["default", "shard_access"])

@@ -186,6 +186,7 @@ START_TEST(single_problems)
     expect_problem("wait_ms_default = 400000: must not be above wait_ms_max");
     put_file("node = n1\nstrict_transactions = true\n", 0600);
     ck_assert_int_eq(load("--config", path, NULL), 0);
+    config_clear(&config);
     ck_assert_int_ne(load("--node", "a", "--strict_transactions=false", NULL), 0);
     ck_assert_ptr_nonnull(strstr(error_message(&error), "chxa_committed_reads = 1"));
     expect_problem("strict_transactions = false: remove it");
