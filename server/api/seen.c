@@ -28,14 +28,14 @@ struct listing {
     struct store_filter filter; /* for sinks: only prefix and limit */
     bool has_sinks;
     struct store_result page; /* `next` is where the store goes on */
+    struct store_result
+        whole; /* the store's first page, while we ask whether the caller sees all */
     store_result_cb *done;
     void *arg;
 };
 
-static void listing_end(struct listing *listing, const struct store_result *result)
+static void page_clear(struct store_result *page)
 {
-    struct store_result *page = &listing->page;
-    listing->done(listing->arg, result);
     for (size_t i = 0; i < page->n_records; i++)
         chxa_record_clear(&page->records[i]);
     for (size_t i = 0; i < page->n_sinks; i++) {
@@ -45,6 +45,28 @@ static void listing_end(struct listing *listing, const struct store_result *resu
     free(page->records);
     free(page->sinks);
     free(page->next);
+}
+
+static void page_take(struct store_result *page, const struct store_result *result)
+{
+    *page = (struct store_result){.records = mem_array(result->n_records, sizeof *page->records),
+                                  .sinks = mem_array(result->n_sinks, sizeof *page->sinks),
+                                  .next = mem_strdup(result->next)};
+    for (size_t i = 0; i < result->n_records; i++) {
+        page->records[page->n_records++] = result->records[i];
+        result->records[i] = (struct chxa_record){0};
+    }
+    for (size_t i = 0; i < result->n_sinks; i++) {
+        page->sinks[page->n_sinks++] = result->sinks[i];
+        result->sinks[i] = (struct store_sink_entry){0};
+    }
+}
+
+static void listing_end(struct listing *listing, const struct store_result *result)
+{
+    listing->done(listing->arg, result);
+    page_clear(&listing->page);
+    page_clear(&listing->whole);
     free(listing);
 }
 
@@ -111,11 +133,14 @@ static void list_on(struct listing *listing)
 
 static void watcher_told(void *arg, int code, struct error *error)
 {
+    struct listing *listing = arg;
     (void)error;
     if (code)
-        listing_end(arg, &(struct store_result){.code = code});
+        listing_end(listing, &(struct store_result){.code = code});
+    else if (access_sees_all(listing->call->caller) && !coord_not_ready(listing->call->api->coord))
+        listing_end(listing, &listing->whole);
     else
-        list_on(arg);
+        list_on(listing);
 }
 
 static void listed(void *arg, const struct store_result *result)
@@ -123,14 +148,16 @@ static void listed(void *arg, const struct store_result *result)
     struct listing *listing = arg;
     struct api_call *call = listing->call;
     if (result->code || access_sees_all(call->caller) ||
-        (!call->is_watcher_asked && is_all_own(listing, result)))
+        (!call->is_watcher_asked && is_all_own(listing, result))) {
         listing_end(listing, result);
-    else if (!call->is_watcher_asked)
+    } else if (!call->is_watcher_asked) {
+        page_take(&listing->whole, result);
         api_ask_watcher(call, watcher_told, listing);
-    else if (take_own(listing, result) || !result->next || listing->filter.latest_first)
+    } else if (take_own(listing, result) || !result->next || listing->filter.latest_first) {
         listing_end(listing, &listing->page);
-    else
+    } else {
         list_on(listing);
+    }
 }
 
 static void listing_start(struct listing wanted)
