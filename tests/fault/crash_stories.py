@@ -410,7 +410,7 @@ def three_are_lost(engine, xid, n_tables=1):
         path.parent.rmdir()
 
 
-VIEW_ROWS = {"kept": 20, "old": 0, "new": 20}
+VIEW_ROWS = {"kept": 20, "old": 20, "new": 20}
 ADD_SPARE = "ADD COLUMN spare UInt8 MATERIALIZED toUInt8(1)"
 
 
@@ -428,7 +428,8 @@ def story_convert(world, fault):
     with life.impatient():
         life.call(lambda c: c.commit(xid)).fails("BLOCKED")
     life.arm(fault)
-    for body in (b'{"action": "convert", "dry_run": true}', b'{"action": "convert"}'):
+    convert = b'{"action": "convert", "change_values": true'  # a longer FixedString pads them
+    for body in (convert + b', "dry_run": true}', convert + b"}"):
         assert engine.count(table) == before
         for _ in range(4):
             answer = life.call(lambda c: c.request("POST", c.path(xid, "resolve"), body))

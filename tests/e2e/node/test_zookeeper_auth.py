@@ -28,11 +28,13 @@ def commit(node, engine, table, xid):
     client.commit(xid).ok()
 
 
-def readable(engine, path):
+def readable(engine, path, tries=5):
     """Whether a client without our password may list the folder: ClickHouse is one."""
     try:
         return len(engine.rows(f"SELECT name FROM system.zookeeper WHERE path = {literal(path)}")) > 0
     except servers.ClickHouseError as error:
+        if "Session expired" in str(error) and tries:  # ClickHouse's own session: that is no answer
+            return readable(engine, path, tries - 1)
         assert "auth" in str(error).lower(), error
         return False
 

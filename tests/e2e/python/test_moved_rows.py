@@ -15,9 +15,9 @@ DOUBT = "may have been deleted"
 
 
 def replace_day(daily, day, rows):
-    """As the manual advises for a monthly table."""
+    """For a monthly table. The tool sends the overwrite before the query, which reads old rows."""
     select = f"SELECT day, id FROM {daily.table} WHERE day != '{day}' UNION ALL SELECT toDate('{day}'), {rows}"
-    query = f"INSERT INTO {daily.table} (day, id) {select}"
+    query = f"INSERT INTO {daily.table} (day, id) SETTINGS chxa_committed_reads = 1 {select}"
     daily.tool("load", "--user", "admin", "--overwrite", "210012", "--query", query)
     return daily
 

@@ -291,14 +291,14 @@ def test_views_change_before_prepare(engine, node, client, xid, change, restarte
 
 @pytest.mark.versions
 def test_views_change_after_prepare(engine, client, xid):
-    """The rows go through the views of now."""
+    """The new view gets the rows, and the dropped one's table keeps its own."""
     source = engine.make("src", SOURCE, PARTED)
     sums = sums_of(engine, source)
     client.prepared(xid, source, ROWS)
     engine.query(f"DROP TABLE {engine.table('v')}")
     later = sums_of(engine, source, "later")
     client.commit(xid).ok()
-    assert engine.value(f"SELECT sum(n) FROM {later}") == "300" and engine.count(sums) == 0
+    assert [engine.value(f"SELECT sum(n) FROM {table}") for table in (later, sums)] == ["300", "300"]
 
 
 def test_harmless_alters(engine, client, xid):
