@@ -129,17 +129,17 @@ static bool lab_make(const struct lab_kind *kind)
     if ((kind->needs & DISKS) && !lab_has("SELECT count() FROM system.storage_policies WHERE "
                                           "policy_name = 'two_disks'"))
         return false;
-    struct ch_param params[64];
-    size_t n = 0;
-    for (; n < lab_caps.create_params.n; n++)
-        params[n] = lab_caps.create_params.items[n];
-    for (size_t i = 0; i < n; i++)
-        if (strcmp(params[i].name, "flatten_nested") == 0 &&
-            strcmp(kind->name, "nested_whole") != 0)
-            params[i].value = "1";
+    struct ch_params params = {0};
+    for (size_t i = 0; i < lab_caps.create_params.n; i++) {
+        struct ch_param param = lab_caps.create_params.items[i];
+        if (strcmp(param.name, "flatten_nested") == 0 && strcmp(kind->name, "nested_whole") != 0)
+            param.value = "1";
+        ch_params_add_item(&params, param);
+    }
     char *sql = mem_printf("CREATE TABLE " LAB_DATABASE ".%s (%s) ENGINE = %s", kind->name,
                            kind->columns, kind->engine);
-    struct lab_answer answer = lab_run(sql, params, n);
+    struct lab_answer answer = lab_run(sql, params.items, params.n);
+    ch_params_clear(&params);
     ck_assert_msg(answer.code == 0, "%s: %s", sql, answer.message);
     free(answer.body);
     free(answer.message);
