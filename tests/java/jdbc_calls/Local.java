@@ -211,6 +211,8 @@ public final class Local {
             Setup.fails(SQLException.class, "'zz'", () -> Setup.run(ours, "INSERT INTO a VALUES ('zz', '')"));
             Setup.fails(SQLException.class, "Not enough privileges",
                 () -> Setup.run(ours, "INSERT INTO a VALUES ((SELECT count() FROM system.users), '')"));
+            Setup.fails(SQLException.class, "would miss what this transaction has changed",
+                () -> Setup.run(ours, "INSERT INTO a VALUES (abs(1), ''), ((SELECT count() FROM `ours \\`'`), '')"));
             Setup.fails(SQLException.class, "", () -> Setup.run(ours, "INSERT INTO a VALUES (abs(1), ''), (2"));
             Setup.fails(SQLException.class, "", () -> Setup.run(ours, "INSERT INTO a VALUES (abs(1), ''), (2)"));
             Setup.run(administrator, "CREATE TABLE any (n Int8, v Dynamic DEFAULT 1) ENGINE = MergeTree ORDER BY n");

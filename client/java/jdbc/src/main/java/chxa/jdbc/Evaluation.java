@@ -80,6 +80,9 @@ final class Evaluation {
             append(rows.get(place), place, values);
         }
         refuseUnclearTimes(rows);
+        for (String select : ValueReads.selects(rows)) {
+            read(select, forValues());
+        }
         binary = joined(select("concat(" + String.join(", ", pieces) + ")", structure, values), rows.size());
     }
 
@@ -258,10 +261,15 @@ final class Evaluation {
             + part + table + "_format\"\r\n\r\nValues\r\n"
             + part + table + "_structure\"\r\n\r\n" + String.join(", ", structure) + "\r\n"
             + part + table + "\"; filename=\"rows\"\r\n\r\n" + values + "\r\n--" + table + "--\r\n";
-        QuerySettings with = withCommonForm(forReading(ClickHouseFormat.RowBinary));
-        insert.settings.forEach(with::serverSetting);
+        QuerySettings with = forValues().serverSetting("chxa_committed_reads", "1"); // see ValueReads
         with.setOption("decompress", false).httpHeader("Content-Type", "multipart/form-data; boundary=" + table);
         return read(form, with);
+    }
+
+    private QuerySettings forValues() {
+        QuerySettings with = withCommonForm(forReading(ClickHouseFormat.RowBinary));
+        insert.settings.forEach(with::serverSetting);
+        return with;
     }
 
     private List<Json> lines(String query) throws SQLException {
