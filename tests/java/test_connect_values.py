@@ -11,6 +11,7 @@ import uuid
 import pytest
 
 import versions
+from block_marks import IN_BLOCK
 from connect_driver import BY_N, connect  # noqa: F401
 from connect_schemas import struct, typed, with_schema
 from servers import ClickHouseError
@@ -335,6 +336,25 @@ def test_values_of_the_official_sink(engine, node, connect, official):
         lambda n, column, value: with_schema(struct(n=typed("int64", None, n), **{column: value})),
         {"test.converter": "schema", "exactlyOnce": "true" if official else None},
     )
+
+
+@pytest.mark.parametrize("has_schema", [False, True])
+def test_blocks(engine, node, connect, has_schema):
+    """Also around a bad record."""
+    columns = "n Int64, s LowCardinality(String), at DateTime64(3), price Decimal(9, 2), tags Array(String)"
+    table = engine.make("t", f"{columns}, {IN_BLOCK}, CONSTRAINT lucky CHECK n != 13", BY_N)
+
+    def record(n):
+        if not has_schema:
+            return {"n": n, "s": f"s{n % 3}", "at": "2024-06-10T06:13:20.123Z", "price": 12.34}
+        at = typed("int64", "org.apache.kafka.connect.data.Timestamp", 1718000000123)
+        price = typed("bytes", "org.apache.kafka.connect.data.Decimal", "BNI=", parameters={"scale": "2"})
+        return with_schema(n=typed("int64", None, n), s=typed("string", None, f"s{n % 3}"), at=at, price=price)
+
+    assert list(connect.load(node, [record(n) for n in range(300)])) == [13]
+    wanted = [[str(n), f"s{n % 3}", "2024-06-10 06:13:20.123", "12.34", "[]"] for n in range(300) if n != 13]
+    assert engine.rows(f"SELECT * FROM {table} ORDER BY n") == wanted
+    assert engine.value(f"SELECT max(in_block) FROM {table}") == "true"
 
 
 @pytest.mark.versions(since="26.7")  # 25.8 ignores e in all rows of a block if one lacks it

@@ -6,6 +6,7 @@ import os
 import pytest
 
 import servers
+from block_marks import IN_BLOCK
 from certificates import Authority
 from conftest import NEWEST, OLDEST, options, run
 from flink_jobs import UPDATES, refuse, succeed
@@ -29,6 +30,16 @@ def test_columns_that_an_insert_leaves_out(engine, node, sql, version):
             f"CREATE TABLE j ({fields}) {options(engine, node, 't', sink__format='json')}",
             "INSERT INTO j (n) VALUES (3)", version=version)
     assert select(engine) == ["1 new 5", "2 \\N 5", "3 new 5"]
+
+
+@pytest.mark.slow
+def test_blocks(engine, node, sql):
+    engine.make("t", f"n Int32, s LowCardinality(String) DEFAULT 'none', {IN_BLOCK}", PLAIN)
+    values = ", ".join(f"({n})" for n in range(100))
+    table = f"CREATE TABLE t (n INT, s STRING) {options(engine, node, 't', sink__nulls='default')}"
+    insert = f"INSERT INTO t SELECT n, NULLIF(CAST(n % 2 AS STRING), '0') FROM (VALUES {values}) AS v (n)"
+    succeed(sql, table, "SET 'parallelism.default' = '1'", insert)
+    assert select(engine, "n, s, in_block") == [f"{n} {n % 2 or 'none'} true" for n in range(100)]
 
 
 @pytest.mark.slow

@@ -14,6 +14,7 @@ import sys
 import pytest
 
 import servers
+from block_marks import IN_BLOCK
 from conftest import JVM, compile_programs, resolve, run, sources_in
 from rest import Client
 
@@ -33,10 +34,12 @@ def classpath(jars):
 
 def test_quick_job(engine, start_node, classpath, tmp_path):
     node = start_node(engine, "sqlite")
-    table = engine.make("t", "n UInt32, s String, twice Int64 DEFAULT 2 * n", "ENGINE = MergeTree ORDER BY n")
+    columns = f"n UInt32, s String, twice Int64 DEFAULT 2 * n, {IN_BLOCK}"
+    table = engine.make("t", columns, "ENGINE = MergeTree ORDER BY n")
     run([*JVM, *OPENS, "-cp", classpath, "QuickJob", tmp_path, node.url, table], env=ENVIRONMENT)
     right = "countIf(s = concat('row ', toString(n)) AND twice = 2 * n)"
     assert engine.rows(f"SELECT count(), uniqExact(n), {right} FROM {table}") == [["4000"] * 3]
+    assert engine.value(f"SELECT max(in_block) FROM {table}") == "true"
     client = Client(node.url)
     assert client.metrics("write_rows_total")[0] > 4000, "the failed attempts have staged no rows"
     assert client.list(unfinished=1)["transactions"] == []

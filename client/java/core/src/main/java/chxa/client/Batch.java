@@ -27,6 +27,7 @@ public final class Batch<R> {
     private int rows;
     private int jsonFrom = NEVER; // the first row of JSON in a binary batch
     private R nextTag;
+    private Block block; // null: none was needed yet
     /** Each write is a row. */
     private final OutputStream asRow = new OutputStream() {
         @Override
@@ -173,13 +174,27 @@ public final class Batch<R> {
         tags.clear();
     }
 
-    private int start(int row) {
+    byte[] array() {
+        return bytes;
+    }
+
+    /** Where a row begins in the {@link #array}. */
+    int start(int row) {
         return row == 0 ? 0 : ends[row - 1];
     }
 
     /** The rows from one index to before the other. */
     ByteBuffer body(int from, int to) {
         return ByteBuffer.wrap(bytes, start(from), start(to) - start(from));
+    }
+
+    /** The same rows as a block, which is valid until the next call; null if they must travel as they are. */
+    Block block(int from, int to) {
+        if (to - from < Block.ROWS_MIN || !insertAt(from).takesBlocks()) {
+            return null;
+        }
+        block = block == null ? new Block(insert.table(), insert.columns(), insert.isWithDefaults()) : block;
+        return block.take(this, from, to) ? block : null;
     }
 
     Refusal<R> refusal(int row, ChxaException error) {

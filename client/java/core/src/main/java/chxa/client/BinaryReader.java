@@ -110,9 +110,7 @@ final class BinaryReader {
         case "Float64":
             return in.getDouble();
         case "Decimal":
-            int digits = type.number(0);
-            int width = digits <= 9 ? 4 : digits <= 18 ? 8 : digits <= 38 ? 16 : 32;
-            return new BigDecimal(new BigInteger(reversed(width)), type.number(1));
+            return new BigDecimal(new BigInteger(reversed(SqlType.width(type))), type.number(1));
         case "String":
             return bytes(size());
         case "FixedString":
@@ -141,7 +139,7 @@ final class BinaryReader {
         case "DateTime64":
             return BinaryTimes.ofTicks(in.getLong(), type.number(0));
         default:
-            byte[] integer = reversed(Literals.INTEGER_BITS.get(type.name()) / 8);
+            byte[] integer = reversed(SqlType.width(type));
             return new BigDecimal(type.name().startsWith("U") ? new BigInteger(1, integer) : new BigInteger(integer));
         }
     }

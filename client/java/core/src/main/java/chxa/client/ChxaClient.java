@@ -462,7 +462,8 @@ public final class ChxaClient {
     }
 
     Request request(String method, String path, String body) {
-        return new Request(this, method, path, body == null ? List.of() : List.of(ByteBuffer.wrap(body.getBytes(StandardCharsets.UTF_8))));
+        return new Request(this, method, path,
+            body == null ? Request.Body.of() : Request.Body.of(ByteBuffer.wrap(body.getBytes(StandardCharsets.UTF_8))));
     }
 
     /** Connects, and remembers which nodes did not answer. */

@@ -28,6 +28,8 @@ public final class Insert {
     private final byte[] header;
     private final BinaryReader reader; // null: its rows cannot become JSON
     private final Set<String> checkedNodes = ConcurrentHashMap.newKeySet();
+    private final Set<String> filled = ConcurrentHashMap.newKeySet(); // see Block#filled
+    private volatile boolean takesBlocks;
 
     private Insert(TableSchema table, List<String> columns, String statement, Map<String, String> parameters,
         byte[] header) {
@@ -118,6 +120,33 @@ public final class Insert {
             new BinaryReader(table, columns, parameters, withDefaults));
     }
 
+    /**
+     * Lets the rows of {@link #binary} travel as blocks of the format Native, which costs ClickHouse much less. It
+     * compares a block's types less strictly, so always call {@link BatchWriter#checkTable} after a write.
+     */
+    public Insert inBlocks() {
+        Insert copy = new Insert(table, columns, statement, parameters, header, reader);
+        copy.takesBlocks = (header.length > 0 || mayBecomeJson()) && TypedRows.hasUsualFormats(table, parameters);
+        return copy;
+    }
+
+    boolean takesBlocks() {
+        return takesBlocks;
+    }
+
+    /** ClickHouse has refused a block, but not its rows. A constraint on the user's settings can cause that. */
+    void stopBlocks() {
+        takesBlocks = false;
+    }
+
+    /** The INSERT of this block. Without the setting, ClickHouse would cast a column whose type has changed. */
+    Insert of(Block block) {
+        filled.addAll(block.filled());
+        Map<String, String> all = new LinkedHashMap<>(parameters);
+        all.put("input_format_native_allow_types_conversion", "0");
+        return of(table, columns, "Native", all);
+    }
+
     boolean mayBecomeJson() {
         return reader != null;
     }
@@ -131,11 +160,11 @@ public final class Insert {
     }
 
     /** That format has no header, so ClickHouse does not notice if the rows were made for other types. */
-    private boolean isWithDefaults() {
+    boolean isWithDefaults() {
         return mayBecomeJson() && header.length == 0;
     }
 
-    private static byte[] bytesOf(RowBinary encoded) {
+    static byte[] bytesOf(RowBinary encoded) {
         ByteArrayOutputStream bytes = new ByteArrayOutputStream();
         try {
             encoded.writeTo(bytes);
@@ -169,7 +198,8 @@ public final class Insert {
                 return "the column " + name + " of " + table.name() + " was " + (was == null ? "not there" : was)
                     + ", and is " + (is == null ? "gone" : is) + " now";
             }
-            if (isWithDefaults() && table.lacksBinaryDefault(name) != now.lacksBinaryDefault(name)) {
+            if (isWithDefaults() && table.lacksBinaryDefault(name) != now.lacksBinaryDefault(name)
+                || filled.contains(name) && now.expressions().containsKey(name)) {
                 return "the default of the column " + name + " of " + table.name() + " has changed";
             }
         }
@@ -190,10 +220,11 @@ public final class Insert {
 
     /**
      * Before a write. A replica that lags could misread the rows, and catch up before the check that follows them. So
-     * each node is asked once whether it has got the types.
+     * each node is asked once whether it has got the types. A block names its types, but ClickHouse overlooks an
+     * enum's names, and takes a NULL for the default of a column that is not Nullable.
      */
-    void requireReadable(ChxaClient client, String node) throws ChxaException {
-        if (isWithDefaults() && !checkedNodes.contains(node)) {
+    void requireReadable(ChxaClient client, String node, boolean isBlock) throws ChxaException {
+        if (!checkedNodes.contains(node) && (isWithDefaults() || isBlock && !table.wasReadAt(node))) {
             requireUnchanged(client, node);
             checkedNodes.add(node);
         }

@@ -2,9 +2,11 @@
 package chxa.client;
 
 import java.io.IOException;
+import java.io.OutputStream;
 import java.net.SocketTimeoutException;
 import java.net.URI;
 import java.nio.ByteBuffer;
+import java.util.Arrays;
 import java.util.List;
 import java.util.function.Consumer;
 
@@ -26,7 +28,7 @@ final class Request {
     private final ChxaClient client;
     private final String method;
     private final String path;
-    private final List<ByteBuffer> body;
+    private final Body body;
     private long silenceMs = SILENCE_MS;
     private String headers = "";
     private URI node; // of the current attempt
@@ -38,7 +40,30 @@ final class Request {
     private int attempts;
     private int moves;
 
-    Request(ChxaClient client, String method, String path, List<ByteBuffer> body) {
+    /** Bytes that can be written any number of times. */
+    interface Body {
+        long length();
+
+        void writeTo(OutputStream out) throws IOException;
+
+        static Body of(ByteBuffer... parts) {
+            return new Body() {
+                @Override
+                public long length() {
+                    return Arrays.stream(parts).mapToLong(ByteBuffer::remaining).sum();
+                }
+
+                @Override
+                public void writeTo(OutputStream out) throws IOException {
+                    for (ByteBuffer part : parts) {
+                        out.write(part.array(), part.position(), part.remaining());
+                    }
+                }
+            };
+        }
+    }
+
+    Request(ChxaClient client, String method, String path, Body body) {
         this.client = client;
         this.method = method;
         this.path = path;
@@ -192,9 +217,8 @@ final class Request {
             } else if (knowsAnother()) {
                 exchange.whileSilent(this::requireAwake);
             }
-            long length = body.stream().mapToLong(ByteBuffer::remaining).sum();
             exchange.send(client.head(node, method, target) + headers + failOverHeader()
-                + "Content-Length: " + length + "\r\n\r\n");
+                + "Content-Length: " + body.length() + "\r\n\r\n");
             sendBody(exchange);
             return exchange.answer();
         }
@@ -202,13 +226,21 @@ final class Request {
 
     /** Stops early if the node answers: it has seen enough. */
     private void sendBody(HttpExchange exchange) throws IOException {
-        for (ByteBuffer part : body) {
-            for (int at = part.position(); at < part.limit(); at += SLICE_BYTES) {
-                if (exchange.send(part.duplicate().position(at).limit(Math.min(part.limit(), at + SLICE_BYTES)))) {
-                    return;
+        body.writeTo(new OutputStream() {
+            private boolean isAnswered;
+
+            @Override
+            public void write(int b) throws IOException {
+                write(new byte[] {(byte) b}, 0, 1);
+            }
+
+            @Override
+            public void write(byte[] bytes, int offset, int length) throws IOException {
+                for (int at = 0; at < length && !isAnswered; at += SLICE_BYTES) {
+                    isAnswered = exchange.send(ByteBuffer.wrap(bytes, offset + at, Math.min(length - at, SLICE_BYTES)));
                 }
             }
-        }
+        });
     }
 
     private static boolean isAboutClickHouse(ChxaException error) {

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 package chxa.client;
 
-import java.util.HashMap;
 import java.util.Map;
 
 /**
@@ -18,22 +17,12 @@ final class RowLayout {
     /** A mark, plus the number of digits behind the point. */
     static final byte SCALED = 3;
 
-    private static final Map<String, Integer> WIDTHS = new HashMap<>(Map.of("Bool", 1, "Enum8", 1, "Enum16", 2, "Date",
-        2, "Date32", 4, "DateTime", 4, "Time", 4, "IPv4", 4, "IPv6", 16, "UUID", 16));
-
     private final String[] names;
     private final Value[] values;
     private byte[] bytes;
     private byte[] marks;
     private int length;
     private int at;
-
-    static {
-        for (int bits = 8; bits <= 256; bits *= 2) {
-            WIDTHS.put("Int" + bits, bits / 8);
-            WIDTHS.put("UInt" + bits, bits / 8);
-        }
-    }
 
     /** Steps over one value. False: its length is not known here, and so nothing behind it can be checked. */
     private interface Value {
@@ -71,6 +60,7 @@ final class RowLayout {
     }
 
     private Value value(ClickHouseType type) {
+        int width = SqlType.width(type);
         switch (type.name()) {
         case "Nullable":
             Value inner = value(type.types().get(0));
@@ -84,18 +74,17 @@ final class RowLayout {
         case "String":
             return () -> skip(size());
         case "FixedString":
-            return () -> skip(type.number(0));
+            return () -> skip(width);
         case "Float32":
         case "Float64":
-            return number(type.name().equals("Float32") ? 4 : 8, FLOAT);
+            return number(width, FLOAT);
         case "Decimal":
-            int digits = type.number(0);
-            return number(digits <= 9 ? 4 : digits <= 18 ? 8 : digits <= 38 ? 16 : 32, SCALED + type.number(1));
+            return number(width, SCALED + type.number(1));
         case "DateTime64":
         case "Time64":
-            return number(8, SCALED + type.number(0));
+            return number(width, SCALED + type.number(0));
         default:
-            return WIDTHS.containsKey(type.name()) ? number(WIDTHS.get(type.name()), INTEGER) : () -> false;
+            return width > 0 ? number(width, INTEGER) : () -> false;
         }
     }
 

@@ -89,7 +89,7 @@ final class RowSearch<R> implements AutoCloseable {
             trial = client.beginAt(node, "trial:" + Long.toHexString(ThreadLocalRandom.current().nextLong()), "{}");
         }
         try {
-            new Upload(batch, from, to, false).send(client, trial, Map.of());
+            new Upload(batch, from, to, false, null).send(client, trial, Map.of());
             writes++;
             return null;
         } catch (ChxaException e) {

@@ -20,6 +20,8 @@ import java.util.stream.IntStream;
  */
 public final class SqlType {
     private static final ClickHouseType ANY = ClickHouseType.parse("Dynamic");
+    private static final Map<String, Integer> WIDTHS = Map.of("Bool", 1, "Enum8", 1, "Enum16", 2, "Date", 2,
+        "Date32", 4, "DateTime", 4, "Time", 4, "IPv4", 4, "Float32", 4, "IPv6", 16);
     private static final Map<Kind, Integer> BITS =
         Map.of(Kind.TINYINT, 8, Kind.SMALLINT, 16, Kind.INT, 32, Kind.BIGINT, 64);
 
@@ -139,6 +141,24 @@ public final class SqlType {
     }
 
     /** ClickHouse finds the types within such a value by itself. */
+    /** How many bytes each value has in ClickHouse's binary formats; 0 if they differ, or if that is not known. */
+    public static int width(ClickHouseType type) {
+        switch (type.name()) {
+        case "FixedString":
+            return type.number(0);
+        case "Decimal":
+            return type.number(0) <= 9 ? 4 : type.number(0) <= 18 ? 8 : type.number(0) <= 38 ? 16 : 32;
+        case "Float64":
+        case "DateTime64":
+        case "Time64":
+            return 8;
+        case "UUID":
+            return 16;
+        default:
+            return WIDTHS.getOrDefault(type.name(), Literals.INTEGER_BITS.getOrDefault(type.name(), 0) / 8);
+        }
+    }
+
     private static boolean takesAnything(ClickHouseType column) {
         return List.of("Variant", "Dynamic", "JSON").contains(column.name());
     }

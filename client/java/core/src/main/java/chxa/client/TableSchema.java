@@ -29,14 +29,16 @@ public final class TableSchema {
     private final Map<String, String> expressions = new HashMap<>();
     private final Json about; // the server, and the table's engine
     private final ServerZones zones;
+    private final URI describedAt;
     private final boolean hasTimes;
     private volatile boolean hasTicksInJson; // rows for it have had a number that counts the ticks of a DateTime64
 
-    private TableSchema(String name, List<Json> described, Json about, ServerZones zones) {
+    private TableSchema(String name, HttpExchange.Answer described, Json about, ServerZones zones) {
         this.name = name;
         this.about = about;
         this.zones = zones;
-        for (Json column : described) {
+        describedAt = described.node;
+        for (Json column : rowsOf(described)) {
             String columnName = column.text("name");
             if (!column.text("default_type").isEmpty()) {
                 expressions.put(columnName, column.text("default_expression"));
@@ -94,7 +96,7 @@ public final class TableSchema {
                     + ". Write into a table of the MergeTree family, a Distributed one, or a Null table with views",
                 null, null);
         }
-        return new TableSchema(name, rowsOf(described), about.get(0), new ServerZones(client));
+        return new TableSchema(name, described, about.get(0), new ServerZones(client));
     }
 
     /** What the server makes of that day in this type. It may lack the function unless a column has the type. */
@@ -139,7 +141,7 @@ public final class TableSchema {
 
     /** At this node; null: at any. */
     TableSchema readAgain(ChxaClient client, String node) throws ChxaException {
-        return new TableSchema(name, rowsOf(describe(client, node, name)), about, zones);
+        return new TableSchema(name, describe(client, node, name), about, zones);
     }
 
     /**
@@ -165,6 +167,10 @@ public final class TableSchema {
                 .forEach(node -> client.nodes.markDown(node, false));
         }
         return newest;
+    }
+
+    boolean wasReadAt(String node) {
+        return describedAt.equals(URI.create(node));
     }
 
     /** Whether one of the client's nodes may have an older definition than another. Older servers do not tell. */

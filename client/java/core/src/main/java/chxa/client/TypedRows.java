@@ -19,7 +19,7 @@ import java.util.stream.Collectors;
 
 /**
  * Adds rows of Java values to a {@link Batch}. It stores and refuses the same values as {@link JsonRow}, but writes
- * RowBinary, which costs both sides much less.
+ * RowBinary, which travels {@link Insert#inBlocks in blocks} and costs both sides much less.
  *
  * <p>Only ClickHouse knows what becomes of some values, such as "1e3" for an integer, or any for the type {@code JSON}.
  * From the first such row on, the batch is JSON until it is cleared.
@@ -95,8 +95,8 @@ public final class TypedRows {
         this.table = table;
         this.mode = mode;
         Insert checked = Insert.binary(table, names, parameters);
-        insert = mode == Mode.BINARY_ONLY ? checked
-            : readsBothAlike(table, parameters) ? checked.orJson(mode == Mode.WITH_DEFAULTS)
+        insert = mode == Mode.BINARY_ONLY ? checked.inBlocks()
+            : hasUsualFormats(table, parameters) ? checked.orJson(mode == Mode.WITH_DEFAULTS).inBlocks()
             : Insert.json(table, checked.columns(), parameters);
         BinaryValues encoders = new BinaryValues(new BinaryTimes(table, parameters, mode == Mode.BINARY_ONLY));
         columns = new Column[insert.columns().size()];
@@ -123,7 +123,7 @@ public final class TypedRows {
     }
 
     /** The formats were compared only on servers since 24.8. */
-    private static boolean readsBothAlike(TableSchema table, Map<String, String> parameters) {
+    static boolean hasUsualFormats(TableSchema table, Map<String, String> parameters) {
         return table.isServerAtLeast(24, 8) && !table.hasUnusualSettings()
             && !parameters.containsKey("profile") && !parameters.containsKey("compatibility")
             && parameters.entrySet().stream().allMatch(

@@ -7,7 +7,6 @@ import java.io.UncheckedIOException;
 import java.net.URI;
 import java.nio.ByteBuffer;
 import java.util.LinkedHashMap;
-import java.util.List;
 import java.util.Map;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.zip.Deflater;
@@ -24,16 +23,27 @@ final class Upload {
     private final boolean gzip;
     private String writeId = Long.toHexString(ThreadLocalRandom.current().nextLong());
     private Insert insert;
-    private List<ByteBuffer> body;
+    private Request.Body body;
+    private boolean isBlock;
     private int replays;
 
     /** The rows from one index to before the other. They have one format. */
     Upload(Batch<?> batch, int from, int to, boolean gzip) {
+        this(batch, from, to, gzip, batch.block(from, to));
+    }
+
+    /** @param block the same rows; null: they travel as they are */
+    Upload(Batch<?> batch, int from, int to, boolean gzip, Block block) {
         this.batch = batch;
         this.from = from;
         this.to = to;
         this.gzip = gzip;
-        encodeFor(batch.insertAt(from), batch.body(from, to));
+        isBlock = block != null;
+        if (isBlock) {
+            encodeFor(batch.insert().of(block), block);
+        } else {
+            encodeFor(batch.insertAt(from), batch.body(from, to));
+        }
     }
 
     /** Instead of a random id. */
@@ -43,17 +53,18 @@ final class Upload {
     }
 
     private void encodeFor(Insert chosen, ByteBuffer rows) {
-        List<ByteBuffer> parts = List.of(ByteBuffer.wrap(chosen.header()), rows);
-        insert = chosen;
-        body = gzip ? List.of(compress(parts)) : parts;
+        encodeFor(chosen, Request.Body.of(ByteBuffer.wrap(chosen.header()), rows));
     }
 
-    private static ByteBuffer compress(List<ByteBuffer> parts) {
+    private void encodeFor(Insert chosen, Request.Body plain) {
+        insert = chosen;
+        body = gzip ? Request.Body.of(compress(plain)) : plain;
+    }
+
+    private static ByteBuffer compress(Request.Body plain) {
         ByteArrayOutputStream packed = new ByteArrayOutputStream();
         try (GZIPOutputStream out = new FastGzip(packed)) {
-            for (ByteBuffer part : parts) {
-                out.write(part.array(), part.position(), part.remaining());
-            }
+            plain.writeTo(out);
         } catch (IOException e) {
             throw new UncheckedIOException(e);
         }
@@ -69,7 +80,32 @@ final class Upload {
 
     /** Stages the rows, and returns {@code WriteOutcome} of proto/openapi.yaml. */
     Json send(ChxaClient client, Transaction transaction, Map<String, String> more) throws ChxaException {
-        insert.requireReadable(client.within(transaction), transaction.ownerUrl());
+        batch.insertAt(from).requireReadable(client.within(transaction), transaction.ownerUrl(), isBlock);
+        if (!isBlock) {
+            return sendRows(client, transaction, more);
+        }
+        try {
+            return sendOnce(client, transaction, more);
+        } catch (ChxaException e) {
+            if (!mayBeAboutBlock(e)) {
+                throw e;
+            }
+        }
+        // The rows decide. ClickHouse's answer to them also names the bad one.
+        isBlock = false;
+        encodeFor(batch.insert(), batch.body(from, to));
+        Json outcome = sendRows(client, transaction, more);
+        batch.insert().stopBlocks();
+        return outcome;
+    }
+
+    /** An id counts as reused if an earlier run has sent the same write as rows. */
+    private static boolean mayBeAboutBlock(ChxaException e) {
+        return e.code() == ErrorCode.SETTING_REFUSED || e.code() == ErrorCode.WRITE_ID_REUSED
+            || e.code() == ErrorCode.CLICKHOUSE_REJECTED && !e.isRetryable() && !e.isTooManyPartitions();
+    }
+
+    private Json sendRows(ChxaClient client, Transaction transaction, Map<String, String> more) throws ChxaException {
         try {
             return sendOnce(client, transaction, more);
         } catch (ChxaException e) {
@@ -103,7 +139,7 @@ final class Upload {
 
     /** As it goes over the wire. */
     long bytes() {
-        return body.stream().mapToLong(ByteBuffer::remaining).sum();
+        return body.length();
     }
 
     int replays() {

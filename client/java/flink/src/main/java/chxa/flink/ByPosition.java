@@ -63,7 +63,7 @@ final class ByPosition<T> implements TableEncoder<T> {
                     + " now. Change the encoder, and restore the job");
             }
         });
-        return options.format.equals("RowBinary") ? bound(insert, RowBinary.checked(columns), options)
+        return options.format.equals("RowBinary") ? bound(insert.inBlocks(), RowBinary.checked(columns), options)
             : bound(Insert.of(table, insert.columns(), options.format, options.parameters), new RowBinary(), options);
     }
 
