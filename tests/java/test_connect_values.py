@@ -349,9 +349,10 @@ def test_blocks(engine, node, connect, has_schema):
             return {"n": n, "s": f"s{n % 3}", "at": "2024-06-10T06:13:20.123Z", "price": 12.34}
         at = typed("int64", "org.apache.kafka.connect.data.Timestamp", 1718000000123)
         price = typed("bytes", "org.apache.kafka.connect.data.Decimal", "BNI=", parameters={"scale": "2"})
-        return with_schema(n=typed("int64", None, n), s=typed("string", None, f"s{n % 3}"), at=at, price=price)
+        return with_schema(struct(n=typed("int64", None, n), s=typed("string", None, f"s{n % 3}"), at=at, price=price))
 
-    assert list(connect.load(node, [record(n) for n in range(300)])) == [13]
+    options = {"test.converter": "schema"} if has_schema else {}
+    assert list(connect.load(node, [record(n) for n in range(300)], options)) == [13]
     wanted = [[str(n), f"s{n % 3}", "2024-06-10 06:13:20.123", "12.34", "[]"] for n in range(300) if n != 13]
     assert engine.rows(f"SELECT * FROM {table} ORDER BY n") == wanted
     assert engine.value(f"SELECT max(in_block) FROM {table}") == "true"
