@@ -265,6 +265,7 @@ def test_the_options_are_those_of_the_rows_session(spark, days):
     prefix = f"spark.sql.catalog.{table.split('.')[0]}."
     spark.conf.set(prefix + "overwrite", "1")
     spark.conf.set(prefix + "name", "0")
+    spark.conf.set(prefix + "allow-empty", "true")
     spark.sql(f"DESCRIBE {table}")
     spark.conf.set(prefix + "overwrite", "2")
     other = spark.newSession()
