@@ -1054,17 +1054,43 @@ static bool has_memory(struct ch_request *request)
 }
 
 /* Uploads leave a quarter of the connections to the queries. */
+static size_t uploads_max(const struct ch_client *client)
+{
+    size_t max = client->config.connections_max;
+    return max > 1 ? max - (max + 3) / 4 : 1;
+}
+
 static bool has_room(const struct ch_client *client, enum request_kind kind)
 {
     const size_t *running = client->n_running;
     size_t max = client->config.connections_max;
-    size_t uploads_max = max > 1 ? max - (max + 3) / 4 : 1;
     if (kind == REQUEST_DOWNLOAD)
         return true;
     if (kind == REQUEST_PROXY)
         return running[REQUEST_PROXY] < client->config.proxy_connections_max;
     return running[REQUEST_QUERY] + running[REQUEST_UPLOAD] < max &&
-           (kind == REQUEST_QUERY || running[REQUEST_UPLOAD] < uploads_max);
+           (kind == REQUEST_QUERY || running[REQUEST_UPLOAD] < uploads_max(client));
+}
+
+char *ch_upload_obstacle(const struct ch_client *client)
+{
+    if (client->n_running[REQUEST_UPLOAD] >= uploads_max(client))
+        return mem_printf("one of %zu uploads (clickhouse_connections_max)", uploads_max(client));
+    if (TAILQ_EMPTY(&client->queued[REQUEST_UPLOAD]))
+        return NULL;
+    if (has_room(client, REQUEST_UPLOAD))
+        return mem_strdup("memory (body_memory_bytes_max)");
+    return mem_printf("one of %zu connections (clickhouse_connections_max)",
+                      client->config.connections_max);
+}
+
+size_t ch_uploads_waiting(const struct ch_client *client)
+{
+    const struct ch_request *request;
+    size_t n = 0;
+    TAILQ_FOREACH (request, &client->queued[REQUEST_UPLOAD], link)
+        n++;
+    return n;
 }
 
 static void request_enqueue(struct ch_request *request)

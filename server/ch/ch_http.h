@@ -153,6 +153,10 @@ struct ch_request *ch_upload(struct ch_client *client, const struct ch_statement
 /* False while the upload waits for a connection or for memory. Do not write before on_drain, so
  * that queued uploads use no memory. */
 bool ch_upload_takes(const struct ch_request *request);
+/* Names the limit that keeps uploads waiting, for "waits for …"; malloc'd. NULL: none waits, and a
+ * new one would get a connection. */
+char *ch_upload_obstacle(const struct ch_client *client);
+size_t ch_uploads_waiting(const struct ch_client *client);
 /* Bytes that a running upload reserves from the budget, including the caller's last read. */
 size_t ch_upload_memory(const struct ch_client *client);
 /* Copies all the data. False: wait for on_drain, because the buffer is full or the request is still

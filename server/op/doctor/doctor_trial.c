@@ -184,6 +184,16 @@ static void begun(void *arg, const struct coord_reply *reply)
         trial_end(trial, reply);
         return;
     }
+    char *limit = ch_upload_obstacle(request->coord->client);
+    if (limit) {
+        struct error error = {0};
+        error_set(&error, CHXA_E_BUSY,
+                  "each new write waits for %s: raise that setting, or try again later", limit);
+        trial_end(trial, &(struct coord_reply){.code = error.code, .error = &error});
+        error_clear(&error);
+        free(limit);
+        return;
+    }
     struct buf sql = {0};
     sql_put(&sql, "INSERT INTO %t FORMAT TSV", request->database, request->table);
     struct coord_share share = request->share;

@@ -142,6 +142,7 @@ static void collect_metrics(void *arg)
                 coord->node->seen_ms && !coord->node->clickhouse_down && !coord->silence, NULL);
     branch_collect_metrics(coord);
     copies_collect_metrics(coord);
+    metrics_set(METRIC_uploads_waiting, (double)ch_uploads_waiting(coord->client), NULL);
     metrics_set(METRIC_batches, (double)batch_count_open(coord), NULL);
     metrics_set(METRIC_staged_parts, (double)stats.staged_parts, NULL);
     metrics_set(METRIC_staged_bytes, (double)stats.staged_bytes, NULL);

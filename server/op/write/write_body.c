@@ -314,6 +314,8 @@ void write_upload(struct coord_write *write, struct ch_statement *statement, ch_
     write->upload = ch_upload(op->coord->client, statement, upload_drained, done, write);
     op_sent(op);
     write->held_back = !ch_upload_takes(write->upload);
+    if (write->held_back)
+        write_watch_start(write);
     if (write->kept.len) {
         upload(write, write->kept.data, write->kept.len, false);
         write_drop_kept(write);

@@ -10,7 +10,8 @@
 struct coord_writes {
     TAILQ_HEAD(, batch) batches; /* open batches, least recently used first */
     size_t n_batches;
-    json_t *granted; /* {hash of needs: until_ms}, see write_grants.c; or NULL */
+    json_t *granted;         /* {hash of needs: until_ms}, see write_grants.c; or NULL */
+    uint64_t quiet_until_ms; /* no warning of a waiting write before then (monotonic) */
 };
 
 /* See job/noted_reads.h. */

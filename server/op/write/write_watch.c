@@ -24,6 +24,8 @@
 #define QUERY_MS 10000U
 /* A transaction's progress names so many writes. */
 #define SHOWN_MAX 3U
+/* Between two warnings that writes wait. */
+#define QUIET_MS 60000U
 
 struct write_watch {
     struct coord_write *write; /* NULL: it has ended */
@@ -34,7 +36,9 @@ struct write_watch {
     struct ch_request *poll, *stop;
     uint64_t started_ms, stop_until_ms; /* 0: it is not being stopped */
     bool is_closed, copies;
-    bool lifts_limit; /* the statement is the last one that the caller may run at once */
+    bool has_statement; /* else it only shows that the write waits */
+    bool waits;         /* `progress` names a limit */
+    bool lifts_limit;   /* the statement is the last one that the caller may run at once */
     char *progress;
 };
 
@@ -114,6 +118,29 @@ static void poll_progress(struct write_watch *watch)
     buf_clear(&sql);
 }
 
+/* Shows the limit for which the write waits, if there is one. */
+static void show_limit(struct write_watch *watch)
+{
+    struct coord_write *write = watch->write;
+    struct coord_writes *writes = watch->coord->writes;
+    bool is_queued = write->upload && !ch_upload_takes(write->upload);
+    char *limit = is_queued ? ch_upload_obstacle(watch->coord->client) : NULL;
+    if (limit) {
+        struct buf text = {0};
+        buf_printf(&text, "waits for %s", limit);
+        show(watch, &text);
+    } else if (watch->waits) {
+        mem_replace(&watch->progress, NULL);
+        publish(write->op.txn);
+    }
+    if (limit && clock_monotonic_ms() >= writes->quiet_until_ms) {
+        writes->quiet_until_ms = clock_monotonic_ms() + QUIET_MS;
+        log_warn("a write waits for others to end", "xid=%s limit=\"%s\"", write->op.xid, limit);
+    }
+    watch->waits = limit != NULL;
+    free(limit);
+}
+
 /* ---- stopping ---- */
 
 static void replaced(void *arg, const struct ch_answer *answer)
@@ -151,6 +178,9 @@ static void tick(uv_timer_t *timer)
     if (watch->coord->halted)
         return;
     if (watch->stop_until_ms == 0) {
+        show_limit(watch);
+        if (!watch->has_statement)
+            return;
         if (write->probe)
             write->probe(write->arg);
         bool is_sent = write->is_filling || (write->upload && ch_upload_takes(write->upload));
@@ -169,7 +199,7 @@ void write_watch_stop(struct write_watch *watch)
 {
     struct coord_write *write = watch->write;
     watch->stop_until_ms = clock_monotonic_ms() + STOP_MS;
-    if (write->body_ended && ch_upload_takes(write->upload))
+    if (watch->has_statement && write->body_ended && ch_upload_takes(write->upload))
         uv_timer_start(&watch->timer, tick, 0, STOP_TICK_MS);
     else /* it waits for its rows, or for a connection */
         ch_request_cancel(write->upload);
@@ -177,24 +207,31 @@ void write_watch_stop(struct write_watch *watch)
 
 void write_watch_answered(struct write_watch *watch, const struct ch_answer *answer)
 {
-    if (watch && (answer->code == CHXA_E_CLICKHOUSE_UNKNOWN || answer->code == CHXA_E_CANCELLED))
+    if (watch && watch->has_statement &&
+        (answer->code == CHXA_E_CLICKHOUSE_UNKNOWN || answer->code == CHXA_E_CANCELLED))
         replace_statement(watch);
 }
 
 /* ---- life ---- */
 
+void write_watch_start(struct coord_write *write)
+{
+    if (write->watch)
+        return;
+    struct write_watch *watch = write->watch = mem_alloc(sizeof *watch);
+    watch->write = write;
+    watch->coord = write->op.coord;
+    watch->started_ms = clock_monotonic_ms();
+    uv_timer_init(watch->coord->loop, &watch->timer);
+    watch->timer.data = watch;
+    uv_timer_start(&watch->timer, tick, TICK_MS, TICK_MS);
+}
+
 void write_watch_statement(struct coord_write *write, struct access_caller *runs_as)
 {
+    write_watch_start(write);
     struct write_watch *watch = write->watch;
-    if (watch == NULL) {
-        watch = write->watch = mem_alloc(sizeof *watch);
-        watch->write = write;
-        watch->coord = write->op.coord;
-        watch->started_ms = clock_monotonic_ms();
-        uv_timer_init(watch->coord->loop, &watch->timer);
-        watch->timer.data = watch;
-        uv_timer_start(&watch->timer, tick, TICK_MS, TICK_MS);
-    }
+    watch->has_statement = true;
     access_release(watch->runs_as);
     watch->runs_as = access_hold(runs_as);
     write_behind_end(watch->behind);

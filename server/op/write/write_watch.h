@@ -15,8 +15,10 @@
 
 struct write_watch;
 
-/* Watches the statement write->query_id, which the write is about to send. runs_as: whose login
- * that has; NULL: the node's. Creates write->watch if there is none. */
+/* Creates write->watch if there is none. It shows the limit for which write->upload waits. */
+void write_watch_start(struct coord_write *write);
+/* Also watches the statement write->query_id, which the write is about to send. runs_as: whose login
+ * that has; NULL: the node's. */
 void write_watch_statement(struct coord_write *write, struct access_caller *runs_as);
 /* Tries to stop the statement if its request has ended without an answer from ClickHouse. Call it
  * whenever that request ends. NULL is fine. */
