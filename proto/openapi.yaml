@@ -1559,8 +1559,8 @@ components:
           type: string
           nullable: true
           description: >-
-            For people. How far its running INSERT … SELECT statements are, or after the prepare, that its rows are
-            being converted. Only the owner knows.
+            For people. How far its running INSERT … SELECT statements are, or which limit its writes wait for.
+            After the prepare, that its rows are being converted. Only the owner knows.
         age_ms:
           allOf: [{$ref: "#/components/schemas/Count"}]
           description: Time since the begin, by the clock of the node that responds. In GET and in lists.
@@ -1773,6 +1773,9 @@ components:
         deletes:
           type: boolean
           description: It has a DELETE for this table. Missing if false, and once the transaction has ended.
+        condition:
+          type: string
+          description: The first 300 bytes of that DELETE's condition, without the results of its subqueries. Missing if a release before 0.9.0 took the write.
         part_count: {$ref: "#/components/schemas/Count"}
         parts:
           type: array
@@ -1871,6 +1874,7 @@ components:
         xid: {$ref: "#/components/schemas/Id"}
         overwrite: {$ref: "#/components/schemas/Write/properties/overwrite"}
         deletes: {$ref: "#/components/schemas/Write/properties/deletes"}
+        condition: {$ref: "#/components/schemas/Write/properties/condition"}
         write_id: {$ref: "#/components/schemas/Id"}
         seq: {type: integer, format: int64, minimum: 1}
         view: {$ref: "#/components/schemas/View"}

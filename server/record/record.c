@@ -845,6 +845,8 @@ static void put_removal(json_t *json, const struct chxa_write *write)
         json_object_set_new(json, "overwrite", json_string(write->overwrite));
     if (write->condition)
         json_object_set_new(json, "deletes", json_true());
+    if (write->condition_shown)
+        json_object_set_new(json, "condition", reason_to_json(write->condition_shown));
 }
 
 static json_t *writes_to_json(const struct chxa_record *record)

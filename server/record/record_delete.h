@@ -3,8 +3,8 @@
  * What a record says about the rows that its commit deletes.
  *
  * The first entry of a write may have `condition`: the hash of a frozen condition (sql/delete/condition.h),
- * which is in a file beside the journal (staging/delete/). The record lacks the text, because
- * every user can read it. The conditions of one table are joined by OR.
+ * which is in a file beside the journal (staging/delete/). The record has only its beginning,
+ * without the rows that its subqueries have read. The conditions of one table are joined by OR.
  * The entry of a Distributed table has only the hash. Each of its shares has the condition too, until the
  * prepare drops that share.
  *

@@ -22,7 +22,8 @@
 #define PARTITION_TAIL "' AND ("
 #define ERASE_MARK     " /* 2: erase */"
 /* A value in ClickHouse's memory is at most so many times larger than in hex. */
-#define MEMORY_FACTOR 4U
+#define MEMORY_FACTOR      4U
+#define ABRIDGED_BYTES_MAX 300U
 
 /* These functions take the name of a table, and yet may count as deterministic. */
 #define READERS                                                                                    \
@@ -185,6 +186,40 @@ bool condition_erases(const char *frozen)
 {
     size_t len = strlen(frozen);
     return len > strlen(ERASE_MARK) && strcmp(frozen + len - strlen(ERASE_MARK), ERASE_MARK) == 0;
+}
+
+/* True if one pair of parentheses is around the whole text, as newer servers print it. */
+static bool is_enclosed(const char *text)
+{
+    struct insert_lexer lexer = select_lexer(text);
+    long depth = 0;
+    struct token token;
+    do {
+        token = insert_lexer_next(&lexer);
+        depth += nesting_of(&lexer, &token);
+    } while (depth > 0 && !is_last(&token));
+    return *text == '(' && depth == 0 && text[token.end] == '\0';
+}
+
+char *condition_abridge(const char *frozen)
+{
+    struct buf text = {0};
+    size_t begin = 0;
+    size_t end = 0;
+    size_t mark_bytes = condition_erases(frozen) ? strlen(ERASE_MARK) : 0;
+    for (; condition_find_subquery(frozen, &begin, &end); frozen += end) {
+        buf_append(&text, frozen, begin);
+        buf_puts(&text, "SELECT …");
+    }
+    buf_append(&text, frozen, strlen(frozen) - mark_bytes);
+    size_t margin = is_enclosed(buf_str(&text));
+    char *whole = mem_strndup(buf_str(&text) + margin, text.len - 2 * margin);
+    char *first = chxa_text_repair(whole, ABRIDGED_BYTES_MAX);
+    char *abridged = mem_printf("%s%s", first, strlen(whole) > ABRIDGED_BYTES_MAX ? "…" : "");
+    free(first);
+    free(whole);
+    buf_clear(&text);
+    return abridged;
 }
 
 int condition_refuse(const char *what, struct error *error)

@@ -46,6 +46,10 @@ char *condition_partition(const char *frozen);
 char *condition_to_erase(const char *frozen);
 bool condition_erases(const char *frozen);
 
+/* Returns the beginning of a frozen condition for a person to read; malloc'd. It leaves out the results
+ * of subqueries, which that person may have no right to see. */
+char *condition_abridge(const char *frozen);
+
 /* Names in lower case, each as a constant of SQL with a comma behind it. The caller clears them. */
 struct condition_calls {
     struct buf all;       /* none of these may be a function that is not deterministic */

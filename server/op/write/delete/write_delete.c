@@ -249,6 +249,7 @@ static void condition_frozen(struct coord_write *write, int code, struct error *
             delete_bytes_of(write->condition, write_stored_table(write)->replicated);
         hash_of(write->condition, strlen(write->condition), hash);
         write->write.condition = mem_strdup(hash);
+        write->write.condition_shown = condition_abridge(write->condition);
         code = check_entries(write, error);
     }
     if (code == 0 && write->graph->tables[0].route)
