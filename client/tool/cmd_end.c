@@ -33,20 +33,6 @@ static const char *action_of(const struct tool *tool)
                                    : tool_command_name(tool->command);
 }
 
-/* On a terminal, confirms several ids with one prompt, unless --yes is given. Commands that lose
- * rows prompt for each id instead. */
-static int ask_for_many(const struct tool *tool)
-{
-    const char *action = tool_command_name(tool->command);
-    size_t n = tool->n_operands;
-    bool asks = tool->command == TOOL_CMD_commit || tool->command == TOOL_CMD_forget;
-    if (!asks || n < 2 || tool->options->yes || tool->options->dry_run || !ask_can_prompt() ||
-        ask_person(tool_printf("%s %zu transactions? Type yes:", action, n), "yes"))
-        return TOOL_OK;
-    tool_complain("nothing was done");
-    return TOOL_DECLINED;
-}
-
 static void put_given_up(const struct tool *tool)
 {
     char *text = advice_given_up(tool->ended);
@@ -333,6 +319,9 @@ static const json_t *put_in_order(struct tool *tool, const struct tool_list *ids
                        "nothing was done, to any of them", NULL, &error);
             return NULL;
         }
+        char *removal = advice_removal(record);
+        json_object_set_new(record, "removes", json_string(removal ? removal : ""));
+        free(removal);
         json_object_del(record, "writes"); /* they can be large */
         json_array_append_new(records, record);
     }
@@ -351,6 +340,30 @@ static bool may_commit_later(struct tool *tool, const char *xid)
 
 /* ---- the commands ---- */
 
+/* True if one prompt confirms all ids. Commands that lose rows prompt for each id instead. */
+static bool asks_for_many(const struct tool *tool)
+{
+    return (tool->command == TOOL_CMD_commit || tool->command == TOOL_CMD_forget) &&
+           tool->n_operands > 1 && !tool->options->yes && !tool->options->dry_run &&
+           ask_can_prompt();
+}
+
+static bool confirm_many(const struct tool *tool, const json_t *records)
+{
+    const json_t *record;
+    size_t i;
+    json_array_foreach (records, i, record)
+        if (*member_text(record, "removes") && !advice_finished(record))
+            tool_complain("%s: its commit removes %s", member_text(record, "xid"),
+                          text_safe(member_text(record, "removes")));
+    if (ask_person(tool_printf("%s %zu transactions? Type yes:", tool_command_name(tool->command),
+                               json_array_size(records)),
+                   "yes"))
+        return true;
+    tool_complain("nothing was done");
+    return false;
+}
+
 static int each_id(struct tool *tool)
 {
     struct tool_list ids;
@@ -358,15 +371,16 @@ static int each_id(struct tool *tool)
     if (reason && !chxa_reason_valid(reason)) /* our message is clearer than the node's */
         return tool_usage_error("--reason must be one line of 1 to %u bytes",
                                 CHXA_REASON_BYTES_MAX);
-    int rc = ask_for_many(tool);
-    if (rc == TOOL_OK)
-        rc = ask_ids(tool, &ids);
+    int rc = ask_ids(tool, &ids);
     if (rc != TOOL_OK)
         return rc;
     if (tool->document)
         json_object_set_new(tool->document, "results", json_array());
     tool->ended = tool_keep_json(json_array());
     const json_t *records = put_in_order(tool, &ids, &rc), *record, *stuck = NULL;
+    bool is_asked = records && asks_for_many(tool);
+    if (is_asked && !confirm_many(tool, records))
+        return TOOL_DECLINED;
     size_t i;
     json_array_foreach (records, i, record) {
         size_t mark = tool_mark();
@@ -377,7 +391,10 @@ static int each_id(struct tool *tool)
                                    member_text(stuck, "xid")),
                        advice_state(record), NULL);
         } else {
-            int one = end_one(tool, xid);
+            bool was_read = is_asked && tool->command == TOOL_CMD_commit;
+            int one = was_read ? look_again(tool, record, action_of(tool)) : TOOL_OK;
+            if (one == TOOL_OK)
+                one = end_one(tool, xid);
             rc = tool_exit_worse(rc, one);
             if (one != TOOL_OK && *sink && !tool->options->dry_run && may_commit_later(tool, xid))
                 stuck = record;

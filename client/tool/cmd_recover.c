@@ -6,9 +6,11 @@
 #include "ask.h"
 #include "proto/advice.h"
 #include "proto/text.h"
+#include "text.h"
 #include "waiting.h"
 
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 
 /* The plan lists the sink's open transactions, then any others from --commit and --rollback. */
@@ -53,10 +55,14 @@ static const char *planned_action(const struct plan *plan, const json_t *record)
     return options->rollback.n == 0 || rolls_back ? "rollback" : "none";
 }
 
-static void add(json_t *planned, const char *xid, const char *state, const char *action)
+/* record: NULL if the transaction is not open. */
+static void add(json_t *planned, const char *xid, const json_t *record, const char *action)
 {
-    json_array_append_new(
-        planned, json_pack("{s:s, s:s?, s:s}", "xid", xid, "state", state, "action", action));
+    char *removal = strcmp(action, "commit") == 0 ? advice_removal(record) : NULL;
+    json_array_append_new(planned, json_pack("{s:s, s:s?, s:s, s:s*}", "xid", xid, "state",
+                                             record ? advice_state(record) : NULL, "action", action,
+                                             "removes", removal));
+    free(removal);
 }
 
 static void plan_unseen(const struct plan *plan, const struct tool_list *list, const char *action,
@@ -77,7 +83,7 @@ static void put_plan(struct plan *plan, json_t *planned)
         const char *action = planned_action(plan, record);
         plan->n_prepared_rollback +=
             strcmp(action, "rollback") == 0 && advice_is(record, "Prepared");
-        add(planned, member_text(record, "xid"), advice_state(record), action);
+        add(planned, member_text(record, "xid"), record, action);
     }
     plan->rolls_back_more = member_true(plan->state, "more") && options->rollback.n == 0;
     plan_unseen(plan, &options->commit, "commit", planned);
@@ -90,6 +96,8 @@ static void put_plan(struct plan *plan, json_t *planned)
         const char *state = member_text(record, "state"), *action = member_text(record, "action");
         printf("  %-8s  %s (%s)\n", strcmp(action, "none") == 0 ? "leave" : action,
                member_text(record, "xid"), *state ? state : "not open: chxa show says why");
+        if (json_object_get(record, "removes"))
+            printf("  %-8s  removes %s\n", "", text_safe(member_text(record, "removes")));
     }
     if (member_true(plan->state, "more"))
         puts("  and more: chxa list --sink shows all");
@@ -116,15 +124,46 @@ static int ask_for_plan(const struct plan *plan)
     return agreed ? TOOL_OK : TOOL_DECLINED;
 }
 
+static struct tool_list planned_ids(const json_t *planned, const char *action)
+{
+    struct tool_list ids = {0};
+    const json_t *entry;
+    size_t i;
+    json_array_foreach (planned, i, entry)
+        if (strcmp(member_text(entry, "action"), action) == 0)
+            tool_list_add(&ids, member_text(entry, "xid"));
+    return ids;
+}
+
+/* Fails if the old writer has left a transaction after the plan was shown. */
+static int check_left(struct plan *plan)
+{
+    int rc = ask_get(plan->tool, plan->sink, ask_sink_path(plan->sink), &plan->state);
+    const json_t *record;
+    size_t i;
+    json_array_foreach (rc == TOOL_OK ? json_object_get(plan->state, "open") : NULL, i, record)
+        if (advice_is(record, "Prepared") &&
+            (uint64_t)member_number(record, "epoch") < plan->epoch) {
+            tool_complain("%s was prepared meanwhile, and is left: run the command again",
+                          member_text(record, "xid"));
+            return TOOL_REFUSED;
+        }
+    return rc;
+}
+
 static int carry_out(struct plan *plan, const json_t *planned)
 {
     struct tool *tool = plan->tool;
-    const struct tool_list *commit = &tool->options->commit, *rollback = &tool->options->rollback;
+    const struct tool_options *options = tool->options;
+    /* Without --force, the user has agreed only to what the plan shows. */
+    bool is_exact = options->rollback.n == 0 && !options->force && !plan->rolls_back_more;
+    struct tool_list commit = is_exact ? planned_ids(planned, "commit") : options->commit;
+    struct tool_list rollback = is_exact ? planned_ids(planned, "rollback") : options->rollback;
     struct chxa_error error;
     waiting_begin();
-    (void)!chxa_sink_recover(tool->client, plan->sink, plan->epoch, commit->items, commit->n,
-                             rollback->items, rollback->n ? rollback->n : CHXA_ALL_OTHERS, 0,
-                             &error);
+    (void)!chxa_sink_recover(tool->client, plan->sink, plan->epoch, commit.items, commit.n,
+                             rollback.items, is_exact || rollback.n ? rollback.n : CHXA_ALL_OTHERS,
+                             0, &error);
     waiting_end();
     int rc = ask_exit_of(&error);
     if (rc != TOOL_OK) {
@@ -145,7 +184,7 @@ static int carry_out(struct plan *plan, const json_t *planned)
     }
     if (!tool->document && json_array_size(planned) == 0)
         puts("nothing was open");
-    return TOOL_OK;
+    return is_exact ? check_left(plan) : TOOL_OK;
 }
 
 static int recover_sink(struct tool *tool, const char *sink)
