@@ -110,6 +110,13 @@ const char *advice_copy_of(const json_t *record, const char *tail)
     return bytes > behind && strcmp(xid + bytes - behind, tail) == 0 ? xid + bytes - behind : NULL;
 }
 
+bool advice_repeats_original(const json_t *record)
+{
+    return advice_is(record, "Committed") && advice_copy_of(record, CHXA_TAIL_CONVERTED) &&
+           *member_text(json_object_get(record, "meta"), "converts") &&
+           *member_text(record, "ended_by") == '\0' && *member_text(record, "heuristic") == '\0';
+}
+
 bool advice_was_branch(const json_t *record)
 {
     return strncmp(member_text(record, "xid"), "branch.", strlen("branch.")) == 0 &&
@@ -973,6 +980,8 @@ static void advise(struct advice *advice, json_t *record, const json_t *sink)
     free(advice->next);
 }
 
+#define REMOVALS_SHOWN 20u
+
 /* Adds what one write removes to the keys of an object. */
 static void add_removals(json_t *phrases, const json_t *write)
 {
@@ -986,7 +995,9 @@ static void add_removals(json_t *phrases, const json_t *write)
     else if (*lost)
         add(&phrase, "", "all rows of %s in partition%s %s", table, strchr(lost, ',') ? "s" : "",
             lost);
-    if (member_true(write, "deletes"))
+    if (*member_text(write, "condition"))
+        add(&phrase, "; ", "the rows of %s where %s", table, member_text(write, "condition"));
+    else if (member_true(write, "deletes"))
         add(&phrase, "; ", "the rows of %s that its DELETE matches", table);
     if (phrase)
         json_object_set_new(phrases, phrase, json_true());
@@ -1004,8 +1015,12 @@ char *advice_removal(const json_t *record)
     size_t i;
     json_array_foreach (json_object_get(record, "writes"), i, each)
         add_removals(phrases, each);
+    size_t n = 0;
     json_object_foreach (phrases, phrase, each)
-        add(&text, "; ", "%s", phrase);
+        if (n++ < REMOVALS_SHOWN)
+            add(&text, "; ", "%s", phrase);
+    if (n > REMOVALS_SHOWN)
+        add(&text, "; ", "and %zu more: see chxa show --json", n - REMOVALS_SHOWN);
     json_decref(phrases);
     if (text)
         return text;
@@ -1053,24 +1068,42 @@ bool advice_node_idle(const json_t *waiting)
            !member_true(waiting, "more_rows");
 }
 
-char *advice_node_down(const json_t *waiting)
+char *advice_node_why(const json_t *node, const char *told)
+{
+    int64_t read_only = member_number(node, "read_only_tables");
+    char *why = NULL;
+    if (told)
+        add(&why, "", "%s", told);
+    else if (json_is_false(json_object_get(node, "live")))
+        add(&why, "",
+            "chxad does not run there, or has no connection to its store or its ClickHouse");
+    else if (read_only)
+        add(&why, "",
+            "%s replicated table%s read-only there: see system.replicas. Other tables take writes",
+            human_count(HUMAN_ROOM, (uint64_t)read_only), read_only == 1 ? " is" : "s are");
+    return why;
+}
+
+char *advice_node_down(const json_t *waiting, bool answers)
 {
     struct advice advice = {0};
+    const char *cure = answers ? "Fix what the reason says. The node then comes back by itself."
+                               : "Start it again.";
     int64_t n = member_number(waiting, "in_doubt") - member_number(waiting, "spared");
+    if (advice_node_idle(waiting))
+        say(&advice, "Nothing in doubt waits for it, but writes that need its server fail.");
     if (n <= 0) {
-        say(&advice, advice_node_idle(waiting)
-                         ? "Nothing in doubt waits for it. Start it when you need it."
-                         : "Start it again.");
+        say(&advice, "%s", cure);
         return advice.next;
     }
     char room[ROWS_BYTES];
     const char *rows = rows_of(room, waiting);
-    say(&advice,
-        "%" PRId64 " transaction%s in doubt wait%s for it, for up to %s, with %s on its disk.", n,
-        n == 1 ? "" : "s", n == 1 ? "s" : "",
-        human_duration(HUMAN_ROOM, member_number(waiting, "longest_ms")), rows ? rows : "rows");
+    say(&advice, "%" PRId64 " transaction%s in doubt wait%s for it, with %s on its disk.", n,
+        n == 1 ? "" : "s", n == 1 ? "s" : "", rows ? rows : "rows");
+    say(&advice, "%s has been in its state for %s.", n == 1 ? "That one" : "The oldest",
+        human_duration(HUMAN_ROOM, member_number(waiting, "longest_ms")));
     choice(&advice);
-    say(&advice, "Start it again. This loses no rows.");
+    say(&advice, "%s This loses no rows.", cure);
     choice(&advice);
     say(&advice, "Only if that disk is lost for good, see what to do for each transaction, and "
                  "what that costs:");

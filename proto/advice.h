@@ -45,6 +45,10 @@ const char *advice_obstacle(const json_t *record);
 /* Returns the position of the suffix `tail` (CHXA_TAIL_…) in the record's xid, or NULL. */
 const char *advice_copy_of(const json_t *record, const char *tail);
 
+/* True for converted rows that their original transaction has committed. Lists of finished transactions
+ * leave it out, because the original counts the same rows. */
+bool advice_repeats_original(const json_t *record);
+
 /* The Python package keeps each named load as a sink with this prefix. */
 #define ADVICE_LOAD_PREFIX "once:"
 /* Returns the load's id within the name of such a sink; NULL for any other sink. */
@@ -67,11 +71,15 @@ void advice_add(json_t *record, const json_t *live, const json_t *sink);
  * then have no counts, `xid` for its id, and this name for its sink, or none if that is "". */
 void advice_generalize(json_t *record, const char *xid, const char *sink);
 
+/* Says why an entry of GET /v1/nodes?check=all is not ready; the caller frees it. NULL: it is ready.
+ * told: what its /readyz says against that, or NULL. */
+char *advice_node_why(const json_t *node, const char *told);
 /* Advice for a node that is down; the caller frees it. `waiting` has its transactions "in_doubt",
  * their "rows", "more_rows" (some rows or transactions are not counted), and "longest_ms", the
  * longest time that any has been in its state. "spared" of them can end without the node
- * (advice_copies_spare_owner); the other members leave those out. */
-char *advice_node_down(const json_t *waiting);
+ * (advice_copies_spare_owner); the other members leave those out.
+ * answers: its chxad runs, and has given up its lock until it can be ready. */
+char *advice_node_down(const json_t *waiting, bool answers);
 /* True if no in-doubt transaction waits for the node. */
 bool advice_node_idle(const json_t *waiting);
 

@@ -102,15 +102,12 @@ static const char *why_not_ready(struct tool *tool, const json_t *node)
                            : tool_printf("%s: %s", chxa_error_name(code), text_safe(error.message));
 }
 
-/* A node that has stepped aside holds no lock, but it answers. */
-static const char *why_down(struct tool *tool, const json_t *node)
+/* The same for a node without its lock: one that has stepped aside still answers. Else NULL. */
+static const char *why_aside(struct tool *tool, const json_t *node)
 {
-    const char *why = *member_text(node, "url") ? why_not_ready(tool, node) : NULL,
-               *code = chxa_error_name(CHXA_ERR_NOT_READY);
-    return why && strncmp(why, code, strlen(code)) == 0 ? why
-           : tool->relays
-               ? "chxad does not run there, or has no connection to its store or its ClickHouse"
-               : "chxad does not run there, or has no connection to its store";
+    const char *why = *member_text(node, "url") ? why_not_ready(tool, node) : NULL;
+    const char *code = chxa_error_name(CHXA_ERR_NOT_READY);
+    return why && strncmp(why, code, strlen(code)) == 0 ? why : NULL;
 }
 
 static void put_node_json(struct tool *tool, json_t *node, const json_t *counts, const char *why,
@@ -132,13 +129,10 @@ static void add_node(struct tool *tool, struct table *table, json_t *node, const
 {
     bool live = member_true(node, "live"), listed = !json_is_null(json_object_get(node, "live"));
     bool down = listed && !live;
-    const char *why = down ? why_down(tool, node) : why_not_ready(tool, node);
-    int64_t read_only = member_number(node, "read_only_tables");
-    if (why == NULL && read_only)
-        why = tool_printf(
-            "%s replicated table%s read-only there: see system.replicas. Other tables take writes",
-            text_count(read_only), read_only == 1 ? " is" : "s are");
-    const char *next = down ? tool_keep(advice_node_down(counts)) : NULL;
+    const char *told = down ? why_aside(tool, node) : why_not_ready(tool, node);
+    char *reason = advice_node_why(node, told);
+    const char *why = reason ? tool_keep(reason) : NULL;
+    const char *next = down ? tool_keep(advice_node_down(counts, told != NULL)) : NULL;
     if (tool->document) {
         put_node_json(tool, node, counts, why, next);
         return;
@@ -151,7 +145,8 @@ static void add_node(struct tool *tool, struct table *table, json_t *node, const
     row->cells[4] = listed ? count_cell(counts, "blocked") : "?";
     row->cells[5] = text_safe(member_text(node, "url"));
     row->cells[6] = listed ? tool_printf("%" PRId64, member_number(node, "epoch")) : "?";
-    row->colour = why && !(down && advice_node_idle(counts)) ? "31" : NULL;
+    if (why)
+        row->colour = down && !told && advice_node_idle(counts) ? "33" : "31";
     row->notes[0] = why ? tool_printf("why:  %s", why) : NULL;
     row->notes[1] = next ? tool_printf("next: %s", next) : NULL;
 }

@@ -54,6 +54,8 @@ const char *list_query_sink(const char *query, const char *sink)
 static bool is_wanted(const struct tool *tool, const json_t *record)
 {
     const char *sink = tool->options->sink;
+    if (advice_repeats_original(record) && !tool->options->branches)
+        return false;
     return !list_is_pattern(sink) || fnmatch(sink, member_text(record, "sink"), 0) == 0;
 }
 

@@ -173,8 +173,10 @@ static void put_record(const struct tool *tool, const json_t *record)
     put_field(tool, *member_text(record, "copy_of") ? "copy of" : "branch of",
               member_text(record, "parent"));
     put_field(tool, "state", tool_printf("%s%s", advice_state(record), advice_state_tail(record)));
-    put_when(tool, "since", member_number(record, "changed_ms"),
-             member_number(record, "in_state_ms"));
+    put_field(tool, "since",
+              tool_printf("%s (%s for %s)", text_time(member_number(record, "changed_ms")),
+                          advice_state(record),
+                          text_duration(member_number(record, "in_state_ms"))));
     put_when(tool, "begun", member_number(record, "created_ms"), member_number(record, "age_ms"));
     if (member_number(record, "prepared_ms") > 0)
         put_when(tool, "prepared", member_number(record, "prepared_ms"),

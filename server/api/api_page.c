@@ -162,7 +162,11 @@ static void sink_came(void *arg, const struct store_result *result)
     struct question *question = arg;
     struct visit *visit = question->visit;
     const char *name = json_string_value(question->about);
-    if (result->code == 0 && access_sees(visit->call->caller, result->sink->user))
+    if (result->code == 0 && visit->put == page_put_sink && api_sink_is_unused(result->sink) &&
+        json_array_size(visit->page.records) == 0)
+        error_set(&visit->failure, CHXA_E_ROUTE_NOT_FOUND,
+                  "there is no sink named %s, or it was retired", name);
+    else if (result->code == 0 && access_sees(visit->call->caller, result->sink->user))
         json_object_set_new(visit->page.sinks, name, api_sink_json(name, result->sink));
     else if (result->code == 0 && visit->put == page_put_sink)
         error_set(&visit->failure, CHXA_E_ACCESS_DENIED, "sink %s belongs to another user", name);
@@ -182,29 +186,46 @@ static void ask_sink(struct visit *visit, const char *name)
                    question_new(visit, json_string(name)));
 }
 
-/* If the record cannot be read, the page says less exactly what it removes. */
-static void writes_came(void *arg, const struct store_result *result)
+/* Adds what a listed record lacks. If it cannot be read, the page says less. */
+static void complete(struct question *question, const struct chxa_record *record)
 {
-    struct question *question = arg;
     struct visit *visit = question->visit;
-    json_t *whole = result->record ? chxa_record_to_json(result->record, CHXA_SHOWN_WHOLE) : NULL;
+    json_t *whole = record ? chxa_record_to_json(record, CHXA_SHOWN_WHOLE) : NULL;
     if (member_number(whole, "created_ms") == member_number(question->about, "created_ms"))
-        json_object_set(question->about, "writes", json_object_get(whole, "writes"));
+        json_object_update_missing(question->about, whole);
     json_decref(whole);
     free(question);
     if (--visit->asked == 0)
         sinks_known(visit);
 }
 
-/* A listed record lacks its writes, which say what it removes. */
+static void stored_came(void *arg, const struct store_result *result)
+{
+    complete(arg, result->record);
+}
+
+static void own_came(void *arg, const struct coord_reply *reply)
+{
+    complete(arg, reply->code ? NULL : reply->record);
+}
+
+/* A listed record lacks its writes, which say what it removes. Until the prepare, it also lacks its
+ * tables and rows, and only its owner has them. */
 static void ask_writes(struct visit *visit, json_t *record)
 {
-    if (!advice_in_doubt(record) || json_object_get(record, "writes") ||
-        !(member_true(record, "overwrites") || member_true(record, "deletes")))
+    struct coord *coord = visit->call->api->coord;
+    const char *xid = member_text(record, "xid");
+    if (json_object_get(record, "writes"))
         return;
-    visit->asked++;
-    store_get(coord_store(visit->call->api->coord), member_text(record, "xid"), writes_came,
-              question_new(visit, record));
+    if (advice_is(record, "Initialized") &&
+        strcmp(member_text(record, "owner"), visit->page.node) == 0) {
+        visit->asked++;
+        coord_get(coord, xid, own_came, question_new(visit, record));
+    } else if (advice_in_doubt(record) &&
+               (member_true(record, "overwrites") || member_true(record, "deletes"))) {
+        visit->asked++;
+        store_get(coord_store(coord), xid, stored_came, question_new(visit, record));
+    }
 }
 
 static void ask_sinks(struct visit *visit)
@@ -229,8 +250,9 @@ static void add_record(struct visit *visit, struct chxa_record *record, enum chx
 {
     json_t *json = checked_json(visit->call, record, shown);
     const char *text = visit->page.xid;
-    if (visit->put != page_put_found || chxa_has_prefix(record->xid, text) ||
-        chxa_has_prefix(member_text(json, "sink"), text) || api_writes_to(json, text))
+    bool is_wanted = visit->put != page_put_found || chxa_has_prefix(record->xid, text) ||
+                     chxa_has_prefix(member_text(json, "sink"), text) || api_writes_to(json, text);
+    if (is_wanted && !advice_repeats_original(json))
         json_array_append(visit->page.records, json);
     json_decref(json);
 }
@@ -424,43 +446,55 @@ static void read_one(struct visit *visit)
 
 /* ---- nodes: every page reads them first ---- */
 
-/* Where TLS may be in the way, silence does not prove that the node is not ready. */
-static void peer_told(void *arg, const struct peer_answer *answer)
+static void peer_ended(void *arg)
 {
-    struct question *question = arg;
-    struct visit *visit = question->visit;
-    const struct config *config = visit->call->api->config;
-    const char *why = member_text(json_object_get(answer->body, "error"), "message");
-    bool is_tls = strncmp(member_text(question->about, "url"), "https://", 8) == 0;
-    if (answer->code == 0)
-        json_object_set_new(question->about, "why", json_null());
-    else if (answer->http_status)
-        json_object_set_new(question->about, "why",
-                            json_string(*why ? why : "it does not say why"));
-    else if (is_tls ? *config->peer_ca : !*config->tls_certificate)
-        json_object_set_new(question->about, "why", json_string("it does not answer"));
-    free(question);
+    struct visit *visit = arg;
     visit->peers--;
     go_on(visit);
 }
 
+/* Where TLS may be in the way, silence does not prove that the node is not ready. A node without its
+ * lock is not ready in any case, but one that has stepped aside says why. */
+static void peer_told(void *arg, const struct peer_answer *answer)
+{
+    struct question *question = arg;
+    struct visit *visit = question->visit;
+    json_t *node = question->about;
+    const struct config *config = visit->call->api->config;
+    const json_t *error = json_object_get(answer->body, "error");
+    const char *why = member_text(error, "message");
+    bool is_tls = strncmp(member_text(node, "url"), "https://", 8) == 0;
+    bool is_live = member_true(node, "live");
+    if (answer->code == 0)
+        json_object_set_new(node, "why", json_null());
+    else if (is_live ? answer->http_status != 0
+                     : chxa_error_from_name(member_text(error, "code")) == CHXA_E_NOT_READY)
+        json_object_set_new(node, "why", json_string(*why ? why : "it does not say why"));
+    else if (is_live && (is_tls ? *config->peer_ca : !*config->tls_certificate))
+        json_object_set_new(node, "why", json_string("it does not answer"));
+    free(question);
+    peer_ended(visit);
+}
+
 static void ask_peers(struct visit *visit)
 {
+    struct coord *coord = visit->call->api->coord;
     json_t *node;
     size_t i;
     json_array_foreach (visit->page.nodes, i, node) {
-        if (!member_true(node, "live") || visit->peers == PEERS_MAX ||
-            strcmp(member_text(node, "node"), visit->page.node) == 0)
+        if (visit->peers == PEERS_MAX || strcmp(member_text(node, "node"), visit->page.node) == 0)
             continue;
         const struct peer_request request = {.node = member_text(node, "node"),
                                              .method = "GET",
                                              .path = "/readyz",
                                              .anonymous = true,
+                                             .needs_no_lock = true,
                                              .timeout_ms = PEER_TIMEOUT_MS};
         visit->peers++;
-        peers_ask(coord_peers(visit->call->api->coord), &request, peer_told,
-                  question_new(visit, node));
+        peers_ask(coord_peers(coord), &request, peer_told, question_new(visit, node));
     }
+    visit->peers++;
+    coord_check_up(coord, visit->page.nodes, true, peer_ended, visit);
 }
 
 static void nodes_came(void *arg, const struct store_result *result)

@@ -21,8 +21,6 @@
 
 #define WRITES_SHOWN 100u /* per transaction */
 #define PARTS_SHOWN  200u
-#define META_SHOWN   100u /* members */
-#define META_DEPTH   8u
 #define OPEN_SHOWN   4u /* transactions beside a sink's last commit */
 #define ALIKE_SHOWN  3u /* more entries with the same advice are folded */
 
@@ -124,7 +122,7 @@ static void put_size(struct buf *out, const json_t *record)
         html_put(out, "%s%s row%s, %s", member_true(record, "more_rows") ? "at least " : "",
                  COUNT(rows), PLURAL(rows), SIZE(bytes));
     else
-        html_put(out, "still being written");
+        html_put(out, "only its node knows its tables and rows so far");
 }
 
 static bool is_here(const struct page *page, const json_t *record)
@@ -162,12 +160,6 @@ static void put_owner_link(struct buf *out, const json_t *record)
                  is_one ? member_text(record, "xid") : "", member_text(record, "owner"));
     else
         html_put(out, "node %s", member_text(record, "owner"));
-}
-
-static void put_state(struct buf *out, const json_t *record)
-{
-    html_put(out, "<span class=\"state\">%s%s%s</span>", advice_state(record),
-             advice_state_tail(record), owner_is_down(record) ? ", node down" : "");
 }
 
 /* ---- actions ---- */
@@ -331,8 +323,8 @@ static void put_why(struct buf *out, const struct page *page, const json_t *reco
         html_put(out, "<p><b>Running:</b> %s</p>\n", member_text(record, "progress"));
     if (*why)
         html_put(out, "<p class=\"why\"><b>Why:</b> %s</p>\n", why);
-    /* Only the owner knows what a commit is waiting for. */
-    if (member_true(record, "in_doubt") && !is_here(page, record) && !owner_is_down(record) &&
+    /* Only the owner knows what is written so far, and what a commit is waiting for. */
+    if (!advice_finished(record) && !is_here(page, record) && !owner_is_down(record) &&
         !page->relays) {
         html_put(out, "<p>Its owner knows more, and can end it: ");
         put_owner_link(out, record);
@@ -359,11 +351,16 @@ static void put_members(struct buf *out, const json_t *members)
     html_put(out, "</ul>\n</details>\n");
 }
 
-/* "Prepared for 5m · db.t · 12 000 rows, 1.2 MB" */
+/* "Prepared for 5m, blocked · db.t · 12 000 rows, 1.2 MB". The time is only that of the state. */
 static void put_facts(struct buf *out, const json_t *record)
 {
-    put_state(out, record);
-    html_put(out, " for <b>%s</b> · ", DURATION(member_number(record, "in_state_ms")));
+    bool is_several =
+        json_object_get(record, "members") || member_number(record, "transactions") > 1;
+    html_put(out,
+             "<span class=\"state\">%s</span> for %s<b>%s</b><span class=\"state\">%s%s</span> · ",
+             advice_state(record), is_several ? "up to " : "",
+             DURATION(member_number(record, "in_state_ms")), advice_state_tail(record),
+             owner_is_down(record) ? ", node down" : "");
     put_tables(out, record);
     if (json_array_size(json_object_get(record, "tables")))
         html_put(out, " · ");
@@ -394,6 +391,8 @@ static void put_entry(struct buf *out, const struct page *page, json_t *record)
         html_put(out, " · <a href=\"/ui/sinks/%s\">a named load</a>", sink);
     else if (*sink && !members)
         html_put(out, " · sink <a href=\"/ui/sinks/%s\">%s</a>", sink, sink);
+    if (!members && *member_text(record, "user"))
+        html_put(out, " · user %s", member_text(record, "user"));
     html_put(out, "</p>\n");
     put_why(out, page, record);
     put_buttons(out, page, record);
@@ -486,7 +485,7 @@ static void put_list(struct buf *out, const struct page *page)
 /* ---- nodes, disks ---- */
 
 /* Sums up this page's records that wait for the node. See advice_node_down. */
-static json_t *waiting_for(const struct page *page, const char *node, int64_t *ret_changed_ms)
+static json_t *waiting_for(const struct page *page, const char *node)
 {
     int64_t n = 0, spared = 0, rows = 0, longest_ms = 0;
     const json_t *record;
@@ -494,10 +493,8 @@ static json_t *waiting_for(const struct page *page, const char *node, int64_t *r
     json_array_foreach (page->records, i, record) {
         if (strcmp(member_text(record, "owner"), node) != 0 || !member_true(record, "in_doubt"))
             continue;
-        int64_t in_state_ms = member_number(record, "in_state_ms"),
-                changed_ms = member_number(record, "changed_ms");
+        int64_t in_state_ms = member_number(record, "in_state_ms");
         n++;
-        *ret_changed_ms = changed_ms > *ret_changed_ms ? changed_ms : *ret_changed_ms;
         if (advice_copies_spare_owner(record)) {
             spared++;
             continue;
@@ -515,35 +512,32 @@ static void put_node(struct buf *out, const struct page *page, const json_t *nod
     const char *name = member_text(node, "node"), *url = member_text(node, "url");
     bool is_live = member_true(node, "live"), is_this = strcmp(name, page->node) == 0;
     bool is_asked = is_this || json_object_get(node, "why");
-    const char *why = !is_live  ? "chxad does not run there, or has no connection to its store"
-                      : is_this ? page->trouble
-                                : json_string_value(json_object_get(node, "why"));
-    int64_t changed_ms = 0;
-    json_t *waiting = waiting_for(page, name, &changed_ms);
-    bool is_calm = why == NULL || (!is_live && advice_node_idle(waiting));
-    html_put(out, "<article class=\"%s\">\n<h3>", is_calm ? "calm" : "alarm");
+    const char *told = is_this ? page->trouble : json_string_value(json_object_get(node, "why"));
+    char *why = advice_node_why(node, told);
+    json_t *waiting = waiting_for(page, name);
+    bool is_spare = !is_live && !told && advice_node_idle(waiting);
+    html_put(out, "<article class=\"%s\">\n<h3>", !why ? "calm" : is_spare ? "doubt" : "alarm");
     if (is_web(url) && !is_this)
         html_put(out, "<a href=\"%s/ui/\">%s</a>", url, name);
     else
         html_put(out, "%s", name);
     html_put(out, "</h3>\n<p class=\"facts\"><span class=\"state\">%s</span>",
-             !is_live    ? "down"
-             : !is_asked ? "runs"
-             : why       ? "not ready"
-                         : "ready");
-    if (!is_live && changed_ms)
-        html_put(out, ", last seen at work %s ago", DURATION(page->now_ms - changed_ms));
+             !is_live   ? "down"
+             : why      ? "not ready"
+             : is_asked ? "ready"
+                        : "runs");
     if (page->is_whole || member_number(waiting, "in_doubt"))
         html_put(out, " · %s%s in doubt", COUNT(member_number(waiting, "in_doubt")),
                  page->is_whole ? "" : " or more");
     html_put(out, "</p>\n");
-    if (why && !is_this) /* this node's trouble is at the top of the page */
+    if (why && !(is_this && told)) /* this node's trouble is at the top of the page */
         html_put(out, "<p><b>Why:</b> %s</p>\n", why);
     if (!is_live) {
-        char *next = advice_node_down(waiting);
+        char *next = advice_node_down(waiting, told != NULL);
         put_advice(out, next, false);
         free(next);
     }
+    free(why);
     json_decref(waiting);
     html_put(out, "</article>\n");
 }
@@ -667,86 +661,41 @@ void page_put_overview(struct buf *out, const struct page *page)
 
 /* ---- a sink's progress ---- */
 
-/* {"topic": {"0": 17}} as {"topic.0": "17"}. */
-static void flatten(json_t *into, const char *path, const json_t *value, size_t depth)
+static void put_meta(struct buf *out, const json_t *holder)
 {
-    const char *key;
-    const json_t *member;
-    size_t i;
-    if (depth < META_DEPTH && json_object_size(value) > 0) {
-        json_object_foreach ((json_t *)(uintptr_t)value, key, member) {
-            char *name = mem_printf("%s%s%s", path, *path ? "." : "", key);
-            flatten(into, name, member, depth + 1);
-            free(name);
-        }
-    } else if (depth < META_DEPTH && json_array_size(value) > 0) {
-        json_array_foreach (value, i, member) {
-            char *name = mem_printf("%s%s%zu", path, *path ? "." : "", i);
-            flatten(into, name, member, depth + 1);
-            free(name);
-        }
-    } else if (json_object_size(into) < META_SHOWN && value && !json_is_null(value)) {
-        char *text = chxa_json_is_text(value)
-                         ? mem_strdup(json_string_value(value))
-                         : chxa_json_dump(value, JSON_ENCODE_ANY | JSON_COMPACT);
-        json_object_set_new(into, path, json_string(text));
-        free(text);
-    }
+    const json_t *meta = json_object_get(holder, "meta");
+    char *text = meta && !json_is_null(meta) ? chxa_json_dump(meta, JSON_ENCODE_ANY) : NULL;
+    if (text)
+        html_put(out, "<pre>%s</pre>\n", text);
+    else
+        html_put(out, "<p>Its client has sent no <code>meta</code>.</p>\n");
+    free(text);
 }
 
-static void put_meta_row(struct buf *out, const char *name, json_t *const *columns, size_t n)
-{
-    html_put(out, "<tr><th>%s</th>", *name ? name : "meta");
-    for (size_t i = 0; i < n; i++) {
-        const char *value = member_text(columns[i], name);
-        bool differs = i > 0 && strcmp(value, member_text(columns[0], name)) != 0;
-        html_put(out, differs ? "<td class=\"differs\">%s</td>" : "<td>%s</td>", value);
-    }
-    html_put(out, "</tr>\n");
-}
-
-/* Shows the sink's last commit next to the page's records, which belong to that sink. */
+/* Shows the sink's last commit above the page's records, which belong to that sink. */
 static void put_progress(struct buf *out, const struct page *page, const json_t *sink)
 {
     const json_t *checkpoint = json_object_get(sink, "checkpoint");
-    size_t n = 1 + json_array_size(page->records);
-    json_t *columns[1 + OPEN_SHOWN], *rows = json_object(), *value;
-    const char *name;
-    n = n > 1 + OPEN_SHOWN ? 1 + OPEN_SHOWN : n;
-    html_put(out, "<div class=\"wide\"><table class=\"progress\">\n<tr><th></th><th>");
-    if (json_is_object(checkpoint))
-        html_put(out, "Committed up to<br><small>%s, %s ago</small>",
+    if (json_is_object(checkpoint)) {
+        html_put(out, "<h3>Committed up to <small>%s, %s ago</small></h3>\n",
                  member_text(checkpoint, "xid"),
                  DURATION(page->now_ms - member_number(checkpoint, "committed_ms")));
-    else if (json_is_object(sink))
-        html_put(out, "Nothing is committed yet");
-    else
-        html_put(out, "Cannot read the last commit: reload the page");
-    html_put(out, "</th>");
-    for (size_t i = 0; i < n; i++) {
-        const json_t *record = i ? json_array_get(page->records, i - 1) : checkpoint;
-        columns[i] = json_object();
-        flatten(columns[i], "", json_object_get(record, "meta"), 0);
-        json_object_update_missing(rows, columns[i]);
-        if (i)
-            html_put(out,
-                     "<th>This one goes up to<br><small><a href=\"/ui/transactions/%s\">%s</a>, "
-                     "%s</small></th>",
-                     member_text(record, "xid"), member_text(record, "xid"), advice_state(record));
+        put_meta(out, checkpoint);
+    } else {
+        html_put(out, "<p>%s</p>\n",
+                 json_is_object(sink) ? "Nothing is committed yet."
+                                      : "Cannot read the last commit: reload the page.");
     }
-    html_put(out, "</tr>\n");
-    json_object_foreach (rows, name, value)
-        put_meta_row(out, name, columns, n);
-    html_put(out, "</table></div>\n");
-    if (json_object_size(rows) == 0)
+    json_t *ordered = advice_commit_order(page->records);
+    for (size_t i = 0; i < json_array_size(ordered) && i < OPEN_SHOWN; i++) {
+        const json_t *record = json_array_get(ordered, i);
         html_put(out,
-                 "<p>Its client sends no <code>meta</code>, so its progress is not known.</p>\n");
-    if (json_object_size(rows) >= META_SHOWN)
-        html_put(out, "<p>These are not all members of the <code>meta</code>: "
-                      "<code>chxa show</code> has the rest.</p>\n");
-    for (size_t i = 0; i < n; i++)
-        json_decref(columns[i]);
-    json_decref(rows);
+                 "<h3>This one goes up to <small><a href=\"/ui/transactions/%s\">%s</a>, "
+                 "%s</small></h3>\n",
+                 member_text(record, "xid"), member_text(record, "xid"), advice_state(record));
+        put_meta(out, record);
+    }
+    json_decref(ordered);
 }
 
 static void put_sink_state(struct buf *out, const struct page *page)
@@ -758,7 +707,7 @@ static void put_sink_state(struct buf *out, const struct page *page)
              page->next ? " or more" : "");
     put_progress(out, page, sink);
     if (n > OPEN_SHOWN)
-        html_put(out, "<p>The table shows the first %s.</p>\n", COUNT(OPEN_SHOWN));
+        html_put(out, "<p>These are the first %s.</p>\n", COUNT(OPEN_SHOWN));
 }
 
 void page_put_sink(struct buf *out, const struct page *page)
@@ -803,13 +752,16 @@ static void put_event(struct buf *out, const char *kind, int64_t time_ms, const 
              title);
 }
 
+static void put_who(struct buf *out, const char *user, const char *address)
+{
+    if (*user)
+        html_put(out, *address ? "by user %s from %s " : "by user %s%s ", user, address);
+}
+
 static void put_begun(struct buf *out, const json_t *record)
 {
     put_event(out, "done", member_number(record, "created_ms"), "Begun");
-    if (*member_text(record, "user"))
-        html_put(out, "by %s ", member_text(record, "user"));
-    if (*member_text(record, "user") && *member_text(record, "address"))
-        html_put(out, "from %s ", member_text(record, "address"));
+    put_who(out, member_text(record, "user"), member_text(record, "address"));
     if (advice_load_of(member_text(record, "sink")))
         html_put(out, "as <a href=\"/ui/sinks/%s\">a named load</a>, ",
                  member_text(record, "sink"));
@@ -844,7 +796,7 @@ static void put_end(struct buf *out, const struct page *page, const json_t *reco
 {
     int64_t changed_ms = member_number(record, "changed_ms");
     bool is_asked = member_true(record, "blocked") || member_number(record, "tries") > 0;
-    const char *reason = member_text(record, "given_reason"), *by = member_text(record, "ended_by");
+    const char *reason = member_text(record, "given_reason");
     if (advice_is(record, "Initialized") || (advice_is(record, "Prepared") && !is_asked)) {
         put_event(out, "now", 0, "Open");
         html_put(out, "nobody has asked for a commit or a rollback</li>\n");
@@ -857,8 +809,7 @@ static void put_end(struct buf *out, const struct page *page, const json_t *reco
                   advice_is(record, "Committing") ? "Commit decided"
                   : advice_is(record, "Aborting") ? "Rollback decided"
                                                   : advice_state(record));
-    if (*by)
-        html_put(out, "by %s from %s ", by, member_text(record, "ended_from"));
+    put_who(out, member_text(record, "ended_by"), member_text(record, "ended_from"));
     if (*reason)
         html_put(out, "(%s)", reason);
     html_put(out, "</li>\n");
@@ -883,6 +834,12 @@ static void put_timeline(struct buf *out, const struct page *page, const json_t 
                  *advice_copies_node(record) && advice_copies_single_rows(record) == 0
                      ? ", and the loss of one machine"
                      : "");
+    }
+    const char *converted = member_text(record, "converted_to");
+    if (*converted) {
+        put_event(out, "done", 0, "Converted");
+        html_put(out, "its rows were rewritten as <a href=\"/ui/transactions/%s\">%s</a></li>\n",
+                 converted, converted);
     }
     put_end(out, page, record);
     char *takeover = advice_copies_takeover(record);
@@ -976,6 +933,10 @@ void page_put_transaction(struct buf *out, const struct page *page)
     if (sink && !advice_load_of(member_text(record, "sink"))) {
         html_put(out, "<section>\n<h2>Its sink</h2>\n");
         put_progress(out, page, sink);
+        html_put(out, "</section>\n");
+    } else if (!json_is_null(json_object_get(record, "meta"))) {
+        html_put(out, "<section>\n<h2>Meta</h2>\n");
+        put_meta(out, record);
         html_put(out, "</section>\n");
     }
     if (json_array_size(json_object_get(record, "writes")) > 0) {

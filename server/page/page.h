@@ -22,7 +22,7 @@ struct page {
     int64_t now_ms;
     char *warning;            /* about the store's size, or NULL; owned */
     char *trouble;            /* why the node does not serve, or what could not be read; owned */
-    json_t *nodes;            /* from GET /v1/nodes; `why` a peer is not ready, or null */
+    json_t *nodes;            /* from GET /v1/nodes?check=all; `why` its /readyz fails, or null */
     json_t *live;             /* names of the running nodes */
     json_t *records;          /* Transactions with `why`, `next`… (advice_add) */
     json_t *sinks;            /* SinkStates by name */

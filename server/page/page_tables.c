@@ -106,7 +106,7 @@ void page_put_commits(struct buf *out, const struct page *page)
     for (size_t i = 0; i < n; i++)
         sorted[i] = json_array_get(page->records, i);
     qsort(sorted, n, sizeof(json_t *), later_first);
-    html_put(out, TABLE_BEGIN "<tr><th>Transaction</th><th>Committed</th><th>Table</th>"
+    html_put(out, TABLE_BEGIN "<tr><th>Transaction</th><th>When</th><th>Table</th>"
                               "<th>Rows</th><th>Node</th><th>Sink</th></tr>\n");
     for (size_t i = 0; i < n; i++)
         put_commit(out, sorted[i]);

@@ -369,7 +369,7 @@ static void answer_resolve(struct waiter *waiter)
         if (txn->convert == NULL && (converts || waiter->resolve == COORD_RESOLVE_CONVERT))
             txn->may_change_values = waiter->may_change_values;
         if (converts && txn->convert == NULL && !txn->coord->stopping)
-            convert_start(txn, waiter->given_reason, tries);
+            convert_start(txn, waiter->caller, waiter->given_reason, tries);
         else if (txn->op)
             op_wake(txn->op);
     }

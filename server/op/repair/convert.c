@@ -77,7 +77,8 @@
 
 struct convert {
     struct op op;
-    char *other; /* <xid>:converted */
+    char *other;                  /* <xid>:converted */
+    struct access_caller *caller; /* the operator; or NULL */
     char *reason;
     struct changed_views views;
     const struct chxa_target **targets; /* in a replay, that of each entry */
@@ -164,9 +165,11 @@ static struct convert *start(struct txn *txn, bool tries)
     return convert;
 }
 
-void convert_start(struct txn *txn, const char *reason, bool tries)
+void convert_start(struct txn *txn, struct access_caller *caller, const char *reason, bool tries)
 {
-    start(txn, tries)->reason = mem_strdup(reason);
+    struct convert *convert = start(txn, tries);
+    convert->caller = access_hold(caller);
+    convert->reason = mem_strdup(reason);
 }
 
 void convert_start_lossless(struct txn *txn, bool tries)
@@ -176,7 +179,7 @@ void convert_start_lossless(struct txn *txn, bool tries)
 
 void convert_start_trial(struct txn *txn)
 {
-    convert_start(txn, NULL, true);
+    start(txn, true);
     txn->op = txn->convert;
 }
 
@@ -959,6 +962,8 @@ static void record_amend(struct op *op, struct chxa_record *record)
 {
     const struct convert *convert = (const struct convert *)op;
     mem_replace(&record->converted_to, convert->other);
+    if (convert->caller)
+        record_ender(record, convert->caller);
     if (convert->reason)
         chxa_record_give_reason(record, convert->reason, 0);
     if (convert->is_lossless) {
@@ -1077,6 +1082,7 @@ static void convert_release(struct op *op)
     free(convert->other);
     free(convert->retyped);
     free(convert->misfit);
+    access_release(convert->caller);
     free(convert->reason);
     error_clear(&convert->failure);
     free(convert);

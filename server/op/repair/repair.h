@@ -8,8 +8,8 @@
 #include "op/txn/txn.h"
 
 /* Converts the rows of a blocked commit, which waits meanwhile. A failure is reported to the
- * waiters. reason may be NULL. tries: a dry run. */
-void convert_start(struct txn *txn, const char *reason, bool tries);
+ * waiters. caller and reason may be NULL. tries: a dry run. */
+void convert_start(struct txn *txn, struct access_caller *caller, const char *reason, bool tries);
 /* Makes such a dry run on a prepared branch, and ends like a prepare. */
 void convert_start_trial(struct txn *txn);
 /* True if the conversion that runs is a dry run. */

@@ -31,6 +31,7 @@ struct link {
     LIST_ENTRY(link) entry;
     char *node, *url;
     uint64_t epoch; /* of the node's lock */
+    bool has_lock;
     struct ch_client *client;
     uint64_t doubted_until_ms; /* monotonic */
 };
@@ -329,13 +330,13 @@ static void link_drop(struct link *link)
     free(link);
 }
 
-/* True if the link's node has lost its lock, or has another epoch or URL. The epoch counts because
+/* True if the link's node has lost or got its lock, or has another epoch or URL. The epoch counts because
  * a new process may take the lock so soon that it was never seen free. */
 static bool link_is_stale(const struct peers *peers, const struct link *link)
 {
     const struct store_node *node = node_named(peers, link->node);
-    return node == NULL || !peers_is_live(peers, link->node) || node->epoch != link->epoch ||
-           strcmp(node->url, link->url) != 0;
+    return node == NULL || peers_is_live(peers, link->node) != link->has_lock ||
+           node->epoch != link->epoch || strcmp(node->url, link->url) != 0;
 }
 
 static void check_links(uv_timer_t *timer)
@@ -373,18 +374,19 @@ static int link_make(struct peers *peers, const struct store_node *node, struct 
     link->node = mem_strdup(node->name);
     link->url = mem_strdup(node->url);
     link->epoch = node->epoch;
+    link->has_lock = node->live;
     link->client = client;
     LIST_INSERT_HEAD(&peers->links, link, entry);
     uv_timer_start(&peers->links_timer, check_links, LINKS_MS, LINKS_MS);
     return 0;
 }
 
-int peers_client(struct peers *peers, const char *node, struct ch_client **ret_client,
-                 struct error *error)
+static int find_client(struct peers *peers, const char *node, bool needs_lock,
+                       struct ch_client **ret_client, struct error *error)
 {
     const struct store_node *found =
         peers->refresh == REFRESH_HALTED ? NULL : node_named(peers, node);
-    if (found == NULL || !found->live)
+    if (found == NULL || (!found->live && (needs_lock || found->url == NULL)))
         return error_set(error, CHXA_E_MEMBER_UNAVAILABLE, "node %s is not running", node);
     if (peers_check_release(peers, node, error))
         return error->code;
@@ -402,6 +404,12 @@ int peers_client(struct peers *peers, const char *node, struct ch_client **ret_c
         return error->code;
     *ret_client = link_of(peers, node)->client;
     return 0;
+}
+
+int peers_client(struct peers *peers, const char *node, struct ch_client **ret_client,
+                 struct error *error)
+{
+    return find_client(peers, node, true, ret_client, error);
 }
 
 /* ---- requests ---- */
@@ -497,7 +505,8 @@ static struct ch_request *exchange_start(struct exchange *exchange,
 {
     const struct config *config = exchange->peers->config;
     struct error error = {0};
-    if (peers_client(exchange->peers, request->node, &exchange->client, &error))
+    if (find_client(exchange->peers, request->node, !request->needs_no_lock, &exchange->client,
+                    &error))
         return ch_call_refused(exchange->peers->clickhouse, &error, answered, exchange);
     struct ch_param headers[1 + ACCESS_ACCOUNT_HEADERS] = {
         {PEERS_ADDRESSEE, request->node},

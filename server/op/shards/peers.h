@@ -80,6 +80,7 @@ struct peer_request {
     /* Logs in as this caller. NULL: as the node, with its clickhouse_user. */
     const struct access_caller *caller;
     bool anonymous;      /* logs in as nobody */
+    bool needs_no_lock;  /* with `anonymous`: it is also sent to a node that holds none */
     uint64_t timeout_ms; /* as in ch_call */
 };
 

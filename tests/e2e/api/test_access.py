@@ -591,7 +591,7 @@ def test_the_page_in_a_browser(guarded, node, clients, xid):
         browser.call("Network.enable")
         browser.call("Network.setExtraHTTPHeaders", headers=basic("alice"))
         browser.open(f"{node.url}/ui/transactions/{xid}")
-        assert "Begun by alice from 127.0.0.1" in browser.text()
+        assert "Begun by user alice from 127.0.0.1" in browser.text()
         browser.click("Commit…")
         browser.fill("reason", "its checkpoint has completed")
         browser.call("Network.setExtraHTTPHeaders", headers=basic("bob"))

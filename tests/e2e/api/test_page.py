@@ -127,10 +127,9 @@ def test_a_transaction(engine, client, page, browser):
     engine.query(f"RENAME TABLE {table} TO {engine.table('old')}")
     client.commit("job-cp7").fails("BLOCKED")
     text = page("/ui/transactions/job-cp7")
-    for wanted in ("Begun by default from 127.0.0.1 by sink job.1, epoch 3", "Written 500 rows", "Prepared", "Commit asked for", "Waiting after", "Next try in",
-                   "Committed up to", "This one goes up to", "4711", "5011", "offsets.0"):
+    for wanted in ("Begun by user default from 127.0.0.1 by sink job.1, epoch 3", "Written 500 rows", "Prepared", "Commit asked for", "Waiting after", "Next try in",
+                   "Committed up to", "This one goes up to", '"0": 4711', '"0": 5011'):
         assert wanted in text, (wanted, text)
-    assert browser.run("[...document.querySelectorAll('.differs')].map(e => e.textContent).join()") == "5011"
     shoot(browser, "transaction")
     browser.click("job.1")
     assert "Sink job.1" in browser.text() and "job-cp6" in browser.text()
@@ -280,7 +279,7 @@ def test_a_node_that_is_down(start_pair, browser):
         if "node n1 is down" in browser.text():
             break
     text = browser.text()
-    assert "2 transactions in doubt, 2 on a node that is down" in text and "last seen at work" in text
+    assert "2 transactions in doubt, 2 on a node that is down" in text
     assert "2 transactions in doubt wait for it" in text and "Start it again." in text
     shoot(browser, "down")
     browser.click("End without its rows")

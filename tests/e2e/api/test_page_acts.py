@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A button or a command acts on exactly what was shown, in the right order, and says what it removes."""
 
+import contextlib
 import pathlib
 import re
 
@@ -10,6 +11,7 @@ from advised import Operator
 from certificates import Authority
 from real_balancers import HAProxy, start_balancer  # noqa: F401
 from rest import Client
+from tool import Terminal
 from web_page import browser, page, shoot  # noqa: F401
 
 pytestmark = pytest.mark.usefixtures("only_26")
@@ -130,7 +132,8 @@ def test_a_value_on_another_shard(shards):
     [
         ("TRUNCATE TABLE {}", "all rows of {}", 1),
         ("ALTER TABLE {} DROP PARTITION 1", "all rows of {} in partition 1", 3),
-        ("DELETE FROM {} WHERE k < 3", "the rows of {} that its DELETE matches", 2),
+        ("DELETE FROM {} WHERE k < 3", "the rows of {} where k < 3", 2),
+        ("ALTER TABLE {0} DELETE WHERE k IN (SELECT max(v) FROM {0})", "the rows of {} where k IN (SELECT …)", 3),
     ],
 )
 def test_a_removal_is_shown(engine, node, table, page, browser, statement, removal, left):  # noqa: F811
@@ -149,6 +152,79 @@ def test_a_removal_is_shown(engine, node, table, page, browser, statement, remov
     browser.fill("reason", "a test")
     browser.click("Commit x")
     assert engine.count(table) == left and "removed" in page("/ui/?show=commits")
+
+
+def test_a_long_condition_is_cut(engine, node, table):
+    admin = Client(node.url, headers=ADMIN)
+    admin.begin("x").ok(201)
+    admin.write("x", f"DELETE FROM {table} WHERE toString(v) = '{'ü' * 5000}'").ok()
+    admin.prepare("x").ok()
+    node.stop()
+    node.start()
+    removal = Operator(node.url).shown("x")["removes"]
+    assert "toString(v) = 'üüü" in removal and removal.endswith("…") and len(removal) < 400
+
+
+def test_a_condition_on_shards(shards):
+    admin, tool = Client(shards.nodes[0].url, headers=ADMIN), Operator(shards.nodes[1].url)
+    shards.make("t", "k UInt32")
+    admin.begin("x").ok(201)
+    admin.write("x", f"ALTER TABLE {shards.table('t_local')} ON CLUSTER all DELETE WHERE k < 3").ok()
+    lines = admin.prepare("x").ok()["branches"]
+    assert len(lines) == 2 and all(tool.shown(line["xid"])["removes"].endswith("where k < 3") for line in lines)
+
+
+@pytest.mark.parametrize(
+    "command, question, answer",
+    [("rollback x", "Type the id", "x"), ("commit x y", r"(?s)y: its commit removes all rows.*Type yes", "yes")],
+)
+def test_the_tool_ends_only_what_it_has_shown(engine, node, client, table, command, question, answer):
+    other, admin = engine.make("other", COLUMNS, DEFINITION), Client(node.url, headers=ADMIN)
+    client.prepared("x", table, b"1\t1\n")
+    admin.begin("y").ok(201)
+    admin.write("y", f"TRUNCATE TABLE {other}").ok()
+    admin.prepare("y").ok()
+    with contextlib.closing(Terminal(Operator(node.url))) as terminal:
+        terminal.begin(f"chxa {command}")
+        terminal.wait(question)
+        client.rollback("x").ok()
+        client.forget("x").ok()
+        client.prepared("x", table, b"2\t2\n3\t3\n")
+        terminal.type(answer)
+        assert terminal.end() == 5 and "begun again" in terminal.screen()
+    assert engine.count(table) == 0
+    client.commit("x").ok()
+    assert engine.count(table) == 2
+
+
+def test_a_recover_rolls_back_only_its_plan(engine, node, client, table):
+    prepare_values(client, table, [1])
+    with contextlib.closing(Terminal(Operator(node.url))) as terminal:
+        terminal.begin("chxa recover s")
+        terminal.wait("1 prepared transaction would be rolled back")
+        prepare_values(client, table, [2])
+        terminal.type("s")
+        assert terminal.end() == 5 and "s-2 was prepared meanwhile" in terminal.screen()
+    assert [client.get(xid)["state"] for xid in ("s-1", "s-2")] == ["Aborted", "Prepared"]
+    Operator(node.url)("recover", "s", "--commit", "s-2")
+    assert engine.rows(f"SELECT v FROM {table}") == [["2"]]
+
+
+@pytest.mark.slow
+def test_530_commits_are_tried_again(engine, start_node, table, browser):  # noqa: F811
+    node = start_node(engine, "sqlite", commit_retry_ms=600_000)  # so that only the button tries them
+    client = Client(node.url)
+    ids = [f"job-{number}" for number in range(530)]
+    for number, xid in enumerate(ids):
+        client.prepared(xid, table, b"%d\t%d\n" % (number % 10, number), sink=f"job.{number % 10}", epoch=1)
+    engine.query(f"RENAME TABLE {table} TO {engine.table('old')}")
+    for xid in ids:
+        client.commit(xid).fails("BLOCKED")
+    browser.open(node.url)
+    assert "530 transactions of job.*" in browser.text()
+    engine.query(f"RENAME TABLE {engine.table('old')} TO {table}")
+    assert press(browser, "Try again now", "Try again to commit 530 transactions").count("Committed") == 530
+    assert engine.rows(f"SELECT count(), min(v) FROM {table} FINAL") == [["10", "520"]]
 
 
 def test_buttons_behind_a_balancer(start_shards, start_balancer, browser, tmp_path):  # noqa: F811

@@ -361,9 +361,9 @@ START_TEST(no_command_that_loses_rows)
     }
     json_t *waiting =
         json_pack("{s:i, s:i, s:i}", "in_doubt", 3, "rows", 12000, "longest_ms", 300000);
-    const char *next = tool_keep(advice_node_down(waiting));
-    ck_assert_ptr_nonnull(
-        strstr(next, "3 transactions in doubt wait for it, for up to 5m, with 12 000 rows"));
+    const char *next = tool_keep(advice_node_down(waiting, false));
+    ck_assert_ptr_nonnull(strstr(next, "3 transactions in doubt wait for it, with 12 000 rows on "
+                                       "its disk. The oldest has been in its state for 5m."));
     for (size_t j = 0; j < sizeof losing / sizeof losing[0]; j++)
         ck_assert_msg(!strstr(next, losing[j]), "%s", next);
     json_decref(waiting);
@@ -373,11 +373,12 @@ START_TEST(nodes_that_are_down)
 {
     json_t *waiting = json_object();
     ck_assert(advice_node_idle(waiting) && advice_node_idle(NULL));
-    ck_assert_str_eq(tool_keep(advice_node_down(waiting)),
-                     "Nothing in doubt waits for it. Start it when you need it.");
+    ck_assert_str_eq(
+        tool_keep(advice_node_down(waiting, false)),
+        "Nothing in doubt waits for it, but writes that need its server fail. Start it again.");
     json_object_set_new(waiting, "more_rows", json_true()); /* nobody has looked at all of them */
     ck_assert(!advice_node_idle(waiting));
-    ck_assert_str_eq(tool_keep(advice_node_down(waiting)), "Start it again.");
+    ck_assert_str_eq(tool_keep(advice_node_down(waiting, false)), "Start it again.");
     json_decref(waiting);
 }
 
