@@ -604,7 +604,7 @@ def test_the_page_in_a_browser(guarded, node, clients, xid):
         browser.click(f"Commit {xid}")
         assert "Committed" in browser.text() and alice.get(xid)["ended_by"] == "olga"
         browser.open(f"{node.url}/ui/transactions/{xid}")
-        assert "by olga from 127.0.0.1" in browser.text()
+        assert "by user olga from 127.0.0.1" in browser.text()
     finally:
         browser.close()
     form = f"xid={xid}&action=commit&reason=x"

@@ -201,7 +201,8 @@ def test_a_running_conversion_is_shown(engine, start_node, by):
             client.request("POST", client.path("x", "resolve", wait_ms=0), b'{"action": "convert"}').ok(202)
         until(lambda: proxy.hook is None)
         with urllib.request.urlopen(f"{node.url}/ui/") as page:
-            texts = page.read().decode(), operator("list").out, operator("show", "x").out
+            html = re.sub(r"</span> for <b>\w+</b><span[^>]*>", "", page.read().decode())
+            texts = html, operator("list").out, operator("show", "x").out
     finally:
         released.set()
     for text in texts:

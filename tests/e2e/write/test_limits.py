@@ -53,7 +53,7 @@ def test_the_numbers_of_meta(client, xid):
         assert b'"meta":' + meta in answer.body
     connection = client.connect()
     connection.request("GET", "/ui/sinks/s")
-    assert b">18446744073709551615<" in connection.getresponse().read()
+    assert b"<pre>%s</pre>" % meta.replace(b'"', b"&#34;") in connection.getresponse().read().replace(b" ", b"")
     connection.close()
 
 
