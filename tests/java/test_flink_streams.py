@@ -34,6 +34,13 @@ def test_one_node(streams, engine, node, version):
     assert Client(node.url).list(unfinished=1).ok()["transactions"] == []
 
 
+@pytest.mark.sample(1)
+@pytest.mark.parametrize("version", [OLDEST, NEWEST])
+def test_many_tables(streams, engine, node, version):
+    streams([node], [engine], "missingTable", "manyTables", "tablesShareTheirBuffer", version=version)
+    assert Client(node.url).list(unfinished=1).ok()["transactions"] == []
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("version", [OLDEST, NEWEST])
 def test_kept_records_count(streams, engine, node, version):

@@ -236,6 +236,68 @@ public final class Streams {
         expect(1, STARTS.get());
     }
 
+    /** A sink for the tables t0 to t(count - 1), of which the odd ones have a further column. */
+    private static ChxaSink.Builder<Long> tables(int count) throws IOException {
+        for (int i = 0; i < count; i++) {
+            ask("CREATE OR REPLACE TABLE $t" + i + " (n Int64, s String" + (i % 2 == 1 ? ", odd Int8" : "") + ") "
+                + "ENGINE = ReplicatedMergeTree('/many/" + System.nanoTime() + "', 'r') ORDER BY n");
+        }
+        return sink().tableName(null).tableOf(n -> "t" + n % count);
+    }
+
+    private static String selectAll(String what) throws IOException {
+        return chxa.query("SELECT " + what + " FROM merge('" + database + "', '^t[0-9]+$') FORMAT TSV").trim()
+            .replace('\t', ' ');
+    }
+
+    /** The job fails while rows of several tables are staged, and later one table changes. */
+    static void manyTables() throws Exception {
+        ChxaSink.Builder<Long> sink = tables(3).batchRows(2).mapper((n, row) -> {
+            if (n == 28 && SKIPPED.add(n)) {
+                throw new IllegalStateException("planned");
+            }
+            row.put("n", n);
+            if (n % 3 == 1) {
+                row.put(n < 45 ? "odd" : "late", 1);
+            }
+        });
+        SKIPPED.clear();
+        WISHES.put(45L, "ALTER TABLE $t1 ADD COLUMN late Int8");
+        run(60, sink);
+        expect(Set.of(28L), SKIPPED);
+        expect("60 60 60 15 5",
+            selectAll("count(), uniqExact(n), countIf(_table = 't' || toString(n % 3)), sum(odd), sum(late)"));
+    }
+
+    /** No table has a buffer's bytes, but together they have more. All INSERTs are in one transaction. */
+    static void tablesShareTheirBuffer() throws Exception {
+        run(numbers(160, false), tables(4).sinkName("shared").replayBytes(1 << 20).format("CSV").columns("n", "s")
+            .encoder((n, row) -> row.raw((n + "," + "x".repeat(10_000) + "\n").getBytes(StandardCharsets.UTF_8))));
+        expect("160 160 160", selectAll("count(), uniqExact(n), countIf(_table = 't' || toString(n % 4))"));
+        List<Json> committed = chxa.list("sink=shared.once-*&state=Committed");
+        expect(1, committed.size());
+        // 105 rows reach the limit, and t0 has 27 of them.
+        List<Json> writes = chxa.transaction(committed.get(0).text("xid"), null).get().objects("writes");
+        expect(List.of("t0", 27L), List.of(writes.get(0).text("table"), writes.get(0).number("rows")));
+        expect(true, writes.size() > 4 && writes.size() < 8);
+    }
+
+    /** Its records fail the job, or are skipped until it is created. */
+    static void missingTable() throws Exception {
+        ChxaSink.Builder<Long> sink = tables(1).mapper((n, row) -> row.put("n", n));
+        ask("DROP TABLE IF EXISTS $t9");
+        expectFailure("`t9` does not exist", numbers(10, false), sink.tableOf(n -> n % 2 == 0 ? "t0" : "t9"));
+        expect("0", selectAll("count()"));
+        SKIPPED.clear();
+        WISHES.put(4L, "CREATE TABLE $t9 (n Int64) ENGINE = MergeTree ORDER BY n");
+        run(numbers(10, false), sink.tableOf(n -> n == 8 ? null : n % 2 == 0 ? "t0" : "t9")
+            .skipBadRows((n, reason) -> SKIPPED.add(n)));
+        expect(Set.of(1L, 3L, 8L), SKIPPED);
+        expect("7 21", selectAll("count(), sumIf(n, _table = 't9')"));
+        ask("DROP TABLE $t9");
+        expectFailure("needs a mapper", numbers(1, false), sink.encoder((n, row) -> row.int64(n)));
+    }
+
     static void lines() throws Exception {
         run(3, table("n Int64, s String").format("CSV").gzip()
             .encoder((n, row) -> row.raw((n + ",\"a, b\"\n").getBytes(StandardCharsets.UTF_8))));

@@ -37,7 +37,7 @@ import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 /**
- * Writes a stream into a table of ClickHouse, every row exactly once.
+ * Writes a stream into one table of ClickHouse, or many, every row exactly once.
  *
  * <p>Each subtask has one transaction per checkpoint, and writes it in batches. The rows are prepared with the
  * checkpoint, and appear when it is complete. {@link Takeover} tells how a restarted job recovers, and
@@ -144,7 +144,8 @@ public final class ChxaSink<T>
         private String username;
         private String password;
         String databaseName = "default";
-        String tableName;
+        String tableName; // null: tableOf chooses it
+        KeySelector<T, String> tableOf;
         private String[] columns = {};
         String versionColumn;
         Updates updates; // null: the sink sends none
@@ -201,9 +202,18 @@ public final class ChxaSink<T>
             return this;
         }
 
-        /** Required. */
+        /** This or {@link #tableOf} is required. */
         public Builder<T> tableName(String name) {
             tableName = name;
+            return this;
+        }
+
+        /**
+         * Names the table of each record, in {@link #databaseName}. The tables share a subtask's transactions, and its
+         * {@link #replayBytes}. A record without an existing table is a bad row. It needs a mapper, or a {@link #format} of text.
+         */
+        public Builder<T> tableOf(KeySelector<T, String> name) {
+            tableOf = name;
             return this;
         }
 
@@ -382,7 +392,7 @@ public final class ChxaSink<T>
 
         /** The sink, which does not change when this builder does. */
         public ChxaSink<T> build() {
-            Objects.requireNonNull(tableName, "tableName is required");
+            Objects.requireNonNull(tableOf == null ? tableName : tableOf, "tableName or tableOf is required");
             Objects.requireNonNull(rows, "a mapper or an encoder is required");
             checkSinkName();
             if (quorum < 0 || batchRows < 1 || writeIdle.toMillis() < 1 || batchInterval != null && batchInterval.toMillis() < 1) {
@@ -391,22 +401,34 @@ public final class ChxaSink<T>
             if (rows instanceof ByName && (columns.length > 0 || !format.equals("RowBinary"))) {
                 throw new IllegalArgumentException("columns and format are for an encoder: a mapper names its columns itself");
             }
+            if (tableOf != null && (tableName != null || rows instanceof ByPosition && format.startsWith("RowBinary"))) {
+                throw new IllegalArgumentException("tableOf takes the place of tableName, and needs a mapper or a format of text");
+            }
             if (versionColumn != null && columns.length == 0 && rows instanceof ByPosition) {
                 throw new IllegalArgumentException("versionColumn needs columns: the names of the others");
             }
             connection(deadline).build(); // without the stores, which need not be on this machine
+            return new ChxaSink<>(copy());
+        }
+
+        /** The same options for one of the tables of {@link #tableOf}. */
+        Builder<T> forTable(String name) {
+            return copy().tableName(name);
+        }
+
+        private Builder<T> copy() {
             try {
                 @SuppressWarnings("unchecked")
                 Builder<T> copy = (Builder<T>) clone();
                 copy.parameters = new LinkedHashMap<>(parameters);
-                return new ChxaSink<>(copy);
+                return copy;
             } catch (CloneNotSupportedException e) {
                 throw new AssertionError(e);
             }
         }
 
         String table() {
-            return ChxaClient.quote(databaseName) + "." + ChxaClient.quote(tableName);
+            return ChxaClient.quote(databaseName) + "." + (tableName == null ? "*" : ChxaClient.quote(tableName));
         }
 
         /** Those of an encoder, and the sink's own. */

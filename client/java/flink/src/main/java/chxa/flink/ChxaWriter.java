@@ -50,12 +50,12 @@ final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSi
     private final String ownSink;
     private final Versions versions; // null: the table has no column for them
     private final BatchWriter writer;
-    private final RowBuffer<T> buffer;
+    private final RowBuffers<T> buffers;
     private final Pacer pacer;
     private final Commits commits; // null: the committer has them
     private final List<Committable> prepared = new ArrayList<>(); // and not yet handed to Flink
     private boolean quiet; // no row since the last look
-    private long batches; // how many were sent
+    private RowBuffer<T> buffer; // the one that an error is about; null: not known
     private boolean closed;
     private long after;
     private boolean hasState; // whether the job may have a checkpoint with more rows to come
@@ -94,7 +94,8 @@ final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSi
         hasState = after > 0 || sink.job.isRestored;
         try {
             client.requireOneCluster();
-            buffer = new RowBuffer<>(options, client, context, this::needsRepair); // before the fence, for it may refuse the job
+            buffers = new RowBuffers<>(options, client, context, this::needsRepair); // before the fence, for it may refuse the job
+            buffer = buffers.sole;
             writer = new BatchWriter(client, ownSink, start(sink.job, takeover)).quorum(options.quorum).gzip(options.gzip)
                 .releaseRecords();
             if (options.keyHash != null && !Lineage.isOneOff(lineage)) {
@@ -131,20 +132,10 @@ final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSi
     public void write(T record, Context context) throws IOException {
         pacer.beginRow(context);
         try {
-            if (buffer.isEmpty()) {
-                beginBatch();
-            }
-            quiet = false;
-            Exception unfit = add(record);
-            if (unfit != null && buffer.hasTableChanged()) { // it may have got the column, or a larger type
-                send();
-                beginBatch();
-                unfit = add(record);
-            }
-            if (unfit != null) {
-                buffer.reject(record, unfit);
-            } else if (buffer.isFull()) {
-                send();
+            RowBuffer<T> target = buffers.of(record);
+            if (target != null) {
+                quiet = false;
+                write(record, target);
             }
         } catch (ChxaException e) {
             throw failed(e);
@@ -153,20 +144,39 @@ final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSi
         }
     }
 
-    private Exception add(T record) throws IOException {
-        return buffer.add(record, versions == null ? 0 : versions.next());
+    private void write(T record, RowBuffer<T> target) throws IOException {
+        Exception unfit = add(record, target);
+        if (unfit != null && target.hasTableChanged()) { // it may have got the column, or a larger type
+            send(List.of(target));
+            unfit = add(record, target);
+        }
+        if (unfit != null) {
+            target.reject(record, unfit);
+            return;
+        }
+        RowBuffer<T> full = buffers.full();
+        if (full != null) {
+            send(List.of(full));
+        }
     }
 
-    private void beginBatch() throws ChxaException {
-        buffer.followTable();
+    private Exception add(T record, RowBuffer<T> target) throws IOException {
+        if (target.isEmpty()) {
+            beginBatch(target);
+        }
+        return target.add(record, versions == null ? 0 : versions.next());
+    }
+
+    private void beginBatch(RowBuffer<T> target) throws ChxaException {
+        target.followTable();
         if (versions != null) {
             versions.overtakeOneOffJobs();
         }
-        long batch = batches;
+        long batch = target.sentBatches();
         if (options.batchInterval != null) {
             later(options.batchInterval.toMillis(), () -> {
-                if (batch == batches) {
-                    send();
+                if (batch == target.sentBatches()) {
+                    send(List.of(target));
                 }
             });
         }
@@ -174,28 +184,36 @@ final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSi
 
     private void sendIfQuiet() throws IOException {
         if (quiet) {
-            send();
+            send(buffers.all());
         }
         quiet = true;
     }
 
-    private void send() throws IOException {
-        if (buffer.isEmpty()) {
-            return;
+    /** Their rows go into one transaction. */
+    private void send(Collection<RowBuffer<T>> some) throws IOException {
+        for (RowBuffer<T> each : some) {
+            if (!each.isEmpty()) {
+                buffer = each;
+                stage(each);
+            }
         }
-        long started = System.nanoTime();
-        long bytes = writer.bytes();
-        long replays = writer.replays();
-        buffer.send(writer, lineage + ":" + after);
-        batches++;
-        metrics.getNumBytesSendCounter().inc(writer.bytes() - bytes);
-        replayedWrites.inc(writer.replays() - replays);
-        sendMillis = millisSince(started);
+        buffer = buffers.sole;
+        buffers.recount();
         if (!options.exactlyOnce) {
             commitAtOnce();
         } else if (writer.writes() >= WRITES_MAX) {
             prepare();
         }
+    }
+
+    private void stage(RowBuffer<T> rows) throws IOException {
+        long started = System.nanoTime();
+        long bytes = writer.bytes();
+        long replays = writer.replays();
+        rows.send(writer, lineage + ":" + after);
+        metrics.getNumBytesSendCounter().inc(writer.bytes() - bytes);
+        replayedWrites.inc(writer.replays() - replays);
+        sendMillis = millisSince(started);
     }
 
     private void commitAtOnce() throws ChxaException {
@@ -212,7 +230,7 @@ final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSi
             throw new SuppressRestartsException(new IllegalStateException("another job with the sink name " + options.sinkName
                 + " has started, and this one ends. If both shall run, each needs a name of its own", e));
         }
-        IOException error = new IOException(options.insert() + ": " + e.getMessage(), e);
+        IOException error = new IOException((buffer == null ? options : buffer.options).insert() + ": " + e.getMessage(), e);
         if (FATAL.contains(e.code()) && !e.lacksReplicas()) {
             throw needsRepair(error);
         }
@@ -267,7 +285,7 @@ final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSi
         }
         long started = System.nanoTime();
         try {
-            send();
+            send(buffers.all());
         } catch (ChxaException e) {
             throw failed(e);
         }
@@ -278,7 +296,7 @@ final class ChxaWriter<T> implements StatefulSinkWriter<T, String>, CommittingSi
     public Collection<Committable> prepareCommit() throws IOException {
         long started = System.nanoTime();
         try {
-            send();
+            send(buffers.all());
             prepare();
         } catch (ChxaException e) {
             throw failed(e);

@@ -30,17 +30,14 @@ import org.slf4j.LoggerFactory;
  */
 final class RowBuffer<T> {
     private static final Logger LOG = LoggerFactory.getLogger(RowBuffer.class);
-    private static final int BATCH_BYTES_MIN = 1 << 20;
-    private static final int BATCH_BYTES_MAX = 256 << 20;
     private static final int SHOWN_BYTES_MAX = 1000;
     /** Batches that follow each other faster need no read of their own: the one after them finds a change. */
     private static final long FRESH_NANOS = 1_000_000_000;
 
-    private final ChxaSink.Builder<T> options;
+    final ChxaSink.Builder<T> options;
     private final ChxaClient client;
     private final SinkWriterMetricGroup metrics;
     private final Function<Exception, RuntimeException> needsRepair;
-    private final int batchBytes;
     private final KeptRecords<T> kept; // null: there is no handler to keep them for
     private final Set<String> checkedLayouts = new HashSet<>(); // nodes may differ
     private String definitionsQuery; // null: no layout was checked yet
@@ -48,6 +45,7 @@ final class RowBuffer<T> {
     private TableEncoder.Bound<T> encoder;
     private Batch<T> batch;
     private long freshUntil; // as of System.nanoTime()
+    private long sent; // batches
 
     RowBuffer(ChxaSink.Builder<T> options, ChxaClient client, WriterInitContext context,
         Function<Exception, RuntimeException> needsRepair) throws ChxaException {
@@ -57,7 +55,6 @@ final class RowBuffer<T> {
         this.client = client;
         metrics = context.metricGroup();
         kept = options.badRowHandler == null ? null : new KeptRecords<>(context.<T>createInputSerializer());
-        batchBytes = Math.max(BATCH_BYTES_MIN, Math.min(options.replayBytes, BATCH_BYTES_MAX));
         bind(firstRead());
         freshUntil = System.nanoTime() + FRESH_NANOS;
     }
@@ -90,8 +87,16 @@ final class RowBuffer<T> {
         return batch.rows() == 0;
     }
 
-    boolean isFull() {
-        return batch.bytes() + (kept == null ? 0 : kept.bytes()) >= batchBytes || batch.rows() >= options.batchRows;
+    int rows() {
+        return batch.rows();
+    }
+
+    long bytes() {
+        return batch.bytes() + (kept == null ? 0 : kept.bytes());
+    }
+
+    long sentBatches() {
+        return sent;
     }
 
     /** Before the first row of a batch. */
@@ -143,10 +148,12 @@ final class RowBuffer<T> {
 
     /** Skips a bad record, or fails the job. */
     void reject(T record, Exception reason) throws IOException {
-        reject(record, reason, "");
+        reject(options, metrics, record, reason, "");
     }
 
-    private void reject(T record, Exception reason, String row) throws IOException {
+    /** The same for a record that may have no buffer. */
+    static <T> void reject(ChxaSink.Builder<T> options, SinkWriterMetricGroup metrics, T record, Exception reason,
+        String row) throws IOException {
         metrics.getNumRecordsSendErrorsCounter().inc();
         if (!options.skipsBadRows) {
             throw new IOException(options.insert() + ": " + reason.getMessage() + row, reason);
@@ -168,10 +175,15 @@ final class RowBuffer<T> {
         checkSkippedNames();
         checkLayout(writer);
         for (Batch.Refusal<T> refusal : refusals) {
-            reject(refusal.tag(), refusal.error(), shown(refusal.row()));
+            reject(options, metrics, refusal.tag(), refusal.error(), shown(refusal.row()));
         }
         metrics.getNumRecordsSendCounter().inc(batch.rows() - refusals.size());
-        batch.clear();
+        sent++;
+        if (options.tableOf == null) {
+            batch.clear();
+        } else {
+            batch = new Batch<>(batch.insert()); // or each table would keep the memory of its largest batch
+        }
         if (kept != null) {
             kept.clear();
         }
