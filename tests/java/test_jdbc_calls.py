@@ -23,7 +23,7 @@ HEURISTICS = {"XA_OK": "", "XA_HEURRB": "rolled_back", "XA_HEURMIX": "mixed", "X
 def test_local_transactions(calls, secured_node):
     node = secured_node(idle_timeout_ms=6000)
     cases = "stateLasts beginsWithTheFirstWrite irreversibleStatements logins expressions abortsHaveReasons"
-    cases += " sessionTimeZone timesThatDoNotFit addresses lateRollback binaryAfterAlter"
+    cases += " sessionTimeZone timesThatDoNotFit addresses lateRollback binaryAfterAlter readsOfChangedTables"
     calls(node.url, "Local", *cases.split(), "outlastsTheIdleTime", steps=steps_at(node))
     nothing_open(node)
 

@@ -74,7 +74,8 @@ final class Reloads {
     }
 
     private static void show(String label, Connection connection) throws SQLException {
-        String query = "SELECT toString(arraySort(groupArray(cents))) FROM orders";
+        String query = "SELECT toString(arraySort(groupArray(cents))) FROM orders"
+            + " SETTINGS chxa_committed_reads = 1";
         try (ResultSet rows = connection.createStatement().executeQuery(query)) {
             rows.next();
             System.out.println(label + " " + rows.getString(1));

@@ -124,6 +124,39 @@ public final class Local {
         }
     }
 
+    static void readsOfChangedTables() throws Exception {
+        String count = "SELECT count() FROM a";
+        String committed = count + " SETTINGS chxa_committed_reads = 1";
+        try (Connection connection = manual("")) {
+            Setup.expect("0", Setup.value(connection, committed));
+            Setup.expect(0, openTransactions());
+            Setup.run(connection, "INSERT INTO a VALUES (1, '')");
+            PreparedStatement bound = connection.prepareStatement("WITH ? AS least " + count + " WHERE n >= least");
+            bound.setInt(1, 0);
+            for (Setup.Action read : List.<Setup.Action>of(() -> Setup.value(connection, count),
+                () -> Setup.run(connection, count), bound::executeQuery, bound::execute)) {
+                Setup.fails(SQLException.class, "chxa_committed_reads = 1", read);
+            }
+            Setup.expect("0", Setup.value(connection, committed));
+            Setup.expect("0", Setup.value(connection, "SELECT count() FROM b"));
+            Setup.expect(List.of(), Setup.column(connection, "SELECT * FROM a WHERE 1 = 0"));
+            Setup.expect(List.of("n", "s"), Setup.column(connection, "DESCRIBE a"));
+            Setup.expect(2, connection.prepareStatement("SELECT * FROM a").getMetaData().getColumnCount());
+            Setup.expect(true, connection.getMetaData().getTables(null, Setup.DATABASE, "a", null).next());
+            Setup.expect(true, connection.getMetaData().getColumns(null, Setup.DATABASE, "a", "%").next());
+            connection.getMetaData().getPrimaryKeys(null, Setup.DATABASE, "a").close();
+
+            ResultSet rows = connection.createStatement().executeQuery("SELECT rand64() FROM numbers(300000)");
+            connection.commit();
+            int read = 0;
+            while (rows.next()) {
+                read++;
+            }
+            Setup.expect(300_000, read);
+            Setup.expect("1", Setup.value(connection, count));
+        }
+    }
+
     static void irreversibleStatements() throws Exception {
         for (String sql : List.of("DELETE FROM a WHERE n < 100", "-- why\n truncate a",
             "ALTER TABLE a DROP PARTITION 0", "ALTER TABLE a UPDATE s = 'new' WHERE 1")) {

@@ -44,7 +44,7 @@ final class BoundStatement extends PreparedStatementImpl {
         this.owner = owner;
         times = new BoundTimes(owner, sql);
         hasResultSet = parsed.isHasResultSet();
-        isQuery = hasResultSet && Effect.of(sql) == Effect.NONE;
+        isQuery = hasResultSet && Effect.of(sql) == Effect.NONE && Effect.isQuery(sql);
         joinsBatch = parsed.getAssignValuesGroups() == 1 && parsed.getAssignValuesListStartPosition() >= 0
             && parsed.getAssignValuesListStopPosition() >= 0;
     }
@@ -89,10 +89,11 @@ final class BoundStatement extends PreparedStatementImpl {
     @Override
     public boolean execute() throws SQLException {
         ensureOpen();
-        if (isQuery) {
-            return owner.atHome(Repeat.ALWAYS, super::execute);
-        }
         currentUpdateCount = -1;
+        if (isQuery) {
+            currentResultSet = (ResultSetImpl) executeQuery();
+            return true;
+        }
         String sql = textOf(super::executeUpdate);
         if (hasResultSet) {
             currentResultSet = executeQueryImpl(sql, localSettings);
@@ -216,7 +217,7 @@ final class BoundStatement extends PreparedStatementImpl {
     @Override
     public void cancel() throws SQLException {
         if (!isClosed()) {
-            owner.atHome(Repeat.NEVER, () -> {
+            owner.cancel(() -> {
                 super.cancel();
                 return null;
             });

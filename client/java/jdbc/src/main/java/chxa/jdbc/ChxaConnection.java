@@ -160,6 +160,21 @@ final class ChxaConnection extends ConnectionImpl {
         }
     }
 
+    /** At the node of a transaction that has begun, with a client that outlives it. */
+    <T> T atOwner(Work work, Call<T> call) throws SQLException {
+        requireOpen();
+        return through(() -> withState(links.at(work.begin()).getClient()), call);
+    }
+
+    /** Sends a statement's KILL QUERY to each node where it may run. */
+    void cancel(Call<?> kill) throws SQLException {
+        Work work = work();
+        if (nodeCount > 1 && work != null && work.hasBegun()) {
+            atOwner(work, kill);
+        }
+        atHome(Repeat.NEVER, kill);
+    }
+
     @Override
     public boolean isValid(int seconds) throws SQLException {
         if (seconds < 0 || isClosed()) {

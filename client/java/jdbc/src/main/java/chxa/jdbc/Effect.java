@@ -20,6 +20,19 @@ enum Effect {
         return List.of("DELETE", "TRUNCATE", "ALTER", "UPDATE").stream().anyMatch(new Tokens(sql, 0)::is);
     }
 
+    /** For a statement without an effect: true if it may read the rows of a table. */
+    static boolean isQuery(String sql) {
+        return List.of("SELECT", "WITH", "FROM", "(").stream().anyMatch(new Tokens(sql, 0)::is);
+    }
+
+    static boolean mentions(String sql, String word) {
+        Tokens tokens = new Tokens(sql, 0);
+        while (!tokens.atEnd() && !tokens.is(word)) {
+            tokens.next();
+        }
+        return !tokens.atEnd();
+    }
+
     static Effect of(String sql) {
         Tokens tokens = new Tokens(sql, 0);
         if (tokens.is("INSERT")) {

@@ -10,13 +10,16 @@ import java.util.Map;
 /**
  * The official HTTP clients of one connection. Each is made when it is first needed. Thread-safe.
  *
- * <p>The client of the <em>home</em> node serves all that is not written in a transaction. It lives as long as the
- * connection, so a commit ends no result set. A transaction has a client of its own, at its owner, which names it in
- * every request. (A header on the statement would not do: the driver's RowBinary writer drops those.)
+ * <p>The client of the <em>home</em> node serves all that is not written in a transaction, and that of the owner serves
+ * a transaction's queries. They live as long as the connection, so a commit ends no result set. For its writes, a
+ * transaction has a client of its own, which names it in every request. (A header on the statement would not do: the
+ * driver's RowBinary writer drops those.)
  */
 final class Links {
     /** The official driver's option for the header that makes a node refuse an INSERT without a transaction. */
     static final String TRANSACTION_REQUIRED = "http_header_X-CHXA-TRANSACTION-REQUIRED";
+    /** Likewise, for the header that names the transaction. */
+    static final String TRANSACTION = "http_header_X-CHXA-TRANSACTION";
 
     private final Configuration configuration;
     private final String guard; // null: none
@@ -33,7 +36,10 @@ final class Links {
     }
 
     synchronized ConnectionImpl home() throws SQLException {
-        String node = configuration.nodes.get(home);
+        return at(configuration.nodes.get(home));
+    }
+
+    synchronized ConnectionImpl at(String node) throws SQLException {
         if (!atNodes.containsKey(node)) {
             atNodes.put(node, connect(node, guard, "1"));
         }
@@ -50,7 +56,7 @@ final class Links {
         if (work != wanted || !owner.equals(ownerOfWork)) {
             leaveWork();
             ownerOfWork = owner;
-            ofWork = connect(owner, "http_header_X-Chxa-Transaction", wanted.id);
+            ofWork = connect(owner, TRANSACTION, wanted.id);
             work = wanted;
         }
         return ofWork.getClient();

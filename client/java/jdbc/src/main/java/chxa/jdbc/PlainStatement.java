@@ -55,7 +55,7 @@ final class PlainStatement extends StatementImpl {
     @Override
     public void cancel() throws SQLException {
         if (!isClosed()) {
-            owner.atHome(Repeat.NEVER, () -> {
+            owner.cancel(() -> {
                 super.cancel();
                 return null;
             });

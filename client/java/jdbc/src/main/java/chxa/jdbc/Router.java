@@ -59,10 +59,31 @@ final class Router {
         }
         // The guard is for an INSERT that we have not recognized. With it, the node would refuse to change rows.
         settings.setOption(Links.TRANSACTION_REQUIRED, Effect.changesRows(sql) ? null : "1");
+        if (effect == Effect.NONE && Effect.isQuery(sql)) {
+            return read(work, sql, settings, official);
+        }
         if (effect == Effect.NONE) {
             return connection.atHome(Repeat.ALWAYS, () -> official.send(settings));
         }
         return irreversible(work, sql, warnings, () -> official.send(settings));
+    }
+
+    /** The owner refuses a query that would miss what the transaction has changed. Only it knows what that is. */
+    private <T> T read(Work work, String sql, QuerySettings settings, Sender<T> official) throws SQLException {
+        // Unless the request names a transaction, the node leaves our setting to ClickHouse, which refuses it.
+        if (work.hasBegun() || Effect.mentions(sql, "chxa_committed_reads")) {
+            settings.setOption(Links.TRANSACTION, work.id);
+        }
+        if (work.hasBegun()) {
+            try {
+                return connection.atOwner(work, () -> official.send(settings));
+            } catch (SQLException e) {
+                if (!Failures.lacksTable(e) && (work.hasWrites() || !Failures.isNodeDown(e))) {
+                    throw e;
+                }
+            }
+        }
+        return connection.atHome(Repeat.ALWAYS, () -> official.send(settings));
     }
 
     /** The node has not counted the rows of a batched write yet. 0: they do not stand in VALUES. */
