@@ -61,7 +61,7 @@ def test_modes(spark, days, new):
     ways = {
         "save": (lambda: days.save(new, "overwrite", allow_empty="true"), ALL, WRITTEN),
         "SQL": (lambda: spark.sql(f"INSERT OVERWRITE {table} VALUES (1, 'new')"), ALL, WRITTEN),
-        "insertInto": (lambda: new.write.insertInto(table, overwrite=True), ALL, WRITTEN),
+        "insertInto": (lambda: new.write.option("allow-empty", "true").insertInto(table, overwrite=True), ALL, WRITTEN),
         "overwritePartitions": (lambda: new.writeTo(table).overwritePartitions(), WRITTEN, WRITTEN),
         "dynamic option": (lambda: days.save(new, "overwrite", partitionOverwriteMode="DYNAMIC"), WRITTEN, WRITTEN),
         "static": (lambda: days.save(new, "overwrite", partitionOverwriteMode="static", allow_empty="true"), ALL, ALL),
@@ -89,6 +89,25 @@ def test_no_partition_is_emptied_by_mistake(days, new):
     assert days.rows() == WRITTEN
     days.save(new.union(new.selectExpr("2L n", "s")), "overwrite")
     assert days.rows() == [["1", "new"], ["2", "new"]]
+
+
+def test_a_lost_option_empties_nothing_through_the_catalog(spark, days, new):
+    """PySpark 4.3 drops an option that is None."""
+    from pyspark.sql.functions import lit
+
+    table = days.in_catalog(spark)
+    spark.sql(f"DESCRIBE {table}")  # insertInto finds only a catalog that was used
+    for rows in new, spark.range(1, 2).selectExpr("id n", "'new' s"):
+        for write in (
+            lambda rows, **options: rows.write.options(**options).insertInto(table, overwrite=True),
+            lambda rows, **options: rows.writeTo(table).options(**options).overwrite(lit(True)),  # noqa: FBT003
+        ):
+            days.refill()
+            with fails("would empty partition 2", "overwrite=all"):
+                write(rows)
+            assert days.rows() == OLD
+            write(rows, overwrite="all")
+            assert days.rows() == ALL
 
 
 def test_failure_keeps_the_old_rows(spark, days, new):
@@ -242,7 +261,7 @@ def test_a_set_that_foreach_batch_misses_deletes_nothing(spark, days, tmp_path):
         ({}, {overwrite: "2", MODE: "dynamic"}, {"overwrite": "1"}, WRITTEN),
         ({overwrite: "1"}, {overwrite: "1"}, {}, WRITTEN),
         ({overwrite: "1"}, {name: "another job"}, {}, WRITTEN),
-        ({}, {}, {}, ALL),
+        ({}, {}, {"allow-empty": "true"}, ALL),
     ]
     found = []
 

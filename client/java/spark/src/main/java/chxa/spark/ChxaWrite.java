@@ -66,7 +66,7 @@ final class ChxaWrite implements SupportsOverwrite, SupportsDynamicOverwrite {
                 Sink sink = options.has("name") ? Sink.ofName(options, this, session) : null;
                 Casts casts = new Casts(session, false);
                 Job job = new Job(options, table.fieldsOf(this, info.schema(), casts), casts,
-                    overwrite(saysDynamic || sessionIsDynamic), guard(), sink);
+                    overwrite(saysDynamic || sessionIsDynamic), guard(this), sink);
                 job.rehearse();
                 return job;
             }
@@ -98,15 +98,15 @@ final class ChxaWrite implements SupportsOverwrite, SupportsDynamicOverwrite {
             CatalogOptions.staleText(SESSION_MODE, "overwrite"));
     }
 
-    /** PySpark drops an option that is None, so a save() without one may have been meant for a single day. */
-    private Job.Guard guard() {
+    /** PySpark drops an option that is None, so a DataFrame's write without one may be meant for a single day. */
+    private Job.Guard guard(Write write) {
         if (options.allowsEmpty) {
             return Job.Guard.NONE;
         }
         if (options.has("overwrite")) {
             return Job.Guard.NAMED;
         }
-        return table.isInCatalog() ? Job.Guard.NONE : Job.Guard.EVERY;
+        return table.isInCatalog() && Execution.isSql(write) ? Job.Guard.NONE : Job.Guard.EVERY;
     }
 
     /** Null: nothing. */

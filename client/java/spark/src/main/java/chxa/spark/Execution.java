@@ -60,6 +60,11 @@ final class Execution {
         return null;
     }
 
+    /** Whether Spark has parsed the write's statement from a text. False: it comes from a DataFrame's methods. */
+    static boolean isSql(Write write) {
+        return ((LogicalPlan) statementOf(write)).origin().line().isDefined();
+    }
+
     /** One statement may have several INSERTs. */
     private static List<LogicalPlan> writesIn(LogicalPlan plan) {
         if (plan instanceof V2WriteCommand) {
