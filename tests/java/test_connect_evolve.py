@@ -193,6 +193,28 @@ def test_kill_after_the_alter(engine, node, connect, jars):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("engine_name", ["25.8"])
+def test_replicas_that_lag_behind_the_distributed_table(cluster, jars):
+    """The task waits until they have carried out the ALTER."""
+    cluster.make("t", "n Int64", "ORDER BY n", "n", engine="ReplicatedMergeTree")
+    cluster.query_all("SYSTEM STOP REPLICATION QUEUES {db}.t_local")
+    cluster.query_all("ALTER TABLE {db}.t ADD COLUMN s Nullable(String)")
+    for engine in cluster.engines[::2]:
+        engine.query(f"ALTER TABLE {cluster.table('t_local')} ADD COLUMN s Nullable(String) SETTINGS alter_sync = 0")
+    connect = Connect(jars["connect"], cluster.database)
+    try:
+        connect.append([record(n, s=TEXT) for n in range(2)])
+        task = connect.start(cluster.nodes, {**EVOLVE, **DEAD_LETTERS, "username": "ann"})
+        assert not task.run(2)["done"]
+        cluster.query_all("SYSTEM START REPLICATION QUEUES {db}.t_local")
+        task.finish()
+    finally:
+        connect.send("reset")
+    cluster.query_all("SYSTEM SYNC REPLICA {db}.t_local")
+    assert cluster.engines[0].query(f"SELECT * FROM {cluster.table('t')} ORDER BY n") == "0\tx\n1\tx\n"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("engine_name", ["25.8"])
 @pytest.mark.parametrize("target", ["replicas", "shards"])
 def test_tasks_that_race(cluster, jars, target):
     """Four tasks of an ordinary user bring the same new fields to different nodes, and some are killed."""

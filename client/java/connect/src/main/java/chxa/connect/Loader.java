@@ -29,6 +29,7 @@ final class Loader {
     private static final int ATTEMPTS_MAX = 3;
     private static final long UNDECIDED_MS_MAX = 300_000;
     private static final long CLUSTER_CHECK_MS = 10_000;
+    private static final int NO_SUCH_COLUMN = 16;
 
     final Tables tables;
     private final Options options;
@@ -128,6 +129,11 @@ final class Loader {
                     throw e;
                 }
             } catch (ChxaException e) {
+                // An ALTER ON CLUSTER waits for one replica of each shard, so the Distributed table can be ahead.
+                if (options.newColumnTypes != null && e.clickHouseCode() == NO_SUCH_COLUMN) {
+                    rows.usedTables().forEach(tables::forget);
+                    throw new IOException("a replica has yet to get a new column: " + e.getMessage(), e);
+                }
                 boolean hasChanged = e.code() == ErrorCode.SCHEMA_CHANGED || e.code() == ErrorCode.TARGET_NOT_FOUND;
                 if (hasChanged) {
                     rows.usedTables().forEach(tables::forget);
