@@ -59,11 +59,11 @@ def finals(engine, name):
     return [*found, engine.rows(select)]
 
 
-def make(engine, name, clauses):
+def make(engine, name, clauses, where=""):
     table = engine.make(name, COLUMNS, f"{MIRROR} {clauses} {CLEANUP}")
     if name != "t":
         view = engine.table(f"to_{name}")
-        engine.query(f"CREATE MATERIALIZED VIEW {view} TO {table} AS SELECT * FROM {engine.table('t')}")
+        engine.query(f"CREATE MATERIALIZED VIEW {view} TO {table} AS SELECT * FROM {engine.table('t')} {where}")
     return table
 
 
@@ -100,6 +100,34 @@ def test_target_of_a_view(engine, node, connect, clauses):  # noqa: F811
     events, source = story(1, has_old_rows=True)
     load(connect, node, events)
     assert finals(engine, "t") + finals(engine, "target") == [source] * 6
+
+
+@pytest.mark.sample(1)
+@pytest.mark.parametrize("clauses", [SHAPES[0], SHAPES[1], SHAPES[6]])
+@pytest.mark.parametrize("where", ["status != 2", "parity = 1"])
+def test_rows_that_leave_a_view(engine, node, connect, clauses, where):  # noqa: F811
+    make(engine, "t", BY_KEY[0])
+    make(engine, "target", clauses, f"WHERE {where}")
+    events, source = story(10, has_old_rows=True)
+    load(connect, node, events)
+    assert finals(engine, "t") == [source] * 3
+    assert finals(engine, "target") == [[row for row in source if row[3] != "2"]] * 3
+
+
+@pytest.mark.slow
+def test_a_view_that_needs_old_rows(engine, node, connect):  # noqa: F811
+    """An update passes once the column is said to never change. A delete with only the key never does."""
+    make(engine, "t", BY_KEY[0])
+    make(engine, "target", BY_KEY[0], "WHERE born = 1")
+    events, source = story(3, has_old_rows=False, has_deletes=False)
+    option = pasted(failure(connect, node, events))
+    assert option == {"sink.immutable.columns": "born"}
+    task = connect.start(node, {**DEBEZIUM, **option})
+    task.finish()
+    task.send("kill")
+    assert finals(engine, "target") == [[row for row in source if row[2] == "1"]] * 3
+    delete = next(event for event in story(4, has_old_rows=False)[0] if event["op"] == "d")
+    assert "the delete lacks born, on which a view's WHERE depends" in failure(connect, node, [delete], option)
 
 
 @pytest.mark.sample(1)

@@ -44,8 +44,12 @@ def test_the_targets_of_views(engine, node, sql):
     make_view(engine, "history", "MergeTree ORDER BY made")
     make_view(engine, "latest", "ReplacingMergeTree(_version) ORDER BY made")
     succeed(sql, *job(engine, node))
+    some = engine.make("some", COLUMNS, f"ENGINE = {REPLACING} ORDER BY id")
+    select = f"SELECT * FROM {engine.table('t')} WHERE toYear(made) > 2000"
+    engine.query(f"CREATE MATERIALIZED VIEW {engine.table('to_some')} TO {some} AS {select}")
+    refuse(sql, f"WHERE for {some} depends on [made]", *job(engine, node))
     moving = make_view(engine, "moving", f"{REPLACING} {MOVING}")
-    refuse(sql, f"of {moving} depends on [made]", *job(engine, node))
+    refuse(sql, moving, *job(engine, node))
     succeed(sql, *job(engine, node, **IMMUTABLE))
     assert engine.rows(f"SELECT id, v FROM {moving} FINAL") == [["1", "2"]]
     keyless = make_view(engine, "keyless", f"{REPLACING} ORDER BY made")

@@ -160,8 +160,8 @@ final class ChangeColumns {
             return null;
         }
         if (deleted == null || keepsAll) {
-            throw cannotDelete(moved, keepsAll ? "it keeps every event. Sort and partition the view's target by the "
-                + "primary key only" : "add the column is_deleted UInt8");
+            throw cannotDelete(moved, keepsAll ? "it keeps every event. Sort, partition and filter the view's target "
+                + "by the primary key only" : "add the column is_deleted UInt8");
         }
         if (crossing != null && update.version().signum() == 0 && !fields.containsKey(engineVersion)) {
             throw cannotDelete(crossing, "the event has no position in the source's log, so the delete could hide the "
@@ -176,7 +176,7 @@ final class ChangeColumns {
     }
 
     private ConnectException cannotDelete(SortingKey moved, String why) {
-        return new ConnectException("an update changes a column of ORDER BY or PARTITION BY in "
+        return new ConnectException("an update changes a column of ORDER BY, PARTITION BY or a view's WHERE for "
             + moved.destination.table().name() + ", and " + table + " cannot store the delete of the old row: " + why);
     }
 

@@ -20,9 +20,9 @@ import org.apache.kafka.connect.errors.DataException;
  * Whether a change event reaches the row that it changes, in one ReplacingMergeTree. ClickHouse finds that row by the
  * table's ORDER BY, and the source by its primary key, and the two may differ. Thread-safe.
  *
- * <p>In a {@link chxa.client.Mirrors mirror}, an update that changes a column of ORDER BY or PARTITION BY also deletes
- * the old row. In other tables it does so only for a column before the primary key, as in (status, id). If their ORDER
- * BY has the version, or a column after the primary key, old rows stay.
+ * <p>In a {@link chxa.client.Mirrors mirror}, an update that changes a column of ORDER BY, PARTITION BY or a view's
+ * WHERE also deletes the old row. In other tables it does so only for a column before the primary key, as in (status,
+ * id). If their ORDER BY has the version, or a column after the primary key, old rows stay.
  *
  * <p>These rules also apply to a view's target that gets the deletes. The task stops if an old row must be deleted
  * there while the view's source table keeps every event.
@@ -99,6 +99,11 @@ final class SortingKey {
         return columns.stream().filter(column -> !before.contains(column)).collect(Collectors.toSet());
     }
 
+    /** A row leaves a mirror when it no longer passes the WHERE of its view. The old row's delete still does. */
+    private Set<String> selectors(Map<String, Object> fields) {
+        return isMirror ? destination.selectors(fields) : Set.of();
+    }
+
     Move move(Map<String, Object> fields, ChangeEvent update, List<String> versions) {
         if (!isMirror && fields().stream().anyMatch(versions::contains)) {
             return Move.KEPT;
@@ -107,6 +112,7 @@ final class SortingKey {
             return Move.NO;
         }
         Set<String> sources = destination.sources(placing, fields);
+        sources.addAll(selectors(fields));
         sources.removeIf(field -> !update.changes(field));
         if (sources.isEmpty()) {
             return Move.NO;
@@ -122,7 +128,7 @@ final class SortingKey {
      * @param required the fields whose null becomes a zero
      * @param lacksOldRows whether the last update came without its old row
      * @throws DataException if the delete would hit another row, or expire before its own
-     * @throws ConnectException if it would go into another partition
+     * @throws ConnectException if it would go into another partition, or not pass a view
      */
     void checkDelete(Map<String, Object> fields, ChangeEvent delete, Set<String> required, boolean lacksOldRows) {
         String owner = destination.isBehindView() ? destination.table().name() + "'s " : "the table's ";
@@ -149,6 +155,13 @@ final class SortingKey {
                 throw new ConnectException("the delete lacks " + field + ", on which " + owner + "PARTITION BY "
                     + "depends, so the row would stay visible in its partition" + ADVICE + ", or partition by the "
                     + "primary key only. Then delete this record's row in ClickHouse, and skip the record");
+            }
+        }
+        for (String field : selectors(fields)) {
+            if (isNotLogged(field, delete, lacksOldRows)) {
+                throw new ConnectException("the delete lacks " + field + ", on which a view's WHERE depends, so the "
+                    + "row would stay in " + destination.table().name() + ADVICE + ". Then delete this record's row in "
+                    + "ClickHouse, and skip the record");
             }
         }
     }

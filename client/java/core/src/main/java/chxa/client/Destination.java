@@ -166,6 +166,15 @@ public final class Destination {
         }
     }
 
+    /** The fields of a row by which the WHERE of a view decides whether it arrives. */
+    public Set<String> selectors(Map<String, Object> fields) {
+        Set<String> found = new LinkedHashSet<>();
+        for (Destination step = this; step.from != null; step = step.from) {
+            found.addAll(step.from.sources(step.filtered, fields));
+        }
+        return found;
+    }
+
     /** Whether rows arrive with this field, whatever its value is. */
     public boolean gets(String field) {
         Map<String, Object> row = Map.of(field, 1);

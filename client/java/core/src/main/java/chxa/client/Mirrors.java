@@ -46,8 +46,8 @@ public final class Mirrors {
     }
 
     /**
-     * Refuses a mirror whose ORDER BY lacks a column of the key. Also refuses one whose ORDER BY or PARTITION BY
-     * depends on a value outside the key, unless that value never changes, or the sink deletes the old row.
+     * Refuses a mirror whose ORDER BY lacks a column of the key. Also refuses one whose ORDER BY, PARTITION BY or
+     * view's WHERE depends on a value outside the key, unless that never changes, or the sink deletes the old row.
      *
      * @param key the fields of the source's primary key
      * @param fields all fields of the source's rows
@@ -65,25 +65,26 @@ public final class Mirrors {
         Set<String> tables = new LinkedHashSet<>();
         for (Destination mirror : mirrors) {
             requireKey(mirror, key, row);
+            Set<String> unknown = new LinkedHashSet<>(hasOldRows ? Set.of() : mirror.selectors(row));
             for (String column : mirror.table.placingColumns()) {
                 Set<String> sources = mirror.sources(Set.of(column), row);
                 // No event has the old value of a column that the server or the sink fills, as with DEFAULT now().
-                Set<String> unknown = sources.isEmpty() ? Set.of(column) : hasOldRows ? Set.of() : sources;
-                for (String name : unknown) {
-                    if (!key.contains(name) && !immutable.contains(name)) {
-                        outside.add(name);
-                        tables.add(mirror.table.name);
-                    }
-                }
+                unknown.addAll(sources.isEmpty() ? Set.of(column) : hasOldRows ? Set.of() : sources);
+            }
+            unknown.removeAll(key);
+            unknown.removeAll(immutable);
+            if (!unknown.isEmpty()) {
+                outside.addAll(unknown);
+                tables.add(mirror.table.name);
             }
         }
         if (!outside.isEmpty()) {
             Set<String> all = new LinkedHashSet<>(immutable);
             all.addAll(outside);
-            throw new IllegalArgumentException("ORDER BY or PARTITION BY of " + String.join(" and ", tables)
-                + " depends on " + outside + ", outside the primary key " + key + ", so an update could leave the old "
-                + "row visible. Sort and partition by the primary key only. Or, if these columns never change, set "
-                + option.apply(all));
+            throw new IllegalArgumentException("ORDER BY, PARTITION BY or a view's WHERE for "
+                + String.join(" and ", tables) + " depends on " + outside + ", outside the primary key " + key
+                + ", so an update could leave the old row visible. Use only the primary key there. Or, if these "
+                + "columns never change, set " + option.apply(all));
         }
     }
 
