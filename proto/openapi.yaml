@@ -510,6 +510,7 @@ paths:
               properties:
                 inserts: {type: boolean, description: "The client meant to insert. So it also fails if the transaction has a DELETE, and no row."}
                 every_partition: {type: boolean, description: An overwrite of `all` counts as naming each partition.}
+                every_table: {type: boolean, description: It also fails if any table has a DELETE and gets no row.}
       responses:
         "200":
           description: It would not.

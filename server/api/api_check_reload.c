@@ -22,9 +22,11 @@ static void record_read(void *arg, const struct coord_reply *reply)
 {
     struct api_call *call = arg;
     const struct chxa_record *record = reply->record;
-    const struct empty_reload_question question = {.inserts = member_true(call->body, "inserts"),
-                                                   .every_partition =
-                                                       member_true(call->body, "every_partition")};
+    const struct empty_reload_question question = {
+        .inserts = member_true(call->body, "inserts"),
+        .every_partition = member_true(call->body, "every_partition"),
+        .every_table = member_true(call->body, "every_table"),
+    };
     if (reply->code)
         api_answered(call, reply);
     else if (!access_owns(call->caller, record->user))

@@ -295,14 +295,17 @@ class Transaction(Writer):
 
     def _means_to_insert(self) -> bool:
         """A worker's insert without rows leaves no trace."""
-        return self._inserts or self._may_have_workers()
+        return bool(self._inserted) or self._may_have_workers()
 
     def _check_reload(self) -> None:
         if not self._removes and not self._may_have_workers():
             return
         way_out = "If the source is meant to have no such rows, begin the transaction with allow_empty=True"
+        inserts = self._means_to_insert()
+        # If each insert has brought rows, a table that only loses some is meant to, as when a job moves them.
+        every_table = inserts and (not self._inserted <= self._filled or self._may_have_workers())
         try:
-            self._node.post(f"transactions/{self.xid}/check-reload", {"inserts": self._means_to_insert()})
+            self._node.post(f"transactions/{self.xid}/check-reload", {"inserts": inserts, "every_table": every_table})
         except (errors.WrongState, errors.TxnNotFound):
             pass  # the prepare or the commit says what has become of it
         except errors.EmptyReload as error:
@@ -312,7 +315,7 @@ class Transaction(Writer):
             record = self._node.find(self.xid) or {}
             removes = self._removes or record.get("overwrites") or record.get("deletes")
             only_deletes = record.get("deletes") and not record.get("overwrites")
-            if removes and not (only_deletes and (record["rows"] or not self._means_to_insert())):
+            if removes and not (only_deletes and not every_table):
                 error.args = (f"this chxad cannot check that {self.xid} leaves no day empty: upgrade it. {way_out}",)
                 raise
 

@@ -69,7 +69,9 @@ class Writer:
         self._held = held  # by the session of the transaction's client, at the begin
         self._compare = True  # a replay needs the digests of its rows
         self._lock = threading.Lock()
-        self._inserts = self._removes = False  # it has tried to, even without rows
+        self._inserted: set[str] = set()  # the tables of its inserts, even without rows
+        self._filled: set[str] = set()  # those that are known to get rows
+        self._removes = False  # it has tried to
         self._running = 0  # inserts
         self._unsettled: set[str] = set()  # ids of the writes that have raised, and whose rows may be staged
 
@@ -99,7 +101,7 @@ class Writer:
                 settings=in_session,
             )
         )
-        self._inserts = True
+        self._inserted.add(rows.table)
         if rows.count or _removes_rows(client, settings):
             self._write(rows, settings, write_id)
         return RowCount(rows.count or 0)
@@ -135,8 +137,9 @@ class Writer:
         write_id: str | None = None,
     ) -> RowCount:
         """Stages a pyarrow Table."""
-        self._inserts = True
-        self._write(_rows.arrow(self._client(), table, arrow_table, database), settings, write_id)
+        rows = _rows.arrow(self._client(), table, arrow_table, database)
+        self._inserted.add(rows.table)
+        self._write(rows, settings, write_id)
         return RowCount(arrow_table.num_rows)
 
     def insert_df_arrow(
@@ -166,7 +169,7 @@ class Writer:
 
         Only ClickHouse can count these rows, so the result is None in a replay and for a batched write.
         """
-        self._inserts = True
+        self._inserted.add(table)
         with _rows.raw(table, column_names, insert_block, fmt, compression) as rows:
             self._write(rows, settings, write_id)
         return None if rows.count is None else RowCount(rows.count)
@@ -186,7 +189,7 @@ class Writer:
         It waits as long as the transaction lasts, whatever the client's time-outs are. A replay compares the
         statement, does not run it, and returns None.
         """
-        self._inserts = True
+        self._inserted.add(table)
         rows = _rows.selected(table, column_names, select)
         self._write(rows, _with_parameters(settings, parameters), write_id)
         return None if rows.count is None else RowCount(rows.count)
@@ -247,6 +250,8 @@ class Writer:
                 raise
             self._staged(write_id, rows, settings)
             self._unsettled.discard(write_id)
+            if rows.count:
+                self._filled.add(rows.table)
 
     def _spoil(self) -> None:
         """No repeated write can settle this."""

@@ -34,6 +34,46 @@ static bool only_deletes(const struct chxa_record *record)
     return deletes;
 }
 
+static void add_name(json_t *set, const char *name)
+{
+    json_object_set_new(set, name, json_true());
+}
+
+/* Adds the entry's tables to two sets, as "database.table". Shares name the table of the shards. */
+static void note_tables(const struct chxa_record *record, const struct chxa_write *entry,
+                        json_t *deleted, json_t *filled)
+{
+    char *name = mem_printf("%s.%s", entry->target.database, entry->target.table);
+    if (entry->condition && entry->sent.n == 0)
+        add_name(deleted, name);
+    if (entry->rows)
+        add_name(filled, name);
+    free(name);
+    const struct chxa_shares shares = chxa_shares_of(record, entry);
+    for (size_t i = 0; i < shares.n; i++) {
+        const struct chxa_share *share = &shares.items[i];
+        if (share->table && share->deletes)
+            add_name(deleted, share->table);
+        if (share->table && (share->rows || share->parts))
+            add_name(filled, share->table);
+        json_object_update(filled, share->views);
+    }
+}
+
+/* Returns the name of a table that has a DELETE and gets no row, or NULL. The caller frees it. */
+static char *find_only_deleted(const struct chxa_record *record)
+{
+    json_t *deleted = mem_made(json_object()), *filled = mem_made(json_object());
+    for (size_t i = 0; i < record->n_writes; i++)
+        note_tables(record, &record->writes[i], deleted, filled);
+    for (void *at = json_object_iter(filled); at; at = json_object_iter_next(filled, at))
+        json_object_del(deleted, json_object_iter_key(at));
+    char *name = mem_strdup(json_object_iter_key(json_object_iter(deleted)));
+    json_decref(deleted);
+    json_decref(filled);
+    return name;
+}
+
 /* True for the first entry of a client's overwrite that may replace partitions without new rows. */
 static bool may_empty(const struct chxa_record *record, const struct chxa_write *entry)
 {
@@ -132,15 +172,20 @@ void empty_reload_check(struct coord *coord, const char *xid, struct empty_reloa
         if (may_empty(&txn->record, &txn->record.writes[i]))
             put_selects(&sql, &txn->record, &txn->record.writes[i], question.every_partition);
     bool lacks_rows = txn && question.inserts && only_deletes(&txn->record);
+    char *unfilled = txn && question.every_table ? find_only_deleted(&txn->record) : NULL;
     if (txn == NULL) {
         error_set(&error, CHXA_E_NOT_READY, "the node has not taken up %s yet: try again", xid);
-    } else if ((sql.len || lacks_rows) && batch_count(txn)) {
+    } else if ((sql.len || lacks_rows || unfilled) && batch_count(txn)) {
         batch_end(txn);
         error_set(&error, CHXA_E_BUSY, "batched writes are being staged: try again");
     } else if (lacks_rows) {
         error_set(&error, CHXA_E_EMPTY_RELOAD,
                   "the commit would only delete, because the inserts have no rows");
+    } else if (unfilled) {
+        error_set(&error, CHXA_E_EMPTY_RELOAD,
+                  "the commit would only delete from %s, which gets no rows", unfilled);
     }
+    free(unfilled);
     if (error.code || sql.len == 0) {
         done(arg, error.code, &error);
     } else {

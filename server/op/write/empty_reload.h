@@ -3,8 +3,9 @@
  * Finds out whether an open transaction is a reload whose source has failed. That is so if
  *
  *   - a partition that an overwrite names has rows, and gets none;
- *   - a table whose partitions are all overwritten has rows, and gets none; or
- *   - it has a DELETE and no row at all, although its client meant to insert.
+ *   - a table whose partitions are all overwritten has rows, and gets none;
+ *   - it has a DELETE and no row at all, although its client meant to insert; or
+ *   - a table has a DELETE and gets no row, and the client suspects that one of its sources was empty.
  *
  * A partition gets rows if the INSERT's table or that of one of its views does, on any shard. It takes
  * no query if each does, and otherwise one.
@@ -19,6 +20,7 @@
 struct empty_reload_question {
     bool inserts;         /* the client meant to */
     bool every_partition; /* an overwrite of all partitions counts as naming each */
+    bool every_table;     /* each table with a DELETE must get rows */
 };
 
 /* The transaction must be this node's. done may be called at once. Errors: EMPTY_RELOAD, BUSY until

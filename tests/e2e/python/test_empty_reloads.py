@@ -77,6 +77,33 @@ def test_python(engine, node, batch):
     assert held(engine, table) == {}
 
 
+@pytest.mark.parametrize("batch", [False, True])
+def test_one_of_two_tables_gets_no_rows(engine, node, batch):
+    full, other = make(engine, "full", "ReplicatedMergeTree"), make(engine, "other")
+    client = connect(node.url, engine, username="admin")
+    empty = library("pandas").DataFrame({"day": [], "run": [], "k": []})
+
+    def delete(day, insert, **options):
+        with chxa.transaction(client, batch=batch, **options) as txn:
+            for table in full, other:
+                txn.delete(table, f"day = {day}")
+            txn.insert(full, [(day, 1, 0)], ["day", "run", "k"])
+            insert(txn)
+
+    for insert in (
+        lambda txn: txn.insert_df("other", empty),
+        lambda txn: txn.raw_insert(other, None, b"", fmt="TSV"),
+        lambda txn: pickle.loads(pickle.dumps(txn)).insert_df("other", empty),
+    ):
+        with pytest.raises(errors.EmptyReload, match=r"\.other, which gets no rows.*allow_empty=True"):
+            delete(1, insert)
+    assert held(engine, full) == held(engine, other) == old(1, 2, 3)
+    delete(1, lambda txn: txn.insert_df("other", empty), allow_empty=True)
+    delete(2, lambda txn: None)  # as a job that moves rows does
+    delete(3, lambda txn: (txn.insert_df("other", empty), txn.raw_insert(other, None, rows(1, 3, n=1), fmt="TSV")))
+    assert [held(engine, full), held(engine, other)] == [{(day, 1): 1 for day in (1, 2, 3)}, {(3, 1): 1}]
+
+
 def test_the_tables_of_views(engine, node):
     source, odd = engine.make("source", COLUMNS, "ENGINE = Null"), make(engine, "odd")
     kept = make(engine, "kept")
@@ -124,3 +151,24 @@ def test_on_shards(start_shards):
         txn.raw_insert(table, None, b"", fmt="TSV")
     reload(node, table, [1, 9], rows(1, 1, n=1))
     assert held(shards.engines[0], table) == {(1, 1): 1, (2, 0): 1}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("engine_name", ["25.8"])
+def test_two_tables_on_shards(start_shards):
+    """One is filled by a view, and only on the other shard."""
+    shards = start_shards()
+    table, copy, other = (shards.make(name, COLUMNS, LAYOUT, key="k") for name in ("t", "copy", "other"))
+    shards.query_all("CREATE MATERIALIZED VIEW {db}.v TO {db}.copy_local AS SELECT * FROM {db}.t_local")
+
+    def delete(*tables):
+        with chxa.transaction(chxa.Node(shards.nodes[0].url, user="admin")) as txn:
+            for each in tables:
+                txn.delete(each, "day = 1")
+            txn.raw_insert(table, None, rows(1, 1, n=1, first=1), fmt="TSV")
+            txn.raw_insert(other, None, b"", fmt="TSV")
+
+    with pytest.raises(errors.EmptyReload, match="other_local, which gets no rows"):
+        delete(table, copy, other)
+    delete(table, copy)
+    assert held(shards.engines[0], copy) == {(1, 1): 1}
