@@ -35,6 +35,17 @@ def test_a_failed_load_stores_nothing(site: Site, mode: str) -> None:
     assert site.sinks() == left
 
 
+@pytest.mark.slow
+def test_a_batch_job_has_no_checkpoints(site: Site) -> None:
+    """Even if the cluster's configuration has an interval for them."""
+    site.write(range(100))
+    site.write(range(100, 200))
+    job, gate = site.load_half({**BATCH, "execution.checkpointing.interval": "1 s"})
+    gate.unlink()
+    job.finishes()
+    site.gets(job, range(200))
+
+
 def test_a_load_whose_rows_were_rolled_back(site: Site) -> None:
     site.write(range(100))
     site.write(range(100, 200))

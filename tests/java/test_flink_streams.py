@@ -43,6 +43,12 @@ def test_many_tables(streams, engine, node, version):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("version", [OLDEST, NEWEST])
+def test_automatic_mode(streams, engine, node, version):
+    streams([node], [engine], "automaticMode", version=version)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("version", [OLDEST, NEWEST])
 def test_kept_records_count(streams, engine, node, version):
     streams([node], [engine], "largeRecordsWithHandler", version=version)
 

@@ -20,6 +20,7 @@ import java.util.Set;
 import java.util.concurrent.ConcurrentSkipListMap;
 import java.util.concurrent.ConcurrentSkipListSet;
 import java.util.concurrent.atomic.AtomicInteger;
+import org.apache.flink.api.common.RuntimeExecutionMode;
 import org.apache.flink.api.common.eventtime.WatermarkStrategy;
 import org.apache.flink.api.common.typeinfo.Types;
 import org.apache.flink.api.connector.source.util.ratelimit.RateLimiterStrategy;
@@ -296,6 +297,15 @@ public final class Streams {
         expect("7 21", selectAll("count(), sumIf(n, _table = 't9')"));
         ask("DROP TABLE $t9");
         expectFailure("needs a mapper", numbers(1, false), sink.encoder((n, row) -> row.int64(n)));
+    }
+
+    /** Flink makes no checkpoints if all sources end, so the sink must commit only at the end. */
+    static void automaticMode() throws Exception {
+        DataStream<Long> numbers = numbers(10, false);
+        numbers.getExecutionEnvironment().enableCheckpointing(50).setRuntimeMode(RuntimeExecutionMode.AUTOMATIC);
+        run(numbers, table("n Int64").sinkName("automatic").encoder((n, row) -> row.int64(n)));
+        expect("10", select("count()"));
+        expect(1, chxa.list("sink=automatic.once-*&state=Committed").size());
     }
 
     static void lines() throws Exception {

@@ -43,15 +43,25 @@ final class JobKind implements Serializable {
      */
     void read(DataStream<?> rows, boolean sharesName) {
         StreamExecutionEnvironment job = rows.getExecutionEnvironment();
-        checkpointIntervalMs = job.getCheckpointConfig().getCheckpointInterval();
+        isPipelined = !isBatch(job);
+        // In batch mode, Flink ignores an interval, which may well come from the cluster's configuration.
+        checkpointIntervalMs = isPipelined ? job.getCheckpointConfig().getCheckpointInterval() : -1;
         checkpointTimeoutMs = job.getCheckpointConfig().getCheckpointTimeout();
         isRestored = job.getConfiguration().getOptional(StateRecoveryOptions.SAVEPOINT_PATH).isPresent();
-        isPipelined = job.getConfiguration().get(ExecutionOptions.RUNTIME_MODE) == RuntimeExecutionMode.STREAMING;
         List<Transformation<?>> sources = rows.getTransformation().getTransitivePredecessors().stream()
             .filter(WithBoundedness.class::isInstance).collect(Collectors.toList());
         // A source of Flink's older interface calls itself unbounded, even if it ends.
         mayEnd = sources.stream().noneMatch(source -> source instanceof SourceTransformation && !ends(source));
         isOneOff = !isRestored && (!hasCheckpoints() || sharesName && sources.stream().allMatch(JobKind::ends));
+    }
+
+    /** In the automatic mode, Flink goes by all sources of the job, and not only by those of this sink. */
+    private static boolean isBatch(StreamExecutionEnvironment job) {
+        RuntimeExecutionMode mode = job.getConfiguration().get(ExecutionOptions.RUNTIME_MODE);
+        return mode == RuntimeExecutionMode.BATCH || mode == RuntimeExecutionMode.AUTOMATIC
+            && job.getTransformations().stream().flatMap(step -> step.getTransitivePredecessors().stream())
+                .filter(WithBoundedness.class::isInstance)
+                .allMatch(source -> ((WithBoundedness) source).getBoundedness() == Boundedness.BOUNDED);
     }
 
     /** VALUES in a streaming job is an input format, and does not say that it is bounded. */
