@@ -138,6 +138,7 @@ void ch_table_clear(struct ch_table *table)
     free(table->definition);
     free(table->moved_to);
     json_decref(table->views);
+    json_decref(table->types);
     *table = (struct ch_table){0};
 }
 
@@ -163,6 +164,7 @@ void ch_table_copy(const struct ch_table *from, struct ch_table *ret)
     copy.definition = mem_strdup(from->definition);
     copy.moved_to = mem_strdup(from->moved_to);
     json_incref(copy.views);
+    json_incref(copy.types);
     copy.disks = mem_array(from->n_disks, sizeof *copy.disks);
     for (size_t i = 0; i < from->n_disks; i++)
         copy.disks[i] =
@@ -175,6 +177,13 @@ void ch_table_copy(const struct ch_table *from, struct ch_table *ret)
     for (size_t i = 0; i < from->n_columns; i++)
         copy.columns[i] = mem_strdup(from->columns[i]);
     *ret = copy;
+}
+
+const char *ch_table_type(const struct ch_table *table, const char *column, size_t *ret_len)
+{
+    const json_t *type = json_object_get(table->types, column);
+    *ret_len = json_string_length(type);
+    return json_string_value(type);
 }
 
 void ch_table_set_views(struct ch_table *table, const json_t *names)
@@ -536,6 +545,7 @@ static void read_schema(struct loading *loading, const json_t *rows, const json_
         schema.alters[schema.n_alters++] = member_at(cells, 0);
     loading->table.schema = table_schema_encode(&schema);
     assert(loading->table.schema); /* read_engine has parsed the same text */
+    loading->table.types = table_schema_types(&schema);
     loading->table.chains_defaults = table_schema_chains_defaults(&schema);
     loading->table.has_time_of_day = table_schema_has_time_of_day(&schema);
     if (is_distributed(&loading->table))

@@ -155,6 +155,7 @@ struct ch_table {
     char *server_path; /* ClickHouse's own folder; NULL: unknown */
     char **columns;    /* the default column list of an INSERT, in order */
     size_t n_columns;
+    json_t *types;               /* see table_schema_types; copies share it */
     bool chains_defaults;        /* see table_schema_chains_defaults */
     bool has_time_of_day;        /* see table_schema_has_time_of_day */
     struct cluster_route *route; /* of a Distributed table; else NULL */
@@ -174,6 +175,8 @@ struct ch_table {
 void ch_caps_clear(struct ch_caps *caps);
 void ch_table_clear(struct ch_table *table);
 void ch_table_copy(const struct ch_table *from, struct ch_table *ret);
+/* Returns the column's type, and its length. NULL: table_schema_types has none. */
+const char *ch_table_type(const struct ch_table *table, const char *column, size_t *ret_len);
 /* Sets `views` and n_views from system.tables.dependencies_table. */
 void ch_table_set_views(struct ch_table *table, const json_t *names);
 /* Also compares the order, because parts refer to disks by index. */
@@ -306,8 +309,5 @@ bool table_schema_nests_projection(const char *schema);
 
 /* Pure. False if no column has this name, ignoring case. */
 bool table_schema_may_name(const char *schema, const char *name, size_t len);
-/* Pure. Returns the column's type as *ret_len bytes inside schema. NULL: no such column, or its
- * name or type has escaped characters. */
-const char *table_schema_type(const char *schema, const char *column, size_t *ret_len);
 
 #endif

@@ -35,8 +35,7 @@ bool view_types_spare(const struct view_graph *graph, const struct view *view,
                       const struct lookup *lookup)
 {
     const char *given = member_text(view->types, lookup->name);
-    const char *own =
-        table_schema_type(graph->tables[lookup->table].schema, lookup->name, &(size_t){0});
+    const char *own = ch_table_type(&graph->tables[lookup->table], lookup->name, &(size_t){0});
     return lookup->is_default && *given && (!takes_null(given) || (own && takes_null(own)));
 }
 

@@ -339,8 +339,7 @@ char *batch_rules_check_body(const struct write_insert *insert, const struct ch_
     for (size_t i = 0; i < n; i++) {
         columns[i].name = named ? named[i] : table->columns[i];
         if (needs_types)
-            columns[i].type =
-                table_schema_type(table->schema, columns[i].name, &columns[i].type_len);
+            columns[i].type = ch_table_type(table, columns[i].name, &columns[i].type_len);
     }
     const struct batch_body whole = {format_of(head), columns,   n,
                                      body->data,      body->len, !caps->reads_names};

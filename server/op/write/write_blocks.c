@@ -33,8 +33,7 @@ void write_blocks_expect(struct coord_write *write)
     for (size_t i = 0; i < inbox->listed.n; i++) {
         struct batch_column *column = &inbox->columns[i];
         column->name = inbox->listed.names[i];
-        column->type =
-            table_schema_type(write->graph->tables[0].schema, column->name, &column->type_len);
+        column->type = ch_table_type(&write->graph->tables[0], column->name, &column->type_len);
     }
 }
 

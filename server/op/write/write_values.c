@@ -164,7 +164,7 @@ static bool names_type(const struct write_values *values, size_t column, const c
         {"of type ", " here"}, {"Expected: ", "."}, {", '", "')"}, {" as ", ":"}};
     size_t len;
     const char *type =
-        table_schema_type(values->insert.graph->tables[0].schema, values->columns[column], &len);
+        ch_table_type(&values->insert.graph->tables[0], values->columns[column], &len);
     bool named = false;
     for (size_t i = 0; type && !named && i < sizeof around / sizeof around[0]; i++) {
         char *phrase = mem_printf("%s%.*s%s", around[i][0], (int)len, type, around[i][1]);

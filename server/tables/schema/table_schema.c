@@ -185,20 +185,15 @@ bool table_schema_may_name(const char *schema, const char *name, size_t len)
     return false;
 }
 
-const char *table_schema_type(const char *schema, const char *column, size_t *ret_len)
+json_t *table_schema_types(const struct table_schema *schema)
 {
-    size_t len = strlen(column);
-    if (strpbrk(column, "\"\\"))
-        return NULL;
-    /* A key's opening quote follows a brace or a comma; a quote inside it follows a backslash. */
-    for (const char *at = strchr(schema, '"'); at; at = strchr(at + 1, '"'))
-        if (at > schema && strchr("{,", at[-1]) && strncmp(at + 1, column, len) == 0 &&
-            strncmp(at + 1 + len, "\":[\"", 4) == 0) {
-            const char *type = at + 1 + len + 4;
-            *ret_len = strcspn(type, "\"\\");
-            return type[*ret_len] == '"' ? type : NULL;
-        }
-    return NULL;
+    json_t *types = mem_made(json_object());
+    for (size_t i = 0; i < schema->n_columns; i++) {
+        const struct table_schema_column *column = &schema->columns[i];
+        if (!strpbrk(column->name, "\"\\") && !strpbrk(column->type, "\"\\"))
+            json_object_set_new(types, column->name, json_string(column->type));
+    }
+    return types;
 }
 
 /* Searches the JSON text directly. No string value can match: its quotes would be escaped. */

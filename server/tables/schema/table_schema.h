@@ -6,6 +6,7 @@
 #ifndef CHXA_CH_TABLE_SCHEMA_H
 #define CHXA_CH_TABLE_SCHEMA_H
 
+#include <jansson.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -32,6 +33,9 @@ struct table_schema {
 
 /* Canonical JSON text, malloc'd; NULL when the engine cannot be parsed. */
 char *table_schema_encode(const struct table_schema *schema);
+/* Returns a new object with the columns' types by name. It leaves out a column whose name or type has
+ * a double quote or a backslash. */
+json_t *table_schema_types(const struct table_schema *schema);
 /* True if a DEFAULT may read a column that has a default itself. */
 bool table_schema_chains_defaults(const struct table_schema *schema);
 /* True if a column's type may contain Time or Time64. */

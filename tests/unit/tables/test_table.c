@@ -341,17 +341,17 @@ START_TEST(types_by_name)
                                .sampling_key = "",
                                .columns = own,
                                .n_columns = 4};
-    char *text = table_schema_encode(&one);
+    struct ch_table table = {.types = table_schema_types(&one)};
     size_t len = 0;
-    const char *type = table_schema_type(text, "a", &len);
+    const char *type = ch_table_type(&table, "a", &len);
     ck_assert(type && len == 5 && strncmp(type, "Int64", 5) == 0);
-    type = table_schema_type(text, "ab", &len);
+    type = ch_table_type(&table, "ab", &len);
     ck_assert(type && len == 15 && strncmp(type, "DateTime('UTC')", len) == 0);
     static const char *const none[] = {"b",       "A",      "z",           "", "q\"z", "e",
                                        "columns", "engine", "a\":[\"Int64"};
     for (size_t i = 0; i < sizeof none / sizeof *none; i++)
-        ck_assert_ptr_null(table_schema_type(text, none[i], &len));
-    free(text);
+        ck_assert_ptr_null(ch_table_type(&table, none[i], &len));
+    ch_table_clear(&table);
 }
 
 START_TEST(another_folder_is_another_table)
