@@ -5,6 +5,7 @@
 #include "api/write_request.h"
 
 #include "api/request_options.h"
+#include "base/mem.h"
 #include "base/metrics.h"
 
 #include <stdlib.h>
@@ -12,6 +13,8 @@
 
 /* Bytes to decode at a time. */
 #define FEED_BYTES ((size_t)64 * 1024)
+/* After so many, the loop gets a turn. Nothing else would pause a body that is only compared. */
+#define TURN_BYTES ((size_t)4 * 1024 * 1024)
 
 /* ---- decoding the body ---- */
 
@@ -33,8 +36,21 @@ int write_request_open(struct write_request *in, struct api_call *call, struct e
     return 0;
 }
 
+static void later_closed(uv_handle_t *handle)
+{
+    free(handle);
+}
+
+static void cancel_later(struct write_request *in)
+{
+    if (in->later)
+        uv_close((uv_handle_t *)in->later, later_closed);
+    in->later = NULL;
+}
+
 void write_request_close(struct write_request *in)
 {
+    cancel_later(in);
     body_decoder_free(in->decoder);
     buf_clear(&in->rows);
     hash_free(in->sent);
@@ -129,17 +145,39 @@ static bool feed_piece(struct write_request *in)
         fail(in, code, &error);
     else if (len)
         pass_rows(in, piece, len);
+    in->fed_bytes += len;
     return len > 0;
 }
 
 static const struct http_body_handler whole_body;
+static void feed(struct write_request *in);
+
+static void feed_on(uv_idle_t *later)
+{
+    struct write_request *in = later->data;
+    cancel_later(in);
+    in->fed_bytes = 0;
+    feed(in);
+}
+
+/* True if the rest must wait for the loop's next turn, which then feeds it. */
+static bool yields(struct write_request *in)
+{
+    if (in->fed_bytes >= TURN_BYTES && in->later == NULL) {
+        in->later = mem_alloc(sizeof *in->later);
+        uv_idle_init(ch_client_loop(in->call->api->clickhouse), in->later);
+        in->later->data = in;
+        uv_idle_start(in->later, feed_on);
+    }
+    return in->later != NULL;
+}
 
 /* Feeds the rows that came with the statement, then the decoder's output, then reads more. */
 static void feed(struct write_request *in)
 {
-    while (in->wanted && !in->ended && feed_piece(in))
+    while (in->wanted && !in->ended && !yields(in) && feed_piece(in))
         continue;
-    if (!in->wanted || in->ended) {
+    if (!in->wanted || in->ended || in->later) {
         if (in->reading && !in->body_over)
             http_request_pause(in->call->request);
     } else if (in->body_over) {
@@ -297,6 +335,7 @@ static void written(void *arg, const struct coord_reply *reply)
 {
     struct write_request *in = arg;
     in->write = NULL;
+    cancel_later(in);
     in->ended = true;
     http_request_on_gone(in->call->request, NULL, NULL);
     in->done(in->arg, reply);

@@ -37,8 +37,10 @@ struct write_request {
     bool is_implicit;          /* set it before write_request_name */
     bool takes_token;          /* likewise: the caller takes care of a deduplication token */
     struct coord_write *write;
-    bool wanted; /* the coordinator is ready for rows */
-    bool ended;  /* the write has ended or failed: feed no more rows */
+    bool wanted;      /* the coordinator is ready for rows */
+    bool ended;       /* the write has ended or failed: feed no more rows */
+    size_t fed_bytes; /* since the loop last had a turn for other work */
+    uv_idle_t *later; /* feeds on after that turn; or NULL */
     coord_cb *done;
     void *arg;
 };
