@@ -258,7 +258,8 @@ static void op_deliver(struct store_mail *mail)
     }
     if (ret->code == CHXA_E_STORE_UNKNOWN && !store_op_changes(op))
         ret->code = CHXA_E_STORE_UNAVAILABLE;
-    metrics_store(kinds[op->kind], ret->code, clock_monotonic_us() - op->started_us);
+    metrics_store(op->is_head ? "get_head" : kinds[op->kind], ret->code,
+                  clock_monotonic_us() - op->started_us);
     if (op->commits)
         metrics_count(METRIC_store_commits_total, 1, NULL, NULL);
     if (op->is_counter)
@@ -437,6 +438,14 @@ void store_get(struct store *store, const char *xid, store_result_cb *done, void
 {
     int code;
     struct store_op *op = op_new_for(store, STORE_OP_GET, xid, done, arg, &code);
+    op_start(op, code);
+}
+
+void store_get_head(struct store *store, const char *xid, store_result_cb *done, void *arg)
+{
+    int code;
+    struct store_op *op = op_new_for(store, STORE_OP_GET, xid, done, arg, &code);
+    op->is_head = true;
     op_start(op, code);
 }
 

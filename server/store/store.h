@@ -160,6 +160,8 @@ void store_abandon(struct store *store, const struct chxa_record *record, store_
                    void *arg);
 
 void store_get(struct store *store, const char *xid, store_result_cb *done, void *arg);
+/* The same without the record's writes. */
+void store_get_head(struct store *store, const char *xid, store_result_cb *done, void *arg);
 /* A cheaper store_get for our own unfinished records, which nobody else changes while we hold the
  * lock. Falls back to store_get for any other record. */
 void store_get_ours(struct store *store, const char *xid, store_result_cb *done, void *arg);

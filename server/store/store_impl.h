@@ -83,6 +83,7 @@ struct store_op {
     struct store_sink seen; /* sink_forget: the sink as the caller read it; numbers only */
     uint64_t forget_age_ms; /* sink_forget: the store's age */
     bool ours;              /* get: see store_get_ours */
+    bool is_head;           /* get: see store_get_head */
     bool is_counter;        /* sink_get, sink_raise: the entry is the history or the age */
     struct store_checkpoint checkpoint; /* if .xid is set: the sink's new checkpoint, if newer */
     struct store_filter filter;         /* list, sinks; its texts are members of the op */

@@ -206,6 +206,8 @@ static int apply_get(struct sqlite_store *store, struct store_op *op)
     if (code)
         return code;
     op->ret.record = &op->ret_record;
+    if (op->is_head)
+        return 0;
     if (store->upgrade.old_writes && !op->ret_record.has_writes)
         return sqlite_old_writes_read(store->db, &op->ret_record);
     return store_has_writes(&op->ret_record) ? read_writes(store, op) : 0;

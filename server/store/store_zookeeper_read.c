@@ -162,6 +162,10 @@ static void record_got(struct zk_call *call)
         get->record = call->record;
         call->record = (struct chxa_record){0};
         get->n_children = (size_t)call->n_children;
+        if (run->op->is_head) {
+            get_finish(run);
+            return;
+        }
         if (!store_has_writes(&get->record)) {
             writes_complete(run);
             return;

@@ -20,6 +20,7 @@
 #include "op/shards/peers.h"
 #include "op/shards/shards.h"
 #include "op/txn/expected_writes.h"
+#include "op/txn/kept_writes.h"
 #include "op/txn/roots.h"
 #include "op/txn/txn.h"
 #include "op/txn/upward.h"
@@ -84,6 +85,7 @@ static void sweep(uv_timer_t *timer)
     uint64_t now_ms = clock_monotonic_ms(), passed_ms = now_ms - coord->swept_ms;
     coord->swept_ms = now_ms;
     batch_sweep(coord);
+    kept_writes_trim(coord);
     if (coord->halted)
         return;
     health_sweep(coord, now_ms, passed_ms);

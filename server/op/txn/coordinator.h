@@ -49,6 +49,7 @@ struct coord {
     void *by_xid; /* tsearch tree of struct txn */
     TAILQ_HEAD(, txn) txns;
     size_t n_txns;
+    struct kept_writes *kept; /* see kept_writes.h; the newest comes first */
     TAILQ_HEAD(, txn) pumps;
     uv_timer_t pump_timer; /* fires on the next turn when `pumps` is not empty */
 

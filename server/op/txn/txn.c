@@ -4,6 +4,7 @@
  */
 #include "op/txn/txn.h"
 #include "op/txn/answered_writes.h"
+#include "op/txn/kept_writes.h"
 #include "op/txn/promise.h"
 #include "op/txn/store_restored.h"
 #include "op/txn/upward.h"
@@ -80,6 +81,8 @@ void txn_free(struct txn *txn)
     requests_txn_free(txn);
     answered_writes_clear(txn);
     error_clear(&txn->load_error);
+    kept_writes_put(txn);
+    json_decref(txn->places);
     chxa_record_clear(&txn->record);
     free(txn->home);
     free(txn->noted);
@@ -154,6 +157,12 @@ void txn_set_state(struct txn *txn, enum chxa_state state)
     metrics_transition(state);
 }
 
+static void forget_places(struct txn *txn)
+{
+    json_decref(txn->places);
+    txn->places = NULL;
+}
+
 void txn_take_record(struct txn *txn, struct chxa_record *record)
 {
     assert(strcmp(record->xid, txn->record.xid) == 0);
@@ -187,6 +196,7 @@ void txn_take_record(struct txn *txn, struct chxa_record *record)
     if (!is_same) {
         txn->n_parts = chxa_record_totals(&txn->record).parts;
         mem_replace(&txn->encoded, NULL);
+        forget_places(txn);
     }
     txn->loaded = true;
     txn->stale = txn->deciding = false;
@@ -331,11 +341,28 @@ static void txn_loaded(void *arg, const struct store_result *result)
     txn_pump(txn);
 }
 
+static void head_loaded(void *arg, const struct store_result *result)
+{
+    struct txn *txn = arg;
+    if (result->record == NULL) {
+        txn_loaded(txn, result);
+    } else if (kept_writes_take(txn, result->record)) {
+        txn->loading = false;
+        error_clear(&txn->load_error);
+        txn_pump(txn);
+    } else {
+        store_get(txn->coord->store, txn_xid(txn), txn_loaded, txn);
+    }
+}
+
 void txn_load(struct txn *txn)
 {
     txn->loading = true;
     txn->n_reads++;
-    store_get(txn->coord->store, txn_xid(txn), txn_loaded, txn);
+    if (kept_writes_exist(txn->coord, txn_xid(txn)))
+        store_get_head(txn->coord->store, txn_xid(txn), head_loaded, txn);
+    else
+        store_get(txn->coord->store, txn_xid(txn), txn_loaded, txn);
 }
 
 struct refresh {
@@ -398,6 +425,7 @@ void txn_op_finished(struct txn *txn, struct op *op, enum txn_event event, int c
 {
     assert(txn->op == op);
     txn->op = NULL;
+    forget_places(txn);
     txn->touched_ms = clock_monotonic_ms();
     /* Clients that got 202 see the failure when they poll. */
     mem_replace(&txn->note, code && txn->promised ? error_message(&op->error) : NULL);

@@ -104,6 +104,7 @@ struct txn {
     int64_t begun_ms; /* created_ms of the record that this process created, or 0 */
     void *known;      /* tsearch tree of struct batch_known */
     size_t n_known;
+    json_t *places;         /* see kept_writes_index; or NULL */
     size_t n_batch_inserts; /* those of them that are the INSERT of a batch */
     char *note; /* what the running operation waits for; shown as the reason, not stored */
     unsigned note_causes;

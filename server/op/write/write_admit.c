@@ -9,6 +9,7 @@
 #include "op/copies/stand_in.h"
 #include "op/shards/share_take.h"
 #include "op/txn/answered_writes.h"
+#include "op/txn/kept_writes.h"
 #include "op/write/delete/write_delete.h"
 #include "op/write/write_state.h"
 #include "tables/hidden/account_grants.h"
@@ -69,15 +70,22 @@ static bool is_writers(const struct coord_write *write, const struct chxa_record
 
 /* ---- admit ---- */
 
-/* Returns the write's own entry, or NULL. It searches backwards, because that is usually the
- * last. */
+static bool is_own_entry(const struct chxa_write *write, const char *write_id)
+{
+    return write->view == NULL && !write->dropped && strcmp(write->write_id, write_id) == 0;
+}
+
+/* Returns the write's own entry, or NULL. Without a hint it searches backwards, because that is
+ * usually the last. */
 const struct chxa_write *write_find(const struct txn *txn, const char *write_id)
 {
-    for (size_t i = txn->record.n_writes; i > 0; i--) {
-        const struct chxa_write *write = &txn->record.writes[i - 1];
-        if (write->view == NULL && !write->dropped && strcmp(write->write_id, write_id) == 0)
-            return write;
-    }
+    const struct chxa_write *writes = txn->record.writes;
+    size_t hint = (size_t)json_integer_value(json_object_get(txn->places, write_id));
+    if (hint < txn->record.n_writes && is_own_entry(&writes[hint], write_id))
+        return &writes[hint];
+    for (size_t i = txn->record.n_writes; i > 0; i--)
+        if (is_own_entry(&writes[i - 1], write_id))
+            return &writes[i - 1];
     return NULL;
 }
 
@@ -403,6 +411,7 @@ void write_compare(struct op *op)
                 write->write_id);
     } else {
         write->replaying = true;
+        kept_writes_index(op->txn);
         hash_free(write->hash);
         write->hash = hash_new_fingerprint(known.body_hash);
         const struct chxa_write *earlier = write_find(op->txn, write->write_id);
