@@ -43,6 +43,7 @@ static void expect(struct load_table *table, size_t i)
     struct load_column column = table->columns[i], *to = &table->columns[table->n_expected];
     memmove(to + 1, to, (i - table->n_expected++) * sizeof *to);
     *to = column;
+    json_object_clear(table->by_folded);
     to->role = LOAD_EXPECTED;
 }
 
@@ -74,6 +75,9 @@ void load_table_add(struct load_table *table, const char *name, const char *type
 {
     char folded[3 * NAME_BYTES_MAX + 1];
     fold(name, folded);
+    if (table->by_folded == NULL)
+        table->by_folded = tool_keep_json(json_object());
+    json_object_clear(table->by_folded);
     table->columns = tool_grow(table->columns, table->n_columns, sizeof *table->columns);
     struct load_column *column = &table->columns[table->n_columns++];
     *column = (struct load_column){
@@ -130,16 +134,29 @@ bool load_setting_is_on(const char *value)
 
 /* ---- names ---- */
 
+/* Returns the indexes of the columns with this folded name, or NULL. */
+static const json_t *namesakes_of(const struct load_table *table, const char *folded)
+{
+    json_t *all = table->by_folded;
+    for (size_t i = json_object_size(all) ? table->n_columns : 0; i < table->n_columns; i++) {
+        const char *key = table->columns[i].folded;
+        if (json_object_get(all, key) == NULL)
+            json_object_set_new_nocheck(all, key, load_checked(json_array()));
+        json_array_append_new(json_object_get(all, key), load_checked(json_integer((json_int_t)i)));
+    }
+    return json_object_get(all, folded);
+}
+
 size_t load_table_find(const struct load_table *table, const char *name, enum load_match *ret_match)
 {
     char folded[3 * NAME_BYTES_MAX + 1];
     fold(name, folded);
     size_t found = LOAD_NO_COLUMN;
     enum load_match best = LOAD_MATCH_NONE;
-    for (size_t i = 0; i < table->n_columns; i++) {
+    const json_t *namesakes = namesakes_of(table, folded);
+    for (size_t at = 0; at < json_array_size(namesakes); at++) {
+        size_t i = (size_t)json_integer_value(json_array_get(namesakes, at));
         const struct load_column *column = &table->columns[i];
-        if (column->folded[0] != folded[0] || strcmp(column->folded, folded) != 0)
-            continue;
         enum load_match match = strcmp(column->name, name) == 0       ? LOAD_MATCH_EXACT
                                 : strcasecmp(column->name, name) == 0 ? LOAD_MATCH_CASE
                                 : *folded                             ? LOAD_MATCH_LOOSE

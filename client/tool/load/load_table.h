@@ -95,6 +95,7 @@ struct load_table {
     /* The expected columns come first, in the order of a file without a header. */
     struct load_column *columns;
     size_t n_columns, n_expected;
+    json_t *by_folded; /* lists the indexes of columns; empty until load_table_find needs it */
     struct load_column *groups;
     size_t n_groups;
     bool is_old;        /* ClickHouse 18: it reads dates without looking at their characters */

@@ -273,8 +273,9 @@ static void tie_text(const struct load_strays *strays, struct load_field field, 
         ties->news++;
     } else {
         bool is_own = false;
-        for (size_t i = 0; i < strays->layout->width && field.len; i++)
-            is_own = is_own || strays->tallies[i].above == hash_of(field.at, field.len);
+        uint64_t hash = hash_of(field.at, field.len);
+        for (size_t i = 0; i < strays->layout->width && field.len && !is_own; i++)
+            is_own = strays->tallies[i].above == hash;
         ties->own_labels += is_own;
         ties->bare_labels += field.len == 0;
         ties->labels++;
@@ -438,31 +439,47 @@ static void close_group(struct load_sum *sum, uint64_t line)
         groups->long_line = line;
 }
 
-static void judge_outstanding(struct load_strays *strays, const struct load_record *record,
-                              struct load_sum *sum, uint64_t line)
+/* What a record's texts say about those of its numbers that stand out. */
+struct marks {
+    bool is_known;
+    bool has_label, has_gaps, is_blank;
+    bool is_total, is_group_total; /* by its first field */
+};
+
+static struct marks marks_of(const struct load_strays *strays, const struct load_record *record)
 {
     struct ties ties = {0};
     bool has_label = false;
     for (size_t i = 0; i < strays->layout->width; i++) {
         const struct load_field *field = &record->fields[i];
-        has_label = has_label || is_one_of(field, labels) || is_one_of(field, weak_labels);
+        bool has_digit = field->len && load_is_digit(*field->at);
+        has_label = has_label ||
+                    (!has_digit && (is_one_of(field, labels) || is_one_of(field, weak_labels)));
         if (!is_number_field(strays, i))
             tie_text(strays, *field, false, &ties);
     }
-    has_label = has_label || ties.labels;
-    bool is_blank = ties.gaps && ties.news == 0;
+    return (struct marks){.is_known = true,
+                          .has_label = has_label || ties.labels,
+                          .has_gaps = ties.gaps > 0,
+                          .is_blank = ties.gaps && ties.news == 0,
+                          .is_total = is_one_of(&record->fields[0], labels),
+                          .is_group_total = ends_with_label(record->fields[0])};
+}
+
+static void judge_outstanding(struct load_strays *strays, const struct marks *marks,
+                              struct load_sum *sum, uint64_t line)
+{
     /* Where numbers cancel each other, any of them may equal the sum, above all a small one. */
     bool is_named =
-        is_one_of(&record->fields[0], labels) ||
-        (ends_with_label(record->fields[0]) && __builtin_fabs(sum->number) >= MANY_TERMS);
-    bool is_marked =
-        __builtin_fabs(sum->number) > sum->peak ? has_label || is_blank : is_blank && is_named;
+        marks->is_total || (marks->is_group_total && __builtin_fabs(sum->number) >= MANY_TERMS);
+    bool is_marked = __builtin_fabs(sum->number) > sum->peak ? marks->has_label || marks->is_blank
+                                                             : marks->is_blank && is_named;
     if (is_marked && sum->terms >= MANY_TERMS && load_sum_is_near(sum->number, sum->sum) &&
         strays->sum_line == 0)
         strays->sum_line = line;
-    if (has_label || ties.gaps)
+    if (marks->has_label || marks->has_gaps)
         close_group(sum, line);
-    if (has_label && load_sum_towers(sum)) {
+    if (marks->has_label && load_sum_towers(sum)) {
         sum->lead_line = line;
         sum->lead = sum->number;
         sum->above_lead = sum->sum;
@@ -471,14 +488,18 @@ static void judge_outstanding(struct load_strays *strays, const struct load_reco
 
 void load_strays_add(struct load_strays *strays, const struct load_record *record, uint64_t line)
 {
+    struct marks marks = {0};
     for (size_t i = 0; i < strays->n_sums; i++) {
         struct load_sum *sum = &strays->sums[i];
         const struct load_field *field = &record->fields[sum->field];
         if (!load_sum_read(sum, field->at, field->len) ||
             (strays->reading->notation.decimal_comma && memchr(field->at, '.', field->len)))
             load_strays_read(strays, sum, field->at, field->len);
-        if (load_sum_stands_out(sum))
-            judge_outstanding(strays, record, sum, line);
+        if (load_sum_stands_out(sum)) {
+            if (!marks.is_known)
+                marks = marks_of(strays, record);
+            judge_outstanding(strays, &marks, sum, line);
+        }
         load_sum_add(sum);
         if (sum->terms == sum->groups.end_terms)
             sum->group_peak = 0;

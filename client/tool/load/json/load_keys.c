@@ -11,6 +11,7 @@
 /* Limits the memory for files whose keys are data. Further unknown keys are judged one by one. */
 #define KEYS_REMEMBERED 4096U
 #define KEY_BYTES       1000U /* longer keys are not remembered */
+#define NEAR_COLUMNS    8U    /* comparing so many names costs less than a hash */
 
 /* A key, looked up. */
 struct meaning {
@@ -30,29 +31,6 @@ static bool has_same_shape(const struct load_keys *keys, const struct load_objec
             memcmp(at + sizeof member->key_len, member->key, member->key_len) != 0)
             return false;
         at += sizeof member->key_len + member->key_len;
-    }
-    return true;
-}
-
-/* Fills keys->keys if every key is exactly a column's name; else returns false. That is the common
- * case of objects that leave keys out. Each search starts where the one before ended. */
-static bool match_exactly(struct load_keys *keys, const struct load_object *object)
-{
-    const struct load_table *table = keys->table;
-    size_t at = 0;
-    for (size_t i = 0; i < object->n; i++) {
-        const struct load_member *member = &object->members[i];
-        const struct load_column *found = NULL;
-        for (size_t left = table->n_expected; left > 0 && found == NULL; left--) {
-            const struct load_column *column = &table->columns[at];
-            at = at + 1 < table->n_expected ? at + 1 : 0;
-            if (column->name_len == member->key_len &&
-                memcmp(column->name, member->key, member->key_len) == 0)
-                found = column;
-        }
-        if (found == NULL)
-            return false;
-        keys->keys[i] = (struct load_key){.column = found};
     }
     return true;
 }
@@ -88,6 +66,36 @@ static struct meaning meaning_of(struct load_keys *keys, const struct load_membe
         json_object_set_new_nocheck(keys->columns, key,
                                     json_stringn_nocheck((const char *)&meaning, sizeof meaning));
     return meaning;
+}
+
+/* Returns the expected column that has exactly this name, or LOAD_NO_COLUMN. It is likely to be at
+ * `from`, or soon after. */
+static size_t find_exactly(struct load_keys *keys, const struct load_member *member, size_t from)
+{
+    const struct load_table *table = keys->table;
+    for (size_t i = from; i < from + NEAR_COLUMNS && i < table->n_expected; i++)
+        if (table->columns[i].name_len == member->key_len &&
+            memcmp(table->columns[i].name, member->key, member->key_len) == 0)
+            return i;
+    size_t mark = tool_mark();
+    const struct meaning meaning = meaning_of(keys, member);
+    tool_release(mark);
+    bool is_exact = meaning.match == LOAD_MATCH_EXACT && meaning.column < table->n_expected;
+    return is_exact ? meaning.column : LOAD_NO_COLUMN;
+}
+
+/* Fills keys->keys if every key is exactly a column's name; else returns false. That is the common
+ * case of objects that leave keys out. */
+static bool match_exactly(struct load_keys *keys, const struct load_object *object)
+{
+    for (size_t i = 0, from = 0; i < object->n; i++) {
+        size_t found = find_exactly(keys, &object->members[i], from);
+        if (found == LOAD_NO_COLUMN)
+            return false;
+        keys->keys[i] = (struct load_key){.column = &keys->table->columns[found]};
+        from = found + 1;
+    }
+    return true;
 }
 
 /* Judges an unknown key by load_table_allow_unknown. `present` has a '1' for each column that stood
