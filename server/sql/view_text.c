@@ -11,6 +11,7 @@
 #include "sql/table_text.h"
 #include "sql/walk.h"
 
+#include <jansson.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -181,16 +182,44 @@ void view_text_calls(const char *text, view_text_call_cb *found, void *arg)
     }
 }
 
+struct reaching {
+    struct buf reached;
+    json_t *pieces; /* the set of those in `reached` */
+    view_text_find_cb *find;
+    void *arg;
+};
+
+/* Adds the key to the set. False: it was there already. */
+static bool is_new(json_t *set, const char *key)
+{
+    return json_object_get(set, key) == NULL &&
+           json_object_set_new_nocheck(set, key, json_true()) == 0;
+}
+
+/* Returns the set of the names in the text, bare or quoted. */
+static json_t *names_in(const char *text)
+{
+    json_t *names = mem_made(json_object());
+    for (struct walk walk = walk_of(text); walk_next(&walk);) {
+        struct insert_lexer lexer = walk.lexer;
+        char *name = token_name(&lexer, &walk.token);
+        if (name)
+            is_new(names, name);
+        free(name);
+    }
+    return names;
+}
+
 /* Each piece is a line, and is added once. */
-static void reach(struct buf *reached, const char *piece, size_t len)
+static void reach(struct reaching *reaching, const char *piece, size_t len)
 {
     char *line = mem_printf("\n%.*s\n", (int)len, piece);
-    if (!strstr(buf_str(reached), line))
-        buf_puts(reached, line);
+    if (is_new(reaching->pieces, line))
+        buf_puts(&reaching->reached, line);
     free(line);
 }
 
-static void reach_aliases(struct buf *reached, const char *text, const char *create)
+static void reach_aliases(struct reaching *reaching, const json_t *names, const char *create)
 {
     char *columns = strstr(create, " ALIAS ") ? table_engine_columns_of(create) : NULL;
     const char *end = columns ? columns + strlen(columns) : NULL, *next;
@@ -201,45 +230,52 @@ static void reach_aliases(struct buf *reached, const char *text, const char *cre
         struct insert_lexer lexer = {.text = at, .len = (size_t)(next - at)};
         struct token first = insert_lexer_next(&lexer);
         char *name = token_name(&lexer, &first);
-        if (name && table_text_behind(at, next, "ALIAS") && view_text_has_name(text, name))
-            reach(reached, at, lexer.len);
+        if (name && json_object_get(names, name) && table_text_behind(at, next, "ALIAS"))
+            reach(reaching, at, lexer.len);
         free(name);
     }
     free(columns);
 }
 
 /* Adds what the text reaches in one step. */
-static void reach_tables(struct buf *reached, const char *text, view_text_find_cb *find, void *arg)
+static void reach_tables(struct reaching *reaching, const char *text)
 {
+    json_t *names = names_in(text), *seen = mem_made(json_object());
     struct insert_lexer lexer = {.text = text, .len = strlen(text)};
     enum token_kind kind;
     do {
         struct insert_lexer ahead = lexer;
         char *database, *table;
-        if (read_names(&ahead, &database, &table) && database) {
-            const char *create = find(arg, database, table);
+        bool is_pair = read_names(&ahead, &database, &table) && database;
+        char *pair = is_pair ? mem_printf("%zu %s%s", strlen(database), database, table) : NULL;
+        if (pair && is_new(seen, pair)) {
+            const char *create = reaching->find(reaching->arg, database, table);
             const char *select =
                 chxa_has_prefix(create, "CREATE VIEW ") ? view_text_select(create) : NULL;
             if (select)
-                reach(reached, select, strlen(select));
+                reach(reaching, select, strlen(select));
             else
-                reach_aliases(reached, text, create);
+                reach_aliases(reaching, names, create);
         }
+        free(pair);
         free(database);
         free(table);
         kind = insert_lexer_next(&lexer).kind;
     } while (kind != TOKEN_END && kind != TOKEN_ERROR);
+    json_decref(names);
+    json_decref(seen);
 }
 
 char *view_text_reached(const char *select, view_text_find_cb *find, void *arg)
 {
-    struct buf reached = {0};
+    struct reaching reaching = {.pieces = mem_made(json_object()), .find = find, .arg = arg};
     size_t before;
     do {
-        before = reached.len;
-        char *text = mem_printf("%s%s", select, buf_str(&reached));
-        reach_tables(&reached, text, find, arg);
+        before = reaching.reached.len;
+        char *text = mem_printf("%s%s", select, buf_str(&reaching.reached));
+        reach_tables(&reaching, text);
         free(text);
-    } while (reached.len > before);
-    return buf_take(&reached);
+    } while (reaching.reached.len > before);
+    json_decref(reaching.pieces);
+    return buf_take(&reaching.reached);
 }
