@@ -1059,6 +1059,10 @@ paths:
       parameters:
         - {name: database, in: query, required: true, schema: {type: string}}
         - {name: table, in: query, required: true, schema: {type: string}}
+        - name: brief
+          in: query
+          description: Do not try the table's views, and do not check their tables. The check of a table that `fills` this one does that.
+          schema: {type: integer, enum: [0, 1], default: 0}
         - name: hop
           in: query
           description: For nodes only. The number of Distributed tables that lead to this one.
@@ -2042,6 +2046,10 @@ components:
         code: {type: string, description: "The error that a client would get, if there is one."}
         engine: {type: string, description: Of a table.}
         replicated: {type: boolean, description: Of a table.}
+        fills:
+          type: array
+          description: With `brief`, the tables that its views fill, directly or not, each as database and name.
+          items: {type: array, items: {type: string}}
         copies:
           type: object
           description: Of a writable table, whether a transaction with `copies` could write to it and be prepared now.
@@ -2071,6 +2079,7 @@ components:
               database: {type: string}
               table: {type: string}
               engine: {type: string}
+              has_views: {type: boolean}
 
     Target:
       type: object

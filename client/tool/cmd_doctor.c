@@ -7,6 +7,7 @@
 #include "text.h"
 #include "tool.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #define NAME_COLUMNS_MIN 10u
@@ -109,14 +110,20 @@ static void put_heading(struct visit *visit, size_t name_columns, const char *he
                text_safe(heading));
 }
 
-/* Runs a check on the node, and reports its finding. */
-static int check(struct visit *visit, const char *list, const char *path, json_t **ret_finding)
+/* Runs a check on the node. */
+static int examine(const struct visit *visit, const char *path, json_t **ret_finding)
 {
     struct chxa_error error;
     int rc = ask(visit->tool, visit->url, "POST", path, NULL, ret_finding, &error);
-    if (rc != TOOL_OK)
-        return ask_failed(visit->tool, visit->url, &error);
-    report(visit, list, *ret_finding);
+    return rc == TOOL_OK ? rc : ask_failed(visit->tool, visit->url, &error);
+}
+
+/* The same, and reports its finding. */
+static int check(struct visit *visit, const char *list, const char *path, json_t **ret_finding)
+{
+    int rc = examine(visit, path, ret_finding);
+    if (rc == TOOL_OK)
+        report(visit, list, *ret_finding);
     return rc;
 }
 
@@ -167,6 +174,72 @@ static int check_node(struct visit *visit, json_t **ret_answer)
 
 /* ---- tables, self-test ---- */
 
+static const char *path_of_table(const json_t *table)
+{
+    return path_of("/v1/doctor/table", member_text(table, "database"), member_text(table, "table"));
+}
+
+/* A table with views. */
+struct source {
+    const char *path;
+    json_t *brief; /* its finding without a trial of the views */
+};
+
+static int by_most_filled(const void *a, const void *b)
+{
+    const struct source *left = a, *right = b;
+    size_t n_left = json_array_size(json_object_get(left->brief, "fills"));
+    size_t n_right = json_array_size(json_object_get(right->brief, "fills"));
+    return n_left == n_right ? strcmp(left->path, right->path) : n_left > n_right ? -1 : 1;
+}
+
+/* Checks the source in full, unless that was done with one that feeds it. If that one has failed,
+ * only a full check shows whether this one works. `feeders` has those findings by path. */
+static int check_source(const struct visit *visit, const struct source *source, json_t *feeders,
+                        json_t **ret_finding)
+{
+    const json_t *feeder = json_object_get(feeders, source->path), *pair;
+    size_t i;
+    *ret_finding = source->brief;
+    if (feeder && has_status(source->brief, "failed"))
+        return TOOL_OK;
+    if (feeder && !has_status(feeder, "failed")) {
+        json_object_set_new(source->brief, "message",
+                            json_sprintf("%s; for its views, see %s",
+                                         member_text(source->brief, "message"),
+                                         member_text(feeder, "name")));
+        return TOOL_OK;
+    }
+    int rc = examine(visit, source->path, ret_finding);
+    json_array_foreach (json_object_get(source->brief, "fills"), i, pair)
+        json_object_set(feeders,
+                        path_of("/v1/doctor/table", member_at(pair, 0), member_at(pair, 1)),
+                        *ret_finding);
+    return rc;
+}
+
+/* Checks the tables with views, and puts their findings into `findings` by path. The head of a chain
+ * goes first, so that the views behind it are tried only once. */
+static int check_sources(const struct visit *visit, const json_t *tables, json_t *findings)
+{
+    struct source *sources = tool_alloc((json_array_size(tables) + 1) * sizeof *sources);
+    json_t *feeders = tool_keep_json(json_object()), *table, *finding;
+    size_t i, n = 0;
+    int rc = TOOL_OK;
+    json_array_foreach (tables, i, table)
+        if (member_true(table, "has_views"))
+            sources[n++].path = path_of_table(table);
+    if (n < 2)
+        return rc;
+    for (i = 0; i < n && rc == TOOL_OK; i++)
+        rc = examine(visit, ask_query_add(sources[i].path, "brief", "1"), &sources[i].brief);
+    qsort(sources, n, sizeof *sources, by_most_filled);
+    for (i = 0; i < n && rc == TOOL_OK; i++)
+        if ((rc = check_source(visit, &sources[i], feeders, &finding)) == TOOL_OK)
+            json_object_set(findings, sources[i].path, finding);
+    return rc;
+}
+
 /* Checks and reports each table. Sets *ret_database, if it is NULL, to the database of the first
  * writable one. */
 static int check_tables(struct visit *visit, const json_t *answer, const char **ret_database)
@@ -184,16 +257,18 @@ static int check_tables(struct visit *visit, const json_t *answer, const char **
     if (json_array_size(tables))
         put_heading(visit, columns,
                     tool_printf("Tables, for user %s", member_text(answer, "user")));
+    json_t *findings = tool_keep_json(json_object());
+    int rc = check_sources(visit, tables, findings);
     json_array_foreach (tables, i, table) {
-        const char *database = member_text(table, "database");
-        json_t *finding;
-        int rc =
-            check(visit, "tables",
-                  path_of("/v1/doctor/table", database, member_text(table, "table")), &finding);
+        const char *path = path_of_table(table);
+        json_t *finding = json_object_get(findings, path);
+        if (rc == TOOL_OK && finding == NULL)
+            rc = examine(visit, path, &finding);
         if (rc != TOOL_OK)
             return rc;
+        report(visit, "tables", finding);
         if (*ret_database == NULL && !has_status(finding, "failed"))
-            *ret_database = database;
+            *ret_database = member_text(table, "database");
     }
     return TOOL_OK;
 }

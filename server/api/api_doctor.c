@@ -40,12 +40,14 @@ void api_doctor(struct api_call *call)
 void api_doctor_table(struct api_call *call)
 {
     struct doctor_request request = request_of(call);
-    uint64_t hop = 0, n_replicas = 0;
+    uint64_t hop = 0, n_replicas = 0, brief = 0;
     if (request.database == NULL || request.table == NULL) {
         api_answer_error(call, CHXA_E_INVALID_REQUEST, "give the parameters database and table");
     } else if (api_param_number(call, "hop", 0, COORD_HOPS_MAX, &hop) &&
+               api_param_number(call, "brief", 0, 1, &brief) &&
                api_param_number(call, "share_copies", 1, INT32_MAX, &n_replicas)) {
         request.hop = (unsigned)hop;
+        request.is_brief = brief;
         request.share.n_replicas = (size_t)n_replicas;
         request.share.user = name_param(call, "share_user");
         request.share.is_foreign = hop > 0 && !name_param(call, "share_secret");

@@ -432,7 +432,8 @@ struct coord_write_params {
     struct coord_share share;
     bool
         is_parts; /* a share whose body is a stream of parts (op/write/write_parts.h); query is "" */
-    bool is_trial; /* the doctor's: a failure is not logged, and no scratch table stays */
+    bool is_trial;   /* the doctor's: a failure is not logged, and no scratch table stays */
+    bool only_plans; /* a trial that ends as CANCELLED before it borrows scratch tables */
     /* Flow control. true: send (more of) the body; false: pause. */
     void (*flow)(void *arg, bool want);
     /* Or NULL. Called every second while a statement that reads is running. If the client turns out

@@ -244,6 +244,16 @@ static const json_t *use_definition(struct graph_load *load, const char *databas
     return definition;
 }
 
+/* Adds to the next query what an earlier walk from that table has needed. */
+static void want_related(struct graph_load *load, const struct ch_table *table)
+{
+    const json_t *related = load->cache ? table_cache_related(load->cache, table) : NULL, *pair;
+    size_t i;
+    json_array_foreach (related, i, pair)
+        if (!find_definition(load, member_at(pair, DATABASE), member_at(pair, NAME)))
+            want(load, member_at(pair, DATABASE), member_at(pair, NAME));
+}
+
 static const char *find_or_want(void *arg, const char *database, const char *name)
 {
     return member_at(use_definition(arg, database, name), CREATE);
@@ -608,6 +618,8 @@ static int walk(struct graph_load *load)
         const json_t *fires = json_array_get(source, FIRES);
         if (source)
             add_alias(load->graph, source);
+        else if (!load->caps->views_fire_by_name)
+            want_related(load, &load->graph->tables[i]);
         for (size_t j = 0; j < json_array_size(fires); j++) {
             const char *view_database = member_at(json_array_get(fires, j), 0);
             const char *view_name = member_at(json_array_get(fires, j), 1);
@@ -958,10 +970,7 @@ void view_graph_load(struct ch_client *client, struct table_cache *tables,
     load->client = client;
     load->cache = tables;
     ch_table_copy(table, &load->root);
-    const json_t *related = table_cache_related(tables, table), *name;
-    size_t i;
-    json_array_foreach (related, i, name)
-        want(load, member_at(name, DATABASE), member_at(name, NAME));
+    want_related(load, table);
     step(load);
 }
 

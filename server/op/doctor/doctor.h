@@ -22,6 +22,7 @@ struct doctor_request {
     unsigned hop;                 /* the Distributed tables that lead to this table */
     struct coord_share share;     /* what those hops would tell; its texts must live as long */
     bool avoids_local;            /* the writer has prefer_localhost_replica = 0 */
+    bool is_brief; /* leave out what the check of a table that feeds this one would repeat */
     doctor_cb *done;
     void *arg;
 };

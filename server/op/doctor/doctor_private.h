@@ -65,7 +65,7 @@ void doctor_ask(struct coord *coord, const struct access_caller *caller, struct 
 void doctor_select(struct coord *coord, const struct access_caller *caller, struct ch_shape shape,
                    struct buf *sql, ch_answer_cb *done, void *arg);
 
-/* Asks ClickHouse which of the request's tables the caller sees: [{"database", "table", "engine"}],
+/* Asks ClickHouse which of the request's tables the caller sees: as in NodeChecks of openapi.yaml,
  * for the callback to own; NULL after an error. Views and the like are listed only when named. */
 typedef void doctor_tables_cb(void *arg, json_t *tables, const struct error *error);
 void doctor_list_tables(const struct doctor_request *request, doctor_tables_cb *done, void *arg);

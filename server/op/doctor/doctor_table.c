@@ -102,7 +102,7 @@ static bool step_applies(struct exam *exam)
         return true;
     while (exam->filled < graph->n_tables && graph->tables[exam->filled].n_disks == 0)
         exam->filled++;
-    return exam->filled < graph->n_tables;
+    return exam->filled < (exam->request.is_brief ? 1 : graph->n_tables);
 }
 
 static void exam_run(struct exam *exam)
@@ -209,11 +209,31 @@ static void check_table(struct exam *exam)
                      table_loaded, exam);
 }
 
+/* Lists the other tables of the graph, whose views are thus tried too. Their own graphs need no
+ * further names, so one query will load each. */
+static void note_filled(struct exam *exam)
+{
+    struct coord *coord = exam->coord;
+    const struct view_graph *graph = exam->graph;
+    json_t *fills = mem_made(json_array());
+    json_t *names = json_deep_copy(table_cache_related(coord->tables, &graph->tables[0]));
+    for (size_t i = 1; i < graph->n_tables && !coord->caps.views_fire_by_name; i++) {
+        const struct ch_table *table = &graph->tables[i];
+        json_array_append_new(fills, json_pack("[s, s]", table->database, table->table));
+        if (table_cache_related(coord->tables, table) == NULL)
+            table_cache_relate(coord->tables, table, names);
+    }
+    json_decref(names);
+    json_object_set_new(exam->finding, "fills", fills);
+}
+
 static void views_loaded(void *arg, int code, struct error *error, struct view_graph *graph)
 {
     struct exam *exam = arg;
     view_graph_release(exam->graph);
     exam->graph = code ? NULL : view_graph_hold(graph);
+    if (code == 0 && exam->request.is_brief)
+        note_filled(exam);
     if (code == 0 && graph->n_views)
         finding_set(exam->finding, DOCTOR_OK, "writable, with %zu materialized view%s",
                     graph->n_views, graph->n_views == 1 ? "" : "s");
@@ -257,7 +277,7 @@ static void select_described(void *arg, const struct ch_answer *answer)
  * not run the views. */
 static void check_select(struct exam *exam)
 {
-    if (exam->view == exam->graph->n_views) {
+    if (exam->view == exam->graph->n_views || exam->request.is_brief) {
         exam_next(exam, NULL);
         return;
     }
@@ -306,6 +326,8 @@ static void written(void *arg, const struct error *error)
     struct exam *exam = arg;
     if (error && error->code == CHXA_E_CLICKHOUSE_REJECTED && exam->view_is_broken)
         error = NULL; /* the same fault, in words about a scratch table */
+    if (error && error->code == CHXA_E_CANCELLED && exam->request.is_brief)
+        error = NULL; /* it has passed all checks */
     if (error)
         finding_fail(exam->finding, exam->coord, error);
     if (exam->coord->halted)
@@ -452,7 +474,10 @@ static void check_rights(struct exam *exam)
 
 static void check_copies(struct exam *exam)
 {
-    doctor_copies(exam->coord, exam->graph, exam->replicas, exam->finding, part_checked, exam);
+    if (exam->request.is_brief) /* that depends on all tables of the graph */
+        exam_next(exam, NULL);
+    else
+        doctor_copies(exam->coord, exam->graph, exam->replicas, exam->finding, part_checked, exam);
 }
 
 /* ---- shards ---- */

@@ -83,9 +83,9 @@ static void page_listed(void *arg, const struct ch_answer *answer)
     json_array_foreach (rows, i, row)
         if (request->table || !is_ours(request->coord, member_at(row, 0)))
             json_array_append_new(listing->tables,
-                                  json_pack("{s:s, s:s, s:s}", "database", member_at(row, 0),
-                                            "table", member_at(row, 1), "engine",
-                                            member_at(row, 2)));
+                                  json_pack("{s:s, s:s, s:s, s:b}", "database", member_at(row, 0),
+                                            "table", member_at(row, 1), "engine", member_at(row, 2),
+                                            "has_views", *member_at(row, 3) == '1'));
     if (json_array_size(rows) == PAGE_TABLES_N) {
         row = json_array_get(rows, PAGE_TABLES_N - 1);
         list_page(listing, member_at(row, 0), member_at(row, 1));
@@ -105,7 +105,8 @@ static void list_page(struct listing *listing, const char *database, const char 
     const struct doctor_request *request = listing->request;
     struct buf sql = {0};
     sql_put(&sql,
-            "SELECT database, name, engine FROM system.tables"
+            "SELECT database, name, engine, toString(notEmpty(dependencies_table))"
+            " FROM system.tables"
             " WHERE (database > %q OR database = %q AND name > %q)",
             database, database, table);
     if (request->database)
@@ -119,7 +120,8 @@ static void list_page(struct listing *listing, const char *database, const char 
         buf_puts(&sql, " AND engine NOT LIKE '%View' AND engine != 'Dictionary'"
                        " AND name NOT LIKE '.inner%'");
     buf_puts(&sql, " ORDER BY database, name LIMIT " PAGE_TABLES);
-    doctor_select(request->coord, request->caller, CH_JSON_ROWS("ttt"), &sql, page_listed, listing);
+    doctor_select(request->coord, request->caller, CH_JSON_ROWS("tttt"), &sql, page_listed,
+                  listing);
 }
 
 void doctor_list_tables(const struct doctor_request *request, doctor_tables_cb *done, void *arg)
@@ -205,6 +207,7 @@ static void begun(void *arg, const struct coord_reply *reply)
         .caller = request->caller,
         .share = share,
         .is_trial = true,
+        .only_plans = request->is_brief,
         .flow = send_rows,
     };
     trial->write = coord_write_start(request->coord, &params, trial_end, trial);

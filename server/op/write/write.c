@@ -215,6 +215,7 @@ struct coord_write *coord_write_start(struct coord *coord, const struct coord_wr
     write->share.tried_as = mem_strdup(params->share.tried_as);
     write->share.zone = mem_strdup(params->share.zone);
     write->is_trial = params->is_trial;
+    write->only_plans = params->only_plans;
     write->parts = params->is_parts ? write_parts_new() : NULL;
     ch_params_add_all(&write->settings, params->settings, params->n_settings);
     ch_params_add_all(&write->own.params, params->own.params, params->own.n_params);

@@ -53,7 +53,7 @@ struct coord_write {
     char *sink;       /* or NULL: the transaction's */
     uint64_t epoch;
     uint64_t body_bytes_told; /* declared by the client; 0: unknown */
-    bool skip_views, committed_reads, is_trial;
+    bool skip_views, committed_reads, is_trial, only_plans;
     bool asks_committed; /* committed_reads is its own option, so its query may read old rows too */
     struct coord_overwrite overwrite; /* its value is owned, and as overwrite_parse returns it */
     struct ch_params settings;        /* after "profile", also those of the caller's profile */

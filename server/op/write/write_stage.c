@@ -73,7 +73,9 @@ void write_journal(struct op *op)
     struct txn *txn = op->txn;
     if (write_gave_up(write) || disk_locking_ends_step(write))
         return;
-    if (txn->record.batch && write->reads && write_check_reads(write)) {
+    if (write->only_plans) {
+        op_fail(op, CHXA_E_CANCELLED, "the write was only to be planned");
+    } else if (txn->record.batch && write->reads && write_check_reads(write)) {
         op_end(op, op->error.code);
     } else if (txn->record.has_writes) {
         op_goto(op, after_announce(write));

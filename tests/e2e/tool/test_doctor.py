@@ -3,6 +3,7 @@
 import contextlib
 import http.client
 import http.server
+import itertools
 import json
 import re
 import subprocess
@@ -75,6 +76,47 @@ def test_the_verdict_is_that_of_a_write(engine, node, client, xid):
         else:
             assert (check["code"], check["message"]) == (answer.code, answer.error["message"])
     client.rollback(xid).ok()
+
+
+def make_chain(engine, names):
+    for source, target in itertools.pairwise(names):
+        view, select = engine.table(f"into {target}"), f"SELECT k, s FROM {engine.table(source)}"
+        engine.query(f"CREATE MATERIALIZED VIEW {view} TO {engine.table(target)} AS {select}")
+
+
+@pytest.mark.sample(2)
+@pytest.mark.parametrize("step", [1, -1], ids=["head first", "tail first"])
+def test_a_view_is_tried_once(engine, node, step, only_26):
+    def statements():
+        before = sum(Client(node.url).metrics("clickhouse_statements_total"))
+        checks = examine(node, engine.database)["tables"]
+        return sum(Client(node.url).metrics("clickhouse_statements_total")) - before, checks
+
+    names = [f"t{number:02}" for number in range(12)][::step]
+    for name in names:
+        engine.make(name, COLUMNS, PLAIN)
+    alone, _ = statements()
+    make_chain(engine, names)
+    chained, checks = statements()
+    assert chained < 3.5 * alone
+    head, *middle, _ = checks[::step]
+    assert head["message"].startswith("writable, with 11 materialized views") and "copies" in head
+    assert all(check["message"].endswith(f"for its views, see {head['name']}") for check in middle)
+    assert_nothing_left(engine, node)
+
+
+def test_a_broken_view_fails_only_the_tables_before_it(engine, node, only_26):
+    for name in "abcde":
+        engine.make(name, COLUMNS, PLAIN)
+    make_chain(engine, "ab")
+    make_chain(engine, "cde")
+    prices = engine.make("prices", COLUMNS, PLAIN)
+    select = f"SELECT k, p.s AS s FROM {engine.table('b')} AS b JOIN {prices} AS p USING k"
+    engine.query(f"CREATE MATERIALIZED VIEW {engine.table('broken')} TO {engine.table('c')} AS {select}")
+    engine.query(f"DROP TABLE {prices} SETTINGS check_table_dependencies = 0")
+    checks = examine(node, engine.database, exit=7)["tables"]
+    assert [check["status"] == "failed" for check in checks] == [True, True, False, False, False]
+    assert all("broken" in check["message"] for check in checks[:2])
 
 
 @pytest.mark.slow
