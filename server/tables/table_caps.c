@@ -97,6 +97,8 @@ static const struct ch_param create_settings[] = {
     {"joined_subquery_requires_alias", "0"},
     /* An INSERT ignores the columns of a SELECT that the view's target lacks. */
     {"allow_materialized_view_with_bad_select", "1"},
+    /* The original may have been created with a higher limit. */
+    {"max_query_size", "4194304"},
 };
 
 /* These override the server's profiles, so that all rows are stored when a staged INSERT returns.

@@ -252,7 +252,8 @@ bool proxy_decide(struct proxy *proxy, bool whole)
     if (proxy->text.len < STATEMENT_BYTES_MAX)
         return false;
     error_set(&error, CHXA_E_INVALID_QUERY,
-              "the first MiB of the body does not contain the whole head of the statement");
+              "a statement in a transaction may have 1 MiB, apart from its rows: put long lists "
+              "into a temporary table");
     proxy_stop_sniffing(proxy, &error);
     return true;
 }
