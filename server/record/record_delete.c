@@ -97,8 +97,10 @@ int delete_refuse_size(const struct chxa_target *table, struct error *error)
     return error_set(
         error, CHXA_E_INVALID_QUERY,
         "the DELETEs for %s.%s exceed %zu KiB with the results of their subqueries, "
-        "which is about 32000 keys of 8 bytes, or 16000 UUIDs. Delete by a range such as the day, "
-        "or use a ReplacingMergeTree or an overwrite: see load-again.md",
+        "which is about 32000 keys of 8 bytes, or 16000 UUIDs. Delete by a range such as the day. "
+        "Or run the job in slices, each in its own transaction: for 100000 UUIDs, add "
+        "ifNull(cityHash64(toString(KEY)), 0) %% 8 = 0 to the WHERE of the DELETE, of its subquery "
+        "and of the INSERT, and repeat that with = 1 to 7. See load-again.md",
         table->database, table->table, DELETE_BYTES_MAX / 1024);
 }
 

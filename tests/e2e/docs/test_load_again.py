@@ -2,6 +2,7 @@
 """Runs the recipes of load-again.md, each with a failure in mid-load. That for dbt is in recipes/."""
 
 import datetime
+import re
 import subprocess
 
 import pytest
@@ -43,6 +44,23 @@ def test_a_backfill(engine, ida, node, cents):
     assert (run_sql(node, ida, script), cents()) == ([True, True, False, False], [*OLD, 5])
     supply(engine, 10, 11)
     assert (run_sql(node, ida, script), cents()) == ([True] * 4, [2, 5, 10, 11])
+
+
+@pytest.mark.slow
+def test_many_keys(engine, ida, node, cents):
+    kind = f"ReplicatedMergeTree('/again/{engine.database}/users', 'r1') ORDER BY id"
+    users, fresh = engine.make("users", "id UUID, run Int8", f"ENGINE = {kind}"), engine.table("fresh")
+    engine.query(f"INSERT INTO {users} SELECT generateUUIDv4(), 0 FROM numbers(101000)")
+    engine.query(f"CREATE TABLE {fresh} ENGINE = Log AS SELECT id, 1 AS run FROM {users} LIMIT 100000")
+    session, script = Session(node, user=ida.name, database=engine.database), example(engine, "Many keys")
+    refusal = session.begin().send("DELETE FROM users WHERE id IN (SELECT id FROM fresh)")
+    advised = re.search(r"add (.*) to the WHERE", refusal.body.decode())[1].replace("KEY", "id")
+    assert refusal.status == 400 and script.count(advised) == 3
+    session.run("ROLLBACK")
+    for number in range(8):
+        session.run(*script.replace("= 0", f"= {number}").split(";")[:-1])
+    counts = f"SELECT count(), uniqExact(id), sum(run) FROM {users}"
+    assert engine.rows(counts) == [["101000", "101000", "100000"]]
 
 
 def test_shards(start_shards):
