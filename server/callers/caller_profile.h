@@ -29,6 +29,8 @@ struct caller_profile {
     struct ch_params differences;
     /* What that INSERT then has, as far as a profile has set it. Includes the differences. */
     struct ch_params settings;
+    /* What the profile of the node's account has set, whether the INSERT keeps it or not. */
+    struct ch_params of_account;
     /* The caller's settings about deduplication, which a staged INSERT does not get. */
     struct ch_params deduplication;
     /* Likewise TABLE_DROP_LIMIT and TABLE_TRUNCATE_LIMIT, if the caller's are set. */

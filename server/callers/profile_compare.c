@@ -151,6 +151,8 @@ static int compare_rows(const struct row *caller, const struct row *node, const 
     if (strcmp(caller->name, "readonly") == 0 && strcmp(caller->value, "0") != 0)
         return error_set(error, CHXA_E_ACCESS_DENIED,
                          "user %s may not insert with this profile: it sets readonly", user);
+    if (node && *node->changed == '1')
+        add(&profile->of_account, node);
     if (strstr(caller->name, "deduplicate") || strcmp(caller->name, "async_insert") == 0 ||
         strcmp(caller->name, "wait_for_async_insert") == 0)
         add(&profile->deduplication, caller);
@@ -212,6 +214,7 @@ void profile_clear(struct caller_profile *profile)
 {
     ch_params_clear(&profile->differences);
     ch_params_clear(&profile->settings);
+    ch_params_clear(&profile->of_account);
     ch_params_clear(&profile->deduplication);
     ch_params_clear(&profile->drop_limits);
     *profile = (struct caller_profile){0};

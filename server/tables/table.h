@@ -47,6 +47,7 @@ struct ch_caps {
     bool has_dependencies;        /* system.tables.loading_dependencies_database */
     bool limits_size;             /* the server's configuration sets a limit of table_size.h */
     bool asks_grants;       /* the account may not insert everywhere, and CHECK GRANT tells where */
+    bool may_read_input;    /* the account has the grant for input(), on 25.8 or later */
     bool sees_all_tables;   /* the last answer to account_grants_ask was a yes */
     uint64_t sight_ms;      /* when account_grants_ask found that out; monotonic */
     bool hides_policies;    /* without GRANT_POLICIES, system.row_policies is silently empty */

@@ -446,12 +446,25 @@ static void try_settings(void *arg, int code, struct error *error)
                        try_settings, probe);
 }
 
+static void input_answered(void *arg, const struct ch_answer *answer)
+{
+    struct caps_probe *probe = arg;
+    probe->caps.may_read_input = answer->code == 0;
+    if (answer->code == CHXA_E_CLICKHOUSE_REJECTED)
+        error_clear(answer->error);
+    try_settings(probe, answer->error->code, answer->error);
+}
+
 /* The node starts without the grant too, because it must end its transactions. */
 static void sight_known(void *arg, int code, struct error *error)
 {
+    struct caps_probe *probe = arg;
     if (code != CHXA_E_CANCELLED)
         error_clear(error);
-    try_settings(arg, error->code, error);
+    if (error->code == 0 && ch_version_compare(probe->caps.version, "25.8") >= 0)
+        ch_run(probe->client, NULL, input_answered, probe, "DESCRIBE input('a String')");
+    else
+        try_settings(probe, error->code, error);
 }
 
 /* An older server does not know the statement. */

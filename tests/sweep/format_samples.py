@@ -2,6 +2,7 @@
 """A body in each input format of system.formats. ClickHouse writes it, if it can write that format."""
 import dataclasses
 
+import large_bodies
 import servers
 
 COLUMNS = "k UInt32, s String, n Nullable(Int64), x Float64, t DateTime, a Array(UInt8)"
@@ -64,6 +65,12 @@ def of_format(server, name):
         sample = dataclasses.replace(sample, settings=TEMPLATE)
     select = f"{sample.select} FORMAT {sample.like or name}"
     return dataclasses.replace(sample, body=sample.body or server.query(select, settings=sample.settings, raw=True))
+
+
+def large(server, name):
+    """A sample with a large body and a LowCardinality column."""
+    body = server.query(f"SELECT *, {large_bodies.VALUES} FROM ({SELECT}) FORMAT {name}", raw=True)
+    return Sample(f"{COLUMNS}, {large_bodies.COLUMNS}", body)
 
 
 def formats(server):

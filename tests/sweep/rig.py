@@ -31,6 +31,7 @@ class Outcome:
     rows: list = dataclasses.field(default_factory=list)  # of all servers and tables
     refusal: str = ""
     fault: str = ""  # something that may never happen
+    has_plain_strings: bool = False  # see large_bodies.py
 
 
 class Refused(Exception):
@@ -88,7 +89,7 @@ class Rig:
     def define(self, profiles, of_accounts):
         """Makes a user for each profile, with its name. Only a whole server reads its users again."""
         self.close()
-        grants = servers.documented_grants() if of_accounts else CALLER_GRANTS
+        grants = servers.documented_grants() + self.server.more_grants if of_accounts else CALLER_GRANTS
         for server in self.servers:
             server.profiles = "".join(profile_xml(name, settings) for name, settings in profiles.items())
             server.users = user_xml(CALLER, "default", CALLER_GRANTS)
@@ -114,6 +115,7 @@ class Rig:
             self.stop_nodes()
         self.account = account
         options = {"clickhouse_user": account, "clickhouse_password_file": self.home / "password"}
+        options["metrics_open"] = "true"
         new = [
             servers.Chxad(self.shards.home / f"n{place}", f"n{place}", self.shards.store, self.servers[place], options)
             for place in range(len(self.nodes), count)
@@ -188,13 +190,13 @@ class Rig:
         return rows
 
     def outcome(self, route, send):
-        """send() writes the rows, or raises Refused."""
+        """send() writes the rows, or raises Refused. It returns true if they were parsed as plain strings."""
         renew_time_limit()
         outcome = Outcome()
         try:
             try:
                 self.make(route)
-                send()
+                outcome.has_plain_strings = bool(send())
             except Refused as refused:
                 outcome.refusal = str(refused)
             outcome.rows = self.take_rows(route) if repr(route.tables) in self.made else []
@@ -223,9 +225,15 @@ class Rig:
         def send():
             client = self.start_nodes(route.n_nodes, account)
             client.headers = {"X-ClickHouse-User": caller, "X-ClickHouse-Key": PASSWORD}
+            before = self.count_plain_strings(route)
             self.load(client, route)
+            return self.count_plain_strings(route) > before
 
         return self.outcome(route, send)
+
+    def count_plain_strings(self, route):
+        client = Client(self.nodes[0].url, SECONDS)
+        return sum(client.metrics("plain_string_writes_total")) if route.name.startswith("large") else 0
 
     def load(self, client, route):
         xid = f"sweep:{next(_numbers)}"
@@ -264,7 +272,8 @@ def rig(lab, home, request):
     name = "sweep-states" if has_states else "sweep"
     if name not in lab.running:
         users = user_xml(CALLER, "default", CALLER_GRANTS)
-        lab.running[name] = ClickHouses(lab.folder / name, lab.zookeeper, "26.12", users=users)
+        grants = versions.input_grants(versions.CHOSEN)
+        lab.running[name] = ClickHouses(lab.folder / name, lab.zookeeper, "26.12", users=users, more_grants=grants)
     rig = Rig(lab.running[name].start(), lab.zookeeper, home)
     yield rig
     rig.close()

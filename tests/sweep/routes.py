@@ -5,6 +5,7 @@ In a statement, @ stands before a table's name, and # before the names that a Di
 """
 import dataclasses
 
+import large_bodies
 import state_samples
 
 PLAIN = "MergeTree ORDER BY k"
@@ -121,6 +122,19 @@ def views():
     return Route("views", tables, writes, reads, filling="INSERT INTO @lookup VALUES (0, 'zero'), (1, 'one')")
 
 
+def large():
+    """Rows in three formats, each in a large body."""
+    columns = f"{COLUMNS}, pad String"
+    pad = b"p" * large_bodies.PAD_BYTES
+    bodies = {
+        "CSV": CSV.replace(b"\n", b",%s\n" % pad),
+        "TSV": CSV.replace(b"\n", b",%s\n" % pad).replace(b",", b"\t").replace(b'"', b""),
+        "JSONEachRow": JSON.replace(b"}\n", b',"pad":"%s"}\n' % pad),
+    }
+    writes = [(f"INSERT INTO @t {NAMES[:-1]}, pad) FORMAT {name}", body) for name, body in bodies.items()]
+    return dataclasses.replace(view(columns, writes, "* EXCEPT pad, m, cityHash64(pad)"), name="large")
+
+
 def for_profiles():
     partitioned = "PARTITION BY k % 2 ORDER BY k"
     halves = [(f"INSERT INTO @t {NAMES} FORMAT CSV", half) for half in (CSV, CSV.replace(b"v", b"w"))]
@@ -128,6 +142,7 @@ def for_profiles():
         plain(COLUMNS, halves, SHOWN, name="batch", batch=True),
         replicas(COLUMNS, [("INSERT INTO @t FORMAT JSONEachRow", JSON)], SHOWN, partitioned, 1),
         views(),
+        large(),
         shards(f"{RICH}, {STATE}", RICH_WRITES, RICH_SHOWN, key="intHash32(k)", only_local=OF_SHARD),
         convert(RICH, RICH_WRITES, RICH_SHOWN),
     ]

@@ -6,6 +6,7 @@ import re
 
 import format_samples
 import known
+import large_bodies
 import routes
 import servers
 import setting_samples
@@ -87,14 +88,15 @@ def format_of(group):
     return "JSONEachRow" if any(case.entry == "Object" for case in group) else "RowBinary"
 
 
-def body_of(rig, group, rows_of):
+def body_of(rig, group, rows_of, selected="*", format_=None):
     """Passes the values through a table. Raises Refused or ClickHouseError."""
     source = routes.plain(definition(group), [])
     rig.make(source)
     try:
         for select in rows_of(group):
             rig.server.query(f"INSERT INTO {rig.fill(source, '@t')} {select}", settings=rig.permissive)
-        return rig.run(source, f"SELECT * FROM @t ORDER BY k FORMAT {format_of(group)}", raw=True)[0]
+        format_ = format_ or format_of(group)
+        return rig.run(source, f"SELECT {selected} FROM @t ORDER BY k FORMAT {format_}", raw=True)[0]
     finally:
         rig.drop(source)
 
@@ -137,6 +139,21 @@ def sweep_columns(rig, tally, cases, rows_of):
             tally.narrow(stored, names, attempt)
 
 
+def sweep_large_bodies(rig, tally, cases):
+    def attempt(group, name):
+        format_ = name.split()[1]
+        body = body_of(rig, group, rows_of_types, f"*, {large_bodies.VALUES}", format_)
+        shown = f"k, {large_bodies.SHOWN}, " + each_column(group, lambda name, column: column.shown.format(name))
+        writes = [(f"INSERT INTO @t FORMAT {format_}", body)]
+        route = routes.plain(f"{definition(group)}, {large_bodies.COLUMNS}", writes, shown, name=name)
+        direct, ours = both_ways(rig, route, len(group) == 1)
+        return direct, large_bodies.expect(ours)
+
+    for group in cut([case for case in cases if large_bodies.takes_type(case.input.type)], GROUP):
+        if stored := tuple(storable(lambda part: body_of(rig, part, rows_of_types), group, lambda *_: None)):
+            tally.narrow(stored, [f"large {name}" for name in ("RowBinary", "TSV", "CSV", "JSONEachRow")], attempt)
+
+
 def sweep_types(rig, tally, choice):
     def case_of(sample, name):
         values = tuple(sample.cast(place) for place in range(type_samples.N_VALUES))
@@ -156,6 +173,7 @@ def sweep_types(rig, tally, choice):
                 name = f"Dynamic with {inner.type}" if outer.type == "Dynamic" else outer.type
                 cases.append(case_of(outer, name))
     sweep_columns(rig, tally, cases, rows_of_types)
+    sweep_large_bodies(rig, tally, cases)
 
 
 def sweep_states(rig, tally, choice):
@@ -197,14 +215,16 @@ def sweep_states(rig, tally, choice):
 
 def sweep_formats(rig, tally, choice):
     def attempt(group, name):
-        sample = group[0].input
-        writes, engine = [(f"INSERT INTO @t FORMAT {group[0].entry}", sample.body)], "MergeTree ORDER BY tuple()"
+        entry, is_large = group[0].entry, name.startswith("large")
+        sample = format_samples.large(rig.server, entry) if is_large else group[0].input
+        writes, engine = [(f"INSERT INTO @t FORMAT {entry}", sample.body)], "MergeTree ORDER BY tuple()"
         more = {"engine": engine, "settings": sample.settings}
-        if name == "shards":
+        if name.endswith("shards"):
             route = routes.shards(sample.columns, writes, key="k" if "k UInt32" in sample.columns else "1", **more)
         else:
             route = routes.plain(sample.columns, writes * 2, batch=name == "batch", **more)
-        return rig.direct(route), rig.transaction(route)
+        route.name = name
+        return rig.direct(route), large_bodies.expect(rig.transaction(route), is_large)
 
     for name in format_samples.formats(rig.server):
         if not choice.runs(tally, name):
@@ -216,17 +236,21 @@ def sweep_formats(rig, tally, choice):
         else:
             if re.fullmatch(known.NEEDS_NEW_SERVER, name):
                 rig.restart()
-            tally.narrow((case,), ["plain", "batch", "shards"], attempt)
+            large = ["large", "large to shards"] if name in large_bodies.FORMATS else []
+            tally.narrow((case,), ["plain", "batch", "shards", *large], attempt)
 
 
 # ---- settings: many in one profile, or in one table ----
 
 
 def setting_groups(rig, tally, choice, table):
-    """Settings that are likely to be refused keep to themselves, because a group with one of them is split."""
+    """Settings that are likely to be refused keep to themselves, because a group with one of them is split.
+
+    So do those that allow plain strings, because any other setting would turn that way off.
+    """
     catalogue = setting_samples.catalogue(rig.server, table)
     limits, breaks = setting_samples.silent_limits(catalogue) if table == "settings" else ([], {})
-    alone, limiting, breaking, others = [], [], [], []
+    alone, limiting, breaking, plain, others = [], [], [], [], []
     for setting in catalogue:
         name = setting.name
         is_ours = choice.runs(tally, name)
@@ -235,11 +259,12 @@ def setting_groups(rig, tally, choice, table):
         values = setting_samples.other_values(rig.server, table, setting)
         if is_ours and not values:
             tally.add(name, "", NO_INPUT, f"add a {setting.type} to setting_samples.py")
-        pile = alone if known.stands_alone(tally.kind, name) else limiting if name in limits else others
+        usual = plain if table == "settings" and large_bodies.takes_setting(name) else others
+        pile = alone if known.stands_alone(tally.kind, name) else limiting if name in limits else usual
         pile += [Case(name, f"{name} = {value}", {name: value}) for value in values[: choice.n_values]]
         if name in limits:
             breaking.append(Case(name, f"{name} = 1, and break", {name: "1", **breaks}))
-    planned = groups(others) + groups(limiting) + groups(breaking)
+    planned = groups(others) + groups(limiting) + groups(breaking) + groups(plain)
     return planned[choice.piece :: choice.n_pieces] + [(case,) for case in alone if choice.has(case.entry)]
 
 
@@ -258,12 +283,13 @@ def sweep_profiles(rig, tally, choice):
 
     def attempt(group, name):
         route = by_name[name]
+        is_plain = name == "large" and all(large_bodies.takes_setting(case.entry) for case in group)
         if of_accounts:
-            return usual(name), rig.transaction(route, account=users[group])
+            return usual(name), large_bodies.expect(rig.transaction(route, account=users[group]), is_plain)
         direct = rig.direct(route, users[group])
         if direct.refusal and len(group) > 1:
             return direct, Outcome()
-        ours = rig.transaction(route, users[group])
+        ours = large_bodies.expect(rig.transaction(route, users[group]), is_plain)
         if len(group) == 1 and known.has_no_effect(group[0].entry) and not ours.refusal:
             return usual(name), ours
         return direct, ours

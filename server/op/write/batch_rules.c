@@ -149,15 +149,21 @@ static char *check_blocks(const struct view_graph *graph)
     return NULL;
 }
 
+bool batch_rules_ignore_blocks(const struct view_graph *graph)
+{
+    char *obstacle = check_blocks(graph);
+    bool ignores = obstacle == NULL;
+    free(obstacle);
+    return ignores;
+}
+
 bool batch_rules_share_joins(const struct write_insert *share, json_t *clock_defaults)
 {
-    char *obstacle = check_blocks(share->graph);
-    bool joins = obstacle == NULL && clock_defaults != NULL;
+    bool joins = clock_defaults != NULL && batch_rules_ignore_blocks(share->graph);
     const char *name;
     json_t *unused;
     json_object_foreach (clock_defaults, name, unused)
         joins = joins && write_settings_sends(share, name);
-    free(obstacle);
     return joins;
 }
 

@@ -460,6 +460,7 @@ static void write_release(struct op *op)
     hash_free(write->hash);
     hash_free(write->as_sent);
     hash_free(write->token.hash);
+    free(write->input.columns);
     free(write->drops);
     free(write->partition);
     error_clear(&write->abort);

@@ -12,6 +12,7 @@
 #include "base/mem.h"
 #include "ch/ch_ask.h"
 #include "ch/ch_codes.h"
+#include "ch/ch_version.h"
 #include "op/txn/answered_writes.h"
 #include "op/txn/write_limits.h"
 #include "op/write/delete/write_delete.h"
@@ -61,8 +62,9 @@ bool write_keep(struct coord_write *write, const void *data, size_t len)
     const struct coord *coord = write->op.coord;
     /* Buffered bodies must leave enough memory for their INSERT to start. */
     size_t left = coord->memory ? coord->memory->bytes_max / 2 : 0;
-    bool fits = write->kept.len + len <= coord->config->batch_body_bytes_max &&
-                budget_take_leaving(coord->memory, len, left);
+    uint64_t most = write->input.state == INPUT_COLLECTS ? SMALL_BODY_BYTES
+                                                         : coord->config->batch_body_bytes_max;
+    bool fits = write->kept.len + len <= most && budget_take_leaving(coord->memory, len, left);
     if (!fits) /* the data is already here, and will be uploaded soon */
         budget_take_anyway(coord->memory, len);
     write->kept_held += len;
@@ -396,9 +398,6 @@ static void inserted(void *arg, const struct ch_answer *answer)
     }
 }
 
-/* ClickHouse gains nothing by splitting such a body among threads. */
-#define SMALL_BODY_BYTES (1u << 20)
-
 /* One thread rejects a Time or Time64 that spans two of its buffers. Several get whole rows. */
 static bool needs_one_thread(const struct coord_write *write)
 {
@@ -413,7 +412,10 @@ static bool needs_one_thread(const struct coord_write *write)
 static bool needs_order(const struct coord_write *write)
 {
     bool selects = write->caller && insert_of(write).head->source == INSERT_SELECT;
-    return write->batches || (!selects && batch_rules_need_order(write->graph));
+    /* Before 26.8, rows in a body got one thread, but those of input() may get more. */
+    bool had_one =
+        write->input.columns && ch_version_compare(write->op.coord->caps.version, "26.8") < 0;
+    return write->batches || had_one || (!selects && batch_rules_need_order(write->graph));
 }
 
 /* False for a setting of the write that the node replaces, or applies by itself. */
@@ -436,12 +438,17 @@ void write_insert(struct op *op)
             op_next(op);
         return;
     }
+    if (!write_input_decide(write))
+        return;
     const struct write_insert insert = insert_of(write);
     struct buf sql = {0};
     write->values = write_values_new(&insert, write->caller);
-    insert_head_rewrite(insert.query,
-                        write->values ? insert.head->data_begin : strlen(insert.query), insert.head,
-                        write->scratch->database, write->scratch->name, &sql);
+    if (write->input.columns)
+        write_input_rewrite(write, &sql);
+    else
+        insert_head_rewrite(insert.query,
+                            write->values ? insert.head->data_begin : strlen(insert.query),
+                            insert.head, write->scratch->database, write->scratch->name, &sql);
     if (write->values && write_values_begin(write->values, &sql, &op->error)) {
         buf_clear(&sql);
         op_end(op, op->error.code);

@@ -36,6 +36,15 @@ struct write_spread {
     struct buf arriving;    /* a share's condition, as far as it has come */
 };
 
+/* ClickHouse gains nothing by splitting such a body among threads, and little by input(). */
+#define SMALL_BODY_BYTES (1u << 20)
+
+/* See write_input.c. */
+struct write_input {
+    enum { INPUT_UNSEEN, INPUT_COLLECTS, INPUT_DECIDED } state;
+    char *columns; /* for input(); NULL: the INSERT keeps its statement */
+};
+
 struct coord_write {
     struct op op;
     TAILQ_ENTRY(coord_write) link; /* in txn->write->writes while it counts as in flight */
@@ -72,6 +81,7 @@ struct coord_write {
     char
         *partition; /* the id for its IN PARTITION, which "freeze" adds to the condition; or NULL */
     struct write_spread spread;
+    struct write_input input;
     json_t *unsaved; /* at "record": the notes that it saves (job/noted_reads.h); or NULL */
     json_t *names;   /* see job/write_names.c; or NULL */
     struct insert_head head;
@@ -333,6 +343,13 @@ bool write_preview_failure_ends_step(struct coord_write *write, int code, struct
  * have changed. Sets op.error. */
 int write_previews_check_again(struct coord_write *write);
 void write_previews_free(struct write_previews *previews);
+
+/* ---- write_input.c ---- */
+
+/* Settles input.columns, by the start of the body. False: the step runs again when that is done. */
+bool write_input_decide(struct coord_write *write);
+/* Appends the scratch table's INSERT, for a write that has input.columns. */
+void write_input_rewrite(const struct coord_write *write, struct buf *sql);
 
 /* ---- write_body.c ---- */
 
