@@ -174,12 +174,7 @@ public final class Batch<R> {
         tags.clear();
     }
 
-    byte[] array() {
-        return bytes;
-    }
-
-    /** Where a row begins in the {@link #array}. */
-    int start(int row) {
+    private int start(int row) {
         return row == 0 ? 0 : ends[row - 1];
     }
 
@@ -190,11 +185,11 @@ public final class Batch<R> {
 
     /** The same rows as a block, which is valid until the next call; null if they must travel as they are. */
     Block block(int from, int to) {
-        if (to - from < Block.ROWS_MIN || !insertAt(from).takesBlocks()) {
+        if (to - from < Block.ROWS_MIN || to > jsonFrom || !insert.takesBlocks()) {
             return null;
         }
         block = block == null ? new Block(insert.table(), insert.columns(), insert.isWithDefaults()) : block;
-        return block.take(this, from, to) ? block : null;
+        return block.take(bytes, row -> start(from + row), to - from) ? block : null;
     }
 
     Refusal<R> refusal(int row, ChxaException error) {

@@ -5,30 +5,37 @@ import static chxa.client.BinaryValues.require;
 
 import java.io.IOException;
 import java.io.OutputStream;
+import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.List;
+import java.util.Map;
+import java.util.function.IntUnaryOperator;
 import java.util.stream.Collectors;
+import java.util.stream.Stream;
 
 /**
  * Rows of RowBinary as one block of the format Native, which ClickHouse reads without parsing each value.
  *
- * <p>The block never exists in memory. {@link #take} reads the rows once, to check them and to find the block's length.
- * {@link #writeTo} then walks them for each stream of each column, and copies the values straight to the output. It is
- * one block because ClickHouse also makes one of the rows: views, defaults and the order of rows can depend on that.
+ * <p>It is one block because ClickHouse also makes one of the rows: views, defaults and the order of rows can depend on
+ * that. But it is never whole in memory. {@code take} reads the rows once, to check them and to find the length of each
+ * {@link BlockValues stream}. {@link #writeTo} then walks them a few times, each time for the next few streams.
  *
  * <p>The same rows always give the same bytes. Use by one thread, and for one range of rows at a time.
  */
-final class Block implements Request.Body {
+public final class Block implements Request.Body {
+    /** For its INSERT. Otherwise ClickHouse would cast a column whose type has changed. */
+    public static final Map<String, String> SETTINGS = Map.of("input_format_native_allow_types_conversion", "0");
     /** With fewer, a block saves nothing. */
-    static final int ROWS_MIN = 64;
-    /** Each stream costs a walk over its whole column. With more, ClickHouse parses the rows faster. */
-    private static final int STREAMS_MAX = 16;
+    public static final int ROWS_MIN = 64;
+    /** The streams of one walk may take a quarter of the batch's memory. */
+    private static final int WAITING_SHARE = 4;
 
     private final Column[] all;
     private final boolean hasDefaults;
     private final BlockCursor cursor = new BlockCursor();
-    private List<Column> sent;
-    private Batch<?> batch;
-    private int from;
+    private final List<Piece> pieces = new ArrayList<>();
+    private byte[] waiting = new byte[0]; // the streams of a walk, but for its first
+    private IntUnaryOperator starts; // of each row, and behind the last one
     private int rows;
     private byte[] head;
     private long length;
@@ -51,14 +58,14 @@ final class Block implements Request.Body {
         private final boolean hasExpression;
         private final BlockValues values;
         private final List<BlockValues> streams;
+        private final BlockValues flags = BlockValues.of("Bool"); // before each value of RowBinaryWithDefaults
         private int asking; // rows that ask for the default
         private Defaults defaults;
-        private byte[] head;
 
-        Column(String name, TableSchema table) {
+        Column(String name, String type, boolean hasExpression) {
             this.name = name;
-            type = table.columns().get(name).toString();
-            hasExpression = table.expressions().containsKey(name);
+            this.type = type;
+            this.hasExpression = hasExpression;
             values = BlockValues.of(type);
             streams = values.streams();
         }
@@ -66,43 +73,107 @@ final class Block implements Request.Body {
         void choose(int rows) {
             defaults = asking == 0 ? Defaults.NONE : asking == rows ? Defaults.LEFT_OUT
                 : values.nullableType() != null ? Defaults.NULLS : Defaults.ZEROS;
-            require(defaults == Defaults.LEFT_OUT
-                || streams.size() <= STREAMS_MAX && streams.stream().allMatch(BlockValues::isKnown));
+            require(defaults == Defaults.LEFT_OUT || streams.stream().allMatch(BlockValues::isKnown));
             require(defaults != Defaults.ZEROS || !hasExpression);
         }
 
-        boolean hasNullMap() {
-            return defaults == Defaults.NULLS && values.dictionary == null;
+        void measure(BlockCursor in, boolean hasDefaults) {
+            if (hasDefaults && in.flag()) {
+                asking++;
+                values.measureZero();
+            } else {
+                values.measure(in);
+            }
         }
 
-        /** Makes its head, and returns the length of the whole column. */
-        long finish(int rows, RowBinary scratch) {
+        void copy(BlockCursor in, boolean hasDefaults) throws IOException {
+            if (hasDefaults) {
+                flags.copy(in);
+            }
+            if (hasDefaults && in.bytes[in.at - 1] == 1) {
+                values.copyZero();
+            } else {
+                values.copy(in);
+            }
+        }
+
+        /** Its streams in the block. A dictionary has a NULL of its own. */
+        List<BlockValues> sentStreams(int rows) {
+            List<BlockValues> sent = new ArrayList<>(streams);
+            if (defaults == Defaults.NULLS && values.dictionary == null) {
+                flags.measureFixed(rows);
+                sent.add(0, flags);
+            }
+            return sent;
+        }
+
+        byte[] head(RowBinary scratch) {
             scratch.string(name).string(defaults == Defaults.NULLS ? values.nullableType() : type);
             streams.stream().filter(stream -> stream.dictionary != null)
                 .forEach(stream -> scratch.int64(BlockDictionary.VERSION));
-            head = Insert.bytesOf(scratch);
-            return head.length + (hasNullMap() ? rows : 0) + streams.stream().mapToLong(BlockValues::length).sum();
+            return Insert.bytesOf(scratch);
+        }
+    }
+
+    /** A stream, and the bytes that stand before it. */
+    private static final class Piece {
+        private final int column;
+        private final byte[] head;
+        private final BlockValues stream;
+
+        Piece(int column, byte[] head, BlockValues stream) {
+            this.column = column;
+            this.head = head;
+            this.stream = stream;
+        }
+
+        void writeHead(BlockOutput out) throws IOException {
+            out.put(head, 0, head.length);
         }
     }
 
     /** @param hasDefaults whether the rows are RowBinaryWithDefaults */
     Block(TableSchema table, List<String> names, boolean hasDefaults) {
-        all = names.stream().map(name -> new Column(name, table)).toArray(Column[]::new);
+        this(names.stream().map(name -> new Column(name, table.columns().get(name).toString(),
+            table.expressions().containsKey(name))), hasDefaults);
+    }
+
+    private Block(Stream<Column> columns, boolean hasDefaults) {
+        all = columns.toArray(Column[]::new);
         this.hasDefaults = hasDefaults;
     }
 
-    /** Stands for the rows from one index to before the other. False: a block may not store what they would. */
-    boolean take(Batch<?> source, int first, int end) {
-        batch = source;
-        from = first;
-        rows = end - first;
-        cursor.bytes = batch.array();
+    /**
+     * For a caller who has encoded the rows, sends the block, and checks the table's types before and afterwards. Null
+     * if a block may not store the same, or if a row asks for a default.
+     *
+     * @param types by the columns' names, in the order of a row
+     * @param starts for a row's number, where it begins; for their count, where the last one ends
+     */
+    public static Block of(Map<String, String> types, boolean hasDefaults, byte[] bytes, IntUnaryOperator starts,
+        int rows) {
+        try {
+            Block block =
+                new Block(types.keySet().stream().map(name -> new Column(name, types.get(name), true)), hasDefaults);
+            return block.take(bytes, starts, rows) && Arrays.stream(block.all).allMatch(column -> column.asking == 0)
+                ? block : null;
+        } catch (IllegalArgumentException e) {
+            return null; // a type that we cannot read
+        }
+    }
+
+    /** Stands for these rows from now on. False: a block may not store what they would. */
+    boolean take(byte[] bytes, IntUnaryOperator startOfRow, int count) {
+        cursor.bytes = bytes;
+        starts = startOfRow;
+        rows = count;
         for (Column column : all) {
             column.asking = 0;
+            column.flags.clear();
             column.streams.forEach(BlockValues::clear);
         }
         try {
-            for (int row = first; row < end; row++) {
+            for (int row = 0; row < rows; row++) {
                 measure(row);
             }
             for (Column column : all) {
@@ -111,30 +182,41 @@ final class Block implements Request.Body {
         } catch (IllegalArgumentException e) {
             return false;
         }
-        sent = List.of(all).stream().filter(one -> one.defaults != Defaults.LEFT_OUT).collect(Collectors.toList());
-        RowBinary scratch = new RowBinary();
-        head = Insert.bytesOf(scratch.size(sent.size()).size(rows));
-        length = head.length + sent.stream().mapToLong(column -> column.finish(rows, scratch)).sum();
-        return !sent.isEmpty();
+        return layOut();
     }
 
     private void measure(int row) {
-        cursor.at = batch.start(row);
-        cursor.end = batch.start(row + 1);
+        cursor.at = starts.applyAsInt(row);
+        cursor.end = starts.applyAsInt(row + 1);
         for (Column column : all) {
-            if (hasDefaults && cursor.flag()) {
-                column.asking++;
-                column.values.measureZero();
-            } else {
-                column.values.measure(cursor);
-            }
+            column.measure(cursor, hasDefaults);
         }
         require(cursor.at == cursor.end);
     }
 
+    /** Finds the pieces and the length. False: no column is left. */
+    private boolean layOut() {
+        RowBinary scratch = new RowBinary();
+        int columns = 0;
+        pieces.clear();
+        for (int i = 0; i < all.length; i++) {
+            if (all[i].defaults != Defaults.LEFT_OUT) {
+                byte[] before = all[i].head(scratch);
+                for (BlockValues stream : all[i].sentStreams(rows)) {
+                    pieces.add(new Piece(i, before, stream));
+                    before = new byte[0];
+                }
+                columns++;
+            }
+        }
+        head = Insert.bytesOf(scratch.size(columns).size(rows));
+        length = head.length + pieces.stream().mapToLong(piece -> piece.head.length + piece.stream.length()).sum();
+        return columns > 0;
+    }
+
     /** The columns whose values are right only as long as they have no DEFAULT. */
     List<String> filled() {
-        return sent.stream().filter(column -> column.defaults == Defaults.ZEROS).map(column -> column.name)
+        return Arrays.stream(all).filter(column -> column.defaults == Defaults.ZEROS).map(column -> column.name)
             .collect(Collectors.toList());
     }
 
@@ -145,51 +227,60 @@ final class Block implements Request.Body {
 
     @Override
     public void writeTo(OutputStream to) throws IOException {
-        BlockOutput out = new BlockOutput(to, length);
-        int[] places = new int[rows]; // in each row, the value of the current column
-        for (int row = 0; row < rows; row++) {
-            places[row] = batch.start(from + row);
+        if (waiting.length < cursor.bytes.length / WAITING_SHARE) {
+            waiting = new byte[cursor.bytes.length / WAITING_SHARE];
         }
-        cursor.end = batch.start(from + rows);
+        int[] places = new int[rows]; // in each row, where the next walk begins
+        Arrays.setAll(places, starts);
+        cursor.end = starts.applyAsInt(rows);
+        BlockOutput out = new BlockOutput(to, length);
         out.put(head, 0, head.length);
-        for (Column column : all) {
-            if (column.defaults == Defaults.LEFT_OUT) {
-                walk(column.values, null, places, true, out);
-            } else {
-                write(column, places, out);
+        for (int first = 0, column = 0; first < pieces.size();) {
+            int end = direct(first, out);
+            int last = pieces.get(end - 1).column;
+            int next = end < pieces.size() ? pieces.get(end).column : last + 1;
+            walk(places, column, Math.max(last + 1, next), next);
+            for (int i = first; i < end; i++) {
+                if (i > first) {
+                    pieces.get(i).writeHead(out);
+                }
+                pieces.get(i).stream.endStream(cursor.bytes, out);
             }
+            first = end;
+            column = next;
         }
         if (out.flush() != length) {
             throw new IllegalStateException("the rows have changed while they were sent");
         }
     }
 
-    private void write(Column column, int[] places, BlockOutput out) throws IOException {
-        out.put(column.head, 0, column.head.length);
-        for (int row = 0; column.hasNullMap() && row < rows; row++) {
-            out.put(cursor.bytes, places[row], 1);
-        }
-        for (BlockValues stream : column.streams) {
-            boolean isLast = stream == column.streams.get(column.streams.size() - 1);
-            stream.beginStream(cursor.bytes, out);
-            if (stream.dictionary == null || isLast) {
-                walk(column.values, stream, places, isLast, out);
+    /** Directs this piece to the output, and as many more as fit to {@code waiting}. Returns the index behind them. */
+    private int direct(int first, BlockOutput out) throws IOException {
+        pieces.forEach(piece -> piece.stream.beginStream(null));
+        pieces.get(first).writeHead(out);
+        pieces.get(first).stream.beginStream(out);
+        int end = first + 1;
+        for (int used = 0; end < pieces.size(); end++) {
+            BlockValues stream = pieces.get(end).stream;
+            long room = stream.dictionary != null ? 0 : stream.length() + Long.BYTES; // see BlockOutput#number
+            if (room > waiting.length - used) {
+                break;
             }
+            stream.beginStream(new BlockOutput(waiting, used));
+            used += (int) room;
         }
+        return end;
     }
 
-    /** Writes one stream of a column. If it advances, the places are those of the next column afterwards. */
-    private void walk(BlockValues values, BlockValues stream, int[] places, boolean advances, BlockOutput out)
-        throws IOException {
+    /** Copies from the columns between two indexes. Afterwards, the places are those of the column {@code next}. */
+    private void walk(int[] places, int first, int end, int next) throws IOException {
         for (int row = 0; row < places.length; row++) {
             cursor.at = places[row];
-            if (hasDefaults && cursor.flag()) {
-                values.copyZero(stream, out);
-            } else {
-                values.copy(cursor, stream, out);
-            }
-            if (advances) {
-                places[row] = cursor.at;
+            for (int i = first; i < end; i++) {
+                all[i].copy(cursor, hasDefaults);
+                if (i + 1 == next) {
+                    places[row] = cursor.at;
+                }
             }
         }
     }

@@ -14,12 +14,26 @@ final class BlockOutput {
 
     private final OutputStream to;
     private final byte[] buffer;
+    private final int start;
     private int used;
     private long flushed;
 
     BlockOutput(OutputStream to, long expectedBytes) {
         this.to = to;
         buffer = new byte[(int) Math.min(expectedBytes + Long.BYTES, BUFFER_BYTES_MAX)];
+        start = 0;
+    }
+
+    /** Keeps its bytes in this array, which must have room for them, until {@link #moveTo}. */
+    BlockOutput(byte[] buffer, int start) {
+        to = null;
+        this.buffer = buffer;
+        this.start = start;
+        used = start;
+    }
+
+    void moveTo(BlockOutput other) throws IOException {
+        other.put(buffer, start, used - start);
     }
 
     void put(byte[] from, int at, int n) throws IOException {
@@ -39,7 +53,7 @@ final class BlockOutput {
         }
     }
 
-    /** Its lowest n bytes. */
+    /** Its lowest n bytes. It needs room for eight. */
     void number(long value, int n) throws IOException {
         if (used > buffer.length - Long.BYTES) {
             flush();

@@ -33,6 +33,7 @@ final class BlockValues {
     private final int width; // of each value in its stream; for a string, of the empty one
     private final BitSet valid; // null: any bytes are a value
     private long length; // of its stream
+    private BlockOutput out; // null: its stream is not being written
     private long elements; // of the arrays that were written
 
     private enum Kind { FIXED, STRING, NULLABLE, ARRAY, TUPLE, DICTIONARY, UNKNOWN }
@@ -106,6 +107,7 @@ final class BlockValues {
 
     void clear() {
         length = 0;
+        out = null;
         if (dictionary != null) {
             dictionary.clear();
         }
@@ -165,60 +167,69 @@ final class BlockValues {
         }
     }
 
+    void measureFixed(int values) {
+        length += (long) values * width;
+    }
+
     long length() {
         return dictionary == null ? length : dictionary.length();
     }
 
-    // ---- a walk for each stream ----
+    // ---- the walks that write ----
 
-    /** A dictionary has its whole stream already. */
-    void beginStream(byte[] rows, BlockOutput out) throws IOException {
+    /** @param to null: the next walk is for other streams */
+    void beginStream(BlockOutput to) {
+        out = dictionary == null ? to : null; // a dictionary has its whole stream already
         elements = 0;
+    }
+
+    void endStream(byte[] rows, BlockOutput to) throws IOException {
         if (dictionary != null) {
-            dictionary.write(rows, out);
+            dictionary.write(rows, to);
+        } else if (out != to) {
+            out.moveTo(to);
         }
     }
 
-    /** Steps over a value, and writes what belongs into the stream of this type or of one within it. */
-    void copy(BlockCursor in, BlockValues stream, BlockOutput out) throws IOException {
+    /** Steps over a value, and writes to those streams that have begun. */
+    void copy(BlockCursor in) throws IOException {
         if (!isScalar()) {
-            copyOuter(in, stream, out);
+            copyOuter(in);
             return;
         }
         int start = in.at;
         in.skip(kind == Kind.FIXED ? width : in.size());
-        if (stream == this) {
+        if (out != null) {
             out.put(in.bytes, start, in.at - start);
         }
     }
 
-    private void copyOuter(BlockCursor in, BlockValues stream, BlockOutput out) throws IOException {
+    private void copyOuter(BlockCursor in) throws IOException {
         if (kind == Kind.NULLABLE && in.flag()) {
-            copyZero(stream, out);
+            copyZero();
             return;
         }
         int n = kind == Kind.ARRAY ? in.size() : 1;
-        if (stream == this && dictionary == null) {
+        if (out != null) {
             elements += n;
             out.number(kind == Kind.ARRAY ? elements : 0, width);
         }
         for (; n > 0; n--) {
             for (BlockValues field : inner) {
-                field.copy(in, stream, out);
+                field.copy(in);
             }
         }
     }
 
     /** The same for a value that the row lacks. */
-    void copyZero(BlockValues stream, BlockOutput out) throws IOException {
-        if (stream == this && isScalar()) {
+    void copyZero() throws IOException {
+        if (out != null && isScalar()) {
             out.zeros(width);
-        } else if (stream == this && dictionary == null) {
+        } else if (out != null) {
             out.number(kind == Kind.ARRAY ? elements : 1, width);
-        } else if (kind != Kind.ARRAY) {
-            for (BlockValues field : inner) {
-                field.copyZero(stream, out);
-            }
+        }
+        for (int i = 0; kind != Kind.ARRAY && i < inner.length; i++) {
+            inner[i].copyZero();
         }
     }
 }

@@ -139,11 +139,11 @@ public final class Insert {
         takesBlocks = false;
     }
 
-    /** The INSERT of this block. Without the setting, ClickHouse would cast a column whose type has changed. */
+    /** The INSERT of this block. */
     Insert of(Block block) {
         filled.addAll(block.filled());
         Map<String, String> all = new LinkedHashMap<>(parameters);
-        all.put("input_format_native_allow_types_conversion", "0");
+        all.putAll(Block.SETTINGS);
         return of(table, columns, "Native", all);
     }
 
