@@ -9,6 +9,7 @@ import pytest
 
 import servers
 from certificates import Authority
+from flink_kinds import SEED
 from jdbc_servers import *  # noqa: F403
 from jdbc_servers import as_user, nothing_open, steps_at
 from proxies import Relay
@@ -129,6 +130,21 @@ def test_row_binary_writer(calls, engine, secured_node, case):
     relay.target = split_url(node.url)
     try:
         calls(relay.url, "Local", case, steps={"alter before the next INSERT": lambda: setattr(relay, "before", alter)})
+    finally:
+        relay.close()
+    nothing_open(node)
+
+
+def test_large_batches_as_blocks(calls, engine, secured_node):
+    def alter():
+        engine.query(f"ALTER TABLE {engine.table('large')} DROP COLUMN c0, ADD COLUMN c0 LowCardinality(String)")
+
+    relay = Altering()
+    node = secured_node(advertise=relay.url)
+    relay.target = split_url(node.url)
+    steps = {"alter before the next INSERT": lambda: setattr(relay, "before", alter)}
+    try:
+        calls(relay.url, f"-Dseed={SEED}", "Large", steps=steps)
     finally:
         relay.close()
     nothing_open(node)

@@ -9,7 +9,9 @@ import com.clickhouse.data.ClickHouseColumn;
 import com.clickhouse.jdbc.internal.ExceptionUtils;
 import java.sql.SQLException;
 import java.util.ArrayList;
+import java.util.LinkedHashMap;
 import java.util.List;
+import java.util.Map;
 import java.util.stream.Collectors;
 
 /**
@@ -73,6 +75,14 @@ final class BinaryColumns extends TableSchema {
     @Override
     public List<ClickHouseColumn> getColumns() {
         return columns;
+    }
+
+    /** Of the columns that the rows have, by their names. */
+    Map<String, String> sentTypes() {
+        Map<String, String> types = new LinkedHashMap<>();
+        columns.stream().filter(BinaryColumns::isSent)
+            .forEach(column -> types.put(column.getColumnName(), column.getOriginalTypeName()));
+        return types;
     }
 
     /** Takes the types that the columns have now. No row may be encoded yet. */

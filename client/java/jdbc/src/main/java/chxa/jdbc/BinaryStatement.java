@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package chxa.jdbc;
 
+import chxa.client.Block;
 import com.clickhouse.client.api.Client;
 import com.clickhouse.jdbc.internal.ParsedPreparedStatement;
 import java.sql.SQLException;
@@ -14,6 +15,7 @@ import java.sql.SQLException;
 final class BinaryStatement extends BinarySetters {
     private final ChxaConnection owner;
     private final BinaryColumns columns;
+    private final BinaryBlocks blocks = new BinaryBlocks(this);
     private long addedRows;
 
     /** parsed: without a list of columns, or the superclass would make its own copy of ours. */
@@ -31,6 +33,7 @@ final class BinaryStatement extends BinarySetters {
             owner.atHome(Repeat.ALWAYS, this::readyColumns);
         }
         super.addBatch();
+        blocks.endRow();
         addedRows++;
     }
 
@@ -78,7 +81,8 @@ final class BinaryStatement extends BinarySetters {
         long sentRows = Math.max(addedRows, 1);
         long rows;
         try {
-            rows = write();
+            // A node that batches would refuse a block only later, when the rows can no longer take its place.
+            rows = addedRows < Block.ROWS_MIN || work.batches() || queryTimeout != 0 ? write() : writeBlock();
         } catch (SQLException e) {
             throw lastQueryId == null ? e : work.writeFailed(lastQueryId, e);
         }
@@ -87,12 +91,30 @@ final class BinaryStatement extends BinarySetters {
         return work.batches() && rows == 0 ? sentRows : rows; // the node has not counted a batched write yet
     }
 
+    private long writeBlock() throws SQLException {
+        lastQueryId = null;
+        super.addBatch(); // as the superclass does, for values that were set since the last one
+        blocks.endRow();
+        long rows = 0;
+        try {
+            rows = blocks.write(owner.getClient(), columns, setLastQueryID(null));
+        } finally {
+            if (rows >= 0) {
+                cancel();
+            }
+        }
+        return rows >= 0 ? rows : write();
+    }
+
     private long write() throws SQLException {
         lastQueryId = null;
         try {
             return super.executeLargeUpdate();
         } finally {
-            addedRows = lastQueryId == null ? addedRows : 0; // the rows stay if the last one could not be encoded
+            if (lastQueryId != null) { // the rows stay if the last one could not be encoded
+                addedRows = 0;
+                blocks.clear();
+            }
         }
     }
 
@@ -110,6 +132,7 @@ final class BinaryStatement extends BinarySetters {
     public void cancel() throws SQLException {
         super.cancel();
         addedRows = 0;
+        blocks.clear();
     }
 
     @Override
