@@ -16,7 +16,7 @@ import java.util.stream.Collectors;
 
 /**
  * What stands before the rows of a {@link Batch}: the statement, its settings, and the table that the rows were made
- * for. Immutable.
+ * for. Thread-safe.
  */
 public final class Insert {
     private static final String TIME_FORMAT = "date_time_input_format";
@@ -134,8 +134,11 @@ public final class Insert {
         return takesBlocks;
     }
 
-    /** ClickHouse has refused a block, but not its rows. A constraint on the user's settings can cause that. */
-    void stopBlocks() {
+    /**
+     * Its rows travel as they are from now on. A block stores the same values, but its parts can have other checksums,
+     * and {@link Transaction#checkRows} compares those.
+     */
+    public void stopBlocks() {
         takesBlocks = false;
     }
 

@@ -95,7 +95,7 @@ final class Upload {
         isBlock = false;
         encodeFor(batch.insert(), batch.body(from, to));
         Json outcome = sendRows(client, transaction, more);
-        batch.insert().stopBlocks();
+        batch.insert().stopBlocks(); // as for a user who may not change a block's setting
         return outcome;
     }
 

@@ -133,7 +133,8 @@ final class Job implements BatchWrite, StreamingWrite {
                 parameters.put("views", "skip");
             }
             Tasks tasks = new Tasks(options, schema, casts, transaction.id(), transaction.ownerUrl(), parameters,
-                stagesReplay ? -1 : lastBatch, sink == null ? null : sink.steadyFields(schema.size()));
+                stagesReplay ? -1 : lastBatch, sink == null ? null : sink.steadyFields(schema.size()),
+                sink != null && sink.isLoad());
             keepAlive(transaction);
             isBegun = true;
             return tasks;

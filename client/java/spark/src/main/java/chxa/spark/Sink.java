@@ -245,6 +245,11 @@ final class Sink {
         }
     }
 
+    /** Whether the name stands for one commit, whose rows a later run may look for. */
+    boolean isLoad() {
+        return !isStream && !options.has("batch-id");
+    }
+
     /**
      * After {@link #lastBatch}: checks that the rows of a named job's commit were not deleted since. Returns true if
      * only the rows can tell. The replay must then stage them, and call {@link #checkStaged}.
@@ -252,7 +257,7 @@ final class Sink {
      * @throws IllegalStateException if they are gone, or may be
      */
     boolean checkKept(ChxaClient client) throws ChxaException {
-        if (lastId == null || isStream || options.has("batch-id") || options.acceptsDeleted) {
+        if (lastId == null || !isLoad() || options.acceptsDeleted) {
             return false;
         }
         String answer = client.transaction(lastId, null).checkRows(null);
