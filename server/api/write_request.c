@@ -53,7 +53,6 @@ void write_request_close(struct write_request *in)
     cancel_later(in);
     body_decoder_free(in->decoder);
     buf_clear(&in->rows);
-    hash_free(in->sent);
     hash_free(in->compared);
     options_clear(&in->options);
     write_params_clear(&in->taken);
@@ -121,8 +120,6 @@ static void end_rows(struct write_request *in)
 
 static void pass_rows(struct write_request *in, const char *data, size_t len)
 {
-    if (in->sent)
-        hash_update(in->sent, data, len);
     if (in->compared)
         hash_update(in->compared, data, len);
     coord_write_data(in->write, data, len);
@@ -314,6 +311,12 @@ bool write_request_read_session(struct write_request *in, session_cb *done, void
     return write_params_read_session(&in->taken.head, in->taken.database, in->call, done, arg);
 }
 
+static const char *setting_of(const void *arg, const char *name)
+{
+    const struct write_request *in = arg;
+    return write_params_setting(&in->taken, in->call, name);
+}
+
 int write_request_take_session(struct write_request *in, struct error *error)
 {
     int code = write_params_take_session(&in->taken, in->call, error);
@@ -326,6 +329,15 @@ int write_request_take_session(struct write_request *in, struct error *error)
                                         .reads = in->taken.reads,
                                         .temporary = in->call->session.tables,
                                         .n_temporary = in->call->session.n_tables};
+    in->dedup = (struct dedup_insert){.caller = in->call->caller,
+                                      .head = &in->taken.head,
+                                      .setting = setting_of,
+                                      .arg = in,
+                                      .settings = in->taken.settings.items,
+                                      .n_settings = in->taken.settings.n,
+                                      .text = in->taken.statement};
+    in->params.dedup = &in->dedup;
+    in->params.token = setting_of(in, INSERT_TOKEN);
     return code;
 }
 

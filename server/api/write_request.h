@@ -15,6 +15,7 @@
 #include "api/write_params.h"
 #include "base/buf.h"
 #include "format/body_decode.h"
+#include "op/dedup/dedup.h"
 
 /* The caller owns it, and starts with it zeroed. */
 struct write_request {
@@ -26,14 +27,14 @@ struct write_request {
     bool clear;      /* not compressed: rows bypass the decoder */
     struct buf rows; /* rows that arrived with the statement */
     size_t rows_at;
-    struct hash *sent;     /* gets the decoded rows too; or NULL */
-    struct hash *compared; /* likewise */
+    struct hash *compared; /* gets the decoded rows too; or NULL */
     size_t beside;         /* memory that the caller holds for this body */
     size_t held;           /* budget reserved for decoder, rows and beside */
 
     struct coord_write_params params;
     struct options options;    /* params may point into it */
     struct write_params taken; /* and to this */
+    struct dedup_insert dedup; /* likewise */
     bool is_implicit;          /* set it before write_request_name */
     bool takes_token;          /* likewise: the caller takes care of a deduplication token */
     struct coord_write *write;

@@ -352,6 +352,10 @@ static void check_together(struct loader *loader)
                 "chxa_committed_reads = 1. To delete at once, send the DELETE to ClickHouse's own "
                 "port. To fill all shards after a TRUNCATE, send that ON CLUSTER. To skip a Spark "
                 "job's rerun that has other rows, give it compare=false");
+    if (!config->implicit_deduplication)
+        problem(loader, "implicit_deduplication = false: remove it, because chxad no longer stores "
+                        "a repeat that its table would drop. To store equal rows again, send them "
+                        "with insert_deduplicate = 0");
     if (config->wait_ms_default > config->wait_ms_max)
         problem(loader, "wait_ms_default = %" PRIu64 ": must not be above wait_ms_max = %" PRIu64,
                 config->wait_ms_default, config->wait_ms_max);

@@ -229,7 +229,6 @@ void exchange_clear(struct native_statement *statement)
     buf_clear(&exchange->answer);
     buf_clear(&exchange->collect.theirs);
     buf_clear(&exchange->collect.rows);
-    hash_free(exchange->sent);
     error_clear(&exchange->error);
 }
 
@@ -238,8 +237,6 @@ void exchange_note_rows(struct native_statement *statement, const char *data, si
     struct exchange *exchange = &statement->exchange;
     exchange->client_bytes += len;
     rows_tail_add(&exchange->tail, data, len);
-    if (exchange->sent)
-        hash_update(exchange->sent, data, len);
     if (statement->write) /* a temporary table has none */
         coord_write_data(statement->write, data, len);
 }

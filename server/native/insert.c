@@ -115,11 +115,7 @@ static void written(void *arg, const struct coord_reply *reply)
     } else if (error) {
         statement_fail(statement, error);
     } else if (statement->txn == TXN_IMPLICIT) {
-        struct dedup_insert insert = statement->dedup;
-        insert.text = statement->options.insert;
-        struct hash *sent = statement->exchange.sent;
-        statement->exchange.sent = NULL;
-        retried_batch_commit(node->coord, &insert, sent, reply->record, committed, statement);
+        retried_batch_commit(node->coord, &statement->dedup, reply->record, committed, statement);
     } else {
         if (statement->txn == TXN_BOUND && !reply->replay)
             sql_turn_staged(&statement->turn, options_remove_rows(&statement->options.own));
@@ -214,6 +210,7 @@ static void start_write(struct native_statement *statement)
         .xid = statement->xid,
         .created_ms = sql_turn_created_ms(&statement->turn),
         .dedup = &statement->dedup,
+        .token = setting_of(statement, INSERT_TOKEN),
         .query = statement->options.insert,
         .database = statement->session.database,
         .own = {.params = statement->session.settings.items,
@@ -228,9 +225,6 @@ static void start_write(struct native_statement *statement)
     coord_write_take_options(&params, &statement->options.own);
     if (*statement->token.xid)
         params.write_id = IMPLICIT_TOKEN_WRITE;
-    else if (statement->txn != TXN_IMPLICIT && params.write_id == NULL &&
-             statement->head.verb == HEAD_INSERT)
-        params.token = setting_of(statement, INSERT_TOKEN);
     temporary_lend(statement, &parameters, &params);
     if (statement->head.verb != HEAD_INSERT)
         statement_keep_alive(statement);
@@ -284,10 +278,8 @@ static void begun(void *arg, const struct coord_reply *reply)
 static void begin_implicit(struct native_statement *statement)
 {
     const struct native_node *node = node_of(statement);
-    const struct coord_begin params = {
-        .options = statement->options.own.begin,
-        .meta = *statement->token.xid ? NULL : retried_batch_meta(node->config),
-        .caller = statement->caller};
+    const struct coord_begin params = {.options = statement->options.own.begin,
+                                       .caller = statement->caller};
     coord_begin(node->coord, statement->xid, &params, begun, statement);
 }
 
@@ -305,7 +297,6 @@ static void token_found(void *arg, int code, struct error *error)
     else
         snprintf(statement->xid, sizeof statement->xid, "insert:%s", made);
     free(made);
-    statement->exchange.sent = retried_batch_hash_new(node_of(statement)->config);
     begin_implicit(statement);
 }
 
@@ -431,7 +422,8 @@ static void start_lasting(struct native_statement *statement)
     statement->dedup = (struct dedup_insert){.caller = statement->caller,
                                              .head = &statement->head,
                                              .setting = setting_of,
-                                             .arg = statement};
+                                             .arg = statement,
+                                             .text = statement->options.insert};
     if (session_check_target(&statement->session, &statement->head, &error) ||
         check_transaction(statement, &error) ||
         take_session(&statement->session, statement->caller, &error) ||

@@ -50,9 +50,8 @@ struct exchange {
     /* of the INSERT */
     struct rows_form form; /* with columns if the write can use its blocks */
     struct rows_tail tail;
-    struct hash *sent; /* gets the client's bytes too; or NULL */
-    struct buf kept;   /* the client's bytes, while they are few and chxad must read them */
-    size_t held;       /* of the memory budget */
+    struct buf kept; /* the client's bytes, while they are few and chxad must read them */
+    size_t held;     /* of the memory budget */
     uint64_t client_bytes;
     uint64_t written_rows, inserted_rows; /* by ClickHouse's progress, and by its profile events */
     bool has_header;                      /* ClickHouse has asked for rows */
@@ -88,7 +87,7 @@ struct native_statement {
     struct insert_head head;  /* as it was sent */
     struct named_query named; /* its id is owned */
     struct coord_write *write;
-    struct dedup_insert dedup; /* for its token */
+    struct dedup_insert dedup;
     struct implicit_token token;
     int64_t
         created_ms; /* of its implicit transaction; 0: another try with its token has begun that */

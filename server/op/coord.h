@@ -424,9 +424,10 @@ struct coord_write_params {
     const struct ch_param *settings; /* the client's settings */
     size_t n_settings;
     struct coord_own own;
-    /* Or NULL. The write is left out if it repeats one with this insert_deduplication_token. */
-    const char *token;
-    const struct dedup_insert *dedup; /* with a token; lives until the write ends */
+    /* A client's write may be left out as a repeat: see op/write/job/write_repeat.c */
+    const struct dedup_insert *dedup; /* or NULL; lives until the write ends */
+    const char *token;                /* its insert_deduplication_token, or NULL */
+    bool has_write_id;                /* its client has chosen one */
     struct access_caller *caller;     /* referenced until the write ends */
     bool batches;                     /* set by batch.c only: this is the INSERT of a batch */
     struct coord_share share;

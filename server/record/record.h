@@ -109,7 +109,7 @@ static inline bool chxa_record_removes(const struct chxa_record *record)
 }
 
 #define CHXA_CLAIM_PREFIX "part:"
-/* True for a part's claim (op/dedup/part_claims.h). It has no user, but names a user's transaction. */
+/* True for a claim (op/txn/txn_claims.h). It has no user, but names a user's transaction. */
 bool chxa_record_is_claim(const struct chxa_record *record);
 
 /* A reason, for people and for programs. The text is borrowed, and may be NULL. */

@@ -194,12 +194,6 @@ static bool is_steady(const char *key, bool *ret_calls)
     return true;
 }
 
-bool outbox_key_is_steady(const char *key)
-{
-    bool calls;
-    return is_steady(key, &calls);
-}
-
 /* True if the key calls functions, and only steady ones. */
 static bool key_can_be_checked(const char *key)
 {

@@ -27,9 +27,6 @@ bool outbox_has_all_partitions(const struct view_graph *graph);
 /* Returns the shard whose rows an outbox's part holds. NULL: no INSERT of ours made that part. */
 const struct cluster_shard *outbox_shard(const struct ch_table *table, const char *part);
 
-/* True if the sharding key sends equal rows to the same shard each time. */
-bool outbox_key_is_steady(const char *key);
-
 /* Appends the SELECT that gives one part's rows, in their order, in the format Native.
  * has_settings: the INSERT into the outbox had some, which may have changed a row's shard. */
 void outbox_put_select(const struct ch_table *table, const struct ch_caps *caps,

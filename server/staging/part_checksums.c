@@ -297,51 +297,20 @@ static bool has_values(const struct part_checksum *file)
     return file->name_len > 4 && memcmp(file->name + file->name_len - 4, ".bin", 4) == 0;
 }
 
-struct city_hash part_checksums_block_id(const struct part_checksums *checksums)
-{
-    struct part_checksum *files = sorted_files(checksums);
-    struct buf all = {0};
-    for (size_t i = 0; i < checksums->n_files; i++) {
-        if (!has_values(&files[i]))
-            continue;
-        put_word(&all, files[i].name_len);
-        buf_append(&all, files[i].name, files[i].name_len);
-        put_word(&all, files[i].plain_bytes);
-        put_hash(&all, files[i].plain_hash);
-    }
-    struct city_hash id = part_sip_hash(buf_str(&all), all.len);
-    buf_clear(&all);
-    free(files);
-    return id;
-}
-
-static void hash_files(const struct part_checksums *checksums, bool is_plain,
-                       char ret_hex[PART_HASH_BYTES + 1])
+void part_checksums_total(const struct part_checksums *checksums, char ret_hex[PART_HASH_BYTES + 1])
 {
     size_t n = checksums->n_files;
     struct part_checksum *files = sorted_files(checksums);
     struct buf all = {0};
     for (size_t i = 0; i < n; i++) {
-        if (is_plain && !files[i].is_compressed)
-            continue;
         put_word(&all, files[i].name_len);
         buf_append(&all, files[i].name, files[i].name_len);
-        put_hash(&all, is_plain ? files[i].plain_hash : files[i].hash);
+        put_hash(&all, files[i].hash);
     }
     struct city_hash total = part_sip_hash(buf_str(&all), all.len);
     snprintf(ret_hex, PART_HASH_BYTES + 1, "%016" PRIx64 "%016" PRIx64, total.high, total.low);
     buf_clear(&all);
     free(files);
-}
-
-void part_checksums_total(const struct part_checksums *checksums, char ret_hex[PART_HASH_BYTES + 1])
-{
-    hash_files(checksums, false, ret_hex);
-}
-
-void part_checksums_plain(const struct part_checksums *checksums, char ret_hex[PART_HASH_BYTES + 1])
-{
-    hash_files(checksums, true, ret_hex);
 }
 
 bool part_checksums_are_of(const struct part_checksums *checksums,

@@ -75,17 +75,12 @@ void part_checksums_add(const struct part_checksums *checksums, const char *name
 /* ClickHouse's hash of a whole part: system.parts.hash_of_all_files. */
 void part_checksums_total(const struct part_checksums *checksums,
                           char ret_hex[PART_HASH_BYTES + 1]);
-/* system.parts.uncompressed_hash_of_compressed_files, which a mark does not change. */
-void part_checksums_plain(const struct part_checksums *checksums,
-                          char ret_hex[PART_HASH_BYTES + 1]);
 /* True if this is the list of the projection that has that entry in its part's list. */
 bool part_checksums_are_of(const struct part_checksums *checksums,
                            const struct part_checksum *projection);
 
 /* A hash of the columns' values, without indexes, projections and TTL. It is never 0. */
 uint64_t part_checksums_values(const struct part_checksums *checksums);
-/* The hash in the block id that ClickHouse before 26.7 gives the part in an INSERT without a token. */
-struct city_hash part_checksums_block_id(const struct part_checksums *checksums);
 /* ClickHouse's sipHash128. */
 struct city_hash part_sip_hash(const char *from, size_t len);
 

@@ -246,13 +246,7 @@ static int identify(int dir, struct chxa_part *part)
         part_checksums_total(&checksums, hex);
         hex[CHXA_IDENTITY_DIGITS] = '\0';
         part->identity = strtoull(hex, NULL, 16);
-        part_checksums_plain(&checksums, hex);
-        hex[CHXA_IDENTITY_DIGITS] = '\0';
-        part->plain_hash = strtoull(hex, NULL, 16);
         part->content = part_checksums_values(&checksums);
-        struct city_hash block_id = part_checksums_block_id(&checksums);
-        part->block_id_low = block_id.low;
-        part->block_id_high = block_id.high;
         part->expires_s = read_expiry(dir, &checksums);
     }
     part_checksums_clear(&checksums);
@@ -335,4 +329,16 @@ out:
     }
     chxa_part_clear(&part);
     return result;
+}
+
+int part_read_content(const char *table_path, const char *name, uint64_t *ret_content,
+                      struct error *error)
+{
+    struct chxa_part part = {0};
+    int dir = dirs_open_below(table_path, name);
+    int result = dir < 0 ? dir : identify(dir, &part);
+    if (dir >= 0)
+        dirs_close(&dir);
+    *ret_content = part.content;
+    return result ? dirs_failed(error, result, "read", table_path, name) : 0;
 }

@@ -214,6 +214,12 @@ void store_op_clear_results(struct store_op *op)
 static void op_free(struct store_op *op)
 {
     store_op_clear_results(op);
+    for (size_t i = 0; i < op->n_claims; i++) {
+        free(op->claims[i].xid);
+        free(op->claims[i].text);
+        free(op->claims[i].owner);
+    }
+    free(op->claims);
     free(op->xid);
     free(op->text);
     free(op->writes);
@@ -268,6 +274,8 @@ static void op_deliver(struct store_mail *mail)
         op->store->upgraded = true;
     if (op->kind == STORE_OP_CAS && ret->code == 0 && op->finished_age_ms && !op->checkpointed)
         op->store->finished_bytes += room_for(op);
+    for (size_t i = 0; ret->code == 0 && i < op->n_claims; i++)
+        op->store->finished_bytes += room_for(&op->claims[i]);
     if (ret->record)
         ret->record->version = ret->version;
     ret->sink = ret->code ? NULL : &op->ret_sink;
@@ -395,6 +403,36 @@ void store_create(struct store *store, const struct chxa_record *record, store_r
     op_start(op, code);
 }
 
+static int op_take_claims(struct store_op *op, const struct chxa_record *record)
+{
+    json_t *claims = json_loads(record->claims, 0, NULL), *wanted;
+    const char *xid;
+    int code = 0;
+    op->claims = mem_array(json_object_size(claims), sizeof *op->claims);
+    json_object_foreach (claims, xid, wanted) {
+        const json_t *replaces = json_object_get(wanted, "replaces");
+        struct store_op *claim = &op->claims[op->n_claims++];
+        *claim = (struct store_op){.store = op->store,
+                                   .kind = replaces ? STORE_OP_CAS : STORE_OP_CREATE,
+                                   .xid = mem_strdup(xid),
+                                   .version = json_integer_value(replaces)};
+        const struct chxa_record empty = {
+            .xid = claim->xid,
+            .state = CHXA_COMMITTED,
+            .owner = record->owner,
+            .owner_url = record->owner_url,
+            .node_epoch = record->node_epoch,
+            .op_id = record->op_id,
+            .created_ms = record->changed_ms,
+            .changed_ms = record->changed_ms,
+            .meta = json_dumps(json_object_get(wanted, "meta"), JSON_COMPACT)};
+        code = code ? code : op_take_record(claim, &empty, false);
+        free(empty.meta);
+    }
+    json_decref(claims);
+    return code;
+}
+
 void store_cas(struct store *store, const struct chxa_record *record, const char *writes,
                bool fenced, store_result_cb *done, void *arg)
 {
@@ -409,6 +447,8 @@ void store_cas(struct store *store, const struct chxa_record *record, const char
         code = CHXA_E_INVALID_RECORD;
     if (code == 0)
         code = op_take_record(op, record, fenced);
+    if (code == 0 && record->claims)
+        code = op_take_claims(op, record);
     op_start(op, code);
 }
 

@@ -15,6 +15,7 @@
  *   CHXA_E_FENCED             the sink has a newer epoch
  *   CHXA_E_ACCESS_DENIED      the sink belongs to another user
  *   CHXA_E_BUSY               cas: another change has taken the serial
+ *   CHXA_E_WRITE_ID_REUSED    cas: one of its claims exists, or is not the version to replace
  *   CHXA_E_OWNER_ALIVE        abandon: the owner's lock is held
  *   CHXA_E_STORE_UNAVAILABLE  not connected, the node lock is not held, or the queue is full
  *   CHXA_E_STORE_UNKNOWN      connection loss or timeout after sending. This is not a failure: read
@@ -143,6 +144,8 @@ void store_create(struct store *store, const struct chxa_record *record, store_r
  *   - takes record->serial, unless that is 0. Only one change can take each serial. So nobody has
  *     taken one since the list that returned it (`with_serial`) began. record->removals is kept
  *     with it;
+ *   - makes record->claims, {xid: {"meta": …, "replaces": a version}}: empty Committed records without
+ *     a user. One without "replaces" must not exist;
  *   - makes a Committed record its sink's last checkpoint, unless the current checkpoint has a
  *     newer epoch, or the same epoch and a higher sink_number. */
 void store_cas(struct store *store, const struct chxa_record *record, const char *writes,

@@ -63,7 +63,10 @@ struct store_op {
     int64_t version;
     int64_t serial; /* cas */
     char *removals; /* cas */
-    char *text;     /* the encoded record */
+    struct store_op
+        *claims; /* cas: a create or a cas for each; only their record's fields are set */
+    size_t n_claims;
+    char *text; /* the encoded record */
     size_t text_bytes;
     char *writes; /* cas: the encoded writes, or NULL */
     size_t writes_bytes;

@@ -277,7 +277,7 @@ static int apply_create(struct sqlite_store *store, struct store_op *op)
     return stmt_run(stmt) == SQLITE_OK ? 0 : SQL_FAILED;
 }
 
-static int apply_cas(struct sqlite_store *store, struct store_op *op)
+static int replace_record(struct sqlite_store *store, struct store_op *op)
 {
     sqlite3_stmt *stmt = stmt_use(store, STMT_CAS);
     sqlite_bind(stmt, 1, op->xid);
@@ -301,6 +301,21 @@ static int apply_cas(struct sqlite_store *store, struct store_op *op)
     sqlite_bind(stmt, 1, op->xid);
     sqlite_bind(stmt, 2, op->writes);
     return stmt_run(stmt) == SQLITE_OK ? 0 : SQL_FAILED;
+}
+
+/* Checks the record and all its claims first, because a refused request must change nothing. */
+static int apply_cas(struct sqlite_store *store, struct store_op *op)
+{
+    struct store_op *end = op->n_claims ? op->claims + op->n_claims : NULL;
+    int code = op->n_claims ? version_check(store, op) : 0;
+    for (const struct store_op *claim = op->claims; code == 0 && claim != end; claim++) {
+        int found = version_check(store, claim);
+        if (found != (claim->kind == STORE_OP_CAS ? 0 : CHXA_E_TXN_NOT_FOUND))
+            code = found == SQL_FAILED ? found : CHXA_E_WRITE_ID_REUSED;
+    }
+    for (struct store_op *claim = op->claims; code == 0 && claim != end; claim++)
+        code = (claim->kind == STORE_OP_CAS ? replace_record : apply_create)(store, claim);
+    return code ? code : replace_record(store, op);
 }
 
 static int apply_remove(struct sqlite_store *store, struct store_op *op)

@@ -312,6 +312,7 @@ struct zk_run {
     void (*index_then)(struct zk_run *run);
 
     int serial_op;    /* cas: the operation that takes the serial; 0: none */
+    int claims_op;    /* cas: the first of two operations for each claim */
     int writes_op;    /* cas: the operation that stores the writes; 0: none */
     bool sets_writes; /* their znode exists */
     struct Stat stat; /* cas: the record's, after the multi */
@@ -380,6 +381,11 @@ bool zk_change_ended(struct zk_run *run, const struct zk_call *call);
 
 /* Adds the entries for the state of the op's record. open/ is only added to by a create. */
 void zk_index_add(struct zk_run *run, struct zk_multi *multi);
+/* Adds the entry of one of the change's claims. zk_index_refused does not know it. */
+void zk_index_add_claim(struct zk_run *run, struct zk_multi *multi, const struct store_op *claim);
+/* Creates the folder of the entry that the multi could not create, and then calls `again`. */
+void zk_index_make_folder(struct zk_run *run, const struct zk_call *call,
+                          void (*again)(struct zk_run *run));
 /* Deletes the entries of an unfinished record, or of a finished one. */
 void zk_index_drop(struct zk_run *run, struct zk_multi *multi, bool was_open);
 /* If the multi failed at an entry, sees to it, then calls `again`, and returns true. */

@@ -5,8 +5,8 @@
  * failed, and the *_sent functions interpret that.
  *
  * A record's index entries (store_zookeeper_index.c) come with it, move with the change that
- * finishes it, and go with it. Only a create can replace a finished record. It leaves the entry in
- * done/ to the list that meets it.
+ * finishes it, and go with it. Only a create or a claim can replace a finished record. It leaves
+ * the entry in done/ to the list that meets it.
  */
 #include "store/store_zookeeper.h"
 
@@ -146,10 +146,25 @@ static void cas_done(struct zk_run *run)
     zk_run_finish(run, 0);
 }
 
+/* True if the multi has failed at a claim, or at its entry in the index. */
+static bool claim_refused(struct zk_run *run, const struct zk_call *call)
+{
+    int place = call->failed - run->claims_op;
+    if (call->rc == ZOK || place < 0 || (size_t)place >= 2 * run->op->n_claims)
+        return false;
+    bool is_taken = call->rc == ZNODEEXISTS || call->rc == ZBADVERSION || call->rc == ZNONODE;
+    if (place % 2 && call->rc == ZNONODE)
+        zk_index_make_folder(run, call, cas_send);
+    else
+        zk_run_finish(run, is_taken ? CHXA_E_WRITE_ID_REUSED : CHXA_E_STORE_UNAVAILABLE);
+    return true;
+}
+
 static void cas_sent(struct zk_call *call)
 {
     struct zk_run *run = call->run;
-    if (zk_change_ended(run, call) || zk_index_refused(run, call, cas_send))
+    if (zk_change_ended(run, call) || zk_index_refused(run, call, cas_send) ||
+        claim_refused(run, call))
         return;
     if (call->rc == ZOK) {
         cas_done(run);
@@ -174,6 +189,20 @@ static void multi_put_writes(struct zk_run *run, struct zk_multi *multi)
         zk_multi_set(multi, path, text, strlen(text), -1);
     else
         zk_multi_create(multi, path, text, strlen(text), ZOO_PERSISTENT);
+}
+
+static void multi_put_claims(struct zk_run *run, struct zk_multi *multi)
+{
+    run->claims_op = multi->n_ops;
+    for (size_t i = 0; i < run->op->n_claims; i++) {
+        const struct store_op *claim = &run->op->claims[i];
+        char *path = zk_path_txn(run->zk, claim->xid);
+        if (claim->kind == STORE_OP_CAS)
+            zk_multi_set(multi, path, claim->text, claim->text_bytes, version_of(claim->version));
+        else
+            zk_multi_create(multi, path, claim->text, claim->text_bytes, ZOO_PERSISTENT);
+        zk_index_add_claim(run, multi, claim);
+    }
 }
 
 static void cas_send(struct zk_run *run)
@@ -201,6 +230,7 @@ static void cas_send(struct zk_run *run)
         zk_index_add(run, multi);
     if (op->writes)
         multi_put_writes(run, multi);
+    multi_put_claims(run, multi);
     multi_send_with_sink(run, multi, cas_sent);
 }
 

@@ -75,6 +75,13 @@ void zk_index_add(struct zk_run *run, struct zk_multi *multi)
     entry_change(run, multi, is_open ? ZK_INDEX_SINK : ZK_INDEX_DONE, true);
 }
 
+void zk_index_add_claim(struct zk_run *run, struct zk_multi *multi, const struct store_op *claim)
+{
+    char *path = done_path(run->zk, claim);
+    make_folder_if_new(run, ZK_INDEX_DONE, path);
+    zk_multi_create(multi, path, "", 0, ZOO_PERSISTENT);
+}
+
 void zk_index_drop(struct zk_run *run, struct zk_multi *multi, bool was_open)
 {
     if (was_open)
@@ -91,6 +98,14 @@ static void folder_made(struct zk_call *call)
         run->index_then(run);
 }
 
+void zk_index_make_folder(struct zk_run *run, const struct zk_call *call,
+                          void (*again)(struct zk_run *run))
+{
+    run->index_then = again;
+    zk_call_create(zk_call_new(run->zk, run, folder_made),
+                   folder_of(call->multi->paths[call->failed]), "");
+}
+
 bool zk_index_refused(struct zk_run *run, const struct zk_call *call,
                       void (*again)(struct zk_run *run))
 {
@@ -100,10 +115,8 @@ bool zk_index_refused(struct zk_run *run, const struct zk_call *call,
     if ((call->rc != ZNONODE && call->rc != ZNODEEXISTS) || call->failed <= 0 ||
         index == ZK_INDEX_COUNT)
         return false;
-    const char *path = call->multi->paths[call->failed];
     if (call->rc == ZNONODE && call->multi->ops[call->failed].type == ZOO_CREATE_OP) {
-        run->index_then = again;
-        zk_call_create(zk_call_new(run->zk, run, folder_made), folder_of(path), "");
+        zk_index_make_folder(run, call, again);
     } else {
         run->entries[index].is_right = true;
         again(run);

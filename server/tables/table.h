@@ -45,6 +45,7 @@ struct ch_caps {
     bool reads_names;             /* input_format_with_names_use_header */
     bool has_disk_setting;        /* a table may name a `disk` in place of a storage policy */
     bool has_dependencies;        /* system.tables.loading_dependencies_database */
+    bool has_plain_window;        /* by default, a table that is not replicated deduplicates too */
     bool limits_size;             /* the server's configuration sets a limit of table_size.h */
     bool asks_grants;       /* the account may not insert everywhere, and CHECK GRANT tells where */
     bool may_read_input;    /* the account has the grant for input(), on 25.8 or later */
@@ -108,6 +109,8 @@ struct ch_disk {      /* where staged parts of tables on this disk live */
 #define TABLE_DISTRIBUTED "Distributed"
 /* The engine that hands its rows to another table. It has no disks, and its copy is a Null. */
 #define TABLE_ALIAS "Alias"
+
+#define TABLE_PLAIN_WINDOW "non_replicated_deduplication_window"
 
 /* What shows that a table has not changed: see table_signs.h. */
 enum table_sign { SIGN_DEFINITION, SIGN_COLUMNS, SIGN_REPLICA, SIGN_RENAMES, TABLE_SIGNS };

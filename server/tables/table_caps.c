@@ -255,6 +255,8 @@ static char *caps_sql(void)
                    " AND value = '1'"
                    " UNION ALL SELECT 'on', 'size' FROM system.merge_tree_settings"
                    " WHERE match(name, '^max_table_size_') AND value != '0'"
+                   " UNION ALL SELECT 'on', name FROM system.merge_tree_settings"
+                   " WHERE name = '" TABLE_PLAIN_WINDOW "' AND value != '0'"
                    " UNION ALL SELECT 'create', name FROM system.settings"
                    " WHERE match(name, '" CREATE_PATTERN "')"
                    " UNION ALL SELECT 'overflow', name FROM system.settings"
@@ -369,6 +371,7 @@ static void caps_read(const json_t *rows, struct ch_caps *caps)
     caps->may_drop_repeats = has_row(rows, "setting", "insert_keeper_max_retries");
     caps->deduplicates = caps->version && ch_version_compare(caps->version, "24.8") >= 0 &&
                          has_row(rows, "on", "insert_deduplicate");
+    caps->has_plain_window = has_row(rows, "on", TABLE_PLAIN_WINDOW);
     caps->attach_adds_id = caps->deduplicates || has_row(rows, "setting", "deduplicate_insert");
     caps->has_disks = has_row(rows, "table", "disks") && has_row(rows, "column disks", "type");
     caps->has_disk_encrypted = has_row(rows, "column disks", "is_encrypted");

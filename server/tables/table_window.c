@@ -21,7 +21,7 @@
 enum setting { PLAIN_BLOCKS, REPLICATED_BLOCKS, REPLICATED_SECONDS, SETTINGS };
 
 static const char *const names[SETTINGS] = {
-    [PLAIN_BLOCKS] = "non_replicated_deduplication_window",
+    [PLAIN_BLOCKS] = TABLE_PLAIN_WINDOW,
     [REPLICATED_BLOCKS] = "replicated_deduplication_window",
     [REPLICATED_SECONDS] = "replicated_deduplication_window_seconds",
 };

@@ -16,7 +16,6 @@ from crash_matrix import KINDS, assert_visited, faults_of
 from fixtures import renew_time_limit
 from life import Chxad, Life
 from native_clients import driver, port_of
-from replicas import INSERT, ROW, TwoReplicas
 from rest import until
 from sql_session import keys
 from steps import steps_in_code
@@ -25,14 +24,12 @@ pytestmark = pytest.mark.parametrize("engine_name", ["25.8"])
 
 STEPS = steps_in_code("FOR_DEDUP")
 SHARD_STEPS = {
-    "earlier_batch.key",
-    "earlier_batch.rows",
     "partial_repeat_nodes.branch",
     "reused_id_nodes.owner",
     "reused_id_nodes.nodes",
     "reused_id_nodes.other",
 }
-OPTIONS = {"implicit_transactions": "true", "implicit_deduplication": "true"}
+OPTIONS = {"implicit_transactions": "true"}
 PLAIN = "ENGINE = MergeTree ORDER BY k"
 WINDOW = f"{PLAIN} SETTINGS non_replicated_deduplication_window = 100"
 REPLICATED = "ENGINE = ReplicatedMergeTree('/dedup/{database}/{table}', 'r') ORDER BY k"
@@ -46,8 +43,8 @@ def life(engine, home):
     started.stop()
 
 
-def ship(life, table, values, **settings):
-    """Sends an INSERT until it succeeds, and restarts a node that has died."""
+def ship(life, table, values, status=200, **settings):
+    """Sends an INSERT until it gets a final response, and restarts a node that has died."""
 
     def is_answered():
         try:
@@ -55,14 +52,15 @@ def ship(life, table, values, **settings):
         except (OSError, http.client.HTTPException):
             life.buried()
             return False
-        return reply.status != 503 and reply.ok()
+        assert reply.status in (status, 503), reply
+        return reply.status == status
 
     until(is_answered, life.server.log_tail)
 
 
 def story_batch(life, engine):
     """A repeat is dropped while the rows are there, and stored after their DELETE."""
-    table = engine.make(new_name(), "k UInt32", WINDOW)
+    table = engine.make(new_name(), "k UInt32", REPLICATED)
     for _ in range(2):
         ship(life, table, "(1)")
         assert keys(engine, table) == [1]
@@ -73,16 +71,24 @@ def story_batch(life, engine):
     assert keys(engine, table) == [1, 2]
 
 
-def story_direct(life, engine, token=""):
+def story_token(life, engine):
     """The first try went directly to ClickHouse."""
     table = engine.make(new_name(), "k UInt32", REPLICATED)
-    engine.query(f"INSERT INTO {table} VALUES (1)", settings={"insert_deduplication_token": token})
-    ship(life, table, "(1)", insert_deduplication_token=token)
+    engine.query(f"INSERT INTO {table} VALUES (1)", settings={"insert_deduplication_token": "a"})
+    ship(life, table, "(1)", insert_deduplication_token="a")
     assert keys(engine, table) == [1]
 
 
-def story_token(life, engine):
-    story_direct(life, engine, token="a")
+def story_renamed(life, engine):
+    """A token is refused under another table's name."""
+    table, renamed = engine.make(new_name(), "k UInt32", WINDOW), engine.table(new_name())
+    ship(life, table, "(1)", insert_deduplication_token="a")
+    engine.query(f"RENAME TABLE {table} TO {renamed}")
+    ship(life, renamed, "(1)", status=422, insert_deduplication_token="a")
+    assert keys(engine, renamed) == [1]
+    engine.query(f"TRUNCATE TABLE {renamed}")
+    ship(life, renamed, "(1)", insert_deduplication_token="a")
+    assert keys(engine, renamed) == [1]
 
 
 def story_views(life, engine):
@@ -127,7 +133,7 @@ def story_load(life, engine):
     life.call(lambda c: c.request("POST", c.path(xid, "check-rows"))).ok()
 
 
-STORIES = (story_batch, story_direct, story_token, story_views, story_truncated, story_query_id, story_load)
+STORIES = (story_batch, story_token, story_renamed, story_views, story_truncated, story_query_id, story_load)
 
 
 def assert_reached(visits, steps):
@@ -138,14 +144,10 @@ def assert_reached(visits, steps):
 
 
 def test_every_step_of_one_node_is_visited(life, engine):
-    life.arm("retried_batch.commit:before:crash")  # it leaves a claim and its transaction open
+    life.arm("retried_batch.commit:before:crash")  # it leaves a transaction open
     for story in STORIES:
         story(life, engine)
     assert life.deaths == 1
-
-    replicas = TwoReplicas(engine)
-    ask(engine.server.url, body=ROW, query=INSERT.format(replicas.here)).ok()
-    ship(life, replicas.there, "('2024-01-01', 3)")
     assert_reached(life.visits(), set(STEPS) - SHARD_STEPS)
 
 
@@ -185,10 +187,11 @@ def test_every_step_of_shards_is_visited(start_shards, home, monkeypatch):
     def send(query_id):
         return ask(shards.nodes[0].url, body=f"INSERT INTO {table} VALUES (1), (2)", query_id=query_id).status
 
+    ask(shards.nodes[0].url, body=f"INSERT INTO {table} VALUES (3), (4)", insert_deduplication_token="a").ok()
     assert [send("first"), send("second"), send("first")] == [200, 422, 200]
     shards.nodes[1].stop()
     assert send("first") == 503
-    assert shards.counts("t_local") == [1, 1]
+    assert shards.counts("t_local") == [2, 2]
     assert_reached(collections.Counter(trace.read_text().split()), SHARD_STEPS)
 
 

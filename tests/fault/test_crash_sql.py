@@ -135,21 +135,25 @@ def test_sample_of_a_job(life, engine):
         assert script.run() == (not step), step
 
 
-def test_sample_of_a_token(life, engine):
-    """A job without an id fails, dies at a step of its token's claim, and is then run twice more."""
+def test_sample_of_a_claim(life, engine):
+    """A job without an id meets a stale claim, dies at a step, and is then run twice more."""
     table = engine.make("t", COLUMNS, f"{DEFINITION} SETTINGS non_replicated_deduplication_window = 9")
-    steps = [name for name in steps_in_code("FOR_SQL") if name.startswith("token_claim.")]
-    faults = [*(f"{step}:after" for step in steps), "token_claim.begin:after:crash:2", "write.repeat:after"]
-    for key, fault in enumerate(faults):
-        first, dying, retry, repeat = (Session(life.server, insert_deduplication_token="a") for _ in range(4))
-        first.run("BEGIN", insert(table, key), "ROLLBACK")
+    job = "BEGIN", insert(table, 1), "COMMIT"
+    Session(life.server).run(*job)
+    for fault in "write.repeat:after", "commit.decide:before", "taken_claims.judge:after", "commit.decide:sent:crash:2":
+        engine.query(f"TRUNCATE TABLE {table}")
         life.arm(fault)
         with pytest.raises((OSError, http.client.HTTPException)):
-            dying.run("BEGIN", insert(table, key))
+            Session(life.server).run(*job)
         life.buried()
-        retry.run("BEGIN", insert(table, key), "COMMIT")
-        repeat.begin().fails(insert(table, key), "has run already", number=452)
-    assert keys(engine, table) == list(range(len(faults)))
+        life.settle()
+        if not keys(engine, table):
+            Session(life.server).run(*job)
+        repeat = Session(life.server)
+        repeat.run(*job[:2])
+        repeat.fails("COMMIT", "looks like a repeat", number=48)
+        repeat.run("ROLLBACK")
+        assert keys(engine, table) == [1], fault
 
 
 @pytest.mark.big

@@ -19,7 +19,7 @@ pytestmark = pytest.mark.parametrize("engine_name", ["25.8"])
     "fault", ["remove:after:crash:2", "last:before:error", "list:before:error", "subject:before:error"]
 )
 def test_the_next_pass_finishes_one_that_has_failed(engine, table, start_node, fault):
-    node = start_node(engine, "zookeeper", kind=Chxad, implicit_transactions="true", implicit_deduplication="true")
+    node = start_node(engine, "zookeeper", kind=Chxad, implicit_transactions="true")
     for key in range(8):
         ask(node.url, body=insert(table, key)).ok()
     node.stop()
@@ -35,6 +35,6 @@ def test_the_next_pass_finishes_one_that_has_failed(engine, table, start_node, f
     await_rounds(node)
     pass_hours(node, 4)
     client = Client(node.url)
-    until(lambda: kinds(client) == {"insert": 5, "rows": 5, "part": 5}, lambda: kinds(client), seconds=30)
+    until(lambda: kinds(client) == {"insert": 5, "part": 5}, lambda: kinds(client), seconds=30)
     ask(node.url, body=insert(table, 3)).ok()  # the oldest in the window
     assert keys(engine, table) == list(range(8))

@@ -17,7 +17,7 @@ from sql_session import keys
 @pytest.mark.parametrize("reruns", [False, True], ids=["batches", "one query id"])
 def test_killed_before_and_within_each_step(engine, home, reruns):
     table = engine.make("t", "k UInt32", "ENGINE = ReplicatedMergeTree('/retried/{database}', 'r') ORDER BY k")
-    life = Life(home, f"sqlite:{home}/chxa.db", engine, implicit_transactions="true", implicit_deduplication="true")
+    life = Life(home, f"sqlite:{home}/chxa.db", engine, implicit_transactions="true")
     sent, named = [], {"query_id": "job"} if reruns else {}
 
     def is_answered():
@@ -46,7 +46,7 @@ def test_killed_before_and_within_each_step(engine, home, reruns):
             f"{place}:crash:{nth + 1}"
             for place, count in life.visits().items()
             if place.startswith(("begin.", "commit.", "write.record")) and place.endswith((":before", ":sent"))
-            for nth in range(min(count, 3))  # its own, its claim's, its part's
+            for nth in range(min(count, 3))
         ]
         for fault in faults:
             ship(fault)

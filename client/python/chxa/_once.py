@@ -163,7 +163,8 @@ def transaction(
     Unless `allow_empty` is true, the end raises EmptyReload if an overwrite would empty a partition that it names, or
     its whole table, or if the inserts after a delete have no rows.
 
-    Without a name, each run commits its rows. None is refused, because it may be a name that went missing.
+    Without a name, each run commits its rows, unless a table would drop them as a repeat: that raises
+    TargetUnsupported. None is refused, because it may be a name that went missing.
     """
     node = as_node(client)
     if isinstance(name, EllipsisType):

@@ -168,11 +168,7 @@ static const char *setting_of(const void *arg, const char *name)
 /* Commits the implicit transaction, unless op/dedup/ finds that it repeats an earlier batch. */
 static void commit_implicit(struct proxy *proxy, const struct chxa_record *record)
 {
-    struct dedup_insert insert = proxy->dedup;
-    insert.text = proxy->in.taken.statement;
-    struct hash *sent = proxy->in.sent;
-    proxy->in.sent = NULL;
-    retried_batch_commit(proxy->api->coord, &insert, sent, record, committed, proxy);
+    retried_batch_commit(proxy->api->coord, &proxy->in.dedup, record, committed, proxy);
 }
 
 /* Answers a retry with the earlier run's result, once its own staged rows are discarded. */
@@ -237,7 +233,8 @@ static bool needs_equal_rows(const struct proxy *proxy)
 static bool is_unproven_retry(const struct proxy *proxy, const struct coord_reply *reply)
 {
     return reply->code == 0 && reply->replay && !proxy->implicit && reply->record &&
-           reply->record->state == CHXA_INITIALIZED && needs_equal_rows(proxy);
+           reply->record->state == CHXA_INITIALIZED && needs_equal_rows(proxy) &&
+           (reply->write == NULL || strcmp(reply->write->write_id, proxy->write_id) == 0);
 }
 
 void proxy_written(void *arg, const struct coord_reply *reply)
@@ -326,8 +323,7 @@ static void begin_implicit(struct proxy *proxy)
     if (!proxy->is_trying)
         LIST_INSERT_HEAD(&proxy->api->tries, proxy, try_link);
     proxy->is_trying = true;
-    const char *meta =
-        *proxy->token.xid ? proxy->token.meta : retried_batch_meta(proxy->api->config);
+    const char *meta = *proxy->token.xid ? proxy->token.meta : NULL;
     const struct coord_begin params = {.caller = proxy->call->caller,
                                        .meta = is_named(proxy) ? reused_id_meta : meta,
                                        .options = proxy->in.options.begin};
@@ -363,7 +359,6 @@ static void name_implicit(struct proxy *proxy)
     proxy->rerun.in = &proxy->in;
     proxy->rerun.needs_equal_rows = needs_equal_rows(proxy);
     memcpy(proxy->rerun.named, proxy->xid, sizeof proxy->xid);
-    proxy->in.sent = retried_batch_hash_new(proxy->api->config);
     const char *token = write_params_setting(&proxy->in.taken, proxy->call, INSERT_TOKEN);
     if (options_remove_rows(&proxy->in.options) && token && *token)
         api_answer_error(proxy->call, CHXA_E_SETTING_REFUSED,
@@ -372,7 +367,7 @@ static void name_implicit(struct proxy *proxy)
                                                      : "an INSERT with chxa_delete");
     else if (bytes >= (int)sizeof proxy->xid)
         api_answer_error(proxy->call, CHXA_E_INVALID_REQUEST, "the query id is too long");
-    else if (implicit_token_find(proxy->api->coord, &proxy->dedup, proxy->in.taken.database,
+    else if (implicit_token_find(proxy->api->coord, &proxy->in.dedup, proxy->in.taken.database,
                                  *proxy->write_id ? proxy->xid : NULL, &proxy->token, token_found,
                                  proxy))
         begin_implicit(proxy);
@@ -491,23 +486,6 @@ static bool passes_as_temporary(struct proxy *proxy)
     return true;
 }
 
-static void start_write(struct proxy *proxy)
-{
-    const struct write_params *taken = &proxy->in.taken;
-    proxy->dedup =
-        (struct dedup_insert){proxy->call->caller,   &taken->head,      setting_of, proxy,
-                              taken->settings.items, taken->settings.n, NULL};
-    if (proxy->implicit) {
-        name_implicit(proxy);
-        return;
-    }
-    if (proxy->in.options.write_id == NULL && taken->head.verb == HEAD_INSERT) {
-        proxy->in.params.token = setting_of(proxy, INSERT_TOKEN);
-        proxy->in.params.dedup = &proxy->dedup;
-    }
-    write_request_start(&proxy->in, proxy_written, proxy);
-}
-
 /* Starts a statement on a lasting table. */
 static void start_lasting(void *arg, int code, struct error *error)
 {
@@ -521,8 +499,10 @@ static void start_lasting(void *arg, int code, struct error *error)
         proxy_answer_failure(proxy, error);
     else if (proxy->abort.code)
         proxy_answer_error(proxy->call, &proxy->abort);
+    else if (proxy->implicit)
+        name_implicit(proxy);
     else
-        start_write(proxy);
+        write_request_start(&proxy->in, proxy_written, proxy);
 }
 
 /* Starts the INSERT once its session's state is known. */

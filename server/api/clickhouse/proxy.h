@@ -63,7 +63,6 @@ struct proxy {
     LIST_ENTRY(proxy) try_link; /* in api->tries, if is_trying */
     bool is_trying;
     struct named_query query;
-    struct dedup_insert dedup; /* for its token */
     struct implicit_token token;
     struct implicit_reused_id rerun;
     struct chxa_totals totals; /* of the committed transaction, while its token is noted */

@@ -94,6 +94,7 @@
 #include "op/txn/saved.h"
 #include "op/txn/store_restored.h"
 #include "op/txn/txn_writes.h"
+#include "op/txn/upward.h"
 #include "sql/sql.h"
 #include "sql/table_engine.h"
 #include "staging/arrivals/arrivals.h"
@@ -848,6 +849,28 @@ static void start_pass_two(struct commit *commit)
     commit_continue_pass(commit);
 }
 
+static void not_decided(struct commit *commit, int code)
+{
+    struct op *op = &commit->op;
+    if (!txn_insists(op, code)) {
+        op_end(op, code);
+        return;
+    }
+    txn_note(op->txn, "%s", error_message(&op->error));
+    commit_wait(commit, NULL);
+}
+
+static void claims_judged(void *arg, int code, struct error *error)
+{
+    struct commit *commit = arg;
+    if (code == 0) {
+        commit_restart(commit); /* that may have taken long */
+        return;
+    }
+    error_move(&commit->op.error, error);
+    not_decided(commit, code);
+}
+
 static void commit_decided(struct op *op, int code)
 {
     struct commit *commit = (struct commit *)op;
@@ -863,11 +886,10 @@ static void commit_decided(struct op *op, int code)
         commit_restart(commit);
     } else if (code == CHXA_E_BUSY) {
         op_goto(op, commit_rivals);
-    } else if (!txn_insists(op, code)) {
-        op_end(op, code);
+    } else if (code == CHXA_E_WRITE_ID_REUSED) {
+        taken_claims_judge(op->txn, claims_judged, commit);
     } else {
-        txn_note(op->txn, "%s", error_message(&op->error));
-        commit_wait(commit, NULL);
+        not_decided(commit, code);
     }
 }
 

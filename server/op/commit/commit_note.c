@@ -7,6 +7,7 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "op/commit/commit_private.h"
+#include "op/txn/txn_claims.h"
 #include "op/txn/txn_writes.h"
 #include "proto/advice.h"
 #include "proto/member.h"
@@ -17,6 +18,7 @@
 #include <string.h>
 
 #define ATTACHED_FORMAT 1
+#define CLAIMS_KEY      "claims"
 #define COLUMNS_DIGITS  12U
 #define PARTS_MAX       500U /* they must fit into a meta */
 #define NOTE_BYTES_MAX  (128U << 10U)
@@ -131,9 +133,13 @@ static json_t *note_tables(const struct commit *commit)
 void commit_note_outcome(const struct commit *commit, struct chxa_record *record)
 {
     bool is_wanted = record->meta && strcmp(record->meta, COMMIT_NOTE_WANTED) == 0;
-    if (!is_wanted && !is_named_load(record))
+    json_t *claims = txn_claims_list(&commit->op.txn->record);
+    bool has_claims = json_object_size(claims) != 0;
+    json_decref(claims);
+    if (!is_wanted && !has_claims && !is_named_load(record))
         return;
-    json_t *note = json_pack("{s:o}", COMMIT_NOTE_KEY, note_tables(commit));
+    json_t *note = json_pack("{s:o, s:o*}", COMMIT_NOTE_KEY, note_tables(commit), CLAIMS_KEY,
+                             has_claims ? json_true() : NULL);
     if (!is_wanted)
         json_object_set_new(note, "format", json_integer(ATTACHED_FORMAT));
     char *text = mem_made(json_dumps(note, JSON_COMPACT));
@@ -153,4 +159,12 @@ json_t *commit_note_read(const struct chxa_record *record)
     json_t *tables = is_newer ? NULL : json_incref(json_object_get(note, COMMIT_NOTE_KEY));
     json_decref(note);
     return tables;
+}
+
+bool commit_note_has_claims(const struct chxa_record *record)
+{
+    json_t *note = record->attached ? json_loads(record->attached, 0, NULL) : NULL;
+    bool has_claims = member_true(note, CLAIMS_KEY);
+    json_decref(note);
+    return has_claims;
 }

@@ -34,6 +34,7 @@
 #include "op/txn/saved.h"
 #include "op/txn/txn.h"
 #include "op/txn/txn_writes.h"
+#include "op/txn/upward.h"
 #include "op/write/batch.h"
 #include "op/write/write.h"
 
@@ -869,6 +870,19 @@ static void prepare_branches(struct op *op)
     }
 }
 
+static void claims_judged(void *arg, int code, struct error *error)
+{
+    struct op *op = arg;
+    if (op->txn->give_way) {
+        txn_give_way(op);
+    } else if (code) {
+        error_move(&op->error, error);
+        prepare_failed(op, code);
+    } else {
+        op_retry(op, NULL, 0);
+    }
+}
+
 /* Once the state is no longer Initialized, for any reason, the state table answers the waiters. */
 static void prepare_recorded(struct op *op, int code)
 {
@@ -876,6 +890,8 @@ static void prepare_recorded(struct op *op, int code)
         op_next(op);
     else if (code == CHXA_E_STORE_CONFLICT) /* an earlier change, whose answer was lost */
         op_retry(op, NULL, 0);
+    else if (code == CHXA_E_WRITE_ID_REUSED)
+        taken_claims_judge(op->txn, claims_judged, op);
     else
         prepare_failed(op, code);
 }

@@ -146,20 +146,6 @@ enum replica_proof replica_proof_of(const struct replica_parts_seen *seen, const
     return drop == PROOF_NONE && is_covered(active, &part) ? PROOF_MERGED : drop;
 }
 
-bool replica_proof_awaits_part(const struct replica_parts_seen *seen, const char *hash,
-                               const char *partition_id)
-{
-    const struct entries *registered = &seen->lists[LIST_REGISTERED];
-    for (size_t i = 0; i < registered->n; i++) {
-        const struct entry *part = &registered->items[i];
-        if (!part->parsed.merged && is_in_partition(part, partition_id, strlen(partition_id)) &&
-            strstr(part->hashes, hash) && !is_covered(&seen->lists[LIST_ACTIVE], part) &&
-            judge_drops(&seen->lists[LIST_DROPS], part) == PROOF_NONE)
-            return true;
-    }
-    return false;
-}
-
 bool replica_proof_awaits_moves(const struct replica_parts_seen *seen)
 {
     const json_t *rows = seen->lists[LIST_DROPS].rows;

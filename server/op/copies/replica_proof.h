@@ -50,10 +50,6 @@ void replica_proof_load(struct ch_client *client, const struct replica *replica,
  * (replica_trace), or "". Pure. */
 enum replica_proof replica_proof_of(const struct replica_parts_seen *seen, const char *hash,
                                     const char *name);
-/* Pure. True if another replica has a new part with this among its hashes, which this replica has yet
- * to get. Known only with `thorough`. */
-bool replica_proof_awaits_part(const struct replica_parts_seen *seen, const char *hash,
-                               const char *partition_id);
 /* Pure. True if some table of this server may still have to get parts by a MOVE or REPLACE PARTITION.
  * The rows of a dropped part may be among them. Known only with `thorough`. */
 bool replica_proof_awaits_moves(const struct replica_parts_seen *seen);

@@ -1,12 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tells whether a staged batch repeats an INSERT that went directly to ClickHouse. We compute the
+ * Tells whether a staged batch has the token of an INSERT that went directly to ClickHouse. We compute the
  * block ids that the batch would get there, and look for them in its table (tables/table_ids.h).
  *
- *   the INSERT has   ClickHouse hashes
- *   a token          the token, and the number of a block; behind views, also their names or UUIDs
- *   none             before 26.7: the checksums of the part's columns
- *   none             26.7: the block in the order in which it was sent. A part no longer tells that
+ * ClickHouse hashes the token and the number of a block; behind views, also their names or UUIDs.
  *
  * The parts that chxad attaches leave no such id, so IDS_NONE does not prove that a batch is new.
  *
@@ -18,7 +15,7 @@
 #include "op/coord.h"
 
 enum block_ids {
-    IDS_NONE, /* the table has none of the ids; or, without a token, their rows are gone */
+    IDS_NONE, /* the table has none of the ids */
     IDS_ALL,  /* it has an id for each part, and all of the rows */
     IDS_SOME, /* anything between */
 };
@@ -27,10 +24,10 @@ enum block_ids {
 struct block_ids_question {
     const char *xid; /* the open transaction that this process has staged the parts in */
     const char *database, *table;
-    const struct chxa_target *source; /* with a token: the table whose views fill it; or NULL */
-    const char *token;                /* or NULL */
-    bool is_async;                    /* as in dedup_scope_cb */
-    uint64_t window;                  /* table_window.blocks */
+    const struct chxa_target *source; /* the table whose views fill it; or NULL */
+    const char *token;
+    bool is_async;   /* as in dedup_scope_cb */
+    uint64_t window; /* table_window.blocks */
 };
 
 /* After an error, a later try may succeed. */

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * dedup/ decides whether an implicit INSERT repeats an earlier one. ClickHouse cannot deduplicate
+ * dedup/ decides whether rows repeat those of an earlier transaction. ClickHouse cannot deduplicate
  * for us, because it never sees the INSERT at its table. So we find out what it would do, and then
- * store all of the rows or none.
+ * store all of the rows or none. For an implicit INSERT:
  *
  *   Does it have the query id of a committed INSERT?
  *     │   └─yes─> Are those rows still there? ──────────yes────> drop      reused_id.h
@@ -10,13 +10,13 @@
  *     ├<────────────┘
  *   Do its settings and tables deduplicate? ────────────no─────> store     dedup_scope.c
  *     │ yes
- *   Did its token, or an equal batch, come through chxad?                  earlier_batch.h
- *     │   └─yes─> Does the table still remember it? ────yes────> drop      dedup_judge.c
- *     │ no          │ no                            ────unsure─> refuse
+ *   Did its token, or equal rows, come through chxad?                      taken_claims.c
+ *     │   └─yes─> Does the table still remember them? ──yes────> drop      dedup_judge.c
+ *     │ no          │ no                              ──unsure─> refuse
  *     ├<────────────┘
- *   Has a direct INSERT left its block ids and rows? ───all────> drop      block_ids.h
- *     │ no                                           ───some───> refuse
- *   Has any other INSERT left an equal part? ───────────yes────> refuse    equal_parts.h
+ *   Has a direct INSERT left its token and rows? ───────all────> drop      block_ids.h
+ *     │ no                                       ───────some───> refuse
+ *   Did its token come under another table's name? ─────yes────> refuse    equal_parts.h
  *     │ no
  *   store
  *
@@ -24,9 +24,9 @@
  * nothing and say why.
  *
  * A query id or a token gives the transaction its name, so its port finds the earlier one by
- * that name. The rest happens when the rows are staged: start reading at the table of steps in
- * retried_batch.c. Without a token, it runs only if implicit_deduplication is on. partial_repeat.h
- * asks the last two questions for each table and shard.
+ * that name. Equal rows are found by their claims (op/txn/txn_claims.h), which any other transaction
+ * without an id has too. Such a one is refused instead of dropped, because the job's other statements
+ * would still run twice. partial_repeat.h asks the last two questions for each table and shard.
  *
  * Several of the questions need to know whether earlier rows are still there. The evidence, with
  * the cheapest first:
@@ -45,6 +45,7 @@
 #define CHXA_OP_DEDUP_DEDUP_H
 
 #include "op/coord.h"
+#include "op/txn/upward.h"
 #include "sql/insert_head.h"
 
 /* An INSERT of a client. All of it is borrowed. */
@@ -56,28 +57,14 @@ struct dedup_insert {
     const void *arg;
     const struct ch_param *settings; /* of the write */
     size_t n_settings;
-    const char *text; /* of the statement; NULL if it has a token */
+    const char *text; /* of the statement */
 };
-
-/* Where the INSERT's settings allow deduplication. */
-enum dedup_scope { DEDUP_NOWHERE, DEDUP_TABLE, DEDUP_VIEWS_TOO };
-/* is_async: the INSERT has async_insert and async_insert_deduplicate. */
-typedef void dedup_scope_cb(void *arg, int code, struct error *error, enum dedup_scope scope,
-                            bool is_async);
-/* Finds the scope in the INSERT's settings and its user's profile. If the profile is cached, the
- * callback comes before this function returns. */
-void dedup_find_scope(struct coord *coord, const struct dedup_insert *insert, dedup_scope_cb *done,
-                      void *arg);
 
 /* The note is valid during the call. */
 typedef void dedup_note_cb(void *arg, int code, struct error *error, json_t *note);
 /* Makes the note of a transaction that has just been committed. The record must have its writes. */
 void dedup_note(struct coord *coord, const struct chxa_record *record, dedup_note_cb *done,
                 void *arg);
-
-/* Returns {"db.table": its parts, as in part_fate.h} for a transaction that this process has
- * staged. A list is empty if there are too many. The caller frees the result. */
-json_t *dedup_list_parts(const struct chxa_record *record);
 
 enum dedup_verdict {
     DEDUP_DROPS,   /* ClickHouse would drop the repeat */
@@ -90,7 +77,7 @@ struct dedup_question {
     const struct chxa_record *record; /* committed, with its writes */
     json_t *note;                     /* or NULL */
     enum dedup_scope scope;
-    json_t *parts;      /* from dedup_list_parts, or NULL. If set, DEDUP_DROPS needs their rows */
+    json_t *parts; /* as in part_fate.h, by table; or NULL. DEDUP_DROPS then needs their rows */
     const char *repeat; /* with `parts`: the open transaction with equal rows; lives until done */
     const char *database, *table; /* the name that its first table has here and now; or NULL */
 };
@@ -101,8 +88,5 @@ typedef void dedup_verdict_cb(void *arg, int code, struct error *error, enum ded
  * except for `repeat`. */
 void dedup_judge(struct coord *coord, const struct dedup_question *question, dedup_verdict_cb *done,
                  void *arg);
-
-/* Sets up the node's state. For node/. */
-void dedup_open(struct coord *coord);
 
 #endif

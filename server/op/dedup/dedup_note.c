@@ -13,8 +13,6 @@
 
 #include <stdlib.h>
 
-#define LISTED_PARTS_MAX 500U /* the list must fit into a record's meta */
-
 struct noting {
     struct op op;
     struct filled_tables tables;
@@ -76,29 +74,4 @@ static void dedup_note_release(struct op *op)
     struct noting *noting = (struct noting *)op;
     filled_tables_clear(&noting->tables);
     free(noting);
-}
-
-json_t *dedup_list_parts(const struct chxa_record *record)
-{
-    json_t *tables = json_object();
-    size_t n = 0;
-    for (size_t i = 0; i < record->n_writes; i++) {
-        const struct chxa_write *write = &record->writes[i];
-        char *key = filled_tables_key(write);
-        if (json_object_get(tables, key) == NULL)
-            json_object_set_new(tables, key, json_array());
-        json_t *parts = json_object_get(tables, key);
-        n += write->n_parts;
-        if (n > LISTED_PARTS_MAX)
-            json_array_clear(parts);
-        for (size_t j = 0; n <= LISTED_PARTS_MAX && j < write->n_parts; j++) {
-            const struct chxa_part *part = &write->parts[j];
-            char *identity =
-                mem_printf("%0*llx", (int)CHXA_IDENTITY_DIGITS, (unsigned long long)part->identity);
-            json_array_append_new(parts, json_pack("[s, s]", part->partition_id, identity));
-            free(identity);
-        }
-        free(key);
-    }
-    return tables;
 }

@@ -6,10 +6,8 @@
 
 #include "base/mem.h"
 #include "op/txn/coordinator.h"
-#include "op/txn/upward.h"
 #include "op/write/write_settings.h"
 #include "sql/insert_lexer.h"
-#include "tables/table_window.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -55,9 +53,11 @@ static bool is_sorted(const char *text)
 static bool deduplicates(const struct dedup_insert *insert, const struct caller_profile *profile)
 {
     bool selects = insert->head->source == INSERT_SELECT;
+    const char *token = insert->setting(insert->arg, INSERT_TOKEN);
+    bool has_token = token && *token;
     if (selects && has_value(insert, profile, "deduplicate_insert_select", "disable"))
         return false;
-    if (selects && insert->text && !is_sorted(insert->text) &&
+    if (selects && !has_token && !is_sorted(insert->text) &&
         has_value(insert, profile, "deduplicate_insert_select", "enable_when_possible"))
         return false;
     if (has_value(insert, profile, "deduplicate_insert", "enable disable"))
@@ -65,10 +65,8 @@ static bool deduplicates(const struct dedup_insert *insert, const struct caller_
     /* On servers without deduplicate_insert, insert_deduplicate rules asynchronous INSERTs too. But
      * it compares whole flushes, and a client that does not wait gets its equal INSERTs into
      * one. */
-    const char *token = insert->setting(insert->arg, INSERT_TOKEN);
     bool is_queued = !selects && has_value(insert, profile, "async_insert", "1 true");
-    if (is_queued && (token == NULL || *token == '\0') &&
-        has_value(insert, profile, "wait_for_async_insert", "0 false") &&
+    if (is_queued && !has_token && has_value(insert, profile, "wait_for_async_insert", "0 false") &&
         !has_value(insert, profile, "async_insert_deduplicate", "1 true"))
         return false;
     bool is_async =
@@ -106,38 +104,4 @@ void dedup_find_scope(struct coord *coord, const struct dedup_insert *insert, de
         caller_profile_get(coord->profiles, &key, profile_loaded, scoping);
     if (profile)
         profile_loaded(scoping, 0, NULL, profile);
-}
-
-struct windowing {
-    struct coord *coord;
-    const char *database, *table;
-    dedup_window_cb *done;
-    void *arg;
-};
-
-static void window_read(void *arg, int code, struct error *error, const struct table_window *window)
-{
-    struct windowing *windowing = arg;
-    windowing->done(windowing->arg, code, error, code == 0 && window ? window->blocks : 0);
-    free(windowing);
-}
-
-static void scope_found(void *arg, int code, struct error *error, enum dedup_scope scope,
-                        bool is_async)
-{
-    const struct windowing *windowing = arg;
-    (void)is_async;
-    if (scope == DEDUP_NOWHERE)
-        window_read(arg, code, error, NULL);
-    else
-        table_window_load(windowing->coord->client, &windowing->coord->caps, windowing->database,
-                          windowing->table, NULL, 0, window_read, arg);
-}
-
-void dedup_find_window(struct coord *coord, const struct dedup_insert *insert,
-                       const struct chxa_target *table, dedup_window_cb *done, void *arg)
-{
-    struct windowing *windowing = mem_alloc(sizeof *windowing);
-    *windowing = (struct windowing){coord, table->database, table->table, done, arg};
-    dedup_find_scope(coord, insert, scope_found, windowing);
 }

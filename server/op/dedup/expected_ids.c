@@ -14,9 +14,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define ASKED_MAX      4000U /* the endings must fit into a query */
-#define TOKEN_BLOCKS   256U  /* 26.7 hashes the number of the last block that it has joined */
-#define CANDIDATES_MAX 9U    /* for each candidate, ZooKeeper lists the names of all ids */
+#define TOKEN_BLOCKS   256U /* 26.7 hashes the number of the last block that it has joined */
+#define CANDIDATES_MAX 9U   /* for each candidate, ZooKeeper lists the names of all ids */
 #define ENDING         "%llu_%llu"
 
 struct builder {
@@ -25,7 +24,8 @@ struct builder {
     json_t *wanted, *endings;
 };
 
-bool expected_ids_hash_blocks(const struct coord *coord)
+/* True if this ClickHouse hashes each block as it was sent, and not the parts that it makes. */
+static bool hashes_sent_blocks(const struct coord *coord)
 {
     return ch_version_compare(coord->caps.version, "26.7") >= 0;
 }
@@ -41,8 +41,8 @@ static void add_ending(struct builder *builder, char *ending)
  * before the table append to the hashed text. */
 static void add_token(struct builder *builder, const char *views)
 {
-    const char *source = expected_ids_hash_blocks(builder->coord) ? "source-id-empty:" : "";
-    for (unsigned i = 0; i < TOKEN_BLOCKS && json_object_size(builder->endings) < ASKED_MAX; i++) {
+    const char *source = hashes_sent_blocks(builder->coord) ? "source-id-empty:" : "";
+    for (unsigned i = 0; i < TOKEN_BLOCKS; i++) {
         char *text = mem_printf("user-token-%s:%ssource-number-%u%s", builder->question.token,
                                 source, i, views);
         struct city_hash hash = part_sip_hash(text, strlen(text));
@@ -73,7 +73,7 @@ static json_t *list_paths(const struct view_graph *graph, bool by_uuid)
                 !is_named(&graph->tables[i], view->from_database, view->from_table))
                 continue;
             const json_t *before = json_array_get(paths, i);
-            for (size_t j = 0; j < json_array_size(before) && j < ASKED_MAX / TOKEN_BLOCKS; j++) {
+            for (size_t j = 0; j < json_array_size(before); j++) {
                 char *path = mem_printf("%s:view-id-%s:view-block-0", member_at(before, j), id);
                 json_array_append_new(behind, json_string_nocheck(path));
                 free(path);
@@ -101,33 +101,16 @@ static void add_token_of_views(struct builder *builder, const struct txn_target 
     }
 }
 
-/* Adds what must be found for one staged part: its id, or with a token, any id in its partition. */
-static void add_part(struct builder *builder, const struct chxa_part *part)
-{
-    if (builder->question.token) {
-        json_object_set_new(builder->wanted, part->partition_id, json_true());
-        return;
-    }
-    unsigned long long low = part->block_id_low, high = part->block_id_high;
-    char *id = mem_printf("%s_" ENDING, part->partition_id, low, high);
-    json_object_set_new(builder->wanted, id, json_true());
-    if (json_object_size(builder->endings) < ASKED_MAX)
-        add_ending(builder, mem_printf(ENDING, low, high));
-    free(id);
-}
-
 /* Returns the whole ids that ClickHouse could give these parts, or NULL if they are many or
  * unknown. Each block makes at least one part, so a token's blocks have the first n_parts
  * endings. */
 static json_t *list_candidates(const struct builder *builder, size_t n_parts)
 {
     const struct block_ids_question *question = &builder->question;
-    if (question->source || question->is_async || expected_ids_hash_blocks(builder->coord) ||
+    if (question->source || question->is_async || hashes_sent_blocks(builder->coord) ||
         ch_version_compare(builder->coord->caps.version, "25.8") < 0 ||
-        json_object_size(builder->wanted) * (question->token ? n_parts : 1) > CANDIDATES_MAX)
+        json_object_size(builder->wanted) * n_parts > CANDIDATES_MAX)
         return NULL;
-    if (question->token == NULL)
-        return json_incref(builder->wanted);
     json_t *ids = mem_made(json_object()), *unused;
     const char *partition, *ending;
     size_t block = 0;
@@ -147,21 +130,21 @@ void expected_ids_compute(struct txn *txn, const struct block_ids_question *ques
                           const struct ch_table *table, struct expected_ids *ret_ids)
 {
     struct builder builder = {txn->coord, *question, json_object(), json_object()};
-    bool hashes_blocks = expected_ids_hash_blocks(txn->coord);
+    bool hashes_blocks = hashes_sent_blocks(txn->coord);
     const char *folder = hashes_blocks ? "deduplication_hashes" : "blocks";
     const struct chxa_target target = {.database = table->database, .table = table->table};
     size_t n_parts = 0;
     struct chxa_part *parts = record_parts(&txn->record, &target, &n_parts);
     for (size_t i = 0; i < n_parts; i++)
-        add_part(&builder, &parts[i]);
+        json_object_set_new(builder.wanted, parts[i].partition_id, json_true());
     free(parts);
     if (question->source) {
         add_token_of_views(&builder, txn_find_target(txn, question->source));
-    } else if (question->token && question->is_async && table->replicated && !hashes_blocks) {
+    } else if (question->is_async && table->replicated && !hashes_blocks) {
         /* Before 26.7, asynchronous INSERTs have their own folder, and the token is not hashed. */
         folder = "async_blocks";
         add_ending(&builder, mem_strdup(question->token));
-    } else if (question->token) {
+    } else {
         add_token(&builder, "");
     }
     *ret_ids = (struct expected_ids){.wanted = builder.wanted,

@@ -11,14 +11,12 @@
 
 /* The JSON objects are sets: only their keys count. */
 struct expected_ids {
-    json_t *wanted; /* the id of each staged part; with a token, only its partition id */
+    json_t *wanted; /* the partition id of each staged part */
     /* As in struct ids_question */
     json_t *endings, *candidates;
     const char *folder;
 };
 
-/* True if this ClickHouse hashes each block as it was sent, and not the parts that it makes. */
-bool expected_ids_hash_blocks(const struct coord *coord);
 /* Computes the ids for the parts that txn has staged for the table. */
 void expected_ids_compute(struct txn *txn, const struct block_ids_question *question,
                           const struct ch_table *table, struct expected_ids *ret_ids);

@@ -29,7 +29,7 @@ struct part_claims {
     struct claim *all;
     size_t n;
     char *xid;  /* of the transaction that has staged the parts */
-    char *root; /* with of_token, the xid of its root; else NULL */
+    char *root; /* the xid of its root */
     char *meta; /* for each claim that it takes */
 };
 
@@ -103,9 +103,9 @@ static char *make_meta(const struct chxa_record *own, const char *root, const ch
 
 struct part_claims *part_claims_new(struct coord *coord, const struct chxa_record *own,
                                     const char *window_name, const struct chxa_target *target,
-                                    json_t *keys, bool of_token)
+                                    json_t *keys)
 {
-    const char *root = !of_token ? NULL : own->parent ? own->parent : own->xid;
+    const char *root = own->parent ? own->parent : own->xid;
     struct part_claims *claims = mem_alloc(sizeof *claims);
     *claims = (struct part_claims){
         .coord = coord,
@@ -185,8 +185,7 @@ static void claim_read(void *arg, const struct coord_reply *reply)
     json_decref(cursor->found);
     cursor->found = record->meta && !record->user ? json_loads(record->meta, 0, NULL) : NULL;
     const char *xid = member_text(cursor->found, "xid");
-    bool has_our_root =
-        claims->root && strcmp(member_text(cursor->found, "root"), claims->root) == 0;
+    bool has_our_root = strcmp(member_text(cursor->found, "root"), claims->root) == 0;
     if (chxa_xid_valid(xid) && strcmp(xid, claims->xid) != 0 && !has_our_root)
         op_next(&cursor->op);
     else

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Remembers which transaction has brought a part into a table that deduplicates. ClickHouse keeps
- * no block id of an attached part's values, and system.parts forgets the part after its merge.
+ * Remembers which transaction has brought a token into a partition of a table that deduplicates.
+ * ClickHouse keeps no such id for an attached part.
  *
  * A part's *claim* is an empty transaction of the node's own, "part:<hash>", whose meta names that
  * transaction. It is made before the commit, and counts only if the commit has followed.
@@ -30,11 +30,11 @@ struct part_claimed {
 
 struct part_claims;
 /* Names the claims for the parts of the open transaction `own`, without reading them yet.
- * keys: a set of "<hash> <partition id>"; borrowed.
- * of_token: they stand for a token, so claims made under the same root xid are ignored. */
+ * keys: a set of "<hash> <partition id>"; borrowed. Claims made under the same root xid are
+ * ignored. */
 struct part_claims *part_claims_new(struct coord *coord, const struct chxa_record *own,
                                     const char *window_name, const struct chxa_target *target,
-                                    json_t *keys, bool of_token);
+                                    json_t *keys);
 void part_claims_free(struct part_claims *claims);
 
 typedef void part_claimed_cb(void *arg, const char *key, const struct part_claimed *claimed);

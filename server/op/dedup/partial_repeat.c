@@ -19,7 +19,7 @@
 struct destination {
     struct chxa_target target; /* only its names */
     size_t source;             /* the index of the table that the INSERT named; maybe its own */
-    char *token, *origin;      /* as in struct equal_parts_question */
+    char *token;               /* as in struct equal_parts_question */
     bool has_parts;
     uint64_t window; /* its size in blocks; 0: there is none, or it was not read */
 };
@@ -42,7 +42,7 @@ static const struct op_step partial_repeat_steps[] = {
     {"window", read_window, STEP_READS, FOR_DEDUP},
     /* end if a direct INSERT has left the block id of a staged part */
     {"ids", find_ids, STEP_LEADS, FOR_DEDUP},
-    /* end if any INSERT has left an equal part */
+    /* end if an INSERT through chxad has left a part with the token */
     {"parts", find_equal_parts, STEP_LEADS, FOR_DEDUP},
 };
 
@@ -70,9 +70,6 @@ static void list_tables(struct search *search, const struct chxa_record *record)
                        .table = mem_strdup(write->target.table)},
             .source = source,
             .token = with_view(search->question.token, source == i ? NULL : write->view),
-            .origin = source == i || search->question.token
-                          ? NULL
-                          : with_view(search->question.sent, write->view),
             .has_parts = write->n_parts && write->parts[0].content &&
                          (write->view == NULL || search->question.with_views)};
     }
@@ -88,7 +85,7 @@ void partial_repeat_find_here(struct coord *coord, const struct partial_repeat_q
                               .found = REPEAT_NONE,
                               .done = done,
                               .arg = arg};
-    if (txn)
+    if (txn && question->token)
         list_tables(search, &txn->record);
     op_start(&search->op, &partial_repeat_kind, coord, NULL, NULL);
 }
@@ -110,9 +107,8 @@ static void end_with(struct search *search, enum partial_repeat found)
 static bool needs_check(const struct search *search, size_t at)
 {
     const struct destination *table = &search->tables[at];
-    return table->has_parts && (table->source == at ||
-                                ((table->token || table->origin) && search->question.with_views &&
-                                 !search->tables[table->source].window));
+    return table->has_parts && (table->source == at || (search->question.with_views &&
+                                                        !search->tables[table->source].window));
 }
 
 static void window_read(void *arg, int code, struct error *error, const struct table_window *window)
@@ -128,7 +124,7 @@ static void window_read(void *arg, int code, struct error *error, const struct t
     }
     part_claims_window_name(search->op.coord, window, table->target.database, table->target.table,
                             search->window_name);
-    op_goto(&search->op, table->origin ? find_equal_parts : find_ids);
+    op_next(&search->op);
 }
 
 static void read_window(struct op *op)
@@ -169,16 +165,15 @@ static void find_ids(struct op *op)
     block_ids_find(op->coord, &question, ids_found, search);
 }
 
-static void equal_parts_found(void *arg, int code, const struct error *error,
-                              enum equal_parts found)
+static void equal_parts_found(void *arg, int code, const struct error *error, bool found)
 {
     struct search *search = arg;
     if (dedup_failure_ends_step(&search->op, code, error))
         return;
-    if (found == EQUAL_NONE)
-        next_table(search);
+    if (found)
+        end_with(search, REPEAT_EQUAL_PART);
     else
-        end_with(search, found == EQUAL_STAGED ? REPEAT_ITSELF : REPEAT_EQUAL_PART);
+        next_table(search);
 }
 
 static void find_equal_parts(struct op *op)
@@ -186,7 +181,7 @@ static void find_equal_parts(struct op *op)
     struct search *search = (struct search *)op;
     const struct destination *table = &search->tables[search->at];
     const struct equal_parts_question question = {op->xid, &table->target, search->window_name,
-                                                  table->token, table->origin};
+                                                  table->token};
     equal_parts_find(op->coord, &question, equal_parts_found, search);
 }
 
@@ -202,7 +197,6 @@ static void partial_repeat_release(struct op *op)
     for (size_t i = 0; i < search->n_tables; i++) {
         chxa_target_clear(&search->tables[i].target);
         free(search->tables[i].token);
-        free(search->tables[i].origin);
     }
     free(search->tables);
     free(search);

@@ -1,13 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Tells whether ClickHouse would drop some of the parts that an implicit transaction has staged,
- * although no equal batch came through us before (retried_batch.h).
+ * because their table knows its token, although no transaction has that token's name.
  *
- * In each table, it looks for the block ids of a direct INSERT (block_ids.h), and then for equal
- * parts (equal_parts.h).
- *
- * If the table does not deduplicate, its views may. Without a token, ClickHouse knows their parts
- * by the block as it was sent, so there we can only look for equal parts that came through us.
+ * In each table, it looks for the block ids of a direct INSERT (block_ids.h), and then for parts that
+ * came with the token (equal_parts.h). If the table does not deduplicate, its views may.
  *
  * Each node that has a branch looks at its own shard (partial_repeat_nodes.c).
  *
@@ -22,18 +19,16 @@ enum partial_repeat {
     REPEAT_NONE,
     REPEAT_ALL,        /* a direct INSERT has left all parts of one table, with all their rows */
     REPEAT_SOME,       /* … or only some */
-    REPEAT_EQUAL_PART, /* another INSERT has left an equal part */
-    REPEAT_ITSELF,     /* two of the staged parts are equal */
+    REPEAT_EQUAL_PART, /* another INSERT has left a part with the token */
     REPEAT_N_KINDS
 };
 
 /* What it points to must live until the callback. */
 struct partial_repeat_question {
     const char *xid;   /* the open root or branch that this process has staged the parts in */
-    const char *token; /* or NULL */
+    const char *token; /* NULL: nothing is found */
     bool is_async;     /* as in dedup_scope_cb */
     bool with_views;   /* DEDUP_VIEWS_TOO */
-    const char *sent;  /* a hash of its statement and data; NULL: not known */
 };
 
 /* After an error, a later try may succeed. */

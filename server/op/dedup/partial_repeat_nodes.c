@@ -17,8 +17,10 @@
 
 /* The results as nodes send them. These words and the route are released, so they stay. */
 static const char *const names[REPEAT_N_KINDS] = {
-    [REPEAT_NONE] = "none",       [REPEAT_ALL] = "all",       [REPEAT_SOME] = "some",
-    [REPEAT_EQUAL_PART] = "twin", [REPEAT_ITSELF] = "itself",
+    [REPEAT_NONE] = "none",
+    [REPEAT_ALL] = "all",
+    [REPEAT_SOME] = "some",
+    [REPEAT_EQUAL_PART] = "twin",
 };
 
 const char *partial_repeat_name(enum partial_repeat found)

@@ -21,7 +21,6 @@
 #include "tables/replica.h"
 #include "tables/table_room.h"
 #include "tables/table_size.h"
-#include "tables/table_window.h"
 #include "views/readers/policy_files.h"
 #include "views/readers/view_readers.h"
 
@@ -52,7 +51,7 @@ struct exam {
 typedef void exam_step(struct exam *exam);
 static exam_step check_seen, check_table, check_views, check_select, check_write, check_grant,
     check_readers, check_replica, check_size, check_room, check_rights, check_copies, check_route,
-    check_secrets, check_shards, check_repeats;
+    check_secrets, check_shards;
 
 static const struct {
     exam_step *run;
@@ -74,7 +73,6 @@ static const struct {
     {check_route, false, false},   /* the own shard may count as another server */
     {check_secrets, false, true},  /* as whom the shards read */
     {check_shards, false, true},   /* the same on each shard */
-    {check_repeats, false, false}, /* a repeated INSERT is dropped, as a direct one would be */
 };
 #define N_STEPS (sizeof steps / sizeof steps[0])
 
@@ -373,28 +371,6 @@ static void check_readers(struct exam *exam)
         cluster_rules_load(coord, exam->graph,
                            (struct view_rules_wants){.users = exam->request.share.is_foreign},
                            rules_loaded, exam);
-    else
-        exam_next(exam, NULL);
-}
-
-static void window_loaded(void *arg, int code, struct error *error,
-                          const struct table_window *window)
-{
-    struct exam *exam = arg;
-    if (code == 0 && window->blocks)
-        finding_set(exam->finding, DOCTOR_WARNING,
-                    "%s. ClickHouse drops a repeated INSERT into this table, but with "
-                    "implicit_transactions it is stored twice: set implicit_deduplication = true",
-                    member_text(exam->finding, "message"));
-    exam_next(exam, code ? error : NULL);
-}
-
-static void check_repeats(struct exam *exam)
-{
-    struct coord *coord = exam->coord;
-    if (coord->config->implicit_transactions && !coord->config->implicit_deduplication)
-        table_window_load(coord->client, &coord->caps, exam->database, exam->table, NULL, 0,
-                          window_loaded, exam);
     else
         exam_next(exam, NULL);
 }

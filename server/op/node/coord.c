@@ -11,7 +11,6 @@
 #include "op/audit/audit.h"
 #include "op/commit/commit.h"
 #include "op/copies/copies.h"
-#include "op/dedup/dedup.h"
 #include "op/node/node.h"
 #include "op/node/node_state.h"
 #include "op/repair/repair.h"
@@ -174,7 +173,6 @@ struct coord *coord_new(uv_loop_t *loop, const struct config *config, const char
     coord->profiles = caller_profiles_new(client, config, &coord->caps);
     coord->node = mem_alloc(sizeof *coord->node);
     bindings_open(coord);
-    dedup_open(coord);
     audits_open(coord);
     repair_open(coord);
     commits_open(coord);

@@ -20,7 +20,6 @@ struct store_budget {
 struct early_removal_state {
     bool runs;
     uint64_t age_ms; /* of the store, when the last complete pass began; 0: there was none */
-    json_t *claimed; /* {xid that a job's claim names: that claim's finished_age_ms}; or NULL */
 };
 
 struct coord_node {

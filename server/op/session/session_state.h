@@ -7,7 +7,7 @@
 
 #include "op/session/session.h"
 #include "op/txn/txn.h"
-#include "op/write/job/token_claim.h"
+#include "op/txn/txn_claims.h"
 #include "staging/session_marker.h"
 
 /* A session that is bound, in use, or SQL_COMMITTED. */

@@ -310,7 +310,7 @@ static struct share_rows *rows_for(struct forward *forward, const struct share_r
 }
 
 int forward_list(struct forward *forward, size_t i, struct scratch *outbox, const char *view,
-                 uint64_t *ret_rows, struct error *error)
+                 uint64_t *content, uint64_t *ret_rows, struct error *error)
 {
     struct share_rows like = {.table = &forward->graph->tables[i], .outbox = outbox};
     struct part_list fresh = {0};
@@ -333,8 +333,13 @@ int forward_list(struct forward *forward, size_t i, struct scratch *outbox, cons
             break;
         }
         code = part_count_rows(outbox->paths[part->disk], part->name, &n, error);
+        uint64_t own = 0;
+        if (code == 0 && n && content)
+            code = part_read_content(outbox->paths[part->disk], part->name, &own, error);
         if (code || n == 0)
             continue;
+        if (content)
+            *content += own * (2 * (uint64_t)like.shard->number + 1);
         struct share_rows *rows = rows_for(forward, &like, view);
         rows->parts = mem_grow(rows->parts, rows->n_parts, sizeof *rows->parts);
         rows->parts[rows->n_parts++] = mem_strdup(part->name);

@@ -73,7 +73,6 @@ struct coord {
     struct coord_doctor *doctor; /* NULL before the first self-test */
     struct coord_node *node;
     struct coord_sessions *sessions;
-    struct coord_dedup *dedup;
     struct coord_audits *audits;
     struct coord_repair *repair;
     struct coord_commits *commits;

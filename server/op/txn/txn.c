@@ -94,6 +94,8 @@ void txn_free(struct txn *txn)
     free(txn->progress);
     free(txn->new_meta);
     free(txn->new_copy);
+    json_decref(txn->stale_claims);
+    free(txn->repeated);
     json_decref(txn->named);
     free(txn->given_reason);
     access_release(txn->ender);
@@ -186,6 +188,8 @@ void txn_take_record(struct txn *txn, struct chxa_record *record)
         txn->expires_ms = 0;
         txn->fenced = false;
         requests_txn_reused(txn);
+        json_object_clear(txn->stale_claims);
+        mem_replace(&txn->repeated, NULL);
         mem_replace(&txn->noted, NULL);
     }
     /* The tree is ordered by the xid string's content, so the string may be replaced while it is in

@@ -114,11 +114,14 @@ struct txn {
     uint64_t read_epoch;         /* the node's epoch when the record was last read; 0: never */
     char *new_meta; /* that request's meta; stored with Initialized → Prepared or Committing */
     char *new_copy; /* the `copy` that its prepare has made; stored likewise */
-    uint64_t new_quorum; /* that request's quorum; stored with the next change */
-    uint64_t last_seq;   /* highest sequence number of a write */
-    size_t n_parts;      /* total over all writes */
-    uint64_t touched_ms; /* monotonic: last request or end of a write */
-    uint64_t expires_ms; /* monotonic: end of the total time-out (core/txn_time.h), once known */
+    /* See txn_claims.h */
+    json_t *stale_claims; /* {xid: the version to replace; null: make no such claim}, or NULL */
+    char *repeated;       /* the transaction that it was refused for, if it repeats that exactly */
+    uint64_t new_quorum;  /* that request's quorum; stored with the next change */
+    uint64_t last_seq;    /* highest sequence number of a write */
+    size_t n_parts;       /* total over all writes */
+    uint64_t touched_ms;  /* monotonic: last request or end of a write */
+    uint64_t expires_ms;  /* monotonic: end of the total time-out (core/txn_time.h), once known */
     TAILQ_HEAD(waiters, waiter) waiters;
     TAILQ_HEAD(, txn_target) targets;
     TAILQ_ENTRY(txn) pump_link;

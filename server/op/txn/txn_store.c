@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "base/mem.h"
+#include "op/txn/txn_claims.h"
 #include "op/txn/waiters.h"
 #include "record/record_branch.h"
 #include "store/store_settle.h"
@@ -35,6 +36,7 @@ static void state_stored(void *arg, const struct store_result *result)
         next.version = result->version;
         next.serial = 0;
         mem_replace(&next.removals, NULL);
+        mem_replace(&next.claims, NULL);
         next.writes = now->writes;
         next.n_writes = now->n_writes;
         now->writes = NULL;
@@ -131,6 +133,8 @@ void txn_store_amended(struct op *op, enum chxa_state state, struct chxa_reason 
     bool is_fenced = txn->record.state == CHXA_INITIALIZED && state != CHXA_ABORTING;
     if (ends_writes && is_fenced && txn->new_meta)
         mem_replace(&record->meta, txn->new_meta);
+    if (ends_writes && is_fenced)
+        record->claims = txn_claims_encode(txn);
     char *summary = store_summary(record, &txn->record);
     const char *writes = ends_writes ? txn->encoded : summary;
     store_settle_cas(coord->store, record, writes, is_fenced,

@@ -41,10 +41,21 @@ void write_cancel(struct coord_write *write, int code, const char *message);
 
 /* ---- from write/ to dedup/ ---- */
 
-/* Finds for how many blocks the table would remember this INSERT; 0: it would not. The INSERT and the
- * names must live until the callback, which may come at once. */
-typedef void dedup_window_cb(void *arg, int code, struct error *error, uint64_t blocks);
-void dedup_find_window(struct coord *coord, const struct dedup_insert *insert,
-                       const struct chxa_target *table, dedup_window_cb *done, void *arg);
+/* Where an INSERT's settings allow deduplication. */
+enum dedup_scope { DEDUP_NOWHERE, DEDUP_TABLE, DEDUP_VIEWS_TOO };
+/* is_async: the INSERT has async_insert and async_insert_deduplicate. */
+typedef void dedup_scope_cb(void *arg, int code, struct error *error, enum dedup_scope scope,
+                            bool is_async);
+/* Finds the scope in the INSERT's settings and its user's profile. If the profile is cached, the
+ * callback comes before this function returns. */
+void dedup_find_scope(struct coord *coord, const struct dedup_insert *insert, dedup_scope_cb *done,
+                      void *arg);
+
+/* ---- from commit/ to dedup/ ---- */
+
+/* For a prepare or a decision that the store has refused for a claim (txn_claims.h). Code 0: try it
+ * again. TARGET_UNSUPPORTED: the transaction repeats another one. BUSY: that is not known yet. */
+typedef void claims_judged_cb(void *arg, int code, struct error *error);
+void taken_claims_judge(struct txn *txn, claims_judged_cb *done, void *arg);
 
 #endif

@@ -131,7 +131,7 @@ static const struct op_step write_steps[] = {
     {"insert", write_insert, STEP_SENDS, FOR_ALL},
     /* hard-link the new parts into the staging area */
     {"link", write_link, STEP_SENDS, FOR_ALL},
-    /* with the token and the rows of another: end here if ClickHouse would drop it */
+    /* if a table may deduplicate: end here if ClickHouse would drop the rows */
     {"repeat", write_repeat, STEP_READS, FOR_SQL},
     /* outbox: send each shard its rows */
     {"forward", write_forward, STEP_LEADS, FOR_SHARDS},
@@ -165,6 +165,7 @@ void coord_write_take_options(struct coord_write_params *params, const struct op
 {
     const char *views = options->views;
     params->write_id = options->write_id;
+    params->has_write_id = options->write_id != NULL;
     params->writer.is_given =
         options->epoch && chxa_number(options->epoch, 0, INT64_MAX, &params->writer.epoch);
     params->skip_views = views && strcmp(views, "skip") == 0;
@@ -227,9 +228,12 @@ struct coord_write *coord_write_start(struct coord *coord, const struct coord_wr
     for (size_t i = 0; i < params->own.n_temporary; i++)
         json_array_append_new(write->own.temporary, json_string_nocheck(params->own.temporary[i]));
     write->created_ms = params->created_ms;
-    if (params->token && *params->token) {
-        write->token = (struct write_token){.insert = params->dedup, .hash = hash_new()};
-        hash_text(write->token.hash, params->token);
+    write->repeat = (struct write_repeat){.insert = params->share.hop ? NULL : params->dedup,
+                                          .has_token = params->token && *params->token,
+                                          .has_write_id = params->has_write_id};
+    if (write->repeat.insert) {
+        write->repeat.hash = hash_new();
+        hash_text(write->repeat.hash, params->token ? params->token : "");
     }
     write->rows_sent = WRITE_COUNT_UNKNOWN;
     write->hash = hash_new_fingerprint(NULL);
@@ -412,7 +416,7 @@ static void write_finished(struct op *op, int code)
                 if (changes_table(&write->views[i - 1]))
                     txn_add_write(txn, &write->views[i - 1]);
         }
-        write_token_remember(write);
+        write_repeat_remember(write);
         reply_what(write, &shown, &reply);
     }
     write->done(write->arg, &reply);
@@ -459,8 +463,8 @@ static void write_release(struct op *op)
     insert_head_clear(&write->head);
     hash_free(write->hash);
     hash_free(write->as_sent);
-    hash_free(write->token.hash);
     free(write->input.columns);
+    hash_free(write->repeat.hash);
     free(write->drops);
     free(write->partition);
     error_clear(&write->abort);

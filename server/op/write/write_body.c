@@ -113,8 +113,7 @@ void coord_write_data(struct coord_write *write, const void *data, size_t len)
         return;
     }
     hash_update(write->hash, data, len);
-    if (write->token.hash)
-        hash_update(write->token.hash, data, len);
+    write_repeat_put(write, data, len);
     write->write.body_bytes += len;
     if (write_takes_condition(write, &data, &len))
         return;
@@ -262,7 +261,7 @@ static char *check_collected(struct coord_write *write)
                                           &write->kept, &write->item.header);
     if (reason == NULL && write_limits_are_near(op->txn, write->target, batch_count(op->txn)))
         return mem_strdup("the transaction is near a limit on its parts");
-    if (reason == NULL && write_token_may_repeat(write))
+    if (reason == NULL && write_repeat_bars_batch(write))
         return mem_strdup("an earlier write may have had its " INSERT_TOKEN " and its rows");
     return reason;
 }

@@ -19,12 +19,18 @@
 #include "sql/insert_head.h"
 #include "views/readers/view_readers.h"
 
-/* See job/write_token.c. */
-struct write_token {
-    const struct dedup_insert *insert; /* NULL: the write has no token */
-    struct hash *hash;                 /* of the token and the body, until it gives the digest */
+/* See job/write_repeat.c. */
+struct write_repeat {
+    const struct dedup_insert *insert; /* NULL: no client has sent the write */
+    bool has_token, has_write_id;
+    struct hash *hash; /* of the token and the body, until it gives the digest */
+    enum { BY_UNDECIDED, BY_PARTS, BY_BODY, BY_BOTH } by; /* what that digest is of */
+    uint64_t outbox_content;
     char digest[HASH_HEX_BYTES + 1];
-    bool is_first; /* no equal write came before */
+    char key[HASH_HEX_BYTES + 1]; /* of the digest and a table */
+    size_t witness;               /* the first table of the graph that may deduplicate the rows */
+    bool views_too, is_sure;      /* as in op/txn/txn_claims.h */
+    bool is_first;                /* no equal write counts */
 };
 
 /* See delete/on_shards.c. */
@@ -57,7 +63,7 @@ struct coord_write {
     char *query, *write_id, *client_database;
     struct txn_options needs;
     int64_t created_ms; /* as in struct coord_write_params */
-    struct write_token token;
+    struct write_repeat repeat;
     bool names_epoch; /* the client gave an epoch: the next two fields apply */
     char *sink;       /* or NULL: the transaction's */
     uint64_t epoch;
@@ -273,10 +279,14 @@ op_step_run write_note_reads;
 /* True if the tables that it reads must be noted (job/noted_reads.h). */
 bool write_notes_reads(const struct coord_write *write);
 op_step_run *write_first_check(const struct coord_write *write);
-/* True if the write, whose body has ended, may have the token and the rows of another. */
-bool write_token_may_repeat(struct coord_write *write);
-/* Notes the token of a write that has succeeded, after the transaction has taken its entry. */
-void write_token_remember(struct coord_write *write);
+/* True if the write needs the step "repeat". Its graph must be loaded. */
+bool write_may_repeat(const struct coord_write *write);
+/* Takes a piece of the body. */
+void write_repeat_put(struct coord_write *write, const void *data, size_t len);
+/* True if the write, whose body has ended, must run by itself because of its token. */
+bool write_repeat_bars_batch(struct coord_write *write);
+/* Notes the rows of a write that has succeeded, after the transaction has taken its entry. */
+void write_repeat_remember(struct coord_write *write);
 
 /* ---- write_blocks.c ---- */
 

@@ -98,12 +98,10 @@ bool write_settings_may_order(const struct ch_caps *caps)
 
 /* ---- functions that tell who runs the INSERT ---- */
 
-/* True if every row has a value for the column, so that its default is never computed. */
-static bool is_sent(const struct write_insert *insert, const struct caller_profile *profile,
-                    const char *column)
+/* True if the column is one of the statement's. */
+static bool is_listed(const struct write_insert *insert, const char *column)
 {
     const struct ch_table *table = &insert->graph->tables[0];
-    const char *format = insert->head->format;
     char **named;
     size_t n;
     bool listed = false;
@@ -112,9 +110,18 @@ static bool is_sent(const struct write_insert *insert, const struct caller_profi
     for (size_t i = 0; i < (named ? n : table->n_columns); i++)
         listed = listed || strcmp((named ? named : table->columns)[i], column) == 0;
     mem_free_texts(named, n);
-    return listed && (insert->is_share || (format && strcmp(format, "RowBinary") == 0) ||
-                      setting_is_off(write_setting(insert, profile,
-                                                   "input_format_defaults_for_omitted_fields")));
+    return listed;
+}
+
+/* True if every row has a value for the column, so that its default is never computed. */
+static bool is_sent(const struct write_insert *insert, const struct caller_profile *profile,
+                    const char *column)
+{
+    const char *format = insert->head->format;
+    return is_listed(insert, column) &&
+           (insert->is_share || (format && strcmp(format, "RowBinary") == 0) ||
+            setting_is_off(
+                write_setting(insert, profile, "input_format_defaults_for_omitted_fields")));
 }
 
 bool write_settings_sends(const struct write_insert *insert, const char *column)
@@ -363,6 +370,22 @@ bool write_settings_computes(const struct write_insert *insert)
     }
     json_decref(schema);
     return computes;
+}
+
+bool write_settings_calls_later(const struct write_insert *insert)
+{
+    json_t *schema = json_loads(insert->graph->tables[0].schema, 0, NULL), *column;
+    json_t *columns = json_object_get(schema, "columns");
+    const char *name;
+    bool later = false, sooner = false;
+    json_object_foreach (columns, name, column) {
+        if (strchr(rule_of(column), '(') == NULL || is_idle_alias(columns, name))
+            continue;
+        later |= !is_listed(insert, name);
+        sooner |= is_listed(insert, name) && !is_sent(insert, NULL, name);
+    }
+    json_decref(schema);
+    return later && !sooner;
 }
 
 void write_settings_advise(struct error *error, const char *format, ...)

@@ -265,9 +265,11 @@ static void link_work(struct op *op)
     for (size_t i = 0; i < n_filled(write) && op->work_code == 0; i++) {
         struct filled filled = filled_at(write, i);
         const char *view = i ? filled.entry->view : write->share.view;
-        op->work_code = filled.table->route ? forward_list(write->forward, i, filled.scratch, view,
-                                                           &filled.entry->rows, &op->work_error)
-                                            : link_table(write, &filled, &op->work_error);
+        uint64_t *content = write->repeat.insert ? &write->repeat.outbox_content : NULL;
+        op->work_code = filled.table->route
+                            ? forward_list(write->forward, i, filled.scratch, view, content,
+                                           &filled.entry->rows, &op->work_error)
+                            : link_table(write, &filled, &op->work_error);
     }
     if (op->work_code == 0)
         op->work_code = check_rows(write, &op->work_error);
@@ -279,7 +281,7 @@ static void write_linked(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
     write->retire = op->work_code != 0; /* possibly tampered with */
-    if (op->work_code || write_token_may_repeat(write))
+    if (op->work_code || write_may_repeat(write))
         op_worked(op);
     else
         op_goto(op, write->forward ? write_forward : write_record);

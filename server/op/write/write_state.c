@@ -34,6 +34,6 @@ void write_txn_free(struct txn *txn)
     txn_reads_clear(&txn->write->reads);
     batch_clear(txn);
     json_decref(txn->write->pasts);
-    json_decref(txn->write->tokens);
+    json_decref(txn->write->keys);
     free(txn->write);
 }

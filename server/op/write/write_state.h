@@ -27,7 +27,7 @@ struct txn_write {
     struct txn_reads reads;
     TAILQ_HEAD(, coord_write) writes; /* those in flight */
     json_t *pasts;                    /* by table, see write_written.c; or NULL */
-    json_t *tokens;                   /* by digest, see job/write_token.c; or NULL */
+    json_t *keys;                     /* of its writes, see job/write_repeat.c; or NULL */
     uint64_t last_batch;
     TAILQ_HEAD(batch_list, batch) batches; /* in the order of their first write */
 };

@@ -84,6 +84,41 @@ START_TEST(create_tells_what_exists)
     ck_assert_int_eq(answer.version, answer.record.version);
 }
 
+static int prepare_claiming(struct lab *lab, struct lab_node *node, struct chxa_record *record,
+                            const char *claims)
+{
+    record->state = CHXA_PREPARED;
+    mem_replace(&record->claims, claims);
+    return lab_cas(lab, node, record);
+}
+
+START_TEST(claims_come_with_their_change)
+{
+    static const char both[] = "{\"a\": {\"meta\": [2]}, \"b\": {\"meta\": [2]}}",
+                      again[] = "{\"b\": {\"meta\": [3], \"replaces\": 0}}";
+    LAB(_i);
+    struct lab_node *node = lab_node(&lab, NODE);
+    OWN_RECORD x = lab_record("x", NODE), y = lab_record("y", NODE);
+    ck_assert_int_eq(lab_create(&lab, node, &x), 0);
+    ck_assert_int_eq(lab_create(&lab, node, &y), 0);
+    ck_assert_int_eq(prepare_claiming(&lab, node, &x, again), CHXA_E_WRITE_ID_REUSED);
+    ck_assert_int_eq(prepare_claiming(&lab, node, &x, "{\"b\": {\"meta\": [1]}}"), 0);
+    ck_assert_int_eq(prepare_claiming(&lab, node, &y, both), CHXA_E_WRITE_ID_REUSED);
+    ck_assert_int_eq(lab_get(&lab, node, "a").code, CHXA_E_TXN_NOT_FOUND);
+    /* The refusal has left y's version as it was. */
+    ck_assert_int_eq(prepare_claiming(&lab, node, &y, again), 0);
+    ck_assert_int_eq(prepare_claiming(&lab, node, &x, again), CHXA_E_WRITE_ID_REUSED);
+    /* A second try of a change that was made meets its own record first. */
+    y.version--;
+    ck_assert_int_eq(prepare_claiming(&lab, node, &y, again), CHXA_E_STORE_CONFLICT);
+
+    const struct store_filter expired = {.finished_before_age_ms = INT64_MAX, .limit = 10};
+    OWN_ANSWER list = lab_list(&lab, node, &expired);
+    ck_assert_uint_ge(list.n_records, 1);
+    ck_assert_str_eq(list.records[0].meta, "[3]");
+    ck_assert_int_eq(lab_remove(&lab, node, "b", list.records[0].version), 0);
+}
+
 START_TEST(versions_guard_every_change)
 {
     LAB(_i);
@@ -665,12 +700,12 @@ int main(void)
 {
     const int kinds = lab_kinds();
     return lab_main({record_lives, kinds}, {create_tells_what_exists, kinds},
-                    {versions_guard_every_change, kinds}, {bad_input_is_refused, kinds},
-                    {hostile_text_survives, kinds}, {large_writes_are_whole, kinds},
-                    {many_writes_come_back, kinds}, {queue_is_bounded, kinds},
-                    {two_nodes_create_one_record, kinds}, {two_nodes_replace_one_version, kinds},
-                    {lists_filter_and_page, kinds}, {lists_forget_the_removed, kinds},
-                    {callbacks_may_close_and_go_on, kinds},
+                    {claims_come_with_their_change, kinds}, {versions_guard_every_change, kinds},
+                    {bad_input_is_refused, kinds}, {hostile_text_survives, kinds},
+                    {large_writes_are_whole, kinds}, {many_writes_come_back, kinds},
+                    {queue_is_bounded, kinds}, {two_nodes_create_one_record, kinds},
+                    {two_nodes_replace_one_version, kinds}, {lists_filter_and_page, kinds},
+                    {lists_forget_the_removed, kinds}, {callbacks_may_close_and_go_on, kinds},
                     {close_answers_what_is_in_flight, kinds}, {close_before_ready, kinds},
                     {settle_recognises_its_own, kinds}, {settle_ends_with_the_store, kinds},
                     {a_page_in_vain_ends, kinds == 2});

@@ -155,7 +155,7 @@ def test_an_operator_recovers_a_sink_again(engine, node, ida, planted):  # noqa:
 
 def test_claims_of_parts_are_not_listed(engine, start_node, store_name, ida, eve):  # noqa: F811
     """They have no user, but name a table."""
-    node = start_node(engine, store_name, implicit_transactions="true", implicit_deduplication="true")
+    node = start_node(engine, store_name, implicit_transactions="true")
     definition = "ENGINE = MergeTree ORDER BY k SETTINGS non_replicated_deduplication_window = 10"
     table = engine.make("t", "k UInt32", definition)
     ask(node.url, body="1\n", query=f"INSERT INTO {table} FORMAT TSV", user=ida.name).ok()

@@ -91,7 +91,7 @@ def test_another_alter_that_has_missed_the_parts(engine, start_node, xid, kind, 
 def test_clickhouses_clients_get_an_error(engine, start_native, way):  # noqa: F811
     table = make(engine, "t", REPLICATED)
     proxy = Proxy(engine.server.http_port, b"ATTACH PART", lambda: rename(engine, table))
-    node = start_native(clickhouse=proxy.url, implicit_transactions="true", implicit_deduplication="true")
+    node = start_native(clickhouse=proxy.url, implicit_transactions="true")
     insert = f"INSERT INTO {table} VALUES (2, 7)"
     if way == "native":
         message = refusal(driver(port_of(node), engine), f"INSERT INTO {table} VALUES", [(2, 7)]).message

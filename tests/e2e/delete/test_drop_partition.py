@@ -167,8 +167,8 @@ def test_a_second_run_does_not_double_the_appended_rows_of_a_token(start):
     for day in 1, 1, 4:
         load(day).ok()
         session.run("COMMIT")
-    again = load(4)
-    assert again.status >= 400 and b"token" in again.body
+    load(4).ok()
+    session.fails("COMMIT", "looks like a repeat", number=48)
     assert held_by(shards, "t")[0] == {(4, 1): 3, **old(2, 3)}
 
 

@@ -105,15 +105,11 @@ def test_only_reads_are_passed_on(engine, start_node):
     assert session.run(f"SELECT count() FROM {table}").body == b"0\n"
 
 
-def test_without_deduplication_only_a_query_id_helps(engine, examples, start_node):
+def test_a_retried_batch_and_a_query_id(engine, examples, start_node):
     node = start_node(engine, "sqlite", **options("proxy.md")[1])
-    run(engine, node, examples("proxy.md")[0].replace("-- 1", "-- 2"))
+    run(engine, node, examples("proxy.md")[0])
     done = shell(node, *examples("proxy.md", "sh"))
-    assert (done.returncode, done.stdout, engine.count(engine.table("logs"))) == (0, "", 3)
-
-
-def test_a_retried_batch(engine, examples, start_node):
-    run(engine, start_node(engine, "sqlite", **options("proxy.md")[2]), *examples("proxy.md"))
+    assert (done.returncode, done.stdout, engine.count(engine.table("logs"))) == (0, "", 2)
 
 
 def test_batching(engine, examples, start_node):

@@ -16,6 +16,8 @@ from tool import Tool
 pytestmark = pytest.mark.parametrize("engine_name", ["25.8"])
 both_stores = pytest.mark.parametrize("store_name", ["zookeeper", "sqlite"])
 
+PLAIN = "ENGINE = MergeTree ORDER BY k"  # it needs no claims
+
 
 def committed(node, *statements, xid=None):
     session = Session(node).begin(xid)
@@ -23,7 +25,8 @@ def committed(node, *statements, xid=None):
     return session
 
 
-def test_the_warning_comes_early_and_names_a_retention_that_fits(engine, table, start_node):
+def test_the_warning_comes_early_and_names_a_retention_that_fits(engine, start_node):
+    table = engine.make("t", "k UInt64", PLAIN)
     node = start_node(engine, "zookeeper", store_bytes_budget="2MB", sink_retention_ms=1000)
     client = Client(node.url)
     assert b"budget" not in ask(node.url, "GET", "/ui/").body
@@ -45,7 +48,8 @@ def test_the_warning_comes_early_and_names_a_retention_that_fits(engine, table, 
 
 
 @both_stores
-def test_only_ids_that_nobody_can_ask_for_go_early(engine, table, store_name, start_node):
+def test_only_ids_that_nobody_can_ask_for_go_early(engine, store_name, start_node):
+    table = engine.make("t", "k UInt64", PLAIN)
     node = start_node(engine, store_name, **EAGER)
     client = Client(node.url)
     history = client.get("x").json["history_starts_ms"]
@@ -86,20 +90,21 @@ def test_a_record_outlasts_the_claim_of_its_job(engine, table, store_name, start
     job.send(insert(table, 1), insert_deduplication_token="a").ok()
     job.run("COMMIT")
     for hours in (1, 4):
-        other = committed(node, insert(table, 2))
-        committed(node, insert(table, 3))
+        other = committed(node, "SELECT 1")
+        committed(node, insert(table, 1 + hours))
         node.stop()
         node.start()
         pass_hours(node, hours)
         until(lambda xid=other.xid: client.get(xid).status == 404)
     again = Session(node).begin()
-    again.fails(insert(table, 1), job.xid, "has run already", number=452, insert_deduplication_token="a")
+    again.send(insert(table, 1), insert_deduplication_token="a").ok()
+    again.fails("COMMIT", job.xid, "looks like a repeat", number=48)
     again.run("ROLLBACK")
 
 
 @pytest.mark.parametrize("token", [False, True])
 def test_a_batch_is_remembered_while_it_is_in_the_window(engine, table, start_node, token):
-    node = start_node(engine, "zookeeper", implicit_deduplication="true", **EAGER)
+    node = start_node(engine, "zookeeper", **EAGER)
     client = Client(node.url)
 
     def ship(key, **more):

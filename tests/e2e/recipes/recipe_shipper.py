@@ -28,10 +28,8 @@ class Shipper(servers.Server):
         return {"LD_LIBRARY_PATH": f"{FILES}/usr/lib/syslog-ng", "PATH": "/usr/bin:/bin"}
 
 
-@pytest.mark.parametrize("keys, doubled", [(["implicit_deduplication"], []), ([], range(1000, 2000))])
-def test_a_lost_answer_in_mid_load(start_kitchen, home, keys, doubled):
-    """Without the setting, the rows double as the page warns. That shows that the batch is sent again."""
-    kitchen = start_kitchen("implicit_transactions", *keys)
+def test_a_lost_answer_in_mid_load(start_kitchen, home):
+    kitchen = start_kitchen("implicit_transactions")
     database = kitchen.engine.database
     replicated = f"ENGINE = ReplicatedMergeTree('/recipes/{database}', 'r1') ORDER BY message"
     kitchen.engine.make("logs", "message String", replicated)
@@ -47,4 +45,4 @@ def test_a_lost_answer_in_mid_load(start_kitchen, home, keys, doubled):
         shipper.stop()
         relay.close()
     assert relay.has_lost
-    assert sorted(kitchen.column("logs", "message")) == sorted([*range(3000), *doubled])
+    assert sorted(kitchen.column("logs", "message")) == list(range(3000))

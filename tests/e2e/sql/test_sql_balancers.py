@@ -207,12 +207,12 @@ def test_the_configurations_of_the_manual(start_replicas, start_balancer, kind, 
 
     # The other node relays these, and keeps its client waiting by itself.
     named = Session(both.nodes[0], chxa_txn_required=1).begin("long")
-    statement = f"INSERT INTO {table} SELECT 2000000 + sleep(2)"
-    for to in (balancer, both.nodes[1]):
+    for to, value in (balancer, 2000000), (both.nodes[1], 3000000):
+        statement = f"INSERT INTO {table} SELECT {value} + sleep(2)"
         headers = {"User-Agent": "Python-urllib/3.11"}
         ask(to.url, body=statement, headers=headers, chxa_txn="long", send_progress_in_http_headers=1).ok()
     named.run("COMMIT")
-    assert both.stored()[-3:] == [1000000, 2000000, 2000000]
+    assert both.stored()[-3:] == [1000000, 2000000, 3000000]
 
 
 def test_the_limits_of_nginx_are_named(engine, start_node, start_balancer, home):

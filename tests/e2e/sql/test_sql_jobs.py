@@ -386,18 +386,15 @@ def test_a_token_with_the_same_rows_is_a_retry(shop, port, batch):
         job.run("INSERT INTO orders SETTINGS insert_deduplication_token = 'b' VALUES", rows=[(6, 6)])
         job.run("INSERT INTO orders VALUES", rows=[(7, 7)])
     job.run("COMMIT")
-    assert (shop.ids(), shop.ids("stage")) == ([*OLD, 4, 5, 6, 7, 7], [4, 4])
+    assert (shop.ids(), shop.ids("stage")) == ([*OLD, 4, 5, 6, 7, *[7] * batch], [4, 4])
 
 
 @ports
 def test_a_job_that_relies_on_its_token_runs_once(shop, port):
     job, insert = shop.job(port, insert_deduplication_token="a"), "INSERT INTO orders VALUES"
-    other = shop.job(port, insert_deduplication_token="a").run("BEGIN").run(insert, rows=[(4, 4)])
-    job.run("BEGIN").fails(insert, "chxa rollback", rows=[(4, 4)])
-    other.run("ROLLBACK")
     for begin, row in ("BEGIN", (4, 4)), ("BEGIN TRANSACTION SETTINGS chxa_batch = 1", (5, 5)):
         job.run(begin).run(insert, insert, rows=[row]).run("COMMIT")
-        job.run(begin).fails(insert, "has run already", rows=[row])
+        job.run(begin).run(insert, rows=[row]).fails("COMMIT", "looks like a repeat")
     for _ in range(2):  # a reload doubles nothing, and a table without a window drops nothing
         job.run("BEGIN", "DELETE FROM orders WHERE id = 4").run(insert, "INSERT INTO stage VALUES", rows=[(4, 4)])
         job.run("COMMIT")

@@ -38,7 +38,7 @@ def keys(engine, table):
 @pytest.mark.parametrize("repeats", [{"query_id": "unloaded"}, {"insert_deduplication_token": "one"}, {}], ids=str)
 def test_a_retried_insert_is_stored_once(engine, start_node, repeats):
     table = engine.make("t", COLUMNS, f"{PLAIN} SETTINGS non_replicated_deduplication_window = 9")
-    options = {"implicit_transactions": "true", "implicit_deduplication": "true", "access_cache_ms": 600_000}
+    options = {"implicit_transactions": "true", "access_cache_ms": 600_000}
     node = start_node(engine, "sqlite", **options)
     ask(node.url, body=f"INSERT INTO {table} VALUES (1)", **repeats).ok()
     for _ in range(2):

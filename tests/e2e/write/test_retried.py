@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""With implicit_deduplication, a batch that is sent again is stored as often as by a direct INSERT."""
+"""With implicit transactions, a batch that is sent again is stored as often as by a direct INSERT."""
 
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -12,11 +12,10 @@ from native_clients import PLAIN, driver, port_of, start_native  # noqa: F401
 from replicas import INSERT, ROW, TwoReplicas
 from rest import Client, at_once, until
 
-ONCE = {"implicit_transactions": "true", "implicit_deduplication": "true"}
+ONCE = {"implicit_transactions": "true"}
 BY_HALVES = "PARTITION BY k % 2 ORDER BY k"
 REPLICATED = f"ENGINE = ReplicatedMergeTree('/retried/{{database}}/{{table}}', 'r') {BY_HALVES}"
 WINDOW = f"ENGINE = MergeTree {BY_HALVES} SETTINGS non_replicated_deduplication_window = 4"
-WIDE = f"{REPLICATED} SETTINGS min_bytes_for_wide_part = 0"
 NO_MERGES = "max_bytes_to_merge_at_max_space_in_pool = 1"
 UNMERGED = [f"{WINDOW}00, {NO_MERGES}", f"{REPLICATED} SETTINGS {NO_MERGES}"]
 EAGER = (
@@ -60,13 +59,10 @@ def counts(engine, send, definition, steps, **settings):
     return found
 
 
-def test_a_retry_is_stored_once_only_with_the_option(engine, start_native):  # noqa: F811
-    for option, expected in (("true", [3, 3]), ("false", [3, 6])):
-        node = start_native(**{**ONCE, "implicit_deduplication": option})
-        for send in senders(engine, node):
-            assert counts(engine, send, REPLICATED, [A, A]) == expected
-        assert not Client(node.url).list(unfinished=1).ok()["transactions"]
-        node.stop()
+def test_a_retry_is_stored_once(engine, node):
+    for send in senders(engine, node):
+        assert counts(engine, send, REPLICATED, [A, A]) == [3, 3]
+    assert not Client(node.url).list(unfinished=1).ok()["transactions"]
 
 
 @pytest.mark.sample(1)
@@ -131,62 +127,6 @@ def test_rows_that_a_delete_has_spared_are_not_doubled(engine, node, definition)
             assert engine.value(f"SELECT arraySort(groupArray(k)) FROM {table}") == left, (delete, key)
 
 
-@pytest.mark.sample(1)
-@pytest.mark.parametrize("definition", [WINDOW, WIDE], ids=["window", "wide"])
-def test_a_part_that_another_insert_has_left_is_not_doubled(engine, node, definition):
-    send = over_http(node.url)
-    cases = [(over_http(engine.server.url), "(1), (2)" if hashes_blocks(engine) else "(2), (3)")]
-    if counts(engine, over_http(engine.server.url), definition, [[1, 2], [2, 3]]) == [2, 3]:
-        cases.append((send, "(2), (3)"))
-    else:
-        assert counts(engine, send, definition, [[1, 2], [2, 3]]) == [2, 4]
-    for first, again in cases:
-        table = engine.make(new_name(), "k UInt32, s Array(Nullable(String))", definition)
-        first(table, [1, 2])
-        for step in "SELECT 1", f"OPTIMIZE TABLE {table} FINAL":
-            engine.query(step)
-            assert is_refused(node, f"INSERT INTO {table} (k) VALUES {again}"), (again, step)
-        send(table, [2, 4])  # equal rows in another part are no repeat
-        assert engine.count(table) == 4
-    for removal in "TRUNCATE TABLE {}", "DELETE FROM {} WHERE k = 2":
-        table = engine.make(new_name(), "k UInt32", definition)
-        over_http(engine.server.url)(table, [2])
-        engine.query(removal.format(table))
-        send(table, [2])
-        assert engine.count(table) == 1
-    assert not Client(node.url).list(unfinished=1).ok()["transactions"]
-
-
-def forget_old_parts(engine, table):
-    engine.query(f"OPTIMIZE TABLE {table} FINAL")
-    old = f"SELECT count() FROM system.parts WHERE database || '.' || table = '{table.replace('`', '')}' AND NOT active"
-    until(lambda: engine.value(old) == "0", seconds=60)
-
-
-@pytest.mark.sample(1)
-@pytest.mark.parametrize("definition", [f"{WINDOW}0", WIDE], ids=["window", "wide"])
-def test_long_after_a_direct_first_try(engine, node, definition):
-    if hashes_blocks(engine):
-        pytest.skip("a part does not tell its block id")
-    table = engine.make("t", "k UInt32, s Array(Nullable(String)), e String", definition + EAGER)
-    for keys in A, B:
-        over_http(engine.server.url)(table, keys)
-    forget_old_parts(engine, table)
-    for send in senders(engine, node):
-        send(table, A)
-        assert engine.count(table) == 5
-    assert '"written_rows":"3"' in over_http(node.url)(table, A).headers["X-ClickHouse-Summary"]
-    assert is_refused(node, f"INSERT INTO {table} (k) VALUES (2), (7)")
-    engine.query(f"DELETE FROM {table} WHERE k = 1")
-    assert is_refused(node, f"INSERT INTO {table} (k) VALUES (1), (2), (3)")
-    engine.query(f"DELETE FROM {table} WHERE k < 4")
-    over_http(node.url)(table, A)
-    assert engine.count(table) == 5
-    engine.query(f"CREATE MATERIALIZED VIEW {engine.table('v')} {PLAIN} AS SELECT k FROM {table}")
-    assert is_refused(node, f"INSERT INTO {table} (k) VALUES (4), (5)")
-    assert not Client(node.url).list(unfinished=1).ok()["transactions"]
-
-
 @pytest.mark.slow
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("definition", [WINDOW, REPLICATED], ids=["window", "replicated"])
@@ -218,42 +158,6 @@ def test_a_token_whose_first_try_went_directly(engine, start_native, definition)
     assert not Client(node.url).list(unfinished=1).ok()["transactions"]
 
 
-@pytest.mark.slow
-@pytest.mark.both_pairs
-@pytest.mark.parametrize("definition", [f"{WINDOW}0", WIDE], ids=["window", "wide"])
-def test_a_partial_repeat_long_after_the_merge(engine, node, definition):
-    table = engine.make("t", "k UInt32", definition + EAGER)
-    for send, keys in zip(senders(engine, node), ([1, 2], [13, 14]), strict=True):
-        send(table, keys)
-    forget_old_parts(engine, table)
-    for rows in "(2)", "(14)":
-        assert is_refused(node, f"INSERT INTO {table} VALUES {rows}")
-    assert is_refused(node, f"INSERT INTO {table} VALUES (2), (3)") != hashes_blocks(engine)
-    engine.query(f"ALTER TABLE {table} DROP PARTITION 0")
-    over_http(node.url)(table, [20])
-    over_http(node.url)(table, [14])
-    engine.query(f"DELETE FROM {table} WHERE k = 1")
-    over_http(node.url)(table, [1])
-    assert engine.value(f"SELECT arraySort(groupArray(k)) FROM {table} WHERE k != 3") == "[1,13,14,20]"
-    assert not Client(node.url).list(unfinished=1).ok()["transactions"]
-
-
-@pytest.mark.slow
-def test_a_partial_repeat_that_has_left_the_window(engine, node):
-    table, send = engine.make("t", "k UInt32", WINDOW + EAGER), over_http(node.url)
-    for keys in [1, 2], [4], [6], [8], [10], [12]:
-        send(table, keys)
-    forget_old_parts(engine, table)
-    send(table, [2])
-    assert engine.count(table) == 8
-
-
-def test_equal_parts_within_one_insert(engine, node):
-    table = engine.make("t", "k UInt32", REPLICATED)
-    refused = is_refused(node, f"INSERT INTO {table} FORMAT TSV\n" + "2\n" * 3400000)
-    assert (refused, engine.count(table)) == ((False, 3400000) if hashes_blocks(engine) else (True, 0))
-
-
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("source", ["ENGINE = Null", PLAIN], ids=["null", "plain"])
 def test_a_direct_token_that_only_a_view_knows(engine, start_native, source):  # noqa: F811
@@ -274,16 +178,26 @@ def test_a_direct_token_that_only_a_view_knows(engine, start_native, source):  #
     assert engine.count(last) == 4
 
 
+def test_a_direct_token_behind_many_views(engine, node):
+    """Their ids fill several queries, and only one view makes rows."""
+    first, last = engine.make("first", "k UInt32", "ENGINE = Null"), engine.make("last", "k UInt32", WINDOW)
+    for key in range(10, 30):
+        view = engine.table(f"v{key}")
+        engine.query(f"CREATE MATERIALIZED VIEW {view} TO {last} AS SELECT k FROM {first} WHERE k = {key}")
+    for key in 10, 29:
+        settings = {"insert_deduplication_token": key, **VIEWS_TOO}
+        send_row(engine.server, first, key, **settings).ok()
+        assert send_row(node, first, key, **settings).status == 422
+    assert engine.count(last) == 2
+
+
 @pytest.mark.slow
-@pytest.mark.parametrize("token", ["", "it's_ä"], ids=["rows", "token"])
-def test_a_first_try_that_only_another_shard_knows(start_shards, only_26, token):
+def test_a_first_try_that_only_another_shard_knows(start_shards, only_26):
+    token = "it's_ä"
     shards = start_shards(2, 1, **ONCE)
     shards.make("t", "k UInt32", engine="ReplicatedMergeTree")
     table, first, settings = shards.table("t"), shards.engines[0], {"insert_deduplication_token": token}
-    if token or not hashes_blocks(first):
-        over_http(first.server.url)(table, [1], distributed_foreground_insert=1, **settings)
-    else:
-        over_http(shards.nodes[1].url)(shards.table("t_local"), [1])
+    over_http(first.server.url)(table, [1], distributed_foreground_insert=1, **settings)
     assert shards.counts("t_local") == [0, 1]
     for rows in "(1)", "(1), (2)":
         reply = ask(shards.nodes[0].url, body=f"INSERT INTO {table} VALUES {rows}", **settings)
@@ -297,27 +211,13 @@ def test_a_first_try_that_only_another_shard_knows(start_shards, only_26, token)
 @pytest.mark.versions(since="25.8")
 def test_a_direct_first_try_that_this_replica_lacks(engine, node):
     replicas = TwoReplicas(engine)
-    settings = {"insert_deduplication_token": "a"} if hashes_blocks(engine) else {}
+    settings = {"insert_deduplication_token": "a"}
     ask(engine.server.url, body=ROW, query=INSERT.format(replicas.here), **settings).ok()
     assert ask(node.url, body=ROW, query=INSERT.format(replicas.there), **settings).status == 503
     replicas.fetch()
     engine.query(f"SYSTEM SYNC REPLICA {replicas.there}")
     ask(node.url, body=ROW, query=INSERT.format(replicas.there), **settings).ok()
     assert engine.count(replicas.there) == 1
-
-
-@pytest.mark.slow
-@pytest.mark.both_pairs
-def test_a_partial_repeat_with_a_part_that_this_replica_lacks(engine, node):
-    replicas = TwoReplicas(engine)
-    insert = INSERT.format(replicas.there)
-    ask(node.url, body=ROW + b"2024-02-01,2\n", query=INSERT.format(replicas.here)).ok()
-    assert ask(node.url, body=ROW, query=insert).status == 503
-    ask(node.url, body=b"2024-01-01,3\n", query=insert).ok()
-    replicas.fetch()
-    engine.query(f"SYSTEM SYNC REPLICA {replicas.there}")
-    assert ask(node.url, body=ROW, query=insert).status == 422
-    assert engine.count(replicas.there) == 3
 
 
 def test_a_spared_row_that_was_updated(engine, node):
@@ -437,7 +337,7 @@ def test_views_defaults_and_equal_batches(engine, node):
     stamped = engine.make("stamped", "k UInt32, id UUID DEFAULT generateUUIDv4()", REPLICATED)
     for _ in range(2):
         send(stamped, A)
-    assert engine.count(stamped) == 6
+    assert engine.count(stamped) == (3 if hashes_blocks(engine) else 6)
 
 
 @pytest.mark.slow
@@ -475,12 +375,12 @@ def test_other_rows_that_collapse_into_the_same_part(engine, node):
         engine.query(f"CREATE MATERIALIZED VIEW {engine.table(new_name())} TO {seen} AS SELECT k FROM {table}")
         send(table, [1, 1])
         send(table, [1, 1])
-        with pytest.raises(Exception, match="its views other ones"):
-            send(table, [1, 1, 1])
         assert (engine.count(table), engine.count(seen)) == (1, 2)
-        for status, rows in (200, 2), (422, 3):
-            select = f"INSERT INTO {table} SELECT 2 AS k FROM numbers({rows}) ORDER BY ALL"
-            assert ask(node.url, body=select).status == status
+        send(table, [1, 1, 1])
+        assert engine.count(seen) == 5
+        for rows in 2, 3:
+            ask(node.url, body=f"INSERT INTO {table} SELECT 2 AS k FROM numbers({rows}) ORDER BY ALL").ok()
+        assert engine.count(seen) == 10
 
 
 @pytest.mark.slow
@@ -544,8 +444,8 @@ def test_an_equal_select_of_other_rows_into_a_distributed_table(start_shards, on
             shards.engines[0].query(f"TRUNCATE TABLE {source}")
             shards.engines[0].query(f"INSERT INTO {source} SELECT number FROM numbers({start}, 1000)")
             ask(shards.nodes[0].url, body=insert).ok()
-            assert is_refused(shards.nodes[0], insert)
-    assert (shards.counts("steady_local"), sum(shards.counts("random_local"))) == ([1000, 1000], 2000)
+            assert is_refused(shards.nodes[0], insert) == (name == "steady")  # else each shard gets another block
+    assert (shards.counts("steady_local"), sum(shards.counts("random_local"))) == ([1000, 1000], 4000)
 
 
 @pytest.mark.sample(1)

@@ -190,6 +190,8 @@ START_TEST(single_problems)
     ck_assert_int_ne(load("--node", "a", "--strict_transactions=false", NULL), 0);
     ck_assert_ptr_nonnull(strstr(error_message(&error), "chxa_committed_reads = 1"));
     expect_problem("strict_transactions = false: remove it");
+    ck_assert_int_ne(load("--node", "a", "--implicit_deduplication=false", NULL), 0);
+    expect_problem("implicit_deduplication = false: remove it");
     ck_assert_int_ne(load("--node", "a", "--http-head-bytes-max", "1024", NULL), 0);
     expect_problem("must not be below http_url_bytes_max");
     ck_assert_int_ne(load("--node", "a", "--zzzzzzzzzzzzzzzzzzzz", "--cluster", "b", NULL), 0);

@@ -4,11 +4,9 @@
  * have ended normally, and have an id that chxad made:
  *
  *   the record of            goes
- *   a BEGIN                  unless its session is still bound, or a claim names it
- *   an unnamed transaction   always
- *   an INSERT                if it is not deduplicated, or has left its tables' windows
- *   an INSERT's claim        if that INSERT has left them, or stored nothing
- *   a job's claim            never: it counts for retention_ms (op/write/job/token_claim.h)
+ *   a BEGIN, an INSERT or    if it has no claims, or has left its tables' windows; but not while its
+ *   an unnamed transaction   session is bound
+ *   a claim                  if its transaction has left them, or stored nothing
  *   a note, branch or copy   after the transaction that it belongs to
  *
  * The node's last commit stays, because recovery would take its absence for a restored store. So does
@@ -16,8 +14,7 @@
  *
  * A pass does not read again all that the last one has kept. It looks at a record when that is 1, 2,
  * 4, 8, … times sink_retention_ms old, so it lists one short range of ages for each of these delays.
- * The first pass of a process lists everything. A job's claim ends before its transaction does, so we
- * always meet the claim first.
+ * The first pass of a process lists everything.
  *
  * Each removal is right by itself, so a pass may stop at any point. The next one repeats its ranges.
  */
@@ -26,6 +23,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "op/commit/commit_note.h"
 #include "op/dedup/implicit_token.h"
 #include "op/dedup/left_window.h"
 #include "op/node/node_state.h"
@@ -94,8 +92,6 @@ void early_removal_start(struct coord *coord)
     pass->bound = bindings_xids(coord);
     pass->windows = left_window_new(coord);
     state->runs = true;
-    if (state->claimed == NULL)
-        state->claimed = mem_made(json_object());
     op_start(&pass->op, &early_removal_kind, coord, NULL, NULL);
 }
 
@@ -211,17 +207,12 @@ static void set_subject(struct early_removal *pass, const char *xid, int64_t cre
     pass->subject.created_ms = created_ms;
 }
 
-/* Makes the claimant the subject, and returns true, if the claim is an INSERT's. That of a job has no
- * created_ms: its claimant is remembered instead. */
-static bool read_claim(struct early_removal *pass, const struct chxa_record *claim)
+/* Makes the claimant the subject. */
+static void read_claim(struct early_removal *pass, const struct chxa_record *claim)
 {
     json_t *meta = json_loads(claim->meta, 0, NULL);
     set_subject(pass, member_text(meta, "xid"), member_number(meta, "created_ms"));
     json_decref(meta);
-    if (pass->subject.created_ms == 0)
-        json_object_set_new(pass->op.coord->node->early.claimed, pass->subject.xid,
-                            json_integer((json_int_t)claim->finished_age_ms));
-    return pass->subject.created_ms != 0;
 }
 
 /* True if the record must stay, whatever has become of other transactions and of the tables. */
@@ -230,7 +221,6 @@ static bool is_held(const struct early_removal *pass, const struct chxa_record *
     return own_id_of(record) == OWN_NONE || !chxa_record_ended_normally(record) ||
            strcmp(record->xid, pass->last_commit.xid) == 0 ||
            json_object_get(pass->bound, record->xid) ||
-           json_object_get(pass->op.coord->node->early.claimed, record->xid) ||
            (record->parent && !has_own_form(record->parent));
 }
 
@@ -243,12 +233,13 @@ static void judge_record(struct op *op)
     }
     const struct chxa_record *record = current(pass);
     enum own_id kind = own_id_of(record);
-    /* See retried_batch_meta. Older releases have made claims without it. */
-    bool may_have_claims = record->meta || op->coord->config->implicit_deduplication;
+    bool may_have_claims = commit_note_has_claims(record) || (kind == OWN_INSERT && record->meta);
     set_subject(pass, record->xid, record->created_ms);
-    if ((kind == OWN_CLAIM && !read_claim(pass, record)) || is_held(pass, record)) {
+    if (kind == OWN_CLAIM)
+        read_claim(pass, record);
+    if (is_held(pass, record) || pass->subject.created_ms == 0) {
         decide(pass, false);
-    } else if (kind == OWN_SQL || kind == OWN_UNNAMED || (kind == OWN_INSERT && !may_have_claims)) {
+    } else if ((kind == OWN_SQL || kind == OWN_UNNAMED || kind == OWN_INSERT) && !may_have_claims) {
         decide(pass, true);
     } else if (kind == OWN_BRANCH) {
         set_subject(pass, record->parent, 0);
@@ -325,20 +316,10 @@ static void remove_record(struct op *op)
 
 /* ---- the end ---- */
 
-/* Forgets the claims of jobs that have expired. */
 static void early_removal_finished(struct op *op, int code)
 {
     const struct early_removal *pass = (struct early_removal *)op;
-    struct early_removal_state *state = &op->coord->node->early;
-    const char *xid = NULL;
-    json_t *age_ms = NULL;
-    void *next = NULL;
-    json_object_foreach_safe(state->claimed, next, xid, age_ms)
-    {
-        if ((uint64_t)json_integer_value(age_ms) + op->coord->config->retention_ms < pass->age_ms)
-            json_object_del(state->claimed, xid);
-    }
-    state->runs = false;
+    op->coord->node->early.runs = false;
     if (code)
         log_warn("cannot remove records early", "error=\"%s\"", error_message(&op->error));
     if (pass->n_removed)

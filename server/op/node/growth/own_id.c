@@ -7,7 +7,7 @@
 
 #include "base/hash.h"
 #include "op/dedup/implicit_token.h"
-#include "op/write/job/token_claim.h"
+#include "op/txn/txn_claims.h"
 #include "proto/text.h"
 
 #include <string.h>
@@ -40,7 +40,7 @@ enum own_id own_id_kind(const char *xid)
         return OWN_UNNAMED;
     if (chxa_has_prefix(xid, SQL_XID_PREFIX))
         return ends_in_op_id(xid) ? OWN_SQL : OWN_NONE;
-    if (chxa_has_prefix(xid, "insert:"))
+    if (chxa_has_prefix(xid, INSERT_XID_PREFIX))
         return ends_in_op_id(xid) ? OWN_INSERT : OWN_NONE;
     if (colon == NULL || strspn(colon + 1, HEX_DIGITS) != HASH_HEX_BYTES)
         return OWN_NONE;

@@ -1,0 +1,415 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Judges the claims (op/txn/txn_claims.h) that have kept a transaction from its prepare or decision.
+ * The *claimant* is the transaction that a claim names. If its rows still count, ours is refused.
+ * Otherwise the next try replaces that version of the claim.
+ *
+ * It changes nothing outside the process, so a crash leaves an open transaction.
+ */
+#include "op/dedup/dedup.h"
+
+#include "base/mem.h"
+#include "ch/ch_ask.h"
+#include "op/commit/commit_note.h"
+#include "op/dedup/dedup_step.h"
+#include "op/dedup/filled_tables.h"
+#include "op/dedup/reused_id.h"
+#include "op/session/outcome.h"
+#include "op/txn/txn_claims.h"
+#include "op/txn/txn_writes.h"
+#include "proto/member.h"
+#include "tables/table_window.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+/* How long to wait for a fetch or for another commit. These seldom take longer, and many clients
+ * would not retry after an error. */
+#define PAUSE_MS   100U
+#define PAUSES_MAX 20U
+
+struct taken_claims {
+    struct op op;
+    struct txn *txn; /* its own operation waits for this one */
+    json_t *claims;  /* from txn_claims_list; those that are not judged yet */
+    unsigned n_pauses;
+    /* About the first of them */
+    const char *xid;
+    const json_t *claim;
+    json_t *meta; /* of the stored one */
+    int64_t version;
+    bool is_behind;              /* this replica has not read all of its log */
+    struct chxa_record claimant; /* without its writes */
+    const char *doubt;           /* why ours cannot simply be dropped; or NULL */
+    claims_judged_cb *done;
+    void *arg;
+};
+
+static op_step_run read_claim, read_window, read_lag, judge_claimant;
+
+static const struct op_step taken_claims_steps[] = {
+    /* for each of the transaction's claims: read the stored one */
+    {"claim", read_claim, STEP_READS, FOR_DEDUP},
+    /* check that its table deduplicates */
+    {"window", read_window, STEP_READS, FOR_DEDUP},
+    /* a replica: ask whether it knows of all parts */
+    {"lag", read_lag, STEP_READS, FOR_DEDUP},
+    /* read the claimant; if it is committed, find out whether its rows still count */
+    {"judge", judge_claimant, STEP_LEADS, FOR_DEDUP},
+};
+
+OP_KIND(taken_claims);
+
+void taken_claims_judge(struct txn *txn, claims_judged_cb *done, void *arg)
+{
+    struct taken_claims *taken = mem_alloc(sizeof *taken);
+    *taken = (struct taken_claims){.op.xid = mem_strdup(txn_xid(txn)),
+                                   .txn = txn,
+                                   .claims = txn_claims_list(&txn->record),
+                                   .done = done,
+                                   .arg = arg};
+    json_decref(txn->stale_claims);
+    txn->stale_claims = mem_made(json_object());
+    mem_replace(&txn->repeated, NULL);
+    op_start(&taken->op, &taken_claims_kind, txn->coord, NULL, NULL);
+}
+
+/* ---- how a claim's turn ends ---- */
+
+/* stale: its entry in txn->stale_claims, or NULL for none. */
+static void next_claim(struct taken_claims *taken, json_t *stale)
+{
+    if (stale)
+        json_object_set_new(taken->txn->stale_claims, taken->xid, stale);
+    json_object_del(taken->claims, taken->xid);
+    op_goto(&taken->op, read_claim);
+}
+
+static void replace_claim(struct taken_claims *taken)
+{
+    next_claim(taken, json_integer(taken->version));
+}
+
+/* Looks again after a pause. Returns false if it has waited long enough. */
+static bool pause_ends_step(struct taken_claims *taken)
+{
+    if (taken->n_pauses++ >= PAUSES_MAX)
+        return false;
+    op_retry(&taken->op, read_claim, PAUSE_MS);
+    return true;
+}
+
+static void end_busy(struct taken_claims *taken, const char *cause)
+{
+    op_fail(&taken->op, CHXA_E_BUSY,
+            "chxad cannot tell yet whether these rows repeat an INSERT: try again. %s", cause);
+}
+
+static void pause_or_end(struct taken_claims *taken, const char *cause)
+{
+    if (!pause_ends_step(taken))
+        end_busy(taken, cause);
+}
+
+static void refuse(struct taken_claims *taken, const char *doubt)
+{
+    const struct chxa_target table = txn_claims_table(taken->claim);
+    if (doubt == NULL)
+        mem_replace(&taken->txn->repeated, taken->claimant.xid);
+    op_fail(&taken->op, CHXA_E_TARGET_UNSUPPORTED,
+            "this looks like a repeat of transaction %s, which is %s and has the same rows for "
+            "%s.%s. %s%s. Nothing was stored. " REPEAT_ADVICE
+            ". Or give each run an id or name of its own",
+            taken->claimant.xid, chxa_state_name(taken->claimant.state), table.database,
+            table.table,
+            doubt ? "chxad cannot tell whether ClickHouse would drop all of them, because "
+                  : "ClickHouse would drop them",
+            doubt ? doubt : "");
+}
+
+/* ---- the claim and its table ---- */
+
+static void claim_read(void *arg, const struct store_result *result)
+{
+    struct taken_claims *taken = arg;
+    const struct chxa_record *record = result->record;
+    if (result->code == CHXA_E_TXN_NOT_FOUND) {
+        next_claim(taken, NULL);
+    } else if (result->code) {
+        end_busy(taken, coord_error_text(taken->op.coord, result->code));
+    } else if (!chxa_record_is_claim(record) || record->state != CHXA_COMMITTED ||
+               record->has_writes || record->meta == NULL) {
+        next_claim(taken, json_null()); /* a client has chosen that id */
+    } else {
+        json_decref(taken->meta);
+        taken->meta = json_loads(record->meta, 0, NULL);
+        taken->version = result->version;
+        op_next(&taken->op);
+    }
+}
+
+static void read_claim(struct op *op)
+{
+    struct taken_claims *taken = (struct taken_claims *)op;
+    void *first = json_object_iter(taken->claims);
+    if (first == NULL) {
+        op_end(op, 0);
+        return;
+    }
+    taken->xid = json_object_iter_key(first);
+    taken->claim = json_object_iter_value(first);
+    taken->is_behind = false;
+    store_get(op->coord->store, taken->xid, claim_read, taken);
+}
+
+/* This server's table stands for those of all shards. If it has none, they may deduplicate. */
+static void window_read(void *arg, int code, struct error *error, const struct table_window *window)
+{
+    struct taken_claims *taken = arg;
+    bool on_shards = member_true(taken->claim, "on_shards");
+    if (code)
+        end_busy(taken, error_message(error));
+    else if (window->engine &&
+             (window->blocks == 0 ||
+              (on_shards && !window->n_views && strstr(window->engine, "ReplacingMergeTree"))))
+        replace_claim(taken);
+    else
+        op_goto(&taken->op, *window->path && !on_shards ? read_lag : judge_claimant);
+}
+
+static void read_window(struct op *op)
+{
+    const struct chxa_target table = txn_claims_table(((struct taken_claims *)op)->claim);
+    table_window_load(op->coord->client, &op->coord->caps, table.database, table.table, NULL, 0,
+                      window_read, op);
+}
+
+static void lag_read(void *arg, const struct ch_answer *answer)
+{
+    struct taken_claims *taken = arg;
+    if (answer->code) {
+        end_busy(taken, error_message(answer->error));
+        return;
+    }
+    taken->is_behind = ch_number(answer->rows, 0, 0) != 0;
+    op_next(&taken->op);
+}
+
+static void read_lag(struct op *op)
+{
+    const struct chxa_target table = txn_claims_table(((struct taken_claims *)op)->claim);
+    ch_select_tables(op->coord->client, CH_ROW("n"), lag_read, op,
+                     "SELECT countIf(inserts_in_queue > 0 OR log_max_index >= greatest(log_pointer,"
+                     " 1)) FROM system.replicas WHERE database = %q AND table = %q",
+                     table.database, table.table);
+}
+
+/* ---- the claimant ---- */
+
+/* True if the claimant's rows went to another replica, or may have. */
+static bool is_foreign(const struct taken_claims *taken)
+{
+    const struct chxa_target ours = txn_claims_table(taken->claim),
+                             theirs = txn_claims_table(taken->meta);
+    return strcmp(taken->claimant.owner, taken->op.coord->config->node) != 0 ||
+           taken->claimant.picked || !target_equal(&ours, &theirs);
+}
+
+static void table_judged(void *arg, int code, struct error *error, enum dedup_verdict verdict,
+                         bool is_unpartitioned, bool has_window)
+{
+    struct taken_claims *taken = arg;
+    (void)is_unpartitioned, (void)has_window;
+    bool may_lag = taken->is_behind && is_foreign(taken);
+    if (code)
+        end_busy(taken, error_message(error));
+    else if (verdict == DEDUP_DROPS)
+        refuse(taken, taken->doubt);
+    else if (verdict == DEDUP_LAGS || (verdict == DEDUP_STORES && may_lag))
+        pause_or_end(taken, "This replica may not have its rows yet");
+    else if (verdict == DEDUP_STORES)
+        replace_claim(taken);
+    else if (!may_lag || !pause_ends_step(taken))
+        refuse(taken, "only some of the earlier rows may be left in the table, in its views or in "
+                      "its deduplication window");
+}
+
+/* We cannot see the windows of shards, so the earlier rows count until all of them are gone. */
+static void shards_judged(void *arg, int code, struct error *error, enum reused_id_verdict verdict)
+{
+    struct taken_claims *taken = arg;
+    if (code)
+        end_busy(taken, error_message(error));
+    else if (verdict == REUSED_NEW)
+        replace_claim(taken);
+    else
+        refuse(taken, "the rows go through a Distributed table");
+}
+
+/* True if a view has made rows in our transaction, but none in that one. */
+static bool has_new_view(const struct chxa_record *ours, const struct chxa_record *theirs)
+{
+    json_t *fired = json_object();
+    bool has_new = false;
+    for (size_t i = 0; i < theirs->n_writes; i++)
+        if (theirs->writes[i].view)
+            json_object_set_new(fired, theirs->writes[i].view, json_true());
+    for (size_t i = 0; i < ours->n_writes; i++)
+        has_new |= ours->writes[i].view && !json_object_get(fired, ours->writes[i].view);
+    json_decref(fired);
+    return has_new;
+}
+
+static const char *doubt_about(const struct taken_claims *taken, const struct chxa_record *record)
+{
+    struct error incomplete = {0};
+    int code = outcome_check(record, &incomplete);
+    error_clear(&incomplete);
+    if (code)
+        return "an operator has discarded some of its rows";
+    if (!taken->op.coord->caps.has_uuid)
+        return "this version shows no hashes of its parts";
+    if (!member_true(taken->claim, "is_sure"))
+        return "a view's table would drop them, but not every table";
+    return member_true(taken->claim, "views_too") && has_new_view(&taken->txn->record, record)
+               ? "it gives the table the same rows, but its views other ones"
+               : NULL;
+}
+
+/* Gives a commit's note the block numbers that dedup_judge wants. Returns its parts by table. */
+static json_t *add_blocks(json_t *note)
+{
+    json_t *tables = json_object(), *noted, *part;
+    const char *key;
+    json_object_foreach (note, key, noted) {
+        json_t *blocks = json_object(), *parts = json_object_get(noted, "parts");
+        size_t i = 0;
+        bool has_all = parts != NULL;
+        json_array_foreach (parts, i, part) {
+            json_t *block = json_array_get(part, 2);
+            has_all &= json_is_integer(block);
+            if (has_all && json_integer_value(block) >= member_number(blocks, member_at(part, 0)))
+                json_object_set(blocks, member_at(part, 0), block);
+        }
+        if (has_all)
+            json_object_set(noted, "blocks", blocks);
+        if (*member_text(noted, "identity") == '\0') /* the table has no UUID */
+            json_object_del(noted, "identity");
+        json_object_set(tables, key, parts);
+        json_decref(blocks);
+    }
+    return tables;
+}
+
+/* Returns a shallow copy of the claimant that has only its entries for the table, and those of the
+ * views behind its first one. The caller frees its `writes`. */
+static struct chxa_record narrow(const struct taken_claims *taken, const struct chxa_record *record)
+{
+    const struct chxa_target table = txn_claims_table(taken->meta);
+    bool views_too = member_true(taken->claim, "views_too");
+    struct chxa_record own = *record;
+    own.writes = mem_array(record->n_writes + 1, sizeof *own.writes);
+    own.n_writes = 0;
+    for (size_t i = 0; i < record->n_writes; i++) {
+        const struct chxa_write *write = &record->writes[i];
+        if (target_equal(&write->target, &table) ||
+            (views_too && own.n_writes && strcmp(write->write_id, own.writes[0].write_id) == 0))
+            own.writes[own.n_writes++] = *write;
+    }
+    if (own.n_writes == 0)
+        own.total_parts = 0;
+    own.attached = NULL; /* or it would be judged as a named load */
+    return own;
+}
+
+static void judge_shards(struct taken_claims *taken, const struct chxa_record *record)
+{
+    struct chxa_record own = narrow(taken, record);
+    json_t *note = commit_note_read(record);
+    const struct reused_id_question question = {
+        .record = &own, .note = note, .repeat = taken->op.xid};
+    reused_id_judge(taken->op.coord, &question, shards_judged, taken);
+    json_decref(note);
+    free(own.writes);
+}
+
+static void judge_table(struct taken_claims *taken, const struct chxa_record *record)
+{
+    const struct chxa_target table = txn_claims_table(taken->claim);
+    struct chxa_record own = narrow(taken, record);
+    json_t *note = commit_note_read(record), *parts = add_blocks(note);
+    json_t *listed = json_object_get(taken->meta, "parts");
+    char *key = filled_tables_key(&(struct chxa_write){.target = txn_claims_table(taken->meta)});
+    if (listed && record->created_ms == member_number(taken->meta, "created_ms"))
+        json_object_set(parts, key, listed);
+    const struct dedup_question question = {
+        .record = &own,
+        .note = note,
+        .scope = member_true(taken->claim, "views_too") ? DEDUP_VIEWS_TOO : DEDUP_TABLE,
+        .parts = taken->op.coord->caps.has_uuid ? parts : NULL,
+        .repeat = taken->op.xid,
+        .database = table.database,
+        .table = table.table};
+    taken->doubt = doubt_about(taken, record);
+    dedup_judge(taken->op.coord, &question, table_judged, taken);
+    free(key);
+    json_decref(parts);
+    json_decref(note);
+    free(own.writes);
+}
+
+static void claimant_read(void *arg, const struct coord_reply *reply)
+{
+    struct taken_claims *taken = arg;
+    const struct chxa_record *record = reply->record;
+    if (reply->code && reply->code != CHXA_E_TXN_NOT_FOUND) {
+        end_busy(taken, error_message(reply->error));
+        return;
+    }
+    /* A transaction outlasts its claims, so one that is gone was forgotten on purpose. */
+    bool is_gone = reply->code || (strcmp(record->xid, member_text(taken->meta, "xid")) == 0 &&
+                                   record->created_ms != member_number(taken->meta, "created_ms"));
+    if (is_gone || record->state == CHXA_ABORTING || record->state == CHXA_ABORTED ||
+        (record->heuristic == CHXA_HEURISTIC_ROLLED_BACK && !record->converted_to)) {
+        replace_claim(taken);
+        return;
+    }
+    chxa_record_clear(&taken->claimant);
+    chxa_record_copy(record, &taken->claimant);
+    if (record->state == CHXA_PREPARED)
+        refuse(taken, "that transaction has not ended. If its job has failed, end it with chxa "
+                      "commit or chxa rollback");
+    else if (record->state != CHXA_COMMITTED)
+        pause_or_end(taken, "That INSERT has not ended");
+    else if (member_true(taken->claim, "on_shards"))
+        judge_shards(taken, record);
+    else if (record->converted_to)
+        coord_get(taken->op.coord, record->converted_to, claimant_read, taken);
+    else
+        judge_table(taken, record);
+}
+
+static void judge_claimant(struct op *op)
+{
+    struct taken_claims *taken = (struct taken_claims *)op;
+    const char *xid = member_text(taken->meta, "xid");
+    if (chxa_xid_valid(xid) && strcmp(xid, op->xid) != 0)
+        coord_get(op->coord, xid, claimant_read, taken);
+    else
+        replace_claim(taken);
+}
+
+static void taken_claims_finished(struct op *op, int code)
+{
+    struct taken_claims *taken = (struct taken_claims *)op;
+    taken->done(taken->arg, code, &op->error);
+}
+
+static void taken_claims_release(struct op *op)
+{
+    struct taken_claims *taken = (struct taken_claims *)op;
+    json_decref(taken->claims);
+    json_decref(taken->meta);
+    chxa_record_clear(&taken->claimant);
+    free(taken);
+}

@@ -1,0 +1,45 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Keeps a job without an id from storing its rows twice, where ClickHouse would drop them.
+ *
+ * Its transaction has one *claim* for each table that may deduplicate: a finished record, "part:<hash>",
+ * that is named after the table and the rows, and whose meta names the transaction. The store makes
+ * the claims in the change that prepares or decides it (store_cas). So a claim never names an open
+ * transaction, a crash leaves both or neither, and a prepared transaction is never refused.
+ *
+ * If a claim exists, that change fails, and op/dedup/taken_claims.c decides what follows.
+ * tests/model/claim.pml is the model.
+ */
+#ifndef CHXA_OP_TXN_CLAIMS_H
+#define CHXA_OP_TXN_CLAIMS_H
+
+#include "op/txn/txn.h"
+
+/* Of the id for a BEGIN that has none, and for an implicit transaction. */
+#define SQL_XID_PREFIX    "sql:"
+#define INSERT_XID_PREFIX "insert:"
+
+/* Ends each refusal of a repeat. */
+#define REPEAT_ADVICE                                                                              \
+    "To store the rows again, set insert_deduplicate = 0, or deduplicate_insert = 'disable' if "   \
+    "ClickHouse has that setting"
+
+/* True if nobody has chosen an id by which a second run would know this write. */
+bool txn_claims_are_needed(const struct chxa_record *record, bool has_write_id);
+
+/* Returns {claim's xid: an element of a write's `claim`}, with these members:
+ *
+ *   database, table   the table that may deduplicate; for shards, theirs
+ *   hash              of the table and the rows
+ *   on_shards         the rows go through a Distributed table
+ *   views_too         views deduplicate too
+ *   is_sure           if that table drops the rows, ClickHouse stores none of the INSERT
+ *
+ * A table that loses rows in the transaction gets no claim. The caller frees the result. */
+json_t *txn_claims_list(const struct chxa_record *record);
+/* Returns the table of one of those, or of a stored claim's meta. Its names are borrowed. */
+struct chxa_target txn_claims_table(const json_t *claim);
+/* Returns the claims as store_cas takes them, malloc'd; NULL if there are none. */
+char *txn_claims_encode(const struct txn *txn);
+
+#endif

@@ -1,0 +1,188 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A repeat that its table would drop is not stored twice: within a transaction, or by a second run of a job."""
+
+import uuid
+
+import pytest
+
+from callers import new_name
+from inbox_users import engine  # noqa: F401
+from jobs import Job
+from native_clients import start_native  # noqa: F401
+from rest import Client, at_once
+from sql_session import keys
+from tool import Tool
+
+PLAIN = "ENGINE = MergeTree ORDER BY k"
+WINDOW = f"{PLAIN} SETTINGS non_replicated_deduplication_window = 100"
+REPLICATED = "ENGINE = ReplicatedMergeTree('/repeats/{database}/{table}', 'r') ORDER BY k"
+REPEAT = "looks like a repeat"
+TWIN = {"X-ClickHouse-User": "twin"}
+
+ports = pytest.mark.parametrize("port", ["http", "native"])
+
+
+@pytest.fixture
+def node(start_native):  # noqa: F811
+    return start_native()
+
+
+def way_out(engine):  # noqa: F811
+    is_new = engine.value("SELECT count() FROM system.settings WHERE name = 'deduplicate_insert'") == "1"
+    return {"deduplicate_insert": "disable"} if is_new else {"insert_deduplicate": 0}
+
+
+def stage(client, xid, table, *batches):
+    client.begin(xid).ok(201)
+    for number, batch in enumerate(batches):
+        client.write(xid, f"INSERT INTO {table} FORMAT TSV", batch, write_id=str(number)).ok()
+    return xid
+
+
+def unnamed():
+    return f"chxa-unnamed:{uuid.uuid4()}"
+
+
+@ports
+def test_within_a_transaction_as_directly(engine, node, port):  # noqa: F811
+    def script(job, table):
+        values, select = f"INSERT INTO {table} (k) VALUES", f"INSERT INTO {table} (k) SELECT"
+        for rows in [(1,), (2,)], [(1,), (2,)], [(3,)], [(1,), (2,)]:
+            job.run(values, rows=rows)
+        job.run(values, rows=[(4,)], **way_out(engine)).run(values, values, rows=[(4,)])
+        job.run(*[f"{select} 5", f"{select} 6 AS k ORDER BY ALL"] * 2)
+
+    counts = []
+    for definition in REPLICATED, WINDOW, PLAIN:
+        direct, staged = (engine.make(new_name(), "k UInt32", definition) for _ in range(2))
+        script(Job(engine.server, "http", engine.database, async_insert=0), direct)
+        job = Job(node, port, engine.database, async_insert=0).run("BEGIN")
+        script(job, staged)
+        job.run("COMMIT")
+        assert keys(engine, staged) == keys(engine, direct), definition
+        counts.append(engine.count(staged))
+    assert counts[0] == counts[1] < counts[2]
+
+
+@pytest.mark.both_pairs
+def test_a_default_that_differs_each_time(engine, node):  # noqa: F811
+    """Only newer servers compare the rows as they were sent."""
+    for rest in "(k) FORMAT TSV\n1", 'FORMAT JSONEachRow {"k": 1}', "(k) VALUES (rand())":
+        direct, staged = (engine.make(new_name(), "k UInt32, r UInt64 DEFAULT rand64()", WINDOW) for _ in range(2))
+        Job(engine.server, "http", engine.database, async_insert=0).run(*[f"INSERT INTO {direct} {rest}"] * 2)
+        Job(node, "http", engine.database).run("BEGIN", *[f"INSERT INTO {staged} {rest}"] * 2, "COMMIT")
+        assert engine.count(staged) == engine.count(direct), rest
+
+
+def test_the_rest_route(engine, node):  # noqa: F811
+    client, table = Client(node.url, headers=TWIN), engine.make("t", "k UInt32", REPLICATED)
+    insert = f"INSERT INTO {table} FORMAT TSV"
+    client.begin("x").ok(201)
+    answers = at_once(3, lambda _: client.write("x", insert, b"1\n", write_id=False).ok())
+    assert sorted(answer["replay"] for answer in answers) == [False, True, True]
+    for token in "aab":
+        client.write("x", insert, b"2\n", write_id=False, insert_deduplication_token=token).ok()
+    for write_id in "ab":
+        client.write("x", insert, b"3\n", write_id=write_id).ok()
+    client.commit("x").ok()
+    assert keys(engine, table) == [1, 2, 2, 3, 3]
+
+
+def test_other_rows_that_make_the_same_part_reach_the_views(engine, node):  # noqa: F811
+    table = engine.make("t", "k UInt32, v UInt32", REPLICATED.replace("Merge", "SummingMerge"))
+    seen = engine.make("seen", "k UInt32", PLAIN)
+    engine.query(f"CREATE MATERIALIZED VIEW {engine.table('view')} TO {seen} AS SELECT v AS k FROM {table}")
+    inserts = [f"INSERT INTO {table} VALUES (1, {one}), (1, {5 - one})" for one in (1, 1, 2)]
+    Job(node, "http", engine.database).run("BEGIN", *inserts, "COMMIT")
+    assert (keys(engine, seen), engine.value(f"SELECT sum(v) FROM {table}")) == ([1, 2, 3, 4], "10")
+
+
+@ports
+def test_a_second_run_is_refused_while_the_rows_are_there(engine, node, port):  # noqa: F811
+    table, log = engine.make("t", "k UInt32", REPLICATED), engine.make("log", "k UInt32", PLAIN)
+    job, inserts = Job(node, port, engine.database), [f"INSERT INTO {one} VALUES" for one in (log, table)]
+
+    def run(begin="BEGIN", *first, **settings):
+        return job.run(begin, *first).run(*inserts, rows=[(1,)], **settings)
+
+    run().run("ROLLBACK")
+    run().run("COMMIT")
+    run().fails("COMMIT", REPEAT, "insert_deduplicate = 0")
+    assert (keys(engine, table), keys(engine, log)) == ([1], [1])
+    for removal in f"TRUNCATE TABLE {table}", f"DELETE FROM {table} WHERE k = 1":
+        engine.query(removal)
+        run().run("COMMIT")
+        run().fails("COMMIT", REPEAT)
+    assert keys(engine, table) == [1]
+    run(**way_out(engine)).run("COMMIT")
+    run("BEGIN TRANSACTION 'run-2'").run("COMMIT")
+    assert keys(engine, table) == [1, 1, 1]
+    for _ in range(2):
+        run("BEGIN", f"DELETE FROM {table} WHERE k = 1").run("COMMIT")
+    assert keys(engine, table) == [1]
+
+
+@pytest.mark.both_pairs
+def test_a_prepared_transaction_keeps_its_claim(engine, node):  # noqa: F811
+    client, table = Client(node.url, headers=TWIN), engine.make("t", "k UInt32", WINDOW)
+    first = stage(client, unnamed(), table, b"1\n", b"2\n")
+    second, third = (stage(client, unnamed(), table, b"2\n", b"1\n") for _ in range(2))
+    client.prepare(first).ok()
+    for end in client.prepare, client.commit:
+        assert "chxa rollback" in end(second).fails("TARGET_UNSUPPORTED").error["message"]
+    client.rollback(first).ok()
+    client.prepare(second).ok()
+    client.commit(third).fails("TARGET_UNSUPPORTED")
+    client.commit(second).ok()
+    client.prepare(third).fails("TARGET_UNSUPPORTED")
+    client.rollback(third).ok()
+    assert keys(engine, table) == [1, 2]
+
+
+@pytest.mark.both_pairs
+def test_of_runs_at_the_same_time_one_commits(engine, node):  # noqa: F811
+    client, table = Client(node.url, headers=TWIN), engine.make("t", "k UInt32", REPLICATED)
+    for _ in range(2):  # the second time, they race to replace a claim
+        engine.query(f"TRUNCATE TABLE {table}")
+        xids = [stage(client, f"{kind}{uuid.uuid4()}", table, b"1\n") for kind in ("chxa-unnamed:", "spark.", "jdbc-")]
+        answers = at_once(3, lambda place, xids=xids: client.commit(xids[place]))
+        assert [answer.status == 200 for answer in answers].count(True) == 1
+        assert keys(engine, table) == [1]
+        for xid in xids:
+            client.rollback(xid)
+
+
+def test_a_load_without_a_name(engine, node, home):  # noqa: F811
+    table, tool = engine.make("t", "k UInt32", REPLICATED), Tool(node.url)
+    (home / "day.csv").write_text("k\n1\n")
+    load = "load", "-t", f"{engine.database}.t", str(home / "day.csv")
+    tool(*load)
+    assert REPEAT in " ".join(tool(*load, exit=1).err.split())
+    assert keys(engine, table) == [1]
+    tool(*load, "--txn", "again")
+    assert keys(engine, table) == [1, 1]
+    assert not Client(node.url).list(unfinished=1).ok()["transactions"]
+
+
+def test_equal_rows_stay_welcome_where_they_do_no_harm(engine, node):  # noqa: F811
+    job = Job(node, "http", engine.database)
+    for definition in PLAIN, REPLICATED.replace("Merge", "ReplacingMerge"):
+        insert = f"INSERT INTO {engine.make(new_name(), 'k UInt32', definition)} VALUES (1)"
+        job.run(*["BEGIN", insert, insert, "COMMIT"] * 2)
+    assert not Client(node.url).list(prefix="part:").ok()["transactions"]
+
+
+def test_shards(start_shards, only_26):
+    shards = start_shards(2, 1)
+    for name, kind in ("t", "ReplicatedMergeTree"), ("plain", "MergeTree"):
+        shards.make(name, "k UInt32", engine=kind)
+    first, second = (Job(one, "http", "default", user="default") for one in shards.nodes)
+    insert, plain = (f"INSERT INTO {shards.table(name)} VALUES (1), (2)" for name in ("t", "plain"))
+    first.run("BEGIN", insert).fails(insert, REPEAT, "write_id")
+    first.run("BEGIN").run(insert, insert, chxa_write_id="a").run("ROLLBACK")
+    first.run("BEGIN", insert, "COMMIT")
+    second.run("BEGIN", insert).fails("COMMIT", REPEAT)
+    assert shards.counts("t_local") == [1, 1]
+    shards.query_all("TRUNCATE TABLE {db}.t_local")
+    second.run("BEGIN", insert, "COMMIT", *["BEGIN", plain, plain, "COMMIT"] * 2)
+    assert (shards.counts("t_local"), shards.counts("plain_local")) == ([1, 1], [4, 4])
