@@ -1,0 +1,89 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The claim of a job without an id (server/op/txn/txn_claims.h), for the model checker spin. tests/model/run checks it.
+ *
+ * Three runs of a job bring the same rows for one table, in one phase or in two. Each acts on the claim as it last read it,
+ * however old that is, and may die between any two steps. Anybody may truncate the table.
+ *
+ * What is checked: the table never has the rows twice. And a prepared run can always be committed.
+ *
+ * Left out: the steps of the commit (commit.pml); rows that leave the table's window, which ClickHouse stores again too;
+ * and the expiry of a claim.
+ *
+ * Mistakes, which `run` makes one at a time to see that they are found:
+ *   CLAIM_LATER      the claim is made after the decision, in a request of its own
+ *   CLAIM_AT_COMMIT  a prepare makes no claim, and leaves that to its commit
+ *   BLIND_REPLACE    a stale claim is replaced whatever its version
+ *   TRUST_ABSENCE    the rows of a claimant that has not ended count as gone
+ */
+#define RUNS 3
+
+mtype = { OPEN, PREPARED, COMMITTING, COMMITTED, ABORTED };
+
+mtype state[RUNS];
+bool in_table[RUNS];
+byte version;  /* of the claim; 0: there is none */
+byte claimant;
+
+#ifdef BLIND_REPLACE
+#define MAY_CLAIM (stale == version || stale > 0)
+#else
+#define MAY_CLAIM (stale == version)
+#endif
+
+#ifdef TRUST_ABSENCE
+#define IS_GONE(other) (!in_table[other])
+#else
+#define IS_GONE(other) (state[other] == ABORTED || (state[other] == COMMITTED && !in_table[other]))
+#endif
+
+inline take()
+{
+    version++;
+    claimant = me
+}
+
+proctype Run(byte me)
+{
+    byte seen, named; /* the claim as it was read */
+    byte stale;       /* the version that its next try replaces; 0: it creates the claim */
+end:
+    do
+    :: d_step { state[me] == OPEN -> seen = version; named = claimant }
+    :: d_step { state[me] == OPEN && seen > 0 && IS_GONE(named) -> stale = seen }
+    :: d_step { seen = 0; named = 0; stale = 0 } /* it dies */
+#ifdef CLAIM_LATER
+    :: d_step { state[me] == OPEN && MAY_CLAIM -> state[me] = COMMITTING }
+    :: d_step { state[me] == COMMITTING && MAY_CLAIM -> take() }
+#else
+    :: d_step { state[me] == OPEN && MAY_CLAIM -> take(); state[me] = COMMITTING }
+#endif
+#ifdef CLAIM_AT_COMMIT
+    :: d_step { state[me] == OPEN -> state[me] = PREPARED }
+    :: d_step { state[me] == PREPARED -> assert(MAY_CLAIM); take(); state[me] = COMMITTING }
+#else
+    :: d_step { state[me] == OPEN && MAY_CLAIM -> take(); state[me] = PREPARED }
+    :: d_step { state[me] == PREPARED -> state[me] = COMMITTING }
+#endif
+    :: d_step { state[me] == OPEN || state[me] == PREPARED -> state[me] = ABORTED }
+    :: d_step {
+            state[me] == COMMITTING ->
+            assert(!in_table[0] && !in_table[1] && !in_table[2]);
+            in_table[me] = true;
+            state[me] = COMMITTED
+        }
+    :: d_step { in_table[me] -> in_table[me] = false } /* a TRUNCATE */
+    od
+}
+
+init
+{
+    atomic {
+        state[0] = OPEN;
+        state[1] = OPEN;
+        state[2] = OPEN;
+        run Run(0);
+        run Run(1);
+        run Run(2)
+    }
+}
