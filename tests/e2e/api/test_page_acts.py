@@ -56,6 +56,17 @@ def test_none_passes_a_blocked_commit(engine, node, client, table, page, browser
     assert text.count("s-9 must be committed first") == 3 and engine.count(table) == 0
 
 
+def test_blocked_commits_go_on_in_their_order(engine, client, table):
+    prepare_values(client, table, range(1, 5))
+    engine.query(f"ALTER TABLE {table} MODIFY COLUMN v Int16")
+    for value in range(1, 5):
+        client.commit(f"s-{value}").fails("BLOCKED")
+    engine.query(f"ALTER TABLE {table} MODIFY COLUMN v Int32")
+    for value in (4, 3, 2, 1):
+        client.commit(f"s-{value}").ok()
+    assert engine.rows(f"SELECT v FROM {table} FINAL") == [["4"]]
+
+
 def test_an_old_page_ends_no_newer_transaction(engine, client, table, page, browser):  # noqa: F811
     client.prepared("x", table, b"1\t1\n")
     page("/ui/transactions/x")

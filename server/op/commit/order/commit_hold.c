@@ -12,6 +12,9 @@
  * A converted commit keeps its turn until <xid>:converted has ended. If it removes rows, that one
  * waits for nobody else.
  *
+ * Where the order of parts decides which row wins, a sink's commit also waits for the sink's earlier
+ * ones that were asked for. They may be blocked, and would otherwise go on in any order.
+ *
  * So that a stream of appends cannot keep an overwrite waiting, it claims its partitions for a moment.
  * It does not if the wait may be long: for another overwrite, a blocked or converted commit, or a
  * quorum. An append claims them likewise, but only against the appends that began to wait after it.
@@ -30,6 +33,7 @@
 #include "record/record_branch.h"
 #include "record/record_delete.h"
 #include "record/record_overwrite.h"
+#include "tables/table_order.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -73,8 +77,8 @@ static void add_obstacle(struct obstacle *worst, enum hold hold, const struct tx
         hold = HOLD_LONG;
     if (hold <= worst->hold)
         return;
-    free(worst->table);
-    *worst = (struct obstacle){hold, other, mem_strdup(table), is_overwrite};
+    mem_replace(&worst->table, table);
+    *worst = (struct obstacle){hold, other, worst->table, is_overwrite};
 }
 
 /* Returns the other transaction's running commit, or NULL. */
@@ -192,12 +196,56 @@ static bool must_wait(const struct commit *commit)
     return true;
 }
 
+static bool order_matters(const struct chxa_record *record)
+{
+    for (size_t i = 0; i < record->n_writes; i++) {
+        const struct chxa_write *write = &record->writes[i];
+        const struct chxa_shares shares = chxa_shares_of(record, write);
+        for (size_t j = 0; j < shares.n; j++)
+            if (json_array_size(shares.items[j].combining))
+                return true;
+        if (write->n_parts && table_order_matters(write->target.schema))
+            return true;
+    }
+    return false;
+}
+
+/* Two that remove rows have the order of commit_runs.c instead. */
+static bool is_earlier_of_sink(const struct commit *commit, const struct txn *other)
+{
+    const struct chxa_record *own = &commit->op.txn->record;
+    const struct chxa_record *its = &other->record;
+    return commit_of(commit, other) && its->sink && its->sink_number < own->sink_number &&
+           strcmp(its->sink, own->sink) == 0 && its->state != CHXA_COMMITTED &&
+           !commit_awaits_quorum(other) && !(removal_in(own) && removal_in(its));
+}
+
+/* Returns true, and says why, if an earlier commit of its sink goes first. */
+static bool awaits_its_sink(const struct commit *commit)
+{
+    struct txn *txn = commit->op.txn;
+    const struct txn *other = NULL;
+    if (txn->record.sink == NULL || txn->record.parent)
+        return false;
+    TAILQ_FOREACH (other, &txn->coord->txns, link)
+        if (is_earlier_of_sink(commit, other))
+            break;
+    if (other == NULL || !order_matters(&txn->record))
+        return false;
+    txn_note(txn, "waiting for the commit of transaction %s, which its sink began first",
+             txn_xid(other));
+    for (; other && !commit->was_held; other = TAILQ_NEXT(other, link))
+        if (is_earlier_of_sink(commit, other))
+            op_wake(other->op); /* what has blocked it may be gone */
+    return true;
+}
+
 bool commit_hold_ends_step(struct commit *commit)
 {
     struct op *op = &commit->op;
     if (op->txn->deciding) /* the store may have the decision */
         return false;
-    if (must_wait(commit) || runs_must_wait(commit)) {
+    if (awaits_its_sink(commit) || must_wait(commit) || runs_must_wait(commit)) {
         commit->was_held = commit->has_waited = true;
         txn_pump(op->txn); /* a rollback need not wait */
         op_retry(op, NULL, POLL_MS);
