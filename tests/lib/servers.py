@@ -502,7 +502,8 @@ class ClickHouse26(ClickHouse):
             defaults = ""
         defaults += "".join("<{0}>{1}</{0}>".format(*flag[2:].split("=", 1)) for flag in self.flags)
         users = self.with_own(USERS_26.format(grants=grants, default_grants=default_grants, defaults=defaults))
-        if not versions.has_users(self.version) or versions.numbers(self.version) >= (26, 12):
+        has_policies = not self.is_ordinary and "<boss>" in self.users  # so chxad must close its scratch databases
+        if has_policies or not versions.has_users(self.version) or versions.numbers(self.version) >= (26, 12):
             users = showing_policies(users)
         self.folder.joinpath("chxa.password").write_text("secret")
         self.folder.joinpath("users.xml").write_text(versions.users(self.version, users))
