@@ -228,7 +228,7 @@ static void make_coord(struct daemon *daemon)
         coord_new(&daemon->loop, config, daemon->url, &daemon->body_memory, daemon->client);
     coord_on_ready(daemon->coord, ready, outdated, daemon);
     coord_set_readers_check(daemon->coord, doctor_check_readers);
-    access_new(daemon->client, config, &daemon->access);
+    access_new(daemon->client, config, coord_caps(daemon->coord), &daemon->access);
     daemon->api = (struct api){
         .coord = daemon->coord,
         .access = daemon->access,

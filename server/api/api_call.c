@@ -452,7 +452,7 @@ void api_check_access(struct api_call *call, enum api_access access, api_handler
     else if (call->caller == NULL && caller_read(call->request, call->api->config,
                                                  call->api->access, &call->caller, &error))
         api_refuse(call, &error);
-    else if (changes ? coord_enter_to_change(call->api->coord, call->caller, let_in, call)
+    else if (changes ? access_enter_to_transact(call->caller, let_in, call)
                      : access_enter(call->caller, let_in, call))
         let_in(call, 0, NULL);
     error_clear(&error);

@@ -264,7 +264,7 @@ static void check_request(struct proxy *proxy)
 }
 
 /* From here on, any error ends the session's transaction. A wrong password must not do that, and
- * neither must a token that may only read. */
+ * neither must a limited token. */
 static void owner_known(void *arg, int code, struct error *refusal)
 {
     struct proxy *proxy = arg;
@@ -286,7 +286,7 @@ static void find_session(void *arg)
                   http_request_param(proxy->request, "session_id"));
     if (!proxy->sql.is_bound)
         check_request(proxy);
-    else if (coord_enter_to_change(proxy->api->coord, caller, owner_known, proxy))
+    else if (access_enter_to_transact(caller, owner_known, proxy))
         owner_known(proxy, 0, NULL);
 }
 

@@ -115,7 +115,8 @@ int caller_read(const struct http_request *request, const struct config *config,
                          "X-ClickHouse-Key, or in the URL");
     struct access_credentials from = {.user = name ? name : user,
                                       .password = key ? key : password,
-                                      .address = http_request_address(request)};
+                                      .address = http_request_address(request),
+                                      .voucher = http_request_header(request, ACCESS_VOUCHER)};
     char *pair = basic ? decode_basic(basic) : NULL;
     if (basic && pair == NULL)
         return error_set(error, CHXA_E_UNAUTHENTICATED,

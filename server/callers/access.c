@@ -15,11 +15,14 @@
 #include "base/clock.h"
 #include "base/hash.h"
 #include "base/mem.h"
+#include "callers/user_hosts.h"
 #include "ch/ch_ask.h"
 #include "ch/ch_codes.h"
 #include "ch/ch_denial.h"
+#include "ch/ch_shared.h"
 #include "record/record.h"
 #include "sql/sql.h"
+#include "tables/table.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -41,8 +44,11 @@
 #define WIDENS_COLUMNS "insert_allow_materialized_columns"
 /* A reader's or a writer's token lacks these rights on the node's database. */
 #define ACCOUNT_RIGHTS "SELECT, INSERT, ALTER DELETE, CREATE TABLE, DROP TABLE"
-/* Logins that access_note_writer keeps. With one more, it begins anew. */
-#define WRITERS_MAX 10000U
+/* How long a client's address counts as one of its user's hosts. */
+#define HOST_MS 60000U
+/* The names under which the cache has the checks of system.users. */
+#define IS_FROM_HOST "comes from one of its hosts"
+#define HAS_NO_TOKEN "has no token"
 
 struct yes {
     char key[HASH_HEX_BYTES + 1];
@@ -80,6 +86,7 @@ TAILQ_HEAD(question_list, question);
 struct access {
     struct ch_client *client;
     const struct config *config;
+    const struct ch_caps *caps;
     bool everybody; /* access = none: no login is required */
     bool local;     /* only this machine can connect */
     unsigned char secret[32];
@@ -87,19 +94,18 @@ struct access {
     struct yes *yes;                                  /* the cache: YES_MAX slots */
     struct question_list running, waiting, strangers; /* strangers: the queue of unknown callers */
     size_t n_running;
-    json_t *writers; /* by the hash of a user and a table: the set of its passwords' hashes */
-    size_t n_writers;
 };
 
-void access_new(struct ch_client *client, const struct config *config, struct access **ret_access)
+void access_new(struct ch_client *client, const struct config *config, const struct ch_caps *caps,
+                struct access **ret_access)
 {
     struct access *access = mem_alloc(sizeof *access);
     access->client = client;
     access->config = config;
+    access->caps = caps;
     access->everybody = config->access == CONFIG_ACCESS_NONE;
     access->local = config_is_local(config);
     access->yes = mem_array(YES_MAX, sizeof *access->yes);
-    access->writers = mem_made(json_object());
     if (getrandom(access->secret, sizeof access->secret, 0) != sizeof access->secret)
         abort();
     hash_of(access->secret, sizeof access->secret, access->guess);
@@ -128,6 +134,29 @@ static bool is_same_secret(const char *given, const char *secret)
     return !differs;
 }
 
+char *access_voucher(const struct access_caller *caller)
+{
+    const struct config *config = caller->access->config;
+    char proof[HASH_HEX_BYTES + 1];
+    struct hash *hash = hash_new();
+    hash_text(hash, caller->login ? caller->login : "");
+    hash_text(hash, caller->password);
+    hash_text(hash, config->clickhouse_password);
+    hash_final(hash, proof);
+    return mem_printf("%s %s", config->node, proof);
+}
+
+/* True if the voucher is from a node with our password, and for this login. */
+static bool is_vouched(const struct access_caller *caller, const char *voucher)
+{
+    const char *proof = voucher ? strrchr(voucher, ' ') : NULL;
+    char *own = proof ? access_voucher(caller) : NULL;
+    bool is = own && *caller->access->config->clickhouse_password &&
+              is_same_secret(proof, strrchr(own, ' '));
+    free(own);
+    return is;
+}
+
 int access_caller_new(struct access *access, const struct access_credentials *from,
                       struct access_caller **ret_caller, struct error *error)
 {
@@ -151,6 +180,8 @@ int access_caller_new(struct access *access, const struct access_credentials *fr
     caller->anonymous = from->user == NULL;
     caller->login = is_login ? mem_strdup(user) : NULL;
     caller->password = mem_strdup(password);
+    caller->is_remote =
+        !user_hosts_is_loopback(from->address) && !is_vouched(caller, from->voucher);
     if (access->everybody) {
         caller->is_node = caller->is_operator = true;
     } else {
@@ -241,53 +272,6 @@ static bool is_second_password(const struct access_caller *caller)
     const struct config *config = caller->access->config;
     return *config->clickhouse_password && strcmp(caller->user, config->clickhouse_user) == 0 &&
            !is_same_secret(caller->password, config->clickhouse_password);
-}
-
-/* ---- writers ---- */
-
-struct writer_keys {
-    char table[HASH_HEX_BYTES + 1], password[HASH_HEX_BYTES + 1];
-};
-
-static struct writer_keys writer_keys(const struct access_caller *caller, const char *database,
-                                      const char *table)
-{
-    struct writer_keys keys;
-    struct hash *hash = hash_new();
-    hash_text(hash, caller->user);
-    hash_text(hash, database);
-    hash_text(hash, table);
-    hash_final(hash, keys.table);
-    hash = hash_new();
-    hash_update(hash, caller->access->secret, sizeof caller->access->secret);
-    hash_text(hash, caller->password);
-    hash_final(hash, keys.password);
-    return keys;
-}
-
-enum access_writer access_writer_of(const struct access_caller *caller, const char *database,
-                                    const char *table)
-{
-    const struct writer_keys keys = writer_keys(caller, database, table);
-    const json_t *passwords = json_object_get(caller->access->writers, keys.table);
-    if (json_object_get(passwords, keys.password))
-        return ACCESS_WRITER_SAME;
-    return passwords || is_second_password(caller) ? ACCESS_WRITER_OTHER : ACCESS_WRITER_UNKNOWN;
-}
-
-void access_note_writer(const struct access_caller *caller, const char *database, const char *table)
-{
-    struct access *access = caller->access;
-    const struct writer_keys keys = writer_keys(caller, database, table);
-    if (json_object_get(json_object_get(access->writers, keys.table), keys.password))
-        return;
-    if (access->n_writers++ == WRITERS_MAX) {
-        json_object_clear(access->writers);
-        access->n_writers = 1;
-    }
-    if (json_object_get(access->writers, keys.table) == NULL)
-        json_object_set_new(access->writers, keys.table, mem_made(json_object()));
-    json_object_set_new(json_object_get(access->writers, keys.table), keys.password, json_true());
 }
 
 /* ---- the cache ---- */
@@ -604,8 +588,6 @@ static void answered(void *arg, const struct ch_answer *answer)
         yes->is_account = question->is_account;
         if (question->guesses)
             yes->guessed_ms = yes->told_ms;
-        if (question->table)
-            access_note_writer(asker->caller, question->database, question->table);
     }
     ask_next(access);
     while ((asker = TAILQ_FIRST(&question->askers))) {
@@ -693,13 +675,17 @@ static struct yes *place_for(const struct access_caller *caller, const char *wha
     return place;
 }
 
-void access_remember(const struct access_caller *caller, const char *what)
+static void remember(const struct access_caller *caller, const char *what, uint64_t lifetime_ms)
 {
     uint64_t now_ms = clock_monotonic_ms();
-    struct yes yes = {.told_ms = now_ms,
-                      .until_ms = now_ms + caller->access->config->access_cache_ms};
+    struct yes yes = {.told_ms = now_ms, .until_ms = now_ms + lifetime_ms};
     struct yes *place = place_for(caller, what, yes.key);
     *place = yes;
+}
+
+void access_remember(const struct access_caller *caller, const char *what)
+{
+    remember(caller, what, caller->access->config->access_cache_ms);
 }
 
 bool access_remembers(const struct access_caller *caller, const char *what)
@@ -721,10 +707,8 @@ bool access_proxy(struct access_caller *caller, access_cb *done, void *arg)
     return caller->access->local || access_enter(caller, done, arg);
 }
 
-bool access_enter(struct access_caller *caller, access_cb *done, void *arg)
+static bool check_password(struct access_caller *caller, access_cb *done, void *arg)
 {
-    if (is_known(caller))
-        return true;
     struct question *question = mem_alloc(sizeof *question);
     struct buf sql = {0};
     question->proves = is_second_password(caller);
@@ -735,6 +719,200 @@ bool access_enter(struct access_caller *caller, access_cb *done, void *arg)
     question->sql = buf_take(&sql);
     return ask(caller, question, done, arg);
 }
+
+/* ---- what ClickHouse cannot check for us: hosts and tokens ---- */
+
+struct entry {
+    struct access_caller *caller; /* a counted reference */
+    bool transacts;
+    bool is_hidden; /* the node's account cannot see the user */
+    access_cb *done;
+    void *arg;
+};
+
+/* Other nodes log in with the account, so its own hosts cannot count. */
+static bool needs_host_check(const struct access_caller *caller)
+{
+    return caller->is_remote && !caller->is_node && !caller->access->caps->lacks_access_control &&
+           !access_remembers(caller, IS_FROM_HOST);
+}
+
+/* A new token is a new password, which is not in the cache. So a success can be kept for long. */
+static bool needs_token_check(const struct access_caller *caller)
+{
+    const struct access *access = caller->access;
+    return !access->everybody && !access->caps->lacks_tokens &&
+           (!caller->is_node || is_second_password(caller)) &&
+           !access_remembers(caller, HAS_NO_TOKEN);
+}
+
+static void entry_end(struct entry *entry, struct error *error)
+{
+    entry->done(entry->arg, error->code, error);
+    error_clear(error);
+    access_release(entry->caller);
+    free(entry);
+}
+
+static void entry_refuse_hidden(struct entry *entry, const char *question)
+{
+    const char *account = entry->caller->access->config->clickhouse_user;
+    struct error error = {0};
+    struct buf grant = {0};
+    error_set(&error, CHXA_E_ACCESS_DENIED,
+              "chxad's account does not see user %s in system.users, so it cannot check %s. ",
+              entry->caller->user, question);
+    sql_put(&grant, "GRANT SELECT ON system.users TO %i; GRANT SHOW USERS ON *.* TO %i", account,
+            account);
+    error_advise_grant(&error, buf_str(&grant));
+    buf_clear(&grant);
+    entry_end(entry, &error);
+}
+
+static void entry_continue(void *arg, int code, struct error *error);
+
+static void entry_pass(struct entry *entry, const char *what, uint64_t lifetime_ms)
+{
+    remember(entry->caller, what, lifetime_ms);
+    entry_continue(entry, 0, NULL);
+}
+
+/* Handles a check that got no result. While ClickHouse is down, an expired success will do. */
+static void entry_unanswered(struct entry *entry, const char *what, const struct ch_answer *answer)
+{
+    char key[HASH_HEX_BYTES + 1];
+    struct error error = {0};
+    const struct yes *yes = place_for(entry->caller, what, key);
+    if (answer->code == CHXA_E_CANCELLED)
+        error_set(&error, CHXA_E_NOT_READY, "the node is stopping");
+    else if (answer->ch_code || strcmp(yes->key, key) != 0)
+        error_set(&error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
+                  "cannot ask ClickHouse what user %s may do: %s", entry->caller->user,
+                  error_message(answer->error));
+    if (error.code)
+        entry_end(entry, &error);
+    else
+        entry_pass(entry, what, TIMEOUT_MS);
+}
+
+/* A server that refuses the login from nowhere goes by X-Forwarded-For, and so has checked the client's
+ * address itself. */
+static void nowhere_tried(void *arg, const struct ch_answer *answer)
+{
+    struct entry *entry = arg;
+    const struct access_caller *caller = entry->caller;
+    struct error error = {0};
+    struct buf alter = {0};
+    if (ch_refuses_login(answer->ch_code)) {
+        entry_pass(entry, IS_FROM_HOST, HOST_MS);
+    } else if (answer->code) {
+        entry_unanswered(entry, IS_FROM_HOST, answer);
+    } else if (entry->is_hidden) {
+        entry_refuse_hidden(entry, "from which hosts that user may log in");
+    } else {
+        sql_put(&alter, "ALTER USER %i ADD HOST IP %q", caller->user, caller->address);
+        error_set(&error, CHXA_E_UNAUTHENTICATED,
+                  "user %s is limited to some hosts, and chxad does not find %s among them. It "
+                  "resolves no names. To allow it: %s",
+                  caller->user, caller->address, buf_str(&alter));
+        buf_clear(&alter);
+        entry_end(entry, &error);
+    }
+}
+
+static void hosts_read(void *arg, const struct ch_answer *answer)
+{
+    struct entry *entry = arg;
+    struct ch_param account[ACCESS_ACCOUNT_HEADERS];
+    const struct ch_statement statement = {.sql = "SELECT 1",
+                                           .account = account,
+                                           .n_account = access_account(entry->caller, account),
+                                           .timeout_ms = TIMEOUT_MS,
+                                           .is_patient = true};
+    account[2].value = "0.0.0.0";
+    entry->is_hidden = ch_row_count(answer->rows) == 0;
+    if (answer->code && answer->ch_code != CH_ACCESS_DENIED)
+        entry_unanswered(entry, IS_FROM_HOST, answer);
+    else if (user_hosts_have(json_array_get(answer->rows, 0), entry->caller->address))
+        entry_pass(entry, IS_FROM_HOST, HOST_MS);
+    else
+        ch_query(entry->caller->access->client, &statement, nowhere_tried, entry);
+}
+
+static void tokens_read(void *arg, const struct ch_answer *answer)
+{
+    struct entry *entry = arg;
+    struct error error = {0};
+    if (answer->ch_code == CH_UNKNOWN_IDENTIFIER) { /* this server has no tokens */
+        entry_pass(entry, HAS_NO_TOKEN, LONG_MS);
+    } else if (answer->code && answer->ch_code != CH_ACCESS_DENIED) {
+        entry_unanswered(entry, HAS_NO_TOKEN, answer);
+    } else if (ch_row_count(answer->rows) == 0) {
+        entry_refuse_hidden(entry, "whether this password is a limited token");
+    } else if (ch_number(answer->rows, 0, 0)) {
+        error_set(&error, CHXA_E_ACCESS_DENIED,
+                  "user %s has a token with limited grants, and ClickHouse does not tell which "
+                  "password has logged in. So this user cannot use transactions. Give the job a "
+                  "user without tokens. An operator who has none can end the prepared ones",
+                  entry->caller->user);
+        entry_end(entry, &error);
+    } else {
+        entry_pass(entry, HAS_NO_TOKEN, LONG_MS);
+    }
+}
+
+/* Starts the next check of a login whose password is right. Returns false if none is left. */
+static bool entry_asks(struct entry *entry)
+{
+    const struct access_caller *caller = entry->caller;
+    if (needs_host_check(caller))
+        ch_select_shared(caller->access->client, CH_JSON_ROWS("aaa"), hosts_read, entry,
+                         "SELECT " USER_HOSTS_COLUMNS " FROM system.users WHERE name = %q",
+                         caller->user);
+    else if (entry->transacts && needs_token_check(caller))
+        ch_select_shared(caller->access->client, CH_ROWS("n"), tokens_read, entry,
+                         "SELECT arrayExists(x -> x != '', auth_grants) FROM system.users"
+                         " WHERE name = %q",
+                         caller->user);
+    else
+        return false;
+    return true;
+}
+
+static void entry_continue(void *arg, int code, struct error *error)
+{
+    if (code || !entry_asks(arg))
+        entry_end(arg, code ? error : &(struct error){0});
+}
+
+static bool enter(struct access_caller *caller, bool transacts, access_cb *done, void *arg)
+{
+    struct entry *entry = mem_alloc(sizeof *entry);
+    *entry = (struct entry){
+        .caller = access_hold(caller), .transacts = transacts, .done = done, .arg = arg};
+    if (!check_password(caller, entry_continue, entry) || entry_asks(entry))
+        return false;
+    access_release(caller);
+    free(entry);
+    return true;
+}
+
+bool access_enter(struct access_caller *caller, access_cb *done, void *arg)
+{
+    return is_known(caller) || enter(caller, false, done, arg);
+}
+
+bool access_transact(struct access_caller *caller, access_cb *done, void *arg)
+{
+    return !needs_token_check(caller) || enter(caller, true, done, arg);
+}
+
+bool access_enter_to_transact(struct access_caller *caller, access_cb *done, void *arg)
+{
+    return access_transact(caller, done, arg) && access_enter(caller, done, arg);
+}
+
+/* ---- grants ---- */
 
 static struct question *question_insert(const struct access_insert *insert)
 {

@@ -16,7 +16,11 @@
  *
  * A name alone shows no right, because a user's second password may be a token with fewer grants. So
  * another password of the node's account counts as the node's only if it has the account's rights in
- * the node's database.
+ * the node's database. Transactions, sinks and the grants for views all go by the name, so a user who has
+ * such a token cannot use transactions with any password.
+ *
+ * ClickHouse sees chxad's address. So chxad compares that of a client on another machine with the user's
+ * hosts. Only the first node does, and vouches for the login to the others.
  *
  * An operator is a user who may insert into the table `operators` of the node's database. A watcher
  * is an operator, or a user who may select from it. Only watchers see other users' transactions.
@@ -35,16 +39,22 @@
 
 #define ACCESS_OPERATORS "operators"
 
-struct access;
+/* The header with which a node passes a client's login on to another: see access_voucher. */
+#define ACCESS_VOUCHER "X-Chxa-Relayed-By"
 
-/* config must outlive the result, which is never freed. */
-void access_new(struct ch_client *client, const struct config *config, struct access **ret_access);
+struct access;
+struct ch_caps;
+
+/* config and caps must outlive the result, which is never freed. */
+void access_new(struct ch_client *client, const struct config *config, const struct ch_caps *caps,
+                struct access **ret_access);
 
 /* What a request says about its sender. */
 struct access_credentials {
     const char *user;     /* NULL: not given */
     const char *password; /* "" without one */
     const char *address;  /* the client's IP address */
+    const char *voucher;  /* the header ACCESS_VOUCHER, or NULL */
 };
 
 /* The connection on which a request is to be answered. It is empty once the request has ended. */
@@ -75,6 +85,7 @@ struct access_caller {
     bool has_temporary_tables; /* in a session that its statement cannot run in */
     bool has_filters;          /* an additional_… filter was left out, because it could read */
     bool anonymous;            /* the request names no user */
+    bool is_remote;            /* on another machine, and no node vouches for it */
     bool is_node;              /* the node's own account, with its default roles */
     bool is_operator;          /* false until checked */
     bool is_watcher;           /* likewise; read it with access_sees_all */
@@ -93,6 +104,10 @@ void access_release(struct access_caller *caller);
  * account then counts as an ordinary user, because the roles may forbid what it does. */
 void access_take_roles(struct access_caller *caller, const char *const *roles, size_t n_roles);
 
+/* Returns the node's name, and a proof that it has let this login in (malloc'd). Only a node with the same
+ * clickhouse_password can make or check that. */
+char *access_voucher(const struct access_caller *caller);
+
 /* Fills in the headers that log in to ClickHouse as the caller, and returns their number. */
 #define ACCESS_ACCOUNT_HEADERS 3u
 size_t access_account(const struct access_caller *caller,
@@ -105,8 +120,13 @@ typedef void access_cb(void *arg, int code, struct error *error);
 
 /* Each check returns true, without calling done, if the caller is already known to be allowed.
  * Otherwise done is called on a later turn. */
-/* Checks the caller's login. */
+/* Checks the caller's login, and that its user may log in from its address. */
 bool access_enter(struct access_caller *caller, access_cb *done, void *arg);
+/* Checks that the caller's user has no limited token. Each port calls this before a request can change a
+ * transaction, a sink or a bound session. */
+bool access_transact(struct access_caller *caller, access_cb *done, void *arg);
+/* The same, with access_enter. */
+bool access_enter_to_transact(struct access_caller *caller, access_cb *done, void *arg);
 /* Checks a request before it is proxied. ClickHouse checks it too, but sees every caller as local.
  * So if other machines can connect, this calls access_enter. */
 bool access_proxy(struct access_caller *caller, access_cb *done, void *arg);
@@ -139,23 +159,10 @@ bool access_select(struct access_caller *caller, const char *select, access_cb *
 void access_remember(const struct access_caller *caller, const char *what);
 bool access_remembers(const struct access_caller *caller, const char *what);
 
-/* Who has been allowed to insert into a table, or delete from it, since the node started. */
-enum access_writer {
-    ACCESS_WRITER_UNKNOWN,
-    ACCESS_WRITER_SAME, /* this login */
-    ACCESS_WRITER_OTHER /* only other passwords of its user */
-};
-enum access_writer access_writer_of(const struct access_caller *caller, const char *database,
-                                    const char *table);
-/* Notes this login as such a writer. access_insert and access_delete do that by themselves. */
-void access_note_writer(const struct access_caller *caller, const char *database,
-                        const char *table);
-
 /* True if both have given the same name and password. */
 bool access_is_same(const struct access_caller *caller, const struct access_caller *other);
 /* True if the caller owns a transaction or sink with this signature. Always true for operators, for
- * the node itself (caller NULL), and for a NULL signature. This compares names; op/node/may_end.h
- * also checks the login. */
+ * the node itself (caller NULL), and for a NULL signature. */
 bool access_owns(struct access_caller *caller, const char *signature);
 /* The same for what shows rows: an operator's grant does not count, but the node's account does. */
 bool access_is_owner(const struct access_caller *caller, const char *signature);

@@ -220,7 +220,7 @@ static int make_caller(struct connection *connection, const struct client_hello 
 {
     char *user = wire_copy(hello->user), *password = wire_copy(hello->password);
     const struct access_credentials credentials = {user && *user ? user : "default", password,
-                                                   connection->address};
+                                                   connection->address, NULL};
     if (user && password)
         access_caller_new(connection->port->node.access, &credentials, &connection->caller, error);
     else

@@ -455,8 +455,7 @@ static void session_known(struct native_statement *statement)
     if (error.code || read_head(statement, &parameters, &error))
         statement_fail(statement, &error);
     else if (!temporary_start(statement) &&
-             coord_may_change(node_of(statement)->coord, statement->caller, login_judged,
-                              statement))
+             access_transact(statement->caller, login_judged, statement))
         start_lasting(statement);
     ch_params_clear(&parameters);
     error_clear(&error);

@@ -312,7 +312,8 @@ static struct native_statement *statement_new(struct connection *connection,
     const struct buf *settings = &statement->options.settings;
     statement->query.settings = (struct wire_text){buf_str(settings), settings->len};
     const struct access_caller *first = connection->caller;
-    const struct access_credentials credentials = {first->user, first->password, first->address};
+    const struct access_credentials credentials = {first->user, first->password, first->address,
+                                                   NULL};
     if (access_caller_new(first->access, &credentials, &statement->caller, error))
         abort(); /* they have passed with the Hello */
     statement->caller->line = (struct access_line){client_waits, limit_s, statement};
@@ -409,8 +410,7 @@ struct native_statement *statement_start(struct connection *connection, struct w
         error_move(&statement->failure, &error);
         if (request.statement.verb == VERB_AUDIT
                 ? access_enter(statement->caller, login_checked, statement)
-                : coord_enter_to_change(connection->port->node.coord, statement->caller,
-                                        login_checked, statement))
+                : access_enter_to_transact(statement->caller, login_checked, statement))
             control(statement, false);
         return statement;
     }

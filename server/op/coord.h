@@ -75,14 +75,6 @@ typedef void coord_readers_cb(void *arg, int code, struct error *error);
 typedef void coord_readers_check(struct coord *coord, coord_readers_cb *done, void *arg);
 void coord_set_readers_check(struct coord *coord, coord_readers_check *check);
 
-/* Checks that the caller is not a token that may write nowhere. Each port calls this before a request can
- * change a transaction, a sink or a bound session. Returns as the checks of access.h do. */
-bool coord_may_change(struct coord *coord, struct access_caller *caller, access_cb *done,
-                      void *arg);
-/* The same, with access_enter. */
-bool coord_enter_to_change(struct coord *coord, struct access_caller *caller, access_cb *done,
-                           void *arg);
-
 /*
  * In the functions below, `caller` is the sender of the request. NULL is the node itself, which may
  * do everything. ACCESS_DENIED with caller->wants_operator means that the transaction or sink

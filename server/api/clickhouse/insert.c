@@ -511,7 +511,7 @@ static void session_known(void *arg, int code, struct error *error)
     struct proxy *proxy = arg;
     if (code == 0 && proxy->in.taken.head.table && passes_as_temporary(proxy))
         return;
-    if (code || coord_may_change(proxy->api->coord, proxy->call->caller, start_lasting, proxy))
+    if (code || access_transact(proxy->call->caller, start_lasting, proxy))
         start_lasting(proxy, code, error);
 }
 

@@ -121,10 +121,9 @@ void proxy_control(struct proxy *proxy)
 {
     struct access_caller *caller = proxy->call->caller;
     proxy_begin_waiting(proxy);
-    if (proxy->sql.is_bound ||
-        (proxy->statement.verb == VERB_AUDIT
-             ? access_enter(caller, login_checked, proxy)
-             : coord_enter_to_change(proxy->api->coord, caller, login_checked, proxy)))
+    if (proxy->sql.is_bound || (proxy->statement.verb == VERB_AUDIT
+                                    ? access_enter(caller, login_checked, proxy)
+                                    : access_enter_to_transact(caller, login_checked, proxy)))
         login_checked(proxy, 0, NULL);
 }
 
@@ -178,7 +177,7 @@ static void tell_stray(void *arg, int code, struct error *refusal)
 void proxy_refuse_stray(struct proxy *proxy)
 {
     proxy_begin_waiting(proxy);
-    if (coord_may_change(proxy->api->coord, proxy->call->caller, tell_stray, proxy))
+    if (access_transact(proxy->call->caller, tell_stray, proxy))
         tell_stray(proxy, 0, NULL);
 }
 

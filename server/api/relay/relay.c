@@ -62,7 +62,9 @@ int relay_start(const struct api_call *call, const char *node, int64_t body_byte
     if (code)
         return code;
     struct ch_params headers = {0};
-    ch_params_add(&headers, RELAY_MARK, call->api->config->node);
+    char *mark = call->caller ? access_voucher(call->caller) : mem_strdup(call->api->config->node);
+    ch_params_add(&headers, RELAY_MARK, mark);
+    free(mark);
     ch_params_add(&headers, PEERS_ADDRESSEE, node);
     if (*call->session.digest)
         ch_params_add(&headers, WRITE_RELAYED_SESSION, call->session.digest);

@@ -11,7 +11,7 @@
 
 #include "api/api_private.h"
 
-#define RELAY_MARK "X-Chxa-Relayed-By"
+#define RELAY_MARK ACCESS_VOUCHER
 /* The parameter with which a request about one node, such as fsck, names that node. */
 #define RELAY_TO "relay_to"
 

@@ -9,7 +9,6 @@
 #include "op/commit/commit.h"
 #include "op/copies/copies.h"
 #include "op/copies/stand_in.h"
-#include "op/node/may_end.h"
 #include "op/node/node.h"
 #include "op/node/node_state.h"
 #include "op/repair/repair.h"
@@ -516,7 +515,7 @@ static void answer_waiters(struct txn *txn)
             txn_load(txn);
             return;
         }
-        if (refuse_other_user(waiter) || refuse_at_once(waiter) || may_end_asks(waiter))
+        if (refuse_other_user(waiter) || refuse_at_once(waiter))
             continue;
         waiter_overtake(waiter);
         if (!in_line || (waiter->read_only && !waiter->forget))

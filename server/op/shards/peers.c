@@ -508,7 +508,7 @@ static struct ch_request *exchange_start(struct exchange *exchange,
     if (find_client(exchange->peers, request->node, !request->needs_no_lock, &exchange->client,
                     &error))
         return ch_call_refused(exchange->peers->clickhouse, &error, answered, exchange);
-    struct ch_param headers[1 + ACCESS_ACCOUNT_HEADERS] = {
+    struct ch_param headers[2 + ACCESS_ACCOUNT_HEADERS] = {
         {PEERS_ADDRESSEE, request->node},
         {"X-ClickHouse-User", config->clickhouse_user},
         {"X-ClickHouse-Key", config->clickhouse_password},
@@ -516,8 +516,11 @@ static struct ch_request *exchange_start(struct exchange *exchange,
     size_t n_headers = request->anonymous ? 1 : 3;
     bool as_caller = request->caller && request->caller->user;
     exchange->as_node = !as_caller && !request->anonymous;
-    if (as_caller)
+    char *voucher = as_caller ? access_voucher(request->caller) : NULL;
+    if (as_caller) {
         n_headers = 1 + access_account(request->caller, headers + 1);
+        headers[n_headers++] = (struct ch_param){ACCESS_VOUCHER, voucher};
+    }
     char *body = request->body ? chxa_json_dump(request->body, JSON_COMPACT) : NULL;
     const struct ch_call call = {
         .method = request->method,
@@ -532,6 +535,7 @@ static struct ch_request *exchange_start(struct exchange *exchange,
         .timeout_ms = request->timeout_ms,
     };
     struct ch_request *started = ch_call(exchange->client, &call, answered, exchange);
+    free(voucher);
     free(body);
     return started;
 }

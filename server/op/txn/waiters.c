@@ -244,22 +244,6 @@ static void enqueue(struct waiter *waiter, struct coord *coord, const char *xid)
     txn_pump(txn);
 }
 
-uint64_t waiter_set_aside(struct waiter *waiter)
-{
-    uint64_t left_ms = uv_timer_get_due_in(&waiter->timer);
-    uv_timer_stop(&waiter->timer);
-    TAILQ_REMOVE(&waiter->txn->waiters, waiter, link);
-    waiter->txn = NULL;
-    return left_ms;
-}
-
-void waiter_put_back(struct waiter *waiter, struct coord *coord, const char *xid, uint64_t wait_ms)
-{
-    enqueue(waiter, coord, xid);
-    if (!waiter->read_only)
-        uv_timer_start(&waiter->timer, waiter_timed_out, wait_ms, 0);
-}
-
 static struct waiter *waiter_add(struct coord *coord, struct access_caller *caller, const char *xid,
                                  enum txn_event event, coord_cb *done, void *arg)
 {

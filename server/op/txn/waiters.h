@@ -76,11 +76,6 @@ void waiter_answer_error(struct waiter *waiter, int code, const char *format, ..
     __attribute__((format(printf, 3, 4)));
 /* Frees the waiter. Its request is now somebody else's to answer. */
 void waiter_hand_over(struct waiter *waiter);
-/* Takes a waiter out of its queue, so that it has no effect and gets no answer. Its transaction may
- * then be freed. Returns what is left of its wait_ms. */
-uint64_t waiter_set_aside(struct waiter *waiter);
-/* Queues it again, as if it had just come. */
-void waiter_put_back(struct waiter *waiter, struct coord *coord, const char *xid, uint64_t wait_ms);
 /* Sends the error to the waiters that started or joined that event. The operation continues. */
 void txn_answer_error(struct txn *txn, enum txn_event event, const struct error *error);
 /* Sends the error to the waiters of a failed conversion. txn->convert must still be set. */

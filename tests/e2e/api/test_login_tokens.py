@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A login has the rights of its password, which may be a token with fewer grants than its user.
+"""A password may be a token with fewer grants than its user. Such a user cannot use transactions.
 
 No whole server of the tests has tokens. So a proxy logs such a password in as a user who may only read,
 and shows chxad a system.users with the column for tokens.
@@ -12,7 +12,6 @@ import pytest
 
 import servers
 from callers import PLAIN
-from clickhouse_http import ask
 from guarded_server import basic
 from inbox_users import KEEPER, engine  # noqa: F401
 from native_clients import driver, port_of, refusal
@@ -22,30 +21,27 @@ from sql_session import Session, insert, keys
 
 pytestmark = pytest.mark.parametrize("engine_name", ["25.8"])
 ACCESS_DENIED = 497
+LIMITED = "has a token with limited grants"
 TOKEN = re.compile(rb"X-ClickHouse-User: \w+\r\nX-ClickHouse-Key: token\r\n")
 
 
 class Tokens(Recorder):
-    version = b"25.8.2.1"  # that the server reports
-
     def passed(self, way, data, source, to):
         if way == "up":
             data = TOKEN.sub(b"X-ClickHouse-User: reading\r\nX-ClickHouse-Key: token\r\n", data)
             data = data.replace(b"system.users", b"dbtokens.all")
         else:
-            data = data.replace(b"25.8.2.1", self.version).replace(b"as reading", b"as account")  # see currentUser()
+            data = data.replace(b"25.8.2.1", b"26.9.2.1").replace(b"as reading", b"as account")  # see currentUser()
         return super().passed(way, data, source, to)
 
 
 @pytest.fixture
 def proxy(engine, table):
     for statement in (
-        "CREATE USER OR REPLACE account, wanda IDENTIFIED BY 'first', BY 'second', BY 'token'",
+        "CREATE USER OR REPLACE account, wanda IDENTIFIED BY 'first', BY 'second'",
         "CREATE USER OR REPLACE reading IDENTIFIED BY 'first', BY 'token'",
-        "CREATE USER OR REPLACE narrow IDENTIFIED BY 'first'",
         *(f"{grant} TO account" for grant in servers.documented_grants()),
         "GRANT SELECT, INSERT, ALTER DELETE ON db*.* TO wanda",
-        f"GRANT INSERT(k) ON {engine.table('t')} TO narrow",
         "GRANT SELECT ON *.* TO reading",
         "CREATE DATABASE IF NOT EXISTS dbtokens",
         "CREATE OR REPLACE VIEW dbtokens.all AS SELECT *,"
@@ -85,143 +81,74 @@ def prepared(client, xid, table, key, **options):
     client.prepare(xid).ok()
 
 
+def give_token(engine, name):
+    engine.query(f"ALTER USER {name} ADD IDENTIFIED BY 'token'", settings=KEEPER)
+
+
 def test_a_token_of_the_account_is_not_the_node(engine, node, table):
-    statements = (
-        f"ALTER TABLE {table} DROP PARTITION tuple()",
-        f"TRUNCATE TABLE {table}",
-        f"INSERT INTO {table} (k) VALUES (2)",
-    )
-    for statement in statements:
-        session = Session(node, user="account", password="token").begin()
-        session.fails(statement, number=ACCESS_DENIED)
-        session.run("ROLLBACK")
+    Session(node, user="account", password="second").begin().run(insert(table, 2), "COMMIT")
+    give_token(engine, "account")
     prepared(login(node, "account", "first"), "nodes", table, 3)
+    Session(node, user="account", password="token").fails("BEGIN", number=ACCESS_DENIED)
     login(node, "account", "token").rollback("nodes").fails("ACCESS_DENIED")
-    assert keys(engine, table) == [1]
-
-    login(node, "account", "second").rollback("nodes").ok()
-    Session(node, user="account", password="second").begin().run(*statements[1:], "COMMIT")
-    assert keys(engine, table) == [2]
+    login(node, "account", "first").commit("nodes").ok()
+    assert keys(engine, table) == [1, 2, 3]
 
 
-def test_a_token_of_a_writer_cannot_end_its_transaction(engine, node, table):
-    first, second, token = (login(node, "wanda", password) for password in ("first", "second", "token"))
-    first.begin("open", batch=True).ok(201)
-    write(first, "open", table, 2)
-    prepared(first, "waits", table, 3, sink="job", epoch=1)
-    token.prepare("open").fails("ACCESS_DENIED")
-    for xid in "open", "waits":
-        token.commit(xid).fails("ACCESS_DENIED")
-        assert "this password of user wanda" in token.rollback(xid, wait_ms=0).fails("ACCESS_DENIED").error["message"]
-    for verb in "COMMIT", "ROLLBACK":
-        refused = ask(node.url, body=f"{verb} PREPARED 'waits'", user="wanda", password="token")
-        assert refused.exception == ACCESS_DENIED
-    assert [one["error"]["code"] for one in token.recover("job", 2).ok()["transactions"]] == ["ACCESS_DENIED"]
-    assert [token.get(xid)["state"] for xid in ("open", "waits")] == ["Initialized", "Prepared"]
+def test_a_token_changes_nothing(engine, node, table):
+    first, token = (login(node, "wanda", password) for password in ("first", "token"))
+    prepared(first, "waits", table, 2, sink="job", epoch=1)
+    first.begin("empty").ok(201)
+    job = Session(node, user="wanda", password="first").begin()
+    job.run(insert(table, 3))
+    give_token(engine, "wanda")
 
-    second.rollback("open").ok()
-    second.commit("waits").ok()
-    token.forget("waits").fails("ACCESS_DENIED")
-    second.forget("waits").ok()
-    assert keys(engine, table) == [1, 3]
-
-
-@pytest.mark.parametrize("version", [b"26.9.2.1", b"whatever"])
-def test_after_a_restart(engine, proxy, node, table, version):
-    """The node no longer knows who has written. A user's only password needs no grant on the whole table."""
-    prepared(login(node, "wanda", "first"), "wandas", table, 2)
-    prepared(login(node, "narrow", "first"), "narrows", table, 3)
-    node.stop()
-    proxy.version = version
-    node.start()
-    login(node, "wanda", "token").rollback("wandas").fails("ACCESS_DENIED")
-    login(node, "wanda", "second").rollback("wandas").ok()
-    login(node, "narrow", "first").rollback("narrows").ok()
-
-
-@pytest.fixture
-def newer(proxy, node):
-    """A node whose ClickHouse has tokens."""
-    node.stop()
-    proxy.version = b"26.9.2.1"
-    node.start()
-    return node
-
-
-def test_a_token_that_only_reads_changes_nothing(engine, newer, table):
-    first, second, token = (login(newer, "wanda", password) for password in ("first", "second", "token"))
-    prepared(first, "done", table, 2, sink="job", epoch=1)
-    first.commit("done").ok()
     token.forget_sink("job").fails("ACCESS_DENIED")
     token.recover("job", 2).fails("ACCESS_DENIED")
     token.begin("fences", sink="job", epoch=2).fails("ACCESS_DENIED")
-    first.begin("empty", sink="job", epoch=1).ok(201)
-    for request in token.prepare, token.commit, token.rollback:
-        assert "may not insert into any table" in request("empty").fails("ACCESS_DENIED").error["message"]
-
-    job = Session(newer, user="wanda", password="first").begin()
-    job.run(insert(table, 3))
+    for request in token.prepare, token.commit, token.rollback, token.forget:
+        assert LIMITED in request("waits").fails("ACCESS_DENIED").error["message"]
     for statement in "SELECT nonsense", insert(table, 9), "BEGIN", "COMMIT", "ROLLBACK":
         job.fails(statement, number=ACCESS_DENIED, password="token")
-    job.run("COMMIT")
-
-    free = Session(newer, user="wanda", password="token")
-    free.fails("ROLLBACK PREPARED 'empty'", number=ACCESS_DENIED)
-    free.fails(insert(table, 9), "any table", number=ACCESS_DENIED, chxa_txn="empty")
-    assert free.run(f"SELECT count() FROM {table}").body == b"3\n"
+    free = Session(node, user="wanda", password="token")
+    free.fails("ROLLBACK PREPARED 'waits'", LIMITED, number=ACCESS_DENIED)
+    free.fails(insert(table, 9), LIMITED, number=ACCESS_DENIED, chxa_txn="empty")
+    assert free.run(f"SELECT count() FROM {table}").body == b"1\n"
+    native = driver(port_of(node), engine, user="wanda", password="token")
+    assert LIMITED in str(refusal(native, "SET chxa_rollback = 'waits'"))
+    assert LIMITED in str(refusal(native, f"INSERT INTO {table} (k) VALUES", [(9,)], settings={"chxa_txn": "empty"}))
     assert (token.get("empty")["state"], token.sink("job")["epoch"]) == ("Initialized", 1)
 
-    second.recover("job", 2).ok()
-    second.forget_sink("job").ok()
+    job.run("COMMIT")  # its password was checked while the user had no token
+    first.commit("waits").ok()
     assert keys(engine, table) == [1, 2, 3]
 
 
-def test_a_token_that_only_reads_changes_nothing_on_the_native_port(engine, newer, table):
-    login(newer, "wanda", "first").begin("empty").ok(201)
-    named = {"settings": {"chxa_txn": "empty"}}
-    token, second = (driver(port_of(newer), engine, user="wanda", password=one) for one in ("token", "second"))
-    engine.query("GRANT INSERT ON chxa_s_by_wanda.* TO wanda", settings=KEEPER)
-    second.execute(f"INSERT INTO {table} (k) VALUES", [(2,)], **named)
-    assert "any table" in str(refusal(token, "SET chxa_rollback = 'empty'"))
-    assert "any table" in str(refusal(token, f"INSERT INTO {table} (k) VALUES", [(9,)], **named))
-    login(newer, "wanda", "first").commit("empty").ok()
-    assert keys(engine, table) == [1, 2]
+def test_prepared_rows_of_a_user_with_a_token_can_be_ended(engine, node, table):
+    """No password of that user can be told from the token."""
+    first, second = (login(node, "wanda", password) for password in ("first", "second"))
+    for key in 2, 3:
+        prepared(first, f"x{key}", table, key)
+    give_token(engine, "wanda")
+    assert LIMITED in second.begin("new").fails("ACCESS_DENIED").error["message"]
+    second.commit("x2").fails("ACCESS_DENIED")
+    engine.query("GRANT INSERT ON chxa.operators TO reading", settings=KEEPER)
+    login(node, "reading", "first").commit("x2").ok()
+    engine.query("ALTER USER wanda IDENTIFIED BY 'first', BY 'second'", settings=KEEPER)
+    second.commit("x3").ok()
+    assert keys(engine, table) == [1, 2, 3]
 
 
-@pytest.mark.parametrize("grants", [
-    ["GRANT INSERT(k) ON {table} TO wanda"],
-    ["GRANT ALTER DELETE ON {table} TO wanda"],
-    ["GRANT INSERT ON *.* TO wanda", "REVOKE INSERT ON system.* FROM wanda"],
-    ["CREATE ROLE OR REPLACE loads", "GRANT INSERT ON db*.* TO loads", "GRANT loads TO wanda",
-     "SET DEFAULT ROLE NONE TO wanda"],
-], ids=["column", "delete", "partial revoke", "role"])
-def test_any_right_to_write_is_enough_and_is_shown_once(engine, proxy, newer, table, grants):
-    for statement in "REVOKE ALL ON *.* FROM wanda", *grants:
-        engine.query(statement.format(table=table), settings=KEEPER)
-    login(newer, "wanda", "second").recover("job", 1).ok()
-    assert any("CHECK GRANT" in statement for statement in proxy.take())
-    login(newer, "wanda", "second").recover("job", 2).ok()
-    assert not any("GRANT" in statement.upper() for statement in proxy.take())
-
-
-def test_an_account_that_may_not_read_the_users(engine, newer):
+def test_an_account_that_may_not_read_the_users(engine, node):
     engine.query("REVOKE SELECT ON system.users FROM account", settings=KEEPER)
-    login(newer, "wanda", "first").recover("job", 1).ok()
-    refusal = login(newer, "wanda", "token").recover("job", 2).fails("ACCESS_DENIED")
-    assert "system.users" in refusal.error["message"]
+    wanda = login(node, "wanda", "first")
+    message = wanda.recover("job", 1).fails("ACCESS_DENIED").error["message"]
+    for grant in re.search("GRANT .*", message).group().split(";"):
+        engine.query(grant, settings=KEEPER)
+    wanda.recover("job", 1).ok()
 
 
-def test_a_user_without_a_token_needs_no_right_to_write(newer):
-    login(newer, "reading", "first").begin("reads").ok(201)
-
-
-def test_the_password_that_has_written_is_not_asked_again(engine, proxy, node, table):
-    clients = {2: login(node, "wanda", "first"), 3: login(node, "wanda", "second")}
-    for key, client in clients.items():
-        prepared(client, f"x{key}", table, key)
-    engine.query("REVOKE INSERT, ALTER DELETE ON *.* FROM wanda", settings=KEEPER)
-    for key, client in clients.items():
-        client.commit(f"x{key}").ok()
-    asked = [request for request in proxy.requests if b"User: wanda" in request]
-    assert asked and not any(b"CHECK" in request for request in asked)
-    assert keys(engine, table) == [1, 2, 3]
+def test_a_password_is_checked_once(proxy, node):
+    for epoch in 1, 2:
+        login(node, "wanda", "first").recover("job", epoch).ok()
+        assert sum("auth_grants" in statement for statement in proxy.take()) == (epoch == 1)

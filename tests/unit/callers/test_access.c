@@ -6,12 +6,14 @@
 #include "callers/access.h"
 #include "lib/loop.h"
 #include "lib/suite.h"
+#include "tables/table.h"
 
 #include <stdio.h>
 
 #define CALLERS 20 /* more than are asked about at once */
 
 static uv_loop_t loop;
+static const struct ch_caps caps;
 static struct access *guard; /* is never freed */
 static int n_refused;
 static bool closed;
@@ -44,11 +46,11 @@ START_TEST(closed_while_asked)
     struct ch_client *client;
     struct error error = {0};
     ck_assert_int_eq(ch_client_new(&loop, &ch, &client, &error), 0);
-    access_new(client, &config, &guard);
+    access_new(client, &config, &caps, &guard);
     for (int i = 0; i < CALLERS; i++) {
         char address[32];
         snprintf(address, sizeof address, "10.0.0.%d", i);
-        struct access_credentials from = {"u", "p", address};
+        struct access_credentials from = {"u", "p", address, NULL};
         struct access_caller *caller;
         ck_assert_int_eq(access_caller_new(guard, &from, &caller, &error), 0);
         ck_assert(!access_enter(caller, answered, NULL));
