@@ -60,6 +60,7 @@ struct check {
     json_t *names; /* see table_parameters.h */
     struct query_tables tables;
     bool may_miss; /* it may read the old rows */
+    bool reads_committed;
     access_cb *done;
     void *arg;
 };
@@ -90,6 +91,33 @@ static void checked(void *arg, int code, struct error *error, const struct misse
         check_end(check, code, error);
 }
 
+/* True if the transaction may be another node's. Only that node knows what it has changed. */
+static bool may_be_elsewhere(const struct txn *txn)
+{
+    return txn == NULL || !txn_is_ours(txn);
+}
+
+static void record_read(void *arg, const struct coord_reply *reply)
+{
+    struct check *check = arg;
+    const struct config *config = check->asked.coord->config;
+    const struct chxa_record *record = reply->code ? NULL : reply->record;
+    struct error error = {0};
+    if (reply->code && reply->code != CHXA_E_TXN_NOT_FOUND)
+        error_copy(&error, reply->error);
+    bool needs_owner = record && strcmp(record->owner, config->node) != 0 &&
+                       (record->state == CHXA_INITIALIZED ||
+                        (record->state == CHXA_PREPARED && !check->reads_committed));
+    if (needs_owner && access_sees(check->asked.caller, record->user))
+        error_set(&error, config->forward ? CHXA_E_OWNER_UNAVAILABLE : CHXA_E_NOT_OWNER,
+                  "transaction %s is owned by node %s, and only that node can check what this "
+                  "statement reads. Send it %s%s, or from outside of the transaction",
+                  record->xid, record->owner, config->forward ? "again" : "to ",
+                  config->forward ? "" : record->owner_url);
+    check_end(check, error.code, &error);
+    error_clear(&error);
+}
+
 /* Ends the check at once if `error` is set. */
 static void find_missed(struct check *check, struct error *error)
 {
@@ -106,8 +134,11 @@ static void find_missed(struct check *check, struct error *error)
             "parameter chxa_committed_reads=1");
     for (size_t i = 0; i < check->session->n_tables; i++)
         json_object_del(check->tables.bare, check->session->tables[i]);
-    if (error->code || txn == NULL || check->may_miss ||
-        missed_rows_find(txn, &question, checked, check))
+    bool reads = is_whole ? !query_tables_are_none(&check->tables) : !check->has_rows;
+    if (error->code == 0 && reads && may_be_elsewhere(txn))
+        coord_get(check->asked.coord, check->xid, record_read, check);
+    else if (error->code || txn == NULL || check->may_miss ||
+             missed_rows_find(txn, &question, checked, check))
         checked(check, error->code, error, &(struct missed){0});
     error_clear(error);
 }
@@ -135,6 +166,7 @@ static void check_start(struct coord *coord, const struct sql_write *write, acce
         .xid = mem_strdup(write->xid),
         .is_read = write->head == NULL,
         .may_miss = reads_committed(write->options) || !has_changes(txn_find(coord, write->xid)),
+        .reads_committed = reads_committed(write->options),
         .has_rows = write->head && write->head->verb == HEAD_INSERT && !write->head->reads,
         .done = done,
         .arg = arg};
@@ -175,6 +207,8 @@ const char *sql_read_may_miss(const struct sql_turn *turn, struct access_caller 
     const struct txn *txn = turn->binding  ? binding_txn(turn->coord, turn->binding)
                             : options->txn ? txn_find(turn->coord, options->txn)
                                            : NULL;
+    if (turn->binding == NULL && options->txn && may_be_elsewhere(txn))
+        return text == NULL || may_read_table(text) ? options->txn : NULL;
     bool may_miss = has_changes(txn) && txn_is_open(txn) && !reads_committed(options);
     bool is_noted = txn && txn->record.state == CHXA_INITIALIZED && text;
     bool is_checked = (may_miss || is_noted) && access_owns(caller, txn->record.user) &&
@@ -199,7 +233,6 @@ bool sql_write_is_temporary(const struct sql_write *write)
 void sql_temporary_check(struct coord *coord, const struct sql_write *write, access_cb *done,
                          void *arg)
 {
-    const struct txn *txn = txn_find(coord, write->xid);
     struct error error = {0};
     bool is_lasting = !session_has_target(write->session, write->head) &&
                       (write->head->verb == HEAD_DDL || coord->caps.drops_any_as_temporary);
@@ -217,7 +250,7 @@ void sql_temporary_check(struct coord *coord, const struct sql_write *write, acc
                   "undo this statement. Write into a lasting table, or into a temporary one that "
                   "keeps its rows, such as Memory",
                   write->head->table);
-    if (error.code || txn == NULL) {
+    if (error.code || *write->xid == '\0') {
         done(arg, error.code, &error);
         error_clear(&error);
         return;

@@ -105,3 +105,28 @@ def test_each_way_to_send_a_select(engine, node) -> None:
     in_form = {"body": form, "headers": {"Content-Type": "multipart/form-data; boundary=b"}, **named}
     assert b"cannot tell" in ask(node.url, **in_form).body
     assert ask(node.url, **in_form, chxa_committed_reads=1).ok().body == b"2\n"
+
+
+@pytest.mark.parametrize("forward", ["false", "true"])
+@pytest.mark.sample(1)
+def test_a_read_that_names_its_transaction_at_another_node(start_shards, forward: str) -> None:
+    shards = start_shards(forward=forward)
+    table = shards.make("t", "k UInt8")
+    owner, other = shards.nodes
+    select = f"SELECT count() FROM {table}"
+    Client(owner.url).written("x", f"INSERT INTO {table} FORMAT TSV", b"1\n2\n")
+    if forward == "true":
+        assert MISSES.encode() in ask(other.url, body=select, chxa_txn="x").body
+        Client(owner.url).prepare("x").ok()
+        owner.stop()
+    for statement in select, f"CREATE TEMPORARY TABLE tmp AS {select}":
+        reply = ask(other.url, body=statement, chxa_txn="x", session_id="s")
+        assert reply.status >= 400 and b"only that node can check" in reply.body, reply
+    assert ask(other.url, body="SELECT 1", chxa_txn="x").ok().body == b"1\n"
+    assert ask(other.url, body=select, chxa_txn="unknown").ok().body == b"0\n"
+    if forward == "true":
+        owner.start()
+    Client(owner.url).prepare("x").ok()
+    assert ask(other.url, body=f"{select} {OLD_ROWS}", chxa_txn="x").ok().body == b"0\n"
+    Client(owner.url).commit("x").ok()
+    assert ask(other.url, body=select, chxa_txn="x").ok().body == b"2\n"
