@@ -15,7 +15,6 @@ struct coord_shards {
     TAILQ_HEAD(, branch_round) rounds; /* requests of roots to their branches */
     json_t *awaited;                   /* {node: roots that wait for it}, for the metric; or NULL */
     struct view_rules_kept rules;      /* for views/cluster_rules.h */
-    json_t *last_told; /* likewise: the other nodes' last answers, oldest first; or NULL */
 };
 
 struct txn_shards {

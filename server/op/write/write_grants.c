@@ -243,6 +243,7 @@ static void grants_loaded(void *arg, const struct ch_answer *answer)
     struct grant_check *check = arg;
     json_t *roles = roles_just_read(check->write);
     check->grants.rows = json_incref(answer->rows);
+    view_grants_drop_namesakes(answer->rows, &check->needs);
     if (answer->code)
         roles_loaded(check, answer);
     else if (roles)

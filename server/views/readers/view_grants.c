@@ -26,8 +26,13 @@ struct judging {
 void view_grants_put_query(const struct view_needs *needs, struct buf *sql)
 {
     buf_puts(sql, "SELECT user_name, role_name, toString(access_type) AS kind, database, table,"
-                  " column, toUInt8(is_partial_revoke), COLUMNS('^access_object$')"
-                  " FROM system.grants WHERE kind IN ('ALL', 'SELECT', 'dictGet'");
+                  " column, toUInt8(is_partial_revoke), COLUMNS('^access_object$')");
+    bool has_namesake = false;
+    for (size_t i = 0; i < needs->n; i++)
+        has_namesake |= needs->items[i].has_namesake;
+    if (has_namesake)
+        buf_puts(sql, ", (SELECT groupArray(name) FROM system.dictionaries WHERE database = '')");
+    buf_puts(sql, " FROM system.grants WHERE kind IN ('ALL', 'SELECT', 'dictGet'");
     for (size_t i = 0; i < needs->n; i++)
         sql_put(sql, needs->items[i].right == VIEW_SOURCE ? ", 'SOURCES', 'READ', %q" : ", %q",
                 view_need_right(&needs->items[i]));
@@ -35,6 +40,21 @@ void view_grants_put_query(const struct view_needs *needs, struct buf *sql)
     for (size_t i = 0; i < needs->n; i++)
         sql_put(sql, ", %q", needs->items[i].user);
     buf_puts(sql, ")");
+}
+
+void view_grants_drop_namesakes(const json_t *rows, struct view_needs *needs)
+{
+    const json_t *row = json_array_get(rows, 0);
+    const json_t *configured = json_array_get(row, json_array_size(row) - 1);
+    size_t n = 0;
+    for (size_t i = 0; i < needs->n; i++) {
+        bool stays = !needs->items[i].has_namesake;
+        for (size_t j = 0; !stays && j < json_array_size(configured); j++)
+            stays = strcmp(member_at(configured, j), needs->items[i].table) == 0;
+        if (stays)
+            needs->items[n++] = needs->items[i];
+    }
+    needs->n = n;
 }
 
 /* ---- prefixes ---- */

@@ -19,6 +19,8 @@ struct view_grants {
 
 /* Appends the query for the rows of system.grants that can satisfy the needs. */
 void view_grants_put_query(const struct view_needs *needs, struct buf *sql);
+/* Removes the needs with has_namesake for which those rows show no dictionary of the configuration. */
+void view_grants_drop_namesakes(const json_t *rows, struct view_needs *needs);
 
 /* Returns a grant that is needed and may be missing, or NULL. *ret_is_sure is false if that depends
  * on whether a granted name is a wildcard, which only the GRANT statements can show. */

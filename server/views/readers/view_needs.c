@@ -80,13 +80,12 @@ static void add_reads(struct listing *listing, struct view_need need,
         need.right = read->right;
         need.database = read->database;
         need.table = read->table;
+        need.has_namesake = read->table && has_no_database(&need) && read->database &&
+                            is_in_current(reads, read->table, listing->writer->current);
         if (read->right && read->table && view_read_applies(read, listing->writer->current) &&
             (read->database ? !needs_no_grant(read) : read->right == VIEW_SOURCE) &&
             (!read->is_looked_up || listing->writer->checks_join_get) &&
-            (!read->is_set || listing->writer->checks_sets) &&
-            !(has_no_database(&need) && read->database &&
-              is_in_current(reads, read->table, listing->writer->current)) &&
-            answers_for(listing->writer, &need))
+            (!read->is_set || listing->writer->checks_sets) && answers_for(listing->writer, &need))
             add_need(listing, need);
     }
 }
@@ -117,7 +116,7 @@ static void add_chain(struct listing *listing, const struct view *first, struct 
     const struct ch_table *target = first ? &graph->tables[first->target] : NULL;
     if (first && !chxa_has_prefix(target->table, ".inner"))
         add_need(listing, (struct view_need){user, false, VIEW_INSERT, target->database,
-                                             target->table, NULL, first, NULL, false});
+                                             target->table, NULL, first, NULL, false, false});
     if (first == NULL)
         add_lookups(listing, need, 0);
     for (size_t i = 0; i < chain.n; i++) {

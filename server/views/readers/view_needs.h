@@ -21,6 +21,9 @@ struct view_need {
     const struct view *view;      /* NULL for a lookup of the INSERT's own table */
     const struct lookup *lookup;  /* or NULL */
     bool is_sender; /* the user is the definer of a view that has sent the rows to this shard */
+    /* The current database has a dictionary of this bare name. So the grant is needed only if the
+     * server's configuration has one too, which ClickHouse then prefers. */
+    bool has_namesake;
 };
 
 struct view_needs {

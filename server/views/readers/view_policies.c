@@ -19,6 +19,10 @@
 #include <string.h>
 #include <strings.h>
 
+/* Engines and table functions that read other tables. remote() reads as a user of its own. */
+#define FAR_CALLS  "Distributed cluster clusterAllReplicas"
+#define NEAR_CALLS "Merge Buffer Alias"
+
 struct comparison {
     const struct view_sight *sight;
     const json_t *policies;
@@ -139,13 +143,33 @@ static bool leads_on(const json_t *views, const json_t *own, struct view_read re
     return false;
 }
 
+/* True if the text has a call of one of these engines or table functions. */
+static bool has_call(const char *text, const char *names)
+{
+    struct walk walk = walk_of(text);
+    while (walk_next(&walk))
+        if (walk_is_at(&walk, names) && walk_is_before(&walk, "("))
+            return true;
+    return walk.token.kind == TOKEN_ERROR;
+}
+
+/* True if any of these views or engines reads from other servers. */
+static bool any_reads_far(const json_t *views)
+{
+    for (size_t i = 0; i < json_array_size(views); i++)
+        if (has_call(member_at(json_array_get(views, i), 1), FAR_CALLS))
+            return true;
+    return false;
+}
+
 /* Queues the tables with a policy behind each engine such as Merge that the text names. Behind a
- * second one, or a view, that may be any. */
-static void add_tables_behind(struct comparison *comparison, const char *text)
+ * second one, or a view, that may be any. Returns true if that may be on another server. */
+static bool add_tables_behind(struct comparison *comparison, const char *text)
 {
     static const struct view_catalog empty = {find_nothing, find_nothing, list_nothing, NULL};
     const json_t *views = json_array_get(comparison->sight->rules, RULES_PLAIN_VIEWS);
     const json_t *view, *policy;
+    bool may_be_far = false;
     size_t i, k;
     json_array_foreach (views, i, view) {
         if (!view_text_has_name(text, member_at(view, 0)))
@@ -153,12 +177,14 @@ static void add_tables_behind(struct comparison *comparison, const char *text)
         struct view_reads reads = view_reads_find(member_at(view, 3), NULL, NULL, &empty);
         for (size_t n = 0; n < reads.n; n++) {
             bool reads_any = leads_on(views, view, reads.items[n]);
+            may_be_far |= reads_any && any_reads_far(views);
             json_array_foreach (comparison->policies, k, policy)
                 if (reads_any || policy_covers_read(policy, &reads.items[n]))
                     add_table(comparison, policy, NULL);
         }
         view_reads_clear(&reads);
     }
+    return may_be_far;
 }
 
 /* True if the text may read a table: it has a SELECT, or a name behind IN. */
@@ -174,19 +200,6 @@ static bool may_read_table(const char *text)
             return true;
     }
     return walk.token.kind == TOKEN_ERROR;
-}
-
-/* True if the text has an engine or table function that reads other tables, such as Merge. remote()
- * does not count, because it reads as a user of its own. */
-static bool reads_unseen_tables(const char *text)
-{
-    static const char *const calls[] = {"Distributed(", "cluster(", "clusterAllReplicas(",
-                                        "Merge(",       "Buffer(",  "Alias("};
-    for (size_t i = 0; i < sizeof calls / sizeof *calls; i++)
-        for (const char *at = text; (at = strcasestr(at, calls[i])) != NULL; at++)
-            if (at > text && strchr(" \n", at[-1]))
-                return true;
-    return false;
 }
 
 /* True if a filter on that table asks who the user is, and does not just name a column of it. */
@@ -207,12 +220,12 @@ static bool filter_differs(struct comparison *comparison, const char *filter)
     bool reads = may_read_table(text);
     if (reads)
         add_tables_named_in(comparison, text);
-    if (reads && !sight->is_one_user)
-        add_tables_behind(comparison, text);
-    bool differs =
-        strstr(text, HEADER_FUNCTION) ||
-        (!sight->is_one_user && (sight->read->knows_user || asks_user(text, sight->read) ||
-                                 (strcasestr(text, "SELECT") && reads_unseen_tables(text))));
+    bool reads_unseen = reads && !sight->is_one_user &&
+                        (add_tables_behind(comparison, text) || has_call(text, FAR_CALLS) ||
+                         (strcasestr(text, "SELECT") && has_call(text, NEAR_CALLS)));
+    bool differs = strstr(text, HEADER_FUNCTION) ||
+                   (!sight->is_one_user &&
+                    (sight->read->knows_user || asks_user(text, sight->read) || reads_unseen));
     free(text);
     return differs;
 }

@@ -168,9 +168,7 @@ static char *text_or_null(const json_t *object, const char *name)
     return mem_strdup(json_string_value(json_object_get(object, name)));
 }
 
-/* Returns the tables that are read on another server, as its node reported them. The caller clears
- * the result. */
-static struct view_reads reads_at(const json_t *server)
+struct view_reads view_readers_reads_at(const json_t *server)
 {
     const json_t *told = json_object_get(server, "reads"), *one;
     struct view_reads reads = {mem_array(json_array_size(told), sizeof *reads.items), 0};
@@ -184,13 +182,11 @@ static struct view_reads reads_at(const json_t *server)
     return reads;
 }
 
-/* Returns a new array with the rules of a server in RULES_FAR: ours, with the parts that its node
- * reported in their place. Its cluster user is the one with which ClickHouse logs in there. */
-static json_t *rules_at(const struct view_writer *writer, const json_t *server)
+json_t *view_readers_rules_at(const json_t *own, const json_t *server)
 {
     json_t *rules = mem_made(json_array());
     for (size_t part = 0; part < RULES_PARTS; part++)
-        json_array_append(rules, json_array_get(writer->rules, part));
+        json_array_append(rules, json_array_get(own, part));
     json_array_set_new(rules, RULES_CLUSTER_USERS,
                        member_true(server, "has_secret")
                            ? json_array()
@@ -210,8 +206,8 @@ static json_t *rules_at(const struct view_writer *writer, const json_t *server)
 static const char *policy_at(const struct view_writer *writer, const json_t *server,
                              const struct view_read *read, const struct view_user *reader)
 {
-    struct view_reads reads = reads_at(server);
-    json_t *rules = rules_at(writer, server);
+    struct view_reads reads = view_readers_reads_at(server);
+    json_t *rules = view_readers_rules_at(writer->rules, server);
     bool is_told = reads.n && read->database && read->table;
     const char *policy = is_told ? NULL : policy_of_read(writer, rules, read, reader);
     for (size_t i = 0; policy == NULL && i < reads.n; i++)
@@ -355,9 +351,9 @@ static void check_unknown_policies(const struct view_writer *writer, const struc
         if (server && view_read_gets_rows(read, writer->current) &&
             !is_user(reader, writer->account))
             error_set(error, CHXA_E_MEMBER_UNAVAILABLE,
-                      "the materialized view %s.%s reads from %s, whose row policies chxad cannot "
-                      "check, because no node is known beside that shard. Start one there, or give "
-                      "the view the DEFINER %s",
+                      "the materialized view %s.%s reads from %s, where chxad cannot check what "
+                      "depends on the user, because no node is known at that address. Start one "
+                      "there, or give the view the DEFINER %s",
                       view->database, view->name, member_text(server, "nodeless"), writer->account);
         server = find_server_with(writer, view, read, "hidden");
         if (server && view_read_gets_rows(read, writer->current))
@@ -513,8 +509,8 @@ static const char *policy_of_caller(const struct view_writer *writer, const json
 static const char *callers_policy_at(const struct view_writer *writer, const json_t *server,
                                      const struct view_read *read)
 {
-    struct view_reads reads = reads_at(server);
-    json_t *rules = rules_at(writer, server);
+    struct view_reads reads = view_readers_reads_at(server);
+    json_t *rules = view_readers_rules_at(writer->rules, server);
     bool is_told = reads.n && read->database && read->table;
     const char *policy = is_told ? NULL : policy_of_caller(writer, rules, read, writer->account);
     for (size_t i = 0; policy == NULL && i < reads.n; i++) {

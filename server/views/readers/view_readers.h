@@ -62,6 +62,13 @@ struct view_chain view_readers_chain(const struct view_graph *graph, const struc
  * earlier: the same for the graph's first table. */
 char *view_readers_definers(const struct view_graph *graph, size_t table, const char *earlier);
 
+/* Returns the tables that are read on a server of RULES_FAR, as its node reported them. The caller clears
+ * the result. */
+struct view_reads view_readers_reads_at(const json_t *server);
+/* Returns a new array with the rules of that server: our own, with the parts that its node reported in
+ * their place. Its cluster user is the one with which ClickHouse logs in there. */
+json_t *view_readers_rules_at(const json_t *own, const json_t *server);
+
 /* What the INSERT into the mirror needs. Start with it zeroed. */
 struct view_plan {
     struct view_filters filters;

@@ -200,7 +200,9 @@ static void load_end(struct rules_load *load, struct error *error)
 static void read_files(uv_work_t *work)
 {
     struct rules_load *load = work->data;
-    load->files = policy_files_read(load->graph->tables[0].server_path, false);
+    const struct view_graph *graph = load->graph;
+    load->files = policy_files_read(
+        graph->n_tables ? graph->tables[0].server_path : load->wants.server_path, false);
 }
 
 /* Adds what the files say to the rules, and ends the load. */

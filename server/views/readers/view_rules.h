@@ -76,6 +76,7 @@ struct view_rules_kept {
 
 struct view_rules_wants {
     const char *settings_of; /* a user besides the definers, or NULL; lives until the callback */
+    const char *server_path; /* for a graph without a table; likewise */
     bool users;              /* RULES_USERS, if a policy covers what the views read */
     bool all_policies;       /* those of any table count, also if the graph has no view */
     uint64_t age_ms; /* kept rows will do if they are younger. Roles will not for a policy */

@@ -47,9 +47,9 @@ def test_a_node_that_gives_no_answer(start_shards):
     write = summing(shards, "last")
     assert write("ann", way="direct") == [b"1"]
     assert write("ann", "row policy") == []
-    shards.nodes[1].kill()  # it still holds its lock
-    assert write("ann", "row policy") == []
     assert write("bob") == write("bob", way="direct") == [b"3"]
+    shards.nodes[1].kill()  # it still holds its lock, and its last answer may be outdated
+    assert write("ann", "MEMBER_UNAVAILABLE") == write("bob", "MEMBER_UNAVAILABLE") == []
 
 
 @pytest.mark.sample(1)

@@ -6,7 +6,9 @@ import json
 import pytest
 
 from callers import PLAIN, insert, post, refused, taken, user
+from clickhouse_http import ask
 from shards import cluster_xml
+from sql_session import Session
 from tenants import BOSS, engine_name  # noqa: F401
 
 pytestmark = [pytest.mark.slow, pytest.mark.own_account]
@@ -192,3 +194,60 @@ def test_the_doctor_knows_that_each_replica_gets_the_rows(lab):
     refused(insert("writes", lab.here, node, f"INSERT INTO {lab.db}.spread FORMAT TSV", b"1\n", user="ann"), cause)
     (shard,) = json.loads(post(node.url, "/v1/doctor/table", b"", asked).ok().body)["shards"]
     assert shard["status"] == "failed" and shard["message"].count(cause) == 2, shard
+
+
+@pytest.mark.parametrize("read", ["spread", "merged"])
+def test_a_policy_that_reads_another_server_with_in(lab, read):
+    lab.view(lab.here)
+    lab.spread(lab.here, "spread", "far_secret", "allowed")
+    lab.run(lab.here, f"CREATE TABLE merged AS t ENGINE = Merge({lab.db}, '^spread$')")
+    lab.limit(lab.here, "ann, staging", condition=f"k IN {lab.db}.{read}")
+    lab.limit(lab.there, "ann")
+    lab.compare("t", lab.here, LIMITED, False)
+    lab.limit(lab.here, "ann, staging")
+    lab.compare("t", lab.here, LIMITED, True)
+
+
+def test_a_policy_behind_more_hops_than_chxad_follows(lab):
+    """Each table exists only on the server that it is read at, so no node sees further than one hop."""
+    table = "allowed"
+    for hop in range(6):
+        engine, cluster = (lab.here, "far_secret") if hop % 2 else (lab.there, "own_secret")
+        lab.spread(engine, f"hop{hop}", cluster, table)
+        table = f"hop{hop}"
+    lab.limit(lab.here, "ann")
+    lab.run(lab.here, "CREATE MATERIALIZED VIEW v TO seen AS SELECT k * (SELECT sum(k) FROM hop5) AS k FROM t"
+            " SETTINGS max_distributed_depth = 9")
+    statement = f"INSERT INTO {lab.db}.t FORMAT TSV"
+
+    def write(way):
+        return insert(way, lab.here, lab.shards.nodes[0], statement, b"1\n", user="ann", max_distributed_depth=9)
+
+    assert write("direct").ok() and taken(lab.here, f"{lab.db}.seen") == LIMITED
+    assert refused(write("writes"), "a sixth server") and taken(lab.here, f"{lab.db}.seen") == []
+
+
+@pytest.mark.parametrize("cluster", ["far_secret", "far_link"])
+def test_a_policy_of_another_server_on_what_a_delete_reads(lab, cluster):
+    lab.spread(lab.here, "spread", cluster, "allowed")
+    lab.run(lab.here, "CREATE VIEW shown AS SELECT k FROM spread", "INSERT INTO t VALUES (1), (2), (3)")
+    ann = Session(lab.shards.nodes[0], user="ann", database=lab.db)
+    delete = "DELETE FROM t WHERE k NOT IN (SELECT k FROM {})"
+
+    def left():
+        return lab.here.value(f"SELECT arraySort(groupArray(k)) FROM {lab.db}.t")
+
+    lab.limit(lab.there, "dora")
+    ann.begin().run(delete.format("spread"), "COMMIT")
+    lab.limit(lab.there, "ann")
+    ask(lab.here.server.url, body=delete.format("spread"), user="ann", database=lab.db,
+        allow_nondeterministic_mutations=1).ok()
+    assert left() == "[1,2]"
+    for read in "spread", "shown", f"cluster({cluster}, {lab.db}.allowed)":
+        ann.begin().fails(delete.format(read), "on another server, the row policy p ON", number=62)
+        ann.run("ROLLBACK")
+    lab.shards.nodes[1].stop()
+    assert refused(ann.begin().send(delete.format("spread")), "no node answers", "temporary table")
+    ann.run("ROLLBACK", "CREATE TEMPORARY TABLE gone AS SELECT k FROM spread")
+    ann.begin().run("DELETE FROM t WHERE k IN (SELECT k FROM gone)", "COMMIT")
+    assert left() == "[2]"

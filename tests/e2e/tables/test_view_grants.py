@@ -8,6 +8,7 @@ import pytest
 import versions
 from callers import PLAIN, insert, refused, taken, user
 from proxies import Relay
+from rest import until
 from tenants import ALL, BEHIND_DORA, BOSS, DORAS, OLD_HABITS, ROWS, engine_name, fixture_tenants, view  # noqa: F401
 
 DICTIONARY = (
@@ -134,6 +135,31 @@ def test_a_writer_who_may_read_needs_the_grant_on_a_dictionary(tenants):
     refused(tenants.write("writes"), "lacks the grant dictGet")
     tenants.run("GRANT dictGet ON d TO ann")
     tenants.gives(ALL)
+
+
+CONFIGURED = """<clickhouse><dictionary><name>twin</name><layout><direct/></layout>
+<source><clickhouse><user>boss</user><query>SELECT toUInt64(1) AS k, 'secret' AS tenant</query></clickhouse></source>
+<structure><id><name>k</name></id><attribute><name>tenant</name><type>String</type><null_value/></attribute></structure>
+</dictionary></clickhouse>"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("tenants", ["<dictionaries_config>twin*.xml</dictionaries_config>"], ids=[""], indirect=True)
+def test_two_dictionaries_of_one_name(tenants):
+    """ClickHouse prefers that of its configuration."""
+    engine, database = tenants.engine, tenants.engine.database
+    tenants.run(DICTIONARY.replace(" d ", " twin "), "GRANT dictGet ON *.* TO staging", "GRANT dictGet ON twin TO dora")
+    name = "concat('tw', 'in')"  # ClickHouse would add the database to a plain one
+    tenants.run(ASKS.replace("'d'", name))
+    tenants.gives(ALL, database=database)
+    engine.server.folder.joinpath("twin.xml").write_text(CONFIGURED)
+    until(lambda: engine.value("SELECT count() FROM system.dictionaries WHERE database = ''") == "1")
+    tenants.node.stop()
+    tenants.node.start()
+    assert tenants.write("direct", database=database).exception == 497
+    refused(tenants.write("writes", database=database), "lacks the grant dictGet")
+    tenants.run("GRANT dictGet ON *.* TO dora")
+    tenants.gives([b"1\tsecret", b"2\t", b"3\t"], database=database)
 
 
 @pytest.mark.slow

@@ -311,18 +311,21 @@ def test_a_policy_on_another_server(start_shards, cluster):
             differs = way == "writes" and "currentUser" in condition
             assert refused(reply, POLICY) if differs else reply.ok()
             assert taken(here, seen) == ([] if differs else [b"1"])
-    warning = "whose row policies chxad cannot see"
-    assert warning not in shards.nodes[0].log_tail(200)
     there.query(f"DROP ROW POLICY p ON {shards.table('cust_local')}", settings={"user": "boss"})
     insert("writes", here, shards.nodes[0], f"INSERT INTO {table} FORMAT TSV", ROWS, user="ann").ok()
     assert taken(here, seen) == [b"1", b"2"]
     shards.nodes[1].stop()
-    insert("writes", here, shards.nodes[0], f"INSERT INTO {table} FORMAT TSV", ROWS, user="ann").ok()
-    assert taken(here, seen) == [b"1", b"2"] and warning in shards.nodes[0].log_tail(200)
+    reply = insert("writes", here, shards.nodes[0], f"INSERT INTO {table} FORMAT TSV", ROWS, user="ann")
+    assert refused(reply, "MEMBER_UNAVAILABLE") and taken(here, seen) == []
 
 
 @pytest.mark.parametrize("engine_name", ["25.8"])
-def test_a_server_without_a_node(start_shards, start_node, engine_name):
+@pytest.mark.parametrize(
+    ("read", "account"),
+    [("{cust}", "chxa"), pytest.param("remote('{there}', {local})", "default", marks=pytest.mark.own_account)],
+    ids=["Distributed", "remote()"],
+)
+def test_a_server_without_a_node(start_shards, start_node, engine_name, read, account):
     shards = start_shards(users=BOSS + user("ann"))
     shards.make("cust", "k UInt8")
     here, there = shards.engines
@@ -331,12 +334,14 @@ def test_a_server_without_a_node(start_shards, start_node, engine_name):
     node = start_node(here, "sqlite")
     there.query(f"INSERT INTO {shards.table('cust_local')} VALUES (1), (2)")
     table, seen = (here.make(name, "k UInt8", PLAIN) for name in ("ev", "seen"))
-    select = f"SELECT k FROM {table} WHERE k IN (SELECT k FROM {shards.table('cust')})"
+    read = read.format(cust=shards.table("cust"), local=shards.table("cust_local"), there=there.server.address)
+    select = f"SELECT k FROM {table} WHERE k IN (SELECT k FROM {read})"
     here.query(f"CREATE MATERIALIZED VIEW {here.table('v')} TO {seen} AS {select}")
     statement = f"INSERT INTO {table} FORMAT TSV"
-    refused(insert("writes", here, node, statement, ROWS, user="ann"), "no node is known", "DEFINER chxa")
+    refused(insert("writes", here, node, statement, ROWS, user="ann"), "no node is known", f"DEFINER {account}")
     assert taken(here, seen) == []
-    here.query(f"ALTER TABLE {here.table('v')} MODIFY SQL SECURITY DEFINER DEFINER = chxa", settings={"user": "boss"})
+    alter = f"ALTER TABLE {here.table('v')} MODIFY SQL SECURITY DEFINER DEFINER = {account}"
+    here.query(alter, settings={"user": "boss"})
     for way in "direct", "writes":
         insert(way, here, node, statement, ROWS, user="ann").ok()
         assert taken(here, seen) == [b"1", b"2"]
@@ -440,14 +445,15 @@ def test_another_server_asks_who_the_user_is(start_shards, case):
     joined = f"(SELECT k, u FROM {read.format(there=there.server.address, port=there.server.tcp_port, **names)})"
     select = f"SELECT u FROM {table} AS e JOIN {joined} AS c ON e.k = c.k"
     here.query(f"CREATE MATERIALIZED VIEW {here.table('v')} TO {seen} AS {select}")
+    cause = "no node is known" if "spelled" in case else "asks who the user is"
     for name in "ann", "default":
         for way in "direct", "writes":
             reply = insert(way, here, shards.nodes[0], f"INSERT INTO {table} FORMAT TSV", ROWS, user=name)
             is_refused = differs and (way, name) == ("writes", "ann")
-            assert refused(reply, "asks who the user is", f":{there.server.tcp_port}") if is_refused else reply.ok()
+            assert refused(reply, cause, f":{there.server.tcp_port}") if is_refused else reply.ok()
             assert taken(here, seen) == ([] if is_refused else [value.replace("ann", name).encode()])
     report = Tool(shards.nodes[0].url).json("doctor", f"{shards.database}.ev", "--user", "ann", exit=7 * differs)
-    assert ("asks who the user is" in str(report)) == differs
+    assert (cause in str(report)) == differs
 
 
 HOP = "TABLE {near} (k UInt8, u String) ENGINE = Distributed({cluster}, {database}, far)"

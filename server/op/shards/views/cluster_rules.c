@@ -5,8 +5,6 @@
  */
 #include "op/shards/views/cluster_rules.h"
 
-#include "base/clock.h"
-#include "base/log.h"
 #include "base/mem.h"
 #include "op/shards/peers.h"
 #include "op/shards/shards_state.h"
@@ -18,10 +16,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define TIMEOUT_MS       10000U
-#define WARNING_PAUSE_MS 600000U
-#define LAST_TOLD_MAX    4096U
-#define HOPS_MAX         5 /* ClickHouse's max_distributed_depth; it also ends a circle */
+#define TIMEOUT_MS 10000U
+#define HOPS_MAX   5 /* ClickHouse's max_distributed_depth; it also ends a circle */
 
 struct inquiry {
     struct coord *coord;
@@ -32,9 +28,8 @@ struct inquiry {
      * since, and `lacks_roles` after a cluster without a secret. */
     json_t *remote_reads;
     size_t n_running;
-    json_t *told;     /* as keys of shard_key: the reads for which we know a replica's policies */
-    json_t *nodeless; /* the reads from servers that have no node at all */
-    json_t *silent;   /* the remote reads whose node has given no answer */
+    json_t *told;   /* as keys of shard_key: the reads for which we know a replica's policies */
+    json_t *served; /* likewise: those for which a replica has a node, even one that is down */
     json_t *found;
     view_rules_cb *done;
     void *arg;
@@ -43,7 +38,6 @@ struct inquiry {
 struct question {
     struct inquiry *inquiry;
     const json_t *remote_read;
-    bool is_too_old; /* the node's release does not know the question, so it counts as no node */
 };
 
 /* Passes the rules or the error to the callback, and frees the inquiry. */
@@ -54,8 +48,7 @@ static void inquiry_end(void *arg, int code, struct error *error, json_t *result
     view_graph_release(inquiry->graph);
     json_decref(inquiry->remote_reads);
     json_decref(inquiry->told);
-    json_decref(inquiry->silent);
-    json_decref(inquiry->nodeless);
+    json_decref(inquiry->served);
     json_decref(inquiry->found);
     free(inquiry);
 }
@@ -95,20 +88,6 @@ static json_t *add_finding(struct inquiry *inquiry, const json_t *remote_read, c
     return entry;
 }
 
-/* Logs that a server's row policies could not be read, at most once in WARNING_PAUSE_MS. */
-static void warn_policies_unknown(const struct inquiry *inquiry, const json_t *remote_read,
-                                  const char *why)
-{
-    static uint64_t quiet_until_ms;
-    const struct ch_table *table = &inquiry->graph->tables[0];
-    if (member_true(remote_read, "is_call") || clock_monotonic_ms() < quiet_until_ms)
-        return;
-    quiet_until_ms = clock_monotonic_ms() + WARNING_PAUSE_MS;
-    log_warn("a view reads from a server whose row policies chxad cannot see",
-             "table=\"%s.%s\" server=%s error=\"%s\"", table->database, table->table,
-             member_text(remote_read, "address"), why);
-}
-
 /* Returns a text (malloc'd) that is the same for this read at each replica of its shard. */
 static char *shard_key(const json_t *remote_read)
 {
@@ -121,26 +100,25 @@ static char *shard_key(const json_t *remote_read)
     return key;
 }
 
-/* Notes that we know the policies of one replica of this shard. */
-static void mark_shard_known(struct inquiry *inquiry, const json_t *remote_read)
+static void mark_shard(json_t *shards, const json_t *remote_read)
 {
     char *key = shard_key(remote_read);
-    json_object_set_new(inquiry->told, key, json_true());
+    json_object_set_new(shards, key, json_true());
     free(key);
 }
 
-static bool is_shard_known(const struct inquiry *inquiry, const json_t *remote_read)
+static bool has_shard(const json_t *shards, const json_t *remote_read)
 {
     char *key = shard_key(remote_read);
-    bool is_known = member_true(inquiry->told, key);
+    bool has = member_true(shards, key);
     free(key);
-    return is_known;
+    return has;
 }
 
 /* Notes that the read goes to our own server, so that the local rules apply to it. */
 static void note_own_server(struct inquiry *inquiry, const json_t *remote_read)
 {
-    mark_shard_known(inquiry, remote_read);
+    mark_shard(inquiry->told, remote_read);
     if (member_true(remote_read, "is_call"))
         return;
     json_t *entry = add_finding(inquiry, remote_read, "is_own");
@@ -169,7 +147,7 @@ static void note_user_functions(struct inquiry *inquiry, const json_t *remote_re
 /* Notes that the account lacks a grant on the server that is read. `why` names it. */
 static void note_hidden(struct inquiry *inquiry, const json_t *remote_read, const char *why)
 {
-    mark_shard_known(inquiry, remote_read);
+    mark_shard(inquiry->told, remote_read);
     json_object_set_new(add_finding(inquiry, remote_read, "hidden"), "why", json_string(why));
 }
 
@@ -178,7 +156,7 @@ static void take_policies(struct inquiry *inquiry, const json_t *remote_read, js
 {
     const json_t *policies = json_object_get(answer, "policies");
     if (policies)
-        mark_shard_known(inquiry, remote_read);
+        mark_shard(inquiry->told, remote_read);
     else
         note_hidden(inquiry, remote_read,
                     "chxad's account may not see the row policies: run chxa doctor there");
@@ -194,6 +172,10 @@ static void follow_further_reads(struct inquiry *inquiry, const json_t *remote_r
                                  const json_t *further)
 {
     int64_t hops = member_number(remote_read, "hops") + 1;
+    if (hops == HOPS_MAX && json_array_size(further))
+        note_hidden(inquiry, remote_read,
+                    "the read goes on to a sixth server, or in a circle, and chxad checks the row "
+                    "policies of only five. Read from a table that is nearer to the rows");
     for (size_t i = 0; hops < HOPS_MAX && i < json_array_size(further); i++) {
         json_t *next = json_array_get(further, i);
         copy_origin(next, remote_read);
@@ -208,59 +190,12 @@ static void follow_further_reads(struct inquiry *inquiry, const json_t *remote_r
 static void take_answer(struct inquiry *inquiry, const json_t *remote_read, json_t *answer)
 {
     note_user_functions(inquiry, remote_read, json_object_get(answer, "asks"));
-    if (!member_true(remote_read, "is_call")) {
+    if (member_true(remote_read, "is_call")) {
+        mark_shard(inquiry->told, remote_read);
+    } else {
         take_policies(inquiry, remote_read, answer);
         follow_further_reads(inquiry, remote_read, json_object_get(answer, "further"));
     }
-}
-
-/* ---- nodes that give no answer ---- */
-
-static char *answer_key(const json_t *remote_read)
-{
-    return mem_printf("%s %s", member_text(remote_read, "address"),
-                      member_text(remote_read, "reads"));
-}
-
-/* Keeps a copy as the server's last answer. If there are too many, the oldest one goes. */
-static void keep_answer(struct coord_shards *shards, const json_t *remote_read,
-                        const json_t *answer)
-{
-    char *key = answer_key(remote_read);
-    if (shards->last_told == NULL)
-        shards->last_told = mem_made(json_object());
-    json_object_del(shards->last_told, key);
-    if (json_object_size(shards->last_told) == LAST_TOLD_MAX)
-        json_object_del(shards->last_told,
-                        json_object_iter_key(json_object_iter(shards->last_told)));
-    json_object_set_new(shards->last_told, key, json_deep_copy(answer));
-    free(key);
-}
-
-static void note_silence(struct inquiry *inquiry, const json_t *remote_read)
-{
-    if (!member_true(remote_read, "is_call") && !has_our_reader(remote_read))
-        json_array_append_new(inquiry->silent, json_deep_copy(remote_read));
-}
-
-/* Takes the last answer of one silent node, for a shard of which no replica has answered. Returns
- * false if there is none. */
-static bool recall_answer(struct inquiry *inquiry)
-{
-    for (size_t i = 0; i < json_array_size(inquiry->silent); i++) {
-        const json_t *remote_read = json_array_get(inquiry->silent, i);
-        char *key = answer_key(remote_read);
-        const json_t *last = json_object_get(inquiry->coord->shards->last_told, key);
-        free(key);
-        if (last == NULL || is_shard_known(inquiry, remote_read))
-            continue;
-        json_t *answer = mem_made(json_deep_copy(last));
-        mark_shard_known(inquiry, remote_read);
-        take_answer(inquiry, remote_read, answer);
-        json_decref(answer);
-        return true;
-    }
-    return false;
 }
 
 /* Counts one question as ended. After the last, notes the shards whose policies must be known and are
@@ -269,20 +204,14 @@ static void question_ended(struct inquiry *inquiry)
 {
     const char *text;
     const json_t *remote_read;
-    size_t i;
-    for (bool has_recalled = true; has_recalled && inquiry->n_running == 1;)
-        has_recalled = recall_answer(inquiry);
     if (--inquiry->n_running)
         return;
     json_object_foreach (inquiry->remote_reads, text, remote_read)
-        if (has_our_reader(remote_read) && !is_shard_known(inquiry, remote_read))
-            add_finding(inquiry, remote_read, "untold");
-    json_array_foreach (inquiry->silent, i, remote_read)
-        if (!is_shard_known(inquiry, remote_read))
-            add_finding(inquiry, remote_read, "untold");
-    json_array_foreach (inquiry->nodeless, i, remote_read)
-        if (!is_shard_known(inquiry, remote_read))
-            add_finding(inquiry, remote_read, "nodeless");
+        if (!has_shard(inquiry->told, remote_read))
+            add_finding(inquiry, remote_read,
+                        has_our_reader(remote_read) || has_shard(inquiry->served, remote_read)
+                            ? "untold"
+                            : "nodeless");
     view_rules_load(inquiry->coord->client, inquiry->graph, inquiry->found, inquiry->wants,
                     &inquiry->coord->shards->rules, inquiry_end, inquiry);
 }
@@ -295,17 +224,10 @@ static void told(void *arg, int code, struct error *error, json_t *answer)
     struct question *question = arg;
     struct inquiry *inquiry = question->inquiry;
     const json_t *remote_read = question->remote_read;
-    if (code == CHXA_E_ACCESS_DENIED && !member_true(remote_read, "is_call")) {
+    if (code == CHXA_E_ACCESS_DENIED)
         note_hidden(inquiry, remote_read, error_message(error));
-    } else if (code) {
-        warn_policies_unknown(inquiry, remote_read, error_message(error));
-        if (!question->is_too_old)
-            note_silence(inquiry, remote_read);
-    } else {
-        if (!member_true(remote_read, "is_call"))
-            keep_answer(inquiry->coord->shards, remote_read, answer);
+    else if (code == 0)
         take_answer(inquiry, remote_read, answer);
-    }
     json_decref(answer);
     free(question);
     question_ended(inquiry);
@@ -313,9 +235,7 @@ static void told(void *arg, int code, struct error *error, json_t *answer)
 
 static void node_answered(void *arg, const struct peer_answer *answer)
 {
-    struct question *question = arg;
-    question->is_too_old = answer->http_status == 404;
-    told(question, answer->code, answer->error, answer->code ? NULL : json_incref(answer->body));
+    told(arg, answer->code, answer->error, answer->code ? NULL : json_incref(answer->body));
 }
 
 /* Asks a node what the read involves on its server. If that is this node, it sends no request. */
@@ -347,17 +267,6 @@ static bool is_known_locally(const struct inquiry *inquiry, const json_t *remote
            strcmp(node, inquiry->coord->config->node) == 0;
 }
 
-/* Asks every live node about the read. remote() may spell a server's address in any way, so any
- * node may stand beside it. */
-static void ask_all_nodes(struct inquiry *inquiry, const json_t *remote_read)
-{
-    size_t n;
-    const struct store_node *nodes = store_directory(inquiry->coord->store, &n);
-    for (size_t i = 0; i < n; i++)
-        if (nodes[i].live && !is_known_locally(inquiry, remote_read, nodes[i].name))
-            ask_node(inquiry, remote_read, nodes[i].name);
-}
-
 /* True if any node has published the address, even one that does not run. */
 static bool has_node(struct coord *coord, const char *address)
 {
@@ -369,26 +278,23 @@ static bool has_node(struct coord *coord, const char *address)
     return false;
 }
 
-/* Finds the node beside the server that is read, and asks it. If there is none, asks all nodes for
- * a remote(), and warns for a cluster. */
+/* Finds the node beside the server that is read, and asks it. */
 static void ask_node_of_server(struct inquiry *inquiry, const json_t *remote_read)
 {
     const char *address = member_text(remote_read, "address");
     struct error error = {0};
     char *node = NULL;
     int code = peers_choose(inquiry->coord->peers, &address, 1, &node, &error);
+    if (code && member_true(remote_read, "is_call") && member_true(remote_read, "is_local")) {
+        node = mem_strdup(inquiry->coord->config->node);
+        code = 0;
+    }
+    if (code == 0 || has_node(inquiry->coord, address))
+        mark_shard(inquiry->served, remote_read);
     if (code == 0 && is_known_locally(inquiry, remote_read, node))
         note_own_server(inquiry, remote_read);
     else if (code == 0)
         ask_node(inquiry, remote_read, node);
-    else if (member_true(remote_read, "is_call"))
-        ask_all_nodes(inquiry, remote_read);
-    else
-        warn_policies_unknown(inquiry, remote_read, error_message(&error));
-    if (code && has_node(inquiry->coord, address))
-        note_silence(inquiry, remote_read);
-    else if (code && !member_true(remote_read, "is_call"))
-        json_array_append_new(inquiry->nodeless, json_deep_copy(remote_read));
     error_clear(&error);
     free(node);
 }
@@ -430,8 +336,7 @@ void cluster_rules_load(struct coord *coord, struct view_graph *graph,
                                 .wants = wants,
                                 .remote_reads = mem_made(json_object()),
                                 .told = mem_made(json_object()),
-                                .silent = mem_made(json_array()),
-                                .nodeless = mem_made(json_array()),
+                                .served = mem_made(json_object()),
                                 .found = mem_made(json_array()),
                                 .done = done,
                                 .arg = arg};

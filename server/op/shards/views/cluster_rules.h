@@ -4,16 +4,15 @@
  * table, the policies of that cluster's servers count too. Our account may not read those, so we ask
  * the node beside each server.
  *
- * No answer is not an empty answer. If a node gives none, that of another replica counts, or else its
- * own last one. Without either, the rules say that the server is `untold`. In a cluster with a secret,
- * whose shards read as two different users, only a new answer will do. In any other, a server that has
- * no node at all is `nodeless`.
+ * No answer is not an empty answer. If a node gives none, that of another replica counts. Without one, the
+ * rules say that the server is `untold`, or `nodeless` if its shard has no node at all and does not read as
+ * our user.
  *
  * Each node also tells whether a plain view or an ALIAS column that is read there asks who the user is,
  * and from which further servers its server reads. cluster_tell.h is the answering side.
  *
  * remote() logs in to another server with a user of its own, who reads the same rows for everybody.
- * Only its ALIAS columns are computed here.
+ * Only its ALIAS columns are computed here, so its node is asked about those.
  *
  * Threads: the loop's. The callback comes on a later turn, exactly once.
  */

@@ -27,13 +27,18 @@ enum { NAMED, ADDRESS, CLUSTER, SHARD, IS_ELSEWHERE, USER, IS_LOCAL, SERVER_PATH
     " user, if(is_local, 'yes', '') AS own"                                                        \
     " FROM system.clusters ARRAY JOIN [%s] AS named WHERE named = '' OR cluster = " EXPANDED       \
     " ORDER BY named, address"
-/* An address is surely not ours if it has another port, or if a cluster says so. */
+/* An address is surely not ours if it has another port, or if a cluster says so. A call's SHARD is its
+ * first address, whose server describes the table, with the port. */
 #define CALLS                                                                                      \
-    "SELECT DISTINCT arrayJoin([%s]) AS named, '' AS address, '' AS cluster, '' AS shard,"         \
+    "WITH splitByRegexp('[,|]', named) AS places, places[1] AS place,"                             \
+    " if(match(place, ':[0-9]+$'), place, concat(place, ':', toString(tcpPort()))) AS full"        \
+    " SELECT DISTINCT arrayJoin([%s]) AS named, '' AS address, '' AS cluster, full AS shard,"      \
     " if(arrayAll(a -> toUInt16OrZero(extract(a, ':([0-9]+)$')) NOT IN (0, tcpPort()) OR"          \
     " has((SELECT groupArray(host_name) FROM system.clusters WHERE NOT is_local AND"               \
-    " port = tcpPort()), replaceRegexpOne(a, ':[0-9]+$', '')), splitByRegexp('[,|]', named)),"     \
-    " 'yes', '') AS elsewhere, '' AS user, '' AS own"
+    " port = tcpPort()), replaceRegexpOne(a, ':[0-9]+$', '')), places),"                           \
+    " 'yes', '') AS elsewhere, '' AS user, if(has(arrayMap(host -> concat(host, ':',"              \
+    " toString(tcpPort())), ['localhost', '127.0.0.1', hostName(), fqdn()]), full), 'yes', '') "   \
+    "AS own"
 
 struct listing {
     struct ch_client *client;
@@ -123,7 +128,7 @@ static void add_remote_reads(json_t *remote_reads, const struct listing *listing
             json_pack("{s:i, s:s, s:b, s:o*, s:s, s:s, s:o*, s:b, s:b, s:b, s:o*, s:b}", "view",
                       (int)view, "cluster", read->cluster, "has_addresses", is_call, "definer",
                       json_string(read->definer), "address",
-                      ch_text(servers, i, is_call ? NAMED : ADDRESS), "shard",
+                      ch_text(servers, i, is_call ? SHARD : ADDRESS), "shard",
                       ch_text(servers, i, SHARD), "reads", json_string(buf_str(&reads)),
                       "has_secret", !is_call && has_secret, "is_call", is_call, "is_elsewhere",
                       *ch_text(servers, i, IS_ELSEWHERE) != '\0', "user",

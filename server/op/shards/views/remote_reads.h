@@ -6,7 +6,7 @@
  *
  *   view                    its index in the graph
  *   cluster, has_addresses  as in struct view_read, and `definer` if that has one
- *   address                 of one server of the cluster; with is_call, the first argument of remote()
+ *   address                 of one server of the cluster; with is_call, the first one of remote()
  *   shard                   the same for the replicas of one shard
  *   reads                   the tables, as in a FROM, and then the names that may be their columns
  *   has_secret              that server reads as the same user as this one

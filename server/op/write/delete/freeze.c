@@ -59,7 +59,7 @@ static const struct op_step freeze_steps[] = {
     {"keep", freeze_keep, STEP_READS, FOR_DELETE},
     /* with a subquery: read the row policies */
     {"policies", freeze_policies, STEP_READS, FOR_DELETE},
-    /* as the caller: check that no policy or filter makes it take more rows */
+    /* as the caller: check that no policy or filter makes it take more rows; ask other nodes too */
     {"hidden", freeze_hidden, STEP_READS, FOR_DELETE},
     /* borrow an inbox with the table's definition */
     {"inbox", freeze_inbox, STEP_CHANGES, FOR_DELETE},
@@ -283,6 +283,39 @@ static void freeze_policies(struct op *op)
     view_graph_release(alone);
 }
 
+static struct view_user reader_of(const struct coord_write *write)
+{
+    const struct access_caller *caller = write->caller;
+    return (struct view_user){caller->login ? caller->login : user_of(write), caller->roles.items,
+                              caller->roles.n};
+}
+
+static void far_rules_loaded(void *arg, int code, struct error *error, json_t *rules)
+{
+    struct freeze *freeze = arg;
+    const struct view_user caller = reader_of(freeze->write);
+    struct error refusal = {0};
+    if (code == 0)
+        code = hidden_rows_check_far(rules, &caller, error = &refusal);
+    json_decref(rules);
+    op_next_or_end(&freeze->op, code, error);
+    error_clear(&refusal);
+}
+
+/* Asks the nodes of the servers that the subqueries read from. */
+static void reads_traced(void *arg, int code, struct error *error, struct view_graph *graph)
+{
+    struct freeze *freeze = arg;
+    const struct view_rules_wants wants = {.server_path = freeze->table->server_path};
+    bool reads_far = false;
+    for (size_t i = 0; code == 0 && i < graph->views->reads.n; i++)
+        reads_far |= graph->views->reads.items[i].cluster != NULL;
+    if (reads_far)
+        cluster_rules_load(freeze->op.coord, graph, wants, far_rules_loaded, freeze);
+    else
+        op_next_or_end(&freeze->op, code, error);
+}
+
 static void filters_known(void *arg, const struct ch_answer *answer)
 {
     struct freeze *freeze = arg;
@@ -293,21 +326,25 @@ static void filters_known(void *arg, const struct ch_answer *answer)
         .condition = write->condition,
         .database = write_named_database(write),
         .params = &write->own.params,
-        .caller = {write->caller->login ? write->caller->login : user_of(write),
-                   write->caller->roles.items, write->caller->roles.n},
+        .caller = reader_of(write),
         .rules = freeze->rules,
         .rows = answer->rows,
     };
-    if (hidden_rows_check(&facts, &freeze->op.error))
+    struct coord *coord = freeze->op.coord;
+    struct buf traced = {0};
+    if (hidden_rows_check(&facts, &traced, &freeze->op.error))
         op_end(&freeze->op, freeze->op.error.code);
+    else if (traced.len)
+        view_graph_trace(coord->client, &coord->caps, buf_str(&traced), reads_traced, freeze);
     else
         op_next(&freeze->op);
+    buf_clear(&traced);
 }
 
 static void freeze_hidden(struct op *op)
 {
     struct freeze *freeze = (struct freeze *)op;
-    hidden_rows_put_query(&freeze->asked.sql, freeze->rules);
+    hidden_rows_put_query(&freeze->asked.sql);
     freeze->asked.shape = HIDDEN_ROWS_SHAPE;
     ask_as_caller(freeze, filters_known);
 }

@@ -13,11 +13,16 @@
 #include "sql/sql.h"
 #include "sql/walk.h"
 #include "views/readers/view_policies.h"
+#include "views/readers/view_readers.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 #define FILTERS "(SELECT value FROM system.settings WHERE name = 'additional_table_filters')"
+
+#define KEYS_ADVICE                                                                                \
+    "Store the keys of the rows that are to go in a temporary table, and delete WHERE key IN "     \
+    "(SELECT key FROM that table)"
 
 enum { ROW_KIND, ROW_DATABASE, ROW_NAME, ROW_TEXT };
 
@@ -27,26 +32,20 @@ struct reach {
     bool reads_any; /* through a Merge table, or a name that we do not know */
     bool is_monotone;
     const char *query; /* the subquery; NULL if it reads through a view or the like */
+    struct buf texts;  /* the subquery, and the definitions that it reaches */
 };
 
-static bool has_policies(const json_t *rules)
+void hidden_rows_put_query(struct buf *sql)
 {
-    return json_array_size(json_array_get(rules, RULES_POLICIES)) > 0;
-}
-
-void hidden_rows_put_query(struct buf *sql, const json_t *rules)
-{
-    const char *is_needed = has_policies(rules) ? "1" : FILTERS " != '{}'";
-    buf_printf(
+    buf_puts(
         sql,
         "SELECT 'filters', '', '', " FILTERS
         " UNION ALL SELECT 'function', '', name, create_query FROM system.functions"
-        " WHERE %s AND create_query != ''"
+        " WHERE create_query != ''"
         " UNION ALL SELECT 'table', database, name, multiIf(engine = 'View', as_select,"
         " engine = 'MaterializedView', splitByString(' (', create_table_query)[1], engine_full)"
-        " FROM system.tables WHERE %s AND " CH_LOCAL_DATABASES " AND engine IN"
-        " ('View', 'MaterializedView', 'Distributed', 'Merge', 'Buffer', 'Alias')",
-        is_needed, is_needed);
+        " FROM system.tables WHERE " CH_LOCAL_DATABASES " AND engine IN"
+        " ('View', 'MaterializedView', 'Distributed', 'Merge', 'Buffer', 'Alias')");
 }
 
 /* ---- what a subquery reads ---- */
@@ -80,6 +79,7 @@ static void add_text(struct reach *reach, const char *text, const struct ch_para
 {
     bool lacks_value = false; /* the last parameter is one of the session */
     reach->is_monotone = reach->is_monotone && monotone_query(text);
+    buf_printf(&reach->texts, "%s\n", text);
     for (struct walk walk = walk_of(text); walk_next(&walk);) {
         char *name = text_of(walk.lexer, walk.token);
         char *key = name && walk_is_behind(&walk, "{") ? mem_printf("param_%s", name) : NULL;
@@ -118,6 +118,8 @@ static void add_definitions(struct reach *reach, const struct hidden_rows *facts
                 /* A grant on single columns shows a view, but not its text. */
                 reach->reads_any |= *ch_text(facts->rows, i, ROW_TEXT) == '\0';
                 add_text(reach, ch_text(facts->rows, i, ROW_TEXT), facts->params);
+                if (*database)
+                    sql_put(&reach->texts, "FROM %t\n", database, name);
                 is_added[i] = has_grown = true;
                 reach->query = NULL;
             }
@@ -133,9 +135,7 @@ static int refuse(const char *kind, const char *name, struct error *error)
     return error_set(
         error, CHXA_E_INVALID_QUERY,
         "%s %s may hide rows from a subquery of this DELETE, but does not protect them, so it "
-        "could remove more "
-        "than a direct DELETE. Store the keys of the rows that are to go in a temporary table, and "
-        "delete WHERE key IN (SELECT key FROM that table)",
+        "could remove more than a direct DELETE. " KEYS_ADVICE,
         kind, name);
 }
 
@@ -202,7 +202,7 @@ static int check_reach(const struct reach *reach, const struct hidden_rows *fact
     return code;
 }
 
-int hidden_rows_check(const struct hidden_rows *facts, struct error *error)
+int hidden_rows_check(const struct hidden_rows *facts, struct buf *traced, struct error *error)
 {
     int code = 0;
     size_t begin = 0;
@@ -217,8 +217,66 @@ int hidden_rows_check(const struct hidden_rows *facts, struct error *error)
         add_text(&reach, subquery, facts->params);
         add_definitions(&reach, facts);
         code = reach.is_monotone ? 0 : check_reach(&reach, facts, error);
+        if (!reach.is_monotone)
+            buf_puts(traced, buf_str(&reach.texts));
+        buf_clear(&reach.texts);
         json_decref(reach.names);
         free(subquery);
     }
     return code;
+}
+
+/* ---- on other servers ---- */
+
+/* Returns a policy of that server that hides rows from the caller, or NULL. The caller may arrive there without
+ * its roles. The policies of the cluster's user hold in a direct DELETE too, unless they ask who the user is. */
+static const char *policy_of_read(const json_t *rules, const struct view_read *read,
+                                  const struct view_user *caller)
+{
+    const struct view_user nobody = {.name = VIEW_NOBODY}, bare = {.name = caller->name};
+    const struct view_user link = {
+        .name = member_at(json_array_get(json_array_get(rules, RULES_CLUSTER_USERS), 0), 0)};
+    const struct view_sight sights[] = {{rules, read, &nobody, caller, false},
+                                        {rules, read, &nobody, &bare, false},
+                                        {rules, read, &link, &link, false}};
+    const char *found = NULL;
+    for (size_t i = 0; found == NULL && i < sizeof sights / sizeof *sights; i++)
+        found = view_policies_differ(&sights[i]);
+    return found;
+}
+
+static int check_server(const json_t *own, const json_t *server, const struct view_user *caller,
+                        struct error *error)
+{
+    json_t *told = view_readers_rules_at(own, server);
+    json_t *rules = rules_in_effect(&(struct reach){0}, told);
+    struct view_reads reads = view_readers_reads_at(server);
+    const char *found = reads.n ? NULL : policy_of_read(rules, &(struct view_read){0}, caller);
+    for (size_t i = 0; found == NULL && i < reads.n; i++)
+        found = policy_of_read(rules, &reads.items[i], caller);
+    int code = found ? refuse("on another server, the row policy", found, error) : 0;
+    view_reads_clear(&reads);
+    json_decref(rules);
+    json_decref(told);
+    return code;
+}
+
+int hidden_rows_check_far(const json_t *rules, const struct view_user *caller, struct error *error)
+{
+    static const char *const unknown[] = {"untold", "nodeless", "hidden"};
+    const json_t *servers = json_array_get(rules, RULES_FAR);
+    for (size_t i = 0; i < json_array_size(servers); i++) {
+        const json_t *server = json_array_get(servers, i);
+        if (json_object_get(server, "policies") && check_server(rules, server, caller, error))
+            return error->code;
+        for (size_t j = 0; j < sizeof unknown / sizeof *unknown; j++)
+            if (json_object_get(server, unknown[j]) && !member_true(server, "has_addresses"))
+                return error_set(
+                    error, j ? CHXA_E_INVALID_QUERY : CHXA_E_MEMBER_UNAVAILABLE,
+                    "a subquery of this DELETE reads from %s, where a row policy could make it "
+                    "remove more than a direct DELETE, and %s. " KEYS_ADVICE,
+                    member_text(server, unknown[j]),
+                    j == 2 ? member_text(server, "why") : "no node answers beside that server");
+    }
+    return 0;
 }

@@ -17,9 +17,8 @@
 
 #define HIDDEN_ROWS_SHAPE CH_JSON_ROWS("tttt")
 
-/* Appends a query for the caller's filters. If those or `rules` can hide anything, it also gives the views and
- * functions through which a subquery may read. */
-void hidden_rows_put_query(struct buf *sql, const json_t *rules);
+/* Appends a query for the caller's filters, and for the views and functions through which a subquery may read. */
+void hidden_rows_put_query(struct buf *sql);
 
 /* All of it is borrowed. */
 struct hidden_rows {
@@ -31,7 +30,10 @@ struct hidden_rows {
     const json_t *rows;  /* the answer to that query, with the caller's login */
 };
 
-/* INVALID_QUERY: hidden rows could make the DELETE remove more. */
-int hidden_rows_check(const struct hidden_rows *facts, struct error *error);
+/* INVALID_QUERY: hidden rows could make the DELETE remove more. Appends a text for view_graph_trace if a subquery
+ * is not monotone, so that the policies of other servers count too. */
+int hidden_rows_check(const struct hidden_rows *facts, struct buf *traced, struct error *error);
+/* Checks those, in the rules of that trace. MEMBER_UNAVAILABLE: a node has not answered. */
+int hidden_rows_check_far(const json_t *rules, const struct view_user *caller, struct error *error);
 
 #endif
