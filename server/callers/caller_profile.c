@@ -55,6 +55,7 @@ struct caller_profiles {
     const struct ch_caps *caps;
     TAILQ_HEAD(, entry) entries; /* least recently used first */
     size_t n_entries;
+    struct buf of_node; /* its last answer */
 };
 
 struct caller_profiles *caller_profiles_new(struct ch_client *client, const struct config *config,
@@ -64,6 +65,13 @@ struct caller_profiles *caller_profiles_new(struct ch_client *client, const stru
     *profiles = (struct caller_profiles){.client = client, .config = config, .caps = caps};
     TAILQ_INIT(&profiles->entries);
     return profiles;
+}
+
+void caller_profiles_mark_typed(const struct caller_profiles *profiles, const char *name,
+                                const char *value, struct ch_params *params)
+{
+    if (profiles->of_node.len && profile_is_custom(&profiles->of_node, name))
+        profile_mark_typed(params, name, value);
 }
 
 /* ---- reading ---- */
@@ -88,6 +96,10 @@ static void entry_read(struct entry *entry)
     profile_clear(&entry->profile);
     if (failure.code == 0)
         profile_compare(of_caller, of_node, entry->user, &entry->profile, &failure);
+    if (failure.code == 0) {
+        buf_clear(&entry->profiles->of_node);
+        buf_append(&entry->profiles->of_node, of_node->data, of_node->len);
+    }
     reading_clear(&entry->of_caller);
     reading_clear(&entry->of_node);
     struct waiter *waiter;

@@ -52,6 +52,10 @@ struct caller_profiles;
 struct caller_profiles *caller_profiles_new(struct ch_client *client, const struct config *config,
                                             const struct ch_caps *caps);
 
+/* Appends the mark SETTING_TYPED if the setting is a custom one. That is known once a profile was read. */
+void caller_profiles_mark_typed(const struct caller_profiles *profiles, const char *name,
+                                const char *value, struct ch_params *params);
+
 /*
  * The profile is valid during the call, and NULL after an error:
  *   SETTING_REFUSED         the node's account may not have a value of the caller's, or the profile

@@ -135,10 +135,25 @@ static bool allows(const struct row *row, const char *value)
 
 /* ---- comparing ---- */
 
+void profile_mark_typed(struct ch_params *params, const char *name, const char *value)
+{
+    char *mark = mem_printf("%s" SETTING_TYPED, name);
+    ch_params_add(params, mark, value);
+    free(mark);
+}
+
+bool profile_is_custom(const struct buf *answer, const char *name)
+{
+    struct row row;
+    return !find_row(answer, &(size_t){0}, name, &row) || strcmp(row.type, "Custom") == 0;
+}
+
 static void add(struct ch_params *params, const struct row *row)
 {
     char *value = url_value(row);
     ch_params_add(params, row->name, value);
+    if (strcmp(row->type, "Custom") == 0 && *row->value != '\'')
+        profile_mark_typed(params, row->name, value);
     free(value);
 }
 

@@ -31,6 +31,11 @@ int profile_compare(const struct buf *of_caller, const struct buf *of_node, cons
                     struct caller_profile *ret_profile, struct error *error);
 void profile_clear(struct caller_profile *profile);
 
+/* Appends the mark of a custom setting that is no string: see SETTING_TYPED. */
+void profile_mark_typed(struct ch_params *params, const char *name, const char *value);
+/* True unless a whole answer has that setting as one of ClickHouse's own. */
+bool profile_is_custom(const struct buf *answer, const char *name);
+
 /* Appends each setting whose value differs from that in `before`. Takes two whole answers. */
 void profile_changes(const struct buf *answer, const struct buf *before, struct ch_params *params);
 

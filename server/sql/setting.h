@@ -7,6 +7,10 @@
 
 #include <stdbool.h>
 
+/* A URL can only make a custom setting a string. So one of another type gets a second setting beside it,
+ * whose name ends like this, and which travels wherever the first one does (op/write/job/typed_settings.h). */
+#define SETTING_TYPED "__chxa_typed"
+
 /* True for settings that cannot change the rows: limits on resources, priorities, logging. */
 bool setting_is_about_resources(const char *name);
 /* Returns the value, with true and false as system.settings shows them. */

@@ -477,6 +477,12 @@ static void look_into(struct search *search, size_t at, const char *create)
     } else if ((engine = table_engine_of(create)) != NULL) {
         search->reads.items[at].is_merge_tree =
             memmem(engine, strcspn(engine, "( "), "MergeTree", strlen("MergeTree")) != NULL;
+        char *name = mem_strndup(engine, strcspn(engine, "( "));
+        search->reads.items[at].keeps_rows =
+            search->reads.items[at].is_merge_tree ||
+            chxa_has_word("Memory Log TinyLog StripeLog Set Join File Buffer EmbeddedRocksDB", name,
+                          strncmp);
+        free(name);
         search->reads.items[at].is_on_all_shards =
             chxa_has_prefix(engine, "Replicated") && !strstr(engine, "shard}");
         add_named(search, engine, way);

@@ -36,6 +36,7 @@ struct view_read {
     bool is_missing;       /* the names are no table's, as with an alias and its column */
     bool is_on_all_shards; /* it is replicated, and its path does not tell the shards apart */
     bool is_dictionary, is_plain_view, is_merge_tree;
+    bool keeps_rows;   /* it is a table that has rows on its own server */
     bool is_looked_up; /* it is a Join table, and only joinGet asks it */
     bool is_set;       /* it is a Set table */
     bool is_direct;    /* the SELECT itself names the table */

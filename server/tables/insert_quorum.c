@@ -48,13 +48,22 @@ int insert_quorum_check(const struct ch_table *table, uint64_t quorum, uint64_t 
     return 0;
 }
 
-bool insert_quorum_is_none(const struct insert_quorum *insert)
+static bool may_have_setting(const struct insert_quorum *insert)
 {
     for (size_t i = 0; i < insert->n_tables; i++)
         if (insert->tables[i].replicated && !insert->tables[i].account_has_no_quorum)
-            return false;
-    return insert->quorum == NULL && insert->parallel == NULL && insert->at_least < 2 &&
-           insert->listed < 2 && insert->copies < 2 && !insert->all_active;
+            return true;
+    return insert->quorum || insert->parallel;
+}
+
+static bool needs_count(const struct insert_quorum *insert)
+{
+    return insert->at_least > 1 || insert->listed > 1 || insert->copies > 1 || insert->all_active;
+}
+
+bool insert_quorum_is_none(const struct insert_quorum *insert)
+{
+    return !may_have_setting(insert) && !needs_count(insert);
 }
 
 static void asking_end(struct asking *asking, struct error *error)
@@ -114,8 +123,7 @@ static void count_next(struct asking *asking)
     while (asking->at < insert->n_tables && !insert->tables[asking->at].replicated)
         asking->at++;
     if (asking->at < insert->n_tables &&
-        (asking->number > 1 || asking->majority || insert->listed > 1 || insert->copies > 1 ||
-         insert->all_active))
+        (asking->number > 1 || asking->majority || needs_count(insert)))
         replica_count_load(asking->client, &insert->tables[asking->at], counted, asking);
     else
         asking_end(asking, &(struct error){0});
@@ -187,5 +195,8 @@ void insert_quorum_load(struct ch_client *client, const struct ch_caps *caps,
                               .arg = arg,
                               .number = insert->at_least,
                               .quorums = mem_array(insert->n_tables, sizeof(struct table_quorum))};
-    ask_settings(asking);
+    if (may_have_setting(insert) || !needs_count(insert))
+        ask_settings(asking);
+    else
+        count_next(asking);
 }

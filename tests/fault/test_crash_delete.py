@@ -43,13 +43,14 @@ serial = itertools.count(1)
 
 def story_delete(world, fault, alters=False):
     """The plain table loses the last story's rows by either kind of DELETE, and the replicated one by an option.
-    The first DELETE reads its table, and a neighbour then adds a row that stays."""
+    A SELECT and the first DELETE read these tables, and a neighbour then adds a row that stays."""
     first = next(serial) * 20
     xid, rows, (plain, replicated) = f"delete:{first}", rows_of(first, 20), world.tables
     delete = f"ALTER TABLE {plain} ON CLUSTER test DELETE" if first % 40 else f"DELETE FROM {plain} ON CLUSTER test"
     world.life.arm("" if alters else fault)
     world.begin(xid)
     for request in (
+        lambda c: c.request("POST", f"/?chxa_txn={xid}", f"SELECT count() FROM {replicated}".encode()),
         lambda c: c.write(xid, f"{delete} WHERE a > (SELECT 0 * count() FROM {plain})", b"", "w0"),
         lambda c: c.write(xid, f"INSERT INTO {plain} FORMAT CSV", rows, "w1"),
         lambda c: c.write(xid, f"INSERT INTO {replicated} FORMAT CSV", rows, "w2", delete="abs(a) > 0"),
@@ -83,13 +84,16 @@ def test_sample(world):
     visits = visited_by(world, "delete", ())
     assert_visited(visits, set(STEPS) - set(steps_in_code("STEP_CACHED")))
     faults = ["commit.queue:sent:crash:1", "commit.queue:after:lost:2", "commit.attach:after:crash:1"]
+    faults += ["save_reads.file:after:crash:1"]
     tell_all(world, "delete", faults + sample_of(visits, ("commit.enter", "commit.place", "added_rows.scan")))
 
 
 @pytest.mark.big
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize(
-    "heads", ["commit.", ("write.", "freeze.", "prepare.", "dry_run.", "added_rows.")], ids=["commit", "before"]
+    "heads",
+    ["commit.", ("write.", "freeze.", "prepare.", "dry_run.", "added_rows.", "save_reads.")],
+    ids=["commit", "before"],
 )
 def test_matrix(world, heads, kind):
     faults = faults_of(visited_by(world, "delete", ()), kind)

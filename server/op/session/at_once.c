@@ -87,7 +87,7 @@ static void checked(void *arg, int code, struct error *error, const struct misse
                          "there. %s",
                          missed->table, check->is_read ? READ_ADVICE : TEMPORARY_ADVICE);
     if (code || txn == NULL || txn->record.state != CHXA_INITIALIZED ||
-        noted_reads_add(txn, &check->tables, check->database, check_end, check))
+        noted_reads_add(txn, &check->tables, check->database, false, check_end, check))
         check_end(check, code, error);
 }
 

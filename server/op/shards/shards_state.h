@@ -12,6 +12,7 @@ struct coord_shards {
     struct slot_line *slots;     /* made by the first write that has shares, see slot.h */
     struct share_grants *grants; /* likewise, see share_access.h */
     json_t *joining; /* likewise: by table, whether its members allow batches (write_forward.c) */
+    json_t *hosts;   /* by replica_id, see member_keep_hosts; or NULL */
     TAILQ_HEAD(, branch_round) rounds; /* requests of roots to their branches */
     json_t *awaited;                   /* {node: roots that wait for it}, for the metric; or NULL */
     struct view_rules_kept rules;      /* for views/cluster_rules.h */

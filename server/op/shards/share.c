@@ -18,6 +18,7 @@
 #include "scratch/outbox.h"
 #include "sql/setting.h"
 #include "sql/sql.h"
+#include "tables/hosts/replica_hosts.h"
 #include "views/readers/view_readers.h"
 
 #include <stdio.h>
@@ -239,6 +240,24 @@ static void share_turn(struct op *op)
 
 /* ---- send ---- */
 
+/* Refuses a share that would not reach a server to which a direct INSERT sends its rows. */
+static int check_hosts(const struct share *share, struct error *error)
+{
+    const char *table = NULL;
+    const json_t *hosts = NULL;
+    json_object_foreach (json_object_get(share->attempt.answer, "hosts"), table, hosts) {
+        const char *address = replica_hosts_lack(hosts, share->rows->shard, 1);
+        if (address)
+            return error_set_caused(
+                error, CHXA_E_TARGET_UNSUPPORTED, CAUSE_REPLICAS_LACKING,
+                "the shard lists %s without internal_replication, but ZooKeeper shows no replica "
+                "of %s there: give the table the same path on all of the shard's servers. If it "
+                "has that, set internal_replication",
+                address, table);
+    }
+    return 0;
+}
+
 static void share_staged(struct share *share)
 {
     struct op *op = &share->op;
@@ -250,8 +269,8 @@ static void share_staged(struct share *share)
     int code = share->replica ? 0
                               : cluster_shard_needs_all(route, rows->shard, replicated,
                                                         &share->needs_all, &op->error);
-    if (code) {
-        op_end(op, code);
+    if (code || check_hosts(share, &op->error)) {
+        op_end(op, op->error.code);
     } else if (member_true(share->attempt.answer, "read_only") && !share->takes_read_only &&
                !share->replica && !share->needs_all && rows->shard->n_replicas > 1) {
         share->passed_read_only = true; /* its prepare would fail */

@@ -25,6 +25,8 @@
  *   key_sources   what their merges compare (views/clock_keys.h)
  *   partitions    the ids of those that the table itself has got rows for, with commas between them
  *   overwritten   [database, table, replicated] of each table that loses rows
+ *   partition_by  of a table that loses rows: see partition_key_describe
+ *   hosts         where the replicas of its tables are (op/write/job/write_hosts.c)
  *   condition     the hash of the DELETE that it has staged
  *   combining     "database.table" of those, also behind views, whose engines combine rows
  *   replicated    the table is a Replicated one

@@ -4,12 +4,17 @@
  */
 #include "op/shards/share_member.h"
 
+#include "base/clock.h"
 #include "base/mem.h"
 #include "op/shards/peers.h"
 #include "op/shards/shards_state.h"
+#include "proto/member.h"
 
 #include <stdlib.h>
 #include <string.h>
+
+#define HOSTS_MS  60000U
+#define HOSTS_MAX 10000U
 
 static char *shard_key(const char *cluster, int64_t shard)
 {
@@ -152,4 +157,23 @@ int member_choose(struct txn *txn, const struct cluster_route *route,
                          kept);
     *ret_node = mem_strdup(kept);
     return 0;
+}
+
+void member_keep_hosts(struct coord *coord, const char *replica_id, json_t *rows)
+{
+    if (coord->shards->hosts == NULL)
+        coord->shards->hosts = mem_made(json_object());
+    if (json_object_size(coord->shards->hosts) >= HOSTS_MAX)
+        json_object_clear(coord->shards->hosts);
+    json_object_set_new_nocheck(coord->shards->hosts, replica_id,
+                                json_pack("{s:O, s:I}", "rows", rows, "until_ms",
+                                          (json_int_t)clock_monotonic_ms() + HOSTS_MS));
+}
+
+json_t *member_recall_hosts(const struct coord *coord, const char *replica_id)
+{
+    const json_t *kept = json_object_get(coord->shards->hosts, replica_id);
+    return (int64_t)clock_monotonic_ms() < member_number(kept, "until_ms")
+               ? json_object_get(kept, "rows")
+               : NULL;
 }

@@ -35,4 +35,9 @@ const char *member_user(struct coord *coord, const struct cluster_shard *shard, 
 bool member_keep(struct txn *txn, const struct cluster_route *route,
                  const struct cluster_shard *shard, const char *node);
 
+/* Remembers for a minute what replica_hosts_load has given for a table of this node. The recalled rows
+ * are borrowed; NULL: there are none. */
+void member_keep_hosts(struct coord *coord, const char *replica_id, json_t *rows);
+json_t *member_recall_hosts(const struct coord *coord, const char *replica_id);
+
 #endif

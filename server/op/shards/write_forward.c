@@ -15,6 +15,7 @@
 #include "record/record_branch.h"
 #include "record/record_overwrite.h"
 #include "scratch/outbox.h"
+#include "sql/key/partition_key.h"
 #include "views/clock_keys.h"
 #include "views/readers/policy_files.h"
 #include "views/readers/view_readers.h"
@@ -45,6 +46,7 @@ struct forward {
     size_t n_running;
     json_t *staged, *reads;
     json_t *key;        /* of an overwrite: the first that a member has told, with its "node" */
+    char *own_key;      /* see forward_expect_key; or NULL */
     struct error error; /* the first */
     bool spoiled;
     json_t *clock_defaults; /* NULL: a member's views would treat joined writes differently */
@@ -124,6 +126,7 @@ void forward_free(struct forward *forward)
     json_decref(forward->staged);
     json_decref(forward->reads);
     json_decref(forward->key);
+    free(forward->own_key);
     json_decref(forward->key_sources);
     json_decref(forward->clock_defaults);
     json_decref(forward->sent);
@@ -134,6 +137,11 @@ void forward_free(struct forward *forward)
 void forward_add_delete(struct forward *forward, const struct share_delete *deletion)
 {
     forward->origin.deletion = *deletion;
+}
+
+void forward_expect_key(struct forward *forward, const char *schema)
+{
+    forward->own_key = partition_key_describe(schema);
 }
 
 int forward_check(const struct forward *forward, struct error *error)
@@ -477,6 +485,18 @@ static int check_key(struct forward *forward, const struct share_result *result)
         member_text(forward->key, "zone"));
 }
 
+static int check_own_key(const struct forward *forward, const struct share_result *result)
+{
+    const char *key = json_string_value(json_object_get(result->answer, "partition_by"));
+    if (key == NULL || forward->own_key == NULL || strcmp(key, forward->own_key) == 0)
+        return 0;
+    return error_set(result->error, CHXA_E_OUTSIDE_OVERWRITE,
+                     "node %s has PARTITION BY %.200s, and this one has %.200s. So the statement's "
+                     "partition may mean other rows on each: make them alike, or send a DELETE "
+                     "that has only a WHERE",
+                     result->node, key, forward->own_key);
+}
+
 /* Adds a staged share, and those that it has caused, to the write's list. As in a transaction's
  * totals, only a client's rows count, and they count where they stay. */
 static void note_staged(struct forward *forward, const struct share_result *result)
@@ -543,6 +563,8 @@ static void share_ended(void *arg, const struct share_result *ended)
         result.code = check_query_id(forward, &result);
     if (result.code == 0)
         result.code = check_key(forward, &result);
+    if (result.code == 0)
+        result.code = check_own_key(forward, &result);
     if (forward->error.code == 0 && result.code) {
         name_place(&forward->error, &result);
         forward_cancel(forward);

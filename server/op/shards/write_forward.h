@@ -27,6 +27,8 @@ void forward_free(struct forward *forward);
 
 /* Gives every shard this DELETE. Its texts must live as long as `forward`. */
 void forward_add_delete(struct forward *forward, const struct share_delete *deletion);
+/* Refuses a member whose partition key is not that of this schema, for which ids were worked out. */
+void forward_expect_key(struct forward *forward, const char *schema);
 
 /* Checks the INSERT's settings: see outbox_check_setting. */
 int forward_check(const struct forward *forward, struct error *error);

@@ -83,7 +83,7 @@ static const struct op_step write_steps[] = {
     {"key", write_key, STEP_READS, FOR_OVERWRITE},
     /* after other writes: check that a DELETE's subqueries miss none of them */
     {"condition", write_condition, STEP_READS, FOR_SQL},
-    /* likewise for a query, or for VALUES; and that it fits the keys of a DELETE on shards */
+    /* likewise for a query, or for VALUES; and that a DELETE on shards gets the keys of all */
     {"query", write_query, STEP_READS, FOR_SQL},
     /* note which rows the tables have that it reads */
     {"note", write_note_reads, STEP_READS, FOR_SQL},
@@ -358,6 +358,7 @@ static void reply_what(const struct coord_write *write, struct chxa_write *shown
                                    !write->reads_id,
                                write->rows_read);
         json_object_set(reply->share, "reads", write->reads);
+        json_object_set(reply->share, "hosts", write->hosts);
         if (write->reads_id || forward_reads_id(write->forward))
             json_object_set_new(reply->share, "reads_id", json_true());
         if (!write->replaying)
@@ -367,6 +368,11 @@ static void reply_what(const struct coord_write *write, struct chxa_write *shown
         if (!write->replaying)
             share_answer_add_replicas(reply->share, &txn->record, write->graph, write->write_id,
                                       write->born);
+        if (write_removes(write) && !write->replaying) {
+            char *key = partition_key_describe(write->graph->tables[0].schema);
+            json_object_set_new(reply->share, "partition_by", json_string(key));
+            free(key);
+        }
         if (write->keys && !write->replaying)
             share_answer_add_key(reply->share, write->graph, write->keys);
         return;
@@ -440,7 +446,6 @@ static void write_release(struct op *op)
     write_parts_free(op->coord, write->parts);
     write_values_free(write->values);
     free(write->unread);
-    json_decref(write->unsaved);
     mem_free_text(write->share.view);
     mem_free_text(write->share.user);
     mem_free_text(write->share.definers);
@@ -456,6 +461,7 @@ static void write_release(struct op *op)
     free(write->views);
     view_graph_release(write->graph);
     json_decref(write->rules);
+    json_decref(write->hosts);
     json_decref(write->reads);
     write_previews_free(write->previews);
     view_graph_release(write->seen);

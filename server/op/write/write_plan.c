@@ -10,6 +10,7 @@
 #include "op/shards/views/cluster_rules.h"
 #include "op/txn/txn_writes.h"
 #include "op/write/delete/write_delete.h"
+#include "op/write/job/typed_settings.h"
 #include "op/write/write_names.h"
 #include "proto/member.h"
 #include "scratch/mirror.h"
@@ -17,6 +18,7 @@
 #include "sql/setting.h"
 #include "sql/table_engine.h"
 #include "tables/insert_quorum.h"
+#include "views/readers/view_definer.h"
 #include "views/view_types.h"
 
 #include <stdlib.h>
@@ -277,8 +279,8 @@ static void ask_rules(struct coord_write *write, bool is_anew, view_rules_cb *do
 static bool depends_on_cluster_user(const struct coord_write *write)
 {
     const struct write_insert insert = insert_of(write);
-    return write->share.user && !write->op.coord->caps.lacks_access_control &&
-           write_settings_computes(&insert);
+    return write->share.user && *write->share.user &&
+           (write->graph->n_views || write_settings_computes(&insert));
 }
 
 /* Gets the rules if the write needs any, and goes on with tables_known. Batches go by the last
@@ -292,6 +294,8 @@ static void load_rules(struct coord_write *write)
         target->graph == write->graph && clock_monotonic_ms() < target->rules_until_ms;
     if (!view_rules_exist(&coord->caps, write->graph) && !depends_on_cluster_user(write)) {
         tables_known(write);
+    } else if (coord->caps.lacks_access_control) {
+        op_end(&write->op, view_definer_refuse_unseen(write->share.user, &write->op.error));
     } else if (write->batches || (follows_batches(write) && are_recent)) {
         write->has_old_rules = true;
         write->rules = json_incref(target->rules);
@@ -571,6 +575,7 @@ static void use_profile(struct coord_write *write, const struct caller_profile *
     if (profile)
         write_settings_merge(profile, &write->settings);
     pass_on_preference(write, profile);
+    write_take_sync_settings(write, profile);
     if (write->inbox)
         write->inbox->keeps_order = inbox_keeps_order(write, profile);
     if (write->overwrite.value && write_take_drop_limit(write, profile)) {
@@ -586,11 +591,11 @@ static void use_profile(struct coord_write *write, const struct caller_profile *
     if (write->may_batch)
         write_keep_apart(write, check_batching(write, profile, user));
     /* The caller's statement computes all rows of a full inbox, unless a batch takes them. */
-    if (write->inbox && write->inbox->is_full && !write->may_batch)
+    bool is_computed = write->inbox && write->inbox->is_full && !write->may_batch;
+    bool computes = !is_computed && write->verb == HEAD_INSERT; /* other statements have no rows */
+    if (!computes)
         user = NULL;
-    if (write->verb != HEAD_INSERT) /* it has no rows */
-        user = NULL;
-    if (write_name_check(write, &op->error) ||
+    if (write_name_check(write, &op->error) || typed_settings_check(write, computes) ||
         write_settings_check(&insert, profile, user, &op->error) ||
         write_settings_check_request(&insert, profile, write->caller, &op->error) ||
         (write->share.hop && write->verb == HEAD_INSERT &&
@@ -624,7 +629,7 @@ void write_profile(struct op *op)
         if (!view_planning_ends_step(write, NULL))
             write_find_reads(write);
     } else if (!write_settings_key(&insert, write->caller, &key) && !follows_batches(write) &&
-               !outbox_in(write->graph))
+               !outbox_in(write->graph) && !(write_removes(write) && write->share.hop == 0))
         use_profile(write, NULL);
     else if ((profile = caller_profile_get(op->coord->profiles, &key, profile_told, write)))
         use_profile(write, profile);
@@ -644,7 +649,7 @@ static struct insert_quorum quorum_asked(const struct coord_write *write)
         .tables = write->graph->tables,
         .n_tables = write->graph->n_tables,
         .at_least = write->op.txn->record.quorum,
-        .listed = write->share.n_replicas,
+        .listed = write->hosts && !write->may_lack_replicas ? 0 : write->share.n_replicas,
         .copies = write->op.txn->record.copies_min,
         .removes = write_removes(write),
         .all_active = write_awaits_replicas(write),
@@ -704,6 +709,9 @@ void write_quorum(struct op *op)
         else if (code == 0 && asked.tables[i].route == NULL) /* else the members check it */
             code = insert_quorum_check(&asked.tables[i], asked.at_least, 0, &op->error);
     }
+    if (code == 0 && write_hosts_ends_step(write))
+        return;
+    asked = quorum_asked(write);
     asks = asks && !insert_quorum_is_none(&asked);
     if (asks && write->target->quorum_key) {
         char *key = quorum_key(&asked);
@@ -743,6 +751,8 @@ void write_shards(struct op *op)
     const char *obstacle = NULL;
     origin.as_share.batched |= write->batches;
     write->forward = forward_new(&origin, insert_of(write).head, write->graph, write->target);
+    if (write->spread.stored.table && (write->partition || write->write.drops))
+        forward_expect_key(write->forward, write->spread.stored.schema);
     if (forward_check(write->forward, &op->error))
         op_end(op, op->error.code);
     else if (!write->may_batch || forward_is_ready(write->forward, &obstacle, shards_asked, write))

@@ -88,8 +88,7 @@ struct coord_write {
         *partition; /* the id for its IN PARTITION, which "freeze" adds to the condition; or NULL */
     struct write_spread spread;
     struct write_input input;
-    json_t *unsaved; /* at "record": the notes that it saves (job/noted_reads.h); or NULL */
-    json_t *names;   /* see job/write_names.c; or NULL */
+    json_t *names; /* see job/write_names.c; or NULL */
     struct insert_head head;
     struct access_caller *caller; /* a counted reference; NULL: the node itself */
     struct coord_share share;     /* its view is owned */
@@ -108,20 +107,22 @@ struct coord_write {
     struct error abort; /* code: the body will not come, or the transaction is being rolled back */
     struct error unwritable; /* code: ClickHouse refused the caller's INSERT for the table's sake */
     struct txn_target *target;
-    struct view_graph *seen;         /* a counted reference: the definitions that it goes by */
-    bool is_outdated;                /* one of them may have changed since it was loaded */
-    size_t n_overwrites_checked;     /* of the graph's tables */
-    struct partition_key *keys;      /* one for each of them, if an overwrite needs any; or NULL */
-    uint64_t *born;                  /* likewise, for op/shards/share_replicas.h */
-    struct replica *replica;         /* of the last table that "born" has asked for */
-    struct error unless_rows;        /* refuses an overwrite that turns out to have no rows */
-    uint64_t drop_bytes_max;         /* the caller's limit for an overwrite; 0: none */
-    unsigned n_aliases;              /* that it has followed to its target */
-    struct view_graph *graph;        /* a counted reference: the target and its views' targets */
-    json_t *rules;                   /* of that graph: views/readers/view_rules.h; or NULL */
-    bool has_old_rules;              /* they were loaded for an earlier write */
-    struct view_plan plan;           /* what its views need under these rules */
-    json_t *reads;                   /* see write_unseen.c; or NULL */
+    struct view_graph *seen;     /* a counted reference: the definitions that it goes by */
+    bool is_outdated;            /* one of them may have changed since it was loaded */
+    size_t n_overwrites_checked; /* of the graph's tables */
+    struct partition_key *keys;  /* one for each of them, if an overwrite needs any; or NULL */
+    uint64_t *born;              /* likewise, for op/shards/share_replicas.h */
+    struct replica *replica;     /* of the last table that "born" has asked for */
+    struct error unless_rows;    /* refuses an overwrite that turns out to have no rows */
+    uint64_t drop_bytes_max;     /* the caller's limit for an overwrite; 0: none */
+    unsigned n_aliases;          /* that it has followed to its target */
+    struct view_graph *graph;    /* a counted reference: the target and its views' targets */
+    json_t *hosts;          /* {"database.table": its replicas}, see job/write_hosts.c; or NULL */
+    bool may_lack_replicas; /* one of these has fewer than the shard has servers */
+    json_t *rules;          /* of that graph: views/readers/view_rules.h; or NULL */
+    bool has_old_rules;     /* they were loaded for an earlier write */
+    struct view_plan plan;  /* what its views need under these rules */
+    json_t *reads;          /* see write_unseen.c; or NULL */
     struct write_previews *previews; /* of tables that it reads; or NULL */
     struct scratch *scratch; /* a scratch table for each table of the graph, then the previews */
     bool retire;             /* the scratch tables' contents are unknown: do not reuse them */
@@ -276,6 +277,9 @@ bool write_names_ends_step(struct coord_write *write, const char *text, size_t l
 insert_parameter write_find_name;
 /* Returns the first of "condition", "query" and "source" that the write needs. */
 op_step_run write_note_reads;
+/* Fills write->hosts. True: the step "quorum" runs again when more are known, or fails. */
+bool write_hosts_ends_step(struct coord_write *write);
+
 /* True if the tables that it reads must be noted (job/noted_reads.h). */
 bool write_notes_reads(const struct coord_write *write);
 op_step_run *write_first_check(const struct coord_write *write);

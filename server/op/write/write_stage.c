@@ -4,9 +4,7 @@
  *
  * It deletes only the parts of its own write, when that has failed before it was answered.
  */
-#include "op/write/job/noted_reads.h"
 #include "op/write/write_private.h"
-#include "staging/delete/staging_reads.h"
 
 #include "base/clock.h"
 #include "base/mem.h"
@@ -360,9 +358,6 @@ static void record_work(struct op *op)
     if (op->work_code == 0 && write->condition && write->write.target.n_roots)
         op->work_code = staged_delete_begin(op->xid, &write->write, write->condition,
                                             op->coord->config->fsync, &op->work_error);
-    if (op->work_code == 0 && write->unsaved)
-        op->work_code = staged_reads_add(op->txn->home, op->xid, coord_number(op->coord),
-                                         write->unsaved, op->coord->config->fsync, &op->work_error);
     if (op->work_code == 0)
         op->work_code = staged_writes_add(op->txn->home, op->xid, entries, n, &op->work_error);
     free(entries);
@@ -371,7 +366,6 @@ static void record_work(struct op *op)
 static void write_recorded(struct op *op)
 {
     if (op->work_code == 0) {
-        noted_reads_saved(op->txn, ((struct coord_write *)op)->unsaved);
         op_next(op);
     } else {
         if (op->work_code == CHXA_E_ROLLBACK_ONLY && op->txn->lost == NULL)
@@ -464,7 +458,6 @@ void write_record(struct op *op)
             memcpy(entry->body_hash, own->body_hash, sizeof entry->body_hash);
         }
     }
-    write->unsaved = noted_reads_copy(txn, true);
     op_blocking(op, record_work, write_recorded);
     op_sent(op);
 }

@@ -19,7 +19,6 @@ struct txn_reads {
     int64_t created_ms; /* of the record that they belong to */
     json_t *notes;      /* or NULL */
     json_t *traced;     /* a set: each query_tables_select that they cover */
-    bool is_unsaved;
 };
 void txn_reads_clear(struct txn_reads *reads);
 

@@ -91,6 +91,26 @@ void partition_key_clear(struct partition_key *key)
     *key = (struct partition_key){0};
 }
 
+char *partition_key_describe(const char *schema)
+{
+    json_t *root = json_loads(schema, 0, NULL);
+    struct insert_lexer lexer = select_lexer(member_text(root, "partition_key"));
+    struct buf text = {0};
+    buf_puts(&text, lexer.len ? lexer.text : "tuple()");
+    for (struct token token = insert_lexer_next(&lexer);
+         token.kind != TOKEN_END && token.kind != TOKEN_ERROR; token = insert_lexer_next(&lexer)) {
+        char *name = token.kind == TOKEN_WORD || token.kind == TOKEN_QUOTED
+                         ? token_name(&lexer, &token)
+                         : NULL;
+        const json_t *column = json_object_get(json_object_get(root, "columns"), name);
+        if (column)
+            buf_printf(&text, " with %s %s", name, member_at(column, 0));
+        free(name);
+    }
+    json_decref(root);
+    return buf_take(&text);
+}
+
 /* ---- what a function can return ---- */
 
 static bool is_call(const char *expression, const char *function)

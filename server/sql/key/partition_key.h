@@ -31,6 +31,10 @@ void partition_key_begin(struct partition_key *key, const char *database, const 
 bool partition_key_finish(struct partition_key *key, const json_t *rows);
 void partition_key_clear(struct partition_key *key);
 
+/* Returns the key's text and the types of its columns (malloc'd). Tables for which that is equal give
+ * a value the same id. */
+char *partition_key_describe(const char *schema);
+
 /* False if no ordinary value has this id. A date outside its type's range may still give it. */
 bool partition_key_may_give(const struct partition_key *key, const char *id);
 /* True if the id has a date where the key gives a DateTime. As seconds, that number would be an odd

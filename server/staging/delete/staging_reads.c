@@ -21,7 +21,7 @@ int staged_reads_add(const char *root, const char *xid, uint64_t number, const j
                      bool durable, struct error *error)
 {
     int staged = -1;
-    if (dirs_need_staged(root, xid, &staged, error))
+    if (dirs_open_staged(root, xid, true, &staged, error))
         return error->code;
     char *tables = mem_made(json_dumps(notes, JSON_COMPACT));
     char *text = mem_printf("{\"format\":%d,\"tables\":%s}\n", READS_FORMAT, tables);
@@ -34,7 +34,7 @@ int staged_reads_add(const char *root, const char *xid, uint64_t number, const j
     return dirs_failed(error, result, "note a transaction's reads under", root, STAGING_AREA);
 }
 
-/* A file without its last newline was cut by a crash, so the journal lacks its write. */
+/* A file without its last newline was cut by a crash, so its statement has not run. */
 static int load_file(void *all, int dir, const struct dirent64 *entry)
 {
     struct buf text = {0};

@@ -2,7 +2,7 @@
  *
  * Keeps the notes of a transaction's reads (op/write/job/noted_reads.h) in its folder, beside the journal.
  *
- *   reads-1000    {"format": 1, "tables": the notes}; a write has saved them before its own line
+ *   reads-1000    {"format": 1, "tables": the notes}
  *
  * Threads: any worker; everything blocks. Errors as in part_files.h.
  */

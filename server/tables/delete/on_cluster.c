@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See on_cluster.h. One query returns four lists.
+ * See on_cluster.h. One query returns four lists, and a second one the replicas' hosts, if they count.
  */
 #include "tables/delete/on_cluster.h"
 
@@ -11,6 +11,7 @@
 #include "sql/distributed_engine.h"
 #include "sql/sql.h"
 #include "sql/table_engine.h"
+#include "tables/hosts/replica_hosts.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -35,6 +36,8 @@ struct search {
     const json_t *cluster;
     json_t *spreader; /* the Distributed table; or NULL */
     bool has_shards;  /* the cluster has several, or that table's has */
+    bool has_hosts;   /* the replicas' hosts were compared with its servers */
+    bool is_proven;   /* … and each has one */
     on_cluster_cb *done;
     void *arg;
 };
@@ -102,16 +105,21 @@ static void choose_spreader(struct search *search)
     }
 }
 
-/* True if the table is whole here. Replicas do not say under which address a cluster lists them, so
- * they are counted. Dead ones count too, so a path for each shard overrules that. */
-static bool is_whole(const struct search *search, const json_t *table)
+static const json_t *named_table(const struct search *search)
 {
-    const char *engine = member_at(table, TABLE_ENGINE);
-    const char *shard = strstr(engine, "{shard}");
-    bool is_sharded = search->has_shards && shard && shard < engine + strcspn(engine, ",");
+    return json_array_get(json_array_get(search->lists, LIST_TABLES), 0);
+}
+
+static bool has_enough_replicas(const struct search *search)
+{
     uint64_t n_servers = number_at(search->cluster, CLUSTER_N_SERVERS);
     return number_at(search->cluster, CLUSTER_N_LOCAL) > 0 &&
-           (n_servers == 1 || (number_at(table, TABLE_N_REPLICAS) >= n_servers && !is_sharded));
+           (n_servers == 1 || number_at(named_table(search), TABLE_N_REPLICAS) >= n_servers);
+}
+
+static bool needs_proof(const struct search *search)
+{
+    return search->has_shards && number_at(search->cluster, CLUSTER_N_SERVERS) > 1;
 }
 
 static bool is_spreader(const json_t *table)
@@ -125,7 +133,8 @@ static int refuse_unreached(const struct on_cluster *statement, struct error *er
     char *name = mem_printf("%s_all", statement->table);
     sql_put(
         &text,
-        "not all servers of the cluster %s are replicas of %s.%s, so a transaction reaches them "
+        "not all servers of the cluster %s are known to be replicas of %s.%s. If they are, leave "
+        "ON CLUSTER out. Otherwise a transaction reaches them "
         "through a Distributed table. Create one on each server that takes such jobs: CREATE TABLE "
         "%t AS %t "
         "ENGINE = Distributed(%q, %q, %q, rand())",
@@ -141,18 +150,10 @@ static int refuse_unreached(const struct on_cluster *statement, struct error *er
 static int judge(struct search *search, struct on_cluster_way *way, struct error *error)
 {
     const struct on_cluster *statement = &search->statement;
-    const json_t *tables = json_array_get(search->lists, LIST_TABLES);
-    const json_t *named = NULL;
+    const json_t *named = named_table(search);
     if (search->cluster == NULL)
         return error_set(error, CHXA_E_TARGET_UNSUPPORTED,
                          "system.clusters does not list the cluster %.200s", statement->cluster);
-    for (size_t i = 0; i < json_array_size(tables); i++) {
-        const json_t *table = json_array_get(tables, i);
-        if (is_named(search, member_at(table, TABLE_DATABASE), member_at(table, TABLE_NAME)))
-            named = table;
-        else if (!is_spreader(table) && !is_whole(search, table))
-            way->partial = member_at(table, TABLE_NAME);
-    }
     if (named == NULL && search->spreader == NULL)
         return error_set(error, CHXA_E_TARGET_NOT_FOUND, "this server has no table %s.%s",
                          statement->database, statement->table);
@@ -160,7 +161,7 @@ static int judge(struct search *search, struct on_cluster_way *way, struct error
         return error_set(error, CHXA_E_TARGET_UNSUPPORTED,
                          "%s.%s is a Distributed table: with ON CLUSTER, name the shards' table",
                          statement->database, statement->table);
-    if (is_whole(search, named))
+    if (has_enough_replicas(search) && (search->is_proven || !needs_proof(search)))
         return 0;
     if (search->spreader == NULL)
         return refuse_unreached(statement, error);
@@ -196,6 +197,25 @@ static void grant_checked(void *arg, const struct ch_answer *answer)
     }
 }
 
+static void hosts_known(void *arg, const struct ch_answer *answer)
+{
+    struct search *search = arg;
+    struct cluster_shard all = {0};
+    char *servers = mem_strdup(member_at(search->cluster, CLUSTER_SERVERS));
+    for (char *rest = servers; rest;) {
+        all.replicas = mem_grow(all.replicas, all.n_replicas, sizeof *all.replicas);
+        all.replicas[all.n_replicas++] = (struct cluster_replica){.address = strsep(&rest, " ")};
+    }
+    search->has_hosts = true;
+    search->is_proven = replica_hosts_lack(answer->rows, &all, 1) == NULL;
+    free(all.replicas);
+    free(servers);
+    if (answer->code)
+        search_end(search, answer->error);
+    else
+        choose(search);
+}
+
 /* The account also sees other people's Distributed tables, so ask about one from
  * another database. */
 static void choose(struct search *search)
@@ -204,8 +224,11 @@ static void choose(struct search *search)
     if (search->cluster)
         choose_spreader(search);
     const char *database = member_at(search->spreader, TABLE_DATABASE);
-    if (search->spreader && search->caps->asks_grants &&
-        strcmp(database, search->statement.database) != 0)
+    if (!search->has_hosts && needs_proof(search) && has_enough_replicas(search))
+        replica_hosts_load(search->client, search->statement.database, search->statement.table,
+                           hosts_known, search);
+    else if (search->spreader && search->caps->asks_grants &&
+             strcmp(database, search->statement.database) != 0)
         ch_run(search->client, NULL, grant_checked, search, "CHECK GRANT SELECT ON %t", database,
                member_at(search->spreader, TABLE_NAME));
     else
@@ -222,43 +245,27 @@ static void listed(void *arg, const struct ch_answer *answer)
         choose(search);
 }
 
-/* Appends a condition for the statement's tables. Its first half spares ClickHouse other databases. */
-static void put_tables(const struct on_cluster *statement, const char *column, struct buf *sql)
-{
-    struct buf databases = {0};
-    struct buf tables = {0};
-    for (size_t i = 0; i < json_array_size(statement->reads); i++) {
-        const json_t *read = json_array_get(statement->reads, i);
-        sql_put(&databases, ", %q", member_at(read, 0));
-        sql_put(&tables, ", (%q, %q)", member_at(read, 0), member_at(read, 1));
-    }
-    sql_put(sql, "database IN (%q%b) AND (database, %s) IN ((%q, %q)%b)", statement->database,
-            &databases, column, statement->database, statement->table, &tables);
-}
-
 void on_cluster_find(struct ch_client *client, const struct ch_caps *caps,
                      const struct on_cluster *statement, on_cluster_cb *done, void *arg)
 {
     struct search *search = mem_alloc(sizeof *search);
-    struct buf replicas = {0};
-    struct buf tables = {0};
     *search = (struct search){
         .client = client, .caps = caps, .statement = *statement, .done = done, .arg = arg};
-    put_tables(statement, "table", &replicas);
-    put_tables(statement, "name", &tables);
     ch_select_tables(
         client, CH_JSON_ROW("aaaa"), listed, search,
-        "WITH (SELECT maxMap(map(toString((database, table)), total_replicas))"
-        " FROM system.replicas WHERE %b) AS n_replicas"
+        "WITH (SELECT max(total_replicas) FROM system.replicas WHERE database = %q AND table = %q)"
+        " AS n_replicas"
         " SELECT (SELECT groupArray([concat('{', macro, '}'), substitution]) FROM system.macros),"
         " (SELECT groupArray(one) FROM (SELECT [cluster,"
-        " toString(arraySort(groupUniqArray((host_name, port)))),"
+        " arrayStringConcat(arraySort(groupUniqArray(concat(host_name, ':', toString(port)))), ' "
+        "'),"
         " toString(uniqExact(host_name, port)), toString(uniqExact(shard_num)),"
         " toString(sum(is_local))] AS one FROM system.clusters GROUP BY cluster)),"
         " (SELECT groupArray([database, name, engine_full,"
-        " toString(n_replicas[toString((database, name))])]) FROM system.tables WHERE %b),"
+        " toString(assumeNotNull(n_replicas))]) FROM system.tables WHERE database = %q"
+        " AND name = %q),"
         " (SELECT arraySort(groupArray([database, name, engine_full, toString((database, name) IN"
         " (SELECT database, table FROM system.columns WHERE " IS_PLAIN_DATABASE
         " AND table IN (SELECT name FROM " SPREADERS ")))])) FROM " SPREADERS ")",
-        &replicas, &tables);
+        statement->database, statement->table, statement->database, statement->table);
 }

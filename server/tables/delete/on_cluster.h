@@ -4,6 +4,8 @@
  * ClickHouse never gets that clause, because its queue would run the statement at any later time.
  *
  * A table is *whole* here if this server is the cluster's only one, or if all of them are its replicas.
+ * For several shards, that takes a proof (tables/hosts/replica_hosts.h). Within one, counting is enough,
+ * because ClickHouse too runs the statement on only one of its replicas.
  * Otherwise it takes a Distributed table over it, whose cluster has the same servers.
  *
  * Threads: the loop's. The callback comes exactly once, on a later turn.
@@ -17,13 +19,11 @@
 struct on_cluster {
     const char *cluster; /* may have macros */
     const char *database, *table;
-    const json_t *reads; /* [[database, table], …] of its subqueries; copied */
 };
 
 /* Valid during the callback. */
 struct on_cluster_way {
     const char *database, *table; /* the Distributed table; NULL: the table is whole here */
-    const char *partial; /* one of `reads` that is neither whole nor Distributed; or NULL */
 };
 
 /* Errors: as in ch_ask.h; TARGET_NOT_FOUND; TARGET_UNSUPPORTED, with the way out. */

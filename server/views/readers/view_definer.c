@@ -239,6 +239,18 @@ static void put_table_expressions(const struct ch_table *table, struct buf *text
     buf_printf(text, "\n%s\n%s", table->schema, table->column_list ? table->column_list : "");
 }
 
+void view_definer_put_expressions(const struct view_graph *graph, const json_t *rules,
+                                  struct buf *text)
+{
+    for (size_t i = 0; i < graph->n_tables; i++)
+        put_table_expressions(&graph->tables[i], text);
+    for (const struct view *view = graph->views; view < graph->views + graph->n_views; view++) {
+        buf_printf(text, "\n%s\n%s", view->definition + view->select, view->reached);
+        for (size_t i = 0; i < view->reads.n; i++)
+            view_policies_put_all(rules, &view->reads.items[i], text);
+    }
+}
+
 /* True if the table is Distributed, and the setting could change rows on its shards. We do not know
  * what runs there, so every setting of view_settings.def counts, and every custom one. */
 static bool may_affect_shards(const struct poll *poll, const struct ch_table *table)
@@ -411,9 +423,30 @@ static bool leaves_server(const struct view_graph *graph)
     return leaves;
 }
 
+int view_definer_refuse_unseen(const char *cluster_user, struct error *error)
+{
+    return error_set(error, CHXA_E_TARGET_UNSUPPORTED,
+                     "in a direct INSERT, this server computes defaults and views as the cluster's "
+                     "user %s, whose settings chxad cannot see: let remote_servers name a user "
+                     "that this server lists in system.users, or none",
+                     cluster_user);
+}
+
+static bool is_listed(const json_t *rules, const char *user)
+{
+    const json_t *rows = json_array_get(rules, RULES_SETTINGS);
+    for (size_t i = 0; i < json_array_size(rows); i++)
+        if (strcmp(member_at(json_array_get(rows, i), SETTING_OF_USER), user) == 0)
+            return true;
+    return !json_is_array(rows); /* they were not needed */
+}
+
 int view_definer_choose(const struct view_writer *writer, struct ch_params *changes,
                         struct error *error)
 {
+    if (writer->cluster_user && *writer->cluster_user &&
+        !is_listed(writer->rules, writer->cluster_user))
+        return view_definer_refuse_unseen(writer->cluster_user, error);
     json_t *users = mem_made(json_object()), *rows = mem_made(json_object()), *row;
     const char *name;
     add_user(writer->rules, writer->cluster_user, users, rows);

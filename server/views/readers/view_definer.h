@@ -21,4 +21,11 @@ int view_definer_choose(const struct view_writer *writer, struct ch_params *chan
 /* True if the setting is in view_settings.def. */
 bool view_definer_may_change_rows(const char *name);
 
+/* Sets TARGET_UNSUPPORTED, because that user's settings are not known. */
+int view_definer_refuse_unseen(const char *cluster_user, struct error *error);
+
+/* Appends all that an INSERT may compute: defaults, constraints, views and their row policies. */
+void view_definer_put_expressions(const struct view_graph *graph, const json_t *rules,
+                                  struct buf *text);
+
 #endif

@@ -32,13 +32,16 @@ static const char *const queries[] = {
         " engine IN ('View', 'Distributed', 'Merge', 'Buffer', 'Alias')",
     [RULES_USERS] = "SELECT name FROM system.users",
     [RULES_PROFILES] = APPLIES "name FROM system.settings_profiles",
-    [RULES_SETTINGS] = "SELECT profile_name, user_name, role_name, inherit_profile, setting_name,"
-                       " (SELECT mapFromArrays(groupArray(name),"
-                       " arrayMap(text -> toNullable(text), groupArray(`default`)))"
-                       " FROM system.settings)[ifNull(setting_name, '')],"
-                       " value, min, max, writability, if((SELECT count() FROM system.settings"
-                       " WHERE name = 'session_timezone' AND changed) = 0, timezone(), '')"
-                       " FROM system.settings_profile_elements ORDER BY `index`",
+    [RULES_SETTINGS] =
+        "SELECT profile_name, user_name, role_name, inherit_profile, setting_name,"
+        " (SELECT mapFromArrays(groupArray(name),"
+        " arrayMap(text -> toNullable(text), groupArray(`default`)))"
+        " FROM system.settings)[ifNull(setting_name, '')],"
+        " value, min, max, writability, if((SELECT count() FROM system.settings"
+        " WHERE name = 'session_timezone' AND changed) = 0, timezone(), '')"
+        " FROM system.settings_profile_elements ORDER BY `index`"
+        " UNION ALL SELECT NULL, name, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL,"
+        " '' FROM system.users",
 };
 #define N_QUERIES (sizeof queries / sizeof *queries)
 

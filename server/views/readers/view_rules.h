@@ -25,9 +25,9 @@ enum view_rules_part {
     RULES_CLUSTER_USERS, /* [name]: with these, other servers insert into a shard */
     RULES_USERS,         /* [name] of all that this server knows */
     RULES_PROFILES,      /* rows */
-    RULES_SETTINGS,      /* rows, in the order in which they apply */
-    RULES_ARE_STRICT,    /* true: see struct policy_files */
-    RULES_ARE_KEPT,      /* true: some parts are from struct view_rules_kept */
+    RULES_SETTINGS,   /* rows, in the order in which they apply; and an empty one for each user */
+    RULES_ARE_STRICT, /* true: see struct policy_files */
+    RULES_ARE_KEPT,   /* true: some parts are from struct view_rules_kept */
     /* Null, or objects about the other servers that the views read. Each has the index of its
      * `view`, the `cluster` and `has_addresses` of that view's struct view_read, and one of these:
      *   policies, roles, functions, views  the first four parts, of one server. With them come the

@@ -120,6 +120,17 @@ def test_an_owner_without_its_lock(pair):  # noqa: F811
 
 
 @pytest.mark.slow
+def test_a_transaction_that_has_read_does_not_move(pair):  # noqa: F811
+    """The other node would not know of the read, and could remove rows that have arrived since."""
+    table, first, second = pair.make(), pair.gone.client, pair.survivor.client
+    for xid in "read", "empty":
+        first.begin(xid, copies=2, copies_min=1).ok(201)
+    first.request("POST", "/?chxa_txn=read", f"SELECT count() FROM {table}".encode()).ok()
+    pair.gone.crash()
+    until(lambda: move(second, "empty").status == 201)
+    move(second, "read").fails("WRONG_STATE")
+
+
 def test_many_writers_move_it_at_once(pair):  # noqa: F811
     """Each starts a stand-in. The later ones find that the transaction has moved, and must leave it alone."""
     table, second, xids = pair.make(), pair.survivor.client, [f"x{n}" for n in range(10)]

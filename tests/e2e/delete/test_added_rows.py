@@ -150,6 +150,34 @@ def test_a_restart(inbox: Inbox, restarts: str) -> None:
     assert inbox.keys() == [[], ["1", "2"]]
 
 
+def test_a_restart_after_a_select(inbox: Inbox) -> None:
+    node, database = inbox.node, inbox.engine.database
+
+    def read(xid: str) -> Client:
+        client = days.deleter(node.url)
+        client.begin(xid).ok(201)
+        client.request("POST", f"/?database={database}&chxa_txn={xid}", b"SELECT k FROM inbox").ok()
+        return client
+
+    def move(xid: str, keys: str) -> Client:
+        read(xid)
+        node.bury()
+        client = days.deleter(node.start().url)
+        client.write(xid, f"INSERT INTO archive SELECT 1, arrayJoin([{keys}])", database=database).ok()
+        client.write(xid, DELETE, database=database).ok()
+        return client
+
+    client = move("first", "1")
+    inbox.add(1, 2)
+    assert ADDED[0] in client.commit("first").fails("BLOCKED").error["message"]
+    client.rollback("first").ok()
+    move("second", "1, 2").commit("second").ok()
+    assert inbox.keys() == [[], ["1", "2"]]
+    read("undone").rollback("undone").ok()
+    read("empty").commit("empty").ok()
+    until(lambda: not inbox.engine.staged(), inbox.engine.staged)
+
+
 def test_a_row_at_another_replica(start_shards) -> None:
     shards = start_shards(n_shards=1, n_replicas=2)
     for name in "inbox", "archive":

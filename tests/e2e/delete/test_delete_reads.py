@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """After a removal on shards, no query reads the removed rows, whatever name it has for them.
 
-Nor may a job take its DELETE's keys from one shard, and its new rows from all.
+Nor may a DELETE on shards take its keys from one of them.
 """
 
 import contextlib
@@ -91,7 +91,7 @@ def test_a_name_that_the_session_holds(start_shards):
         assert held_by(shards, "t") == [{**old(1, 2), (3, run): 2}, {**old(1, 2), (3, run): 1}]
 
 
-def test_keys_of_one_shard_and_rows_of_all(start_shards):
+def test_keys_of_one_shard(start_shards):
     shards = start_shards(connect=deleter)
     versions.skip_unless_ports(shards.servers[0].version)
     for name, cluster in ("orders", "all"), ("stage", "{cluster}"):
@@ -100,26 +100,24 @@ def test_keys_of_one_shard_and_rows_of_all(start_shards):
         "INSERT INTO {db}.orders_local SELECT number * 2 + toUInt8(getMacro('shard')) - 1, 0 FROM numbers(5)",
         "INSERT INTO {db}.stage_local SELECT k, 1 FROM {db}.orders_local",
         "CREATE TABLE {db}.stage_here (k UInt8, run UInt8) ENGINE = Distributed('first', {db}, stage_local)",
-        *(f"CREATE VIEW {{db}}.over_{name} AS SELECT * FROM {{db}}.{name}" for name in ("stage", "stage_local")),
+        "CREATE VIEW {db}.over_stage_local AS SELECT * FROM {db}.stage_local",
+        "CREATE TABLE {db}.in_memory (k UInt8) ENGINE = Memory",
     ):
         shards.query_all(statement)
     delete, load = "DELETE FROM orders WHERE k IN (SELECT k FROM {})", "INSERT INTO orders SELECT k, {} FROM {}"
-    advice = f"read the Distributed table over {shards.database}.stage_local"
     job = Job(with_native_port(shards), "http", shards.database, "admin")
-    job.run("SET param_keys = 'stage_local'", "SET param_rows = 'stage'")
-    for keys, rows in (
-        ("stage_local", "stage"),
-        ("over_stage_local", "over_stage"),
-        ("{keys:Identifier}", "{rows:Identifier}"),
-        ("stage_local", "cluster('all', currentDatabase(), stage_local) SETTINGS chxa_committed_reads = 1"),
-    ):
-        job.run("BEGIN", delete.format(keys)).fails(load.format(1, rows), advice)
+    job.run("SET param_keys = 'stage_local'")
+    for keys in "stage_local", "over_stage_local", "{keys:Identifier}", "in_memory":
+        job.run("BEGIN").fails(delete.format(keys), "read a Distributed table over it", "temporary table")
     both = load.format(1, "stage") + " SETTINGS chxa_delete = 'k IN (SELECT k FROM stage_local)'"
-    job.run("BEGIN").fails(both, advice)
+    job.run("BEGIN").fails(both, f"reads {shards.database}.stage_local")
 
+    job.run("CREATE TABLE only_here ENGINE = Memory AS SELECT * FROM stage")
+    job.run("CREATE TEMPORARY TABLE held AS SELECT * FROM stage_local")
+    path = f"/keys/{shards.home.name}/{shards.database}"
+    shards.query_all(f"CREATE TABLE {{db}}.whole (k UInt8) ENGINE = {REPLICATED}('{path}', '{{replica}}') ORDER BY k")
+    job.run("INSERT INTO whole SELECT k FROM stage")
     runs = "SELECT groupArray(run) FROM (SELECT run FROM {db}.orders_local ORDER BY k)"
-    for run, (keys, rows, has_all) in enumerate(
-        (("stage_local", "stage_local", False), ("stage_local", "stage_here", False), ("stage", "stage", True)), 1
-    ):
-        job.run("BEGIN", delete.format(keys), load.format(run, rows), "COMMIT")
-        assert shards.query_all(runs) == [str([n] * 5).replace(" ", "") for n in (run, run * has_all)]
+    for run, keys in enumerate(("held", "stage_here", "stage", "only_here", "whole"), 1):
+        job.run("BEGIN", delete.format(keys), load.format(run, keys), "COMMIT")
+        assert shards.query_all(runs) == [str([n] * 5).replace(" ", "") for n in (run, run * (run > 2))]

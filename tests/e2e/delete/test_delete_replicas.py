@@ -82,15 +82,15 @@ def test_a_quorum_covers_the_delete(pair):
 @pytest.mark.parametrize(
     "lines,left",
     [
-        (["DELETE FROM t_local WHERE 1 SETTINGS lightweight_deletes_sync = 2"], {}),
+        (["DELETE FROM t_local WHERE 1"], {}),
         (["SET mutations_sync = 2", "DELETE FROM t_local IN PARTITION 0 WHERE day = 1"], old(2, 3)),
         (["ALTER TABLE t_local DELETE WHERE day = 1 SETTINGS mutations_sync = 2"], old(2, 3)),
-        (["INSERT INTO t_local SETTINGS chxa_delete = '1', mutations_sync = 2 VALUES (11, 1, 0)"], {(11, 1): 1}),
+        (["INSERT INTO t_local SETTINGS chxa_delete = '1' VALUES (11, 1, 0)"], {(11, 1): 1}),
         (["TRUNCATE TABLE t_local SETTINGS alter_sync = 2"], {}),
         (["ALTER TABLE t_local DROP PARTITION 0 SETTINGS alter_sync = 2"], {}),
     ],
 )
-def test_a_setting_asks_to_wait(pair, lines, left):
+def test_a_removal_waits_as_it_does_directly(pair, lines, left):
     session = Session(pair.node, user="admin", database=pair.shards.database).begin()
     session.run(*lines)
     lag = "REPLICATION QUEUES" if "alter_sync" in lines[0] else "MERGES"
@@ -114,12 +114,12 @@ def ask_in_vain(pair, xid):
 
 
 @whole
-def test_nobody_waits_unasked_or_for_an_inactive_replica(start_shards):
+def test_nobody_waits_against_a_setting_or_for_an_inactive_replica(start_shards):
     pair = Pair(start_shards(1, 2, kind=Skipping))
     client, delete = pair.client, f"DELETE FROM {pair.table} WHERE day = "
     with pair.stopped("MERGES"):
         first, second, third = (days.begin(client) for _ in range(3))
-        client.write(first, f"{delete} 1").ok()
+        client.write(first, f"{delete} 1", lightweight_deletes_sync=1).ok()
         pair.commit(first)
         assert "finished the DELETE" in ask_in_vain(pair, first).ok(202)["reason"]
         client.write(second, f"{delete} 2", mutations_sync=2).ok()

@@ -148,9 +148,10 @@ def replicas(start_shards):
 
 
 def test_a_rival_counts_until_its_rows_are_placed(replicas):
-    slow = replicas.slow_reload()
+    alone = {"lightweight_deletes_sync": 1}
+    slow = replicas.slow_reload(settings=alone)
     replicas.nodes[1].bury()
-    replicas.clients[0].commit(reload(replicas.clients[0], replicas.table, 2), wait_ms=90_000).ok()
+    replicas.clients[0].commit(reload(replicas.clients[0], replicas.table, 2, settings=alone), wait_ms=90_000).ok()
     replicas.nodes[1].start()
     replicas.mutate()
     assert ends_as(replicas.clients[1], slow, "Committed")["heuristic"] is None

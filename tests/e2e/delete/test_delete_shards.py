@@ -109,6 +109,31 @@ def test_servers_that_are_all_replicas(shards):
     assert "another replica" in answer.error["message"]
 
 
+def test_shards_whose_tables_have_replicas_elsewhere(shards):
+    """Each has as many replicas as the cluster has servers, and no macro in its path."""
+    versions.skip_unless_ports(shards.servers[0].version)
+    for place, engine in enumerate(shards.engines):
+        path = f"/apart/{shards.home.name}/{shards.database}/{place}"
+        for name in "t_local", "spare":
+            engine.make(name, COLUMNS, f"ENGINE = {REPLICATED}('{path}', '{name}') {LAYOUT}")
+    shards.query_all("INSERT INTO {db}.t_local VALUES (1, 0, 0)")
+    truncate = "TRUNCATE t_local ON CLUSTER 'all'"
+    shards.servers[0].query(refusal(shards, "TARGET_UNSUPPORTED", truncate).partition("such jobs: ")[2])
+    run_job(shards, truncate)
+    assert held_by(shards, "t") == [{}, {}]
+
+
+def test_a_partition_needs_equal_keys(shards):
+    make(shards, "t")
+    shards.engines[1].query(f"DROP TABLE {shards.table('t_local')} SYNC")
+    shards.engines[1].make("t_local", COLUMNS, "ENGINE = MergeTree PARTITION BY run ORDER BY k")
+    shards.engines[1].query(f"{insert(shards.table('t_local'))}\n{rows(0, 1, 2, 3).decode()}")
+    assert "only a WHERE" in refusal(shards, "OUTSIDE_OVERWRITE", "DELETE FROM t IN PARTITION 1 WHERE 1")
+    assert held_by(shards, "t") == UNTOUCHED
+    run_job(shards, "DELETE FROM t WHERE day = 1")
+    assert held_by(shards, "t") == [old(2, 3)] * 2
+
+
 def test_no_table_is_half_replaced(shards):
     make(shards, "t"), make(shards, "keys"), make(shards, "unshared", cluster="replicas")
     for statement in "DELETE FROM t_local WHERE 1", "ALTER TABLE t_local DROP PARTITION 1":

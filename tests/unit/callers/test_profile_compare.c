@@ -25,7 +25,7 @@ static const struct {
     {"a|1|1|||||b|2|1|||||c|0|0|||||", "a|1|0|||||b|0|0|||||c|3|1|||||", 0, "b=2 c=0 "},
     {"max_threads|'auto(8)'|0|||||", "max_threads|1|1|||||", 0, "max_threads=0 "},
     {"c_a|'it\\'s'|1|Custom||||c_b|Int64_-5|1|Custom||||d|1|1|||||",
-     "c_0|'x'|1|Custom||||d|1|1|||||", 0, "c_a=it's c_b=-5 "},
+     "c_0|'x'|1|Custom||||d|1|1|||||", 0, "c_a=it's c_b=-5 c_b__chxa_typed=-5 "},
     {"async_insert|1|1|||||max_memory_usage_for_user|5|1|||||",
      "async_insert|0|0|||||max_memory_usage_for_user|0|0|||||", 0, ""},
     {"insert_quorum|0|0|||||", "insert_quorum|2|1|||||", 0, ""},

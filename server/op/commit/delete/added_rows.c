@@ -47,7 +47,7 @@ static op_step_run added_rows_notes, added_rows_replica, added_rows_parts, added
     added_rows_scan, added_rows_branches;
 
 static const struct op_step added_rows_steps[] = {
-    /* load the notes that the writes have saved */
+    /* load the notes that were saved */
     {"notes", added_rows_notes, STEP_READS, FOR_DELETE},
     /* for each table that was read and loses rows: wait until it has the rows of its other replicas */
     {"replica", added_rows_replica, STEP_READS, FOR_DELETE},
@@ -77,8 +77,7 @@ static struct added_rows *start(struct coord *coord, const struct chxa_record *r
 void added_rows_check(const struct txn *txn, added_rows_cb *done, void *arg)
 {
     struct added_rows *check = start(txn->coord, &txn->record, done, arg);
-    json_t *notes = noted_reads_copy(txn, false);
-    check->notes = notes ? notes : mem_made(json_object());
+    check->notes = noted_reads_copy(txn);
     check->roots = txn_roots(txn, true, &check->n_roots);
 }
 

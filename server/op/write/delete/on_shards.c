@@ -10,13 +10,9 @@
 #include "op/write/delete/write_delete.h"
 
 #include "base/mem.h"
-#include "proto/member.h"
 #include "record/record_branch.h"
 #include "record/record_overwrite.h"
 #include "sql/delete/condition.h"
-#include "sql/job/query_tables.h"
-#include "sql/select_text.h"
-#include "sql/sql.h"
 #include "tables/delete/on_cluster.h"
 
 #include <stdlib.h>
@@ -38,45 +34,6 @@ const char *write_named_database(const struct coord_write *write)
 
 /* ---- cluster ---- */
 
-/* Appends [database, table] if the text is such a name, and no call. */
-static void add_qualified(json_t *reads, const char *text)
-{
-    struct insert_lexer lexer = select_lexer(text);
-    struct token first = insert_lexer_next(&lexer);
-    struct token dot = insert_lexer_next(&lexer);
-    struct token second = insert_lexer_next(&lexer);
-    if (!token_is_char(&lexer, &dot, '.'))
-        return;
-    char *database = token_name(&lexer, &first);
-    char *table = token_name(&lexer, &second);
-    json_array_append_new(reads, json_pack("[s, s]", database, table));
-    free(database);
-    free(table);
-}
-
-static struct query_tables tables_of_condition(struct coord_write *write)
-{
-    const char *condition = write->condition ? write->condition : "";
-    struct query_tables tables = {0};
-    query_tables_add(&tables, condition, strlen(condition), write_find_name, write);
-    return tables;
-}
-
-/* Returns [[database, table], …] that the write's condition reads. */
-static json_t *list_reads(struct coord_write *write)
-{
-    struct query_tables tables = tables_of_condition(write);
-    json_t *reads = mem_made(json_array());
-    for (void *at = json_object_iter(tables.bare); at; at = json_object_iter_next(tables.bare, at))
-        json_array_append_new(
-            reads, json_pack("[s, s]", write_named_database(write), json_object_iter_key(at)));
-    for (void *at = json_object_iter(tables.others); at;
-         at = json_object_iter_next(tables.others, at))
-        add_qualified(reads, json_object_iter_key(at));
-    query_tables_clear(&tables);
-    return reads;
-}
-
 static void way_found(void *arg, int code, struct error *error, const struct on_cluster_way *way)
 {
     struct coord_write *write = arg;
@@ -84,16 +41,7 @@ static void way_found(void *arg, int code, struct error *error, const struct on_
     mem_replace(&write->spread.cluster, NULL);
     if (write_gave_up(write))
         return;
-    if (way->table && way->partial) {
-        char *statement = sql_text("DELETE FROM %t", way->database, way->table);
-        code = error_set(
-            error, CHXA_E_INVALID_QUERY,
-            "a subquery of the DELETE reads %s, which may have other rows on each server, and a "
-            "transaction runs it only here. Read a Distributed table over it. Or, if this server "
-            "has all its rows, write %s without ON CLUSTER",
-            way->partial, statement);
-        free(statement);
-    } else if (way->table) {
+    if (way->table) {
         write->spread.database = target->database;
         target->database = mem_strdup(way->database);
         mem_replace(&target->table, way->table);
@@ -103,11 +51,9 @@ static void way_found(void *arg, int code, struct error *error, const struct on_
 
 static void find_way(struct coord_write *write)
 {
-    json_t *reads = list_reads(write);
     const struct on_cluster statement = {write->spread.cluster, write->write.target.database,
-                                         write->write.target.table, reads};
+                                         write->write.target.table};
     on_cluster_find(write->op.coord->client, &write->op.coord->caps, &statement, way_found, write);
-    json_decref(reads);
 }
 
 void write_cluster(struct op *op)
@@ -125,8 +71,7 @@ const struct ch_table *write_stored_table(const struct coord_write *write)
 /* Refuses a condition that would judge all shards by this one. */
 static int check_alike(struct coord_write *write, struct error *error)
 {
-    const struct ch_table *target = &write->graph->tables[0];
-    const struct cluster_route *route = target->route;
+    const struct cluster_route *route = write->graph->tables[0].route;
     if (write->condition == NULL || route->n_shards == 1)
         return 0;
     const char *call = condition_asks_server(write->condition);
@@ -135,27 +80,7 @@ static int check_alike(struct coord_write *write, struct error *error)
                          "all shards get one condition, so it cannot call %s: use one transaction "
                          "at a node of each shard, which deletes from %s.%s without ON CLUSTER",
                          call, route->database, route->table);
-    json_t *reads = list_reads(write);
-    json_t *own = json_pack("[s, s]", route->database, route->table);
-    int code = 0;
-    for (size_t i = 0; code == 0 && i < json_array_size(reads); i++)
-        if (json_equal(json_array_get(reads, i), own))
-            code = error_set(error, CHXA_E_INVALID_QUERY,
-                             "a subquery of the DELETE reads %s.%s, and would see only this "
-                             "shard's rows: read %s.%s instead",
-                             route->database, route->table, target->database, target->table);
-    json_decref(own);
-    json_decref(reads);
-    return code;
-}
-
-/* Keeps what the subqueries name, for shard_keys.c. */
-static void note_subqueries(struct coord_write *write)
-{
-    struct query_tables tables = tables_of_condition(write);
-    free(write->write.subqueries);
-    write->write.subqueries = query_tables_select(&tables, write_named_database(write));
-    query_tables_clear(&tables);
+    return 0;
 }
 
 static void stored_loaded(void *arg, int code, struct error *error, struct ch_table *table)
@@ -174,8 +99,6 @@ static void stored_loaded(void *arg, int code, struct error *error, struct ch_ta
     } else if (check_alike(write, &write->op.error)) {
         op_end(&write->op, write->op.error.code);
     } else {
-        if (route->n_shards > 1)
-            note_subqueries(write);
         ch_table_copy(table, &write->spread.stored);
         write_plan_removal(write);
     }

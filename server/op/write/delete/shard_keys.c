@@ -1,58 +1,38 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Refuses a job that takes the keys of its DELETE from one shard, and its new rows from all. See
- * write_delete.h.
+ * Refuses a DELETE on shards that would take its keys from one of them. See write_delete.h.
  *
- * The subquery of a DELETE on shards runs once, on this server. If it reads a shards' table, the DELETE
- * misses the keys of the other shards. That is right for a job whose rows are all here. But an INSERT that
- * reads the same table on several shards shows that they are not, and would store the others twice.
- *
- * We trace what the INSERT reads, then what the subqueries read, and then look at the cluster. Each
- * query is sent only if the one before has left a doubt.
+ * Its subqueries run once, on this server. So each table that they read here must be whole: either
+ * all servers have replicas of it, or no other shard has a table of that name.
  */
 #include "op/write/delete/write_delete.h"
 
 #include "base/mem.h"
-#include "ch/ch_ask.h"
+#include "op/shards/peers.h"
 #include "proto/member.h"
+#include "sql/sql.h"
+#include "tables/hosts/replica_hosts.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-enum { READ_DATABASE, READ_TABLE, READ_CLUSTER };
-enum { LIST_MACROS, LIST_CLUSTERS };
+#define PEER_TIMEOUT_MS 30000U
 
 struct search {
     struct coord_write *write;
-    json_t *spread; /* [[database, table, cluster], …] that the INSERT reads */
+    const struct cluster_route *route;
+    struct view_graph *traced;
+    size_t n_read; /* how many of its reads were looked at */
+    const struct view_read *read;
+    const char *database; /* of that read */
+    size_t n_asked;       /* how many shards were asked for it */
     void (*passed)(struct coord_write *write);
 };
-
-/* Appends the SELECTs that stand for the subqueries of the transaction's DELETEs on shards. */
-static void put_subqueries(const struct coord_write *write, struct buf *sql)
-{
-    const struct chxa_record *record = &write->op.txn->record;
-    for (size_t i = 0; i <= record->n_writes; i++) {
-        const struct chxa_write *entry = i < record->n_writes ? &record->writes[i] : &write->write;
-        if (entry->subqueries)
-            buf_printf(sql, "%s%s", sql->len ? " UNION ALL " : "", entry->subqueries);
-    }
-}
-
-bool write_may_mix_keys(const struct coord_write *write)
-{
-    struct buf sql = {0};
-    if (write->head.reads && write->caller && write->share.hop == 0 && !write->replaying)
-        put_subqueries(write, &sql);
-    bool may_mix = sql.len > 0;
-    buf_clear(&sql);
-    return may_mix;
-}
 
 static void finish(struct search *search, int code, struct error *error)
 {
     struct search ended = *search;
-    json_decref(search->spread);
+    view_graph_release(search->traced);
     free(search);
     if (write_gave_up(ended.write))
         return;
@@ -62,104 +42,136 @@ static void finish(struct search *search, int code, struct error *error)
         ended.passed(ended.write);
 }
 
-static bool is_among(const json_t *names, const char *name)
-{
-    for (size_t i = 0; i < json_array_size(names); i++)
-        if (strcmp(member_at(names, i), name) == 0)
-            return true;
-    return false;
-}
+static void next_read(struct search *search);
+static void next_shard(struct search *search);
 
-static void clusters_listed(void *arg, const struct ch_answer *answer)
+static void shard_answered(void *arg, const struct peer_answer *answer)
 {
     struct search *search = arg;
-    const json_t *lists = json_array_get(answer->rows, 0);
     struct error error = {0};
-    if (answer->code)
-        error_copy(&error, answer->error);
-    for (size_t i = 0; error.code == 0 && i < json_array_size(search->spread); i++) {
-        const json_t *read = json_array_get(search->spread, i);
-        char *cluster = mem_strdup(member_at(read, READ_CLUSTER));
-        char *table =
-            mem_printf("%s.%s", member_at(read, READ_DATABASE), member_at(read, READ_TABLE));
-        cluster_expand_macros(&cluster, json_array_get(lists, LIST_MACROS));
-        if (is_among(json_array_get(lists, LIST_CLUSTERS), cluster))
-            error_set(
-                &error, CHXA_E_INVALID_QUERY,
-                "the INSERT reads %s on all shards of the cluster %s, but a subquery of the "
-                "transaction's DELETE reads it only on this one, so the old rows of the others "
-                "would stay. Roll back, and let the DELETE read the Distributed table over %s",
-                table, cluster, table);
-        free(cluster);
-        free(table);
+    if (answer->code == CHXA_E_TARGET_NOT_FOUND) {
+        next_shard(search);
+        return;
     }
+    if (answer->code)
+        error_move(&error, answer->error);
+    else
+        error_set(&error, CHXA_E_INVALID_QUERY,
+                  "a subquery of the DELETE reads %s.%s, which may have other rows on each server, "
+                  "and would see only this shard's rows: read a Distributed table over it. If this "
+                  "server has all the keys, read them from a temporary table",
+                  search->database, search->read->table);
     finish(search, error.code, &error);
     error_clear(&error);
 }
 
-/* True if the subqueries read that table on this server alone. */
-static bool is_read_here(const struct view_reads *reads, const json_t *spread)
+/* Asks a node at one of these servers whether it has the table. */
+static void ask_shard(struct search *search, const char *const *addresses, size_t n)
 {
-    for (size_t i = 0; i < reads->n; i++) {
-        const struct view_read *read = &reads->items[i];
-        if (read->cluster == NULL &&
-            view_read_names(read, member_at(spread, READ_DATABASE), member_at(spread, READ_TABLE)))
-            return true;
-    }
-    return false;
+    struct peers *peers = search->write->op.coord->peers;
+    struct error error = {0};
+    char *node = NULL;
+    char *insert = sql_text("INSERT INTO %t FORMAT Native", search->database, search->read->table);
+    if (peers_choose(peers, addresses, n, &node, &error))
+        finish(search, error.code, &error);
+    else
+        peers_ask(peers,
+                  &(struct peer_request){.node = node,
+                                         .method = "GET",
+                                         .path = "/v1/target",
+                                         .params = &(struct ch_param){"query", insert},
+                                         .n_params = 1,
+                                         .timeout_ms = PEER_TIMEOUT_MS},
+                  shard_answered, search);
+    error_clear(&error);
+    free(insert);
+    free(node);
 }
 
-static void subqueries_traced(void *arg, int code, struct error *error, struct view_graph *graph)
+/* This shard's other servers count only if each would run the DELETE by itself. */
+static void next_shard(struct search *search)
+{
+    const struct coord_write *write = search->write;
+    bool runs_on_each = write->spread.database && !write_stored_table(write)->replicated;
+    size_t n = 0;
+    while (n == 0 && search->n_asked < search->route->n_shards) {
+        const struct cluster_shard *shard = &search->route->shards[search->n_asked++];
+        const char **addresses = mem_array(shard->n_replicas, sizeof *addresses);
+        for (size_t i = 0; i < shard->n_replicas; i++)
+            if (!peers_is_own(write->op.coord->peers, shard->replicas[i].address))
+                addresses[n++] = shard->replicas[i].address;
+        if (n < shard->n_replicas && !runs_on_each)
+            n = 0;
+        if (n)
+            ask_shard(search, addresses, n);
+        free((void *)addresses);
+    }
+    if (n == 0)
+        next_read(search);
+}
+
+static void hosts_known(void *arg, const struct ch_answer *answer)
 {
     struct search *search = arg;
-    for (size_t i = json_array_size(search->spread); code == 0 && i > 0; i--)
-        if (!is_read_here(&graph->views->reads, json_array_get(search->spread, i - 1)))
-            json_array_remove(search->spread, i - 1);
-    if (code || json_array_size(search->spread) == 0) {
+    if (answer->code)
+        finish(search, answer->code, answer->error);
+    else if (replica_hosts_lack(answer->rows, search->route->shards, search->route->n_shards))
+        next_shard(search);
+    else
+        next_read(search);
+}
+
+static void next_read(struct search *search) // NOLINT(misc-no-recursion): once for each read
+{
+    const struct view_reads *reads = &search->traced->views->reads;
+    const char *current = write_named_database(search->write);
+    while (search->n_read < reads->n) {
+        const struct view_read *read = &reads->items[search->n_read++];
+        if (read->cluster || !read->keeps_rows || !view_read_gets_rows(read, current))
+            continue;
+        search->read = read;
+        search->database = read->database ? read->database : current;
+        search->n_asked = 0;
+        if (read->is_on_all_shards)
+            replica_hosts_load(search->write->op.coord->client, search->database, read->table,
+                               hosts_known, search);
+        else
+            next_shard(search);
+        return;
+    }
+    finish(search, 0, NULL);
+}
+
+static void traced(void *arg, int code, struct error *error, struct view_graph *graph)
+{
+    struct search *search = arg;
+    if (code) {
         finish(search, code, error);
         return;
     }
-    ch_select_tables(
-        search->write->op.coord->client, CH_JSON_ROW("aa"), clusters_listed, search,
-        "SELECT (SELECT groupArray([concat('{', macro, '}'), substitution]) FROM system.macros),"
-        " (SELECT groupArray(cluster) FROM (SELECT cluster FROM system.clusters GROUP BY cluster"
-        " HAVING uniqExact(shard_num) > 1 AND max(is_local)))");
+    search->traced = view_graph_hold(graph);
+    next_read(search);
 }
 
-static void insert_traced(void *arg, int code, struct error *error, struct view_graph *graph)
-{
-    struct search *search = arg;
-    struct coord *coord = search->write->op.coord;
-    const char *current = write_current_database(search->write);
-    for (size_t i = 0; code == 0 && i < graph->views->reads.n; i++) {
-        const struct view_read *read = &graph->views->reads.items[i];
-        if (read->cluster && !read->has_addresses && read->table &&
-            view_read_gets_rows(read, current))
-            json_array_append_new(search->spread,
-                                  json_pack("[s, s, s]", read->database ? read->database : current,
-                                            read->table, read->cluster));
-    }
-    if (code || json_array_size(search->spread) == 0) {
-        finish(search, code, error);
-        return;
-    }
-    struct buf select = {0};
-    put_subqueries(search->write, &select);
-    view_graph_trace(coord->client, &coord->caps, buf_str(&select), subqueries_traced, search);
-    buf_clear(&select);
-}
-
-void write_check_keys(struct coord_write *write, const struct query_tables *tables,
-                      void (*passed)(struct coord_write *write))
+void write_check_keys(struct coord_write *write, void (*passed)(struct coord_write *write))
 {
     struct coord *coord = write->op.coord;
-    char *select = query_tables_select(tables, write_current_database(write));
+    const struct cluster_route *route = write->graph->tables[0].route;
+    struct query_tables tables = {0};
+    if (write->condition && write->spread.stored.table &&
+        (route->n_shards > 1 || write->spread.database))
+        query_tables_add(&tables, write->condition, strlen(write->condition), write_find_name,
+                         write);
+    for (size_t i = 0; i < json_array_size(write->own.temporary); i++)
+        json_object_del(tables.bare, member_at(write->own.temporary, i));
+    char *select = query_tables_select(&tables, write_named_database(write));
+    query_tables_clear(&tables);
     if (select == NULL) {
         passed(write);
         return;
     }
     struct search *search = mem_alloc(sizeof *search);
-    *search = (struct search){write, mem_made(json_array()), passed};
-    view_graph_trace(coord->client, &coord->caps, select, insert_traced, search);
+    *search = (struct search){.write = write, .route = route, .passed = passed};
+    view_graph_trace(coord->client, &coord->caps, select, traced, search);
     free(select);
 }

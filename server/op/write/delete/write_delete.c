@@ -34,22 +34,25 @@ static int take_settings(struct coord_write *write)
     return 0;
 }
 
-static const char *const sync_settings[] = {"lightweight_deletes_sync", "mutations_sync",
-                                            "alter_sync", "replication_alter_partitions_sync",
-                                            NULL};
+#define DELETE_SYNC "lightweight_deletes_sync"
+static const char *const sync_settings[] = {DELETE_SYNC, "mutations_sync", "alter_sync",
+                                            "replication_alter_partitions_sync", NULL};
 
-/* Makes those settings of the statement and its session the write's own, which its shares get too.
- * The profile would not show a SET that repeats ClickHouse's default. */
-static void take_sync_settings(struct coord_write *write)
+static void add_unless_set(struct coord_write *write, const char *name, const char *value)
 {
-    const struct ch_params *set = write->caller ? &write->caller->settings : &write->settings;
-    for (const char *const *name = sync_settings; *name; name++) {
-        const char *value = insert_head_setting(&write->head, *name);
-        if (value == NULL &&
-            ch_params_find(write->settings.items, write->settings.n, *name) == NULL)
-            value = ch_params_find(set->items, set->n, *name);
-        ch_params_add(&write->settings, *name, value);
-    }
+    if (ch_params_find(write->settings.items, write->settings.n, name) == NULL)
+        ch_params_add(&write->settings, name, value);
+}
+
+void write_take_sync_settings(struct coord_write *write, const struct caller_profile *profile)
+{
+    if (!write_removes(write) || write->share.hop)
+        return;
+    for (const char *const *name = sync_settings; profile && *name; name++)
+        add_unless_set(write, *name,
+                       ch_params_find(profile->settings.items, profile->settings.n, *name));
+    if (write->condition && !write->erases)
+        add_unless_set(write, DELETE_SYNC, "2"); /* ClickHouse's default */
 }
 
 bool write_removes(const struct coord_write *write)
@@ -153,8 +156,8 @@ int write_take_removal(struct coord_write *write)
         return error->code;
     if (write->condition)
         write->write.condition_number = coord_number(write->op.coord);
-    if (write_removes(write))
-        take_sync_settings(write);
+    for (const char *const *name = sync_settings; write_removes(write) && *name; name++)
+        ch_params_add(&write->settings, *name, insert_head_setting(head, *name));
     return head->verb == HEAD_INSERT ? 0 : become_insert(write);
 }
 

@@ -7,8 +7,8 @@
  * overwrite=all. write_delete.c has the rules for them, and freeze.c freezes the condition.
  * A DROP PARTITION becomes an overwrite of the ids that drop_partition.c finds, and drop_limit.c checks
  * the size of what both remove.
- * on_shards.c has what ON CLUSTER and Distributed tables add, and shard_keys.c compares what a DELETE
- * there and the INSERTs read.
+ * on_shards.c has what ON CLUSTER and Distributed tables add, and shard_keys.c checks what a DELETE
+ * there reads.
  */
 #ifndef CHXA_OP_WRITE_DELETE_WRITE_DELETE_H
 #define CHXA_OP_WRITE_DELETE_WRITE_DELETE_H
@@ -31,7 +31,10 @@ void write_plan_removal(struct coord_write *write);
 
 /* True for a DELETE, a TRUNCATE, a DROP PARTITION or an overwrite. */
 bool write_removes(const struct coord_write *write);
-/* True if such a write has a setting like mutations_sync = 2. */
+/* Gives such a write the settings like mutations_sync that the direct statement would have. Its shares
+ * get them too. profile: or NULL. */
+void write_take_sync_settings(struct coord_write *write, const struct caller_profile *profile);
+/* True if one of them asks to wait for all active replicas. */
 bool write_awaits_replicas(const struct coord_write *write);
 
 /* Checks that the caller may use ON CLUSTER. Calls `allowed`, perhaps at once, or ends the write. */
@@ -53,12 +56,9 @@ bool write_takes_condition(struct coord_write *write, const void **data, size_t 
 bool write_condition_ends_step(struct coord_write *write);
 void write_spread_clear(struct write_spread *spread);
 
-/* True for an INSERT with a query, if a DELETE on shards has a subquery in its transaction. */
-bool write_may_mix_keys(const struct coord_write *write);
-/* Ends the write if its query reads a table on several shards that such a subquery reads on one.
- * Otherwise calls `passed`, perhaps at once. `tables` need not outlive the call. */
-void write_check_keys(struct coord_write *write, const struct query_tables *tables,
-                      void (*passed)(struct coord_write *write));
+/* Ends the write if it is a DELETE on shards whose subqueries would read only one of them. Otherwise
+ * calls `passed`, perhaps at once. */
+void write_check_keys(struct coord_write *write, void (*passed)(struct coord_write *write));
 
 /* Replaces write->condition by the frozen one. The error may be moved out. */
 typedef void freeze_cb(struct coord_write *write, int code, struct error *error);

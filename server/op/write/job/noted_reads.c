@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "op/shards/peers.h"
+#include "op/write/job/save_reads.h"
 #include "op/write/write_state.h"
 #include "proto/member.h"
 #include "tables/delete/table_marks.h"
@@ -21,6 +22,7 @@ struct noting {
     char *xid, *database, *select;
     int64_t created_ms;
     json_t *notes; /* the new ones */
+    bool is_write;
     size_t n_waiting;
     struct error error;
     noted_reads_cb *done;
@@ -53,17 +55,9 @@ static struct txn_reads *reads_of(struct txn *txn)
     return reads;
 }
 
-json_t *noted_reads_copy(const struct txn *txn, bool only_unsaved)
+json_t *noted_reads_copy(const struct txn *txn)
 {
-    const struct txn_reads *reads = &txn->write->reads;
-    return has_notes(txn) && (reads->is_unsaved || !only_unsaved)
-               ? mem_made(json_deep_copy(reads->notes))
-               : NULL;
-}
-
-void noted_reads_saved(struct txn *txn, const json_t *copy)
-{
-    txn->write->reads.is_unsaved &= !json_equal(txn->write->reads.notes, copy);
+    return mem_made(has_notes(txn) ? json_deep_copy(txn->write->reads.notes) : json_object());
 }
 
 void noted_reads_merge(json_t *notes, json_t *more)
@@ -101,24 +95,35 @@ static struct txn *txn_of(const struct noting *noting)
     return txn && txn->record.created_ms == noting->created_ms ? txn : NULL;
 }
 
-static void one_ended(struct noting *noting)
+static void noting_end(void *arg, int code, struct error *error)
 {
-    if (--noting->n_waiting)
-        return;
-    struct txn *txn = noting->error.code ? NULL : txn_of(noting);
+    struct noting *noting = arg;
+    struct txn *txn = code ? NULL : txn_of(noting);
     if (txn) {
         struct txn_reads *reads = reads_of(txn);
         json_object_set_new_nocheck(reads->traced, noting->select, json_true());
         noted_reads_merge(reads->notes, noting->notes);
-        reads->is_unsaved |= json_object_size(noting->notes) > 0;
     }
-    noting->done(noting->arg, noting->error.code, &noting->error);
+    noting->done(noting->arg, code, error);
     error_clear(&noting->error);
     json_decref(noting->notes);
     free(noting->xid);
     free(noting->database);
     free(noting->select);
     free(noting);
+}
+
+/* No removal can follow if the transaction is ending, and has no write in flight. */
+static void one_ended(struct noting *noting)
+{
+    if (--noting->n_waiting)
+        return;
+    struct txn *txn = noting->error.code ? NULL : txn_of(noting);
+    if (txn && json_object_size(noting->notes) && txn->record.state == CHXA_INITIALIZED &&
+        txn_is_ours(txn) && (txn->op == NULL || txn->writes_in_flight) && txn->coord->n_roots)
+        save_reads_start(txn, noting->notes, noting->is_write, noting_end, noting);
+    else
+        noting_end(noting, noting->error.code, &noting->error);
 }
 
 static void take_marks(const struct noting *noting, const char *node, json_t *marks)
@@ -218,7 +223,7 @@ static void traced(void *arg, int code, struct error *error, struct view_graph *
 }
 
 bool noted_reads_add(struct txn *txn, const struct query_tables *tables, const char *database,
-                     noted_reads_cb *done, void *arg)
+                     bool is_write, noted_reads_cb *done, void *arg)
 {
     char *select = query_tables_select(tables, database);
     if (select == NULL || json_object_get(reads_of(txn)->traced, select)) {
@@ -232,6 +237,7 @@ bool noted_reads_add(struct txn *txn, const struct query_tables *tables, const c
                               .select = select,
                               .created_ms = txn->record.created_ms,
                               .notes = mem_made(json_object()),
+                              .is_write = is_write,
                               .n_waiting = 1,
                               .done = done,
                               .arg = arg};

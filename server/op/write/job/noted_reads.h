@@ -9,7 +9,7 @@
  *     {"database.table": {"time_ms": …, "is_spread": …, "nodes": {node: marks}}}
  *
  * with the marks of tables/delete/table_marks.h. is_spread: it was read on other servers too, so a node
- * without marks has not answered. The next write saves the notes (staging/delete/staging_reads.h).
+ * without marks has not answered. The notes are saved at once (save_reads.h).
  *
  * Threads: the loop's.
  */
@@ -23,13 +23,10 @@ typedef void noted_reads_cb(void *arg, int code, struct error *error);
 /* Call it before the statement runs. database: for bare names. Returns true, without calling done, if
  * there is nothing to note. No argument must outlive the call. */
 bool noted_reads_add(struct txn *txn, const struct query_tables *tables, const char *database,
-                     noted_reads_cb *done, void *arg);
+                     bool is_write, noted_reads_cb *done, void *arg);
 
-/* Returns a copy of the notes that this process has taken, or NULL. only_unsaved: NULL if a write has
- * saved them all. */
-json_t *noted_reads_copy(const struct txn *txn, bool only_unsaved);
-/* Call it when such a copy is on the disk. */
-void noted_reads_saved(struct txn *txn, const json_t *copy);
+/* Returns a copy of the notes that this process has taken. */
+json_t *noted_reads_copy(const struct txn *txn);
 /* Adds `more` to `notes`. Of two marks for a table and a node, the earlier one stays. Pure. */
 void noted_reads_merge(json_t *notes, json_t *more);
 

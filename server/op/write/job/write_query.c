@@ -72,7 +72,7 @@ bool write_notes_reads(const struct coord_write *write)
 op_step_run *write_first_check(const struct coord_write *write)
 {
     if (!may_miss(write))
-        return write_may_mix_keys(write) || write_notes_reads(write) ? write_query : write_source;
+        return write_notes_reads(write) ? write_query : write_source;
     if (write->condition)
         return write_condition;
     return write->head.reads || insert_head_has_values(&write->head) ? write_query : write_source;
@@ -148,14 +148,7 @@ void write_query(struct op *op)
     if (write_gave_up(write) ||
         (insert_head_has_values(&write->head) && values_wait_ends_step(write)))
         return;
-    if (!write_may_mix_keys(write)) {
-        find_missed(write);
-        return;
-    }
-    struct query_tables tables = {0};
-    add_tables_of_query(write, &tables);
-    write_check_keys(write, &tables, find_missed);
-    query_tables_clear(&tables);
+    write_check_keys(write, find_missed);
 }
 
 /* ---- note ---- */
@@ -182,8 +175,10 @@ void write_note_reads(struct op *op)
     if (write_notes_reads(write) && write->condition)
         query_tables_add(&of_condition, write->condition, strlen(write->condition), write_find_name,
                          write);
-    if (noted_reads_add(op->txn, &of_query, write_current_database(write), reads_noted, write) &&
-        noted_reads_add(op->txn, &of_condition, write_named_database(write), reads_noted, write))
+    if (noted_reads_add(op->txn, &of_query, write_current_database(write), true, reads_noted,
+                        write) &&
+        noted_reads_add(op->txn, &of_condition, write_named_database(write), true, reads_noted,
+                        write))
         op_next(op);
     query_tables_clear(&of_query);
     query_tables_clear(&of_condition);
