@@ -20,3 +20,15 @@ def test_delete(engine, ida, node, cents, jdbc, batch):
     assert printed[:2] == ["bad row [1,2,3,4]"] * 2
     assert printed[2:] == ["committed [1,2,10]", "open [1,2,10]", "plain [2,10]", "xa [10]"]
     assert cents() == [10]
+
+
+@pytest.mark.parametrize("engine_name", ["25.8"])
+@pytest.mark.parametrize("removal", ["DELETE FROM inbox WHERE n > 0",
+                                     "INSERT INTO inbox SETTINGS chxa_overwrite = 'all' VALUES (0)"])
+def test_a_query_before_the_first_write_protects_later_rows(engine, ida, node, jdbc, removal):
+    inbox = engine.make("inbox", "n UInt8", "ENGINE = MergeTree ORDER BY n")
+    ida.grant(f"ALTER DELETE ON {inbox}", f"ALTER DELETE ON {ida.database}.*")
+    url = f"jdbc:chxa:{node.url}/{engine.database}?user={ida.name}"
+    reload, move = run([*JVM, "-cp", jdbc, "Moves", url, removal]).splitlines()
+    assert reload == "committed" and "after this transaction had read it" in move
+    assert engine.rows(f"SELECT n FROM {inbox} WHERE n > 0") == [["2"]]

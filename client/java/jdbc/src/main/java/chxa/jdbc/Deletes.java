@@ -31,6 +31,15 @@ final class Deletes {
             + condition + "', chxa_views = 'skip' FORMAT TabSeparated\n";
     }
 
+    /** Returns the table that an INSERT removes rows from, as SQL; or null. */
+    static String tableOf(String insert) {
+        Tokens tokens = new Tokens(insert, 0);
+        boolean isInsert = tokens.skip("INSERT") && tokens.skip("INTO");
+        tokens.skip("TABLE");
+        boolean removes = Effect.mentions(insert, "chxa_delete") || Effect.mentions(insert, "chxa_overwrite");
+        return isInsert && removes ? takeTable(tokens) : null;
+    }
+
     /** Sends that INSERT. Returns the update count, which is 0 because no row goes before the commit. */
     static long send(Client client, String insert, QuerySettings settings) throws SQLException {
         try {

@@ -83,7 +83,27 @@ final class Router {
                 }
             }
         }
+        work.queriedUnseen();
         return connection.atHome(Repeat.ALWAYS, () -> official.send(settings));
+    }
+
+    /**
+     * A query that the owner has not seen may have read the table. So we read it once more, and the commit then
+     * removes no row that arrives after this statement.
+     */
+    private void readBeforeRemoval(Work work, Client client, String insert) throws SQLException {
+        String table = work.hasUnseenQuery() ? Deletes.tableOf(insert) : null;
+        if (table == null) {
+            return;
+        }
+        try {
+            String query = "SELECT 1 FROM " + table + " LIMIT 1 SETTINGS chxa_committed_reads = 1";
+            Deletes.send(client, query, QuerySettings.merge(connection.getDefaultQuerySettings(), new QuerySettings()));
+        } catch (SQLException e) {
+            if (!Failures.lacksGrant(e)) {
+                throw e;
+            }
+        }
     }
 
     /** The node has not counted the rows of a batched write yet. 0: they do not stand in VALUES. */
@@ -143,6 +163,7 @@ final class Router {
     private <T> T insert(Work work, String sql, QuerySettings settings, Sender<T> official, LongFunction<T> ofRows)
         throws SQLException {
         Client client = connection.clientOf(work);
+        readBeforeRemoval(work, client, sql);
         ValuesInsert values = evaluatedTargets.isEmpty() ? null : ValuesInsert.parse(sql);
         if (values != null && evaluatedTargets.contains(values.target)) {
             connection.withoutSending(() -> official.send(settings));
@@ -170,6 +191,7 @@ final class Router {
     private long delete(Work work, String sql, QuerySettings own) throws SQLException {
         Client client = connection.clientOf(work);
         String insert = Deletes.asInsert(connection.nativeSQL(sql));
+        readBeforeRemoval(work, client, insert);
         QuerySettings settings = QuerySettings.merge(connection.getDefaultQuerySettings(), own);
         return write(work, settings, () -> Deletes.send(client, insert, settings));
     }
