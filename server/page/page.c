@@ -179,7 +179,7 @@ static const struct {
                        "client writes them again; if it does not, they are lost. "
                        "It cannot be undone."},
     [PAGE_RETRY] = {"retry", "Try again now", "Try again to commit", false,
-                    "The commit is tried at once, not only after its pause. No rows are lost."},
+                    "The commit is tried at once, not only after its pause."},
     [PAGE_CONVERT] = {"convert", "Convert rows", "Convert the rows of", false,
                       "The staged rows are rewritten to the table as it is now, and committed. "
                       "Dropped columns are left out, new ones get their defaults. If a value does "
@@ -234,9 +234,10 @@ bool page_allows(const struct page *page, const json_t *record, enum page_action
     case PAGE_COMMIT:
         return is_prepared && !is_blocked && !advice_copy_of(record, CHXA_TAIL_CONVERTED);
     case PAGE_ROLLBACK:
-        return is_prepared || advice_is(record, "Initialized");
-    case PAGE_RETRY:
-        return is_blocked;
+        return (is_prepared || advice_is(record, "Initialized")) &&
+               !advice_may_be_committed(record);
+    case PAGE_RETRY: /* only a commit gets past a later one */
+        return is_blocked && !chxa_has_cause(record, CAUSE_SUPERSEDED);
     case PAGE_DISCARD:
         return is_blocked && advice_discards(record);
     case PAGE_CONVERT:

@@ -4,13 +4,14 @@
 import contextlib
 import pathlib
 import re
+import shutil
 
 import pytest
 
 from advised import Operator
 from certificates import Authority
 from real_balancers import HAProxy, start_balancer  # noqa: F401
-from rest import Client
+from rest import Client, until
 from tool import Terminal
 from web_page import browser, page, shoot  # noqa: F401
 
@@ -279,6 +280,37 @@ def test_rows_that_were_given_up(engine, node, client, table, page, browser):  #
     browser.click("End without its rows")
     texts = press(browser, "Give up rows", "Give up rows of x"), page("/ui/transactions/x"), page("/ui/?show=commits")
     assert all("all its rows were given up" in text for text in texts) and engine.count(table) == 0
+
+
+def test_no_button_retries_a_superseded_run(engine, node, table, page, browser):  # noqa: F811
+    admin, other = Client(node.url, headers=ADMIN), engine.make("other", COLUMNS, DEFINITION)
+    for xid, rows in ("old", b"1\t1\n"), ("new", b"1\t2\n"):
+        admin.begin(xid).ok(201)
+        admin.write(xid, f"TRUNCATE TABLE {table}").ok()
+        admin.write(xid, f"INSERT INTO {table} FORMAT TSV", rows).ok()
+    admin.write("old", f"INSERT INTO {other} FORMAT TSV", b"1\t1\n").ok()
+    admin.prepare("old").ok()
+    engine.query(f"RENAME TABLE {other} TO {engine.table('away')}")
+    admin.commit("old").fails("BLOCKED")
+    page("/ui/transactions/old")
+    admin.commit("new").ok()
+    until(lambda: admin.get("old")["causes"] == ["superseded"])
+    engine.query(f"RENAME TABLE {engine.table('away')} TO {other}")
+    text = press(browser, "Try again now", "Try again to commit old")
+    assert engine.rows(f"SELECT v FROM {table}") == [["2"]] and "nothing was done" in text
+    assert "Try again now…" not in page("/ui/transactions/old")
+    browser.click("End without its rows")
+    assert "Aborted" in press(browser, "Roll back", "Roll back old")
+
+
+def test_no_button_rolls_back_what_may_be_committed(engine, node, client, table, page):  # noqa: F811
+    client.prepared("x", table, b"1\t1\n")
+    node.stop()
+    shutil.rmtree(engine.roots()[0] / "chxa" / "t-x")
+    node.start()
+    text = page("/ui/transactions/x")
+    assert "may have been committed" in text and "End without its rows" not in text
+    Operator(node.url).types(re.search("chxa rollback .*", text)[0])
 
 
 def test_a_shared_command_can_be_pasted(engine, node, client, table):
