@@ -65,6 +65,17 @@ json_t *advice_commit_order(const json_t *records)
     return ordered;
 }
 
+const char *advice_comes_first(const json_t *record, const json_t *open)
+{
+    const json_t *first = record, *other;
+    size_t i;
+    json_array_foreach (open, i, other)
+        if ((advice_is(other, "Prepared") || advice_is(other, "Committing")) &&
+            member_number(other, "sink_number") < member_number(first, "sink_number"))
+            first = other;
+    return first != record && advice_is(record, "Prepared") ? member_text(first, "xid") : NULL;
+}
+
 static void keep_most(json_t *record, const json_t *other, const char *name)
 {
     if (member_number(other, name) > member_number(record, name))

@@ -20,6 +20,11 @@ json_t *advice_partition(const json_t *records, json_t *(*key_of)(json_t *record
  * begins. They must commit in that order, because a later row may replace an earlier one. */
 json_t *advice_commit_order(const json_t *records);
 
+/* Returns the id of the first transaction that must end before a Prepared one may commit, or NULL.
+ * open: unfinished transactions of its sink. */
+const char *advice_comes_first(const json_t *record, const json_t *open);
+#define ADVICE_NOT_FIRST "nothing was done: %s must be committed first, or rolled back"
+
 /*
  * Merges records that look alike, such as 64 dead subtasks of a job, and keeps the order. A group
  * has the summed rows and bytes, the longest times, "64 of job.*" as xid, the job as sink, its own

@@ -33,6 +33,11 @@ static const char *action_of(const struct tool *tool)
                                    : tool_command_name(tool->command);
 }
 
+static bool may_commit(const struct tool *tool)
+{
+    return tool->command == TOOL_CMD_commit || tool->command == TOOL_CMD_resolve;
+}
+
 static void put_given_up(const struct tool *tool)
 {
     char *text = advice_given_up(tool->ended);
@@ -245,13 +250,30 @@ static int look_again(struct tool *tool, const json_t *shown, const char *action
                       advice_state(now), NULL);
 }
 
+/* Refuses a commit that would pass an earlier transaction of its sink, which the user has not named. */
+static int check_order(struct tool *tool, const json_t *record, const char *action)
+{
+    const char *xid = member_text(record, "xid"), *name = member_text(record, "sink");
+    if (!may_commit(tool) || tool->options->dry_run || !*name || !advice_is(record, "Prepared"))
+        return TOOL_OK;
+    struct chxa_error error;
+    json_t *sink;
+    int rc = ask(tool, NULL, "GET", ask_sink_path(name), NULL, &sink, &error);
+    if (rc == TOOL_UNREACHABLE || rc == TOOL_UNKNOWN)
+        return ask_report(tool, xid, action, rc, "nothing was done", NULL, &error);
+    const char *first = advice_comes_first(record, json_object_get(sink, "open"));
+    return first ? ask_report(tool, xid, action, TOOL_REFUSED, tool_printf(ADVICE_NOT_FIRST, first),
+                              advice_state(record), NULL)
+                 : TOOL_OK;
+}
+
 static int end_one(struct tool *tool, const char *xid)
 {
     const struct tool_options *options = tool->options;
     const char *action = action_of(tool);
     int rc;
     const json_t *record = look(tool, xid, action, &rc);
-    if (record == NULL)
+    if (record == NULL || (rc = check_order(tool, record, action)) != TOOL_OK)
         return rc;
     const char *what = NULL; /* describes what would be lost */
     bool checked = tool->command == TOOL_CMD_rollback && advice_may_be_committed(record);
@@ -306,13 +328,13 @@ static json_t *read_listed(struct tool *tool, const char *xid, struct chxa_error
 /* Returns the transactions in the order in which to end them. NULL, after a report, if that is not known. */
 static const json_t *put_in_order(struct tool *tool, const struct tool_list *ids, int *ret_rc)
 {
-    bool may_commit = tool->command == TOOL_CMD_commit || tool->command == TOOL_CMD_resolve;
+    bool is_read = may_commit(tool) && ids->n > 1;
     json_t *records = tool_keep_json(json_array());
     for (size_t i = 0; i < ids->n; i++) {
         struct chxa_error error;
         size_t mark = tool_mark();
-        json_t *record = may_commit && ids->n > 1 ? read_listed(tool, ids->items[i], &error, ret_rc)
-                                                  : json_pack("{s:s}", "xid", ids->items[i]);
+        json_t *record = is_read ? read_listed(tool, ids->items[i], &error, ret_rc)
+                                 : json_pack("{s:s}", "xid", ids->items[i]);
         tool_release(mark);
         if (record == NULL) {
             ask_report(tool, ids->items[i], action_of(tool), *ret_rc,

@@ -8,7 +8,7 @@
  *
  * An operator, or their user, ends transactions with a form (POST /ui/end):
  *
- *   nodes ──> the transactions named ──> each is ended, a sink's in their order ──> the results
+ *   nodes ──> the transactions named ──> their sinks' others ──> each is ended, in order ──> the results
  *
  * However many transactions there are, a page has at most PAGE_RECORDS of them. The first page of those
  * in doubt adds blocked commits from later pages, so that they are not overlooked.
@@ -54,7 +54,8 @@ struct visit {
     struct http_head form; /* its fields are the params */
     enum page_action action;
     const char *reason;
-    json_t *marks; /* by the ids that it names: their page_mark, or "" */
+    json_t *marks;  /* by the ids that it names: their page_mark, or "" */
+    json_t *others; /* by sink: its unfinished transactions that the form does not name */
     bool may_change_values;
 };
 
@@ -78,6 +79,7 @@ static void visit_free(struct visit *visit)
     page_clear(&visit->page);
     http_head_clear(&visit->form);
     json_decref(visit->marks);
+    json_decref(visit->others);
     error_clear(&visit->failure);
     free(visit);
 }
@@ -747,6 +749,9 @@ static void turn_read(void *arg, const struct coord_reply *reply)
     const char *mark = member_text(visit->marks, member_text(shown, "xid"));
     json_t *now = reply->code ? NULL : chxa_record_to_json(reply->record, CHXA_SHOWN_TOTALS);
     char *mark_now = page_mark(now);
+    const char *first =
+        advice_comes_first(now, json_object_get(visit->others, member_text(now, "sink")));
+    char *held = first ? mem_printf(ADVICE_NOT_FIRST, first) : NULL;
     if (reply->code)
         turn_end(turn, false, error_message(reply->error));
     else if (*mark && strcmp(mark, mark_now) != 0)
@@ -759,8 +764,11 @@ static void turn_read(void *arg, const struct coord_reply *reply)
     else if (!page_allows(&visit->page, shown, visit->action))
         turn_end(turn, false,
                  "nothing was done: the transaction's state, or its node, does not allow this");
+    else if (held)
+        turn_end(turn, false, held);
     else
         act(turn, reply->record->xid);
+    free(held);
     free(mark_now);
     json_decref(now);
 }
@@ -789,6 +797,69 @@ static void form_read(void *arg)
     one_ended(visit);
 }
 
+/* Counts one read of a form as ended. Returns true after the last, if none has failed. */
+static bool form_has_all(struct visit *visit)
+{
+    if (--visit->asked)
+        return false;
+    if (visit->failure.code == 0)
+        return true;
+    visit->is_read = true;
+    go_on(visit);
+    return false;
+}
+
+static store_result_cb others_listed;
+
+static void list_others(struct question *question, const char *after)
+{
+    const struct store_filter filter = {.sink = json_string_value(question->about),
+                                        .unfinished = true,
+                                        .skip_unreadable = true,
+                                        .after = after,
+                                        .limit = PAGE_RECORDS};
+    seen_list(question->visit->call, &filter, others_listed, question);
+}
+
+static void others_listed(void *arg, const struct store_result *result)
+{
+    struct question *question = arg;
+    struct visit *visit = question->visit;
+    json_t *others = json_object_get(visit->others, json_string_value(question->about));
+    for (size_t i = 0; i < result->n_records; i++)
+        if (json_object_get(visit->marks, result->records[i].xid) == NULL)
+            json_array_append_new(others,
+                                  chxa_record_to_json(&result->records[i], CHXA_SHOWN_LISTED));
+    if (result->code == 0 && result->next) {
+        list_others(question, result->next);
+        return;
+    }
+    if (result->code)
+        error_set(&visit->failure, result->code, "%s", chxa_error_text(result->code));
+    free(question);
+    if (form_has_all(visit))
+        checked_add_copies(visit->call, visit->page.records, form_read, visit);
+}
+
+/* The page may have shown an earlier transaction of a sink apart, or not at all. */
+static void read_others(struct visit *visit)
+{
+    json_t *record;
+    size_t i;
+    visit->others = json_object();
+    visit->asked++; /* until all have started */
+    json_array_foreach (visit->page.records, i, record) {
+        const char *sink = member_text(record, "sink");
+        if (*sink == '\0' || !may_commit(visit) || json_object_get(visit->others, sink))
+            continue;
+        json_object_set_new(visit->others, sink, json_array());
+        visit->asked++;
+        list_others(question_new(visit, json_object_get(record, "sink")), NULL);
+    }
+    if (form_has_all(visit))
+        checked_add_copies(visit->call, visit->page.records, form_read, visit);
+}
+
 /* A transaction that cannot be read may be the first of its sink, so none is ended then. */
 static void form_got(void *arg, const struct coord_reply *reply)
 {
@@ -805,13 +876,8 @@ static void form_got(void *arg, const struct coord_reply *reply)
                   "nothing was done: transaction %s belongs to another user", reply->record->xid);
     json_decref(question->about);
     free(question);
-    if (--visit->asked)
-        return;
-    visit->is_read = true;
-    if (visit->failure.code)
-        go_on(visit);
-    else
-        checked_add_copies(visit->call, visit->page.records, form_read, visit);
+    if (form_has_all(visit))
+        read_others(visit);
 }
 
 static void read_named(struct visit *visit)

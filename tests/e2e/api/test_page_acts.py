@@ -68,6 +68,24 @@ def test_blocked_commits_go_on_in_their_order(engine, client, table):
     assert engine.rows(f"SELECT v FROM {table} FINAL") == [["4"]]
 
 
+@pytest.mark.parametrize("way", ["page", "tool"])
+def test_none_passes_one_that_was_not_named(engine, node, client, table, page, browser, way):  # noqa: F811
+    prepare_values(client, table, [1, 2, 3])
+
+    def commit(xid, status=0):
+        if way == "tool":
+            return Operator(node.url)("commit", xid, exit=status).err
+        page(f"/ui/transactions/{xid}")
+        return press(browser, "Commit", f"Commit {xid}")
+
+    assert "s-1 must be committed first, or rolled back" in commit("s-3", 5) and engine.count(table) == 0
+    commit("s-1")
+    assert "s-2 must be committed first" in commit("s-3", 5)
+    client.rollback("s-2").ok()
+    commit("s-3")
+    assert engine.rows(f"SELECT v FROM {table} FINAL") == [["3"]]
+
+
 def test_an_old_page_ends_no_newer_transaction(engine, client, table, page, browser):  # noqa: F811
     client.prepared("x", table, b"1\t1\n")
     page("/ui/transactions/x")
