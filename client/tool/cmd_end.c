@@ -213,7 +213,9 @@ static int finish(struct tool *tool, const json_t *record, const char *action, c
     if (rc == TOOL_OK && tool->command == TOOL_CMD_commit && *heuristic)
         return ask_report(
             tool, xid, action, TOOL_REFUSED,
-            tool_printf("committed, but an operator gave up some of its rows: %s", heuristic),
+            strcmp(heuristic, "hazard") == 0
+                ? "committed as hazard: chxa show says what to check"
+                : tool_printf("committed, but an operator gave up some of its rows: %s", heuristic),
             state, NULL);
     const char *sentence =
         rc == TOOL_OK && tool->options->dry_run

@@ -54,6 +54,7 @@ def test_a_killed_mutation_is_a_hazard(engine, node, client, kind):
     assert (record["heuristic"], record["causes"]) == ("hazard", ["mutation_gone"])
     assert held(engine, table) == {(1, 1): 3, **old(1, 2, 3)}
     assert "run the job again" in " ".join(Tool(node.url)("show", xid).out.split())
+    assert "committed as hazard" in Tool(node.url)("commit", xid, exit=5).err
     engine.query(f"SYSTEM START MERGES {table}")
     client.commit(reload(client, table), wait_ms=120000).ok()
     assert held(engine, table) == reloaded()
