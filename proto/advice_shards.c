@@ -37,7 +37,8 @@ bool advice_line_is_root(const json_t *root, const json_t *line)
 void advice_line_add(const json_t *root, json_t *line, const json_t *branch)
 {
     bool is_root = advice_line_is_root(root, line);
-    const char *reason = is_root ? "" : advice_obstacle(branch);
+    const char *shortfall = advice_shortfall(branch);
+    const char *reason = is_root ? "" : *shortfall ? shortfall : advice_obstacle(branch);
     json_object_set_new(line, "state", json_string(advice_state(is_root ? root : branch)));
     if (!is_root && json_object_get(branch, "copy"))
         json_object_set(line, "copy", json_object_get(branch, "copy"));

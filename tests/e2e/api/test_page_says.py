@@ -128,3 +128,14 @@ def test_a_branch_has_a_whole_sentence(shards, browser):  # noqa: F811
     browser.click("Prepared")
     shoot(browser, "branch")
     assert re.search(r"Begun by user default (from [\d.]+ )?at node n2", browser.text())
+
+
+def test_a_shard_whose_rows_were_given_up(shards, browser):  # noqa: F811
+    tool = Operator(shards.nodes[0].url)
+    shards.client.prepared("x", shards.make("t", "k UInt32"), b"0\n1\n")
+    shards.engines[1].query(f"RENAME TABLE {shards.table('t_local')} TO {shards.table('away')}")
+    tool("commit", "x", exit=3)
+    tool.follows("x", "As a last resort")
+    browser.open(f"{shards.nodes[0].url}/ui/transactions/x")
+    assert re.search(r"n2\sCommitted\sall its rows were given up", browser.text())
+    assert "all its rows were given up" in " ".join(tool("show", "x").out.split())
