@@ -251,9 +251,10 @@ static void ask_sinks(struct visit *visit)
 static void add_record(struct visit *visit, struct chxa_record *record, enum chxa_shown shown)
 {
     json_t *json = checked_json(visit->call, record, shown);
-    const char *text = visit->page.xid;
+    const char *text = visit->page.xid, *load = advice_load_of(member_text(json, "sink"));
     bool is_wanted = visit->put != page_put_found || chxa_has_prefix(record->xid, text) ||
-                     chxa_has_prefix(member_text(json, "sink"), text) || api_writes_to(json, text);
+                     chxa_has_prefix(member_text(json, "sink"), text) ||
+                     (load && chxa_has_prefix(load, text)) || api_writes_to(json, text);
     if (is_wanted && !advice_repeats_original(json))
         json_array_append(visit->page.records, json);
     json_decref(json);

@@ -348,4 +348,6 @@ def test_a_transaction_is_found(engine, node, client, table, page, browser):  # 
         browser.click("Show")
         assert "load-17" in browser.text() and "chxa commit other" not in browser.text(), text
     assert "2 transactions in doubt" in page("/ui")
+    client.prepared("named", table, b"1\t1\n", sink="once:orders-17", epoch=1)
+    assert "chxa commit named" in page("/ui/?xid=orders")
     assert Operator(node.url)("list", "-q", "-t", f"`{engine.database}`.`web-logs`").out == "load-17\n"
