@@ -20,11 +20,12 @@ def test_a_day_is_loaded_again(engine, client):
     xid = reload(client, table)
     assert client.write(xid, f"DELETE FROM {table} WHERE day = 1", write_id="delete").ok()["replay"]
     assert client.prepare(xid).ok()["deletes"]
-    assert b"day = 1" not in client.get(xid).body
+    assert b"day = 1" in client.get(xid).body
     assert (held(engine, table), mutations(engine)) == (old(1, 2, 3), 0)
     engine.query(f"INSERT INTO {table} VALUES (1, 7, 0), (2, 7, 0)")
     assert client.commit(xid).ok()["heuristic"] is None
     assert held(engine, table) == {**reloaded(), (2, 7): 1}
+    assert b"day = 1" not in client.get(xid).body
     client.commit(reload(client, table)).ok()  # the same rows, which a direct INSERT would deduplicate
     assert (held(engine, table), mutations(engine)) == ({**reloaded(), (2, 7): 1}, 2)
 
