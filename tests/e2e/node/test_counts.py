@@ -205,7 +205,9 @@ def counted(node, work):
     calls = {name: int(number) for name, number in re.findall(r"^(\w+)\s+(\d+)$", path.read_text(), re.M)}
     for name in ("total", *WAITS):
         calls.pop(name, None)
-    # A commit looks once at the folder of each database but chxad's own, and other tests have left some.
+    # A commit lists metadata/, and looks at the folder of each database but chxad's own. Other tests have left some.
+    for name, number in {"openat": 1, "newfstatat": 1, "getdents64": 2, "close": 1}.items():
+        calls[name] -= number
     folders = node.clickhouse.folder.glob("data/metadata/*/")
     calls["newfstatat"] -= sum(folder.is_dir() and not folder.name.startswith("chxa") for folder in folders)
     return {
