@@ -133,7 +133,7 @@ def test_a_mutation_that_would_fail_is_never_queued(engine, client):
     engine.query(f"INSERT INTO {table} VALUES (1, 7, 0)")
     client.commit(xid).fails("BLOCKED")
     record = client.get(xid)
-    assert record["state"] == "Prepared" and "code 395" in record["reason"] and b"private" not in record.body
+    assert record["state"] == "Prepared" and "code 395" in record["reason"] and "private" not in record["reason"]
     client.rollback(xid).ok()
     assert mutations(engine) == 0
 
