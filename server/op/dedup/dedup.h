@@ -35,6 +35,8 @@
  *                   rows (dedup_note.c). While the partition has a block up to that number, it was
  *                   not dropped. The numbers also show when the table's window has moved on. If a
  *                   crash came before the note, only the parts' age can tell.
+ *   ids             A replicated table numbers each partition's blocks, but has one window. So its ids
+ *                   in ZooKeeper show what INSERTs into other partitions have pushed out.
  *   parts           system.parts shows whether they were dropped, or hit by a DELETE (part_fate.h).
  *   rows            After a DELETE, we scan the table for the rows themselves (rows_left.h).
  *

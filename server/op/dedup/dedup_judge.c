@@ -13,6 +13,7 @@
 #include "op/dedup/part_fate.h"
 #include "op/dedup/rows_left.h"
 #include "sql/table_engine.h"
+#include "tables/replica.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -36,13 +37,15 @@ struct judging {
     void *arg;
 };
 
-static op_step_run read_window, check_emptied, find_fate, find_rows, check_view;
+static op_step_run read_window, check_emptied, check_ids, find_fate, find_rows, check_view;
 
 static const struct op_step dedup_judge_steps[] = {
     /* for each table: compare its window and block numbers with the note */
     {"window", read_window, STEP_READS, FOR_DEDUP},
     /* if the blocks are gone: tell a drop from a merge in which the rows cancelled out */
     {"emptied", check_emptied, STEP_READS, FOR_DEDUP},
+    /* a replica that has the blocks: check that INSERTs into other partitions have not pushed them out */
+    {"ids", check_ids, STEP_READS, FOR_DEDUP},
     /* if the blocks are there: find out what has become of the INSERT's own parts */
     {"fate", find_fate, STEP_READS, FOR_DEDUP},
     /* after a DELETE: look for the rows themselves */
@@ -209,6 +212,14 @@ static bool is_other_replica(const struct filled_tables *tables, const struct ta
            strcmp(identity, window->identity) != 0;
 }
 
+static void blocks_judged(struct judging *judging)
+{
+    if (judging->parts)
+        op_goto(&judging->op, find_fate);
+    else
+        table_judged(judging, judging->by_blocks);
+}
+
 static void window_read(void *arg, int code, struct error *error, const struct table_window *window)
 {
     struct judging *judging = arg;
@@ -229,7 +240,7 @@ static void window_read(void *arg, int code, struct error *error, const struct t
         op_goto(&judging->op, check_emptied);
         return;
     }
-    if (verdict == DEDUP_STORES || verdict == DEDUP_LAGS || judging->parts == NULL) {
+    if (verdict == DEDUP_STORES || verdict == DEDUP_LAGS) {
         table_judged(judging, verdict);
         return;
     }
@@ -243,8 +254,11 @@ static void window_read(void *arg, int code, struct error *error, const struct t
         .may_cancel = table_engine_cancels(window->engine),
     };
     /* Without a note, the verdict came from the parts' age. Finding the parts is better proof. */
-    judging->by_blocks = judging->question.blocks ? verdict : DEDUP_DROPS;
-    op_goto(&judging->op, find_fate);
+    judging->by_blocks = judging->question.blocks || !judging->parts ? verdict : DEDUP_DROPS;
+    if (*window->path && judging->question.blocks && judging->op.coord->caps.attach_adds_id)
+        op_goto(&judging->op, check_ids);
+    else
+        blocks_judged(judging);
 }
 
 /* Loads the next table's window, or ends. There is no table at all if the INSERT had no rows, or if
@@ -254,6 +268,47 @@ static void read_window(struct op *op)
     struct judging *judging = (struct judging *)op;
     if (!filled_tables_load(op->coord, &judging->tables, window_read, judging))
         op_end(op, 0);
+}
+
+/* True if the window, as replica_oldest_blocks_load gives it, has moved past that block. ClickHouse
+ * keeps the newest id, so an empty window proves nothing. */
+static bool has_left(const json_t *rows, const char *id, const json_t *noted)
+{
+    for (size_t i = 0; noted && i < ch_row_count(rows); i++)
+        if (strcmp(ch_text(rows, i, 0), id) == 0)
+            return ch_number(rows, i, 1) > (uint64_t)json_integer_value(noted);
+    return noted && ch_row_count(rows);
+}
+
+static void ids_read(void *arg, const struct ch_answer *answer)
+{
+    struct judging *judging = arg;
+    const struct filled *filled = &judging->tables.filled[judging->tables.at];
+    size_t n_left = 0;
+    if (dedup_failure_ends_step(&judging->op, answer->code, answer->error))
+        return;
+    for (size_t i = 0; i < filled->n_partitions; i++)
+        n_left += has_left(answer->rows, filled->partitions[i],
+                           json_object_get(judging->question.blocks, filled->partitions[i]));
+    if (n_left == 0)
+        blocks_judged(judging);
+    else
+        table_judged(judging, n_left == filled->n_partitions ? DEDUP_STORES : DEDUP_UNKNOWN);
+}
+
+static void replica_loaded(void *arg, int code, struct error *error, struct replica *replica)
+{
+    struct judging *judging = arg;
+    if (!dedup_failure_ends_step(&judging->op, code, error))
+        replica_oldest_blocks_load(judging->op.coord->client, replica, ids_read, judging);
+    replica_free(replica);
+}
+
+static void check_ids(struct op *op)
+{
+    const struct fate_question *question = &((struct judging *)op)->question;
+    replica_load(op->coord->client, &op->coord->caps, question->database, question->table,
+                 replica_loaded, op);
 }
 
 /* ---- the parts and rows ---- */

@@ -9,7 +9,7 @@ from callers import new_name
 from inbox_users import engine  # noqa: F401
 from jobs import Job
 from native_clients import start_native  # noqa: F401
-from rest import Client, at_once
+from rest import Client, at_once, until
 from sql_session import keys
 from tool import Tool
 
@@ -150,6 +150,32 @@ def test_of_runs_at_the_same_time_one_commits(engine, node):  # noqa: F811
         assert keys(engine, table) == [1]
         for xid in xids:
             client.rollback(xid)
+
+
+@pytest.mark.both_pairs
+def test_other_partitions_move_the_window(engine, node):  # noqa: F811
+    """ClickHouse stores rows again that it no longer remembers, however idle their own partition is."""
+    eager = "cleanup_delay_period = 1, max_cleanup_delay_period = 1, cleanup_delay_period_random_add = 0"
+    definition = f"{REPLICATED} PARTITION BY k SETTINGS replicated_deduplication_window = 3, {eager}"
+    table, job = engine.make("t", "k UInt32", definition), Job(node, "http", engine.database)
+    insert, implicit = f"INSERT INTO {table} VALUES", {"implicit_transaction": 1}
+    folders = ", ".join(f"'/repeats/{engine.database}/t/{name}'" for name in ("blocks", "deduplication_hashes"))
+
+    def send_all():
+        job.run(insert, rows=[(1,)], **implicit).run(insert, rows=[(2,)], insert_deduplication_token="a", **implicit)
+
+    send_all()
+    send_all()
+    job.run("BEGIN", f"{insert} (3)", "COMMIT", "BEGIN", f"{insert} (3)").fails("COMMIT", REPEAT)
+    assert keys(engine, table) == [1, 2, 3]
+    for key in 4, 5, 6:
+        engine.query(f"{insert} ({key})", settings={"async_insert": 0})
+    old_ids = f"SELECT count() FROM system.zookeeper WHERE path IN ({folders}) AND name < '4'"
+    until(lambda: engine.value(old_ids) == "0")
+    send_all()
+    job.run("BEGIN", f"{insert} (3)", "COMMIT")
+    send_all()
+    assert keys(engine, table) == [1, 1, 2, 2, 3, 3, 4, 5, 6]
 
 
 def test_a_load_without_a_name(engine, node, home):  # noqa: F811
