@@ -97,6 +97,18 @@ def test_other_rows_that_make_the_same_part_reach_the_views(engine, node):  # no
     assert (keys(engine, seen), engine.value(f"SELECT sum(v) FROM {table}")) == ([1, 2, 3, 4], "10")
 
 
+@pytest.mark.both_pairs
+def test_other_rows_that_make_the_same_sum(engine, node):  # noqa: F811
+    """Newer servers compare the rows before they are summed."""
+    sums = []
+    for server, steps in (engine.server, []), (node, ["BEGIN", "COMMIT"]):
+        table = engine.make(new_name(), "k UInt32, v UInt32", REPLICATED.replace("Merge", "SummingMerge"))
+        inserts = [f"INSERT INTO {table} VALUES {rows}" for rows in ("(1, 1), (1, 1)", "(1, 2)", "(1, 2)")]
+        Job(server, "http", engine.database, async_insert=0).run(*steps[:1], *inserts, *steps[1:])
+        sums.append(engine.value(f"SELECT sum(v) FROM {table}"))
+    assert sums[0] == sums[1]
+
+
 @ports
 def test_a_second_run_is_refused_while_the_rows_are_there(engine, node, port):  # noqa: F811
     table, log = engine.make("t", "k UInt32", REPLICATED), engine.make("log", "k UInt32", PLAIN)

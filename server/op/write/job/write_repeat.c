@@ -9,7 +9,8 @@
  *
  * Both go by a digest of
  *   with a token    the token, the statement and its body; for a query, the partitions that it fills
- *   without one     the values in its parts. Also the body, if views get rows that those parts may lack.
+ *   without one     the values in its parts. Also the body, if those parts may lack rows that views get,
+ *                   or that ClickHouse would hash.
  *                   Only the body, if ClickHouse would hash it before it adds a column such as now()
  *
  * The digests are in memory. A restart rolls back a session's transaction anyway.
@@ -94,11 +95,18 @@ static struct chxa_target window_of(const struct ch_table *witness)
 
 /* ---- the digest ---- */
 
-/* True if views get rows that the table's parts do not show, because it combines or discards them. */
-static bool hides_rows(const struct view_graph *graph)
+/* True if ClickHouse hashes the rows of an INSERT, and not the parts that it makes of them. */
+static bool hashes_rows(const struct coord_write *write)
 {
-    const struct ch_table *table = &graph->tables[0];
-    return graph->n_views && table->route == NULL && strcmp(table->engine, "MergeTree") != 0;
+    return ch_version_compare(write->op.coord->caps.version, "26.7") >= 0;
+}
+
+/* True if the table combines or discards rows that count all the same: for its views, or for that hash. */
+static bool hides_rows(const struct coord_write *write)
+{
+    const struct ch_table *table = &write->graph->tables[0];
+    return (write->graph->n_views || hashes_rows(write)) && table->route == NULL &&
+           strcmp(table->engine, "MergeTree") != 0;
 }
 
 /* True if ClickHouse hashes the rows as they were sent, and they have no expressions. */
@@ -108,9 +116,8 @@ static bool is_hashed_as_sent(const struct coord_write *write)
     bool has_blocks = write->own.filler && coord_write_needs_body(write);
     const struct write_insert insert = {
         write->query, head, write->graph, write->settings.items, write->settings.n, has_blocks};
-    return ch_version_compare(write->op.coord->caps.version, "26.7") >= 0 && !head->reads &&
-           (has_blocks || !insert_head_has_values(head)) && write->graph->tables[0].route == NULL &&
-           write_settings_calls_later(&insert);
+    return hashes_rows(write) && !head->reads && (has_blocks || !insert_head_has_values(head)) &&
+           write->graph->tables[0].route == NULL && write_settings_calls_later(&insert);
 }
 
 static void choose_digest(struct coord_write *write)
@@ -125,7 +132,7 @@ static void choose_digest(struct coord_write *write)
     else if (is_hashed_as_sent(write))
         repeat->by = BY_BODY;
     else
-        repeat->by = hides_rows(write->graph) ? BY_BOTH : BY_PARTS;
+        repeat->by = hides_rows(write) ? BY_BOTH : BY_PARTS;
 }
 
 void write_repeat_put(struct coord_write *write, const void *data, size_t len)
@@ -159,7 +166,7 @@ static const char *digest_of(struct coord_write *write)
     for (size_t i = 0; repeat->has_token && write->head.reads && i < write->write.n_parts; i++)
         hash_text(repeat->hash, write->write.parts[i].partition_id);
     /* A query has no body, so its views must show what the table hides. */
-    size_t n = write->head.reads && hides_rows(write->graph) ? n_filled(write) : 1;
+    size_t n = write->head.reads && hides_rows(write) ? n_filled(write) : 1;
     for (size_t i = 0; repeat->by != BY_BODY && i < n; i++) {
         uint64_t content = content_of(write, i);
         hash_update(repeat->hash, &content, sizeof content);
