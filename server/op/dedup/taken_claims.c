@@ -119,7 +119,8 @@ static void refuse(struct taken_claims *taken, const char *doubt)
     op_fail(&taken->op, CHXA_E_TARGET_UNSUPPORTED,
             "this looks like a repeat of transaction %s, which is %s and has the same rows for "
             "%s.%s. %s%s. Nothing was stored. " REPEAT_ADVICE
-            ". Or give each run an id or name of its own",
+            ". Or give each run an id or name of its own. To store only the job's other rows, "
+            "leave these out",
             taken->claimant.xid, chxa_state_name(taken->claimant.state), table.database,
             table.table,
             doubt ? "chxad cannot tell whether ClickHouse would drop all of them, because "
