@@ -107,7 +107,7 @@ def test_a_delete_on_a_cluster_that_reads_a_hidden_table(shards):
         shards.servers[1].query(f"INSERT INTO {database}.gone VALUES (3)")
     job = Job(shards.nodes[0], "http", shards.database, "wide")
     removal = f"DELETE FROM t_local ON CLUSTER 'all' WHERE day IN (SELECT k FROM {shards.hidden}.{{}})"
-    job.run("BEGIN").fails(removal.format("gone"), "Read a Distributed table over it")
+    job.run("BEGIN").fails(removal.format("gone"), "read a Distributed table over it")
     job.run("BEGIN", removal.format("all_gone"), "COMMIT")
     assert held_by(shards, "t") == [old(1, 2)] * 2
 
