@@ -29,6 +29,10 @@ def test_local_transactions(calls, secured_node):
     nothing_open(node)
 
 
+def test_equal_writes_of_the_row_binary_writer(calls, node):
+    calls(node.url, "Local", "binaryEqualWrites")
+
+
 @pytest.mark.slow
 def test_branches(calls, engine, secured_node):
     node = secured_node(idle_timeout_ms=3000)

@@ -157,6 +157,25 @@ public final class Local {
         }
     }
 
+    static void binaryEqualWrites() throws Exception {
+        for (int rows : new int[] {1, 100}) {
+            Setup.run(administrator, "CREATE OR REPLACE TABLE equal (n Int64) ENGINE = MergeTree ORDER BY n "
+                + "SETTINGS non_replicated_deduplication_window = 10");
+            try (Connection connection = manual(BINARY)) {
+                PreparedStatement insert = connection.prepareStatement("INSERT INTO equal VALUES (?)");
+                for (int n = 0; n < 2 * rows; n++) {
+                    insert.setLong(1, n % rows);
+                    insert.addBatch();
+                    if (n % rows == rows - 1) {
+                        insert.executeBatch();
+                    }
+                }
+                connection.commit();
+            }
+            Setup.expect(String.valueOf(2 * rows), Setup.value(administrator, "SELECT count() FROM equal"));
+        }
+    }
+
     static void irreversibleStatements() throws Exception {
         for (String sql : List.of("DELETE FROM a WHERE n < 100", "-- why\n truncate a",
             "ALTER TABLE a DROP PARTITION 0", "ALTER TABLE a UPDATE s = 'new' WHERE 1")) {

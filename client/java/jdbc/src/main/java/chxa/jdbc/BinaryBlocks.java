@@ -8,13 +8,21 @@ import com.clickhouse.client.api.insert.InsertSettings;
 import com.clickhouse.data.ClickHouseFormat;
 import com.clickhouse.jdbc.WriterStatementImpl;
 import com.clickhouse.jdbc.internal.ExceptionUtils;
+import java.io.ByteArrayInputStream;
 import java.io.ByteArrayOutputStream;
 import java.lang.reflect.Field;
 import java.sql.SQLException;
 import java.util.Arrays;
 import java.util.concurrent.ExecutionException;
+import java.util.concurrent.Future;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
+import java.util.function.Supplier;
 
-/** Sends the rows that the official RowBinary writer has encoded as a {@link Block}. Use by one thread. */
+/**
+ * Sends the rows that the official RowBinary writer has encoded, as a {@link Block} if it can. Unlike that writer, it
+ * gives the write an id, without which the node would drop the second of two equal writes. Use by one thread.
+ */
 final class BinaryBlocks {
     /** The writer has no method that hands over its rows. Null: Java's modules hide the field. */
     private static final Field ROWS = rowsField();
@@ -35,6 +43,11 @@ final class BinaryBlocks {
         } catch (NoSuchFieldException e) {
             return null;
         }
+    }
+
+    /** False: the writer must send its rows itself. */
+    static boolean seesRows() {
+        return ROWS != null;
     }
 
     private ByteArrayOutputStream encoded() {
@@ -58,27 +71,40 @@ final class BinaryBlocks {
         rows = 0;
     }
 
-    /** Returns how many rows were written; or -1 if none was, and the writer must send them itself. */
-    long write(Client client, BinaryColumns columns, String queryId) throws SQLException {
-        InsertSettings settings = new InsertSettings().setQueryId(queryId);
-        Block.SETTINGS.forEach(settings::serverSetting);
-        Block block = isOff ? null
-            : Block.of(columns.sentTypes(), columns.hasDefaults(), encoded().toByteArray(), row -> starts[row], rows);
-        if (block == null) {
-            return -1;
+    /** Returns how many rows were written. */
+    long write(Client client, BinaryColumns columns, Supplier<InsertSettings> settings, boolean mayBeBlock)
+        throws SQLException {
+        String table = columns.getTableName();
+        byte[] bytes = encoded().toByteArray();
+        Block block = isOff || !mayBeBlock || rows < Block.ROWS_MIN ? null
+            : Block.of(columns.sentTypes(), columns.hasDefaults(), bytes, row -> starts[row], rows);
+        if (block != null) {
+            InsertSettings ofBlock = settings.get();
+            Block.SETTINGS.forEach(ofBlock::serverSetting);
+            try {
+                return written(() -> client.insert(table, block::writeTo, ClickHouseFormat.Native, ofBlock));
+            } catch (SQLException e) {
+                if (!Failures.isRefusal(e) || !Failures.isFinal(e)) {
+                    throw e;
+                }
+                isOff = true;
+            }
         }
+        ClickHouseFormat format =
+            columns.hasDefaults() ? ClickHouseFormat.RowBinaryWithDefaults : ClickHouseFormat.RowBinary;
+        return written(() -> client.insert(table, new ByteArrayInputStream(bytes), format, settings.get()));
+    }
+
+    private long written(Supplier<Future<InsertResponse>> insert) throws SQLException {
+        int seconds = writer.getQueryTimeout();
         try (InsertResponse response =
-            client.insert(columns.getTableName(), block::writeTo, ClickHouseFormat.Native, settings).get()) {
-            return response.getWrittenRows();
+            seconds == 0 ? insert.get().get() : insert.get().get(seconds, TimeUnit.SECONDS)) {
+            return Math.max(0, response.getWrittenRows());
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();
             throw ExceptionUtils.toSqlState(e);
-        } catch (ExecutionException | RuntimeException e) {
-            if (!Failures.isRefusal(e) || !Failures.isFinal(e)) {
-                throw ExceptionUtils.toSqlState(e);
-            }
-            isOff = true;
-            return -1;
+        } catch (ExecutionException | TimeoutException | RuntimeException e) {
+            throw ExceptionUtils.toSqlState(e);
         }
     }
 }

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 package chxa.jdbc;
 
-import chxa.client.Block;
 import com.clickhouse.client.api.Client;
+import com.clickhouse.client.api.insert.InsertSettings;
 import com.clickhouse.jdbc.internal.ParsedPreparedStatement;
 import java.sql.SQLException;
+import java.util.UUID;
 
 /**
  * The official driver's INSERT in RowBinary, for {@code beta.row_binary_for_simple_insert}.
@@ -37,7 +38,7 @@ final class BinaryStatement extends BinarySetters {
         addedRows++;
     }
 
-    /** Every way to execute ends here. The write's id is that of its query. */
+    /** Every way to execute ends here. */
     @Override
     public long executeLargeUpdate() throws SQLException {
         ensureOpen();
@@ -79,31 +80,33 @@ final class BinaryStatement extends BinarySetters {
 
     private long writeInto(Work work) throws SQLException {
         long sentRows = Math.max(addedRows, 1);
+        String writeId = BinaryBlocks.seesRows() ? UUID.randomUUID().toString() : null; // null: that of its query
         long rows;
         try {
             // A node that batches would refuse a block only later, when the rows can no longer take its place.
-            rows = addedRows < Block.ROWS_MIN || work.batches() || queryTimeout != 0 ? write() : writeBlock();
+            rows = writeId == null ? write() : write(writeId, !work.batches() && queryTimeout == 0);
         } catch (SQLException e) {
-            throw lastQueryId == null ? e : work.writeFailed(lastQueryId, e);
+            throw lastQueryId == null ? e : work.writeFailed(writeId == null ? lastQueryId : writeId, e);
         }
         work.wrote();
         work.requireUnaltered(() -> columns.change(owner.getClient()));
         return work.batches() && rows == 0 ? sentRows : rows; // the node has not counted a batched write yet
     }
 
-    private long writeBlock() throws SQLException {
+    private long write(String writeId, boolean mayBeBlock) throws SQLException {
         lastQueryId = null;
         super.addBatch(); // as the superclass does, for values that were set since the last one
         blocks.endRow();
-        long rows = 0;
         try {
-            rows = blocks.write(owner.getClient(), columns, setLastQueryID(null));
+            return blocks.write(owner.getClient(), columns,
+                () -> new InsertSettings().setQueryId(setLastQueryID(null)).setOption(Work.WRITE_ID, writeId),
+                mayBeBlock);
+        } catch (SQLException e) {
+            handleSocketTimeoutException(e);
+            throw e;
         } finally {
-            if (rows >= 0) {
-                cancel();
-            }
+            cancel();
         }
-        return rows >= 0 ? rows : write();
     }
 
     private long write() throws SQLException {
