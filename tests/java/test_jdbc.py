@@ -33,6 +33,14 @@ def test_local_transactions(engine, node, tables, jdbc):
     nothing_open(node)
 
 
+@pytest.mark.slow
+def test_a_missing_table_at_several_nodes(shards, jdbc):
+    shards.make("t", "k UInt64")
+    url = f"jdbc:chxa:http://{','.join(node.address for node in shards.nodes)}/{shards.database}"
+    assert "UNKNOWN_TABLE" in run([*JVM, "-cp", jdbc, "Typo", url])
+    assert sum(shards.counts("t_local")) == 1
+
+
 def test_xa(engine, node, tables, jdbc):
     source = engine.make("source", "n Int64, s String", "ENGINE = Null")
     kept = engine.make("kept", "n Int64", "ENGINE = MergeTree ORDER BY n")

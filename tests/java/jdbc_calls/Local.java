@@ -154,6 +154,8 @@ public final class Local {
             }
             Setup.expect(300_000, read);
             Setup.expect("1", Setup.value(connection, count));
+            connection.setAutoCommit(true);
+            Setup.expect("1", Setup.value(connection, committed));
         }
     }
 

@@ -43,6 +43,8 @@ final class Router {
         if (work == null) {
             if (effect == Effect.STAGED) {
                 requireAutoCommit();
+            } else if (Effect.isQuery(sql) && Effect.mentions(sql, "chxa_committed_reads")) {
+                return readCommitted(sql, new QuerySettings(own.getAllSettings()), official);
             }
             return connection.atHome(effect == Effect.NONE ? Repeat.ALWAYS : Repeat.IF_NOT_SENT,
                 () -> official.send(own));
@@ -70,20 +72,25 @@ final class Router {
 
     /** The owner refuses a query that would miss what the transaction has changed. Only it knows what that is. */
     private <T> T read(Work work, String sql, QuerySettings settings, Sender<T> official) throws SQLException {
-        // Unless the request names a transaction, the node leaves our setting to ClickHouse, which refuses it.
-        if (work.hasBegun() || Effect.mentions(sql, "chxa_committed_reads")) {
-            settings.setOption(Links.TRANSACTION, work.id);
-        }
         if (work.hasBegun()) {
+            settings.setOption(Links.TRANSACTION, work.id);
             try {
                 return connection.atOwner(work, () -> official.send(settings));
             } catch (SQLException e) {
-                if (!Failures.lacksTable(e) && (work.hasWrites() || !Failures.isNodeDown(e))) {
+                if (work.hasWrites() || !Failures.lacksTable(e) && !Failures.isNodeDown(e)) {
                     throw e;
                 }
             }
         }
         work.queriedUnseen();
+        return readCommitted(sql, settings, official);
+    }
+
+    /** Outside of any transaction, so that each node may answer. */
+    private <T> T readCommitted(String sql, QuerySettings settings, Sender<T> official) throws SQLException {
+        // Unless the request names a transaction, the node leaves our setting to ClickHouse, which refuses it.
+        boolean hasSetting = Effect.mentions(sql, "chxa_committed_reads");
+        settings.setOption(Links.TRANSACTION, hasSetting ? "never-begun-" + UUID.randomUUID() : null);
         return connection.atHome(Repeat.ALWAYS, () -> official.send(settings));
     }
 
