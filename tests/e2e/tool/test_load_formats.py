@@ -254,3 +254,13 @@ def test_types_of_newer_servers(make):
         times.refuses("a.csv", "2024-01-01,9999-12-31 00:00:00\n", 1, "out of range")
     else:
         times.loads("a.csv", "2024-01-01,9999-12-31 00:00:00\n", [["2024-01-01", "9999-12-31 00:00:00"]])
+
+
+@pytest.mark.parametrize("engine_name", ["25.8"])  # its years end with 2299
+def test_the_way_out_for_an_end_date(make):
+    setting = "date_time_overflow_behavior=saturate"
+    for name, kind in ("day", "Date"), ("wide", "Date32"), ("moment", "DateTime64(3, 'UTC')"):
+        table = make(name, f"until {kind}")
+        table.refuses("a.csv", "9999-12-31\n", 1, "out of range", advice=f"--setting {setting}")
+        table.run("a.csv", "9999-12-31\n", ("--setting", setting), 0)
+        assert table.take_rows()[0][0][:10] in ("2149-06-06", "2299-12-31")

@@ -77,8 +77,10 @@ static enum load_verdict check_day(struct check *check, uint64_t year, uint64_t 
     if ((whole < check->column->first_day || whole > check->column->last_day) &&
         !check->notation->may_overflow)
         return bad(check, "is out of range",
-                   check->column->is_wide
-                       ? NULL
+                   check->column->kind == LOAD_DATE || check->column->is_wide
+                       ? "choose a wider type, or move it into the range with --setting "
+                         "date_time_overflow_behavior=saturate"
+                       /* That setting lets a DateTime wrap around. */
                        : "ClickHouse would store another date. Date32 and DateTime64 hold more");
     return LOAD_VALUE_GOOD;
 }
