@@ -8,6 +8,7 @@ from granted import ida  # noqa: F401
 from inbox_users import engine, node  # noqa: F401
 from jdbc_program import jdbc  # noqa: F401
 from reloading import cents  # noqa: F401
+from rest import Client
 
 
 @pytest.mark.slow
@@ -31,4 +32,5 @@ def test_a_query_before_the_first_write_protects_later_rows(engine, ida, node, j
     url = f"jdbc:chxa:{node.url}/{engine.database}?user={ida.name}"
     reload, move = run([*JVM, "-cp", jdbc, "Moves", url, removal]).splitlines()
     assert reload == "committed" and "after this transaction had read it" in move
+    assert move.startswith("40000 ") and Client(node.url).list(unfinished=1).ok()["transactions"] == []
     assert engine.rows(f"SELECT n FROM {inbox} WHERE n > 0") == [["2"]]

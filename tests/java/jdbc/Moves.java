@@ -24,7 +24,7 @@ final class Moves {
                     job.commit();
                     System.out.println("committed");
                 } catch (SQLException e) {
-                    System.out.println(e.getMessage());
+                    System.out.println(e.getSQLState() + " " + e.getMessage());
                 }
             }
         }

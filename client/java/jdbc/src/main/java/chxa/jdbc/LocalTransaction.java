@@ -11,6 +11,7 @@ import java.sql.SQLNonTransientException;
 import java.sql.SQLTransactionRollbackException;
 import java.time.Duration;
 import java.util.UUID;
+import java.util.concurrent.atomic.AtomicReference;
 
 /** The transactions of a connection without a manager, one after the other. */
 final class LocalTransaction {
@@ -57,14 +58,30 @@ final class LocalTransaction {
         if (objection != null) {
             throw rolledBack(ended, objection, null);
         }
+        AtomicReference<ChxaException> obstacle = new AtomicReference<>();
         try {
-            Json record = ended.transaction().commit();
+            Json record = ended.transaction().commitReporting(error -> {
+                if (error.code() == ErrorCode.BLOCKED && removesRows(ended) && isRolledBack(ended, error)) {
+                    obstacle.set(error);
+                }
+            });
             if (record.text("heuristic") != null) {
                 throw new SQLException("an operator gave up rows of transaction " + ended.id + ": "
                     + record.text("given_reason") + ". Check with: chxa show " + ended.id, "08007");
             }
         } catch (ChxaException e) {
-            throw failedCommit(ended, e);
+            ChxaException why = obstacle.get();
+            throw why == null ? failedCommit(ended, e) : rolledBack(ended, why.getMessage(), why);
+        }
+    }
+
+    /** Its blocked commit needs a rollback, which the program can no longer send. False if we cannot tell. */
+    private static boolean removesRows(Work ended) {
+        try {
+            Json record = ended.record();
+            return record.flag("deletes") || record.flag("overwrites");
+        } catch (ChxaException e) {
+            return false;
         }
     }
 
@@ -84,9 +101,11 @@ final class LocalTransaction {
 
     /** A final refusal says nothing of an earlier attempt without an answer. A rollback settles that. */
     private boolean endsInRollback(Work ended, ChxaException error) {
-        if (error.isRetryable() || !error.code().isOutcomeKnown()) {
-            return false;
-        }
+        return !error.isRetryable() && error.code().isOutcomeKnown() && isRolledBack(ended, error);
+    }
+
+    /** Tries a rollback, which the node refuses once the commit is decided. */
+    private boolean isRolledBack(Work ended, ChxaException error) {
         try {
             Transaction transaction = ended.transaction(client.impatient(ROLLBACK_DEADLINE));
             transaction.rollback();
