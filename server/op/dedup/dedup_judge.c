@@ -181,6 +181,20 @@ static bool has_new_view(const struct filled_tables *tables, const struct table_
     return n_views && window->n_views > (uint64_t)json_integer_value(n_views);
 }
 
+/* True if the INSERT had rows for this partition of the current table, and the noted block is gone.
+ * The note has the partitions of its whole transaction. */
+static bool is_emptied(const struct judging *judging, const struct table_window *window,
+                       const char *id, const json_t *block)
+{
+    const struct filled *filled = &judging->tables.filled[judging->tables.at];
+    const struct window_partition *partition = partition_in(window, id);
+    bool is_filled = filled->n_partitions == 0;
+    for (size_t i = 0; i < filled->n_partitions; i++)
+        is_filled |= strcmp(filled->partitions[i], id) == 0;
+    return is_filled &&
+           (partition == NULL || partition->first_block > (uint64_t)json_integer_value(block));
+}
+
 /* Lists the noted blocks that have no rows left, if the engine's merges can cancel rows. Returns
  * false if there are none. After such a merge, unlike after a drop, ClickHouse still remembers the
  * INSERT. */
@@ -193,11 +207,9 @@ static bool list_emptied(struct judging *judging, const struct table_window *win
     json_decref(judging->emptied);
     judging->emptied = json_array();
     json_object_foreach (json_object_get(filled_tables_noted(&judging->tables), "blocks"), id,
-                         block) {
-        const struct window_partition *partition = partition_in(window, id);
-        if (partition == NULL || partition->first_block > (uint64_t)json_integer_value(block))
+                         block)
+        if (is_emptied(judging, window, id, block))
             json_array_append_new(judging->emptied, json_pack("[s, s, O]", id, "", block));
-    }
     return json_array_size(judging->emptied) != 0;
 }
 
@@ -380,11 +392,9 @@ static bool has_lost_rows(const struct judging *judging, const struct table_wind
     if (!judging->is_ours && *window->path == '\0')
         return false;
     json_object_foreach (json_object_get(filled_tables_noted(&judging->tables), "blocks"), id,
-                         block) {
-        const struct window_partition *partition = partition_in(window, id);
-        if (partition == NULL || partition->first_block > (uint64_t)json_integer_value(block))
+                         block)
+        if (is_emptied(judging, window, id, block))
             return true;
-    }
     return false;
 }
 

@@ -41,6 +41,7 @@ struct taken_claims {
     bool is_behind;              /* this replica has not read all of its log */
     struct chxa_record claimant; /* without its writes */
     const char *doubt;           /* why ours cannot simply be dropped; or NULL */
+    bool has_several;            /* see has_several; ours is then never dropped */
     claims_judged_cb *done;
     void *arg;
 };
@@ -114,15 +115,16 @@ static void pause_or_end(struct taken_claims *taken, const char *cause)
 static void refuse(struct taken_claims *taken, const char *doubt)
 {
     const struct chxa_target table = txn_claims_table(taken->claim);
-    if (doubt == NULL)
+    const char *write_id = member_text(taken->claim, "write_id");
+    if (doubt == NULL && !taken->has_several)
         mem_replace(&taken->txn->repeated, taken->claimant.xid);
     op_fail(&taken->op, CHXA_E_TARGET_UNSUPPORTED,
             "this looks like a repeat of transaction %s, which is %s and has the same rows for "
-            "%s.%s. %s%s. Nothing was stored. " REPEAT_ADVICE
+            "%s.%s%s%s. %s%s. Nothing was stored. " REPEAT_ADVICE
             ". Or give each run an id or name of its own. To store only the job's other rows, "
             "leave these out",
             taken->claimant.xid, chxa_state_name(taken->claimant.state), table.database,
-            table.table,
+            table.table, *write_id ? " as the write " : "", write_id,
             doubt ? "chxad cannot tell whether ClickHouse would drop all of them, because "
                   : "ClickHouse would drop them",
             doubt ? doubt : "");
@@ -261,6 +263,23 @@ static bool has_new_view(const struct chxa_record *ours, const struct chxa_recor
     return has_new;
 }
 
+/* True if the claimant has several INSERTs into the table. Its note has only the last block of each
+ * partition, so we cannot tell when the others leave the window. */
+static bool has_several(const struct taken_claims *taken, const struct chxa_record *record)
+{
+    const struct chxa_target table = txn_claims_table(taken->meta);
+    const char *first = NULL;
+    for (size_t i = 0; i < record->n_writes; i++) {
+        const struct chxa_write *write = &record->writes[i];
+        if (!target_equal(&write->target, &table))
+            continue;
+        if (first && strcmp(first, write->write_id) != 0)
+            return true;
+        first = write->write_id;
+    }
+    return false;
+}
+
 static const char *doubt_about(const struct taken_claims *taken, const struct chxa_record *record)
 {
     struct error incomplete = {0};
@@ -302,25 +321,9 @@ static json_t *add_blocks(json_t *note)
     return tables;
 }
 
-/* Returns a shallow copy of the claimant that has only its entries for the table, and those of the
- * views behind its first one. The caller frees its `writes`. */
 static struct chxa_record narrow(const struct taken_claims *taken, const struct chxa_record *record)
 {
-    const struct chxa_target table = txn_claims_table(taken->meta);
-    bool views_too = member_true(taken->claim, "views_too");
-    struct chxa_record own = *record;
-    own.writes = mem_array(record->n_writes + 1, sizeof *own.writes);
-    own.n_writes = 0;
-    for (size_t i = 0; i < record->n_writes; i++) {
-        const struct chxa_write *write = &record->writes[i];
-        if (target_equal(&write->target, &table) ||
-            (views_too && own.n_writes && strcmp(write->write_id, own.writes[0].write_id) == 0))
-            own.writes[own.n_writes++] = *write;
-    }
-    if (own.n_writes == 0)
-        own.total_parts = 0;
-    own.attached = NULL; /* or it would be judged as a named load */
-    return own;
+    return txn_claims_narrow(record, taken->meta, member_true(taken->claim, "views_too"));
 }
 
 static void judge_shards(struct taken_claims *taken, const struct chxa_record *record)
@@ -352,6 +355,7 @@ static void judge_table(struct taken_claims *taken, const struct chxa_record *re
         .database = table.database,
         .table = table.table};
     taken->doubt = doubt_about(taken, record);
+    taken->has_several = has_several(taken, record);
     dedup_judge(taken->op.coord, &question, table_judged, taken);
     free(key);
     json_decref(parts);
@@ -377,6 +381,8 @@ static void claimant_read(void *arg, const struct coord_reply *reply)
     }
     chxa_record_clear(&taken->claimant);
     chxa_record_copy(record, &taken->claimant);
+    if (record->converted_to) /* that transaction has other writes */
+        json_object_del(taken->meta, "write_id");
     if (record->state == CHXA_PREPARED)
         refuse(taken, "that transaction has not ended. If its job has failed, end it with chxa "
                       "commit or chxa rollback");

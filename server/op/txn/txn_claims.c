@@ -11,12 +11,13 @@
 #include "proto/text.h"
 #include "record/record_delete.h"
 #include "record/record_overwrite.h"
-#include "sql/sql.h"
 
 #include <fnmatch.h>
 #include <stdlib.h>
+#include <string.h>
 
-/* They must fit into one change. A second run of a job with more tables meets those of its first. */
+/* They must fit into one change. Of more, we keep those with the lowest hashes, so that two runs
+ * choose the same ones in whatever order they write. */
 #define CLAIMS_MAX 100U
 #define PARTS_MAX  500U /* that they list */
 
@@ -65,55 +66,97 @@ static bool is_replaced(const struct chxa_record *record, const struct chxa_writ
     return covers;
 }
 
-/* Adds the hash of a write's claim to that of its table, so the order of the writes does not matter. */
-static void add_claim(json_t *tables, json_t *claim)
+static int compare_hashes(const void *a, const void *b)
 {
-    struct buf key = {0};
-    sql_table(&key, member_text(claim, "database"), member_text(claim, "table"));
-    json_t *first = json_object_get(tables, buf_str(&key));
-    uint64_t sum = (uint64_t)member_number(first, "hash") + (uint64_t)member_number(claim, "hash");
-    if (first)
-        json_object_set_new(first, "hash", json_integer((json_int_t)(sum & INT64_MAX)));
-    else if (json_object_size(tables) < CLAIMS_MAX)
-        json_object_set(tables, buf_str(&key), claim);
-    buf_clear(&key);
+    int64_t first = member_number(*(json_t *const *)a, "hash");
+    int64_t second = member_number(*(json_t *const *)b, "hash");
+    return (first > second) - (first < second);
 }
 
-json_t *txn_claims_list(const struct chxa_record *record)
+/* True if the prepare has merged parts of this INSERT, or of its views, with those of others. */
+static bool is_merged(const struct chxa_record *record, size_t first)
 {
-    json_t *tables = json_object(), *claims = json_object(), *claim;
+    const struct chxa_write *writes = record->writes;
+    for (size_t i = first; i < record->n_writes && (i == first || writes[i].view); i++)
+        if (writes[i].merged)
+            return true;
+    return false;
+}
+
+/* Returns the claims of all writes that count, in an array. */
+static json_t *collect_claims(const struct chxa_record *record)
+{
+    json_t *all = json_array();
     for (size_t i = 0; i < record->n_writes; i++) {
         const struct chxa_write *write = &record->writes[i];
         if (write->claim == NULL || write->dropped || is_replaced(record, write))
             continue;
         json_t *own = mem_made(json_loads(write->claim, 0, NULL));
-        for (size_t j = 0; j < json_array_size(own); j++)
-            add_claim(tables, json_array_get(own, j));
+        for (size_t j = 0; j < json_array_size(own) && !is_merged(record, i); j++)
+            json_object_set_new(json_array_get(own, j), "write_id", json_string(write->write_id));
+        json_array_extend(all, own);
         json_decref(own);
     }
-    const char *table;
-    json_object_foreach (tables, table, claim) {
+    return all;
+}
+
+json_t *txn_claims_list(const struct chxa_record *record)
+{
+    json_t *all = collect_claims(record), *claims = json_object();
+    size_t n = json_array_size(all);
+    json_t **sorted = (json_t **)mem_array(n + 1, sizeof *sorted);
+    for (size_t i = 0; i < n; i++)
+        sorted[i] = json_array_get(all, i);
+    qsort((void *)sorted, n, sizeof *sorted, compare_hashes);
+    for (size_t i = 0; i < n && json_object_size(claims) < CLAIMS_MAX; i++) {
         char digest[HASH_HEX_BYTES + 1];
-        char *sum = mem_printf("rows %lld", (long long)member_number(claim, "hash"));
+        char *name = mem_printf("rows %lld", (long long)member_number(sorted[i], "hash"));
         struct hash *hash = hash_new();
-        hash_text(hash, sum);
+        hash_text(hash, name);
         hash_final(hash, digest);
         char *xid = mem_printf(CHXA_CLAIM_PREFIX "%s", digest);
-        json_object_set(claims, xid, claim);
+        /* Of two equal writes, either one may be the last whose rows are left. */
+        if (json_object_get(claims, xid))
+            json_object_del(sorted[i], "write_id");
+        json_object_set(claims, xid, sorted[i]);
         free(xid);
-        free(sum);
+        free(name);
     }
-    json_decref(tables);
+    free((void *)sorted);
+    json_decref(all);
     return claims;
 }
 
-/* Lists the table's parts as op/dedup/part_fate.h takes them, because a restart forgets their
+struct chxa_record txn_claims_narrow(const struct chxa_record *record, const json_t *claim,
+                                     bool with_views)
+{
+    const struct chxa_target table = txn_claims_table(claim);
+    const char *write_id = member_text(claim, "write_id");
+    struct chxa_record own = *record;
+    own.writes = mem_array(record->n_writes + 1, sizeof *own.writes);
+    own.n_writes = 0;
+    for (size_t i = 0; i < record->n_writes; i++) {
+        const struct chxa_write *write = &record->writes[i];
+        if (*write_id && strcmp(write->write_id, write_id) != 0)
+            continue;
+        if (target_equal(&write->target, &table) ||
+            (with_views && own.n_writes && strcmp(write->write_id, own.writes[0].write_id) == 0))
+            own.writes[own.n_writes++] = *write;
+    }
+    if (own.n_writes == 0)
+        own.total_parts = 0;
+    own.attached = NULL; /* or it would be judged as a named load */
+    return own;
+}
+
+/* Lists the claim's parts as op/dedup/part_fate.h takes them, because a restart forgets their
  * identities. Returns NULL if they are more than *room, or unknown. */
 static json_t *list_parts(const struct chxa_record *record, const json_t *claim, size_t *room)
 {
-    const struct chxa_target table = txn_claims_table(claim);
+    struct chxa_record own = txn_claims_narrow(record, claim, false);
     size_t n = 0;
-    struct chxa_part *parts = record_parts(record, &table, &n);
+    struct chxa_part *parts = record_parts(&own, NULL, &n);
+    free(own.writes);
     json_t *list = json_array();
     for (size_t i = 0; n <= *room && i < n && parts[i].content; i++)
         json_array_append_new(list, json_pack("[s, o]", parts[i].partition_id,
@@ -138,9 +181,11 @@ char *txn_claims_encode(const struct txn *txn)
         if (json_is_null(stale))
             continue;
         const struct chxa_target table = txn_claims_table(claim);
-        json_t *meta = json_pack("{s:s, s:I, s:s, s:s, s:o*}", "xid", record->xid, "created_ms",
-                                 (json_int_t)record->created_ms, "database", table.database,
-                                 "table", table.table, "parts", list_parts(record, claim, &room));
+        json_t *meta =
+            json_pack("{s:s, s:I, s:s, s:s, s:O*, s:o*}", "xid", record->xid, "created_ms",
+                      (json_int_t)record->created_ms, "database", table.database, "table",
+                      table.table, "write_id", json_object_get(claim, "write_id"), "parts",
+                      list_parts(record, claim, &room));
         json_object_set_new(changes, xid,
                             json_pack("{s:o, s:O*}", "meta", meta, "replaces", stale));
     }

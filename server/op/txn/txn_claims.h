@@ -2,9 +2,9 @@
  *
  * Keeps a job without an id from storing its rows twice, where ClickHouse would drop them.
  *
- * Its transaction has one *claim* for each table that may deduplicate: a finished record, "part:<hash>",
- * that is named after the table and the rows, and whose meta names the transaction. The store makes
- * the claims in the change that prepares or decides it (store_cas). So a claim never names an open
+ * Its transaction has one *claim* for each INSERT into a table that may deduplicate: a finished record,
+ * "part:<hash>", that is named after the table and the rows, and whose meta names the transaction. The store
+ * makes the claims in the change that prepares or decides it (store_cas). So a claim never names an open
  * transaction, a crash leaves both or neither, and a prepared transaction is never refused.
  *
  * If a claim exists, that change fails, and op/dedup/taken_claims.c decides what follows.
@@ -31,6 +31,7 @@ bool txn_claims_are_needed(const struct chxa_record *record, bool has_write_id);
  *
  *   database, table   the table that may deduplicate; for shards, theirs
  *   hash              of the table and the rows
+ *   write_id          of the INSERT; missing if its parts cannot be told from the table's others
  *   on_shards         the rows go through a Distributed table
  *   views_too         views deduplicate too
  *   is_sure           if that table drops the rows, ClickHouse stores none of the INSERT
@@ -39,6 +40,10 @@ bool txn_claims_are_needed(const struct chxa_record *record, bool has_write_id);
 json_t *txn_claims_list(const struct chxa_record *record);
 /* Returns the table of one of those, or of a stored claim's meta. Its names are borrowed. */
 struct chxa_target txn_claims_table(const json_t *claim);
+/* Returns a shallow copy of the record that has only the entries which such a claim or meta is about.
+ * with_views adds those of the views behind the first one. The caller frees its `writes`. */
+struct chxa_record txn_claims_narrow(const struct chxa_record *record, const json_t *claim,
+                                     bool with_views);
 /* Returns the claims as store_cas takes them, malloc'd; NULL if there are none. */
 char *txn_claims_encode(const struct txn *txn);
 

@@ -202,6 +202,71 @@ def test_a_load_without_a_name(engine, node, home):  # noqa: F811
     assert not Client(node.url).list(unfinished=1).ok()["transactions"]
 
 
+def test_a_load_that_has_one_of_the_earlier_files(engine, node, home):  # noqa: F811
+    table, tool = engine.make("t", "k UInt32", REPLICATED), Tool(node.url)
+    for key, name in enumerate("abc"):
+        (home / f"{name}.csv").write_text(f"k\n{key}\n")
+
+    def load(names, **expected):
+        return tool("load", "-t", f"{engine.database}.t", *(str(home / f"{name}.csv") for name in names), **expected)
+
+    load("a")
+    refusal = " ".join(load("ab", exit=1).err.split())
+    assert REPEAT in refusal
+    assert "a.csv" in refusal
+    load("bc")
+    assert REPEAT in " ".join(load("c", exit=1).err.split())
+    assert keys(engine, table) == [0, 1, 2]
+
+
+@pytest.mark.both_pairs
+@pytest.mark.parametrize("removal", ["ALTER TABLE {} DROP PARTITION 2", "DELETE FROM {} WHERE k = 2"])
+@pytest.mark.parametrize("definition", [REPLICATED, WINDOW], ids=["replicated", "window"])
+def test_each_insert_of_a_job_counts_by_itself(engine, node, definition, removal):  # noqa: F811
+    table = engine.make("t", "k UInt32", definition.replace("ORDER BY", "PARTITION BY k ORDER BY"))
+    job = Job(node, "http", engine.database)
+
+    def run(*values):
+        return job.run("BEGIN", *(f"INSERT INTO {table} VALUES ({key})" for key in values))
+
+    run(1, 2, 3).run("COMMIT")
+    for values in (2,), (4, 3), (1, 2, 3, 4):
+        run(*values).fails("COMMIT", REPEAT)
+    job.fails(f"INSERT INTO {table} SETTINGS implicit_transaction = 1 VALUES (1)", REPEAT)
+    engine.query(removal.format(table))
+    run(1, 2, 3).fails("COMMIT", REPEAT)
+    run(2, 4).run("COMMIT")
+    run(2).fails("COMMIT", REPEAT)
+    assert keys(engine, table) == [1, 2, 3, 4]
+
+
+@pytest.mark.both_pairs
+def test_a_day_that_was_dropped_from_the_table_and_its_sums(engine, node):  # noqa: F811
+    by_day = f"{REPLICATED} PARTITION BY k"
+    table = engine.make("t", "k UInt32", by_day)
+    sums = engine.make("sums", "k UInt32, n UInt32", by_day.replace("Merge", "SummingMerge"))
+    engine.query(f"CREATE MATERIALIZED VIEW {engine.table('view')} TO {sums} AS SELECT k, 1 AS n FROM {table}")
+    job, inserts = Job(node, "http", engine.database), [f"INSERT INTO {table} VALUES ({key})" for key in (1, 2)]
+    job.run("BEGIN", *inserts, "COMMIT", "BEGIN", inserts[1]).fails("COMMIT", REPEAT)
+    for one in table, sums:
+        engine.query(f"ALTER TABLE {one} DROP PARTITION 2")
+    job.run("BEGIN", inserts[1], "COMMIT")
+    assert (keys(engine, table), keys(engine, sums)) == ([1, 2], [1, 2])
+
+
+@pytest.mark.both_pairs
+def test_a_job_with_more_inserts_than_claims(engine, node):  # noqa: F811
+    client, table = Client(node.url, headers=TWIN), engine.make("t", "k UInt32", REPLICATED)
+    batches = [b"%d\n" % key for key in range(110)]
+    client.commit(stage(client, unnamed(), table, *batches)).ok()
+    second = stage(client, unnamed(), table, *reversed(batches))
+    assert REPEAT in client.commit(second).fails("TARGET_UNSUPPORTED").error["message"]
+    client.rollback(second).ok()
+    engine.query(f"TRUNCATE TABLE {table}")
+    client.commit(stage(client, unnamed(), table, *batches)).ok()
+    assert keys(engine, table) == list(range(110))
+
+
 def test_equal_rows_stay_welcome_where_they_do_no_harm(engine, node):  # noqa: F811
     job = Job(node, "http", engine.database)
     for definition in PLAIN, REPLICATED.replace("Merge", "ReplacingMerge"):
