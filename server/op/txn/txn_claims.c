@@ -28,6 +28,9 @@
 static const char *const made_up[] = {"chxa-unnamed:*", "load:*:" HEX4 HEX4 HEX4 HEX4,
                                       "spark." UUID, "*jdbc-" UUID};
 
+/* The members of a claim that the store keeps. */
+static const char *const in_meta[] = {"database", "table", "write_id", "sent", "on_shards"};
+
 bool txn_claims_are_needed(const struct chxa_record *record, bool has_write_id)
 {
     if (record->sink)
@@ -91,7 +94,7 @@ static json_t *collect_claims(const struct chxa_record *record)
         const struct chxa_write *write = &record->writes[i];
         if (write->claim == NULL || write->dropped || is_replaced(record, write))
             continue;
-        json_t *own = mem_made(json_loads(write->claim, 0, NULL));
+        json_t *own = json_loads(write->claim, 0, NULL);
         for (size_t j = 0; j < json_array_size(own) && !is_merged(record, i); j++)
             json_object_set_new(json_array_get(own, j), "write_id", json_string(write->write_id));
         json_array_extend(all, own);
@@ -131,7 +134,8 @@ struct chxa_record txn_claims_narrow(const struct chxa_record *record, const jso
                                      bool with_views)
 {
     const struct chxa_target table = txn_claims_table(claim);
-    const char *write_id = member_text(claim, "write_id");
+    /* A share has an id of its own. */
+    const char *write_id = member_true(claim, "on_shards") ? "" : member_text(claim, "write_id");
     struct chxa_record own = *record;
     own.writes = mem_array(record->n_writes + 1, sizeof *own.writes);
     own.n_writes = 0;
@@ -180,12 +184,11 @@ char *txn_claims_encode(const struct txn *txn)
         json_t *stale = json_object_get(txn->stale_claims, xid);
         if (json_is_null(stale))
             continue;
-        const struct chxa_target table = txn_claims_table(claim);
         json_t *meta =
-            json_pack("{s:s, s:I, s:s, s:s, s:O*, s:o*}", "xid", record->xid, "created_ms",
-                      (json_int_t)record->created_ms, "database", table.database, "table",
-                      table.table, "write_id", json_object_get(claim, "write_id"), "parts",
-                      list_parts(record, claim, &room));
+            json_pack("{s:s, s:I, s:o*}", "xid", record->xid, "created_ms",
+                      (json_int_t)record->created_ms, "parts", list_parts(record, claim, &room));
+        for (size_t i = 0; i < sizeof in_meta / sizeof *in_meta; i++)
+            json_object_set(meta, in_meta[i], json_object_get(claim, in_meta[i]));
         json_object_set_new(changes, xid,
                             json_pack("{s:o, s:O*}", "meta", meta, "replaces", stale));
     }

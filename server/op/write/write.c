@@ -471,6 +471,7 @@ static void write_release(struct op *op)
     hash_free(write->as_sent);
     free(write->input.columns);
     hash_free(write->repeat.hash);
+    hash_free(write->repeat.sent_hash);
     free(write->drops);
     free(write->partition);
     error_clear(&write->abort);

@@ -27,6 +27,8 @@ struct write_repeat {
     enum { BY_UNDECIDED, BY_PARTS, BY_BODY, BY_BOTH } by; /* what that digest is of */
     uint64_t outbox_content;
     char digest[HASH_HEX_BYTES + 1];
+    struct hash *sent_hash; /* of the body or query, until it gives `sent`; or NULL */
+    char sent[HASH_HEX_BYTES + 1];
     char key[HASH_HEX_BYTES + 1]; /* of the digest and a table */
     size_t witness;               /* the first table of the graph that may deduplicate the rows */
     bool views_too, is_sure;      /* as in op/txn/txn_claims.h */

@@ -267,6 +267,42 @@ def test_a_job_with_more_inserts_than_claims(engine, node):  # noqa: F811
     assert keys(engine, table) == list(range(110))
 
 
+@pytest.mark.both_pairs
+def test_a_restart_keeps_the_claims(engine, node):  # noqa: F811
+    client, table = Client(node.url, headers=TWIN), engine.make("t", "k UInt32", REPLICATED)
+    first, second = (stage(client, unnamed(), table, b"1\n") for _ in range(2))
+    node.kill()
+    node.start()
+    client = Client(node.url, headers=TWIN)
+    client.commit(first).ok()
+    for xid in second, stage(client, unnamed(), table, b"1\n"):
+        assert REPEAT in client.commit(xid).fails("TARGET_UNSUPPORTED").error["message"]
+        client.rollback(xid).ok()
+    assert keys(engine, table) == [1]
+
+
+@pytest.mark.both_pairs
+@pytest.mark.parametrize("other", ["(k) VALUES (2), (1)", "VALUES (1, 0), (2, 0)"])
+def test_rows_that_make_the_same_part_are_never_lost(engine, node, other):  # noqa: F811
+    """Newer servers compare the rows as they were sent, and store these again."""
+    inserts = [f"INSERT INTO {{}} {rest}" for rest in ("(k) VALUES (1), (2)", other)]
+    direct, within, implicit = (engine.make(new_name(), "k UInt32, v UInt32", REPLICATED) for _ in range(3))
+    Job(engine.server, "http", engine.database, async_insert=0).run(*(one.format(direct) for one in inserts))
+    job = Job(node, "http", engine.database, async_insert=0)
+    ways = (within, ["BEGIN"], ["COMMIT"], {}), (implicit, [], [], {"implicit_transaction": 1})
+    for table, begin, end, settings in ways:
+        first, second = (one.format(table) for one in inserts)
+        job.run(*begin).run(first, first, **settings)
+        if engine.count(direct) == 4:
+            job.fails(second, REPEAT, "deduplicate_insert", **settings)
+            job.run(*begin, *[first] * len(begin))
+            job.run(second, **settings, **way_out(engine))
+        else:
+            job.run(second, **settings)
+        job.run(*end)
+        assert keys(engine, table) == keys(engine, direct)
+
+
 def test_equal_rows_stay_welcome_where_they_do_no_harm(engine, node):  # noqa: F811
     job = Job(node, "http", engine.database)
     for definition in PLAIN, REPLICATED.replace("Merge", "ReplacingMerge"):

@@ -123,7 +123,7 @@ def test_rows_that_a_delete_has_spared_are_not_doubled(engine, node, definition)
         engine.query(f"OPTIMIZE TABLE {table} FINAL")
         for key, refused, left in (6, False, "[2,4,8]"), (2, True, "[4,8]"), (4, False, "[2,4,8]"):
             engine.query(delete.format(table, key))
-            assert is_refused(node, f"INSERT INTO {table} VALUES (2), (4)") == refused, (delete, key)
+            assert is_refused(node, f"INSERT INTO {table} (k) FORMAT TSV\n2\n4\n") == refused, (delete, key)
             assert engine.value(f"SELECT arraySort(groupArray(k)) FROM {table}") == left, (delete, key)
 
 

@@ -13,7 +13,10 @@
  *                   or that ClickHouse would hash.
  *                   Only the body, if ClickHouse would hash it before it adds a column such as now()
  *
- * The digests are in memory. A restart rolls back a session's transaction anyway.
+ * Where ClickHouse hashes the rows, equal parts are no proof: the rows may have come in another order, or
+ * with fewer columns. There a repeat is dropped only if its body or query is the same too.
+ *
+ * Within a transaction, the digests are in memory. A restart rolls back a session's transaction anyway.
  */
 #include "op/write/write_private.h"
 
@@ -31,6 +34,9 @@
 
 #define TWIN_POLL_MS 5U
 #define HASH_DIGITS  15U /* of a digest, which fit a JSON integer */
+
+/* Any fixed key: two fingerprints are compared only for rows that make equal parts. */
+#define SENT_KEY "9e3779b97f4a7c15f39cc0605cedc834"
 
 /* ---- which table would know the rows ---- */
 
@@ -133,6 +139,8 @@ static void choose_digest(struct coord_write *write)
         repeat->by = BY_BODY;
     else
         repeat->by = hides_rows(write) ? BY_BOTH : BY_PARTS;
+    if (repeat->by == BY_PARTS && hashes_rows(write) && write_may_repeat(write))
+        repeat->sent_hash = hash_new_fingerprint(SENT_KEY);
 }
 
 void write_repeat_put(struct coord_write *write, const void *data, size_t len)
@@ -142,6 +150,8 @@ void write_repeat_put(struct coord_write *write, const void *data, size_t len)
     choose_digest(write);
     if (write->repeat.by != BY_PARTS)
         hash_update(write->repeat.hash, data, len);
+    if (write->repeat.sent_hash)
+        hash_update(write->repeat.sent_hash, data, len);
 }
 
 /* Returns a hash of the values in the graph's table i. The order of the parts does not matter. */
@@ -173,7 +183,19 @@ static const char *digest_of(struct coord_write *write)
     }
     hash_final(repeat->hash, repeat->digest);
     repeat->hash = NULL;
+    if (repeat->sent_hash) {
+        bool has_rows = !write->head.reads && write->write.body_bytes;
+        hash_text(repeat->sent_hash, has_rows ? "" : write->write.query_hash);
+        hash_final(repeat->sent_hash, repeat->sent);
+        repeat->sent_hash = NULL;
+    }
     return repeat->digest;
+}
+
+/* Returns the end of the fingerprint, or "" if the digest is proof enough. Call digest_of first. */
+static const char *sent_of(const struct write_repeat *repeat)
+{
+    return *repeat->sent ? repeat->sent + HASH_HEX_BYTES - HASH_DIGITS : "";
 }
 
 /* Adds a name for the table that is the same after a RENAME, and at every replica. */
@@ -218,12 +240,12 @@ static void make_claims(struct coord_write *write)
         char digits[HASH_HEX_BYTES + 1];
         name_rows(write, i, digits);
         digits[HASH_DIGITS] = '\0';
-        json_array_append_new(claims,
-                              json_pack("{s:s, s:s, s:I, s:b, s:b, s:b}", "database",
-                                        table.database, "table", table.table, "hash",
-                                        (json_int_t)strtoll(digits, NULL, 16), "on_shards",
-                                        filled.table->route != NULL, "views_too", repeat->views_too,
-                                        "is_sure", repeat->is_sure && i == repeat->witness));
+        json_array_append_new(
+            claims, json_pack("{s:s, s:s, s:I, s:s, s:b, s:b, s:b}", "database", table.database,
+                              "table", table.table, "hash", (json_int_t)strtoll(digits, NULL, 16),
+                              "sent", sent_of(&write->repeat), "on_shards",
+                              filled.table->route != NULL, "views_too", repeat->views_too,
+                              "is_sure", repeat->is_sure && i == repeat->witness));
     }
     free(write->write.claim);
     write->write.claim = mem_made(json_dumps(claims, JSON_COMPACT));
@@ -269,8 +291,8 @@ void write_repeat_remember(struct coord_write *write)
     if (txn->write->keys == NULL)
         txn->write->keys = mem_made(json_object());
     json_object_set_new(txn->write->keys, write->repeat.key,
-                        json_pack("{s:s, s:I, s:I}", "write_id", write->write_id, "parts",
-                                  (json_int_t)txn->n_parts, "of",
+                        json_pack("{s:s, s:s, s:I, s:I}", "write_id", write->write_id, "sent",
+                                  sent_of(&write->repeat), "parts", (json_int_t)txn->n_parts, "of",
                                   (json_int_t)txn->record.created_ms));
 }
 
@@ -299,7 +321,8 @@ static void window_read(void *arg, int code, struct error *error, const struct t
                (parts_since >= window->blocks || replaces_rows(write, window->engine))) {
         write->repeat.is_first = true;
         go_on(write);
-    } else if (window->engine && write->repeat.is_sure) {
+    } else if (window->engine && write->repeat.is_sure &&
+               strcmp(member_text(earlier, "sent"), sent_of(&write->repeat)) == 0) {
         mem_replace(&write->write_id, member_text(earlier, "write_id"));
         write->replaying = true;
         write_unstage(write);
