@@ -9,7 +9,8 @@
 #include <string.h>
 #include <strings.h>
 
-#define DIGITS "0123456789_"
+#define DIGITS   "0123456789_"
+#define CHANGING "now now64 today yesterday generateUUIDv4"
 
 /* ---- words ---- */
 
@@ -26,7 +27,7 @@ static const char others[] =
     "Array Tuple Map JSON Dynamic Variant Enum Enum8 Enum16 Nothing TIMESTAMP CAST unhex unbin "
     "base64Decode fromUnixTimestamp fromUnixTimestamp64Second fromUnixTimestamp64Milli "
     "fromUnixTimestamp64Micro fromUnixTimestamp64Nano parseDateTimeBestEffort "
-    "parseDateTime64BestEffort now now64 today yesterday generateUUIDv4";
+    "parseDateTime64BestEffort " CHANGING;
 
 static const char query_words[] = "SELECT FROM WITH IN";
 
@@ -67,6 +68,7 @@ static bool end_word(struct values_guard *guard, struct buf *out)
     guard->state = VALUES_IN_CODE;
     if (guard->refuses_only_queries)
         return !chxa_has_word(query_words, word, strncasecmp);
+    guard->may_vary |= chxa_has_word(CHANGING " DEFAULT", word, strncasecmp);
     if (is_number(word) || chxa_has_word(constants, word, strncasecmp))
         guard->last = VALUES_LAST_CONSTANT;
     else if (guard->last == VALUES_LAST_BRACE)
@@ -199,6 +201,7 @@ static bool put_code(struct values_guard *guard, char c, struct buf *out)
         guard->recent = 0;
     }
     guard->last = c == '{' ? VALUES_LAST_BRACE : VALUES_LAST_OTHER;
+    guard->may_vary |= c == '{';
     count_place(guard, c);
     return buf_append(out, &c, 1);
 }

@@ -472,6 +472,7 @@ static void write_release(struct op *op)
     free(write->input.columns);
     hash_free(write->repeat.hash);
     hash_free(write->repeat.sent_hash);
+    free(write->repeat.values);
     free(write->drops);
     free(write->partition);
     error_clear(&write->abort);

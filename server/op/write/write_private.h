@@ -25,6 +25,7 @@ struct write_repeat {
     bool has_token, has_write_id;
     struct hash *hash; /* of the token and the body, until it gives the digest */
     enum { BY_UNDECIDED, BY_PARTS, BY_BODY, BY_BOTH } by; /* what that digest is of */
+    struct values_guard *values; /* finds out whether they are constant; or NULL */
     uint64_t outbox_content;
     char digest[HASH_HEX_BYTES + 1];
     struct hash *sent_hash; /* of the body or query, until it gives `sent`; or NULL */

@@ -67,11 +67,29 @@ def test_within_a_transaction_as_directly(engine, node, port):  # noqa: F811
 @pytest.mark.both_pairs
 def test_a_default_that_differs_each_time(engine, node):  # noqa: F811
     """Only newer servers compare the rows as they were sent."""
-    for rest in "(k) FORMAT TSV\n1", 'FORMAT JSONEachRow {"k": 1}', "(k) VALUES (rand())":
+    values = "(1), (toUInt32('2'))", "(rand())", "(1), (toUInt32(toUInt128(generateUUIDv4())))"
+    for rest in "(k) FORMAT TSV\n1", 'FORMAT JSONEachRow {"k": 1}', *(f"(k) VALUES {rows}" for rows in values):
         direct, staged = (engine.make(new_name(), "k UInt32, r UInt64 DEFAULT rand64()", WINDOW) for _ in range(2))
         Job(engine.server, "http", engine.database, async_insert=0).run(*[f"INSERT INTO {direct} {rest}"] * 2)
         Job(node, "http", engine.database).run("BEGIN", *[f"INSERT INTO {staged} {rest}"] * 2, "COMMIT")
         assert engine.count(staged) == engine.count(direct), rest
+
+
+@pytest.mark.both_pairs
+def test_equal_values_that_give_other_rows(engine, node):  # noqa: F811
+    table = engine.make("t", "k UInt64, r UInt64 DEFAULT rand64()", WINDOW)
+    job = Job(node, "http", engine.database).run("BEGIN")
+    for key in 1, 2:
+        job.run(f"INSERT INTO {table} (k) VALUES ({{x:UInt8}})", param_x=key)
+    job.run(*(f"INSERT INTO {table} (k) VALUES ({key})" for key in (3, 4)), "COMMIT")
+    job.run(*(f"INSERT INTO {table} (k) VALUES ({key})" for key in (5, 6)), implicit_transaction=1)
+    assert keys(engine, table) == [1, 2, 3, 4, 5, 6]
+    client = Client(node.url, headers=TWIN)
+    client.begin("x").ok(201)
+    for _ in range(2):
+        client.write("x", f"INSERT INTO {table} (k) VALUES (toUInt128(generateUUIDv4()))", b"", write_id=False).ok()
+    client.commit("x").ok()
+    assert engine.count(table) == 8
 
 
 def test_the_rest_route(engine, node):  # noqa: F811

@@ -27,6 +27,7 @@
 #include "op/write/write_state.h"
 #include "proto/member.h"
 #include "sql/table_engine.h"
+#include "sql/values_guard.h"
 #include "tables/table_window.h"
 
 #include <stdlib.h>
@@ -115,15 +116,41 @@ static bool hides_rows(const struct coord_write *write)
            strcmp(table->engine, "MergeTree") != 0;
 }
 
-/* True if ClickHouse hashes the rows as they were sent, and they have no expressions. */
+static bool has_blocks(const struct coord_write *write)
+{
+    return write->own.filler && coord_write_needs_body(write);
+}
+
+/* True if ClickHouse hashes the rows as they were sent. */
 static bool is_hashed_as_sent(const struct coord_write *write)
 {
     const struct insert_head *head = &write->head;
-    bool has_blocks = write->own.filler && coord_write_needs_body(write);
-    const struct write_insert insert = {
-        write->query, head, write->graph, write->settings.items, write->settings.n, has_blocks};
-    return hashes_rows(write) && !head->reads && (has_blocks || !insert_head_has_values(head)) &&
-           write->graph->tables[0].route == NULL && write_settings_calls_later(&insert);
+    const struct write_insert insert = {write->query,      head,
+                                        write->graph,      write->settings.items,
+                                        write->settings.n, has_blocks(write)};
+    return hashes_rows(write) && !head->reads && write->graph->tables[0].route == NULL &&
+           write_settings_calls_later(&insert);
+}
+
+/* Equal VALUES prove equal rows only if they are constant. Otherwise the parts must be equal too. */
+static void read_values(struct write_repeat *repeat, const char *data, size_t len)
+{
+    struct buf unused = {0};
+    if (repeat->by == BY_BODY && repeat->values &&
+        (!values_guard_put(repeat->values, data, len, &unused) || repeat->values->may_vary))
+        repeat->by = BY_BOTH;
+    buf_clear(&unused);
+}
+
+static void choose_body(struct coord_write *write)
+{
+    write->repeat.by = BY_BODY;
+    if (has_blocks(write) || !insert_head_has_values(&write->head))
+        return;
+    const char *rows = write->query + write->head.data_begin;
+    write->repeat.values = mem_alloc(sizeof *write->repeat.values);
+    read_values(&write->repeat, rows, strlen(rows));
+    read_values(&write->repeat, "\n", 1);
 }
 
 static void choose_digest(struct coord_write *write)
@@ -136,7 +163,7 @@ static void choose_digest(struct coord_write *write)
     else if (repeat->has_token) /* only the shards would know which partitions a query fills */
         repeat->by = write->head.reads && write->graph->tables[0].route ? BY_BOTH : BY_BODY;
     else if (is_hashed_as_sent(write))
-        repeat->by = BY_BODY;
+        choose_body(write);
     else
         repeat->by = hides_rows(write) ? BY_BOTH : BY_PARTS;
     if (repeat->by == BY_PARTS && hashes_rows(write) && write_may_repeat(write))
@@ -148,6 +175,7 @@ void write_repeat_put(struct coord_write *write, const void *data, size_t len)
     if (write->repeat.hash == NULL || write->graph == NULL)
         return;
     choose_digest(write);
+    read_values(&write->repeat, data, len);
     if (write->repeat.by != BY_PARTS)
         hash_update(write->repeat.hash, data, len);
     if (write->repeat.sent_hash)
