@@ -110,7 +110,8 @@ def test_many_parts_delay_a_prepare(engine, client, xid, wait_ms):
     """The rollback comes while the parts are counted, or in the delay."""
     table = crowded(engine, "parts_to_delay_insert = 1, parts_to_throw_insert = 2, max_delay_to_insert = 600")
     # With several threads, one that starts late is delayed by the part of another.
-    engine.query(f"INSERT INTO {table} VALUES (0, 'direct')", settings={} if engine.is_old else {"max_insert_threads": 1})
+    one_thread = {} if engine.is_old else {"max_insert_threads": 1}
+    engine.query(f"INSERT INTO {table} VALUES (0, 'direct')", settings=one_thread)
     client.written(xid, table, b"0\ta\n")
     assert client.commit(xid, wait_ms=wait_ms).ok(202)["state"] == "Initialized"
     client.rollback(xid).ok()
