@@ -82,12 +82,14 @@ struct dedup_question {
     json_t *parts; /* as in part_fate.h, by table; or NULL. DEDUP_DROPS then needs their rows */
     const char *repeat; /* with `parts`: the open transaction with equal rows; lives until done */
     const char *database, *table; /* the name that its first table has here and now; or NULL */
+    const char *write_id;         /* or NULL: the only INSERT of `repeat` that has the equal rows */
+    json_t *absent; /* or NULL: {table: it has no row of `repeat`}, which its questions share */
 };
 /* is_unpartitioned: the first table has no partition key. has_window: some table deduplicates. */
 typedef void dedup_verdict_cb(void *arg, int code, struct error *error, enum dedup_verdict verdict,
                               bool is_unpartitioned, bool has_window);
 /* Tells what ClickHouse would do with a repeat of a committed INSERT. The question is copied,
- * except for `repeat`. */
+ * except for `repeat`, `write_id` and `absent`. */
 void dedup_judge(struct coord *coord, const struct dedup_question *question, dedup_verdict_cb *done,
                  void *arg);
 

@@ -23,7 +23,8 @@ struct judging {
     struct filled_tables tables;
     enum dedup_scope scope;
     json_t *parts;
-    const char *repeat;
+    const char *repeat, *write_id;
+    json_t *absent;
     bool is_ours;               /* this node committed the INSERT, into this replica */
     bool has_window;            /* one of the tables so far deduplicates */
     enum dedup_verdict verdict; /* on all tables so far */
@@ -67,6 +68,8 @@ void dedup_judge(struct coord *coord, const struct dedup_question *question, ded
         .scope = question->scope,
         .parts = json_incref(question->parts),
         .repeat = question->repeat,
+        .write_id = question->write_id,
+        .absent = question->absent,
         .is_ours = strcmp(record->owner, coord->config->node) == 0,
         .verdict = record->total_rows ? DEDUP_UNKNOWN : DEDUP_STORES,
         .done = done,
@@ -373,12 +376,42 @@ static void rows_found(void *arg, int code, struct error *error, enum rows_left 
         table_judged(judging, left == LEFT_NONE ? DEDUP_STORES : DEDUP_UNKNOWN);
 }
 
+/* Returns the current table's key in `absent`, malloc'd. Unlike filled->key, it has today's name. */
+static char *absent_key(const struct judging *judging)
+{
+    const struct filled *filled = &judging->tables.filled[judging->tables.at];
+    return filled_tables_key(
+        &(struct chxa_write){.target = {.database = filled->database, .table = filled->table}});
+}
+
+static void all_rows_found(void *arg, int code, struct error *error, enum rows_left left)
+{
+    struct judging *judging = arg;
+    if (dedup_failure_ends_step(&judging->op, code, error))
+        return;
+    char *key = absent_key(judging);
+    json_object_set_new(judging->absent, key, json_boolean(left == LEFT_NONE));
+    free(key);
+    op_goto(&judging->op, find_rows);
+}
+
+/* Looks for all of the transaction's rows first. If none is left, that answers for each INSERT. */
 static void find_rows(struct op *op)
 {
     struct judging *judging = (struct judging *)op;
     const struct filled *filled = &judging->tables.filled[judging->tables.at];
-    rows_left_find(op->coord, judging->repeat, filled->database, filled->table, rows_found,
-                   judging);
+    char *key = absent_key(judging);
+    const json_t *is_absent = json_object_get(judging->absent, key);
+    free(key);
+    if (judging->absent && is_absent == NULL)
+        rows_left_find(op->coord, judging->repeat, filled->database, filled->table, all_rows_found,
+                       judging);
+    else if (json_is_true(is_absent))
+        table_judged(judging, DEDUP_STORES);
+    else
+        rows_left_find_like(op->coord, judging->repeat, filled->database, filled->table,
+                            &(struct rows_leeway){.write_id = judging->write_id}, rows_found,
+                            judging);
 }
 
 /* ---- the views ---- */

@@ -216,7 +216,15 @@ static void copy_parts(struct search *search, const struct ch_table *table)
     search->target.roots = mem_array(target->n_roots, sizeof *target->roots);
     for (size_t i = 0; i < target->n_roots; i++)
         search->target.roots[search->target.n_roots++] = mem_strdup(target->roots[i]);
-    search->parts = record_parts(&txn->record, target, &search->n_parts);
+    const char *write_id = search->leeway.write_id;
+    struct chxa_record batch = txn->record;
+    batch.writes = mem_array(batch.n_writes, sizeof *batch.writes);
+    batch.n_writes = 0;
+    for (size_t i = 0; i < txn->record.n_writes; i++)
+        if (write_id == NULL || strcmp(txn->record.writes[i].write_id, write_id) == 0)
+            batch.writes[batch.n_writes++] = txn->record.writes[i];
+    search->parts = record_parts(&batch, target, &search->n_parts);
+    free(batch.writes);
     for (size_t i = 0; i < search->n_parts; i++) {
         search->parts[i].name = mem_strdup(search->parts[i].name);
         search->parts[i].partition_id = mem_strdup(search->parts[i].partition_id);

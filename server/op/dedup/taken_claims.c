@@ -32,6 +32,7 @@ struct taken_claims {
     struct op op;
     struct txn *txn; /* its own operation waits for this one */
     json_t *claims;  /* from txn_claims_list; those that are not judged yet */
+    json_t *absent;  /* as in struct dedup_question; NULL for a single claim */
     unsigned n_pauses;
     /* About the first of them */
     const char *xid;
@@ -69,6 +70,8 @@ void taken_claims_judge(struct txn *txn, claims_judged_cb *done, void *arg)
                                    .claims = txn_claims_list(&txn->record),
                                    .done = done,
                                    .arg = arg};
+    if (json_object_size(taken->claims) > 1)
+        taken->absent = mem_made(json_object());
     json_decref(txn->stale_claims);
     txn->stale_claims = mem_made(json_object());
     mem_replace(&txn->repeated, NULL);
@@ -355,7 +358,9 @@ static void judge_table(struct taken_claims *taken, const struct chxa_record *re
         .parts = taken->op.coord->caps.has_uuid ? parts : NULL,
         .repeat = taken->op.xid,
         .database = table.database,
-        .table = table.table};
+        .table = table.table,
+        .write_id = json_string_value(json_object_get(taken->claim, "write_id")),
+        .absent = taken->absent};
     taken->doubt = doubt_about(taken, record);
     taken->has_several = has_several(taken, record);
     dedup_judge(taken->op.coord, &question, table_judged, taken);
@@ -383,8 +388,10 @@ static void claimant_read(void *arg, const struct coord_reply *reply)
     }
     chxa_record_clear(&taken->claimant);
     chxa_record_copy(record, &taken->claimant);
-    if (record->converted_to) /* that transaction has other writes */
+    if (record->converted_to) { /* that transaction has other writes */
         json_object_del(taken->meta, "write_id");
+        json_object_del(taken->meta, "partitions");
+    }
     if (record->state == CHXA_PREPARED)
         refuse(taken, "that transaction has not ended. If its job has failed, end it with chxa "
                       "commit or chxa rollback");
@@ -418,6 +425,7 @@ static void taken_claims_release(struct op *op)
 {
     struct taken_claims *taken = (struct taken_claims *)op;
     json_decref(taken->claims);
+    json_decref(taken->absent);
     json_decref(taken->meta);
     chxa_record_clear(&taken->claimant);
     free(taken);

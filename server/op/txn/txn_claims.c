@@ -11,6 +11,7 @@
 #include "proto/text.h"
 #include "record/record_delete.h"
 #include "record/record_overwrite.h"
+#include "record/record_summary.h"
 
 #include <fnmatch.h>
 #include <stdlib.h>
@@ -21,6 +22,8 @@
 #define CLAIMS_MAX 100U
 #define PARTS_MAX  500U /* that they list */
 
+#define PARTITIONS_BYTES_MAX 400U /* in one claim */
+
 #define HEX4 "[0-9a-f][0-9a-f][0-9a-f][0-9a-f]"
 #define UUID HEX4 HEX4 "-" HEX4 "-" HEX4 "-" HEX4 "-" HEX4 HEX4 HEX4
 
@@ -29,7 +32,8 @@ static const char *const made_up[] = {"chxa-unnamed:*", "load:*:" HEX4 HEX4 HEX4
                                       "spark." UUID, "*jdbc-" UUID};
 
 /* The members of a claim that the store keeps. */
-static const char *const in_meta[] = {"database", "table", "write_id", "sent", "on_shards"};
+static const char *const in_meta[] = {"database", "table",     "write_id",
+                                      "sent",     "on_shards", "partitions"};
 
 bool txn_claims_are_needed(const struct chxa_record *record, bool has_write_id)
 {
@@ -86,6 +90,23 @@ static bool is_merged(const struct chxa_record *record, size_t first)
     return false;
 }
 
+/* Gives the claim of a merged write that write's partitions, unless they are too many. */
+static void add_partitions(json_t *claim, const struct chxa_write *write)
+{
+    const struct chxa_target table = txn_claims_table(claim);
+    if (write->merged == NULL || !target_equal(&write->target, &table))
+        return;
+    json_t *ids = mem_made(json_object());
+    overwrite_ids_add(ids, write->merged);
+    for (size_t i = 0; i < write->n_parts; i++)
+        json_object_set_new(ids, write->parts[i].partition_id, json_true());
+    char *text = overwrite_ids_text(ids);
+    if (strlen(text) <= PARTITIONS_BYTES_MAX)
+        json_object_set_new(claim, "partitions", json_string(text));
+    free(text);
+    json_decref(ids);
+}
+
 /* Returns the claims of all writes that count, in an array. */
 static json_t *collect_claims(const struct chxa_record *record)
 {
@@ -97,6 +118,7 @@ static json_t *collect_claims(const struct chxa_record *record)
         json_t *own = json_loads(write->claim, 0, NULL);
         for (size_t j = 0; j < json_array_size(own) && !is_merged(record, i); j++)
             json_object_set_new(json_array_get(own, j), "write_id", json_string(write->write_id));
+        add_partitions(json_array_get(own, 0), write);
         json_array_extend(all, own);
         json_decref(own);
     }
@@ -130,23 +152,52 @@ json_t *txn_claims_list(const struct chxa_record *record)
     return claims;
 }
 
+/* True if the entry has a part in one of these partitions, or may have. */
+static bool touches(const struct chxa_write *write, const json_t *ids)
+{
+    json_t *listed = write->listed_parts ? chxa_summary_show_parts(write->listed_parts) : NULL;
+    bool does = write->parts_dropped && listed == NULL;
+    for (size_t i = 0; i < write->n_parts; i++)
+        does = does || json_object_get(ids, write->parts[i].partition_id);
+    for (size_t i = 0; i < json_array_size(listed); i++)
+        does = does || json_object_get(ids, member_text(json_array_get(listed, i), "partition_id"));
+    json_decref(listed);
+    return does;
+}
+
+/* Returns the set of partitions that a claim is limited to, or NULL. It says nothing about views. */
+static json_t *partitions_of(const struct chxa_record *record, const json_t *claim, bool with_views)
+{
+    const char *list = member_text(claim, "partitions");
+    for (size_t i = 0; with_views && i < record->n_writes; i++)
+        if (record->writes[i].view)
+            return NULL;
+    if (*list == '\0' || member_true(claim, "on_shards"))
+        return NULL;
+    json_t *ids = mem_made(json_object());
+    overwrite_ids_add(ids, list);
+    return ids;
+}
+
 struct chxa_record txn_claims_narrow(const struct chxa_record *record, const json_t *claim,
                                      bool with_views)
 {
     const struct chxa_target table = txn_claims_table(claim);
     /* A share has an id of its own. */
     const char *write_id = member_true(claim, "on_shards") ? "" : member_text(claim, "write_id");
+    json_t *ids = partitions_of(record, claim, with_views);
     struct chxa_record own = *record;
     own.writes = mem_array(record->n_writes + 1, sizeof *own.writes);
     own.n_writes = 0;
     for (size_t i = 0; i < record->n_writes; i++) {
         const struct chxa_write *write = &record->writes[i];
-        if (*write_id && strcmp(write->write_id, write_id) != 0)
+        if ((*write_id && strcmp(write->write_id, write_id) != 0) || (ids && !touches(write, ids)))
             continue;
         if (target_equal(&write->target, &table) ||
             (with_views && own.n_writes && strcmp(write->write_id, own.writes[0].write_id) == 0))
             own.writes[own.n_writes++] = *write;
     }
+    json_decref(ids);
     if (own.n_writes == 0)
         own.total_parts = 0;
     own.attached = NULL; /* or it would be judged as a named load */

@@ -259,6 +259,18 @@ def test_each_insert_of_a_job_counts_by_itself(engine, node, definition, removal
 
 
 @pytest.mark.both_pairs
+def test_after_a_delete_each_insert_is_compared_by_itself(engine, node):  # noqa: F811
+    client, table = Client(node.url, headers=TWIN), engine.make("t", "k UInt32", REPLICATED)
+    client.commit(stage(client, unnamed(), table, b"1\n", b"2\n3\n")).ok()
+    engine.query(f"DELETE FROM {table} WHERE k = 1")
+    both = stage(client, unnamed(), table, b"1\n", b"2\n3\n")
+    assert "the write 1. ClickHouse would drop" in client.commit(both).fails("TARGET_UNSUPPORTED").error["message"]
+    client.rollback(both).ok()
+    client.commit(stage(client, unnamed(), table, b"1\n", b"3\n4\n")).ok()
+    assert keys(engine, table) == [1, 2, 3, 3, 4]
+
+
+@pytest.mark.both_pairs
 def test_a_day_that_was_dropped_from_the_table_and_its_sums(engine, node):  # noqa: F811
     by_day = f"{REPLICATED} PARTITION BY k"
     table = engine.make("t", "k UInt32", by_day)
@@ -270,6 +282,24 @@ def test_a_day_that_was_dropped_from_the_table_and_its_sums(engine, node):  # no
         engine.query(f"ALTER TABLE {one} DROP PARTITION 2")
     job.run("BEGIN", inserts[1], "COMMIT")
     assert (keys(engine, table), keys(engine, sums)) == ([1, 2], [1, 2])
+
+
+@pytest.mark.both_pairs
+def test_a_day_that_was_dropped_after_a_compact_job(engine, node):  # noqa: F811
+    table = engine.make("t", "k UInt32", f"{REPLICATED} PARTITION BY intDiv(k, 10)")
+    job = Job(node, "http", engine.database)
+
+    def run(*values):
+        inserts = (f"INSERT INTO {table} VALUES ({key})" for key in values)
+        return job.run("BEGIN TRANSACTION SETTINGS chxa_compact = 1", *inserts)
+
+    run(10, 11, 20, 21).run("COMMIT")
+    engine.query(f"ALTER TABLE {table} DROP PARTITION 2")
+    for values in (10,), (11,), (10, 20, 21):
+        run(*values).fails("COMMIT", REPEAT)
+    run(20, 21).run("COMMIT")
+    run(20).fails("COMMIT", REPEAT)
+    assert keys(engine, table) == [10, 11, 20, 21]
 
 
 @pytest.mark.both_pairs
