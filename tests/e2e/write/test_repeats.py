@@ -7,7 +7,7 @@ import pytest
 
 from callers import new_name
 from inbox_users import engine  # noqa: F401
-from jobs import Job
+from jobs import Job, StatementError
 from native_clients import start_native  # noqa: F401
 from rest import Client, at_once, until
 from sql_session import keys
@@ -349,6 +349,34 @@ def test_rows_that_make_the_same_part_are_never_lost(engine, node, other):  # no
             job.run(second, **settings)
         job.run(*end)
         assert keys(engine, table) == keys(engine, direct)
+
+
+def twice(engine, node, columns, definition, *inserts):  # noqa: F811
+    """Sends (rest of an INSERT, settings) directly, in one transaction, and in implicit ones.
+
+    Returns the three numbers of rows. A refused INSERT is sent again, as its error says."""
+    counts = []
+    for server, begin, more in (engine.server, [], {}), (node, ["BEGIN"], {}), (node, [], {"implicit_transaction": 1}):
+        table = engine.make(new_name(), columns, definition)
+        job = Job(server, "http", engine.database, async_insert=0).run(*begin)
+        for rest, settings in inserts:
+            try:
+                job.run(f"INSERT INTO {table} {rest}", **settings, **more)
+            except StatementError as error:
+                if REPEAT not in str(error):
+                    raise
+                job.run(f"INSERT INTO {table} {rest}", **settings, **more, **way_out(engine))
+        job.run(*["COMMIT"] * len(begin))
+        counts.append(engine.count(table))
+    return counts
+
+
+@pytest.mark.both_pairs
+@pytest.mark.parametrize("rest", ["(k) VALUES (1)", "(k) FORMAT TSV\n1"], ids=["values", "tsv"])
+def test_a_default_that_chooses_another_partition(engine, node, rest):  # noqa: F811
+    """As with the same heartbeat on the next day. ClickHouse compares rows only within a partition."""
+    columns, definition = "k UInt32, r UInt64 DEFAULT rand64()", f"{REPLICATED} PARTITION BY r"
+    assert twice(engine, node, columns, definition, (rest, {}), (rest, {})) == [2, 2, 2]
 
 
 def test_equal_rows_stay_welcome_where_they_do_no_harm(engine, node):  # noqa: F811

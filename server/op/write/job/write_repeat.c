@@ -11,7 +11,8 @@
  *   with a token    the token, the statement and its body; for a query, the partitions that it fills
  *   without one     the values in its parts. Also the body, if those parts may lack rows that views get,
  *                   or that ClickHouse would hash.
- *                   Only the body, if ClickHouse would hash it before it adds a column such as now()
+ *                   Only the body and the partitions, if ClickHouse would hash the rows before it adds a
+ *                   column such as now()
  *
  * Where ClickHouse hashes the rows, equal parts are no proof: the rows may have come in another order, or
  * with fewer columns. There a repeat is dropped only if its body or query is the same too.
@@ -26,6 +27,7 @@
 #include "op/txn/upward.h"
 #include "op/write/write_state.h"
 #include "proto/member.h"
+#include "record/record_overwrite.h"
 #include "sql/table_engine.h"
 #include "sql/values_guard.h"
 #include "tables/table_window.h"
@@ -241,6 +243,30 @@ static void hash_table(struct hash *hash, const struct coord *coord, const struc
     json_decref(schema);
 }
 
+/* True if the digest leaves out the table's defaults, so that a repeat has other values in them. */
+static bool ignores_defaults(const struct write_repeat *repeat)
+{
+    return repeat->by == BY_BODY && !repeat->has_token;
+}
+
+/* Adds the set of keys, in an order of its own, and frees it. */
+static void hash_set(struct hash *hash, json_t *set)
+{
+    char *text = overwrite_ids_text(set);
+    hash_text(hash, text);
+    free(text);
+    json_decref(set);
+}
+
+/* ClickHouse compares rows only within a partition, and a default may choose another one each time. */
+static void hash_partitions(struct hash *hash, const struct chxa_write *entry)
+{
+    json_t *ids = mem_made(json_object());
+    for (size_t i = 0; i < entry->n_parts; i++)
+        json_object_set_new(ids, entry->parts[i].partition_id, json_true());
+    hash_set(hash, ids);
+}
+
 /* Names the rows in the graph's table i. A view's table knows them by their source. A Null table has no
  * parts that would show its defaults, so its view's stand in. */
 static void name_rows(struct coord_write *write, size_t i, char ret_name[HASH_HEX_BYTES + 1])
@@ -252,6 +278,8 @@ static void name_rows(struct coord_write *write, size_t i, char ret_name[HASH_HE
     hash_table(hash, write->op.coord, &write->graph->tables[i]);
     hash_text(hash, i ? write->graph->tables[0].table : "");
     hash_update(hash, &content, sizeof content);
+    if (ignores_defaults(&write->repeat))
+        hash_partitions(hash, filled_at(write, i).entry);
     hash_final(hash, ret_name);
 }
 
