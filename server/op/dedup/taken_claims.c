@@ -293,7 +293,8 @@ static const char *doubt_about(const struct taken_claims *taken, const struct ch
     if (!taken->op.coord->caps.has_uuid)
         return "this version shows no hashes of its parts";
     if (strcmp(member_text(taken->claim, "sent"), member_text(taken->meta, "sent")) != 0)
-        return "they were sent in another order or format, or come from another query";
+        return "they were sent in another order or format, with other columns or settings, or "
+               "come from another query";
     if (!member_true(taken->claim, "is_sure"))
         return "a view's table would drop them, but not every table";
     return member_true(taken->claim, "views_too") && has_new_view(&taken->txn->record, record)

@@ -33,7 +33,7 @@ bool txn_claims_are_needed(const struct chxa_record *record, bool has_write_id);
  *   hash              of the table and the rows
  *   write_id          of the INSERT; missing if its parts cannot be told from the table's others
  *   partitions        if the prepare has merged its parts: their partitions, with commas; optional
- *   sent              a hash of the body or query, if equal parts do not prove a repeat; else ""
+ *   sent              a hash of how the rows were sent, if `hash` does not prove a repeat; else ""
  *   on_shards         the rows go through a Distributed table
  *   views_too         views deduplicate too
  *   is_sure           if that table drops the rows, ClickHouse stores none of the INSERT

@@ -352,7 +352,7 @@ def test_rows_that_make_the_same_part_are_never_lost(engine, node, other):  # no
 
 
 def twice(engine, node, columns, definition, *inserts):  # noqa: F811
-    """Sends (rest of an INSERT, settings) directly, in one transaction, and in implicit ones.
+    """Sends two (rest of an INSERT, settings) directly, in one transaction, and in implicit ones.
 
     Returns the three numbers of rows. A refused INSERT is sent again, as its error says."""
     counts = []
@@ -365,6 +365,8 @@ def twice(engine, node, columns, definition, *inserts):  # noqa: F811
             except StatementError as error:
                 if REPEAT not in str(error):
                     raise
+                if begin:  # the error has aborted the transaction
+                    job.run("ROLLBACK", "BEGIN").run(f"INSERT INTO {table} {inserts[0][0]}", **inserts[0][1])
                 job.run(f"INSERT INTO {table} {rest}", **settings, **more, **way_out(engine))
         job.run(*["COMMIT"] * len(begin))
         counts.append(engine.count(table))
@@ -377,6 +379,18 @@ def test_a_default_that_chooses_another_partition(engine, node, rest):  # noqa: 
     """As with the same heartbeat on the next day. ClickHouse compares rows only within a partition."""
     columns, definition = "k UInt32, r UInt64 DEFAULT rand64()", f"{REPLICATED} PARTITION BY r"
     assert twice(engine, node, columns, definition, (rest, {}), (rest, {})) == [2, 2, 2]
+
+
+@pytest.mark.both_pairs
+def test_equal_text_that_is_read_in_another_way(engine, node):  # noqa: F811
+    zones = [{"session_timezone": zone} for zone in ("UTC", "Asia/Tokyo")]
+    for columns, inserts in [
+        ("k DateTime, r UInt64 DEFAULT rand64()", [("(k) VALUES ('2020-01-01 00:00:00')", zone) for zone in zones]),
+        ("k UInt8", [("VALUES ({a:UInt8}), ({b:UInt8})", {"param_a": a, "param_b": 3 - a}) for a in (1, 2)]),
+        ("k UInt8, v UInt8", [(f'{listed} FORMAT JSONEachRow {{"k": 1}}', {}) for listed in ("(k)", "")]),
+    ]:
+        counts = twice(engine, node, columns, REPLICATED, *inserts)
+        assert counts == [counts[0]] * 3, inserts
 
 
 def test_equal_rows_stay_welcome_where_they_do_no_harm(engine, node):  # noqa: F811

@@ -15,7 +15,8 @@
  *                   column such as now()
  *
  * Where ClickHouse hashes the rows, equal parts are no proof: the rows may have come in another order, or
- * with fewer columns. There a repeat is dropped only if its body or query is the same too.
+ * with fewer columns. There a repeat is dropped only if its body or query is the same too, and is read in
+ * the same way.
  *
  * Within a transaction, the digests are in memory. A restart rolls back a session's transaction anyway.
  */
@@ -27,6 +28,7 @@
 #include "op/txn/upward.h"
 #include "op/write/write_state.h"
 #include "proto/member.h"
+#include "proto/text.h"
 #include "record/record_overwrite.h"
 #include "sql/table_engine.h"
 #include "sql/values_guard.h"
@@ -168,7 +170,7 @@ static void choose_digest(struct coord_write *write)
         choose_body(write);
     else
         repeat->by = hides_rows(write) ? BY_BOTH : BY_PARTS;
-    if (repeat->by == BY_PARTS && hashes_rows(write) && write_may_repeat(write))
+    if (!repeat->has_token && hashes_rows(write) && write_may_repeat(write))
         repeat->sent_hash = hash_new_fingerprint(SENT_KEY);
 }
 
@@ -180,7 +182,7 @@ void write_repeat_put(struct coord_write *write, const void *data, size_t len)
     read_values(&write->repeat, data, len);
     if (write->repeat.by != BY_PARTS)
         hash_update(write->repeat.hash, data, len);
-    if (write->repeat.sent_hash)
+    else if (write->repeat.sent_hash)
         hash_update(write->repeat.sent_hash, data, len);
 }
 
@@ -192,6 +194,48 @@ static uint64_t content_of(struct coord_write *write, size_t i)
     for (size_t j = 0; j < filled.entry->n_parts; j++)
         sum += filled.entry->parts[j].content;
     return sum;
+}
+
+/* Adds the set of keys, in an order of its own, and frees it. */
+static void hash_set(struct hash *hash, json_t *set)
+{
+    char *text = overwrite_ids_text(set);
+    hash_text(hash, text);
+    free(text);
+    json_decref(set);
+}
+
+static bool affects_reading(const char *setting)
+{
+    static const char *const prefixes[] = {
+        "param_", "input_format_",        "format_", "date_time_", "session_timezone",
+        "cast_",  "precise_float_parsing"};
+    for (size_t i = 0; i < sizeof prefixes / sizeof *prefixes; i++)
+        if (chxa_has_prefix(setting, prefixes[i]))
+            return true;
+    return false;
+}
+
+/* Adds what turns the same text into other rows: the column list, and some settings. A retry may have
+ * the settings in another order, and other values in the rest, such as a time limit. */
+static void hash_reading(struct hash *hash, const struct coord_write *write)
+{
+    char **columns = NULL;
+    size_t n = 0;
+    insert_head_columns(write->query, strlen(write->query), &write->head, &columns, &n);
+    for (size_t i = 0; i < n; i++)
+        hash_text(hash, columns[i]);
+    mem_free_texts(columns, n);
+    json_t *set = mem_made(json_object());
+    for (size_t i = 0; i < write->settings.n; i++) {
+        if (!affects_reading(write->settings.items[i].name))
+            continue;
+        char *pair =
+            mem_printf("%s=%s", write->settings.items[i].name, write->settings.items[i].value);
+        json_object_set_new_nocheck(set, pair, json_true());
+        free(pair);
+    }
+    hash_set(hash, set);
 }
 
 /* Returns the digest, once the body has ended. */
@@ -216,6 +260,7 @@ static const char *digest_of(struct coord_write *write)
     if (repeat->sent_hash) {
         bool has_rows = !write->head.reads && write->write.body_bytes;
         hash_text(repeat->sent_hash, has_rows ? "" : write->write.query_hash);
+        hash_reading(repeat->sent_hash, write);
         hash_final(repeat->sent_hash, repeat->sent);
         repeat->sent_hash = NULL;
     }
@@ -247,15 +292,6 @@ static void hash_table(struct hash *hash, const struct coord *coord, const struc
 static bool ignores_defaults(const struct write_repeat *repeat)
 {
     return repeat->by == BY_BODY && !repeat->has_token;
-}
-
-/* Adds the set of keys, in an order of its own, and frees it. */
-static void hash_set(struct hash *hash, json_t *set)
-{
-    char *text = overwrite_ids_text(set);
-    hash_text(hash, text);
-    free(text);
-    json_decref(set);
 }
 
 /* ClickHouse compares rows only within a partition, and a default may choose another one each time. */
