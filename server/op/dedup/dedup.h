@@ -83,7 +83,8 @@ struct dedup_question {
     const char *repeat; /* with `parts`: the open transaction with equal rows; lives until done */
     const char *database, *table; /* the name that its first table has here and now; or NULL */
     const char *write_id;         /* or NULL: the only INSERT of `repeat` that has the equal rows */
-    json_t *absent; /* or NULL: {table: it has no row of `repeat`}, which its questions share */
+    json_t *absent;    /* or NULL: {table: it has no row of `repeat`}, which its questions share */
+    bool has_defaults; /* the rows of `repeat` may differ in a default such as now() */
 };
 /* is_unpartitioned: the first table has no partition key. has_window: some table deduplicates. */
 typedef void dedup_verdict_cb(void *arg, int code, struct error *error, enum dedup_verdict verdict,

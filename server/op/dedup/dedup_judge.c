@@ -25,6 +25,7 @@ struct judging {
     json_t *parts;
     const char *repeat, *write_id;
     json_t *absent;
+    bool has_defaults;
     bool is_ours;               /* this node committed the INSERT, into this replica */
     bool has_window;            /* one of the tables so far deduplicates */
     enum dedup_verdict verdict; /* on all tables so far */
@@ -69,7 +70,8 @@ void dedup_judge(struct coord *coord, const struct dedup_question *question, ded
         .parts = json_incref(question->parts),
         .repeat = question->repeat,
         .write_id = question->write_id,
-        .absent = question->absent,
+        .absent = question->has_defaults ? NULL : question->absent, /* that needs equal rows */
+        .has_defaults = question->has_defaults,
         .is_ours = strcmp(record->owner, coord->config->node) == 0,
         .verdict = record->total_rows ? DEDUP_UNKNOWN : DEDUP_STORES,
         .done = done,
@@ -403,15 +405,18 @@ static void find_rows(struct op *op)
     char *key = absent_key(judging);
     const json_t *is_absent = json_object_get(judging->absent, key);
     free(key);
+    const struct rows_leeway leeway = {.has_defaults = judging->has_defaults,
+                                       .partitions = filled->partitions,
+                                       .n_partitions = filled->n_partitions,
+                                       .write_id = judging->write_id};
     if (judging->absent && is_absent == NULL)
         rows_left_find(op->coord, judging->repeat, filled->database, filled->table, all_rows_found,
                        judging);
     else if (json_is_true(is_absent))
         table_judged(judging, DEDUP_STORES);
     else
-        rows_left_find_like(op->coord, judging->repeat, filled->database, filled->table,
-                            &(struct rows_leeway){.write_id = judging->write_id}, rows_found,
-                            judging);
+        rows_left_find_like(op->coord, judging->repeat, filled->database, filled->table, &leeway,
+                            rows_found, judging);
 }
 
 /* ---- the views ---- */

@@ -361,7 +361,8 @@ static void judge_table(struct taken_claims *taken, const struct chxa_record *re
         .database = table.database,
         .table = table.table,
         .write_id = json_string_value(json_object_get(taken->claim, "write_id")),
-        .absent = taken->absent};
+        .absent = taken->absent,
+        .has_defaults = member_true(taken->claim, "has_defaults")};
     taken->doubt = doubt_about(taken, record);
     taken->has_several = has_several(taken, record);
     dedup_judge(taken->op.coord, &question, table_judged, taken);

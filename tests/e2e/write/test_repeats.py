@@ -393,6 +393,23 @@ def test_equal_text_that_is_read_in_another_way(engine, node):  # noqa: F811
         assert counts == [counts[0]] * 3, inserts
 
 
+@pytest.mark.versions(since="26.7")
+def test_a_delete_does_not_hide_rows_with_a_default(engine, node):  # noqa: F811
+    table = engine.make("t", "k UInt32, r UInt64 DEFAULT rand64()", REPLICATED)
+    job = Job(node, "http", engine.database, implicit_transaction=1)
+    insert = f"INSERT INTO {table} (k) VALUES (1), (2)"
+    job.run(f"INSERT INTO {table} (k) VALUES (9)", insert)
+    engine.query(f"OPTIMIZE TABLE {table} FINAL")
+    engine.query(f"DELETE FROM {table} WHERE k = 9")
+    job.run(insert)
+    assert keys(engine, table) == [1, 2]
+    engine.query(f"DELETE FROM {table} WHERE k = 1")
+    job.fails(insert, REPEAT)
+    engine.query(f"DELETE FROM {table} WHERE k = 2")
+    job.run(insert)
+    assert keys(engine, table) == [1, 2]
+
+
 def test_equal_rows_stay_welcome_where_they_do_no_harm(engine, node):  # noqa: F811
     job = Job(node, "http", engine.database)
     for definition in PLAIN, REPLICATED.replace("Merge", "ReplacingMerge"):
