@@ -83,8 +83,9 @@ struct dedup_question {
     const char *repeat; /* with `parts`: the open transaction with equal rows; lives until done */
     const char *database, *table; /* the name that its first table has here and now; or NULL */
     const char *write_id;         /* or NULL: the only INSERT of `repeat` that has the equal rows */
-    json_t *absent;    /* or NULL: {table: it has no row of `repeat`}, which its questions share */
-    bool has_defaults; /* the rows of `repeat` may differ in a default such as now() */
+    json_t *absent; /* or NULL: {table: it has no row of `repeat`}, which its questions share */
+    /* How the values of `repeat` may differ from the committed ones */
+    enum dedup_likeness { LIKE_IN_ALL, LIKE_BUT_DEFAULTS, LIKE_IN_NOTHING } likeness;
 };
 /* is_unpartitioned: the first table has no partition key. has_window: some table deduplicates. */
 typedef void dedup_verdict_cb(void *arg, int code, struct error *error, enum dedup_verdict verdict,

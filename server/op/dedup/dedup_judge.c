@@ -25,7 +25,7 @@ struct judging {
     json_t *parts;
     const char *repeat, *write_id;
     json_t *absent;
-    bool has_defaults;
+    enum dedup_likeness likeness;
     bool is_ours;               /* this node committed the INSERT, into this replica */
     bool has_window;            /* one of the tables so far deduplicates */
     enum dedup_verdict verdict; /* on all tables so far */
@@ -70,8 +70,8 @@ void dedup_judge(struct coord *coord, const struct dedup_question *question, ded
         .parts = json_incref(question->parts),
         .repeat = question->repeat,
         .write_id = question->write_id,
-        .absent = question->has_defaults ? NULL : question->absent, /* that needs equal rows */
-        .has_defaults = question->has_defaults,
+        .absent = question->likeness == LIKE_IN_ALL ? question->absent : NULL,
+        .likeness = question->likeness,
         .is_ours = strcmp(record->owner, coord->config->node) == 0,
         .verdict = record->total_rows ? DEDUP_UNKNOWN : DEDUP_STORES,
         .done = done,
@@ -355,7 +355,7 @@ static void fate_found(void *arg, int code, struct error *error, enum part_fate 
         table_judged(judging, judging->by_blocks);
     else if (judging->may_lag)
         table_judged(judging, DEDUP_LAGS);
-    else if (fate == FATE_THINNED)
+    else if (fate == FATE_THINNED && judging->likeness != LIKE_IN_NOTHING)
         op_goto(&judging->op, find_rows);
     else
         table_judged(judging, fate == FATE_DROPPED ? DEDUP_STORES : DEDUP_UNKNOWN);
@@ -405,7 +405,7 @@ static void find_rows(struct op *op)
     char *key = absent_key(judging);
     const json_t *is_absent = json_object_get(judging->absent, key);
     free(key);
-    const struct rows_leeway leeway = {.has_defaults = judging->has_defaults,
+    const struct rows_leeway leeway = {.has_defaults = judging->likeness == LIKE_BUT_DEFAULTS,
                                        .partitions = filled->partitions,
                                        .n_partitions = filled->n_partitions,
                                        .write_id = judging->write_id};

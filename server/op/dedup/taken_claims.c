@@ -343,6 +343,13 @@ static void judge_shards(struct taken_claims *taken, const struct chxa_record *r
     free(own.writes);
 }
 
+static enum dedup_likeness likeness_of(const struct taken_claims *taken)
+{
+    if (strcmp(member_text(taken->claim, "content"), member_text(taken->meta, "content")) == 0)
+        return LIKE_IN_ALL;
+    return member_true(taken->claim, "is_literal") ? LIKE_BUT_DEFAULTS : LIKE_IN_NOTHING;
+}
+
 static void judge_table(struct taken_claims *taken, const struct chxa_record *record)
 {
     const struct chxa_target table = txn_claims_table(taken->claim);
@@ -362,7 +369,7 @@ static void judge_table(struct taken_claims *taken, const struct chxa_record *re
         .table = table.table,
         .write_id = json_string_value(json_object_get(taken->claim, "write_id")),
         .absent = taken->absent,
-        .has_defaults = member_true(taken->claim, "has_defaults")};
+        .likeness = likeness_of(taken)};
     taken->doubt = doubt_about(taken, record);
     taken->has_several = has_several(taken, record);
     dedup_judge(taken->op.coord, &question, table_judged, taken);

@@ -32,8 +32,8 @@ static const char *const made_up[] = {"chxa-unnamed:*", "load:*:" HEX4 HEX4 HEX4
                                       "spark." UUID, "*jdbc-" UUID};
 
 /* The members of a claim that the store keeps. */
-static const char *const in_meta[] = {"database", "table",     "write_id",
-                                      "sent",     "on_shards", "partitions"};
+static const char *const in_meta[] = {"database", "table",     "write_id",  "sent",
+                                      "content",  "on_shards", "partitions"};
 
 bool txn_claims_are_needed(const struct chxa_record *record, bool has_write_id)
 {

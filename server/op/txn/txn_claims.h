@@ -34,7 +34,8 @@ bool txn_claims_are_needed(const struct chxa_record *record, bool has_write_id);
  *   write_id          of the INSERT; missing if its parts cannot be told from the table's others
  *   partitions        if the prepare has merged its parts: their partitions, with commas; optional
  *   sent              a hash of how the rows were sent, if `hash` does not prove a repeat; else ""
- *   has_defaults      the earlier rows may differ in a default such as now()
+ *   content           a hash of the values in that table, which `hash` may leave out
+ *   is_literal        only a default such as now() can give the same INSERT other values
  *   on_shards         the rows go through a Distributed table
  *   views_too         views deduplicate too
  *   is_sure           if that table drops the rows, ClickHouse stores none of the INSERT

@@ -410,6 +410,24 @@ def test_a_delete_does_not_hide_rows_with_a_default(engine, node):  # noqa: F811
     assert keys(engine, table) == [1, 2]
 
 
+@pytest.mark.both_pairs
+@pytest.mark.parametrize("rows", ["(k) FORMAT TSV\n1\n2\n", "SELECT number + 1, rand64() FROM numbers(2)"],
+                         ids=["default", "query"])
+def test_a_delete_does_not_hide_other_values_with_the_same_token(engine, node, rows):  # noqa: F811
+    table = engine.make("t", "k UInt32, r UInt64 DEFAULT rand64()", REPLICATED)
+    engine.query(f"INSERT INTO {table} (k) VALUES (9)")
+    job = Job(node, "http", engine.database, insert_deduplication_token="batch 1")
+    insert = f"INSERT INTO {table} {rows}"
+    job.run("BEGIN", insert, "COMMIT")
+    engine.query(f"OPTIMIZE TABLE {table} FINAL")
+    engine.query(f"DELETE FROM {table} WHERE k = 9")
+    job.run("BEGIN", insert).fails("COMMIT", REPEAT)
+    assert keys(engine, table) == [1, 2]
+    engine.query(f"TRUNCATE TABLE {table}")
+    job.run("BEGIN", insert, "COMMIT")
+    assert keys(engine, table) == [1, 2]
+
+
 def test_equal_rows_stay_welcome_where_they_do_no_harm(engine, node):  # noqa: F811
     job = Job(node, "http", engine.database)
     for definition in PLAIN, REPLICATED.replace("Merge", "ReplacingMerge"):

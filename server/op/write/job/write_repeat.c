@@ -332,14 +332,15 @@ static void make_claims(struct coord_write *write)
         char digits[HASH_HEX_BYTES + 1];
         name_rows(write, i, digits);
         digits[HASH_DIGITS] = '\0';
-        json_array_append_new(claims,
-                              json_pack("{s:s, s:s, s:I, s:s, s:b, s:b, s:b, s:b}", "database",
-                                        table.database, "table", table.table, "hash",
-                                        (json_int_t)strtoll(digits, NULL, 16), "sent",
-                                        sent_of(&write->repeat), "on_shards",
-                                        filled.table->route != NULL, "views_too", repeat->views_too,
-                                        "is_sure", repeat->is_sure && i == repeat->witness,
-                                        "has_defaults", ignores_defaults(repeat)));
+        bool is_literal = i == 0 && (ignores_defaults(repeat) || write->write.is_literal);
+        json_array_append_new(
+            claims,
+            json_pack("{s:s, s:s, s:I, s:s, s:o, s:b, s:b, s:b, s:b}", "database", table.database,
+                      "table", table.table, "hash", (json_int_t)strtoll(digits, NULL, 16), "sent",
+                      sent_of(repeat), "content",
+                      json_sprintf("%llx", (unsigned long long)content_of(write, i)), "on_shards",
+                      filled.table->route != NULL, "views_too", repeat->views_too, "is_sure",
+                      repeat->is_sure && i == repeat->witness, "is_literal", is_literal));
     }
     free(write->write.claim);
     write->write.claim = mem_made(json_dumps(claims, JSON_COMPACT));
