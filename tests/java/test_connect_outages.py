@@ -127,27 +127,29 @@ def test_start_in_an_outage(engine, node, connect):
 
 
 def test_overload(engine, node, connect):
-    """ClickHouse takes no second query while one runs. No record becomes a dead letter for that."""
+    """ClickHouse takes no third query while two run. No record becomes a dead letter for that."""
     table = engine.make("t", "n Int64", BY_N)
 
-    def occupy():
+    def occupy(name):
         with contextlib.suppress(servers.ClickHouseError, http.client.IncompleteRead):
             engine.query(
                 "SELECT sleepEachRow(0.1) FROM numbers(6000)",
-                settings={"query_id": "busy", "max_block_size": 1, "user": "chxa", "password": "secret"},
+                settings={"query_id": name, "max_block_size": 1, "user": "chxa", "password": "secret"},
             )
 
-    thread = threading.Thread(target=occupy)
-    thread.start()
-    until(lambda: engine.value("SELECT count() FROM system.processes WHERE query_id = 'busy'") == "1")
+    threads = [threading.Thread(target=occupy, args=[name]) for name in ("busy 1", "busy 2")]
+    for thread in threads:
+        thread.start()
+    until(lambda: engine.value("SELECT count() FROM system.processes WHERE query_id LIKE 'busy _'") == "2")
     connect.append([{"n": 0}])
-    task = connect.start(node, {**DEAD_LETTERS, "sink.settings.max_concurrent_queries_for_user": 1})
+    task = connect.start(node, {**DEAD_LETTERS, "sink.settings.max_concurrent_queries_for_user": 2})
     try:
         until(lambda: task.run(0.1)["paused"], seconds=60)
         assert engine.count(table) == 0
     finally:
-        engine.query("KILL QUERY WHERE query_id = 'busy' SYNC")
-        thread.join()
+        engine.query("KILL QUERY WHERE query_id LIKE 'busy _' SYNC")
+        for thread in threads:
+            thread.join()
     task.finish()
     assert (engine.count(table), connect.dead()) == (1, {})
 
