@@ -280,6 +280,7 @@ def test_a_removal_that_the_dialect_compiles(shop):
 
 
 def test_a_removal_that_misses_its_session_does_not_run(shop):
+    """Over HTTP it names its transaction, and so waits for the commit."""
     shop.engine.query(f"INSERT INTO {shop.engine.table('orders')} VALUES (1)")
     for removal in REMOVALS:
         with connect(shop).connect() as connection:
@@ -287,11 +288,13 @@ def test_a_removal_that_misses_its_session_does_not_run(shop):
             raw = connection.connection.dbapi_connection
             if "native" in shop.dialect:
                 raw.transport.disconnect()
+                with pytest.raises(Exception, match="chxa_batch|transaction"):
+                    connection.execute(sqlalchemy.text(removal), {"n": 3})
             else:
                 parameters = raw.client.params if shop.dialect == "clickhousedb" else raw.transport.ch_settings
                 parameters["session_id"] += "-another"
-            with pytest.raises(Exception, match="chxa_batch|transaction"):
                 connection.execute(sqlalchemy.text(removal), {"n": 3})
+            assert shop.column("orders") == [1]
         assert shop.column("orders") == [1]
 
 
