@@ -9,6 +9,7 @@ from callers import new_name
 from inbox_users import engine  # noqa: F401
 from jobs import Job, StatementError
 from native_clients import start_native  # noqa: F401
+from replicas import TwoReplicas
 from rest import Client, at_once, until
 from sql_session import keys
 from tool import Tool
@@ -256,6 +257,22 @@ def test_each_insert_of_a_job_counts_by_itself(engine, node, definition, removal
     run(2, 4).run("COMMIT")
     run(2).fails("COMMIT", REPEAT)
     assert keys(engine, table) == [1, 2, 3, 4]
+
+
+@pytest.mark.both_pairs
+def test_one_equal_insert_at_another_replica(engine, node):  # noqa: F811
+    client, replicas = Client(node.url, headers=TWIN), TwoReplicas(engine)
+    january, february, march = (b"2024-0%d-01\t%d\n" % (month, month) for month in (1, 2, 3))
+    replicas.fetch()
+    client.commit(stage(client, unnamed(), replicas.here, january, february)).ok()
+    engine.query(f"SYSTEM SYNC REPLICA {replicas.there}")
+    second = stage(client, unnamed(), replicas.there, march, february)
+    assert REPEAT in client.commit(second).fails("TARGET_UNSUPPORTED").error["message"]
+    client.rollback(second).ok()
+    assert keys(engine, replicas.there) == [1, 2]
+    engine.query(f"ALTER TABLE {replicas.there} DROP PARTITION 202402")
+    client.commit(stage(client, unnamed(), replicas.there, march, february)).ok()
+    assert keys(engine, replicas.there) == [1, 2, 3]
 
 
 @pytest.mark.both_pairs
