@@ -145,7 +145,8 @@ void store_create(struct store *store, const struct chxa_record *record, store_r
  *     taken one since the list that returned it (`with_serial`) began. record->removals is kept
  *     with it;
  *   - makes record->claims, {xid: {"meta": …, "replaces": a version}}: empty Committed records without
- *     a user. One without "replaces" must not exist;
+ *     a user. One without "replaces" must not exist. Of over 100, or of large ones, the first may be
+ *     made earlier, and stay although the change fails;
  *   - makes a Committed record its sink's last checkpoint, unless the current checkpoint has a
  *     newer epoch, or the same epoch and a higher sink_number. */
 void store_cas(struct store *store, const struct chxa_record *record, const char *writes,

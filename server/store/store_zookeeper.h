@@ -57,7 +57,9 @@
 #define ZK_PIECE_BYTES  (512u << 10)
 #define ZK_CHILDREN_MAX (CHXA_WRITES_TEXT_MAX / ZK_PIECE_BYTES + 1) /* per record */
 #define ZK_MULTI_MAX    ((int)ZK_CHILDREN_MAX + 16)                 /* operations in one multi */
-#define ZK_MULTIS_OUT   4u       /* multis in flight; further changes wait and are bundled */
+#define ZK_MULTIS_OUT   4u   /* multis in flight; further changes wait and are bundled */
+#define ZK_CLAIMS_MAX   100u /* in one multi */
+#define ZK_CLAIMS_BYTES (128u << 10)
 #define ZK_TRIES_MAX    6u       /* tries of a request that keeps losing races */
 #define ZK_WINDOW       32u      /* reads in flight per request */
 #define ZK_LIST_SCAN    2000u    /* records scanned per page */
@@ -313,6 +315,7 @@ struct zk_run {
 
     int serial_op;    /* cas: the operation that takes the serial; 0: none */
     int claims_op;    /* cas: the first of two operations for each claim */
+    size_t n_claimed; /* cas: the claims that earlier multis have made */
     int writes_op;    /* cas: the operation that stores the writes; 0: none */
     bool sets_writes; /* their znode exists */
     struct Stat stat; /* cas: the record's, after the multi */

@@ -146,15 +146,25 @@ static void cas_done(struct zk_run *run)
     zk_run_finish(run, 0);
 }
 
-/* True if the multi has failed at a claim, or at its entry in the index. */
-static bool claim_refused(struct zk_run *run, const struct zk_call *call)
+/* Returns how many of the claims that are left fit into one multi. */
+static size_t next_claims(const struct zk_run *run)
+{
+    size_t n = 0, bytes = 0;
+    while (run->n_claimed + n < run->op->n_claims && n < ZK_CLAIMS_MAX && bytes < ZK_CLAIMS_BYTES)
+        bytes += run->op->claims[run->n_claimed + n++].text_bytes;
+    return n;
+}
+
+/* True if the multi has failed at a claim, or at its entry in the index. `send` repeats it. */
+static bool claim_refused(struct zk_run *run, const struct zk_call *call,
+                          void (*send)(struct zk_run *run))
 {
     int place = call->failed - run->claims_op;
-    if (call->rc == ZOK || place < 0 || (size_t)place >= 2 * run->op->n_claims)
+    if (call->rc == ZOK || place < 0 || (size_t)place >= 2 * next_claims(run))
         return false;
     bool is_taken = call->rc == ZNODEEXISTS || call->rc == ZBADVERSION || call->rc == ZNONODE;
     if (place % 2 && call->rc == ZNONODE)
-        zk_index_make_folder(run, call, cas_send);
+        zk_index_make_folder(run, call, send);
     else
         zk_run_finish(run, is_taken ? CHXA_E_WRITE_ID_REUSED : CHXA_E_STORE_UNAVAILABLE);
     return true;
@@ -164,7 +174,7 @@ static void cas_sent(struct zk_call *call)
 {
     struct zk_run *run = call->run;
     if (zk_change_ended(run, call) || zk_index_refused(run, call, cas_send) ||
-        claim_refused(run, call))
+        claim_refused(run, call, cas_send))
         return;
     if (call->rc == ZOK) {
         cas_done(run);
@@ -194,8 +204,8 @@ static void multi_put_writes(struct zk_run *run, struct zk_multi *multi)
 static void multi_put_claims(struct zk_run *run, struct zk_multi *multi)
 {
     run->claims_op = multi->n_ops;
-    for (size_t i = 0; i < run->op->n_claims; i++) {
-        const struct store_op *claim = &run->op->claims[i];
+    for (size_t i = 0, n = next_claims(run); i < n; i++) {
+        const struct store_op *claim = &run->op->claims[run->n_claimed + i];
         char *path = zk_path_txn(run->zk, claim->xid);
         if (claim->kind == STORE_OP_CAS)
             zk_multi_set(multi, path, claim->text, claim->text_bytes, version_of(claim->version));
@@ -278,9 +288,31 @@ static void piece_send(struct zk_run *run)
     zk_change_send(zk_call_new(run->zk, run, piece_sent), multi, false);
 }
 
+static void claims_sent(struct zk_call *call)
+{
+    struct zk_run *run = call->run;
+    if (!call->unsent && zk_rc_unknown(call->rc)) {
+        zk_run_finish(run, CHXA_E_STORE_UNAVAILABLE); /* the record is unchanged */
+    } else if (zk_change_ended(run, call) || claim_refused(run, call, zk_cas)) {
+        return;
+    } else if (call->rc != ZOK) {
+        zk_run_finish(run, record_code(call->rc));
+    } else {
+        run->n_claimed += next_claims(run);
+        zk_cas(run);
+    }
+}
+
+/* Sends first what does not fit into the record's multi: claims, and then pieces of the writes. */
 void zk_cas(struct zk_run *run)
 {
     const struct store_op *op = run->op;
+    if (run->n_claimed + next_claims(run) < op->n_claims) {
+        struct zk_multi *multi = multi_with_record(run);
+        multi_put_claims(run, multi);
+        zk_change_send(zk_call_new(run->zk, run, claims_sent), multi, false);
+        return;
+    }
     bool is_summary = op->writes && chxa_summary_is(op->writes);
     run->sets_writes = is_summary && !op->old_writes;
     if (op->writes && !is_summary && op->text_bytes + op->writes_bytes > ZK_PIECE_BYTES)

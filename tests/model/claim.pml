@@ -3,7 +3,8 @@
  * The claim of a job without an id (server/op/txn/txn_claims.h), for the model checker spin. tests/model/run checks it.
  *
  * Three runs of a job bring the same rows for one table, in one phase or in two. Each acts on the claim as it last read it,
- * however old that is, and may die between any two steps. Anybody may truncate the table.
+ * however old that is, and may die between any two steps. A run with many claims makes some before its change, and does not
+ * look at those again. Anybody may truncate the table.
  *
  * What is checked: the table never has the rows twice. And a prepared run can always be committed.
  *
@@ -14,6 +15,7 @@
  *   CLAIM_LATER      the claim is made after the decision, in a request of its own
  *   CLAIM_AT_COMMIT  a prepare makes no claim, and leaves that to its commit
  *   BLIND_REPLACE    a stale claim is replaced whatever its version
+ *   TAKES_OPEN       the claim of an open transaction counts as stale
  *   TRUST_ABSENCE    the rows of a claimant that has not ended count as gone
  */
 #define RUNS 3
@@ -23,7 +25,7 @@ mtype = { OPEN, PREPARED, COMMITTING, COMMITTED, ABORTED };
 mtype state[RUNS];
 bool in_table[RUNS];
 byte version;  /* of the claim; 0: there is none */
-byte claimant;
+byte claimant; /* a run, from 1 */
 
 #ifdef BLIND_REPLACE
 #define MAY_CLAIM (stale == version || stale > 0)
@@ -33,6 +35,8 @@ byte claimant;
 
 #ifdef TRUST_ABSENCE
 #define IS_GONE(other) (!in_table[other])
+#elif defined(TAKES_OPEN)
+#define IS_GONE(other) (state[other] == OPEN || state[other] == ABORTED || (state[other] == COMMITTED && !in_table[other]))
 #else
 #define IS_GONE(other) (state[other] == ABORTED || (state[other] == COMMITTED && !in_table[other]))
 #endif
@@ -40,18 +44,23 @@ byte claimant;
 inline take()
 {
     version++;
-    claimant = me
+    claimant = me + 1
 }
 
 proctype Run(byte me)
 {
     byte seen, named; /* the claim as it was read */
     byte stale;       /* the version that its next try replaces; 0: it creates the claim */
+    bool has_claim;   /* it has made the claim before its change */
 end:
     do
     :: d_step { state[me] == OPEN -> seen = version; named = claimant }
-    :: d_step { state[me] == OPEN && seen > 0 && IS_GONE(named) -> stale = seen }
-    :: d_step { seen = 0; named = 0; stale = 0 } /* it dies */
+    :: d_step { state[me] == OPEN && seen > 0 && IS_GONE(named - 1) -> stale = seen }
+    :: d_step { seen = 0; named = 0; stale = 0; has_claim = false } /* it dies */
+    :: d_step { state[me] == OPEN && !has_claim && MAY_CLAIM && claimant != me + 1 -> take(); has_claim = true }
+    :: d_step { state[me] == OPEN && seen > 0 && named == me + 1 -> has_claim = true }
+    :: d_step { state[me] == OPEN && has_claim -> state[me] = COMMITTING }
+    :: d_step { state[me] == OPEN && has_claim -> state[me] = PREPARED }
 #ifdef CLAIM_LATER
     :: d_step { state[me] == OPEN && MAY_CLAIM -> state[me] = COMMITTING }
     :: d_step { state[me] == COMMITTING && MAY_CLAIM -> take() }

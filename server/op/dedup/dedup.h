@@ -83,7 +83,7 @@ struct dedup_question {
     const char *repeat; /* with `parts`: the open transaction with equal rows; lives until done */
     const char *database, *table; /* the name that its first table has here and now; or NULL */
     const char *write_id;         /* or NULL: the only INSERT of `repeat` that has the equal rows */
-    json_t *absent; /* or NULL: {table: it has no row of `repeat`}, which its questions share */
+    const char *partition;        /* or NULL: the only one of the first table that matters */
     /* How the values of `repeat` may differ from the committed ones */
     enum dedup_likeness { LIKE_IN_ALL, LIKE_BUT_DEFAULTS, LIKE_IN_NOTHING } likeness;
 };
@@ -91,7 +91,7 @@ struct dedup_question {
 typedef void dedup_verdict_cb(void *arg, int code, struct error *error, enum dedup_verdict verdict,
                               bool is_unpartitioned, bool has_window);
 /* Tells what ClickHouse would do with a repeat of a committed INSERT. The question is copied,
- * except for `repeat`, `write_id` and `absent`. */
+ * except for `repeat` and `write_id`. */
 void dedup_judge(struct coord *coord, const struct dedup_question *question, dedup_verdict_cb *done,
                  void *arg);
 

@@ -24,7 +24,6 @@ struct judging {
     enum dedup_scope scope;
     json_t *parts;
     const char *repeat, *write_id;
-    json_t *absent;
     enum dedup_likeness likeness;
     bool is_ours;               /* this node committed the INSERT, into this replica */
     bool has_window;            /* one of the tables so far deduplicates */
@@ -70,7 +69,6 @@ void dedup_judge(struct coord *coord, const struct dedup_question *question, ded
         .parts = json_incref(question->parts),
         .repeat = question->repeat,
         .write_id = question->write_id,
-        .absent = question->likeness == LIKE_IN_ALL ? question->absent : NULL,
         .likeness = question->likeness,
         .is_ours = strcmp(record->owner, coord->config->node) == 0,
         .verdict = record->total_rows ? DEDUP_UNKNOWN : DEDUP_STORES,
@@ -78,6 +76,9 @@ void dedup_judge(struct coord *coord, const struct dedup_question *question, ded
         .arg = arg,
     };
     filled_tables_list(&judging->tables, record);
+    filled_tables_merge(&judging->tables, true);
+    if (question->partition && judging->tables.n_filled)
+        filled_tables_keep(&judging->tables, question->partition);
     if (question->table && judging->tables.n_filled) {
         struct filled *first = judging->tables.filled;
         first->has_other_name = strcmp(first->database, question->database) != 0 ||
@@ -378,45 +379,16 @@ static void rows_found(void *arg, int code, struct error *error, enum rows_left 
         table_judged(judging, left == LEFT_NONE ? DEDUP_STORES : DEDUP_UNKNOWN);
 }
 
-/* Returns the current table's key in `absent`, malloc'd. Unlike filled->key, it has today's name. */
-static char *absent_key(const struct judging *judging)
-{
-    const struct filled *filled = &judging->tables.filled[judging->tables.at];
-    return filled_tables_key(
-        &(struct chxa_write){.target = {.database = filled->database, .table = filled->table}});
-}
-
-static void all_rows_found(void *arg, int code, struct error *error, enum rows_left left)
-{
-    struct judging *judging = arg;
-    if (dedup_failure_ends_step(&judging->op, code, error))
-        return;
-    char *key = absent_key(judging);
-    json_object_set_new(judging->absent, key, json_boolean(left == LEFT_NONE));
-    free(key);
-    op_goto(&judging->op, find_rows);
-}
-
-/* Looks for all of the transaction's rows first. If none is left, that answers for each INSERT. */
 static void find_rows(struct op *op)
 {
     struct judging *judging = (struct judging *)op;
     const struct filled *filled = &judging->tables.filled[judging->tables.at];
-    char *key = absent_key(judging);
-    const json_t *is_absent = json_object_get(judging->absent, key);
-    free(key);
     const struct rows_leeway leeway = {.has_defaults = judging->likeness == LIKE_BUT_DEFAULTS,
                                        .partitions = filled->partitions,
                                        .n_partitions = filled->n_partitions,
                                        .write_id = judging->write_id};
-    if (judging->absent && is_absent == NULL)
-        rows_left_find(op->coord, judging->repeat, filled->database, filled->table, all_rows_found,
-                       judging);
-    else if (json_is_true(is_absent))
-        table_judged(judging, DEDUP_STORES);
-    else
-        rows_left_find_like(op->coord, judging->repeat, filled->database, filled->table, &leeway,
-                            rows_found, judging);
+    rows_left_find_like(op->coord, judging->repeat, filled->database, filled->table, &leeway,
+                        rows_found, judging);
 }
 
 /* ---- the views ---- */

@@ -60,7 +60,7 @@ static void filled_clear(struct filled *filled)
     mem_free_texts(filled->partitions, filled->n_partitions);
 }
 
-void filled_tables_narrow(struct filled_tables *tables)
+void filled_tables_merge(struct filled_tables *tables, bool with_views)
 {
     struct filled *all = tables->filled;
     bool has_direct = false;
@@ -73,12 +73,21 @@ void filled_tables_narrow(struct filled_tables *tables)
             same++;
         for (size_t j = 0; same < n && j < all[i].n_partitions; j++)
             add_partition(&all[same], all[i].partitions[j]);
-        if (same < n || (has_direct && all[i].by_view))
+        if (same < n || (has_direct && all[i].by_view && !with_views))
             filled_clear(&all[i]);
         else
             all[n++] = all[i];
     }
     tables->n_filled = n;
+}
+
+void filled_tables_keep(struct filled_tables *tables, const char *partition)
+{
+    struct filled *first = tables->filled;
+    mem_free_texts(first->partitions, first->n_partitions);
+    first->partitions = NULL;
+    first->n_partitions = 0;
+    add_partition(first, partition);
 }
 
 bool filled_tables_load(const struct coord *coord, const struct filled_tables *tables,

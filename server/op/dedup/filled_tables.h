@@ -31,8 +31,10 @@ struct filled_tables {
 char *filled_tables_key(const struct chxa_write *write);
 /* Adds an entry for each write that has parts. The record must have its writes. */
 void filled_tables_list(struct filled_tables *tables, const struct chxa_record *record);
-/* Merges the entries of each table, and removes those of views unless there are no others. */
-void filled_tables_narrow(struct filled_tables *tables);
+/* Merges the entries of each table. Those of views stay if with_views, or if there are no others. */
+void filled_tables_merge(struct filled_tables *tables, bool with_views);
+/* Gives the first table only this partition. */
+void filled_tables_keep(struct filled_tables *tables, const char *partition);
 /* Starts to load the current table's window. Returns false, without a callback, after the last
  * table. */
 bool filled_tables_load(const struct coord *coord, const struct filled_tables *tables,

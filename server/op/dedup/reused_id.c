@@ -12,6 +12,7 @@
 #include "ch/ch_version.h"
 #include "op/commit/commit_note.h"
 #include "op/dedup/filled_tables.h"
+#include "op/dedup/implicit_token.h"
 #include "op/dedup/part_fate.h"
 #include "op/dedup/rows_left.h"
 #include "op/txn/txn.h"
@@ -49,6 +50,7 @@ struct reused_id_check {
     bool is_another;   /* it was created again, maybe with the same rows */
     bool is_altered;   /* a load's table has other columns now */
     bool is_behind;    /* this replica has not read all of its log */
+    bool is_unproven;  /* no drop or DELETE has left a trace */
     bool fetches;      /* this replica may yet fetch the parts */
     uint64_t rows_now; /* within reach, if a DELETE is running; else 0 */
     bool loses_rows;   /* that DELETE takes some of them */
@@ -130,7 +132,7 @@ struct reused_id_check *reused_id_check_new(struct coord *coord,
     };
     filled_tables_list(&check->tables, record);
     if (is_load(check))
-        filled_tables_narrow(&check->tables);
+        filled_tables_merge(&check->tables, false);
     check->seen[REUSED_RETRY] = was_repaired(record) || check->tables.n_filled == 0;
     json_decref(copy);
     return check;
@@ -152,7 +154,8 @@ static void end_busy(struct reused_id_check *check, const char *cause)
 
 static void table_judged(struct reused_id_check *check, enum reused_id_verdict verdict)
 {
-    check->seen[verdict] = true;
+    check->seen[check->is_unproven && verdict == REUSED_SPLIT ? REUSED_RETRY : verdict] = true;
+    check->is_unproven = false;
     check->tables.at++;
     op_goto(&check->op, next_table);
 }
@@ -343,14 +346,24 @@ static void read_tasks(struct op *op)
     ch_select_tables(check->op.coord->client, CH_ROW("nnnn"), tasks_read, check, "%b", &sql);
 }
 
+/* A merge hides a DROP PART. True if missing rows would prove one. A name or a token says by itself that
+ * this is a repeat, so it is not worth a scan. */
+static bool may_find_drop(const struct reused_id_check *check)
+{
+    const struct chxa_record *record = &check->tables.record;
+    return !is_load(check) && !check->question.may_cancel && !check->fetches && !check->is_behind &&
+           !chxa_has_prefix(record->parent ? record->parent : record->xid, IMPLICIT_TOKEN_PREFIX);
+}
+
 static void fate_found(void *arg, int code, struct error *error, enum part_fate fate)
 {
     struct reused_id_check *check = arg;
     if (failure_ends_step(check, code, error, REUSED_RETRY))
         return;
     bool lacks_parts = fate == FATE_DROPPED || fate == FATE_SPLIT;
+    check->is_unproven = fate == FATE_UNKNOWN && !check->is_another;
     if (fate == FATE_KEPT || (lacks_parts && check->fetches) ||
-        (fate == FATE_UNKNOWN && !check->is_another))
+        (check->is_unproven && !may_find_drop(check)))
         table_judged(check, REUSED_RETRY);
     else if (check->is_behind)
         end_busy(check, "This replica may not have them yet");

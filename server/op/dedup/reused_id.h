@@ -3,7 +3,7 @@
  * Tells whether an INSERT with the query id of a committed one is a retry or a new run. It is a new
  * run if the earlier rows are gone. Unlike in dedup_judge, the table need not deduplicate.
  *
- * Only proof makes it a new run. Where no drop and no DELETE has left a trace, it is a retry.
+ * Only proof makes it a new run: the trace of a drop, or a scan that finds none of the rows.
  * Rows that this node's server cannot see are judged by a node that sees them (reused_id_nodes.c).
  *
  * The replay of a named load, whose record has `attached`, gets the same check. A new run then

@@ -4,6 +4,9 @@
  * The *claimant* is the transaction that a claim names. If its rows still count, ours is refused.
  * Otherwise the next try replaces that version of the claim.
  *
+ * A job may have thousands of claims, so we first ask about all that the claimant has in the table.
+ * If none of it counts, as after a TRUNCATE, its other claims cost no query.
+ *
  * It changes nothing outside the process, so a crash leaves an open transaction.
  */
 #include "op/dedup/dedup.h"
@@ -18,6 +21,7 @@
 #include "op/txn/txn_claims.h"
 #include "op/txn/txn_writes.h"
 #include "proto/member.h"
+#include "sql/sql.h"
 #include "tables/table_window.h"
 
 #include <stdlib.h>
@@ -32,13 +36,14 @@ struct taken_claims {
     struct op op;
     struct txn *txn; /* its own operation waits for this one */
     json_t *claims;  /* from txn_claims_list; those that are not judged yet */
-    json_t *absent;  /* as in struct dedup_question; NULL for a single claim */
+    json_t *gone;    /* {claimant_key: none of its rows counts}; NULL for a single claim */
     unsigned n_pauses;
     /* About the first of them */
     const char *xid;
     const json_t *claim;
     json_t *meta; /* of the stored one */
     int64_t version;
+    char *claimant_key;          /* its claimant and table, and how the rows are compared */
     bool is_behind;              /* this replica has not read all of its log */
     struct chxa_record claimant; /* without its writes */
     const char *doubt;           /* why ours cannot simply be dropped; or NULL */
@@ -71,7 +76,7 @@ void taken_claims_judge(struct txn *txn, claims_judged_cb *done, void *arg)
                                    .done = done,
                                    .arg = arg};
     if (json_object_size(taken->claims) > 1)
-        taken->absent = mem_made(json_object());
+        taken->gone = mem_made(json_object());
     json_decref(txn->stale_claims);
     txn->stale_claims = mem_made(json_object());
     mem_replace(&txn->repeated, NULL);
@@ -92,6 +97,18 @@ static void next_claim(struct taken_claims *taken, json_t *stale)
 static void replace_claim(struct taken_claims *taken)
 {
     next_claim(taken, json_integer(taken->version));
+}
+
+static void replace_all(struct taken_claims *taken)
+{
+    json_object_set_new(taken->gone, taken->claimant_key, json_true());
+    replace_claim(taken);
+}
+
+/* True while the question is about all of the claimant's rows in the table. */
+static bool asks_all(const struct taken_claims *taken)
+{
+    return taken->gone && json_object_get(taken->gone, taken->claimant_key) == NULL;
 }
 
 /* Looks again after a pause. Returns false if it has waited long enough. */
@@ -135,6 +152,39 @@ static void refuse(struct taken_claims *taken, const char *doubt)
 
 /* ---- the claim and its table ---- */
 
+/* True if the two INSERTs are only known to have one equal part. */
+static bool is_partial(const struct taken_claims *taken)
+{
+    return member_true(taken->claim, "is_part") || member_true(taken->meta, "is_part");
+}
+
+static enum dedup_likeness likeness_of(const struct taken_claims *taken)
+{
+    if (is_partial(taken) ||
+        strcmp(member_text(taken->claim, "content"), member_text(taken->meta, "content")) == 0)
+        return LIKE_IN_ALL;
+    return member_true(taken->claim, "is_literal") ? LIKE_BUT_DEFAULTS : LIKE_IN_NOTHING;
+}
+
+static void meta_read(struct taken_claims *taken)
+{
+    const struct chxa_target table = txn_claims_table(taken->claim);
+    const char *xid = member_text(taken->meta, "xid");
+    int64_t created_ms = member_number(taken->meta, "created_ms");
+    struct buf key = {0};
+    buf_printf(&key, "%s %lld %d %d ", xid, (long long)created_ms, (int)likeness_of(taken),
+               member_true(taken->claim, "views_too"));
+    sql_table(&key, table.database, table.table);
+    free(taken->claimant_key);
+    taken->claimant_key = buf_take(&key);
+    if (strcmp(xid, taken->op.xid) == 0 && created_ms == taken->txn->record.created_ms)
+        next_claim(taken, json_null()); /* an earlier try has made it */
+    else if (member_true(taken->gone, taken->claimant_key))
+        replace_claim(taken);
+    else
+        op_next(&taken->op);
+}
+
 static void claim_read(void *arg, const struct store_result *result)
 {
     struct taken_claims *taken = arg;
@@ -150,7 +200,7 @@ static void claim_read(void *arg, const struct store_result *result)
         json_decref(taken->meta);
         taken->meta = json_loads(record->meta, 0, NULL);
         taken->version = result->version;
-        op_next(&taken->op);
+        meta_read(taken);
     }
 }
 
@@ -168,17 +218,20 @@ static void read_claim(struct op *op)
     store_get(op->coord->store, taken->xid, claim_read, taken);
 }
 
-/* This server's table stands for those of all shards. If it has none, they may deduplicate. */
+/* This server's table stands for those of all shards. If it has none, they may deduplicate. So may
+ * the tables of its views. */
 static void window_read(void *arg, int code, struct error *error, const struct table_window *window)
 {
     struct taken_claims *taken = arg;
     bool on_shards = member_true(taken->claim, "on_shards");
+    bool has_views =
+        !code && on_shards && window->n_views && member_true(taken->claim, "views_too");
     if (code)
         end_busy(taken, error_message(error));
-    else if (window->engine &&
+    else if (window->engine && !has_views &&
              (window->blocks == 0 ||
               (on_shards && !window->n_views && strstr(window->engine, "ReplacingMergeTree"))))
-        replace_claim(taken);
+        replace_all(taken);
     else
         op_goto(&taken->op, *window->path && !on_shards ? read_lag : judge_claimant);
 }
@@ -221,6 +274,21 @@ static bool is_foreign(const struct taken_claims *taken)
            taken->claimant.picked || !target_equal(&ours, &theirs);
 }
 
+static void all_judged(void *arg, int code, struct error *error, enum dedup_verdict verdict,
+                       bool is_unpartitioned, bool has_window)
+{
+    struct taken_claims *taken = arg;
+    (void)is_unpartitioned, (void)has_window;
+    if (code) {
+        end_busy(taken, error_message(error));
+    } else if (verdict == DEDUP_STORES && !(taken->is_behind && is_foreign(taken))) {
+        replace_all(taken);
+    } else {
+        json_object_set_new(taken->gone, taken->claimant_key, json_false());
+        op_goto(&taken->op, judge_claimant);
+    }
+}
+
 static void table_judged(void *arg, int code, struct error *error, enum dedup_verdict verdict,
                          bool is_unpartitioned, bool has_window)
 {
@@ -247,7 +315,7 @@ static void shards_judged(void *arg, int code, struct error *error, enum reused_
     if (code)
         end_busy(taken, error_message(error));
     else if (verdict == REUSED_NEW)
-        replace_claim(taken);
+        replace_all(taken);
     else
         refuse(taken, "the rows go through a Distributed table");
 }
@@ -292,6 +360,8 @@ static const char *doubt_about(const struct taken_claims *taken, const struct ch
         return "an operator has discarded some of its rows";
     if (!taken->op.coord->caps.has_uuid)
         return "this version shows no hashes of its parts";
+    if (is_partial(taken))
+        return "only some rows of the two INSERTs are the same";
     if (strcmp(member_text(taken->claim, "sent"), member_text(taken->meta, "sent")) != 0)
         return "they were sent in another order or format, with other columns or settings, or "
                "come from another query";
@@ -327,14 +397,10 @@ static json_t *add_blocks(json_t *note)
     return tables;
 }
 
-static struct chxa_record narrow(const struct taken_claims *taken, const struct chxa_record *record)
-{
-    return txn_claims_narrow(record, taken->meta, member_true(taken->claim, "views_too"));
-}
-
 static void judge_shards(struct taken_claims *taken, const struct chxa_record *record)
 {
-    struct chxa_record own = narrow(taken, record);
+    struct chxa_record own =
+        txn_claims_narrow(record, taken->meta, member_true(taken->claim, "views_too"));
     json_t *note = commit_note_read(record);
     const struct reused_id_question question = {
         .record = &own, .note = note, .repeat = taken->op.xid};
@@ -343,40 +409,49 @@ static void judge_shards(struct taken_claims *taken, const struct chxa_record *r
     free(own.writes);
 }
 
-static enum dedup_likeness likeness_of(const struct taken_claims *taken)
-{
-    if (strcmp(member_text(taken->claim, "content"), member_text(taken->meta, "content")) == 0)
-        return LIKE_IN_ALL;
-    return member_true(taken->claim, "is_literal") ? LIKE_BUT_DEFAULTS : LIKE_IN_NOTHING;
-}
-
 static void judge_table(struct taken_claims *taken, const struct chxa_record *record)
 {
-    const struct chxa_target table = txn_claims_table(taken->claim);
-    struct chxa_record own = narrow(taken, record);
+    const struct chxa_target table = txn_claims_table(taken->claim),
+                             theirs = txn_claims_table(taken->meta);
+    bool is_all = asks_all(taken), is_part = !is_all && is_partial(taken);
+    bool views_too = !is_part && member_true(taken->claim, "views_too");
+    json_t *about =
+        is_all ? json_pack("{s:s, s:s}", "database", theirs.database, "table", theirs.table)
+               : json_incref(taken->meta);
+    struct chxa_record own = txn_claims_narrow(record, about, views_too);
     json_t *note = commit_note_read(record), *parts = add_blocks(note);
-    json_t *listed = json_object_get(taken->meta, "parts");
-    char *key = filled_tables_key(&(struct chxa_write){.target = txn_claims_table(taken->meta)});
+    json_t *listed = json_object_get(about, "parts");
+    char *key = filled_tables_key(&(struct chxa_write){.target = theirs});
     if (listed && record->created_ms == member_number(taken->meta, "created_ms"))
         json_object_set(parts, key, listed);
     const struct dedup_question question = {
         .record = &own,
         .note = note,
-        .scope = member_true(taken->claim, "views_too") ? DEDUP_VIEWS_TOO : DEDUP_TABLE,
+        .scope = views_too ? DEDUP_VIEWS_TOO : DEDUP_TABLE,
         .parts = taken->op.coord->caps.has_uuid ? parts : NULL,
         .repeat = taken->op.xid,
         .database = table.database,
         .table = table.table,
-        .write_id = json_string_value(json_object_get(taken->claim, "write_id")),
-        .absent = taken->absent,
+        .write_id = is_all ? NULL : json_string_value(json_object_get(taken->claim, "write_id")),
+        .partition = member_true(about, "is_part")
+                         ? json_string_value(json_object_get(about, "partitions"))
+                         : NULL,
         .likeness = likeness_of(taken)};
     taken->doubt = doubt_about(taken, record);
     taken->has_several = has_several(taken, record);
-    dedup_judge(taken->op.coord, &question, table_judged, taken);
+    dedup_judge(taken->op.coord, &question, is_all ? all_judged : table_judged, taken);
     free(key);
+    json_decref(about);
     json_decref(parts);
     json_decref(note);
     free(own.writes);
+}
+
+static void wait_for_claimant(struct taken_claims *taken)
+{
+    char *cause = mem_printf("Its transaction %s has not ended", taken->claimant.xid);
+    pause_or_end(taken, cause);
+    free(cause);
 }
 
 static void claimant_read(void *arg, const struct coord_reply *reply)
@@ -392,20 +467,21 @@ static void claimant_read(void *arg, const struct coord_reply *reply)
                                    record->created_ms != member_number(taken->meta, "created_ms"));
     if (is_gone || record->state == CHXA_ABORTING || record->state == CHXA_ABORTED ||
         (record->heuristic == CHXA_HEURISTIC_ROLLED_BACK && !record->converted_to)) {
-        replace_claim(taken);
+        replace_all(taken);
         return;
     }
     chxa_record_clear(&taken->claimant);
     chxa_record_copy(record, &taken->claimant);
     if (record->converted_to) { /* that transaction has other writes */
         json_object_del(taken->meta, "write_id");
-        json_object_del(taken->meta, "partitions");
+        if (!member_true(taken->meta, "is_part"))
+            json_object_del(taken->meta, "partitions");
     }
     if (record->state == CHXA_PREPARED)
         refuse(taken, "that transaction has not ended. If its job has failed, end it with chxa "
                       "commit or chxa rollback");
     else if (record->state != CHXA_COMMITTED)
-        pause_or_end(taken, "That INSERT has not ended");
+        wait_for_claimant(taken);
     else if (member_true(taken->claim, "on_shards"))
         judge_shards(taken, record);
     else if (record->converted_to)
@@ -434,7 +510,8 @@ static void taken_claims_release(struct op *op)
 {
     struct taken_claims *taken = (struct taken_claims *)op;
     json_decref(taken->claims);
-    json_decref(taken->absent);
+    json_decref(taken->gone);
+    free(taken->claimant_key);
     json_decref(taken->meta);
     chxa_record_clear(&taken->claimant);
     free(taken);

@@ -17,10 +17,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* They must fit into one change. Of more, we keep those with the lowest hashes, so that two runs
- * choose the same ones in whatever order they write. */
-#define CLAIMS_MAX 100U
-#define PARTS_MAX  500U /* that they list */
+/* Twice the largest window that ClickHouse has by default. It too remembers only the last blocks. */
+#define CLAIMS_MAX 20000U
 
 #define PARTITIONS_BYTES_MAX 400U /* in one claim */
 
@@ -32,8 +30,8 @@ static const char *const made_up[] = {"chxa-unnamed:*", "load:*:" HEX4 HEX4 HEX4
                                       "spark." UUID, "*jdbc-" UUID};
 
 /* The members of a claim that the store keeps. */
-static const char *const in_meta[] = {"database", "table",     "write_id",  "sent",
-                                      "content",  "on_shards", "partitions"};
+static const char *const in_meta[] = {"database",  "table",      "write_id", "sent",   "content",
+                                      "on_shards", "partitions", "parts",    "is_part"};
 
 bool txn_claims_are_needed(const struct chxa_record *record, bool has_write_id)
 {
@@ -73,11 +71,14 @@ static bool is_replaced(const struct chxa_record *record, const struct chxa_writ
     return covers;
 }
 
-static int compare_hashes(const void *a, const void *b)
+/* Whole INSERTs come first, because only their claims can show an exact repeat. Otherwise two runs
+ * must have the same order, or each could take a claim that the other needs. */
+static int compare_claims(const void *a, const void *b)
 {
-    int64_t first = member_number(*(json_t *const *)a, "hash");
-    int64_t second = member_number(*(json_t *const *)b, "hash");
-    return (first > second) - (first < second);
+    const json_t *one = *(json_t *const *)a, *other = *(json_t *const *)b;
+    int64_t first = member_number(one, "hash"), second = member_number(other, "hash");
+    int by_kind = (int)member_true(one, "is_part") - (int)member_true(other, "is_part");
+    return by_kind ? by_kind : (first > second) - (first < second);
 }
 
 /* True if the prepare has merged parts of this INSERT, or of its views, with those of others. */
@@ -107,18 +108,38 @@ static void add_partitions(json_t *claim, const struct chxa_write *write)
     json_decref(ids);
 }
 
-/* Returns the claims of all writes that count, in an array. */
+/* Adds a claim for each part that the INSERT's claim has a hash of. */
+static void add_part_claims(json_t *all, json_t *whole)
+{
+    json_t *parts = json_object_get(whole, "parts"), *hash;
+    size_t i = 0;
+    json_array_foreach (json_object_get(whole, "part_hashes"), i, hash) {
+        json_t *claim = mem_made(json_copy(whole)), *part = json_array_get(parts, i);
+        json_object_update_new(claim,
+                               json_pack("{s:O, s:[O], s:s, s:b}", "hash", hash, "parts", part,
+                                         "partitions", member_at(part, 0), "is_part", true));
+        json_array_append_new(all, claim);
+    }
+}
+
+/* Returns the claims of the last writes that count, in an array. */
 static json_t *collect_claims(const struct chxa_record *record)
 {
     json_t *all = json_array();
-    for (size_t i = 0; i < record->n_writes; i++) {
+    size_t i = txn_claims_are_needed(record, false) ? record->n_writes : 0;
+    while (i-- > 0 && json_array_size(all) < CLAIMS_MAX) {
         const struct chxa_write *write = &record->writes[i];
         if (write->claim == NULL || write->dropped || is_replaced(record, write))
             continue;
-        json_t *own = json_loads(write->claim, 0, NULL);
-        for (size_t j = 0; j < json_array_size(own) && !is_merged(record, i); j++)
-            json_object_set_new(json_array_get(own, j), "write_id", json_string(write->write_id));
+        json_t *own = json_loads(write->claim, 0, NULL), *claim;
+        size_t j = 0;
         add_partitions(json_array_get(own, 0), write);
+        add_part_claims(own, json_array_get(own, 0));
+        json_array_foreach (own, j, claim)
+            if (is_merged(record, i))
+                json_object_del(claim, "parts");
+            else
+                json_object_set_new(claim, "write_id", json_string(write->write_id));
         json_array_extend(all, own);
         json_decref(own);
     }
@@ -132,8 +153,8 @@ json_t *txn_claims_list(const struct chxa_record *record)
     json_t **sorted = (json_t **)mem_array(n + 1, sizeof *sorted);
     for (size_t i = 0; i < n; i++)
         sorted[i] = json_array_get(all, i);
-    qsort((void *)sorted, n, sizeof *sorted, compare_hashes);
-    for (size_t i = 0; i < n && json_object_size(claims) < CLAIMS_MAX; i++) {
+    qsort((void *)sorted, n, sizeof *sorted, compare_claims);
+    for (size_t i = 0; i < n; i++) {
         char digest[HASH_HEX_BYTES + 1];
         char *name = mem_printf("rows %lld", (long long)member_number(sorted[i], "hash"));
         struct hash *hash = hash_new();
@@ -141,9 +162,11 @@ json_t *txn_claims_list(const struct chxa_record *record)
         hash_final(hash, digest);
         char *xid = mem_printf(CHXA_CLAIM_PREFIX "%s", digest);
         /* Of two equal writes, either one may be the last whose rows are left. */
-        if (json_object_get(claims, xid))
-            json_object_del(sorted[i], "write_id");
-        json_object_set(claims, xid, sorted[i]);
+        json_t *twin = json_object_get(claims, xid);
+        json_object_del(twin, "write_id");
+        json_object_del(twin, "parts");
+        if (twin == NULL)
+            json_object_set(claims, xid, sorted[i]);
         free(xid);
         free(name);
     }
@@ -191,10 +214,11 @@ struct chxa_record txn_claims_narrow(const struct chxa_record *record, const jso
     own.n_writes = 0;
     for (size_t i = 0; i < record->n_writes; i++) {
         const struct chxa_write *write = &record->writes[i];
+        const char *last = own.n_writes ? own.writes[own.n_writes - 1].write_id : "";
         if ((*write_id && strcmp(write->write_id, write_id) != 0) || (ids && !touches(write, ids)))
             continue;
         if (target_equal(&write->target, &table) ||
-            (with_views && own.n_writes && strcmp(write->write_id, own.writes[0].write_id) == 0))
+            (with_views && strcmp(write->write_id, last) == 0))
             own.writes[own.n_writes++] = *write;
     }
     json_decref(ids);
@@ -204,40 +228,17 @@ struct chxa_record txn_claims_narrow(const struct chxa_record *record, const jso
     return own;
 }
 
-/* Lists the claim's parts as op/dedup/part_fate.h takes them, because a restart forgets their
- * identities. Returns NULL if they are more than *room, or unknown. */
-static json_t *list_parts(const struct chxa_record *record, const json_t *claim, size_t *room)
-{
-    struct chxa_record own = txn_claims_narrow(record, claim, false);
-    size_t n = 0;
-    struct chxa_part *parts = record_parts(&own, NULL, &n);
-    free(own.writes);
-    json_t *list = json_array();
-    for (size_t i = 0; n <= *room && i < n && parts[i].content; i++)
-        json_array_append_new(list, json_pack("[s, o]", parts[i].partition_id,
-                                              json_sprintf("%0*llx", (int)CHXA_IDENTITY_DIGITS,
-                                                           (unsigned long long)parts[i].identity)));
-    free(parts);
-    *room -= json_array_size(list);
-    if (n && json_array_size(list) == n)
-        return list;
-    json_decref(list);
-    return NULL;
-}
-
 char *txn_claims_encode(const struct txn *txn)
 {
     const struct chxa_record *record = &txn->record;
     json_t *claims = txn_claims_list(record), *changes = json_object(), *claim;
-    size_t room = PARTS_MAX;
     const char *xid;
     json_object_foreach (claims, xid, claim) {
         json_t *stale = json_object_get(txn->stale_claims, xid);
         if (json_is_null(stale))
             continue;
-        json_t *meta =
-            json_pack("{s:s, s:I, s:o*}", "xid", record->xid, "created_ms",
-                      (json_int_t)record->created_ms, "parts", list_parts(record, claim, &room));
+        json_t *meta = json_pack("{s:s, s:I}", "xid", record->xid, "created_ms",
+                                 (json_int_t)record->created_ms);
         for (size_t i = 0; i < sizeof in_meta / sizeof *in_meta; i++)
             json_object_set(meta, in_meta[i], json_object_get(claim, in_meta[i]));
         json_object_set_new(changes, xid,

@@ -2,10 +2,11 @@
  *
  * Keeps a job without an id from storing its rows twice, where ClickHouse would drop them.
  *
- * Its transaction has one *claim* for each INSERT into a table that may deduplicate: a finished record,
- * "part:<hash>", that is named after the table and the rows, and whose meta names the transaction. The store
- * makes the claims in the change that prepares or decides it (store_cas). So a claim never names an open
- * transaction, a crash leaves both or neither, and a prepared transaction is never refused.
+ * Its transaction has one *claim* for each INSERT into a table that may deduplicate, and one for each part
+ * that ClickHouse would compare by itself. A claim is a finished record, "part:<hash>", that is named after
+ * the table and the rows, and whose meta names the transaction. The store makes the claims with the change
+ * that prepares or decides it (store_cas), so a prepared transaction is never refused. Of many claims, some
+ * are made just before that change. Nobody may take those while their transaction is open.
  *
  * If a claim exists, that change fails, and op/dedup/taken_claims.c decides what follows.
  * tests/model/claim.pml is the model.
@@ -31,8 +32,11 @@ bool txn_claims_are_needed(const struct chxa_record *record, bool has_write_id);
  *
  *   database, table   the table that may deduplicate; for shards, theirs
  *   hash              of the table and the rows
+ *   key               by which later writes of the same transaction know them; optional
  *   write_id          of the INSERT; missing if its parts cannot be told from the table's others
- *   partitions        if the prepare has merged its parts: their partitions, with commas; optional
+ *   parts             as op/dedup/part_fate.h takes them; optional
+ *   is_part           it is about one of several parts; the entry has these as `part_hashes`
+ *   partitions        of that part, or of those that the prepare has merged, with commas; optional
  *   sent              a hash of how the rows were sent, if `hash` does not prove a repeat; else ""
  *   content           a hash of the values in that table, which `hash` may leave out
  *   is_literal        only a default such as now() can give the same INSERT other values
@@ -45,7 +49,7 @@ json_t *txn_claims_list(const struct chxa_record *record);
 /* Returns the table of one of those, or of a stored claim's meta. Its names are borrowed. */
 struct chxa_target txn_claims_table(const json_t *claim);
 /* Returns a shallow copy of the record that has only the entries which such a claim or meta is about.
- * with_views adds those of the views behind the first one. The caller frees its `writes`. */
+ * with_views adds those of the views behind them. The caller frees its `writes`. */
 struct chxa_record txn_claims_narrow(const struct chxa_record *record, const json_t *claim,
                                      bool with_views);
 /* Returns the claims as store_cas takes them, malloc'd; NULL if there are none. */

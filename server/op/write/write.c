@@ -473,6 +473,8 @@ static void write_release(struct op *op)
     hash_free(write->repeat.hash);
     hash_free(write->repeat.sent_hash);
     free(write->repeat.values);
+    buf_clear(&write->repeat.scratch_parts);
+    json_decref(write->repeat.part_keys);
     free(write->drops);
     free(write->partition);
     error_clear(&write->abort);

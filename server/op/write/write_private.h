@@ -19,21 +19,24 @@
 #include "sql/insert_head.h"
 #include "views/readers/view_readers.h"
 
-/* See job/write_repeat.c. */
+/* See job/write_repeat.c and job/write_digest.h. */
 struct write_repeat {
     const struct dedup_insert *insert; /* NULL: no client has sent the write */
     bool has_token, has_write_id;
     struct hash *hash; /* of the token and the body, until it gives the digest */
-    enum { BY_UNDECIDED, BY_PARTS, BY_BODY, BY_BOTH } by; /* what that digest is of */
+    enum { BY_UNDECIDED, BY_PARTS, BY_BODY, BY_BOTH, BY_VALUES } by; /* what that digest is of */
     struct values_guard *values; /* finds out whether they are constant; or NULL */
-    uint64_t outbox_content;
+    struct buf scratch_parts;    /* the names of its parts there, each after a comma */
+    uint64_t outbox_content, values_hash;
+    bool has_values_hash;
     char digest[HASH_HEX_BYTES + 1];
     struct hash *sent_hash; /* of the body or query, until it gives `sent`; or NULL */
     char sent[HASH_HEX_BYTES + 1];
-    char key[HASH_HEX_BYTES + 1]; /* of the digest and a table */
-    size_t witness;               /* the first table of the graph that may deduplicate the rows */
-    bool views_too, is_sure;      /* as in op/txn/txn_claims.h */
-    bool is_first;                /* no equal write counts */
+    json_int_t key;          /* from digest_name_rows */
+    json_t *part_keys;       /* from digest_name_parts */
+    size_t witness;          /* the first table of the graph that may deduplicate the rows */
+    bool views_too, is_sure; /* as in op/txn/txn_claims.h */
+    bool is_first;           /* no equal write counts */
 };
 
 /* See delete/on_shards.c. */

@@ -15,6 +15,7 @@
 #include "op/write/delete/write_delete.h"
 #include "op/write/write_replay.h"
 #include "op/write/write_state.h"
+#include "sql/sql.h"
 #include "staging/delete/staging_delete.h"
 #include "tables/insert_quorum.h"
 #include "tables/table_replace.h"
@@ -209,6 +210,8 @@ static int link_parts(struct coord_write *write, const struct filled *filled,
             return code;
         if (part->name == NULL)
             continue;
+        if (entry == &write->write)
+            sql_put(&write->repeat.scratch_parts, ", %q", found->name);
         entry->n_parts++;
         entry->rows += part->rows;
         entry->bytes += part->bytes;

@@ -119,6 +119,31 @@ START_TEST(claims_come_with_their_change)
     ck_assert_int_eq(lab_remove(&lab, node, "b", list.records[0].version), 0);
 }
 
+START_TEST(many_claims_are_all_made)
+{
+    enum { N = 5000 }; /* more than one request of ZooKeeper takes */
+    LAB(_i);
+    struct lab_node *node = lab_node(&lab, NODE);
+    OWN_RECORD x = lab_record("x", NODE), y = lab_record("y", NODE);
+    ck_assert_int_eq(lab_create(&lab, node, &x), 0);
+    ck_assert_int_eq(lab_create(&lab, node, &y), 0);
+    struct buf claims = {0};
+    for (int i = 0; i < N; i++)
+        buf_printf(&claims, "%c\"c%d\": {\"meta\": [%d]}", i ? ',' : '{', i, i);
+    buf_puts(&claims, "}");
+    ck_assert_int_eq(prepare_claiming(&lab, node, &x, buf_str(&claims)), 0);
+    ck_assert_int_eq(prepare_claiming(&lab, node, &y, buf_str(&claims)), CHXA_E_WRITE_ID_REUSED);
+    OWN_ANSWER refused = lab_get(&lab, node, "y");
+    ck_assert_int_eq(refused.record.state, CHXA_INITIALIZED);
+    for (int i = N - 1; i >= 0; i -= 99) {
+        char xid[16];
+        snprintf(xid, sizeof xid, "c%d", i);
+        OWN_ANSWER made = lab_get(&lab, node, xid);
+        ck_assert_int_eq(made.code, 0);
+    }
+    buf_clear(&claims);
+}
+
 START_TEST(versions_guard_every_change)
 {
     LAB(_i);
@@ -700,12 +725,13 @@ int main(void)
 {
     const int kinds = lab_kinds();
     return lab_main({record_lives, kinds}, {create_tells_what_exists, kinds},
-                    {claims_come_with_their_change, kinds}, {versions_guard_every_change, kinds},
-                    {bad_input_is_refused, kinds}, {hostile_text_survives, kinds},
-                    {large_writes_are_whole, kinds}, {many_writes_come_back, kinds},
-                    {queue_is_bounded, kinds}, {two_nodes_create_one_record, kinds},
-                    {two_nodes_replace_one_version, kinds}, {lists_filter_and_page, kinds},
-                    {lists_forget_the_removed, kinds}, {callbacks_may_close_and_go_on, kinds},
+                    {claims_come_with_their_change, kinds}, {many_claims_are_all_made, kinds},
+                    {versions_guard_every_change, kinds}, {bad_input_is_refused, kinds},
+                    {hostile_text_survives, kinds}, {large_writes_are_whole, kinds},
+                    {many_writes_come_back, kinds}, {queue_is_bounded, kinds},
+                    {two_nodes_create_one_record, kinds}, {two_nodes_replace_one_version, kinds},
+                    {lists_filter_and_page, kinds}, {lists_forget_the_removed, kinds},
+                    {callbacks_may_close_and_go_on, kinds},
                     {close_answers_what_is_in_flight, kinds}, {close_before_ready, kinds},
                     {settle_recognises_its_own, kinds}, {settle_ends_with_the_store, kinds},
                     {a_page_in_vain_ends, kinds == 2});

@@ -68,8 +68,9 @@ def test_within_a_transaction_as_directly(engine, node, port):  # noqa: F811
 @pytest.mark.both_pairs
 def test_a_default_that_differs_each_time(engine, node):  # noqa: F811
     """Only newer servers compare the rows as they were sent."""
-    values = "(1), (toUInt32('2'))", "(rand())", "(1), (toUInt32(toUInt128(generateUUIDv4())))"
-    for rest in "(k) FORMAT TSV\n1", 'FORMAT JSONEachRow {"k": 1}', *(f"(k) VALUES {rows}" for rows in values):
+    values = "(1), (toUInt32('2'))", "(rand())", "(1), (toUInt32(toUInt128(generateUUIDv4())))", "(length('a'))"
+    others = *(f"(k) VALUES {rows}" for rows in values), *(f"(k) SELECT {k} ORDER BY ALL" for k in ("1", "rand()"))
+    for rest in "(k) FORMAT TSV\n1", 'FORMAT JSONEachRow {"k": 1}', *others:
         direct, staged = (engine.make(new_name(), "k UInt32, r UInt64 DEFAULT rand64()", WINDOW) for _ in range(2))
         Job(engine.server, "http", engine.database, async_insert=0).run(*[f"INSERT INTO {direct} {rest}"] * 2)
         Job(node, "http", engine.database).run("BEGIN", *[f"INSERT INTO {staged} {rest}"] * 2, "COMMIT")
@@ -320,16 +321,75 @@ def test_a_day_that_was_dropped_after_a_compact_job(engine, node):  # noqa: F811
 
 
 @pytest.mark.both_pairs
-def test_a_job_with_more_inserts_than_claims(engine, node):  # noqa: F811
+def test_a_job_with_more_claims_than_fit_into_one_change(engine, node):  # noqa: F811
     client, table = Client(node.url, headers=TWIN), engine.make("t", "k UInt32", REPLICATED)
-    batches = [b"%d\n" % key for key in range(110)]
-    client.commit(stage(client, unnamed(), table, *batches)).ok()
-    second = stage(client, unnamed(), table, *reversed(batches))
-    assert REPEAT in client.commit(second).fails("TARGET_UNSUPPORTED").error["message"]
-    client.rollback(second).ok()
+    old, new = ([b"%d\n" % key for key in range(first, first + 130)] for first in (0, 200))
+    client.commit(stage(client, unnamed(), table, *old)).ok()
+    assert len(Client(node.url).list(prefix="part:", limit=1000).ok()["transactions"]) == len(old)
+    for batches in *([one] for one in old[::13]), [*new, old[-1]]:
+        second = stage(client, unnamed(), table, *batches)
+        assert REPEAT in client.commit(second).fails("TARGET_UNSUPPORTED").error["message"]
+        client.rollback(second).ok()
     engine.query(f"TRUNCATE TABLE {table}")
-    client.commit(stage(client, unnamed(), table, *batches)).ok()
-    assert keys(engine, table) == list(range(110))
+    client.commit(stage(client, unnamed(), table, *new, *old)).ok()
+    assert keys(engine, table) == [*range(130), *range(200, 330)]
+
+
+@pytest.mark.both_pairs
+def test_an_insert_with_one_equal_partition(engine, node):  # noqa: F811
+    """As when a job runs again after its source has got another day. Only older servers drop the first day."""
+    definition = f"{REPLICATED} PARTITION BY k"
+    direct = engine.make("direct", "k UInt32", definition)
+    pairs = [("(1), (2)", "(2), (3)"), ("(4)", "(4), (5)"), ("(6), (7)", "(7)")]
+    for rows in pairs[0]:
+        engine.query(f"INSERT INTO {direct} VALUES {rows}", settings={"async_insert": 0})
+    job = Job(node, "http", engine.database)
+    for first, second in pairs:
+        within, between = (f"INSERT INTO {engine.make(new_name(), 'k UInt32', definition)} VALUES" for _ in range(2))
+        job.run("BEGIN", f"{between} {first}", "COMMIT", "BEGIN", f"{within} {first}")
+        if engine.count(direct) == 4:
+            job.run(f"{within} {second}", f"{between} {second}", "COMMIT")
+            continue
+        job.fails(f"{within} {second}", REPEAT)
+        job.run("ROLLBACK", "BEGIN", f"{between} {second}").fails("COMMIT", REPEAT, "only some rows")
+        job.fails(f"{between} {second}", REPEAT, implicit_transaction=1)
+
+
+@pytest.mark.both_pairs
+@pytest.mark.parametrize("removal", ["ALTER TABLE {} DROP PARTITION 2", "DELETE FROM {} WHERE k = 2"])
+def test_one_partition_of_an_insert_is_loaded_again(engine, node, removal):  # noqa: F811
+    table, job = engine.make("t", "k UInt32", f"{REPLICATED} PARTITION BY k"), Job(node, "http", engine.database)
+    job.run(*[f"INSERT INTO {table} VALUES (1), (2), (3)"] * 2, implicit_transaction=1)
+    for rows in "(2)", "(2), (4)":
+        engine.query(removal.format(table))
+        job.run("BEGIN", f"INSERT INTO {table} VALUES {rows}", "COMMIT")
+    assert keys(engine, table) == [1, 2, 3, 4]
+
+
+@pytest.mark.both_pairs
+def test_a_large_insert_that_has_grown(engine, node):  # noqa: F811
+    """ClickHouse compares each block of a million rows."""
+    direct, staged = (engine.make(new_name(), "k UInt32", REPLICATED) for _ in range(2))
+    first, second = (b"".join(b"%d\n" % key for key in range(rows)) for rows in (2_300_000, 2_300_001))
+    client = Client(node.url, headers=TWIN)
+    for body in first, second:
+        engine.query(f"INSERT INTO {direct} FORMAT TSV", body, settings={"async_insert": 0})
+    assert engine.count(direct) < 4_000_000
+    client.commit(stage(client, unnamed(), staged, first)).ok()
+    assert REPEAT in client.commit(stage(client, unnamed(), staged, second)).fails("TARGET_UNSUPPORTED").error["message"]
+
+
+@pytest.mark.both_pairs
+def test_a_restart_between_an_insert_and_its_repeat(engine, node):  # noqa: F811
+    table = engine.make("t", "k UInt32", REPLICATED)
+    Client(node.url, headers=TWIN).begin("x").ok(201)
+    for rows in [b"1\n"], [b"2\n", b"1\n"], [b"2\n", b"3\n"]:
+        for body in rows:
+            Client(node.url, headers=TWIN).write("x", f"INSERT INTO {table} FORMAT TSV", body, write_id=False).ok()
+        node.kill()
+        node.start()
+    Client(node.url, headers=TWIN).commit("x").ok()
+    assert keys(engine, table) == [1, 2, 3]
 
 
 @pytest.mark.both_pairs
@@ -467,3 +527,18 @@ def test_shards(start_shards, only_26):
     shards.query_all("TRUNCATE TABLE {db}.t_local")
     second.run("BEGIN", insert, "COMMIT", *["BEGIN", plain, plain, "COMMIT"] * 2)
     assert (shards.counts("t_local"), shards.counts("plain_local")) == ([1, 1], [4, 4])
+
+
+def test_shards_on_which_only_a_view_deduplicates(start_shards, only_26):
+    shards = start_shards(2, 1)
+    shards.make("t", "k UInt32", engine="ReplicatedMergeTree")
+    source = shards.make("source", "k UInt32", order="", engine="Null")
+    shards.query_all("CREATE MATERIALIZED VIEW {db}.view TO {db}.t_local AS SELECT k FROM {db}.source_local")
+    job = Job(shards.nodes[0], "http", "default", user="default", deduplicate_blocks_in_dependent_materialized_views=1)
+    insert = f"INSERT INTO {source} VALUES (1), (2)"
+    job.run("BEGIN", insert).fails(insert, REPEAT)
+    job.run("BEGIN", insert, "COMMIT", "BEGIN", insert).fails("COMMIT", REPEAT)
+    assert shards.counts("t_local") == [1, 1]
+    shards.query_all("TRUNCATE TABLE {db}.t_local")
+    job.run("BEGIN", insert, "COMMIT")
+    assert shards.counts("t_local") == [1, 1]

@@ -265,6 +265,25 @@ def test_a_dropped_part_is_never_missed(engine, node, definition):
     assert not Client(node.url).list(unfinished=1).ok()["transactions"]
 
 
+def test_a_query_id_after_a_merge_has_hidden_a_dropped_part(engine, node):
+    send, table = over_http(node.url), engine.make("t", "k UInt32", f"{PLAIN} SETTINGS {NO_MERGES}{EAGER}")
+    for key in 2, 4, 6:
+        send(table, [key], query_id=f"{table} {key}")
+    drop_part_of(engine, table, 4)
+
+    def parts():
+        return engine.query(f"SELECT name FROM system.parts WHERE database = '{engine.database}' AND table = 't'")
+
+    def has_no_trace():
+        engine.query(f"OPTIMIZE TABLE {table} FINAL")
+        return len(parts().split()) == 1
+
+    until(has_no_trace, parts, seconds=40, pause=0.5)
+    for key in 2, 4, 4:
+        send(table, [key], query_id=f"{table} {key}")
+    assert engine.value(f"SELECT arraySort(groupArray(k)) FROM {table}") == "[2,4,6]"
+
+
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("definition", UNMERGED, ids=["window", "replicated"])
 def test_changes_that_keep_the_rows(engine, node, definition):

@@ -7,41 +7,24 @@
  * This step also gives the write its claim, by which later transactions know its rows
  * (op/txn/txn_claims.h).
  *
- * Both go by a digest of
- *   with a token    the token, the statement and its body; for a query, the partitions that it fills
- *   without one     the values in its parts. Also the body, if those parts may lack rows that views get,
- *                   or that ClickHouse would hash.
- *                   Only the body and the partitions, if ClickHouse would hash the rows before it adds a
- *                   column such as now()
- *
- * Where ClickHouse hashes the rows, equal parts are no proof: the rows may have come in another order, or
- * with fewer columns. There a repeat is dropped only if its body or query is the same too, and is read in
- * the same way.
- *
- * Within a transaction, the digests are in memory. A restart rolls back a session's transaction anyway.
+ * Both go by the names of write_digest.h. A write that shares only some parts with an earlier one is refused.
  */
-#include "op/write/write_private.h"
+#include "op/write/job/write_digest.h"
 
 #include "base/mem.h"
-#include "ch/ch_version.h"
+#include "ch/ch_ask.h"
 #include "op/txn/txn_claims.h"
 #include "op/txn/upward.h"
 #include "op/write/write_state.h"
 #include "proto/member.h"
-#include "proto/text.h"
-#include "record/record_overwrite.h"
 #include "sql/table_engine.h"
-#include "sql/values_guard.h"
 #include "tables/table_window.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #define TWIN_POLL_MS 5U
-#define HASH_DIGITS  15U /* of a digest, which fit a JSON integer */
-
-/* Any fixed key: two fingerprints are compared only for rows that make equal parts. */
-#define SENT_KEY "9e3779b97f4a7c15f39cc0605cedc834"
 
 /* ---- which table would know the rows ---- */
 
@@ -104,219 +87,18 @@ static struct chxa_target window_of(const struct ch_table *witness)
                  : (struct chxa_target){.database = witness->database, .table = witness->table};
 }
 
-/* ---- the digest ---- */
+/* ---- the claims ---- */
 
-/* True if ClickHouse hashes the rows of an INSERT, and not the parts that it makes of them. */
-static bool hashes_rows(const struct coord_write *write)
+/* Lists the entry's parts as op/dedup/part_fate.h takes them. Returns NULL if it has none. */
+static json_t *list_parts(const struct chxa_write *entry)
 {
-    return ch_version_compare(write->op.coord->caps.version, "26.7") >= 0;
-}
-
-/* True if the table combines or discards rows that count all the same: for its views, or for that hash. */
-static bool hides_rows(const struct coord_write *write)
-{
-    const struct ch_table *table = &write->graph->tables[0];
-    return (write->graph->n_views || hashes_rows(write)) && table->route == NULL &&
-           strcmp(table->engine, "MergeTree") != 0;
-}
-
-static bool has_blocks(const struct coord_write *write)
-{
-    return write->own.filler && coord_write_needs_body(write);
-}
-
-/* True if ClickHouse hashes the rows as they were sent. */
-static bool is_hashed_as_sent(const struct coord_write *write)
-{
-    const struct insert_head *head = &write->head;
-    const struct write_insert insert = {write->query,      head,
-                                        write->graph,      write->settings.items,
-                                        write->settings.n, has_blocks(write)};
-    return hashes_rows(write) && !head->reads && write->graph->tables[0].route == NULL &&
-           write_settings_calls_later(&insert);
-}
-
-/* Equal VALUES prove equal rows only if they are constant. Otherwise the parts must be equal too. */
-static void read_values(struct write_repeat *repeat, const char *data, size_t len)
-{
-    struct buf unused = {0};
-    if (repeat->by == BY_BODY && repeat->values &&
-        (!values_guard_put(repeat->values, data, len, &unused) || repeat->values->may_vary))
-        repeat->by = BY_BOTH;
-    buf_clear(&unused);
-}
-
-static void choose_body(struct coord_write *write)
-{
-    write->repeat.by = BY_BODY;
-    if (has_blocks(write) || !insert_head_has_values(&write->head))
-        return;
-    const char *rows = write->query + write->head.data_begin;
-    write->repeat.values = mem_alloc(sizeof *write->repeat.values);
-    read_values(&write->repeat, rows, strlen(rows));
-    read_values(&write->repeat, "\n", 1);
-}
-
-static void choose_digest(struct coord_write *write)
-{
-    struct write_repeat *repeat = &write->repeat;
-    if (repeat->by != BY_UNDECIDED)
-        return;
-    if (!write_may_repeat(write))
-        repeat->by = BY_PARTS;
-    else if (repeat->has_token) /* only the shards would know which partitions a query fills */
-        repeat->by = write->head.reads && write->graph->tables[0].route ? BY_BOTH : BY_BODY;
-    else if (is_hashed_as_sent(write))
-        choose_body(write);
-    else
-        repeat->by = hides_rows(write) ? BY_BOTH : BY_PARTS;
-    if (!repeat->has_token && hashes_rows(write) && write_may_repeat(write))
-        repeat->sent_hash = hash_new_fingerprint(SENT_KEY);
-}
-
-void write_repeat_put(struct coord_write *write, const void *data, size_t len)
-{
-    if (write->repeat.hash == NULL || write->graph == NULL)
-        return;
-    choose_digest(write);
-    read_values(&write->repeat, data, len);
-    if (write->repeat.by != BY_PARTS)
-        hash_update(write->repeat.hash, data, len);
-    else if (write->repeat.sent_hash)
-        hash_update(write->repeat.sent_hash, data, len);
-}
-
-/* Returns a hash of the values in the graph's table i. The order of the parts does not matter. */
-static uint64_t content_of(struct coord_write *write, size_t i)
-{
-    const struct filled filled = filled_at(write, i);
-    uint64_t sum = filled.entry->rows + (filled.table->route ? write->repeat.outbox_content : 0);
-    for (size_t j = 0; j < filled.entry->n_parts; j++)
-        sum += filled.entry->parts[j].content;
-    return sum;
-}
-
-/* Adds the set of keys, in an order of its own, and frees it. */
-static void hash_set(struct hash *hash, json_t *set)
-{
-    char *text = overwrite_ids_text(set);
-    hash_text(hash, text);
-    free(text);
-    json_decref(set);
-}
-
-static bool affects_reading(const char *setting)
-{
-    static const char *const prefixes[] = {
-        "param_", "input_format_",        "format_", "date_time_", "session_timezone",
-        "cast_",  "precise_float_parsing"};
-    for (size_t i = 0; i < sizeof prefixes / sizeof *prefixes; i++)
-        if (chxa_has_prefix(setting, prefixes[i]))
-            return true;
-    return false;
-}
-
-/* Adds what turns the same text into other rows: the column list, and some settings. A retry may have
- * the settings in another order, and other values in the rest, such as a time limit. */
-static void hash_reading(struct hash *hash, const struct coord_write *write)
-{
-    char **columns = NULL;
-    size_t n = 0;
-    insert_head_columns(write->query, strlen(write->query), &write->head, &columns, &n);
-    for (size_t i = 0; i < n; i++)
-        hash_text(hash, columns[i]);
-    mem_free_texts(columns, n);
-    json_t *set = mem_made(json_object());
-    for (size_t i = 0; i < write->settings.n; i++) {
-        if (!affects_reading(write->settings.items[i].name))
-            continue;
-        char *pair =
-            mem_printf("%s=%s", write->settings.items[i].name, write->settings.items[i].value);
-        json_object_set_new_nocheck(set, pair, json_true());
-        free(pair);
-    }
-    hash_set(hash, set);
-}
-
-/* Returns the digest, once the body has ended. */
-static const char *digest_of(struct coord_write *write)
-{
-    struct write_repeat *repeat = &write->repeat;
-    if (repeat->hash == NULL)
-        return repeat->digest;
-    choose_digest(write);
-    if (repeat->by != BY_PARTS || write->condition || write->overwrite.value)
-        hash_text(repeat->hash, write->write.query_hash);
-    for (size_t i = 0; repeat->has_token && write->head.reads && i < write->write.n_parts; i++)
-        hash_text(repeat->hash, write->write.parts[i].partition_id);
-    /* A query has no body, so its views must show what the table hides. */
-    size_t n = write->head.reads && hides_rows(write) ? n_filled(write) : 1;
-    for (size_t i = 0; repeat->by != BY_BODY && i < n; i++) {
-        uint64_t content = content_of(write, i);
-        hash_update(repeat->hash, &content, sizeof content);
-    }
-    hash_final(repeat->hash, repeat->digest);
-    repeat->hash = NULL;
-    if (repeat->sent_hash) {
-        bool has_rows = !write->head.reads && write->write.body_bytes;
-        hash_text(repeat->sent_hash, has_rows ? "" : write->write.query_hash);
-        hash_reading(repeat->sent_hash, write);
-        hash_final(repeat->sent_hash, repeat->sent);
-        repeat->sent_hash = NULL;
-    }
-    return repeat->digest;
-}
-
-/* Returns the end of the fingerprint, or "" if the digest is proof enough. Call digest_of first. */
-static const char *sent_of(const struct write_repeat *repeat)
-{
-    return *repeat->sent ? repeat->sent + HASH_HEX_BYTES - HASH_DIGITS : "";
-}
-
-/* Adds a name for the table that is the same after a RENAME, and at every replica. */
-static void hash_table(struct hash *hash, const struct coord *coord, const struct ch_table *table)
-{
-    json_t *schema = json_loads(table->schema, 0, NULL);
-    const char *uuid = table->route ? "" : member_text(schema, "uuid");
-    if (*table->path_hash || uuid[strspn(uuid, "0-")]) {
-        hash_text(hash, *table->path_hash ? table->path_hash : uuid);
-    } else {
-        hash_text(hash, table->database);
-        hash_text(hash, table->table);
-    }
-    hash_text(hash, table->replicated || table->route ? "" : coord->config->node);
-    json_decref(schema);
-}
-
-/* True if the digest leaves out the table's defaults, so that a repeat has other values in them. */
-static bool ignores_defaults(const struct write_repeat *repeat)
-{
-    return repeat->by == BY_BODY && !repeat->has_token;
-}
-
-/* ClickHouse compares rows only within a partition, and a default may choose another one each time. */
-static void hash_partitions(struct hash *hash, const struct chxa_write *entry)
-{
-    json_t *ids = mem_made(json_object());
+    json_t *list = entry->n_parts ? json_array() : NULL;
     for (size_t i = 0; i < entry->n_parts; i++)
-        json_object_set_new(ids, entry->parts[i].partition_id, json_true());
-    hash_set(hash, ids);
-}
-
-/* Names the rows in the graph's table i. A view's table knows them by their source. A Null table has no
- * parts that would show its defaults, so its view's stand in. */
-static void name_rows(struct coord_write *write, size_t i, char ret_name[HASH_HEX_BYTES + 1])
-{
-    struct hash *hash = hash_new();
-    hash_text(hash, digest_of(write));
-    bool stands_in = write->write.rows == 0 && write->repeat.by != BY_BODY;
-    uint64_t content = stands_in ? content_of(write, i) : 0;
-    hash_table(hash, write->op.coord, &write->graph->tables[i]);
-    hash_text(hash, i ? write->graph->tables[0].table : "");
-    hash_update(hash, &content, sizeof content);
-    if (ignores_defaults(&write->repeat))
-        hash_partitions(hash, filled_at(write, i).entry);
-    hash_final(hash, ret_name);
+        json_array_append_new(
+            list, json_pack("[s, o]", entry->parts[i].partition_id,
+                            json_sprintf("%0*llx", (int)CHXA_IDENTITY_DIGITS,
+                                         (unsigned long long)entry->parts[i].identity)));
+    return list;
 }
 
 /* Claims the rows for the write's own table, or else for each view's table that may deduplicate. */
@@ -329,19 +111,20 @@ static void make_claims(struct coord_write *write)
         if (filled.entry->rows == 0 || !may_deduplicate(write, filled.table))
             continue;
         const struct chxa_target table = window_of(filled.table);
-        char digits[HASH_HEX_BYTES + 1];
-        name_rows(write, i, digits);
-        digits[HASH_DIGITS] = '\0';
-        bool is_literal = i == 0 && (ignores_defaults(repeat) || write->write.is_literal);
+        bool is_literal = i == 0 && (digest_ignores_defaults(repeat) || write->write.is_literal);
         json_array_append_new(
             claims,
-            json_pack("{s:s, s:s, s:I, s:s, s:o, s:b, s:b, s:b, s:b}", "database", table.database,
-                      "table", table.table, "hash", (json_int_t)strtoll(digits, NULL, 16), "sent",
-                      sent_of(repeat), "content",
-                      json_sprintf("%llx", (unsigned long long)content_of(write, i)), "on_shards",
-                      filled.table->route != NULL, "views_too", repeat->views_too, "is_sure",
+            json_pack("{s:s, s:s, s:I, s:s, s:o, s:o*, s:b, s:b, s:b, s:b}", "database",
+                      table.database, "table", table.table, "hash", digest_name_rows(write, i),
+                      "sent", digest_sent(repeat), "content",
+                      json_sprintf("%llx", (unsigned long long)digest_content(write, i)), "parts",
+                      list_parts(filled.entry), "on_shards", filled.table->route != NULL,
+                      "views_too", repeat->views_too, "is_sure",
                       repeat->is_sure && i == repeat->witness, "is_literal", is_literal));
     }
+    json_object_set(json_array_get(claims, 0), "part_hashes", repeat->part_keys);
+    if (!repeat->has_write_id)
+        json_object_set_new(json_array_get(claims, 0), "key", json_integer(repeat->key));
     free(write->write.claim);
     write->write.claim = mem_made(json_dumps(claims, JSON_COMPACT));
     json_decref(claims);
@@ -349,21 +132,91 @@ static void make_claims(struct coord_write *write)
 
 /* ---- earlier writes ---- */
 
-static const json_t *find_earlier(const struct coord_write *write)
+#define KEY_BYTES sizeof "-9223372036854775808"
+
+static const char *key_text(json_int_t key, char ret_text[KEY_BYTES])
 {
-    const struct txn *txn = write->op.txn;
-    const json_t *earlier = json_object_get(txn->write->keys, write->repeat.key);
+    snprintf(ret_text, KEY_BYTES, "%lld", (long long)key);
+    return ret_text;
+}
+
+/* n_parts: those of the transaction, up to and with this write's. A part's key gets no write_id. */
+static void remember(struct txn *txn, json_int_t key, const json_t *part_keys, const char *write_id,
+                     const char *sent, size_t n_parts)
+{
+    char text[KEY_BYTES];
+    for (size_t i = 0; i <= json_array_size(part_keys); i++) {
+        const json_t *part = json_array_get(part_keys, i);
+        json_object_set_new(txn->write->keys, key_text(part ? json_integer_value(part) : key, text),
+                            json_pack("{s:s*, s:s, s:I, s:I}", "write_id", part ? NULL : write_id,
+                                      "sent", sent, "parts", (json_int_t)n_parts, "of",
+                                      (json_int_t)txn->record.created_ms));
+    }
+}
+
+/* Begins the transaction's keys, with those of the writes that an earlier process has recorded. */
+static void recall(struct txn *txn)
+{
+    size_t n_parts = 0;
+    if (txn->write->keys)
+        return;
+    txn->write->keys = mem_made(json_object());
+    for (size_t i = 0; i < txn->record.n_writes; i++) {
+        const struct chxa_write *entry = &txn->record.writes[i];
+        json_t *claims = entry->claim ? json_loads(entry->claim, 0, NULL) : NULL;
+        const json_t *claim = json_array_get(claims, 0);
+        n_parts += entry->n_parts;
+        if (json_object_get(claim, "key"))
+            remember(txn, member_number(claim, "key"), json_object_get(claim, "part_hashes"),
+                     entry->write_id, member_text(claim, "sent"), n_parts);
+        json_decref(claims);
+    }
+}
+
+static const json_t *find_key(struct txn *txn, json_int_t key)
+{
+    char text[KEY_BYTES];
+    recall(txn);
+    const json_t *earlier = json_object_get(txn->write->keys, key_text(key, text));
     /* The id may have stood for another transaction. */
     return member_number(earlier, "of") == txn->record.created_ms ? earlier : NULL;
 }
 
-/* True if an equal write is about to be recorded. */
+/* Returns the equal write, or else the last one that has an equal part; or NULL. */
+static const json_t *find_earlier(const struct coord_write *write)
+{
+    const json_t *equal = find_key(write->op.txn, write->repeat.key), *last = NULL, *key;
+    size_t i = 0;
+    json_array_foreach (write->repeat.part_keys, i, key) {
+        const json_t *one = find_key(write->op.txn, json_integer_value(key));
+        if (one && member_number(one, "parts") >= member_number(last, "parts"))
+            last = one;
+    }
+    return equal ? equal : last;
+}
+
+static bool has_key(const struct write_repeat *repeat, json_int_t key)
+{
+    bool has = repeat->key == key;
+    for (size_t i = 0; !has && i < json_array_size(repeat->part_keys); i++)
+        has = json_integer_value(json_array_get(repeat->part_keys, i)) == key;
+    return has;
+}
+
+static bool shares_key(const struct write_repeat *one, const struct write_repeat *other)
+{
+    bool does = has_key(other, one->key);
+    for (size_t i = 0; !does && i < json_array_size(one->part_keys); i++)
+        does = has_key(other, json_integer_value(json_array_get(one->part_keys, i)));
+    return does;
+}
+
+/* True if an equal write, or one with an equal part, is about to be recorded. */
 static bool has_twin(const struct coord_write *write)
 {
     const struct coord_write *other = NULL;
     TAILQ_FOREACH (other, &write->op.txn->write->writes, link)
-        if (other != write && other->repeat.is_first &&
-            strcmp(other->repeat.key, write->repeat.key) == 0)
+        if (other != write && other->repeat.is_first && shares_key(&write->repeat, &other->repeat))
             return true;
     return false;
 }
@@ -373,22 +226,17 @@ bool write_repeat_bars_batch(struct coord_write *write)
     struct write_repeat *repeat = &write->repeat;
     if (!repeat->has_token || !write_may_repeat(write))
         return false;
-    name_rows(write, 0, repeat->key);
+    repeat->key = digest_name_rows(write, 0);
     repeat->is_first = !needs_claim(write) && !has_twin(write) && find_earlier(write) == NULL;
     return !repeat->is_first;
 }
 
 void write_repeat_remember(struct coord_write *write)
 {
-    struct txn *txn = write->op.txn;
-    if (!write->repeat.is_first)
-        return;
-    if (txn->write->keys == NULL)
-        txn->write->keys = mem_made(json_object());
-    json_object_set_new(txn->write->keys, write->repeat.key,
-                        json_pack("{s:s, s:s, s:I, s:I}", "write_id", write->write_id, "sent",
-                                  sent_of(&write->repeat), "parts", (json_int_t)txn->n_parts, "of",
-                                  (json_int_t)txn->record.created_ms));
+    const struct write_repeat *repeat = &write->repeat;
+    if (repeat->is_first)
+        remember(write->op.txn, repeat->key, repeat->part_keys, write->write_id,
+                 digest_sent(repeat), write->op.txn->n_parts);
 }
 
 /* ---- the step ---- */
@@ -410,14 +258,18 @@ static void window_read(void *arg, int code, struct error *error, const struct t
     const json_t *earlier = find_earlier(write);
     const struct ch_table *witness = &write->graph->tables[write->repeat.witness];
     size_t parts_since = write->op.txn->n_parts - (size_t)member_number(earlier, "parts");
+    bool is_equal =
+        earlier == find_key(write->op.txn, write->repeat.key) && *member_text(earlier, "write_id");
+    /* We cannot see whether the tables of a shard's views deduplicate. */
+    bool has_views = !code && witness->route && window->n_views && write->repeat.views_too;
     if (code) {
         fail(write, error);
-    } else if (window->engine &&
+    } else if (window->engine && !(has_views && window->blocks == 0) &&
                (parts_since >= window->blocks || replaces_rows(write, window->engine))) {
         write->repeat.is_first = true;
         go_on(write);
-    } else if (window->engine && write->repeat.is_sure &&
-               strcmp(member_text(earlier, "sent"), sent_of(&write->repeat)) == 0) {
+    } else if (window->engine && window->blocks && is_equal && write->repeat.is_sure &&
+               strcmp(member_text(earlier, "sent"), digest_sent(&write->repeat)) == 0) {
         mem_replace(&write->write_id, member_text(earlier, "write_id"));
         write->replaying = true;
         write_unstage(write);
@@ -430,6 +282,18 @@ static void window_read(void *arg, int code, struct error *error, const struct t
             witness->database, witness->table);
         write_unstage(write);
     }
+}
+
+static void values_hashed(void *arg, const struct ch_answer *answer)
+{
+    struct coord_write *write = arg;
+    if (answer->code) {
+        fail(write, answer->error);
+        return;
+    }
+    write->repeat.values_hash = ch_number(answer->rows, 0, 0);
+    write->repeat.has_values_hash = true;
+    op_goto(&write->op, write_repeat);
 }
 
 static void scope_found(void *arg, int code, struct error *error, enum dedup_scope scope,
@@ -450,9 +314,15 @@ static void scope_found(void *arg, int code, struct error *error, enum dedup_sco
         go_on(write);
         return;
     }
-    name_rows(write, repeat->has_token ? 0 : repeat->witness, repeat->key);
-    if (needs_claim(write))
-        make_claims(write);
+    struct buf sql = {0};
+    if (digest_needs_values(write, &sql)) {
+        ch_select_tables(op->coord->client, CH_ROW("n"), values_hashed, write, "%b", &sql);
+        return;
+    }
+    repeat->key = digest_name_rows(write, repeat->has_token ? 0 : repeat->witness);
+    json_decref(repeat->part_keys);
+    repeat->part_keys = repeat->witness ? NULL : digest_name_parts(write);
+    make_claims(write);
     const struct chxa_target table = window_of(&write->graph->tables[repeat->witness]);
     if (repeat->has_write_id) {
         go_on(write);

@@ -1,0 +1,313 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See write_digest.h.
+ */
+#include "op/write/job/write_digest.h"
+
+#include "base/mem.h"
+#include "ch/ch_version.h"
+#include "op/txn/txn.h"
+#include "proto/member.h"
+#include "proto/text.h"
+#include "record/record_overwrite.h"
+#include "sql/sql.h"
+#include "sql/values_guard.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define HASH_DIGITS 15U /* of a digest, which fit a JSON integer */
+
+/* Any fixed key: two fingerprints are compared only for rows that make equal parts. */
+#define SENT_KEY "9e3779b97f4a7c15f39cc0605cedc834"
+
+/* True if ClickHouse hashes the rows of an INSERT, and not the parts that it makes of them. */
+static bool hashes_rows(const struct coord_write *write)
+{
+    return ch_version_compare(write->op.coord->caps.version, "26.7") >= 0;
+}
+
+/* True if the table combines or discards rows that count all the same: for its views, or for that hash. */
+static bool hides_rows(const struct coord_write *write)
+{
+    const struct ch_table *table = &write->graph->tables[0];
+    return (write->graph->n_views || hashes_rows(write)) && table->route == NULL &&
+           strcmp(table->engine, "MergeTree") != 0;
+}
+
+static bool has_blocks(const struct coord_write *write)
+{
+    return write->own.filler && coord_write_needs_body(write);
+}
+
+/* True if ClickHouse hashes the rows as they were sent. */
+static bool is_hashed_as_sent(const struct coord_write *write)
+{
+    const struct insert_head *head = &write->head;
+    const struct write_insert insert = {write->query,      head,
+                                        write->graph,      write->settings.items,
+                                        write->settings.n, has_blocks(write)};
+    return hashes_rows(write) && write->graph->tables[0].route == NULL &&
+           write_settings_calls_later(&insert);
+}
+
+/* Equal VALUES prove equal rows only if they are constant. */
+static void read_values(struct write_repeat *repeat, const char *data, size_t len)
+{
+    struct buf unused = {0};
+    if (repeat->by == BY_BODY && repeat->values &&
+        (!values_guard_put(repeat->values, data, len, &unused) || repeat->values->may_vary))
+        repeat->by = BY_VALUES;
+    buf_clear(&unused);
+}
+
+static void choose_body(struct coord_write *write)
+{
+    write->repeat.by = write->head.reads ? BY_VALUES : BY_BODY;
+    if (write->head.reads || has_blocks(write) || !insert_head_has_values(&write->head))
+        return;
+    const char *rows = write->query + write->head.data_begin;
+    write->repeat.values = mem_alloc(sizeof *write->repeat.values);
+    read_values(&write->repeat, rows, strlen(rows));
+    read_values(&write->repeat, "\n", 1);
+}
+
+static void choose_digest(struct coord_write *write)
+{
+    struct write_repeat *repeat = &write->repeat;
+    if (repeat->by != BY_UNDECIDED)
+        return;
+    if (!write_may_repeat(write))
+        repeat->by = BY_PARTS;
+    else if (repeat->has_token) /* only the shards would know which partitions a query fills */
+        repeat->by = write->head.reads && write->graph->tables[0].route ? BY_BOTH : BY_BODY;
+    else if (is_hashed_as_sent(write))
+        choose_body(write);
+    else
+        repeat->by = hides_rows(write) ? BY_BOTH : BY_PARTS;
+    if (!repeat->has_token && hashes_rows(write) && write_may_repeat(write))
+        repeat->sent_hash = hash_new_fingerprint(SENT_KEY);
+}
+
+void write_repeat_put(struct coord_write *write, const void *data, size_t len)
+{
+    if (write->repeat.hash == NULL || write->graph == NULL)
+        return;
+    choose_digest(write);
+    read_values(&write->repeat, data, len);
+    if (write->repeat.by != BY_PARTS)
+        hash_update(write->repeat.hash, data, len);
+    else if (write->repeat.sent_hash)
+        hash_update(write->repeat.sent_hash, data, len);
+}
+
+uint64_t digest_content(struct coord_write *write, size_t i)
+{
+    const struct filled filled = filled_at(write, i);
+    uint64_t sum = filled.entry->rows + (filled.table->route ? write->repeat.outbox_content : 0);
+    for (size_t j = 0; j < filled.entry->n_parts; j++)
+        sum += filled.entry->parts[j].content;
+    return sum;
+}
+
+/* Adds the set of keys, in an order of its own, and frees it. */
+static void hash_set(struct hash *hash, json_t *set)
+{
+    char *text = overwrite_ids_text(set);
+    hash_text(hash, text);
+    free(text);
+    json_decref(set);
+}
+
+static bool affects_reading(const char *setting)
+{
+    static const char *const prefixes[] = {
+        "param_", "input_format_",        "format_", "date_time_", "session_timezone",
+        "cast_",  "precise_float_parsing"};
+    for (size_t i = 0; i < sizeof prefixes / sizeof *prefixes; i++)
+        if (chxa_has_prefix(setting, prefixes[i]))
+            return true;
+    return false;
+}
+
+/* Adds what turns the same text into other rows: the column list, and some settings. A retry may have
+ * the settings in another order, and other values in the rest, such as a time limit. */
+static void hash_reading(struct hash *hash, const struct coord_write *write)
+{
+    char **columns = NULL;
+    size_t n = 0;
+    insert_head_columns(write->query, strlen(write->query), &write->head, &columns, &n);
+    for (size_t i = 0; i < n; i++)
+        hash_text(hash, columns[i]);
+    mem_free_texts(columns, n);
+    json_t *set = mem_made(json_object());
+    for (size_t i = 0; i < write->settings.n; i++) {
+        if (!affects_reading(write->settings.items[i].name))
+            continue;
+        char *pair =
+            mem_printf("%s=%s", write->settings.items[i].name, write->settings.items[i].value);
+        json_object_set_new_nocheck(set, pair, json_true());
+        free(pair);
+    }
+    hash_set(hash, set);
+}
+
+/* Appends the columns that the statement fills. Returns false if one of them is not stored. */
+static bool put_sent_columns(const struct coord_write *write, struct buf *sql)
+{
+    const struct ch_table *table = &write->graph->tables[0];
+    json_t *schema = json_loads(table->schema, 0, NULL);
+    char **named = NULL;
+    size_t n = 0;
+    bool are_stored =
+        insert_head_columns(write->query, strlen(write->query), &write->head, &named, &n);
+    for (size_t i = 0; i < (named ? n : table->n_columns); i++) {
+        const char *name = (named ? named : table->columns)[i];
+        const json_t *column = json_object_get(json_object_get(schema, "columns"), name);
+        are_stored &= !chxa_has_prefix(member_at(column, 2), "EPHEMERAL");
+        sql_put(sql, ", %i", name);
+    }
+    mem_free_texts(named, n);
+    json_decref(schema);
+    return are_stored;
+}
+
+bool digest_needs_values(struct coord_write *write, struct buf *ret_sql)
+{
+    struct write_repeat *repeat = &write->repeat;
+    choose_digest(write);
+    if (repeat->by != BY_VALUES || repeat->has_values_hash)
+        return false;
+    buf_puts(ret_sql, "SELECT bitShiftRight(sum(sipHash64(formatRow('RowBinary'");
+    if (write->write.n_parts == 0 || !put_sent_columns(write, ret_sql)) {
+        repeat->by = BY_BOTH;
+        buf_clear(ret_sql);
+        return false;
+    }
+    sql_put(ret_sql, "))), 1) FROM %t WHERE _part IN (''%s)", write->scratch->database,
+            write->scratch->name, buf_str(&repeat->scratch_parts));
+    return true;
+}
+
+static const char *digest_of(struct coord_write *write)
+{
+    struct write_repeat *repeat = &write->repeat;
+    if (repeat->hash == NULL)
+        return repeat->digest;
+    choose_digest(write);
+    if (repeat->by != BY_PARTS || write->condition || write->overwrite.value)
+        hash_text(repeat->hash, write->write.query_hash);
+    for (size_t i = 0; repeat->has_token && write->head.reads && i < write->write.n_parts; i++)
+        hash_text(repeat->hash, write->write.parts[i].partition_id);
+    /* A query has no body, so its views must show what the table hides. */
+    size_t n = write->head.reads && hides_rows(write) ? n_filled(write) : 1;
+    for (size_t i = 0; repeat->by != BY_BODY && i < n; i++) {
+        uint64_t content =
+            i == 0 && repeat->by == BY_VALUES ? repeat->values_hash : digest_content(write, i);
+        hash_update(repeat->hash, &content, sizeof content);
+    }
+    hash_final(repeat->hash, repeat->digest);
+    repeat->hash = NULL;
+    if (repeat->sent_hash) {
+        bool has_rows = !write->head.reads && write->write.body_bytes;
+        hash_text(repeat->sent_hash, has_rows ? "" : write->write.query_hash);
+        hash_reading(repeat->sent_hash, write);
+        hash_final(repeat->sent_hash, repeat->sent);
+        repeat->sent_hash = NULL;
+    }
+    return repeat->digest;
+}
+
+const char *digest_sent(const struct write_repeat *repeat)
+{
+    return *repeat->sent ? repeat->sent + HASH_HEX_BYTES - HASH_DIGITS : "";
+}
+
+/* Adds a name for the table that is the same after a RENAME, and at every replica. */
+static void hash_table(struct hash *hash, const struct coord *coord, const struct ch_table *table)
+{
+    json_t *schema = json_loads(table->schema, 0, NULL);
+    const char *uuid = table->route ? "" : member_text(schema, "uuid");
+    if (*table->path_hash || uuid[strspn(uuid, "0-")]) {
+        hash_text(hash, *table->path_hash ? table->path_hash : uuid);
+    } else {
+        hash_text(hash, table->database);
+        hash_text(hash, table->table);
+    }
+    hash_text(hash, table->replicated || table->route ? "" : coord->config->node);
+    json_decref(schema);
+}
+
+bool digest_ignores_defaults(const struct write_repeat *repeat)
+{
+    return (repeat->by == BY_BODY || repeat->by == BY_VALUES) && !repeat->has_token;
+}
+
+/* ClickHouse compares rows only within a partition, and a default may choose another one each time. */
+static void hash_partitions(struct hash *hash, const struct chxa_write *entry)
+{
+    json_t *ids = mem_made(json_object());
+    for (size_t i = 0; i < entry->n_parts; i++)
+        json_object_set_new(ids, entry->parts[i].partition_id, json_true());
+    hash_set(hash, ids);
+}
+
+static json_int_t name_of(struct hash *hash)
+{
+    char digits[HASH_HEX_BYTES + 1];
+    hash_final(hash, digits);
+    digits[HASH_DIGITS] = '\0';
+    return strtoll(digits, NULL, 16);
+}
+
+static json_int_t name_part(const struct coord_write *write, const struct chxa_part *part)
+{
+    struct hash *hash = hash_new();
+    uint64_t content = part->rows + part->content;
+    hash_table(hash, write->op.coord, &write->graph->tables[0]);
+    hash_update(hash, &content, sizeof content);
+    return name_of(hash);
+}
+
+/* ClickHouse cuts a large INSERT into blocks, and each makes parts of its own. */
+static bool has_several_blocks(const struct chxa_write *entry)
+{
+    json_t *ids = mem_made(json_object());
+    for (size_t i = 0; i < entry->n_parts; i++)
+        json_object_set_new(ids, entry->parts[i].partition_id, json_true());
+    bool has = json_object_size(ids) < entry->n_parts;
+    json_decref(ids);
+    return has;
+}
+
+json_t *digest_name_parts(struct coord_write *write)
+{
+    const struct chxa_write *entry = &write->write;
+    bool are_compared = entry->n_parts > 1 && !write->repeat.has_token &&
+                        !digest_ignores_defaults(&write->repeat) &&
+                        (!hashes_rows(write) || has_several_blocks(entry));
+    json_t *names = are_compared ? mem_made(json_array()) : NULL;
+    for (size_t i = 0; names && i < entry->n_parts; i++)
+        json_array_append_new(names, json_integer(name_part(write, &entry->parts[i])));
+    return names;
+}
+
+/* A view's table knows the rows by their source. A Null table has no parts that would show its defaults,
+ * so its view's stand in. */
+json_int_t digest_name_rows(struct coord_write *write, size_t i)
+{
+    const char *digest = digest_of(write);
+    if (i == 0 && write->write.n_parts == 1 && write->repeat.by == BY_PARTS && !write->condition &&
+        !write->overwrite.value)
+        return name_part(write, write->write.parts);
+    struct hash *hash = hash_new();
+    hash_text(hash, digest);
+    bool stands_in = write->write.rows == 0 && write->repeat.by != BY_BODY;
+    uint64_t content = stands_in ? digest_content(write, i) : 0;
+    hash_table(hash, write->op.coord, &write->graph->tables[i]);
+    hash_text(hash, i ? write->graph->tables[0].table : "");
+    hash_update(hash, &content, sizeof content);
+    if (digest_ignores_defaults(&write->repeat))
+        hash_partitions(hash, filled_at(write, i).entry);
+    return name_of(hash);
+}
