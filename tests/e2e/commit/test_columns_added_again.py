@@ -5,6 +5,7 @@ import time
 
 import pytest
 
+import days
 from operator_calls import post
 from rest import Client
 
@@ -61,6 +62,18 @@ def test_it_is_refused_before_the_prepare(engine, client, xid):
     add_again(engine, table)
     for answer in client.prepare(xid), client.commit(xid):
         assert REASON in answer.fails("SCHEMA_CHANGED").error["message"]
+
+
+@pytest.mark.parametrize("clause", CLAUSES)
+def test_a_delete_without_new_rows(engine, node, xid, clause):
+    table, client = make(engine, clause), days.deleter(node.url)
+    client.begin(xid).ok(201)
+    client.write(xid, f"DELETE FROM {table} WHERE v = 0").ok()
+    client.prepare(xid).ok()
+    add_again(engine, table)
+    assert REASON in client.commit(xid).fails("BLOCKED").error["message"]
+    client.rollback(xid).ok()
+    assert rows(engine, table) == ["1", "0"]
 
 
 @pytest.mark.parametrize("clause", CLAUSES)

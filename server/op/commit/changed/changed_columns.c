@@ -16,7 +16,7 @@
 #include <fcntl.h>
 #include <stdlib.h>
 
-/* A table that has parts. */
+/* A table that has parts, or a DELETE. */
 struct suspect {
     const struct chxa_target *target;
     int64_t since_ms; /* the time of its first write */
@@ -148,21 +148,21 @@ static void looked(uv_work_t *work, int status)
     fault_step(NULL, NULL);
 }
 
-/* Adds the table, if it has parts. */
+/* Adds the table, if it has parts or a condition. */
 static void add_suspect(struct search *search, const struct chxa_target *target)
 {
     const struct chxa_record *record = &search->op->txn->record;
     struct suspect suspect = {target, record->copy_of ? record->created_ms : INT64_MAX};
-    size_t n_parts = 0;
+    bool uses_columns = false;
     for (size_t i = 0; i < record->n_writes; i++) {
         const struct chxa_write *entry = &record->writes[i];
         if (!target_equal(&entry->target, target))
             continue;
-        n_parts += entry->n_parts;
+        uses_columns |= entry->n_parts || (entry->condition && entry->target.n_roots);
         if (entry->time_ms < suspect.since_ms)
             suspect.since_ms = entry->time_ms;
     }
-    if (n_parts)
+    if (uses_columns)
         search->suspects[search->n_suspects++] = suspect;
 }
 
