@@ -346,7 +346,11 @@ static struct sql_news bind_elsewhere(const struct sql_turn *turn)
 
 static void told(void *arg, const struct error *refusal)
 {
+    struct statement *statement = arg;
     (void)refusal; /* only an INSERT can get one */
+    if (statement->facts.verb == VERB_BEGIN && statement->request.session_id)
+        statement->facts.may_stray |=
+            statement->turn->binding->is_untold && !statement->request.requires_txn;
     op_next(arg);
 }
 
@@ -367,7 +371,7 @@ static void statement_tell(struct op *op)
     else if (verb == VERB_ROLLBACK && n && strays(turn))
         news[n++] = (struct sql_news){.event = SQL_NEWS_FREED, .key = turn->key};
     if (elsewhere_tell(op->coord, news, n, &turn->binding->is_untold, told, op))
-        op_next(op);
+        told(op, NULL);
 }
 
 /* ---- read ---- */
@@ -730,9 +734,9 @@ static const struct {
     [SQL_MAY_STRAY] =
         {CHXA_E_INVALID_REQUEST,
          "BEGIN needs chxa_txn_required=1 in the URL of each statement, because a statement that "
-         "reaches another node would otherwise run outside the transaction (forward = true). If a "
-         "proxy drops that "
-         "parameter, send the header X-Chxa-Transaction-Required: 1"},
+         "reaches another node would otherwise run outside the transaction (forward = true, or a "
+         "node does not answer). If a proxy drops that parameter, send the header "
+         "X-Chxa-Transaction-Required: 1"},
     [SQL_NAMES_OTHER] = {CHXA_E_WRONG_STATE,
                          "chxa_txn or X-Chxa-Transaction names a transaction that is not the "
                          "session's: leave it out, or begin and end that one at /v1/transactions"},

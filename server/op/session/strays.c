@@ -3,7 +3,7 @@
  * Notes of the sessions that are bound at other nodes, so that their INSERTs are refused here.
  *
  * A note comes with the news of a BEGIN. A node that was not ready has missed some, so it asks the
- * others for their lists once; if one is too long, it keeps asking about each session. A note goes when
+ * others for their lists once; if one is too long or missing, it keeps asking about each session. A note goes when
  *   - its node says that the session is free, by itself or when we check;
  *   - the session gets a ROLLBACK, or ends a transaction of its own here. Its client then believes in
  *     no transaction, and whatever is still bound elsewhere may belong to another job.
@@ -113,6 +113,8 @@ static void answered(void *arg, const struct peer_answer *answer)
     struct check *check = question->check;
     if (answer->code == 0)
         take_list(question, answer->body);
+    else if (check->lists)
+        check->coord->sessions->has_short_list = true;
     free(question->node);
     free(question->token);
     free(question);

@@ -156,6 +156,15 @@ def test_a_session_returns_to_a_node_that_was_stopped(start_replicas):
     assert not any("/v1/sessions/news" in node.log_tail(10_000) for node in both.nodes)
 
 
+def test_a_begin_of_which_a_node_has_not_heard(start_replicas):
+    both = start_replicas()
+    both.nodes[1].freeze()
+    both.here.fails("BEGIN", "chxa_txn_required=1", number=BAD_ARGUMENTS)
+    Session(both.nodes[0], chxa_txn_required=1).run("BEGIN", insert(both.table, 1), "COMMIT")
+    both.nodes[1].thaw()
+    assert both.stored() == [1]
+
+
 def test_a_refused_begin_binds_its_session_at_all_nodes(start_replicas):
     both = start_replicas(forward="true")
     here, there, table = both.here, both.there, both.table
