@@ -4,6 +4,7 @@
 Whatever happens, its rows are all in the table or none is, and a COMMIT that succeeds tells the truth.
 """
 
+import contextlib
 import http.client
 import itertools
 import signal
@@ -154,6 +155,33 @@ def test_sample_of_a_claim(life, engine):
         repeat.fails("COMMIT", "looks like a repeat", number=48)
         repeat.run("ROLLBACK")
         assert keys(engine, table) == [1], fault
+
+
+@pytest.mark.parametrize("fault", ["commit.decide:sent:crash:1", "commit.decide:after:lost:1"])
+def test_sample_of_many_claims(engine, lab, home, fault):
+    """ZooKeeper gets them in several requests."""
+    life = Life(home, store_uri("zookeeper", lab, home), engine)
+    table = engine.make("t", COLUMNS, f"{DEFINITION} PARTITION BY k SETTINGS non_replicated_deduplication_window = 999")
+    batches = (", ".join(f"({key})" for key in range(first, first + 60)) for first in (0, 60))
+    job = "BEGIN", *(f"INSERT INTO {table} VALUES {rows}" for rows in batches), "COMMIT"
+    try:
+        life.arm(fault)
+        first = Session(life.server)
+        first.run(*job[:-1])
+        with contextlib.suppress(OSError, http.client.HTTPException):
+            until(lambda: first.send("COMMIT").status == 200)
+        assert life.fired()
+        life.settle()
+        until(lambda: not life.client.list(unfinished=1).ok()["transactions"])
+        if not keys(engine, table):
+            Session(life.server).run(*job)
+        for key in 0, 119:
+            repeat = Session(life.server)
+            repeat.run("BEGIN", insert(table, key))
+            repeat.fails("COMMIT", "looks like a repeat", number=48)
+        assert keys(engine, table) == list(range(120))
+    finally:
+        life.server.kill()
 
 
 @pytest.mark.big
