@@ -185,7 +185,9 @@ static const struct op_step commit_steps[] = {
     {"hush", commit_hush, STEP_READS, FOR_DELETE},
     /* look for the mutation, and sync its file */
     {"find", commit_find, STEP_READS, FOR_DELETE},
-    /* if there is none: journal the name of a new fence */
+    /* if there is none, and before "mark": check once more that a table that was read has no new rows */
+    {"recheck", commit_recheck, STEP_LEADS, FOR_DELETE},
+    /* journal the name of a new fence */
     {"arm", commit_arm, STEP_SENDS, FOR_DELETE},
     /* create it */
     {"fence", commit_fence, STEP_SENDS, FOR_DELETE},

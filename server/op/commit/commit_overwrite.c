@@ -12,7 +12,8 @@
  * Invariants
  *   - A REPLACE is sent only after the decision, from a carrier that has just been counted.
  *   - Sending it again does no harm until the journal says done: the commits that clash wait
- *     (commit_hold.c), and rows that others insert before Committed may go. After that it is never
+ *     (commit_hold.c), and rows that others insert before Committed may go, unless the job has read the
+ *     table (delete/added_rows.h). After that it is never
  *     sent again. A journal that is gone proves nothing, and blocks the commit.
  *   - The journal says done only when no REPLACE can arrive late, because its carrier is dropped;
  *     when no old row can come back; and when the new ones are durable.
@@ -125,6 +126,11 @@ bool commit_can_replace(const struct commit_table *table)
 {
     const struct commit_overwrite *overwrite = table->overwrite;
     return overwrite && overwrite->carrier && overwrite->note.linked && !overwrite->note.done;
+}
+
+json_t *commit_rows_sent(const struct commit_table *table)
+{
+    return table->overwrite && table->overwrite->note.sent ? table->overwrite->rows : NULL;
 }
 
 static struct commit_overwrite *overwrite_of(const struct op *op)
@@ -473,7 +479,7 @@ static void counted(void *arg, const struct ch_answer *answer)
         let_carrier_go(table->overwrite);
         commit_cannot_overwrite(commit, &op->error);
     } else if (commit_is_decided(commit)) {
-        op_next(op);
+        op_goto(op, commit_recheck);
     } else {
         commit_next_table(commit);
     }
@@ -508,6 +514,7 @@ static void marked(struct op *op)
     const struct commit_table *table = commit_table((struct commit *)op);
     if (commit_work_failed(op))
         return;
+    table->overwrite->note.sent = true;
     table->overwrite->next = json_object_iter(table->overwrite->found.bytes);
     op_goto(op, table->altered ? commit_check : commit_replace);
 }

@@ -185,8 +185,8 @@ bool commit_ahead_ends_step(struct commit *commit);
 
 /* ---- delete/commit_added.c ---- */
 
-op_step_run commit_added;
-/* True if that step is due. */
+op_step_run commit_added, commit_recheck;
+/* True if "added" is due. */
 bool commit_must_check_added(const struct commit *commit);
 
 /* ---- commit_convert.c ---- */

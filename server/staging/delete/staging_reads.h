@@ -15,7 +15,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* number: from coord_number. */
+/* number: from coord_number; 0 for the notes that a branch has got from its root. */
 int staged_reads_add(const char *root, const char *xid, uint64_t number, const json_t *notes,
                      bool durable, struct error *error);
 /* Appends the notes of each file under this root to the array `all`. */

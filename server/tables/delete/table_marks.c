@@ -107,9 +107,12 @@ static void parts_listed(void *arg, const struct ch_answer *answer)
     const json_t *marks = json_object_get(question->about, "partitions");
     json_t *grown = mem_made(json_object());
     json_t *old_rows = mem_made(json_object()); /* {id: rows in the parts up to its mark} */
+    json_t *all_rows = mem_made(json_object());
     for (size_t i = 0; i < ch_row_count(answer->rows); i++) {
         const char *id = ch_text(answer->rows, i, PARTITION);
         json_int_t block = mark_of(marks, id, MARK_BLOCK);
+        json_int_t all = member_number(all_rows, id) + (json_int_t)ch_number(answer->rows, i, ROWS);
+        json_object_set_new(all_rows, id, json_integer(all));
         json_int_t rows = member_number(old_rows, id);
         bool is_later = (json_int_t)ch_number(answer->rows, i, BLOCK) > block;
         rows += is_later ? 0 : (json_int_t)ch_number(answer->rows, i, ROWS);
@@ -119,17 +122,26 @@ static void parts_listed(void *arg, const struct ch_answer *answer)
         else if (is_later)
             json_object_set_new(grown, id, json_integer(block));
     }
+    const char *id = NULL;
+    const json_t *own = NULL;
+    json_object_foreach (json_object_get(question->about, "own"), id, own)
+        if (json_equal(own, json_object_get(all_rows, id)))
+            json_object_del(grown, id);
+    json_decref(all_rows);
     json_decref(old_rows);
     question_end(question, answer, grown);
 }
 
 void table_marks_compare(struct ch_client *client, const char *database, const char *table,
-                         json_t *marks, table_marks_cb *done, void *arg)
+                         json_t *marks, json_t *own, table_marks_cb *done, void *arg)
 {
-    ch_select_tables(client, CH_ROWS("int"), parts_listed, question_new(marks, done, arg),
+    json_t *about = mem_made(json_copy(marks));
+    json_object_set(about, "own", own);
+    ch_select_tables(client, CH_ROWS("int"), parts_listed, question_new(about, done, arg),
                      "SELECT max_block_number, rows, partition_id FROM system.parts"
                      " WHERE active AND rows > 0 AND database = %q AND table = %q",
                      database, table);
+    json_decref(about);
 }
 
 void table_marks_put_condition(json_t *grown, struct buf *sql)

@@ -33,6 +33,8 @@ struct added_rows {
     json_t *notes;
     char **roots; /* that may have saved notes */
     size_t n_roots;
+    const struct chxa_target *only;   /* after the decision: the table that is about to lose rows */
+    json_t *own;                      /* … see table_marks_compare */
     size_t at;                        /* the next entry of the record */
     const struct chxa_target *target; /* the current table */
     json_t *note, *marks;             /* borrowed from `notes` */
@@ -47,7 +49,7 @@ static op_step_run added_rows_notes, added_rows_replica, added_rows_parts, added
     added_rows_scan, added_rows_branches;
 
 static const struct op_step added_rows_steps[] = {
-    /* load the notes that were saved */
+    /* load the notes that were saved; a branch saves those of its root */
     {"notes", added_rows_notes, STEP_READS, FOR_DELETE},
     /* for each table that was read and loses rows: wait until it has the rows of its other replicas */
     {"replica", added_rows_replica, STEP_READS, FOR_DELETE},
@@ -76,7 +78,15 @@ static struct added_rows *start(struct coord *coord, const struct chxa_record *r
 
 void added_rows_check(const struct txn *txn, added_rows_cb *done, void *arg)
 {
+    added_rows_check_table(txn, NULL, NULL, done, arg);
+}
+
+void added_rows_check_table(const struct txn *txn, const struct chxa_target *target, json_t *own,
+                            added_rows_cb *done, void *arg)
+{
     struct added_rows *check = start(txn->coord, &txn->record, done, arg);
+    check->only = target;
+    check->own = own;
     check->notes = noted_reads_copy(txn);
     check->roots = txn_roots(txn, true, &check->n_roots);
 }
@@ -115,6 +125,8 @@ static void next_table(struct added_rows *check)
         check->note = entry->target.n_roots && (entry->condition || entry->overwrite)
                           ? note_of(check, check->target)
                           : NULL;
+        if (check->only && !target_equal(check->only, check->target))
+            continue;
         if (check->note && (entry == delete_find(record, check->target) ||
                             entry == overwrite_find(record, check->target))) {
             op_goto(&check->op, added_rows_replica);
@@ -129,17 +141,33 @@ static void refuse(struct added_rows *check)
     op_fail(
         &check->op, CHXA_E_BLOCKED,
         "rows were added to %s.%s after this transaction had read it, and the commit may remove "
-        "them unread. Roll back, and run the job again. Beside a steady writer, remove only "
-        "partitions that are finished",
-        check->target->database, check->target->table);
+        "them unread. %s. Beside a steady writer, remove only partitions that are finished",
+        check->target->database, check->target->table,
+        check->only ? "It is decided, so it cannot be rolled back. Use chxa resolve --discard to "
+                      "leave this table as it is, and then see which of the old rows it still has"
+                    : "Roll back, and run the job again");
 }
 
 /* ---- notes ---- */
+
+static const char *root_of_removal(const struct chxa_record *record)
+{
+    for (size_t i = 0; i < record->n_writes; i++) {
+        const struct chxa_write *entry = &record->writes[i];
+        if (entry->target.n_roots && (entry->condition || entry->overwrite))
+            return entry->target.roots[0];
+    }
+    return NULL;
+}
 
 static void load_work(struct op *op)
 {
     struct added_rows *check = (struct added_rows *)op;
     json_t *saved = mem_made(json_array());
+    const char *root = check->record == &check->copy ? root_of_removal(check->record) : NULL;
+    if (root)
+        op->work_code = staged_reads_add(root, op->xid, 0, check->notes, op->coord->config->fsync,
+                                         &op->work_error);
     for (size_t i = 0; op->work_code == 0 && i < check->n_roots; i++)
         op->work_code = staged_reads_load(check->roots[i], op->xid, saved, &op->work_error);
     for (size_t i = 0; i < json_array_size(saved); i++)
@@ -250,7 +278,7 @@ static void added_rows_parts(struct op *op)
 {
     struct added_rows *check = (struct added_rows *)op;
     table_marks_compare(op->coord->client, check->target->database, check->target->table,
-                        check->marks, parts_compared, check);
+                        check->marks, check->own, parts_compared, check);
 }
 
 /* ---- read, scan ---- */
@@ -336,7 +364,7 @@ static void ask_branches(struct added_rows *check)
 static void added_rows_branches(struct op *op)
 {
     struct added_rows *check = (struct added_rows *)op;
-    if (check->round == NULL && check->record->parent == NULL)
+    if (check->round == NULL && check->record->parent == NULL && check->only == NULL)
         ask_branches(check);
     if (check->round && branch_round_ends_step(check->round, op))
         return;

@@ -6,7 +6,10 @@
  * An overwrite must find no new part in its partitions. A DELETE must match no row of a new part, which
  * has old rows too once it is merged. A replica first waits until it has fetched what the others have.
  *
- * It changes nothing. Threads: the loop's.
+ * It runs before the decision, and again just before each removal, which a crash or an outage may delay.
+ * For that, a branch saves the notes that it gets from its root. Nothing else is changed.
+ *
+ * Threads: the loop's.
  */
 #ifndef CHXA_OP_COMMIT_DELETE_ADDED_ROWS_H
 #define CHXA_OP_COMMIT_DELETE_ADDED_ROWS_H
@@ -19,5 +22,9 @@ typedef void added_rows_cb(void *arg, int code, struct error *error);
 /* Checks an undecided transaction of this node, with its branches. Without notes, it sends nothing. The
  * record must not change meanwhile. Each branch answers with coord_check_added. */
 void added_rows_check(const struct txn *txn, added_rows_cb *done, void *arg);
+/* Checks one table of a decided transaction or branch, on this node alone. own: as for
+ * table_marks_compare, if the commit may have replaced those partitions already; must live until done. */
+void added_rows_check_table(const struct txn *txn, const struct chxa_target *target, json_t *own,
+                            added_rows_cb *done, void *arg);
 
 #endif

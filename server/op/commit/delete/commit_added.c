@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The commit step "added", which runs the check of added_rows.h as late as possible before the decision.
- * The step table is in commit.c. After a crash, recovery finds the old state.
+ * The commit steps that run the check of added_rows.h: "added" as late as possible before the decision, and
+ * "recheck" just before a table's removal. The step table is in commit.c. Neither changes the state.
  */
 #include "op/commit/commit_private.h"
 
+#include "op/commit/commit_overwrite.h"
 #include "op/commit/commit_state.h"
 #include "op/commit/delete/added_rows.h"
+#include "op/commit/delete/commit_delete.h"
 #include "record/record_delete.h"
 
 /* A branch is checked by its root. With a doubt, the new rows may be the transaction's own. */
@@ -38,4 +40,23 @@ void commit_added(struct op *op)
         txn_give_way(op);
     else
         added_rows_check(op->txn, checked, op);
+}
+
+static void rechecked(void *arg, int code, struct error *error)
+{
+    struct commit *commit = arg;
+    if (code == CHXA_E_CLICKHOUSE_UNAVAILABLE)
+        commit_wait_for_clickhouse(commit, error);
+    else if (code == CHXA_E_BLOCKED)
+        commit_cannot_overwrite(commit, error);
+    else if (code)
+        commit_trouble(commit, error);
+    else
+        op_goto(&commit->op, commit_table(commit)->overwrite ? commit_mark : commit_arm);
+}
+
+void commit_recheck(struct op *op)
+{
+    const struct commit_table *table = commit_table((struct commit *)op);
+    added_rows_check_table(op->txn, table->target, commit_rows_sent(table), rechecked, op);
 }

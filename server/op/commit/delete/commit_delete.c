@@ -8,8 +8,8 @@
  * empty scratch table, and fails if that is gone.
  *
  *   look ──> bar ──> hush ──> find ──the table has the mutation──> enter ──> clone …
- *             ^                 └──> arm ──> fence ──> queue ──┐
- *             └────────────────────────────────────────────────┘
+ *             ^                 └──> recheck ──> arm ──> fence ──> queue ──┐
+ *             └────────────────────────────────────────────────────────────┘
  *
  * Invariants
  *   - A DELETE is sent only after the decision, while all parts of its table are staged and none was

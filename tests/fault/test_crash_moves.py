@@ -1,0 +1,103 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A job reads a table and removes its rows. Its node dies after the decision, and a neighbour inserts meanwhile."""
+
+import functools
+
+import pytest
+
+import days
+import life as lives
+from crash_stories import life  # noqa: F401
+from operator_calls import post
+from rest import until
+from shard_stories import pair  # noqa: F401
+from sql_session import keys
+
+pytestmark = [pytest.mark.own_account, pytest.mark.parametrize("engine_name", ["25.8"])]
+
+REWRITE = "INSERT INTO {0} SETTINGS chxa_overwrite = 'all' SELECT k + 10 FROM {0}"
+DISCARD = {"action": "discard", "reason": "new rows"}
+one_node = pytest.mark.parametrize("store_name", ["sqlite"])
+
+
+@pytest.fixture(autouse=True)
+def as_deleter(monkeypatch):
+    monkeypatch.setattr(lives, "Client", functools.partial(lives.Client, headers=days.DELETER))
+
+
+def prepare(client, *statements):
+    client.begin("x").ok(201)
+    for number, statement in enumerate(statements):
+        client.write("x", statement, b"", str(number)).ok()
+    client.prepare("x").ok()
+
+
+def start_move(life, engine, removal, place):  # noqa: F811
+    inbox, archive = (engine.make(name, "k UInt32", "ENGINE = MergeTree ORDER BY k") for name in ("inbox", "archive"))
+    engine.query(f"INSERT INTO {inbox} VALUES (1)")
+    prepare(life.client, f"INSERT INTO {archive} SELECT k FROM {inbox}", removal.format(inbox))
+    life.dies_in(place, lambda client: client.commit("x"))
+    return inbox, archive
+
+
+def give_up_when_blocked(client, xid):
+    until(lambda: "rows were added" in (client.get(xid).ok()["reason"] or ""), lambda: client.get(xid))
+    assert "chxa resolve --discard" in client.get(xid)["reason"]
+    post(client, xid, "resolve", DISCARD).ok((200, 202))
+    until(lambda: client.get(xid).ok()["state"] == "Committed")
+    assert client.get(xid)["heuristic"] == "hazard"
+
+
+@one_node
+@pytest.mark.parametrize(
+    "removal,place,left",
+    [
+        ("DELETE FROM {} WHERE k < 5", "commit.decide:after", [1, 2]),
+        ("TRUNCATE TABLE {}", "commit.decide:after", [1, 2]),
+        ("TRUNCATE TABLE {}", "commit.seal:before", [2]),
+        (REWRITE, "commit.mark:after", [1, 2]),
+        (REWRITE, "commit.seal:before", [2, 11]),
+    ],
+)
+def test_the_new_row_stays(life, engine, removal, place, left):  # noqa: F811
+    inbox, archive = start_move(life, engine, removal, place)
+    engine.query(f"INSERT INTO {inbox} VALUES (2)")
+    life.start()
+    give_up_when_blocked(life.client, "x")
+    assert (keys(engine, inbox), keys(engine, archive)) == (left, [1])
+
+
+@one_node
+@pytest.mark.parametrize(
+    "removal,place,added,left",
+    [
+        ("DELETE FROM {} WHERE k < 5", "commit.decide:after", [7], [7]),
+        ("DELETE FROM {} WHERE k < 5", "commit.enter:before", [2], [2]),
+        (REWRITE, "commit.seal:before", [], [11]),
+    ],
+)
+def test_other_rows_do_not_stop_it(life, engine, removal, place, added, left):  # noqa: F811
+    inbox, archive = start_move(life, engine, removal, place)
+    for key in added:
+        engine.query(f"INSERT INTO {inbox} VALUES ({key})")
+    life.start()
+    assert life.call(lambda client: client.commit("x")).ok()["heuristic"] is None
+    assert (keys(engine, inbox), keys(engine, archive)) == (left, [1])
+
+
+@pytest.mark.parametrize("role", ["member"])
+def test_a_shard_remembers_the_read(pair):  # noqa: F811
+    shards = pair.shards
+    inbox, archive = (shards.make(name, "k UInt32") for name in ("inbox", "archive"))
+    local, there = shards.table("inbox_local"), shards.engines[1]
+    shards.query_all(f"INSERT INTO {local} VALUES (2)")
+    move = f"INSERT INTO {archive} SELECT k FROM {inbox}", f"DELETE FROM {local} ON CLUSTER 'all' WHERE k > 0"
+    prepare(pair.owner.client, *move)
+    pair.member.arm("commit.decide:after")
+    pair.owner.client.request("POST", pair.owner.client.path("x", "commit", wait_ms=1000))
+    pair.member.dead()
+    there.query(f"INSERT INTO {local} VALUES (4)")
+    pair.member.start()
+    give_up_when_blocked(pair.owner.client, "x")
+    assert keys(there, local) == [2, 4]
+    assert (shards.counts("inbox_local"), sum(shards.counts("archive_local"))) == ([0, 2], 2)
