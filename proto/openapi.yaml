@@ -463,7 +463,7 @@ paths:
       operationId: checkRows
       summary: Whether the rows of a committed load have been deleted since; it changes nothing
       description: >-
-        The result is always `kept` for a DELETE, a stream's sink, a commit before 0.5.0, and a table
+        The result is always `kept` for a DELETE, a stream's sink, a commit by an old release, and a table
         whose TTL may have removed some rows. While a running DELETE may take them, the response is BUSY. With `same_bytes`, a `DEFAULT
         now()` does not prevent the comparison.
       requestBody:
@@ -1780,11 +1780,11 @@ components:
           description: It has a DELETE for this table. Missing if false, and once the transaction has ended.
         condition:
           type: string
-          description: The first 300 bytes of that DELETE's condition, without the results of its subqueries. Missing if a release before 0.9.0 took the write.
+          description: The first 300 bytes of that DELETE's condition, without the results of its subqueries. Missing if an older release took the write.
         part_count: {$ref: "#/components/schemas/Count"}
         parts:
           type: array
-          description: Empty in a finished transaction that was begun with X-Chxa-Retention, or that 0.2.0 finished; `part_count` stays.
+          description: Empty in a finished transaction that was begun with X-Chxa-Retention, or that an old release finished; `part_count` stays.
           items: {$ref: "#/components/schemas/Part"}
     View:
       type: string
@@ -1979,7 +1979,7 @@ components:
               description: There are more; `GET /v1/transactions?unfinished=1&sink=…` lists all.
             strict:
               type: boolean
-              description: Always true. The Spark connector of 0.8.0 needs it to fail a replay that has other rows.
+              description: Always true. An older Spark connector needs it to fail a replay that has other rows.
     SinkRecover:
       type: object
       required: [epoch]
@@ -2236,7 +2236,7 @@ components:
               version:
                 type: string
                 nullable: true
-                description: The release that it ran last. Null before 0.2.0, and after it was abandoned.
+                description: The release that it ran last. Null for the first release, and after it was abandoned.
               epoch:
                 type: integer
                 format: int64
