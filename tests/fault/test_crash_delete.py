@@ -85,7 +85,8 @@ def test_sample(world):
     assert_visited(visits, set(STEPS) - set(steps_in_code("STEP_CACHED")))
     faults = ["commit.queue:sent:crash:1", "commit.queue:after:lost:2", "commit.attach:after:crash:1"]
     faults += ["save_reads.file:after:crash:1"]
-    tell_all(world, "delete", faults + sample_of(visits, ("commit.recheck", "commit.enter", "commit.place", "added_rows.scan")))
+    faults += sample_of(visits, ("commit.recheck", "commit.enter", "commit.place", "added_rows.scan"))
+    tell_all(world, "delete", faults)
 
 
 @pytest.mark.big

@@ -376,7 +376,8 @@ def test_a_large_insert_that_has_grown(engine, node):  # noqa: F811
         engine.query(f"INSERT INTO {direct} FORMAT TSV", body, settings={"async_insert": 0})
     assert engine.count(direct) < 4_000_000
     client.commit(stage(client, unnamed(), staged, first)).ok()
-    assert REPEAT in client.commit(stage(client, unnamed(), staged, second)).fails("TARGET_UNSUPPORTED").error["message"]
+    grown = stage(client, unnamed(), staged, second)
+    assert REPEAT in client.commit(grown).fails("TARGET_UNSUPPORTED").error["message"]
 
 
 @pytest.mark.both_pairs
