@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "op/shards/peers.h"
+#include "proto/member.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -27,7 +28,9 @@ static void answered(void *arg, const struct peer_answer *answer)
     if (round == NULL)
         return;
     bool is_missed = answer->code && answer->code != CHXA_E_WRONG_STATE;
-    if (is_missed && round->missed)
+    /* A node that is not ready asks for the sessions itself. */
+    const char *told = member_text(json_object_get(answer->body, "error"), "code");
+    if (is_missed && round->missed && chxa_error_from_name(told) != CHXA_E_NOT_READY)
         *round->missed = true;
     if (is_missed)
         log_warn("cannot ask a node about its sessions, so a statement goes on unchecked",
@@ -64,7 +67,7 @@ static void tell_node(struct coord *coord, const char *node, const struct sql_ne
                                          .n_params = params.n,
                                          .timeout_ms = ELSEWHERE_TIMEOUT_MS};
     /* A node that is frozen or out of reach must not delay every BEGIN. */
-    bool may_miss = round && round->missed && strcmp(news->event, SQL_NEWS_BOUND) == 0;
+    bool may_miss = round && round->missed && news->may_be_missed;
     if (may_miss && peers_is_doubted(coord->peers, node)) {
         *round->missed = true;
         round = NULL;

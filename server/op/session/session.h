@@ -221,6 +221,7 @@ struct sql_news {
     const char *key;             /* of a session over HTTP */
     const char *node, *token;    /* that has got its BEGIN; and the name of that BEGIN there */
     const char *login, *address; /* of a native connection */
+    bool may_be_missed;          /* not sent: nothing waits for a node that has just failed */
 };
 /* refusal: that of a node, or NULL. A node that does not answer is only a warning. */
 typedef void sql_told_cb(void *arg, const struct error *refusal);

@@ -52,6 +52,7 @@ struct coord_sessions {
     json_t *places; /* {user: how many are taken} */
     json_t *strays; /* {key: {node: token}}: sessions that are bound at other nodes, oldest first */
     uint64_t listed_after; /* coord->n_outages when we last asked for all of those */
+    bool lacks_list;       /* a node has not answered the last time that we asked */
     bool has_short_list;   /* … and a node had more than it lists */
     enum {
         MARKERS_UNREAD,

@@ -332,7 +332,7 @@ static struct sql_news move_of(const struct statement *statement)
 
 /* Returns the news that the session is bound here, with a new token. The other nodes must know that
  * even if the BEGIN is about to be refused. */
-static struct sql_news bind_elsewhere(const struct sql_turn *turn)
+static struct sql_news bind_elsewhere(const struct sql_turn *turn, bool requires_txn)
 {
     struct binding *binding = turn->binding;
     free(binding->token);
@@ -341,7 +341,8 @@ static struct sql_news bind_elsewhere(const struct sql_turn *turn)
     return (struct sql_news){.event = SQL_NEWS_BOUND,
                              .key = turn->key,
                              .node = turn->coord->config->node,
-                             .token = binding->token};
+                             .token = binding->token,
+                             .may_be_missed = requires_txn};
 }
 
 static void told(void *arg, const struct error *refusal)
@@ -367,7 +368,7 @@ static void statement_tell(struct op *op)
     struct sql_news news[2] = {move_of(statement)};
     size_t n = news[0].event != NULL;
     if (verb == VERB_BEGIN && statement->request.session_id)
-        news[n++] = bind_elsewhere(turn);
+        news[n++] = bind_elsewhere(turn, statement->request.requires_txn);
     else if (verb == VERB_ROLLBACK && n && strays(turn))
         news[n++] = (struct sql_news){.event = SQL_NEWS_FREED, .key = turn->key};
     if (elsewhere_tell(op->coord, news, n, &turn->binding->is_untold, told, op))

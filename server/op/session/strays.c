@@ -3,7 +3,7 @@
  * Notes of the sessions that are bound at other nodes, so that their INSERTs are refused here.
  *
  * A note comes with the news of a BEGIN. A node that was not ready has missed some, so it asks the
- * others for their lists once; if one is too long or missing, it keeps asking about each session. A note goes when
+ * others for their lists until all have answered; if one is too long, it keeps asking about each session. A note goes when
  *   - its node says that the session is free, by itself or when we check;
  *   - the session gets a ROLLBACK, or ends a transaction of its own here. Its client then believes in
  *     no transaction, and whatever is still bound elsewhere may belong to another job.
@@ -69,6 +69,7 @@ struct check {
     struct coord *coord;
     char key[HASH_HEX_BYTES + 1];
     bool lists; /* it asks for all sessions */
+    bool lacks_answer;
     uint64_t n_outages;
     size_t n_waiting;
     void (*done)(void *arg);
@@ -113,14 +114,16 @@ static void answered(void *arg, const struct peer_answer *answer)
     struct check *check = question->check;
     if (answer->code == 0)
         take_list(question, answer->body);
-    else if (check->lists)
-        check->coord->sessions->has_short_list = true;
+    else
+        check->lacks_answer = true;
     free(question->node);
     free(question->token);
     free(question);
     if (--check->n_waiting)
         return;
     if (check->lists)
+        check->coord->sessions->lacks_list = check->lacks_answer;
+    if (check->lists && !check->lacks_answer)
         check->coord->sessions->listed_after = check->n_outages;
     check->done(check->arg);
     free(check);
@@ -161,8 +164,11 @@ bool sql_stray_check(const struct sql_turn *turn, void (*done)(void *arg), void 
     const struct store_node *nodes = store_directory(coord->store, &n);
     for (size_t i = 0; i < n; i++) {
         const char *node = nodes[i].name, *token = token_of(coord->sessions, turn->key, node);
-        if (elsewhere_is_peer(coord, &nodes[i]) &&
-            (check->lists || ((token || lacks_notes) && !peers_is_doubted(coord->peers, node))))
+        if (!elsewhere_is_peer(coord, &nodes[i]))
+            continue;
+        if (peers_is_doubted(coord->peers, node) && (!check->lists || coord->sessions->lacks_list))
+            check->lacks_answer = true;
+        else if (token || lacks_notes)
             ask_node(check, node, token, check->lists);
     }
     if (check->n_waiting)

@@ -165,6 +165,16 @@ def test_a_begin_of_which_a_node_has_not_heard(start_replicas):
     assert both.stored() == [1]
 
 
+def test_a_begin_beside_a_node_without_its_clickhouse(start_shards):
+    """Such a node asks for the sessions itself."""
+    shards = start_shards(n_shards=1, n_replicas=2)
+    shards.servers[1].kill()
+    shards.nodes[1].stop()
+    shards.nodes[1].spawn()
+    until(lambda: all(node["live"] for node in shards.client.request("GET", "/v1/nodes")["nodes"]))
+    Session(shards.nodes[0]).run("BEGIN", "ROLLBACK", "BEGIN", "ROLLBACK")
+
+
 def test_a_refused_begin_binds_its_session_at_all_nodes(start_replicas):
     both = start_replicas(forward="true")
     here, there, table = both.here, both.there, both.table
