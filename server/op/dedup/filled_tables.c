@@ -73,6 +73,8 @@ void filled_tables_merge(struct filled_tables *tables, bool with_views)
             same++;
         for (size_t j = 0; same < n && j < all[i].n_partitions; j++)
             add_partition(&all[same], all[i].partitions[j]);
+        if (same < n)
+            all[same].by_view &= all[i].by_view;
         if (same < n || (has_direct && all[i].by_view && !with_views))
             filled_clear(&all[i]);
         else

@@ -131,8 +131,7 @@ struct reused_id_check *reused_id_check_new(struct coord *coord,
         .has_copy = strcmp(member_text(copy, "node"), coord->config->node) == 0,
     };
     filled_tables_list(&check->tables, record);
-    if (is_load(check))
-        filled_tables_merge(&check->tables, false);
+    filled_tables_merge(&check->tables, !is_load(check));
     check->seen[REUSED_RETRY] = was_repaired(record) || check->tables.n_filled == 0;
     json_decref(copy);
     return check;

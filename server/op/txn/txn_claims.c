@@ -20,7 +20,8 @@
 /* Twice the largest window that ClickHouse has by default. It too remembers only the last blocks. */
 #define CLAIMS_MAX 20000U
 
-#define PARTITIONS_BYTES_MAX 400U /* in one claim */
+#define PARTS_MAX            500U /* in one claim */
+#define PARTITIONS_BYTES_MAX 400U
 
 #define HEX4 "[0-9a-f][0-9a-f][0-9a-f][0-9a-f]"
 #define UUID HEX4 HEX4 "-" HEX4 "-" HEX4 "-" HEX4 "-" HEX4 HEX4 HEX4
@@ -114,6 +115,8 @@ static void add_part_claims(json_t *all, json_t *whole)
     json_t *parts = json_object_get(whole, "parts"), *hash;
     size_t i = 0;
     json_array_foreach (json_object_get(whole, "part_hashes"), i, hash) {
+        if (i + CLAIMS_MAX < json_array_size(parts))
+            continue;
         json_t *claim = mem_made(json_copy(whole)), *part = json_array_get(parts, i);
         json_object_update_new(claim,
                                json_pack("{s:O, s:[O], s:s, s:b}", "hash", hash, "parts", part,
@@ -135,11 +138,13 @@ static json_t *collect_claims(const struct chxa_record *record)
         size_t j = 0;
         add_partitions(json_array_get(own, 0), write);
         add_part_claims(own, json_array_get(own, 0));
-        json_array_foreach (own, j, claim)
-            if (is_merged(record, i))
+        json_array_foreach (own, j, claim) {
+            if (is_merged(record, i) ||
+                json_array_size(json_object_get(claim, "parts")) > PARTS_MAX)
                 json_object_del(claim, "parts");
-            else
+            if (!is_merged(record, i))
                 json_object_set_new(claim, "write_id", json_string(write->write_id));
+        }
         json_array_extend(all, own);
         json_decref(own);
     }

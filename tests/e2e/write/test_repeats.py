@@ -366,6 +366,15 @@ def test_one_partition_of_an_insert_is_loaded_again(engine, node, removal):  # n
     assert keys(engine, table) == [1, 2, 3, 4]
 
 
+def test_a_table_that_a_view_fills_too(engine, node):  # noqa: F811
+    source, table = engine.make("source", "k UInt32", PLAIN), engine.make("t", "k UInt32", REPLICATED)
+    engine.query(f"CREATE MATERIALIZED VIEW {engine.table('view')} TO {table} AS SELECT k FROM {source}")
+    inserts = [f"INSERT INTO {one} VALUES ({key})" for key, one in enumerate((source, table, table))]
+    job = Job(node, "http", engine.database, deduplicate_blocks_in_dependent_materialized_views=0)
+    job.run("BEGIN", *inserts, "COMMIT", "BEGIN", *inserts).fails("COMMIT", REPEAT)
+    assert keys(engine, table) == [0, 1, 2]
+
+
 @pytest.mark.both_pairs
 def test_a_large_insert_that_has_grown(engine, node):  # noqa: F811
     """ClickHouse compares each block of a million rows."""

@@ -178,7 +178,7 @@ bool digest_needs_values(struct coord_write *write, struct buf *ret_sql)
     choose_digest(write);
     if (repeat->by != BY_VALUES || repeat->has_values_hash)
         return false;
-    buf_puts(ret_sql, "SELECT bitShiftRight(sum(sipHash64(formatRow('RowBinary'");
+    buf_puts(ret_sql, "SELECT count(), bitShiftRight(sum(sipHash64(formatRow('RowBinary'");
     if (write->write.n_parts == 0 || !put_sent_columns(write, ret_sql)) {
         repeat->by = BY_BOTH;
         buf_clear(ret_sql);

@@ -20,7 +20,7 @@
 
 #include "op/write/write_private.h"
 
-/* Returns true, and writes a query, if the digest needs its one number in repeat.values_hash. */
+/* Returns true, and writes a query, if the digest needs it. It gives the rows, and repeat.values_hash. */
 bool digest_needs_values(struct coord_write *write, struct buf *ret_sql);
 /* Names the rows in the graph's table i. */
 json_int_t digest_name_rows(struct coord_write *write, size_t i);

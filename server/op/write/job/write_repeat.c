@@ -291,7 +291,9 @@ static void values_hashed(void *arg, const struct ch_answer *answer)
         fail(write, answer->error);
         return;
     }
-    write->repeat.values_hash = ch_number(answer->rows, 0, 0);
+    write->repeat.values_hash = ch_number(answer->rows, 0, 1);
+    if (ch_number(answer->rows, 0, 0) != write->write.rows)
+        write->repeat.by = BY_BOTH;
     write->repeat.has_values_hash = true;
     op_goto(&write->op, write_repeat);
 }
@@ -316,7 +318,7 @@ static void scope_found(void *arg, int code, struct error *error, enum dedup_sco
     }
     struct buf sql = {0};
     if (digest_needs_values(write, &sql)) {
-        ch_select_tables(op->coord->client, CH_ROW("n"), values_hashed, write, "%b", &sql);
+        ch_select_tables(op->coord->client, CH_ROW("nn"), values_hashed, write, "%b", &sql);
         return;
     }
     repeat->key = digest_name_rows(write, repeat->has_token ? 0 : repeat->witness);
