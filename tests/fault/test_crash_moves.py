@@ -85,6 +85,58 @@ def test_other_rows_do_not_stop_it(life, engine, removal, place, added, left):  
     assert (keys(engine, inbox), keys(engine, archive)) == (left, [1])
 
 
+@one_node
+@pytest.mark.parametrize("kind", ["ReplacingMergeTree", "ReplicatedReplacingMergeTree('/moves/{database}', 'r')"])
+@pytest.mark.parametrize("upserts", [False, True])
+def test_new_parts_that_were_merged(life, engine, kind, upserts):  # noqa: F811
+    """The number of rows shows neither that these are the commit's own, nor that they are not."""
+    table = engine.make("t", "k UInt32, v UInt32", f"ENGINE = {kind} ORDER BY k")
+    engine.query(f"INSERT INTO {table} VALUES (1, 1)")
+    rewrite = f"INSERT INTO {table} SETTINGS chxa_overwrite = 'all' SELECT k, 2 FROM {table}"
+    prepare(life.client, rewrite, *[] if upserts else [f"INSERT INTO {table} VALUES (1, 3)"])
+    life.dies_in("commit.seal:before", lambda client: client.commit("x"))
+    if upserts:
+        engine.query(f"INSERT INTO {table} VALUES (1, 3)")
+    engine.query(f"OPTIMIZE TABLE {table} FINAL")
+    life.start()
+    if upserts:
+        give_up_when_blocked(life.client, "x")
+    else:
+        assert life.call(lambda client: client.commit("x")).ok()["heuristic"] is None
+    assert engine.value(f"SELECT v FROM {table} FINAL") == "3"
+
+
+@one_node
+@pytest.mark.parametrize("place,added,left", [("commit.mark:after", [2], [2]), ("commit.seal:before", [], [10])])
+def test_a_table_that_was_empty(life, engine, place, added, left):  # noqa: F811
+    table = engine.make("t", "k UInt32", "ENGINE = MergeTree ORDER BY k")
+    prepare(life.client, f"INSERT INTO {table} SETTINGS chxa_overwrite = 'all' SELECT count() + 10 FROM {table}")
+    life.dies_in(place, lambda client: client.commit("x"))
+    for key in added:
+        engine.query(f"INSERT INTO {table} VALUES ({key})")
+    life.start()
+    if added:
+        give_up_when_blocked(life.client, "x")
+    else:
+        assert life.call(lambda client: client.commit("x")).ok()["heuristic"] is None
+    assert keys(engine, table) == left
+
+
+@one_node
+def test_rows_that_are_converted_first(life, engine):  # noqa: F811
+    table = engine.make("t", "k UInt32, v UInt32 DEFAULT 1", "ENGINE = MergeTree ORDER BY k")
+    engine.query(f"INSERT INTO {table} (k) VALUES (1)")
+    prepare(life.client, f"INSERT INTO {table} SETTINGS chxa_overwrite = 'all' SELECT k + 10, v FROM {table}")
+    life.dies_in("commit.decide:after", lambda client: client.commit("x"))
+    engine.query(f"ALTER TABLE {table} MODIFY COLUMN v UInt64 DEFAULT 2", settings={"mutations_sync": 1})
+    engine.query(f"INSERT INTO {table} (k) VALUES (2)")
+    life.start()
+    until(lambda: "x:converted" in (life.client.get("x").ok()["reason"] or ""), lambda: life.client.get("x"))
+    give_up_when_blocked(life.client, "x:converted")
+    until(lambda: life.client.get("x").ok()["state"] == "Committed")
+    assert (life.client.get("x")["heuristic"], keys(engine, table)) == ("hazard", [1, 2])
+
+
 @pytest.mark.parametrize("role", ["member"])
 def test_a_shard_remembers_the_read(pair):  # noqa: F811
     shards = pair.shards

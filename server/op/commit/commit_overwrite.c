@@ -35,6 +35,7 @@
 #include "op/commit/commit_state.h"
 #include "op/commit/merge_wake.h"
 #include "op/txn/txn_writes.h"
+#include "proto/member.h"
 #include "record/record_overwrite.h"
 #include "sql/sql.h"
 #include "staging/part_replaced.h"
@@ -128,9 +129,18 @@ bool commit_can_replace(const struct commit_table *table)
     return overwrite && overwrite->carrier && overwrite->note.linked && !overwrite->note.done;
 }
 
-json_t *commit_rows_sent(const struct commit_table *table)
+json_t *commit_parts_sent(const struct commit *commit)
 {
-    return table->overwrite && table->overwrite->note.sent ? table->overwrite->rows : NULL;
+    const struct commit_table *table = commit_table(commit);
+    if (table->overwrite == NULL || !table->overwrite->note.sent)
+        return NULL;
+    json_t *parts = mem_made(json_object());
+    for (size_t i = 0; i < table->n_parts; i++) {
+        const char *id = table->parts[i].part.partition_id;
+        json_object_set_new(parts, id, json_integer(member_number(parts, id) + 1));
+    }
+    return mem_made(json_pack("{s:s, s:s, s:o}", "database", commit->op.coord->config->database,
+                              "table", table->overwrite->carrier, "parts", parts));
 }
 
 static struct commit_overwrite *overwrite_of(const struct op *op)

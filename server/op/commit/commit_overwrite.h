@@ -18,8 +18,8 @@ size_t commit_overwrite_sort(const struct commit_overwrite *overwrite, struct ch
 /* Frees the state. NULL is fine. */
 void commit_overwrite_free(struct commit_overwrite *overwrite);
 
-/* Returns {partition id: staged rows} if a REPLACE may have been sent, else NULL. Borrowed. */
-json_t *commit_rows_sent(const struct commit_table *table);
+/* Returns `own` for table_marks_compare if the current table's REPLACE may have been sent, else NULL. */
+json_t *commit_parts_sent(const struct commit *commit);
 
 op_step_run commit_survey, commit_list, commit_unload, commit_carry, commit_count, commit_mark,
     commit_replace, commit_outlive, commit_shed, commit_flush, commit_seal, commit_rivals;

@@ -100,35 +100,61 @@ static json_int_t mark_of(const json_t *partitions, const char *id, enum mark wh
     return number ? json_integer_value(number) : BELOW_ALL;
 }
 
+enum column { BLOCK, ROWS, PARTITION, FIRST_BLOCK, IS_OF_SOURCE };
+
+/* What the parts of one partition show. */
+struct growth {
+    size_t end;                         /* the row of the next partition */
+    json_int_t old_rows;                /* in the parts up to its mark */
+    bool has_new;                       /* it has later parts */
+    bool has_other;                     /* … of which one is not in the source of a REPLACE */
+    json_int_t first_block, last_block; /* of the later parts */
+};
+
+static struct growth growth_of(const json_t *rows, size_t first, json_int_t mark)
+{
+    struct growth growth = {.end = first};
+    const char *id = ch_text(rows, first, PARTITION);
+    for (size_t i = first; i < ch_row_count(rows) && strcmp(ch_text(rows, i, PARTITION), id) == 0;
+         i = ++growth.end) {
+        if ((json_int_t)ch_number(rows, i, BLOCK) <= mark) {
+            growth.old_rows += (json_int_t)ch_number(rows, i, ROWS);
+            continue;
+        }
+        if (!growth.has_new)
+            growth.first_block = (json_int_t)ch_number(rows, i, FIRST_BLOCK);
+        growth.last_block = (json_int_t)ch_number(rows, i, BLOCK);
+        growth.has_other |= !ch_number(rows, i, IS_OF_SOURCE);
+        growth.has_new = true;
+    }
+    return growth;
+}
+
+/* A REPLACE gives its parts consecutive blocks. A merge may have changed them since, but then the
+ * absence of the old rows must show that it has run. */
+static bool is_replaced(const struct growth *growth, json_int_t mark, json_int_t n_parts)
+{
+    bool has_run = mark != BELOW_ALL && growth->old_rows == 0 && growth->first_block > mark;
+    return growth->last_block - growth->first_block + 1 == n_parts &&
+           (has_run || !growth->has_other);
+}
+
 static void parts_listed(void *arg, const struct ch_answer *answer)
 {
-    enum { BLOCK, ROWS, PARTITION };
     struct question *question = arg;
     const json_t *marks = json_object_get(question->about, "partitions");
+    const json_t *own = json_object_get(json_object_get(question->about, "own"), "parts");
     json_t *grown = mem_made(json_object());
-    json_t *old_rows = mem_made(json_object()); /* {id: rows in the parts up to its mark} */
-    json_t *all_rows = mem_made(json_object());
-    for (size_t i = 0; i < ch_row_count(answer->rows); i++) {
+    for (size_t i = 0; i < ch_row_count(answer->rows);) {
         const char *id = ch_text(answer->rows, i, PARTITION);
-        json_int_t block = mark_of(marks, id, MARK_BLOCK);
-        json_int_t all = member_number(all_rows, id) + (json_int_t)ch_number(answer->rows, i, ROWS);
-        json_object_set_new(all_rows, id, json_integer(all));
-        json_int_t rows = member_number(old_rows, id);
-        bool is_later = (json_int_t)ch_number(answer->rows, i, BLOCK) > block;
-        rows += is_later ? 0 : (json_int_t)ch_number(answer->rows, i, ROWS);
-        json_object_set_new(old_rows, id, json_integer(rows));
-        if (rows > mark_of(marks, id, MARK_ROWS))
+        json_int_t block = mark_of(marks, id, MARK_BLOCK), rows = mark_of(marks, id, MARK_ROWS);
+        const struct growth growth = growth_of(answer->rows, i, block);
+        if (growth.old_rows && growth.old_rows > rows)
             json_object_set_new(grown, id, json_integer(BELOW_ALL));
-        else if (is_later)
+        else if (growth.has_new && !is_replaced(&growth, block, member_number(own, id)))
             json_object_set_new(grown, id, json_integer(block));
+        i = growth.end;
     }
-    const char *id = NULL;
-    const json_t *own = NULL;
-    json_object_foreach (json_object_get(question->about, "own"), id, own)
-        if (json_equal(own, json_object_get(all_rows, id)))
-            json_object_del(grown, id);
-    json_decref(all_rows);
-    json_decref(old_rows);
     question_end(question, answer, grown);
 }
 
@@ -137,10 +163,19 @@ void table_marks_compare(struct ch_client *client, const char *database, const c
 {
     json_t *about = mem_made(json_copy(marks));
     json_object_set(about, "own", own);
-    ch_select_tables(client, CH_ROWS("int"), parts_listed, question_new(about, done, arg),
-                     "SELECT max_block_number, rows, partition_id FROM system.parts"
-                     " WHERE active AND rows > 0 AND database = %q AND table = %q",
-                     database, table);
+    struct buf is_of_source = {0};
+    if (own)
+        sql_put(&is_of_source,
+                "hash_of_all_files IN (SELECT hash_of_all_files FROM system.parts"
+                " WHERE database = %q AND table = %q)",
+                member_text(own, "database"), member_text(own, "table"));
+    else
+        buf_puts(&is_of_source, "0");
+    ch_select_tables(client, CH_ROWS("intin"), parts_listed, question_new(about, done, arg),
+                     "SELECT max_block_number, rows, partition_id, min_block_number, %b"
+                     " FROM system.parts WHERE active AND rows > 0 AND database = %q AND table = %q"
+                     " ORDER BY partition_id, max_block_number",
+                     &is_of_source, database, table);
     json_decref(about);
 }
 

@@ -23,8 +23,8 @@ typedef void table_marks_cb(void *arg, int code, struct error *error, json_t *re
 void table_marks_load(struct ch_client *client, json_t *tables, table_marks_cb *done, void *arg);
 
 /* The result is {partition id: block}, for the partitions that have got rows since `marks`. Only their
- * parts that end above that block can have those rows. own: {partition id: rows}, or NULL. A partition
- * with exactly so many rows is left out. */
+ * parts that end above that block can have those rows. own: NULL, or what a REPLACE may have brought,
+ * {"database", "table": its source, "parts": {partition id: their number}}. That does not count. */
 void table_marks_compare(struct ch_client *client, const char *database, const char *table,
                          json_t *marks, json_t *own, table_marks_cb *done, void *arg);
 /* Appends a condition for the rows of those parts. Pure. */

@@ -6,6 +6,7 @@
 
 #include "base/mem.h"
 #include "ch/ch_ask.h"
+#include "op/commit/commit.h"
 #include "op/commit/commit_private.h"
 #include "op/shards/branch_round.h"
 #include "op/txn/txn_writes.h"
@@ -31,6 +32,7 @@ struct added_rows {
     const struct chxa_record *record;
     struct chxa_record copy; /* of a branch, which a rollback may end meanwhile */
     json_t *notes;
+    char *reader; /* the xid whose folder has them */
     char **roots; /* that may have saved notes */
     size_t n_roots;
     const struct chxa_target *only;   /* after the decision: the table that is about to lose rows */
@@ -85,6 +87,10 @@ void added_rows_check_table(const struct txn *txn, const struct chxa_target *tar
                             added_rows_cb *done, void *arg)
 {
     struct added_rows *check = start(txn->coord, &txn->record, done, arg);
+    /* Converted rows take over the removal of their origin. */
+    for (const struct txn *it = txn; it;
+         it = target ? commit_origin_of(txn->coord, txn_xid(it)) : NULL)
+        mem_replace(&check->reader, txn_xid(it));
     check->only = target;
     check->own = own;
     check->notes = noted_reads_copy(txn);
@@ -169,7 +175,7 @@ static void load_work(struct op *op)
         op->work_code = staged_reads_add(root, op->xid, 0, check->notes, op->coord->config->fsync,
                                          &op->work_error);
     for (size_t i = 0; op->work_code == 0 && i < check->n_roots; i++)
-        op->work_code = staged_reads_load(check->roots[i], op->xid, saved, &op->work_error);
+        op->work_code = staged_reads_load(check->roots[i], check->reader, saved, &op->work_error);
     for (size_t i = 0; i < json_array_size(saved); i++)
         noted_reads_merge(check->notes, json_array_get(saved, i));
     json_decref(saved);
@@ -229,7 +235,7 @@ static void replica_known(void *arg, const struct ch_answer *answer)
         op_retry(op, NULL, LAG_PAUSE_MS);
     else
         op_fail(
-            op, CHXA_E_BLOCKED,
+            op, check->only ? CHXA_E_CLICKHOUSE_UNAVAILABLE : CHXA_E_BLOCKED,
             "this replica of %s.%s lags, so the commit may remove rows that the transaction has "
             "not read. See system.replication_queue",
             target->database, target->table);
@@ -394,6 +400,8 @@ static void added_rows_release(struct op *op)
     branch_round_free(check->round);
     joined_delete_clear(&check->joined);
     json_decref(check->grown);
+    json_decref(check->own);
+    free(check->reader);
     json_decref(check->notes);
     mem_free_texts(check->roots, check->n_roots);
     chxa_record_clear(&check->copy);

@@ -23,7 +23,7 @@ typedef void added_rows_cb(void *arg, int code, struct error *error);
  * record must not change meanwhile. Each branch answers with coord_check_added. */
 void added_rows_check(const struct txn *txn, added_rows_cb *done, void *arg);
 /* Checks one table of a decided transaction or branch, on this node alone. own: as for
- * table_marks_compare, if the commit may have replaced those partitions already; must live until done. */
+ * table_marks_compare, if the commit may have replaced those partitions already; it is taken. */
 void added_rows_check_table(const struct txn *txn, const struct chxa_target *target, json_t *own,
                             added_rows_cb *done, void *arg);
 

@@ -57,6 +57,7 @@ static void rechecked(void *arg, int code, struct error *error)
 
 void commit_recheck(struct op *op)
 {
-    const struct commit_table *table = commit_table((struct commit *)op);
-    added_rows_check_table(op->txn, table->target, commit_rows_sent(table), rechecked, op);
+    const struct commit *commit = (struct commit *)op;
+    added_rows_check_table(op->txn, commit_table(commit)->target, commit_parts_sent(commit),
+                           rechecked, op);
 }
