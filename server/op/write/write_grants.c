@@ -7,7 +7,7 @@
  * It looks only as far as it must:
  *   1. at system.grants and the roles;
  *   2. at ClickHouse's files, which tell a prefix from a name, and the clusters with a secret;
- *   3. at SHOW GRANTS, if the users are stored elsewhere.
+ *   3. at SHOW GRANTS, if the files lack the grant.
  * If the account may not read system.grants, it asks with the caller's login, and only about the caller.
  */
 #include "op/write/write_private.h"
@@ -192,7 +192,6 @@ static void files_read(uv_work_t *work, int status)
     if (write->share.hop && write->caller && check->files.secretive == NULL)
         drop_writer_needs(&check->needs);
     check->grants.statements = check->files.grants;
-    check->grants.has_all_statements = check->files.grants != NULL;
     const struct view_need *need = check->is_hidden
                                        ? (check->needs.n ? check->needs.items : NULL)
                                        : view_grants_lack(&check->grants, &check->needs, &is_sure);

@@ -89,15 +89,15 @@ static bool has_wildcard_after(const char *line, const char *name)
 }
 
 /* True if the row was granted or revoked with a wildcard after `name`. system.grants omits the "*",
- * so this searches the holder's statements. If those are unknown, it returns assumes_prefixes. */
+ * so this searches the holder's statements. If none has the name, it returns assumes_prefixes. */
 static bool is_wildcard_grant(const struct judging *judging, const json_t *row, const char *name)
 {
     const char *at = judging->grants->statements;
-    bool is_told = judging->grants->has_all_statements, is = false;
+    bool is_told = false, is = false;
     while (at && *at && !is) {
         char *line = mem_strndup(at, strcspn(at, "\n"));
         const char *to = strstr(line, strcasestr(line, " FROM ") ? " FROM " : " TO ");
-        if (to && view_text_has_name(to, holder_of(row))) {
+        if (to && view_text_has_name(to, holder_of(row)) && view_text_has_name(line, name)) {
             is_told = true;
             is = (strcasestr(line, "REVOKE ") != NULL) == revokes(row) &&
                  (strcasestr(line, member_at(row, RIGHT)) || strcasestr(line, " ALL ")) &&

@@ -12,9 +12,9 @@
 struct view_grants {
     json_t *rows;  /* of view_grants_put_query */
     json_t *rules; /* only RULES_ROLES counts */
-    /* system.grants shows shop*.* like shop.*, so the statements must tell. One a line; or NULL. */
+    /* system.grants shows shop*.* like shop.*, so the statements must tell. One a line; or NULL.
+     * Some may be missing, because ClickHouse cannot always renew its copy of users.xml. */
     const char *statements;
-    bool has_all_statements;
 };
 
 /* Appends the query for the rows of system.grants that can satisfy the needs. */
