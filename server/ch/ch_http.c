@@ -945,6 +945,10 @@ static bool set_url(struct ch_request *request, const struct ch_statement *state
         fits = fits && put_param(&url, CH_LOG_QUERIES, "0");
     for (size_t i = 0; i < statement->n_params; i++)
         fits = fits && put_param(&url, statement->params[i].name, statement->params[i].value);
+    /* It takes no FORMAT, and from 26.11 on the other user's profile may choose one. */
+    if (statement->n_account && chxa_has_prefix(statement->sql, "CHECK GRANT ") &&
+        !ch_params_find(statement->params, statement->n_params, "default_format"))
+        fits = fits && put_param(&url, "default_format", "TabSeparated");
     if (request->end == FAULT_REFUSED)
         fits = fits && put_param(&url, FAULT_SETTING, "1");
     if (request->kind == REQUEST_UPLOAD && !sql_in_body(request, statement))

@@ -100,9 +100,12 @@ static void refuse(struct grant_check *check, const struct view_need *need, bool
 static void ask_as_caller(struct grant_check *check, const char *sql, ch_answer_cb *done)
 {
     const struct access_caller *caller = check->write->caller;
+    const struct ch_params *plain = &check->write->op.coord->caps.answer_params;
     struct ch_param account[ACCESS_ACCOUNT_HEADERS];
     const struct ch_statement statement = {
         .sql = sql,
+        .params = plain->items,
+        .n_params = plain->n,
         .account = account,
         .n_account = access_account(caller, account),
         .timeout_ms = TIMEOUT_MS,

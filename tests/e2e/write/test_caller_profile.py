@@ -5,11 +5,13 @@ import urllib.parse
 
 import pytest
 
+import callers
 import servers
 import versions
 from clickhouse_http import ask
 from profiled import BOTH, NEWER, accounts, engine, settings  # noqa: F401
 from rest import Client, until
+from tables import Engine
 from tool import Tool
 
 PLAIN = "ENGINE = MergeTree ORDER BY k"
@@ -362,3 +364,27 @@ def test_settings_of_the_url_work_in_the_statement(only_26, engine, node, xid):
     assert engine.count(table) == 0
     guest.commit(xid).ok()
     assert engine.count(table) == 9 * len(OVERRIDDEN)
+
+
+@pytest.mark.slow
+@pytest.mark.both_pairs
+def test_grants_that_only_the_callers_login_can_prove(only_26, lab, engine_name, start_node):
+    """With so many names in users.xml, ClickHouse cannot write the copy that shows the wildcard of db*.*."""
+    server = servers.clickhouse(engine_name, lab.folder / f"many-names-{engine_name}", lab.zookeeper)
+    versions.skip_unless_users(server.version)
+    has_format = versions.numbers(server.version) >= (26, 11)
+    profiles = {f"p{n}": "" for n in range(2000)} | {"jason": settings(default_format="JSON") if has_format else ""}
+    server.profiles = accounts(profiles)["profiles"]
+    grants = ["SELECT, INSERT ON db*.*"]
+    server.users = callers.user("jason", grants).replace("<profile>default", "<profile>jason")
+    server.users += callers.user("narrow", ["INSERT ON db*.*", "SELECT ON db.*", "SELECT ON db1.t"])
+    own = Engine(lab._once(f"many names {engine_name}", lambda: server), "db1")
+    own.create()
+    source, lookup, seen = (own.make(name, "k UInt8", PLAIN) for name in ("t", "lookup", "seen"))
+    unknown = f"SELECT k FROM {source} WHERE k NOT IN (SELECT k FROM {lookup})"
+    own.query(f"CREATE MATERIALIZED VIEW db1.v TO {seen} AS {unknown}")
+    node, insert = start_node(own, "sqlite"), f"INSERT INTO {source} FORMAT TSV"
+    same_as_direct(own, node, "jason", seen, insert, [b"1\n"], [["1"]])
+    assert direct(own, "narrow", insert, [b"2\n"]) == 497
+    assert "`db1`.`lookup`" in staged(client_of(node, "narrow"), insert, [b"2\n"], False).error["message"]
+    assert taken(own, seen) == []
