@@ -124,7 +124,8 @@ static void reading_send(struct reading *reading);
 static bool reading_failed(struct reading *reading, const struct ch_answer *answer)
 {
     struct entry *entry = reading->entry;
-    const char *text = answer->code ? error_message(answer->error) : "The answer is empty";
+    const char *text =
+        answer->code ? error_message(answer->error) : "The answer is empty or malformed";
     const char *user = reading->account.items[0].value;
     int ch_code = answer->ch_code;
     if (answer->code && (answer->code != CHXA_E_CLICKHOUSE_REJECTED || ch_refusal_passes(ch_code) ||

@@ -79,9 +79,14 @@ bool profile_is_whole(const struct buf *answer)
 {
     size_t at = 0;
     struct row row;
+    /* A profile can also compress the answer, or choose another format. */
     while (next_row(answer, &at, &row))
-        continue;
-    return at > 0 && at < answer->len;
+        if (chxa_choice(row.changed, "0|1") < 0)
+            return false;
+    if (at == 0 || at >= answer->len)
+        return false;
+    /* Only over HTTP does a line break follow. */
+    return at + 1 == answer->len || answer->data[at + 1] == '\n' || answer->data[at + 1] == '\r';
 }
 
 /* Finds a setting; the names must be asked for in order. Custom settings may be missing. */

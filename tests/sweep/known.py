@@ -99,7 +99,7 @@ REFUSALS = {
     "callers": [
         (ABSURD, r"Code: \d+", "chxad checks the login and reads the profile with a SELECT"),
         NO_SELECT,
-        (RESHAPING, "cannot read the profile|Unknown setting '\"", "a known limit"),
+        (RESHAPING, "cannot read the profile", "a known limit"),
         ("max_(rows|bytes|result)_.*", "Limit for .* exceeded", "with break, the write fails and loses no rows"),
     ],
 }

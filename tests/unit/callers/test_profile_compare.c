@@ -67,8 +67,17 @@ START_TEST(a_cut_answer_is_not_whole)
     buf_clear(&whole);
 }
 
+START_TEST(a_reshaped_answer_is_not_whole)
+{
+    struct buf compressed = answer_of("\x1f\x8b|x|y|z||||"),
+               quoted = answer_of("\"a|1|1|Bool|0||||\"");
+    ck_assert(!profile_is_whole(&compressed) && !profile_is_whole(&quoted));
+    buf_clear(&compressed);
+    buf_clear(&quoted);
+}
+
 int main(void)
 {
     return suite_main(0, NULL, NULL, {finds_the_differences, ROWS(cases)},
-                      {a_cut_answer_is_not_whole, 1});
+                      {a_cut_answer_is_not_whole, 1}, {a_reshaped_answer_is_not_whole, 1});
 }
