@@ -33,6 +33,16 @@ def test_settings_that_only_save_time_give_way_to_a_constraint(only_26, engine, 
     assert engine.count(table) == 1
 
 
+@pytest.mark.slow
+def test_the_accounts_limit_on_parts_spares_scratch_tables(only_26, engine, start_node, xid):
+    table = engine.make("t", "k UInt8", "ENGINE = MergeTree ORDER BY k")
+    node = start_node(engine, "sqlite", clickhouse_user="crowded")
+    client = Client(node.url, headers={"X-ClickHouse-User": "default"})
+    client.written(xid, [table] * 3, b"1\n")
+    client.commit(xid).ok()
+    assert engine.count(table) == 3
+
+
 def test_a_small_write_has_one_thread_unless_its_client_says_otherwise(only_26, engine, start_node, xid):
     columns = "k UInt8, pad String, parallel UInt8 MATERIALIZED getSetting('input_format_parallel_parsing')"
     table = engine.make("t", columns, "ENGINE = MergeTree ORDER BY k")
