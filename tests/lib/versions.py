@@ -120,7 +120,10 @@ def defaults(version):
 
 
 def input_grants(version: str) -> list[str]:
-    """What input() needs beyond the documented grants of chxad's account."""
+    """What input() needs beyond the documented grants of chxad's account. On a server, that is nothing.
+
+    ClickHouse looks for a view of that name in the current database, and clickhouse-local's `default` shows files.
+    """
     return ["GRANT READ ON FILE"] if mode_of(version) == "local" else []
 
 

@@ -37,7 +37,7 @@ static const char *const settings[] = {
     "max_*_size_to_drop", "insert_quorum*", "distributed_foreground_insert",
     "insert_distributed_sync", "mutations_sync", "materialize_statistics_on_insert",
     "allow_introspection_functions", "allow_parallel_distinct", "implicit_select",
-    "storage_file_read_method", "default_format", "output_format*",
+    "storage_file_read_method", "database", "default_format", "output_format*",
     "date_time_input_format", "date_time_overflow_behavior", "format_csv_delimiter",
     "input_format_?sv_detect_header", "input_format_defaults_for_omitted_fields",
     "input_format_null_as_default", "input_format_skip_unknown_fields",

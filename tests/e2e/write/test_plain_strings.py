@@ -10,12 +10,13 @@ import pytest
 
 import servers
 import versions
+from callers import user
 from profiled import accounts, settings
 from rest import Client, until
 from tables import Engine
 from tool import Tool
 
-# The engine 26.12 lets only a user with READ ON FILE call input().
+# On the engine 26.12, input() may need one more grant: see versions.input_grants.
 pytestmark = [pytest.mark.versions(since="25.8"), pytest.mark.own_account]
 
 PLAIN = "ENGINE = MergeTree ORDER BY k"
@@ -180,14 +181,18 @@ def test_the_account_needs_a_plain_profile_and_the_right_to_input(lab, engine_na
     server = servers.KINDS[engine_name](lab.folder / f"plain-strings-{engine_name}", lab.zookeeper)
     profiles = {"zoned": settings(session_timezone="Asia/Tokyo"), "short": settings(max_rows_to_read=10)}
     vars(server).update(accounts(profiles | {"dated": settings(compatibility="23.3"), "plain": ""}))
+    homely = servers.grants_xml(servers.documented_grants()) + "<default_database>db1</default_database>"
+    server.users += user("homely", more=homely)
     engine = Engine(lab._once(f"plain strings {engine_name}", lambda: server), "db1")
     engine.create()
-    logins = {account: {"clickhouse_user": account} for account in (*profiles, "dated", "plain")}
+    logins = {account: {"clickhouse_user": account} for account in (*profiles, "dated", "plain", "homely")}
     logins["chxa"] = {"clickhouse_user": "chxa", "clickhouse_password_file": server.folder / "chxa.password"}
     taken = set()
     for account, login in logins.items():
         node = start_node(engine, "sqlite", **login)
         if Twins(engine, Client(node.url, headers={"X-ClickHouse-User": "default"})).load("FORMAT TSV", TSV):
             taken.add(account)
+        if account == "plain":  # on 26.12, a user's default database is a setting
+            assert Twins(engine, Client(node.url, headers={"X-ClickHouse-User": "homely"})).load("FORMAT TSV", TSV)
         node.stop()
-    assert taken == ({"plain"} if versions.input_grants(server.version) else {"plain", "chxa"})
+    assert taken == {"plain", "homely"} | (set() if versions.input_grants(server.version) else {"chxa"})
