@@ -68,8 +68,9 @@ static bool end_word(struct values_guard *guard, struct buf *out)
     guard->state = VALUES_IN_CODE;
     if (guard->refuses_only_queries)
         return !chxa_has_word(query_words, word, strncasecmp);
-    guard->may_vary |= chxa_has_word(CHANGING " DEFAULT", word, strncasecmp);
-    if (is_number(word) || chxa_has_word(constants, word, strncasecmp))
+    bool is_usual = is_number(word) || strcmp(word, "NULL") == 0;
+    guard->may_vary |= !is_usual && chxa_has_word(CHANGING " DEFAULT", word, strncasecmp);
+    if (is_usual || chxa_has_word(constants, word, strncasecmp))
         guard->last = VALUES_LAST_CONSTANT;
     else if (guard->last == VALUES_LAST_BRACE)
         guard->last = values_guard_knows(word) ? VALUES_LAST_OTHER : VALUES_LAST_PARAMETER;
@@ -249,12 +250,32 @@ static bool put_byte(struct values_guard *guard, char c, struct buf *out)
     }
 }
 
+/* Takes digits up to each comma or point, as put_byte would, but far faster. Returns the number of
+ * bytes. Any other number is left to put_byte, which must see what follows it. */
+static size_t put_numbers(struct values_guard *guard, const char *data, size_t len, struct buf *out)
+{
+    size_t done = 0;
+    if (guard->state != VALUES_IN_CODE || guard->last == VALUES_LAST_PARAMETER)
+        return 0;
+    for (size_t at = 0; at < len && at - done <= VALUES_WORD_BYTES_MAX; at++) {
+        if (data[at] == ',' || data[at] == '.') {
+            guard->last = VALUES_LAST_OTHER;
+            count_place(guard, data[at]);
+            done = at + 1;
+        } else if (data[at] < '0' || data[at] > '9') {
+            break;
+        }
+    }
+    return done && buf_append(out, data, done) ? done : 0;
+}
+
 bool values_guard_put(struct values_guard *guard, const char *data, size_t len, struct buf *out)
 {
     for (size_t at = 0; at < len;) {
+        at += put_numbers(guard, data + at, len - at, out);
         if (guard->state == VALUES_IN_STRING || guard->state == VALUES_IN_ESCAPE)
             at += put_string(guard, data + at, len - at, out);
-        else if (!put_byte(guard, data[at++], out))
+        else if (at < len && !put_byte(guard, data[at++], out))
             return false;
     }
     return true;

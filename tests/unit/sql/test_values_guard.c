@@ -23,6 +23,7 @@ static const struct {
     {"\xEF\xBB\xBF(1, -2.5e-3, 0x1F, 1_000, 'a''b\\'', NULL, true, -inf, x'FF');", NULL},
     {"([1, 2], {'a': 1}, (3, 4), {name:Array(String)}, {x : UInt8})", NULL},
     {"(toDate('2030-01-01') + 1, CAST(1 AS Nullable(Int8)), '1'::UInt8, 4 / 2 - 1)", NULL},
+    {"(1,22.5,.5,3.,[4,5],6.5e3,7.0x1F,NULL,null,8),(9,10)", NULL},
     {"('(#--/*//')", "('\\x28\\x23-\\x2D/\\x2A/\\x2F')"},
     {"('iN Select FROM with')", "('i\\x4E Selec\\x74 FRO\\x4D wit\\x68')"},
     {"('\\(\\\\(')", "('\\(\\\\\\x28')"},
@@ -58,6 +59,10 @@ static const struct {
     {"(1 /* /* */ ' */)", "*", 1, 0},
     {"(1) /* , (2)", "*", 1, 0},
     {"(1, 4x2", "4x2", 1, 1},
+    {"(1,2.5,[3,4],5,6file('x'))", "6file", 1, 4},
+    {"(1,2),(3,4.5(6))", "5", 2, 1},
+    {"({t 1,2})", "t", 1, 0},
+    {"(1,NULL(2))", "NULL", 1, 1},
     {"SETTINGS a = 1 (1)", "SETTINGS", 0, 0},
 };
 
@@ -76,16 +81,17 @@ START_TEST(refuses_the_rest)
 
 START_TEST(bounds_a_word)
 {
-    char digits[VALUES_WORD_BYTES_MAX + 2] = {0};
+    char digits[VALUES_WORD_BYTES_MAX + 3] = {0};
     struct values_guard guard = {0};
     struct buf out = {0};
-    memset(digits, '1', sizeof digits - 1);
-    ck_assert(!guard_all(&guard, digits, 100, &out));
+    memset(digits, '1', VALUES_WORD_BYTES_MAX + 1);
+    digits[VALUES_WORD_BYTES_MAX + 1] = ',';
+    ck_assert(!guard_all(&guard, digits, _i ? sizeof digits : 100, &out));
     ck_assert_uint_eq(out.len, 0);
 }
 
 int main(void)
 {
     return suite_main(30, NULL, NULL, {passes_constants, ROWS(passed)},
-                      {refuses_the_rest, ROWS(refused)}, {bounds_a_word, 1});
+                      {refuses_the_rest, ROWS(refused)}, {bounds_a_word, 2});
 }
