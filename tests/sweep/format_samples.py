@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A body in each input format of system.formats. ClickHouse writes it, if it can write that format."""
 import dataclasses
+import struct
 
 import large_bodies
 import servers
@@ -25,6 +26,33 @@ class Sample:
     settings: dict = dataclasses.field(default_factory=dict)
 
 
+def capture() -> bytes:
+    """A PCAP file with two empty Ethernet frames."""
+    head = struct.pack("<IHH4I", 0xA1B2C3D4, 2, 4, 0, 0, 65535, 1)
+    return head + b"".join(struct.pack("<4I", 1700000000 + k, 0, 60, 60) + bytes(60) for k in range(2))
+
+
+def workbook() -> bytes:
+    """An XLS file whose column k has three numbers: BIFF8 records, in a compound file with sectors of 512 bytes."""
+
+    def record(kind: int, layout: str = "", *values: object) -> bytes:
+        return struct.pack(f"<HH{layout}", kind, struct.calcsize(f"<{layout}"), *values)
+
+    def entry(name: str, kind: int, child: int, start: int, size: int) -> bytes:
+        text = f"{name}\0".encode("utf-16-le")
+        return struct.pack("<64sHBB3i36xiQ", text, len(text), kind, 1, -1, -1, child, start, size)
+
+    book = record(0x809, "HH12x", 0x600, 5) + record(0x85, "IHBB1s", 37, 0, 1, 0, b"s") + record(0xA)
+    sheet = record(0x809, "HH12x", 0x600, 16) + record(0x204, "4HB1s", 0, 0, 0, 1, 0, b"k")
+    sheet += b"".join(record(0x203, "3Hd", row, 0, 0, row * 7) for row in (1, 2, 3)) + record(0xA)
+    head = bytes.fromhex("d0cf11e0a1b11ae1") + struct.pack("<16x5H10x", 0x3E, 3, 0xFFFE, 9, 6)
+    head += struct.pack("<9i", 1, 1, 0, 4096, -2, 0, -2, 0, 0)
+    chains = struct.pack("<10i", -3, -2, *range(3, 10), -2)
+    folder = entry("Root Entry", 5, 1, -2, 0) + entry("Workbook", 2, -1, 2, 4096)
+    tables = head.ljust(512, b"\xff") + chains.ljust(512, b"\xff") + folder.ljust(512, b"\0")
+    return tables + (book + sheet).ljust(4096, b"\0")
+
+
 OWN = {
     "DWARF": Sample("offset UInt64, size UInt32"),
     "Form": Sample(PAIR, b"k=1&s=a%20b"),
@@ -41,6 +69,7 @@ OWN = {
     "Npy": Sample("k UInt32", select=f"SELECT k FROM ({SELECT})"),
     "One": Sample("dummy UInt8", b"anything"),
     "ParquetMetadata": Sample("num_rows UInt64", like="Parquet"),
+    "PCAP": Sample("raw String", capture()),
     "ProtobufSingle": Sample(select=f"{SELECT} LIMIT 1"),
     "RawBLOB": Sample(TEXT, b"\0\xff\n\n"),
     "Regexp": Sample(PAIR, b"1 is a\n2 is b\n", settings={"format_regexp": r"(\d+) is (\w+)"}),
@@ -48,6 +77,7 @@ OWN = {
     "RowBinaryWithNamesAndTypesAndDefaults": Sample(PAIR, b"\2\1k\1s\6UInt32\6String" + DEFAULTS),
     "Template": Sample(PAIR, b'1;"a"|2;"b"'),
     "TemplateIgnoreSpaces": Sample(PAIR, b'1 ; "a" | 2 ; "b"'),
+    "XLS": Sample("k UInt32", workbook()),
 }
 
 

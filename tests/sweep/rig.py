@@ -5,6 +5,7 @@ The caller is an ordinary user, and chxad's account has the documented grants. `
 """
 import contextlib
 import dataclasses
+import http.client
 import itertools
 import re
 from xml.sax.saxutils import escape
@@ -200,7 +201,7 @@ class Rig:
             except Refused as refused:
                 outcome.refusal = str(refused)
             outcome.rows = self.take_rows(route) if repr(route.tables) in self.made else []
-        except (AssertionError, OSError, servers.ClickHouseError) as fault:
+        except (AssertionError, OSError, http.client.HTTPException, servers.ClickHouseError) as fault:
             outcome.fault = repr(fault)
             self.restart()  # or else its rows could still arrive, and count for another case
         return outcome

@@ -77,7 +77,9 @@ COLUMNS = (
     "l LowCardinality(String), o Bool, d String DEFAULT toString(t, 'UTC'), m UInt32 MATERIALIZED toHour(t)"
 )
 NAMES = "(k, t, s, n, x, a, e, l, o)"
-SHOWN = "*, m"
+# Some settings together make a direct INSERT store a number that the enumeration lacks, and so cannot show.
+AS_NUMBER = "REPLACE (toInt8(e) AS e)"
+SHOWN = f"* {AS_NUMBER}, m"
 RICH = f"{COLUMNS}, j JSON, y Dynamic, p Map(String, Decimal(9, 2))"
 RICH_NAMES = NAMES.replace(")", ", j, y, p)")
 RICH_SHOWN = f"{SHOWN}, JSONAllPathsWithTypes(j), dynamicType(y)"
@@ -132,7 +134,8 @@ def large():
         "JSONEachRow": JSON.replace(b"}\n", b',"pad":"%s"}\n' % pad),
     }
     writes = [(f"INSERT INTO @t {NAMES[:-1]}, pad) FORMAT {name}", body) for name, body in bodies.items()]
-    return dataclasses.replace(view(columns, writes, "* EXCEPT pad, m, cityHash64(pad)"), name="large")
+    shown = f"* EXCEPT pad {AS_NUMBER}, m, cityHash64(pad)"
+    return dataclasses.replace(view(columns, writes, shown), name="large")
 
 
 def for_profiles():

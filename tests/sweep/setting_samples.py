@@ -43,6 +43,7 @@ TEXTS = {
     "network_compression_method": ["ZSTD"],
     "order": ["1 DESC"],
     "output_format": ["JSON"],
+    "output_format_vortex_compression_by_column": ["{'s':'compact'}"],
     "primary_key_compression_codec": ["LZ4"],
     "query_plan_optimize_join_order_algorithm": ["dpsize,greedy"],
     "reader_executor_block_size": ["131072"],
@@ -58,7 +59,7 @@ TEXTS = {
     "trace_profile_events_list": ["Query"],
 }
 BY_TYPE = {"String": ["x"], "Char": [";"], "BoolAuto": ["0", "1"], "BoolForce": ["0", "1"]}
-BY_TYPE |= {"FloatAuto": ["1"], "DoubleAuto": ["1"], "UInt64Auto": ["1"]}
+BY_TYPE |= {"FloatAuto": ["1"], "DoubleAuto": ["1"], "UInt64Auto": ["1"], "UInt64ZeroOrAtLeastTwo": ["2"]}
 NUMBERS = r"(NonZero)?U?Int\d+|MaxThreads|Float|Double|Seconds|Milliseconds"
 
 

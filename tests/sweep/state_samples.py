@@ -60,6 +60,11 @@ OWN_ARGUMENTS = {
     r"timeSeries(Top|Bottom)KMasks": ["2, toUInt64(u), [x]"],
     r"timeSeriesLimitKMasks": ["2, toUInt64(u), toUInt64(b), [x]"],
     r"timeSeriesQuantileToGrid": ["t, x, 0.5"],
+    r"timeSeriesIntegralToGrid": ["t, x, 2"],
+    r"timeSeriesDoubleExponentialSmoothingToGrid": ["t, x, 0.5, 0.25"],
+    r"groupConvexHull|ST_ConvexHull": ["(x, toFloat64(b))::Point"],
+    r"groupPolygon|ST_(Intersection|Union)$": ["[(0., 0.), (0., x), (b + 0., x), (b + 0., 0.), (0., 0.)]::Ring"],
+    r"merge$": ["initializeAggregation('sumMapState', [s], [u])"],
     r"flameGraph": ["[toUInt64(c)]"],
     r"MVTEncode|ST_AsMVT": ["CAST((x, x)::Point, 'Geometry')"],
 }

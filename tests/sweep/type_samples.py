@@ -56,7 +56,7 @@ MIXED = ["NULL", "toUInt8(7)", "'7'::String", "[toDate('2024-01-02')]"]
 
 # For each family: its arguments, and the values of that type.
 FAMILIES = {
-    **{name: kinds for bits in (8, 16, 32, 64, 128, 256) for name, kinds in integers(bits).items()},
+    **{name: kinds for bits in (8, 16, 32, 64, 128, 256, 512) for name, kinds in integers(bits).items()},
     "Float32": {"": FLOATS},
     "Float64": {"": FLOATS},
     "BFloat16": {"": FLOATS},
@@ -66,6 +66,7 @@ FAMILIES = {
     "Decimal64": {"(6)": decimals(18, 6)},
     "Decimal128": {"(20)": decimals(38, 20)},
     "Decimal256": {"(40)": decimals(76, 40)},
+    "Decimal512": {"(80)": decimals(153, 80)},
     "String": {"": STRINGS},
     "FixedString": {"(3)": ["''", "'abc'", r"'\0a'", r"'\xFF\n'"]},
     "UUID": {"": texts("00000000-0000-0000-0000-000000000000", "61f0c404-5cb3-11e7-907b-a6006ad3dba0")},
