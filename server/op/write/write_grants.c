@@ -7,7 +7,7 @@
  * It looks only as far as it must:
  *   1. at system.grants and the roles;
  *   2. at ClickHouse's files, which tell a prefix from a name, and the clusters with a secret;
- *   3. at SHOW GRANTS, if the users are stored elsewhere.
+ *   3. at SHOW GRANTS, if the files lack the grant.
  * If the account may not read system.grants, it asks with the caller's login, and only about the caller.
  */
 #include "op/write/write_private.h"
@@ -100,9 +100,12 @@ static void refuse(struct grant_check *check, const struct view_need *need, bool
 static void ask_as_caller(struct grant_check *check, const char *sql, ch_answer_cb *done)
 {
     const struct access_caller *caller = check->write->caller;
+    const struct ch_params *plain = &check->write->op.coord->caps.answer_params;
     struct ch_param account[ACCESS_ACCOUNT_HEADERS];
     const struct ch_statement statement = {
         .sql = sql,
+        .params = plain->items,
+        .n_params = plain->n,
         .account = account,
         .n_account = access_account(caller, account),
         .timeout_ms = TIMEOUT_MS,
@@ -192,7 +195,6 @@ static void files_read(uv_work_t *work, int status)
     if (write->share.hop && write->caller && check->files.secretive == NULL)
         drop_writer_needs(&check->needs);
     check->grants.statements = check->files.grants;
-    check->grants.has_all_statements = check->files.grants != NULL;
     const struct view_need *need = check->is_hidden
                                        ? (check->needs.n ? check->needs.items : NULL)
                                        : view_grants_lack(&check->grants, &check->needs, &is_sure);
