@@ -49,9 +49,10 @@ public final class TypedRows {
     private final Map<String, Column> byName = new HashMap<>();
     private final Set<String> namesInAnyCase = new TreeSet<>(String.CASE_INSENSITIVE_ORDER);
     private final boolean skipsUnknown;
-    private final Object[] values; // of the current row, for each column
+    private final Object[] noValues;
     private final RowBinary binary = new RowBinary();
     private final JsonRow json;
+    private Object[] values; // of the current row, for each column
     private int next; // the column that the next field is likely for
 
     /** What the rows are like. */
@@ -106,7 +107,8 @@ public final class TypedRows {
         }
         namesInAnyCase.addAll(table.columns().keySet());
         skipsUnknown = parameters.getOrDefault("input_format_skip_unknown_fields", "0").matches("1|(?i)true");
-        values = new Object[columns.length];
+        noValues = new Object[columns.length];
+        Arrays.fill(noValues, ABSENT);
         json = new JsonRow(table, parameters);
     }
 
@@ -163,7 +165,7 @@ public final class TypedRows {
     }
 
     private boolean encodes(Consumer<BiConsumer<String, Object>> fields) {
-        Arrays.fill(values, ABSENT);
+        values = noValues.clone(); // the garbage collector makes each store into an old array slow
         next = 0;
         binary.clear();
         try {

@@ -30,7 +30,7 @@ final class ByName<T> implements TableEncoder<T> {
         TypedRows rows = TypedRows.ofMaps(table, options.parameters);
         boolean skipsUnknown =
             options.parameters.getOrDefault("input_format_skip_unknown_fields", "0").matches("1|(?i)true");
-        Map<String, Object> fields = new LinkedHashMap<>();
+        int capacity = 2 * table.columns().size();
         return new Bound<>() {
             private Set<String> skipped = new HashSet<>();
 
@@ -48,7 +48,7 @@ final class ByName<T> implements TableEncoder<T> {
 
             @Override
             public void add(T record, long version, Batch<T> batch, T tag) {
-                fields.clear();
+                Map<String, Object> fields = new LinkedHashMap<>(capacity); // faster than reusing an old map
                 mapper.map(record, fields);
                 for (String name : fields.keySet()) {
                     if (table.accepts(name)) {
