@@ -67,10 +67,11 @@ final class Values {
         if (value instanceof Struct) {
             return struct((Struct) value, type);
         }
-        if (value instanceof Map) {
+        boolean isScalar = value instanceof String || value instanceof Number; // Java is slow to rule out an interface
+        if (!isScalar && value instanceof Map) {
             return map(schema, (Map<?, ?>) value, type);
         }
-        if (value instanceof Collection) {
+        if (!isScalar && value instanceof Collection) {
             return list(schema, (Collection<?>) value, type);
         }
         if (official && schema != null && type != null) {
