@@ -192,7 +192,10 @@ public final class ChxaSinkTask extends SinkTask {
         });
     }
 
-    /** Half of the memory collects records while the other half is written. Large batches go first: fewer parts. */
+    /**
+     * Records are collected while others are written. That needs free memory for another batch like the largest one,
+     * between a quarter and a half of it all. Large batches go first: fewer parts.
+     */
     private void flushLargest() {
         long waiting = 0;
         for (Partition partition : partitions.values()) {
@@ -210,6 +213,9 @@ public final class ChxaSinkTask extends SinkTask {
                     largest = partition;
                     most = bytes;
                 }
+            }
+            if (waiting + Math.max(most, options.bufferBytes / 4) <= options.bufferBytes) {
+                return;
             }
             largest.flush();
             waiting -= most;
