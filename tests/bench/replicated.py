@@ -27,10 +27,10 @@ STEPS_SHOWN = 12
 
 
 class Site:
-    """The whole server 25.8 with its chxad."""
+    """The whole server 25.8, or another ClickHouse, with its chxad."""
 
-    def __init__(self, lab, store):
-        self.lab = lab
+    def __init__(self, lab, store, version="25.8"):
+        self.lab, self.version = lab, version
         name = f"site{next(lab.names)}"
         self.clickhouse = lab.program(f"ch-{name}", lambda: self._server(lab.folder / f"ch-{name}", lab.zookeeper))
         for database in ("dbbench", "dbapart"):
@@ -39,9 +39,8 @@ class Site:
         node = servers.Chxad(lab.folder / name, name, lab.store(store, name), self.clickhouse, options)
         self.node = lab.program(name, lambda: node)
 
-    @staticmethod
-    def _server(folder, zookeeper):
-        server = servers.clickhouse("25.8", folder, zookeeper)
+    def _server(self, folder, zookeeper):
+        server = servers.clickhouse(self.version, folder, zookeeper)
         server.has_extras = False  # so that a release can be measured too
         server.settings = "<allow_zookeeper_write>1</allow_zookeeper_write>"  # to fill a deduplication window
         return server

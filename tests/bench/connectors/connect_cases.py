@@ -1,27 +1,26 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The Connect sink beside that of 0.5.0 and a plain one. Each has a real worker, and reads a backlog."""
+"""The Connect sink beside a plain one and that of 0.8.0. Each has a real worker, and reads a backlog."""
 
 import collections
 import subprocess
 import time
 import urllib.parse
 
-import page
 import servers
 from conftest import JAVA, JVM, OUT, Broker, compile_programs, resolve, run
 from connect_worker import DistributedWorker
 from flink_cases import kills
 from lab import LoadFailed
 from rest import Client, until
-from sink_lab import DATABASE, Meter, Wide, heap_option, matrix, number
+from sink_lab import DATABASE, Events, Meter, heap_option, matrix, number
 
-SINKS = ("0.5.0", "chxa", "plain")
+SINKS = ("plain", "chxa", "0.8.0")
 MODULES = ("connect", "examples/pipeline")  # the example has a broker
-RELEASE = "c4d4f8c"
+RELEASE = "e5b44660"
 SOURCES = servers.ROOT / "tests" / "bench" / "connectors" / "connect"
 CONVERTERS = {"JSON": "org.apache.kafka.connect.json.JsonConverter", "Avro": "AvroClicks"}
 PARTITIONS = 8
-WARM_UP_S = 18  # half as long for a worker's second format
+WARM_UP_ROWS = 800_000
 KILL_ROWS = 60_000
 
 
@@ -83,11 +82,11 @@ class Runner:
         kafka = built_jar(JAVA / "examples" / "pipeline")
         self.broker = self.lab.program("kafka", lambda: Broker(self.lab.folder / "kafka", kafka))
         self.lengths = collections.Counter()  # of the topics
-        self.best_rate = 40_000  # a guess, until a run is faster
-        self.warm = collections.defaultdict(set)  # formats, by sink
+        self.best_rate = collections.Counter()  # by topic: a guess, until a run is faster
+        self.warm = set()  # pairs of a sink and a topic
 
     def worker(self, sink):
-        jar = released_jar() if sink == "0.5.0" else built_jar(JAVA / "connect")
+        jar = released_jar() if sink == "0.8.0" else built_jar(JAVA / "connect")
         name = f"worker-{sink}"
         return self.lab.program(name, lambda: Worker(self.lab.folder / name, self.broker, jar, self.classpath))
 
@@ -128,36 +127,41 @@ class Runner:
         ends = f"SELECT intDiv(max(id), {PARTITIONS}) + 1 AS n FROM {table.table} GROUP BY id % {PARTITIONS}"
         return int(self.site.clickhouse.value(f"SELECT sum(n) FROM ({ends})"))
 
-    def warm_up(self, sink, setting):
+    def warm_up(self, sink, topic, setting):
         """One task, so that Java's compiler has a core."""
-        if setting["format"] not in self.warm[sink]:
-            self.warm[sink].add(setting["format"])
-            with Wide(self.site, False) as table:
-                self.start(sink, table, setting["format"], {**setting, "parallelism": 1, "interval": 5})
-                time.sleep(WARM_UP_S / len(self.warm[sink]))
+        if (sink, topic) not in self.warm:
+            self.warm.add((sink, topic))
+            self.fill(topic, setting["format"], 2 * WARM_UP_ROWS)
+            with Events(self.site, False, setting["table"]) as table:
+                self.start(sink, table, topic, {**setting, "parallelism": 1, "interval": 1})
+                until(table.count, self.worker(sink).log_tail, 300, 0.1)
+                started, first = time.monotonic(), table.count()
+                until(lambda: table.count() >= WARM_UP_ROWS, self.worker(sink).log_tail, 300, 0.1)
+                rate = (table.count() - first) / (time.monotonic() - started)
+                self.best_rate[topic] = max(self.best_rate[topic], 1.5 * rate)
                 self.stop(sink, table)
 
     def run(self, sink, setting):
         """From the creation of a connector until it has stopped. A run that uses up the backlog does not count."""
-        topic, seconds, worker = setting["format"], self.intervals * setting["interval"], self.worker(sink)
-        self.fill(topic, topic, round(1.5 * self.best_rate * max(10, seconds)))
-        self.warm_up(sink, setting)
-        with Wide(self.site, setting["view"] == "yes") as table:
-            meter = Meter(self.site, worker, worker.gc_log)
+        topic, seconds = f"{setting['table']}-{setting['format']}", self.intervals * setting["interval"]
+        self.warm_up(sink, topic, setting)
+        self.fill(topic, setting["format"], round(1.5 * self.best_rate[topic] * seconds))
+        with Events(self.site, setting["view"] == "yes", setting["table"]) as table:
+            meter = Meter(self.site, self.worker(sink), self.worker(sink).gc_log)
             self.start(sink, table, topic, setting)
             time.sleep(seconds)
             self.stop(sink, table)
             figures = meter.figures(table, self.rows_read(table))
         if figures["rows"] < 0.9 * self.lengths[topic]:
             return figures
-        self.best_rate = 1.5 * figures["rows"] / seconds
+        self.best_rate[topic] = 1.5 * figures["rows"] / seconds
         return self.run(sink, setting)
 
     def kill(self, sink):
         """The worker is killed when a third of the topic is in the table, and is started again."""
         setting, worker = {"parallelism": 2, "interval": 5, "format": "JSON"}, self.worker(sink)
         self.fill("killed", "JSON", KILL_ROWS)
-        with Wide(self.site, True) as table:
+        with Events(self.site, True) as table:
             self.start(sink, table, "killed", setting)
             until(lambda: table.count() >= KILL_ROWS / 3, worker.log_tail, 300, 0.1)
             worker.kill()
@@ -175,18 +179,12 @@ class Runner:
 
 
 def speeds(results):
-    def row(setting):
-        job = f"{setting['format']}, {setting['parallelism']} tasks, {setting['interval']} s"
-        return (
-            job + ", a view" * (setting["view"] == "yes"),
-            f"{number(round(results.median('chxa', setting, 'rate'), -3))} rows/s",
-            *(f"{results.speed('chxa', peer, setting):.2f}" if results.of(peer, setting) else "" for peer in peers),
-            number(round(1e6 / results.median("chxa", setting, "parts"), -3)),
-        )
-
-    peers = ("plain",)
-    heads = ("records and commit interval", "chxa", *(f"÷ {peer}" for peer in peers), "rows in a part")
-    return page.table(heads, *(row(setting) for setting in results.settings() if results.of("chxa", setting)))
+    return results.table(("records and job", "plain", "chxa", "rows in a part"), lambda setting: (
+        f"{setting['format']}, {setting['parallelism']} tasks, {setting['interval']} s",
+        results.rate("plain", setting),
+        f"{results.speed('chxa', 'plain', setting):.2f}",
+        number(round(1e6 / results.median("chxa", setting, "parts"), -3)),
+    ))
 
 
 SECTIONS = {"connect": speeds, "connect-kills": lambda results: kills(results, {sink: sink for sink in SINKS})}

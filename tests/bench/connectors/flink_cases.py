@@ -10,7 +10,7 @@ from conftest import JAVA, NEWEST, OPENS, compile_programs, flink_classpath
 from lab import LoadFailed
 from page import table as text_table
 from rest import until
-from sink_lab import DATABASE, Meter, Wide, heap_option, matrix, number
+from sink_lab import DATABASE, Events, Meter, heap_option, matrix, number
 
 SINKS = {"plain": "plain", "sql": "SQL", "mapper": "mapper", "encoder": "encoder"}
 MODULES = ("flink",)
@@ -22,17 +22,18 @@ settings = matrix
 
 
 class Jvm(servers.Server):
-    """Runs WideJobs.java."""
+    """Runs the jobs of a program such as WideJobs.java."""
 
-    name = "flink"
+    name = "jobs"
 
-    def __init__(self, folder, classpath):
+    def __init__(self, folder, classpath, program):
+        """program: its options for Java, and its class."""
         super().__init__(folder)
-        self.classpath, self.gc_log = classpath, self.folder / "gc.log"
+        self.program, self.classpath, self.gc_log = program, classpath, self.folder / "gc.log"
 
     def start(self):
         options = ["-Xms1g", "-Xmx1g", heap_option(self.gc_log), "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"]
-        command = ["java", *options, *OPENS, f"-Djava.io.tmpdir={self.folder}", "-cp", self.classpath, "WideJobs"]
+        command = ["java", *options, f"-Djava.io.tmpdir={self.folder}", "-cp", self.classpath, *self.program]
         with open(self.log_path, "ab") as log:
             self.process = servers.child(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, text=True)
         return self
@@ -59,28 +60,31 @@ class Runner:
         sources = pathlib.Path(__file__).with_name("flink").glob("*.java")
         classpath = compile_programs("bench-flink", f"{jar}:{flink_classpath(NEWEST)}", *sources)
         self.site, self.intervals, self.warm = site, wanted.intervals, set()
-        self.plain_url = site.clickhouse.url
-        self.jvm = site.lab.program("flink", lambda: Jvm(site.lab.folder / "flink", classpath))
+        self.jvm = site.lab.program("flink", lambda: Jvm(site.lab.folder / "flink", classpath, [*OPENS, "WideJobs"]))
+
+    def plain_url(self):
+        return self.site.clickhouse.url
 
     def begin(self, sink, table, **job):
-        url = self.plain_url if sink == "plain" else self.site.node.url
+        url = self.plain_url() if sink == "plain" else self.site.node.url
         folder = (self.jvm.folder / table.name).as_uri()
         self.jvm.begin(sink=sink, url=url, database=DATABASE, table=table.name, folder=folder, **job)
 
     def run(self, sink, setting):
         """From the first row until the job has stopped with a savepoint."""
         if sink not in self.warm:
-            with Wide(self.site, has_view=False) as table:
+            with Events(self.site, has_view=False) as table:
                 self.begin(sink, table, parallelism=1, interval=2, rows=WARM_UP_ROWS)
                 self.jvm.end()
             self.warm.add(sink)
-        with Wide(self.site, setting["view"] == "yes") as table:
-            self.begin(sink, table, **setting, millis=round(1000 * self.intervals * setting["interval"]))
+        with Events(self.site, setting["view"] == "yes", setting["table"]) as table:
+            job = {"parallelism": setting["parallelism"], "interval": setting["interval"], "shape": setting["table"]}
+            self.begin(sink, table, **job, millis=round(1000 * self.intervals * setting["interval"]))
             return Meter(self.site, self.jvm, self.jvm.gc_log).figures(table, self.jvm.end())
 
     def kill(self, sink):
         """Between two checkpoints. A new JVM restores the newest one."""
-        with Wide(self.site, has_view=True) as table:
+        with Events(self.site, has_view=True) as table:
 
             def checkpoints():
                 return list((self.jvm.folder / table.name).glob("*/chk-*/_metadata"))
@@ -98,15 +102,11 @@ class Runner:
 
 def speeds(results):
     peer, *ours = SINKS
-    rows = (
-        (
-            f"{setting['parallelism']} subtasks, {setting['interval']} s" + ", a view" * (setting["view"] == "yes"),
-            f"{number(round(results.median(peer, setting, 'rate'), -3))} rows/s",
-            *(f"{results.speed(sink, peer, setting):.2f}" if results.of(sink, setting) else "" for sink in ours),
-        )
-        for setting in results.settings()
-    )
-    return text_table(("job and checkpoint interval", *SINKS.values()), *rows)
+    return results.table(("job", *SINKS.values()), lambda setting: (
+        f"{setting['parallelism']} subtasks, {setting['interval']} s",
+        results.rate(peer, setting),
+        *(f"{results.speed(sink, peer, setting):.2f}" if results.of(sink, setting) else "" for sink in ours),
+    ))
 
 
 def kills(results, names=SINKS):

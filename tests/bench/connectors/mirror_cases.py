@@ -8,7 +8,7 @@ from conftest import JAVA, OLDEST, options, resolve, with_options
 from flink_jobs import UPDATES
 from flink_sessions import Session
 from page import table as text_table
-from sink_lab import DATABASE, Meter, Wide, heap_option, number
+from sink_lab import DATABASE, Events, Meter, heap_option
 from source_servers import MySql
 from tables import Engine
 
@@ -34,7 +34,7 @@ def settings(wanted):
     return [{"parallelism": count, "interval": seconds} for count in wanted.parallelism for seconds in wanted.interval]
 
 
-class Mirror(Wide):
+class Mirror(Events):
     def __init__(self, site):
         self.clickhouse, self.name, self.sums = site.clickhouse, f"mirror{next(site.lab.names)}", None
         self.table = f"{DATABASE}.{self.name}"
@@ -99,7 +99,7 @@ def speeds(results):
     rows = (
         (
             f"{setting['parallelism']} subtasks, {setting['interval']} s",
-            f"{number(round(results.median('unshuffled', setting, 'rate'), -3))} rows/s",
+            results.rate("unshuffled", setting),
             f"{results.speed('shuffled', 'unshuffled', setting):.2f}",
             *(seconds(sink, setting) for sink in SINKS),
         )

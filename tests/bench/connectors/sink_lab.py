@@ -1,12 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What the connectors' benchmarks share: the servers, a wide table, and the figures of one run.
+"""What the connectors' benchmarks share: the servers, the tables, and the figures of one run.
 
 A suite is a module with these names:
 
     SINKS                   the sinks that it compares; speeds are multiples of the first one's
     MODULES                 what Maven must build
-    settings(wanted)        its cells: dicts, such as those of matrix()
-    Runner(site, wanted)    run(sink, setting) returns Meter.figures(); kill(sink) returns Wide.damage()
+    settings(wanted)        its cells: dicts, such as those of matrix(); each also gets a "clickhouse" and a "table"
+    Runner(site, wanted)    run(sink, setting) returns Meter.figures(); kill(sink) returns Events.damage()
     SECTIONS                for each mark <!-- connectors: NAME --> of the manual, a function from Results to text
 """
 
@@ -15,12 +15,13 @@ import re
 import statistics
 import time
 
+import page
 import replicated
 from lab import TICKS, LoadFailed, cpu_ticks
 
 DATABASE = "dbbench"
 # Each row has another id.
-COLUMNS = {
+WIDE = {
     **dict.fromkeys(("at", "received"), "DateTime64(3)"),
     **dict.fromkeys(("id", "user_id", "session_id"), "Int64"),
     **dict.fromkeys(("product_id", "quantity", "duration_ms", "status"), "Int32"),
@@ -32,6 +33,9 @@ COLUMNS = {
     "tags": "Array(String)",
     "properties": "Map(String, String)",
 }
+NARROW = {"at": "DateTime64(3)", "id": "Int64", "user_id": "Int64", "kind": "String", "country": "String",
+          "url": "String", "amount": "Decimal(18, 2)"}
+TABLES = {"wide": WIDE, "narrow": NARROW}
 COLLECTION = re.compile(rb"Pause .* \d+M->(\d+)M")
 
 
@@ -42,20 +46,27 @@ def matrix(wanted, **more):
 
 
 class Site(replicated.Site):
-    """ClickHouse 25.8, ZooKeeper and chxad. A client that names no user is an ordinary one."""
+    """ClickHouse, ZooKeeper and chxad. A client that names no user is an ordinary one."""
 
-    def __init__(self, lab):
-        super().__init__(lab, "zookeeper")
+    def __init__(self, lab, version):
+        super().__init__(lab, "zookeeper", version)
+
+    def switch_to(self, version):
+        """Replaces ClickHouse and chxad, so that the sinks' JVMs can stay warm."""
+        if version != self.version:
+            self.node.stop()
+            self.clickhouse.stop()
+            super().__init__(self.lab, "zookeeper", version)
 
 
-class Wide:
+class Events:
     """A new replicated table with daily partitions, perhaps with a view that sums by the hour. `with` drops it."""
 
-    def __init__(self, site, has_view):
-        self.clickhouse, self.name = site.clickhouse, f"wide{next(site.lab.names)}"
+    def __init__(self, site, has_view, shape="wide", left_out=()):
+        self.clickhouse, self.name = site.clickhouse, f"{shape}{next(site.lab.names)}"
         self.table = f"{DATABASE}.{self.name}"
         self.sums = f"{self.table}_sums" if has_view else None
-        columns = ", ".join(f"{name} {kind}" for name, kind in COLUMNS.items())
+        columns = ", ".join(f"{name} {kind}" for name, kind in TABLES[shape].items() if name not in left_out)
         self._create(self.table, columns, "", "PARTITION BY toDate(at) ORDER BY (kind, user_id, at)")
         if has_view:
             columns = "hour DateTime, kind String, country String, events UInt64, amount Decimal(38, 2)"
@@ -122,6 +133,7 @@ class Results:
 
     def __init__(self, stored):
         self.runs, self.kills = stored.get("runs", []), stored.get("kills", [])
+        self.machine = stored.get("machine")
 
     def settings(self):
         return list({str(run["setting"]): run["setting"] for run in self.runs}.values())
@@ -136,6 +148,20 @@ class Results:
         """The median of the rounds' ratios."""
         pairs = zip(self.of(sink, setting), self.of(peer, setting), strict=True)
         return statistics.median(ours["rate"] / theirs["rate"] for ours, theirs in pairs)
+
+    def rate(self, sink, setting):
+        return f"{number(round(self.median(sink, setting, 'rate'), -3))} rows/s"
+
+    def table(self, heads, cells):
+        """For the manual: a row for each setting, which ends with cells(setting), and then the machine."""
+        settings = sorted(self.settings(), key=lambda setting: (setting["clickhouse"], setting["table"] != "wide"))
+        rows = (
+            (one["clickhouse"], one["table"] + ", a view" * (one["view"] == "yes"), *cells(one),
+             str(len(self.of("plain", one))))
+            for one in settings
+        )
+        text = page.table(("ClickHouse", "table", *heads, "rounds"), *rows)
+        return f"{text}\n\nMeasured on {self.machine['cores']} cores ({self.machine['model']})."
 
     def damage(self, sink, figure):
         """The sum over all kills."""

@@ -4,7 +4,7 @@
 import flink_cases
 from page import table
 from proxies import SlowProxy
-from sink_lab import matrix, number
+from sink_lab import matrix
 
 SINKS = ("plain", "encoder")
 MODULES = flink_cases.MODULES
@@ -20,14 +20,16 @@ class Runner(flink_cases.Runner):
         site.node.options["clickhouse"] = self.proxy.url
         site.node.start()
         super().__init__(site, wanted)
-        self.plain_url = self.proxy.url
+
+    def plain_url(self):
+        return self.proxy.url
 
 
 def speeds(results):
     rows = (
         (
             f"{setting['parallelism']} subtasks, {setting['interval']} s" + ", a view" * (setting["view"] == "yes"),
-            f"{number(round(results.median('plain', setting, 'rate'), -3))} rows/s",
+            results.rate("plain", setting),
             f"{results.speed('encoder', 'plain', setting):.2f}",
         )
         for setting in results.settings()

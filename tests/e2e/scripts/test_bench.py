@@ -36,7 +36,7 @@ def test_page_holds_what_was_measured(tmp_path):
         assert (tmp_path / name).read_text() == (docs / name).read_text()
 
 
-@pytest.mark.parametrize("suite", ["flink", "slow-flink", "connect"])
+@pytest.mark.parametrize("suite", ["flink", "slow-flink", "connect", "spark"])
 def test_page_holds_what_the_connectors_measured(tmp_path, suite):
     docs = servers.ROOT / "deploy" / "docs"
     page, text = tmp_path / "measurements.md", (docs / "measurements.md").read_text()

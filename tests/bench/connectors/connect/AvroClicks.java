@@ -26,10 +26,20 @@ public final class AvroClicks implements Converter {
     private static final Map<Schema.Type, Type> SCALARS = Map.of(Schema.Type.INT32, Type.INT,
         Schema.Type.INT64, Type.LONG, Schema.Type.FLOAT64, Type.DOUBLE, Schema.Type.BOOLEAN, Type.BOOLEAN,
         Schema.Type.STRING, Type.STRING, Schema.Type.BYTES, Type.BYTES);
-    private static final org.apache.avro.Schema AVRO = avro(Clicks.SCHEMA);
 
-    private final RawMessageEncoder<GenericRecord> encoder = new RawMessageEncoder<>(GenericData.get(), AVRO);
-    private final RawMessageDecoder<GenericRecord> decoder = new RawMessageDecoder<>(GenericData.get(), AVRO);
+    private Schema clicks; // null: it has not seen its one topic yet
+    private org.apache.avro.Schema avro;
+    private RawMessageEncoder<GenericRecord> encoder;
+    private RawMessageDecoder<GenericRecord> decoder;
+
+    private void learn(String topic) {
+        if (clicks == null) {
+            clicks = Clicks.schemaOf(topic);
+            avro = avro(clicks);
+            encoder = new RawMessageEncoder<>(GenericData.get(), avro);
+            decoder = new RawMessageDecoder<>(GenericData.get(), avro);
+        }
+    }
 
     private static org.apache.avro.Schema avro(Schema schema) {
         if (schema.type() == Schema.Type.STRUCT) {
@@ -53,7 +63,8 @@ public final class AvroClicks implements Converter {
 
     @Override
     public byte[] fromConnectData(String topic, Schema schema, Object click) {
-        GenericRecord record = new GenericData.Record(AVRO);
+        learn(topic);
+        GenericRecord record = new GenericData.Record(avro);
         for (Field field : schema.fields()) {
             Object value = ((Struct) click).get(field);
             if (value instanceof Date) {
@@ -72,14 +83,15 @@ public final class AvroClicks implements Converter {
 
     @Override
     public SchemaAndValue toConnectData(String topic, byte[] message) {
+        learn(topic);
         GenericRecord record;
         try {
             record = decoder.decode(message);
         } catch (IOException e) {
             throw new UncheckedIOException(e);
         }
-        Struct click = new Struct(Clicks.SCHEMA);
-        for (Field field : Clicks.SCHEMA.fields()) {
+        Struct click = new Struct(clicks);
+        for (Field field : clicks.fields()) {
             Object value = record.get(field.index());
             if (field.schema() == Timestamp.SCHEMA) {
                 value = new Date((Long) value);
@@ -88,7 +100,7 @@ public final class AvroClicks implements Converter {
             }
             click.put(field, value);
         }
-        return new SchemaAndValue(Clicks.SCHEMA, click);
+        return new SchemaAndValue(clicks, click);
     }
 
     private static byte[] bytes(ByteBuffer buffer) {

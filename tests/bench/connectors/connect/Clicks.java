@@ -17,12 +17,18 @@ import org.apache.kafka.connect.data.Timestamp;
 import org.apache.kafka.connect.json.JsonConverter;
 import org.apache.kafka.connect.storage.Converter;
 
-/** Records for the wide table. The one with the id n is at offset n / PARTITIONS of partition n % PARTITIONS. */
+/** Records for the tables. The one with the id n is at offset n / PARTITIONS of partition n % PARTITIONS. */
 public final class Clicks {
-    static final Schema SCHEMA = schema();
+    private static final Schema WIDE = schema();
+    private static final Schema NARROW = narrowSchema();
     private static final long START_MS = 1_767_225_600_000L;
 
     private Clicks() {
+    }
+
+    /** The topic's name begins with that of the table's shape. */
+    static Schema schemaOf(String topic) {
+        return topic.startsWith("narrow") ? NARROW : WIDE;
     }
 
     /** Arguments: the broker, the topic, PARTITIONS, JSON or Avro, the first id, the end. */
@@ -40,7 +46,8 @@ public final class Clicks {
         ByteArraySerializer bytes = new ByteArraySerializer();
         try (KafkaProducer<byte[], byte[]> producer = new KafkaProducer<>(settings, bytes, bytes)) {
             for (long id = first; id < end; id++) {
-                byte[] value = converter.fromConnectData(args[1], SCHEMA, click(id));
+                Struct click = schemaOf(args[1]) == WIDE ? click(id) : narrowClick(id);
+                byte[] value = converter.fromConnectData(args[1], click.schema(), click);
                 producer.send(new ProducerRecord<>(args[1], (int) (id % partitions), null, value));
                 if (id < partitions) {
                     producer.flush(); // a new partition may refuse its first batch, and take the second
@@ -69,16 +76,33 @@ public final class Clicks {
         return struct.build();
     }
 
+    private static Schema narrowSchema() {
+        SchemaBuilder struct = SchemaBuilder.struct();
+        for (String name : "at id user_id kind country url amount".split(" ")) {
+            struct.field(name, WIDE.field(name).schema());
+        }
+        return struct.build();
+    }
+
     private static void add(SchemaBuilder struct, Schema type, String names) {
         for (String name : names.split(" ")) {
             struct.field(name, type);
         }
     }
 
+    private static Struct narrowClick(long id) {
+        SplittableRandom random = new SplittableRandom(id);
+        return new Struct(NARROW)
+            .put("at", new Date(START_MS + id)).put("id", id).put("user_id", random.nextLong(1_000_000))
+            .put("kind", "kind" + random.nextInt(8)).put("country", "C" + random.nextInt(40))
+            .put("url", "https://shop.example/products/" + random.nextInt(50_000))
+            .put("amount", BigDecimal.valueOf(random.nextInt(100_000), 2));
+    }
+
     private static Struct click(long id) {
         SplittableRandom random = new SplittableRandom(id);
         int product = random.nextInt(50_000);
-        return new Struct(SCHEMA)
+        return new Struct(WIDE)
             .put("at", new Date(START_MS + id)).put("received", new Date(START_MS + id + random.nextInt(900)))
             .put("id", id).put("user_id", random.nextLong(1_000_000)).put("session_id", random.nextLong(1L << 40))
             .put("product_id", product).put("quantity", random.nextInt(9)).put("duration_ms", random.nextInt(9000))

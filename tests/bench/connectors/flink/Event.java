@@ -20,21 +20,27 @@ import org.apache.flink.table.types.DataType;
 import org.apache.flink.table.types.logical.LogicalType;
 import org.apache.flink.table.types.logical.RowType;
 
-/** A row of sink_lab.py's table, in the form that each sink takes. The id decides all its values. */
+/** A row of one of sink_lab.py's tables, in the form that each sink takes. The id decides all its values. */
 public final class Event {
-    private static final String[] NAMES = ("at received id user_id session_id product_id quantity duration_ms status "
+    private static final String[] WIDE = ("at received id user_id session_id product_id quantity duration_ms status "
         + "kind country device browser currency campaign url referrer title trace amount latitude longitude is_new "
         + "tags properties").split(" ");
+    private static final String[] NARROW = "at id user_id kind country url amount".split(" ");
     private static final Instant DAY = Instant.parse("2026-01-01T00:00:00Z");
     private static final String[] WORDS = "view click cart order search share login scroll".split(" ");
 
+    private final String[] names;
     private final Object[] values;
 
-    Event(long id) {
+    Event(long id, boolean isNarrow) {
         SplittableRandom random = new SplittableRandom(id);
         Instant at = DAY.plusMillis(id % 80_000_000);
         int product = random.nextInt(100_000);
-        values = new Object[] {
+        names = isNarrow ? NARROW : WIDE;
+        values = isNarrow ? new Object[] {
+            at, id, random.nextLong(1_000_000), word(random), word(random), "https://shop.example/products/" + product,
+            BigDecimal.valueOf(random.nextInt(100_000), 2),
+        } : new Object[] {
             at, at.plusMillis(random.nextInt(5000)), id, random.nextLong(1_000_000), random.nextLong(), product,
             1 + random.nextInt(5), random.nextInt(60_000), 200,
             word(random), word(random), word(random), word(random), word(random), word(random),
@@ -52,7 +58,7 @@ public final class Event {
 
     void byName(BiConsumer<String, Object> put) {
         for (int i = 0; i < values.length; i++) {
-            put.accept(NAMES[i], values[i]);
+            put.accept(names[i], values[i]);
         }
     }
 
@@ -108,14 +114,14 @@ public final class Event {
         return new GenericMapData(map);
     }
 
-    static RowType sqlType() {
+    RowType sqlType() {
         DataType text = DataTypes.STRING();
         Map<Class<?>, DataType> scalars = Map.of(String.class, text, Integer.class, DataTypes.INT(),
             Long.class, DataTypes.BIGINT(), Double.class, DataTypes.DOUBLE(), Boolean.class, DataTypes.BOOLEAN(),
             Instant.class, DataTypes.TIMESTAMP_LTZ(3), BigDecimal.class, DataTypes.DECIMAL(18, 2));
-        return RowType.of(false, List.of(new Event(0).values).stream()
+        return RowType.of(false, List.of(values).stream()
             .map(value -> value instanceof List ? DataTypes.ARRAY(text)
                 : value instanceof Map ? DataTypes.MAP(text, text) : scalars.get(value.getClass()))
-            .map(type -> type.notNull().getLogicalType()).toArray(LogicalType[]::new), NAMES);
+            .map(type -> type.notNull().getLogicalType()).toArray(LogicalType[]::new), names);
     }
 }

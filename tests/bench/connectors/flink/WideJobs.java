@@ -45,12 +45,13 @@ public final class WideJobs {
     private static void run(Map<String, String> given) throws Exception {
         StreamExecutionEnvironment env = environment(given);
         boolean isPaced = given.containsKey("paced");
+        boolean isNarrow = isNarrow(given);
         addSink(given, env.fromSequence(1, Long.parseLong(given.getOrDefault("rows", "1000000000000"))).map(id -> {
             if (isPaced && id % 50 == 0) {
                 Thread.sleep(10);
             }
             ROWS.increment();
-            return new Event(id);
+            return new Event(id, isNarrow);
         }));
         ROWS.reset();
         System.gc(); // what the last job left is not this one's heap
@@ -65,6 +66,10 @@ public final class WideJobs {
         }
         job.getJobExecutionResult().get();
         System.out.println(ROWS.sum());
+    }
+
+    private static boolean isNarrow(Map<String, String> given) {
+        return "narrow".equals(given.get("shape"));
     }
 
     private static StreamExecutionEnvironment environment(Map<String, String> given) {
@@ -101,7 +106,8 @@ public final class WideJobs {
             break;
         default:
             StreamTableEnvironment sql = StreamTableEnvironment.create(events.getExecutionEnvironment());
-            DataStream<RowData> rows = events.map(Event::forSql, InternalTypeInfo.of(Event.sqlType()));
+            DataStream<RowData> rows =
+                events.map(Event::forSql, InternalTypeInfo.of(new Event(0, isNarrow(given)).sqlType()));
             TableDescriptor target = TableDescriptor.forConnector("chxa").option("url", url)
                 .option("database-name", database).option("table-name", table).option("sink.name", table)
                 .option("sink.batch-rows", batchRows).build();
