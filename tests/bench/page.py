@@ -9,6 +9,7 @@ from lab import ENGINES, servers
 
 PATH = servers.ROOT / "deploy" / "docs" / "measurements.md"
 MARK = re.compile(r"(<!-- bench: (\w+) -->\n).*?(<!-- bench end -->\n)", re.DOTALL)
+LOGS_MARK = re.compile(r"(<!-- logs -->\n).*?(<!-- logs end -->\n)", re.DOTALL)
 LEGEND = """The comparisons that ../measurements.md leaves out, from the same run and with its method.
 A title says whether more is better (a speed) or less (a time). The quartiles are in brackets.
 "CPU time" is what all servers used on chxa's side, as a multiple of the other side.
@@ -158,14 +159,31 @@ def pauses(figures):
     )
 
 
-def machine(figures):
-    hardware = {f"{one['cores']} cores ({one['model']}) and {one['memory_gb']} GB" for one in figures.machines}
-    engines = {ENGINES[cell["engine"]] for cell in figures.cells}
-    if len(hardware) != 1 or len(engines) != 1:
-        raise SystemExit(f"The page is of one machine and one ClickHouse, but the result has {hardware} and {engines}")
-    if any(one["load_average"] > one["cores"] for one in figures.machines):
+def hardware_of(machines):
+    hardware = {f"{one['cores']} cores ({one['model']}) and {one['memory_gb']} GB" for one in machines}
+    if len(hardware) != 1:
+        raise SystemExit(f"The page is of one machine, but the result has {hardware}")
+    if any(one["load_average"] > one["cores"] for one in machines):
         raise SystemExit("The machine was busy with other things, so these times prove nothing")
-    text = f"All figures are from ClickHouse {engines.pop()}, on one machine with {hardware.pop()}."
+    return hardware.pop()
+
+
+def logs(result):
+    """Has a row for each version, so it is a run of its own."""
+    rows = {}
+    for cell in result["cells"]:
+        name = ENGINES[cell["engine"]], "logs" if cell["case"] == "logs" else "narrow"
+        rows.setdefault(name, {})[cell["label"]] = f"{1 / cell['median']:.2f}"
+    formats = list(next(iter(rows.values())))
+    lines = ((*name, *map(row.get, formats)) for name, row in sorted(rows.items()))
+    return f"{table(('ClickHouse', 'table', *formats), *lines)}\n\nMeasured on {hardware_of(result['machines'])}."
+
+
+def machine(figures):
+    engines = {ENGINES[cell["engine"]] for cell in figures.cells}
+    if len(engines) != 1:
+        raise SystemExit(f"The page is of one ClickHouse, but the result has {engines}")
+    text = f"Unless a table says otherwise, it is from ClickHouse {engines.pop()}, on {hardware_of(figures.machines)}."
     if any(one.get("lacks_journal") for one in figures.machines):
         text += "\nIts disk has ext4 without a journal, which creates files slowly."
     return text
@@ -189,9 +207,13 @@ def other_tables(cells, titles):
 
 def write(path, result, titles):
     """Replaces the text between the page's marks, and the files in the folder measured/ beside it."""
-    figures = Figures(result)
-    path.write_text(MARK.sub(lambda mark: f"{mark[1]}{SECTIONS[mark[2]](figures)}\n{mark[3]}", path.read_text()))
     folder = path.parent / "measured"
     folder.mkdir(exist_ok=True)
+    if all(cell["case"].startswith("logs") for cell in result["cells"]):
+        path.write_text(LOGS_MARK.sub(lambda mark: f"{mark[1]}{logs(result)}\n{mark[2]}", path.read_text()))
+        report.write_json(folder / "logs.json", result)
+        return
+    figures = Figures(result)
+    path.write_text(MARK.sub(lambda mark: f"{mark[1]}{SECTIONS[mark[2]](figures)}\n{mark[3]}", path.read_text()))
     report.write_json(folder / "result.json", result)
     folder.joinpath("other.txt").write_text(LEGEND + other_tables(figures.unused, titles) + "\n")
