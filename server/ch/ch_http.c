@@ -39,6 +39,7 @@
 
 #include <assert.h>
 #include <curl/curl.h>
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -105,6 +106,7 @@ struct ch_request {
     char *sql;                      /* body of a query */
     curl_socket_t socket;           /* last one curl used for it */
     char reason[CURL_ERROR_SIZE];
+    bool is_closed;
 
     /* the body that the user streams */
     bool ended;      /* the user has written all of it */
@@ -232,6 +234,7 @@ static void request_deliver(struct ch_request *request)
         .rows = rows,
         .summary = response->summary ? response->summary : "",
         .reason = request->reason,
+        .is_closed = request->is_closed,
         .error = &request->error,
     };
     uv_timer_stop(&request->timer);
@@ -329,6 +332,10 @@ static int classify_failure(struct ch_request *request, CURLcode result)
 {
     struct error *error = &request->error;
     const char *reason = *request->reason ? request->reason : curl_easy_strerror(result);
+
+    long number = 0;
+    curl_easy_getinfo(request->easy, CURLINFO_OS_ERRNO, &number);
+    request->is_closed = result == CURLE_COULDNT_CONNECT && number == ECONNREFUSED;
 
     if (!was_sent(request)) {
         bool untrusted =

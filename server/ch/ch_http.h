@@ -111,6 +111,7 @@ struct ch_answer {
     json_t *rows;        /* if the statement has a shape, and code is 0; incref to keep them */
     const char *summary; /* X-ClickHouse-Summary or "" */
     const char *reason;  /* curl's words for a failed connection, or "" */
+    bool is_closed;      /* nothing listens at that address */
     struct error *error; /* set if code is not 0; may be moved out */
 };
 typedef void ch_answer_cb(void *arg, const struct ch_answer *answer);

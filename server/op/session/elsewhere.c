@@ -7,7 +7,6 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "op/shards/peers.h"
-#include "proto/member.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -28,9 +27,7 @@ static void answered(void *arg, const struct peer_answer *answer)
     if (round == NULL)
         return;
     bool is_missed = answer->code && answer->code != CHXA_E_WRONG_STATE;
-    /* A node that is not ready asks for the sessions itself. */
-    const char *told = member_text(json_object_get(answer->body, "error"), "code");
-    if (is_missed && round->missed && chxa_error_from_name(told) != CHXA_E_NOT_READY)
+    if (is_missed && round->missed && !answer->is_away) /* that one asks for the sessions itself */
         *round->missed = true;
     if (is_missed)
         log_warn("cannot ask a node about its sessions, so a statement goes on unchecked",

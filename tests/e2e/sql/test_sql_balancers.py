@@ -165,6 +165,16 @@ def test_a_begin_of_which_a_node_has_not_heard(start_replicas):
     assert both.stored() == [1]
 
 
+@pytest.mark.parametrize("how", ["kill", "stop"])
+def test_a_begin_beside_a_node_that_ends(start_replicas, how):
+    both = start_replicas()
+    both.here.run("BEGIN", "ROLLBACK")
+    getattr(both.nodes[1], how)()
+    both.here.run("BEGIN", insert(both.table, 1), "COMMIT")
+    both.nodes[1].start()
+    assert both.stored() == [1]
+
+
 def test_a_begin_beside_a_node_without_its_clickhouse(start_shards):
     """Such a node asks for the sessions itself."""
     shards = start_shards(n_shards=1, n_replicas=2)
