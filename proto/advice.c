@@ -283,8 +283,9 @@ static void say_reload(struct advice *advice, const char *when, bool is_unsure)
         const char *removal = member_true(record, "deletes") ? "DELETE" : "overwrite";
         say(advice,
             "%s, run the job again with its %s, which replaces whatever this run has left. But "
-            "first look in the tables where no %s covers its rows, because they may get those "
-            "rows twice.",
+            "tables where no %s covers its rows may have them already, and would get them twice. "
+            "So "
+            "if the job moves rows, first delete from its source those that it has copied.",
             when, removal, removal);
         if (json_array_size(json_object_get(record, "branches")))
             say(advice,

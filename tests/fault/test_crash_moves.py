@@ -25,11 +25,11 @@ def as_deleter(monkeypatch):
     monkeypatch.setattr(lives, "Client", functools.partial(lives.Client, headers=days.DELETER))
 
 
-def prepare(client, *statements):
-    client.begin("x").ok(201)
+def prepare(client, *statements, xid="x"):
+    client.begin(xid).ok(201)
     for number, statement in enumerate(statements):
-        client.write("x", statement, b"", str(number)).ok()
-    client.prepare("x").ok()
+        client.write(xid, statement, b"", str(number)).ok()
+    client.prepare(xid).ok()
 
 
 def start_move(life, engine, removal, place):  # noqa: F811
@@ -135,6 +135,35 @@ def test_rows_that_are_converted_first(life, engine):  # noqa: F811
     give_up_when_blocked(life.client, "x:converted")
     until(lambda: life.client.get("x").ok()["state"] == "Committed")
     assert (life.client.get("x")["heuristic"], keys(engine, table)) == ("hazard", [1, 2])
+
+
+@one_node
+def test_the_next_run_does_not_copy_the_rows_again(life, engine):  # noqa: F811
+    inbox, archive = start_move(life, engine, "TRUNCATE TABLE {}", "commit.decide:after")
+    engine.query(f"INSERT INTO {inbox} VALUES (2)")
+    life.start()
+    until(lambda: life.client.get("x").ok()["reason"])
+    move = f"INSERT INTO {archive} SELECT k FROM {inbox}", f"TRUNCATE TABLE {inbox}"
+    prepare(life.client, *move, xid="second")
+    assert "end that commit first" in life.client.commit("second").fails("BLOCKED").error["message"]
+    life.client.rollback("second").ok()
+    give_up_when_blocked(life.client, "x")
+    engine.query(f"DELETE FROM {inbox} WHERE k = 1")
+    prepare(life.client, *move, xid="third")
+    life.client.commit("third").ok()
+    assert (keys(engine, inbox), keys(engine, archive)) == ([], [1, 2])
+
+
+@one_node
+def test_a_removal_that_is_only_late(life, engine):  # noqa: F811
+    table = engine.make("t", "k UInt32", "ENGINE = MergeTree ORDER BY k")
+    prepare(life.client, f"DELETE FROM {table} WHERE k > (SELECT count() FROM {table})")
+    life.arm("commit.bar:before:delay=3000")
+    life.client.request("POST", life.client.path("x", "commit", wait_ms=0))
+    until(lambda: life.client.get("x").ok()["state"] == "Committing")
+    engine.query(f"INSERT INTO {table} VALUES (2)")
+    give_up_when_blocked(life.client, "x")
+    assert keys(engine, table) == [2]
 
 
 @pytest.mark.parametrize("role", ["member"])

@@ -185,7 +185,7 @@ static const struct op_step commit_steps[] = {
     {"hush", commit_hush, STEP_READS, FOR_DELETE},
     /* look for the mutation, and sync its file */
     {"find", commit_find, STEP_READS, FOR_DELETE},
-    /* if there is none, and before "mark": check once more that a table that was read has no new rows */
+    /* if there is none, and before "mark": after a delay, look for new rows again */
     {"recheck", commit_recheck, STEP_LEADS, FOR_DELETE},
     /* journal the name of a new fence */
     {"arm", commit_arm, STEP_SENDS, FOR_DELETE},

@@ -4,6 +4,7 @@
  */
 #include "op/commit/delete/added_rows.h"
 
+#include "base/clock.h"
 #include "base/mem.h"
 #include "ch/ch_ask.h"
 #include "op/commit/commit.h"
@@ -144,14 +145,16 @@ static void next_table(struct added_rows *check)
 
 static void refuse(struct added_rows *check)
 {
+    static const char decided[] =
+        "It is decided, so use chxa resolve --discard, which leaves this table as it is. Then "
+        "delete "
+        "the rows that the job has copied from it, or its next run copies them again";
     op_fail(
         &check->op, CHXA_E_BLOCKED,
         "rows were added to %s.%s after this transaction had read it, and the commit may remove "
         "them unread. %s. Beside a steady writer, remove only partitions that are finished",
         check->target->database, check->target->table,
-        check->only ? "It is decided, so it cannot be rolled back. Use chxa resolve --discard to "
-                      "leave this table as it is, and then see which of the old rows it still has"
-                    : "Roll back, and run the job again");
+        check->only ? decided : "Roll back, and run the job again");
 }
 
 /* ---- notes ---- */
@@ -241,9 +244,31 @@ static void replica_known(void *arg, const struct ch_answer *answer)
             target->database, target->table);
 }
 
+/* Returns a blocked commit of this node that has yet to remove rows from the table, or NULL. */
+static const struct txn *find_blocked(const struct coord *coord, const struct chxa_target *target)
+{
+    const struct txn *other = NULL;
+    TAILQ_FOREACH (other, &coord->txns, link) {
+        const struct chxa_record *record = &other->record;
+        if (record->state == CHXA_COMMITTING && record->blocked && !record->placed &&
+            (delete_find(record, target) || overwrite_find(record, target)))
+            break;
+    }
+    return other;
+}
+
 static void added_rows_replica(struct op *op)
 {
-    const struct chxa_target *target = ((struct added_rows *)op)->target;
+    const struct added_rows *check = (struct added_rows *)op;
+    const struct chxa_target *target = check->target;
+    const struct txn *blocked = check->only ? NULL : find_blocked(op->coord, target);
+    if (blocked) {
+        op_fail(op, CHXA_E_BLOCKED,
+                "this transaction has read %s.%s, whose rows the blocked commit of %s has yet to "
+                "remove, so both may have copied them. Roll back, and end that commit first",
+                target->database, target->table, txn_xid(blocked));
+        return;
+    }
     ch_select_tables(op->coord->client, CH_ROWS("nt"), replica_known, op,
                      "SELECT is_readonly OR queue_size > merges_in_queue + part_mutations_in_queue"
                      " OR log_max_index >= greatest(log_pointer, 1), zookeeper_path"
@@ -391,6 +416,9 @@ static void added_rows_branches(struct op *op)
 static void added_rows_finished(struct op *op, int code)
 {
     struct added_rows *check = (struct added_rows *)op;
+    struct txn *txn = txn_find(op->coord, op->xid);
+    if (txn && code == 0 && check->only == NULL && json_object_size(check->notes))
+        txn->unadded_ms = clock_monotonic_ms();
     check->done(check->arg, code, &op->error);
 }
 

@@ -6,7 +6,7 @@
  * An overwrite must find no new part in its partitions. A DELETE must match no row of a new part, which
  * has old rows too once it is merged. A replica first waits until it has fetched what the others have.
  *
- * It runs before the decision, and again just before each removal, which a crash or an outage may delay.
+ * It runs before the decision, and again before a removal that was delayed, as by a crash or an outage.
  * For that, a branch saves the notes that it gets from its root. Nothing else is changed.
  *
  * Threads: the loop's.

@@ -1,15 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The commit steps that run the check of added_rows.h: "added" as late as possible before the decision, and
- * "recheck" just before a table's removal. The step table is in commit.c. Neither changes the state.
+ * "recheck" before a removal that comes late. The step table is in commit.c. Neither changes the state.
  */
 #include "op/commit/commit_private.h"
 
+#include "base/clock.h"
 #include "op/commit/commit_overwrite.h"
 #include "op/commit/commit_state.h"
 #include "op/commit/delete/added_rows.h"
 #include "op/commit/delete/commit_delete.h"
 #include "record/record_delete.h"
+
+#define PROMPT_MS 500U
 
 /* A branch is checked by its root. With a doubt, the new rows may be the transaction's own. */
 bool commit_must_check_added(const struct commit *commit)
@@ -55,9 +58,15 @@ static void rechecked(void *arg, int code, struct error *error)
         op_goto(&commit->op, commit_table(commit)->overwrite ? commit_mark : commit_arm);
 }
 
+/* No check can cover the last moment, as without chxa. A second one so soon would only block the commits
+ * of jobs that a writer has just missed. */
 void commit_recheck(struct op *op)
 {
     const struct commit *commit = (struct commit *)op;
-    added_rows_check_table(op->txn, commit_table(commit)->target, commit_parts_sent(commit),
-                           rechecked, op);
+    uint64_t checked_ms = op->txn->unadded_ms;
+    if (checked_ms && clock_monotonic_ms() - checked_ms < PROMPT_MS)
+        rechecked(op, 0, NULL);
+    else
+        added_rows_check_table(op->txn, commit_table(commit)->target, commit_parts_sent(commit),
+                               rechecked, op);
 }
