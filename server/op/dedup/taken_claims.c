@@ -141,8 +141,8 @@ static void refuse(struct taken_claims *taken, const char *doubt)
     op_fail(&taken->op, CHXA_E_TARGET_UNSUPPORTED,
             "this looks like a repeat of transaction %s, which is %s and has the same rows for "
             "%s.%s%s%s. %s%s. Nothing was stored. " REPEAT_ADVICE
-            ". Or give each run an id or name of its own. To store only the job's other rows, "
-            "leave these out",
+            ", or give each run an id or name of its own. To add only new rows, leave out all that "
+            "were stored before",
             taken->claimant.xid, chxa_state_name(taken->claimant.state), table.database,
             table.table, *write_id ? " as the write " : "", write_id,
             doubt ? "chxad cannot tell whether ClickHouse would drop all of them, because "
@@ -152,7 +152,7 @@ static void refuse(struct taken_claims *taken, const char *doubt)
 
 /* ---- the claim and its table ---- */
 
-/* True if the two INSERTs are only known to have one equal part. */
+/* True if the two INSERTs are only known to have one equal part, or the same text. */
 static bool is_partial(const struct taken_claims *taken)
 {
     return member_true(taken->claim, "is_part") || member_true(taken->meta, "is_part");
@@ -361,7 +361,7 @@ static const char *doubt_about(const struct taken_claims *taken, const struct ch
     if (!taken->op.coord->caps.has_uuid)
         return "this version shows no hashes of its parts";
     if (is_partial(taken))
-        return "only some rows of the two INSERTs are the same";
+        return "only some rows or columns of the two INSERTs are the same";
     if (strcmp(member_text(taken->claim, "sent"), member_text(taken->meta, "sent")) != 0)
         return "they were sent in another order or format, with other columns or settings, or "
                "come from another query";

@@ -109,18 +109,20 @@ static void add_partitions(json_t *claim, const struct chxa_write *write)
     json_decref(ids);
 }
 
-/* Adds a claim for each part that the INSERT's claim has a hash of. */
+/* Adds a claim for each further hash of the INSERT's claim. */
 static void add_part_claims(json_t *all, json_t *whole)
 {
-    json_t *parts = json_object_get(whole, "parts"), *hash;
-    size_t i = 0;
-    json_array_foreach (json_object_get(whole, "part_hashes"), i, hash) {
-        if (i + CLAIMS_MAX < json_array_size(parts))
-            continue;
+    json_t *parts = json_object_get(whole, "parts"),
+           *hashes = json_object_get(whole, "part_hashes");
+    size_t n = json_array_size(hashes);
+    for (size_t i = n > CLAIMS_MAX ? n - CLAIMS_MAX : 0; i < n; i++) {
         json_t *claim = mem_made(json_copy(whole)), *part = json_array_get(parts, i);
-        json_object_update_new(claim,
-                               json_pack("{s:O, s:[O], s:s, s:b}", "hash", hash, "parts", part,
-                                         "partitions", member_at(part, 0), "is_part", true));
+        json_object_set(claim, "hash", json_array_get(hashes, i));
+        json_object_set_new(claim, "is_part", json_true());
+        json_object_del(claim, "partitions");
+        if (i + 1 < n || !member_true(whole, "ends_with_text"))
+            json_object_update_new(
+                claim, json_pack("{s:[O], s:s}", "parts", part, "partitions", member_at(part, 0)));
         json_array_append_new(all, claim);
     }
 }

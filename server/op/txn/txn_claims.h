@@ -22,8 +22,10 @@
 
 /* Ends each refusal of a repeat. */
 #define REPEAT_ADVICE                                                                              \
-    "To store the rows again, set insert_deduplicate = 0, or deduplicate_insert = 'disable' if "   \
-    "ClickHouse has that setting"
+    "To replace the earlier rows, delete or overwrite them in the same transaction, as with chxa " \
+    "load "                                                                                        \
+    "--delete. To store them a second time, set insert_deduplicate = 0, or deduplicate_insert = "  \
+    "'disable' if ClickHouse has that setting"
 
 /* True if nobody has chosen an id by which a second run would know this write. */
 bool txn_claims_are_needed(const struct chxa_record *record, bool has_write_id);
@@ -35,7 +37,8 @@ bool txn_claims_are_needed(const struct chxa_record *record, bool has_write_id);
  *   key               by which later writes of the same transaction know them; optional
  *   write_id          of the INSERT; missing if its parts cannot be told from the table's others
  *   parts             as op/dedup/part_fate.h takes them; optional
- *   is_part           it is about one of several parts; the entry has these as `part_hashes`
+ *   is_part           it is about one of several parts, or the INSERT's text. The entry has these as
+ *                     `part_hashes` and `ends_with_text`
  *   partitions        of that part, or of those that the prepare has merged, with commas; optional
  *   sent              a hash of how the rows were sent, if `hash` does not prove a repeat; else ""
  *   content           a hash of the values in that table, which `hash` may leave out

@@ -28,7 +28,7 @@ struct write_repeat {
     struct values_guard *values; /* finds out whether they are constant; or NULL */
     struct buf scratch_parts;    /* the names of its parts there, each after a comma */
     uint64_t outbox_content, values_hash;
-    bool has_values_hash;
+    bool has_values_hash, has_text_name;
     char digest[HASH_HEX_BYTES + 1];
     struct hash *sent_hash; /* of the body or query, until it gives `sent`; or NULL */
     char sent[HASH_HEX_BYTES + 1];

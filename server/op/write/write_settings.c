@@ -372,7 +372,7 @@ bool write_settings_computes(const struct write_insert *insert)
     return computes;
 }
 
-bool write_settings_calls_later(const struct write_insert *insert)
+enum default_calls write_settings_calls(const struct write_insert *insert)
 {
     json_t *schema = json_loads(insert->graph->tables[0].schema, 0, NULL), *column;
     json_t *columns = json_object_get(schema, "columns");
@@ -385,7 +385,9 @@ bool write_settings_calls_later(const struct write_insert *insert)
         sooner |= is_listed(insert, name) && !is_sent(insert, NULL, name);
     }
     json_decref(schema);
-    return later && !sooner;
+    if (sooner)
+        return CALLS_SOONER;
+    return later ? CALLS_LATER : CALLS_NEVER;
 }
 
 void write_settings_advise(struct error *error, const char *format, ...)

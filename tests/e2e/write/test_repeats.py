@@ -366,6 +366,24 @@ def test_one_partition_of_an_insert_is_loaded_again(engine, node, removal):  # n
     assert keys(engine, table) == [1, 2, 3, 4]
 
 
+@pytest.mark.both_pairs
+@pytest.mark.parametrize("rest", ["(k) VALUES (1)", "(k) FORMAT TSV\n1"], ids=["values", "tsv"])
+@pytest.mark.parametrize("added", ["z UInt8", "z UInt64 DEFAULT rand64()"])
+def test_a_retry_after_a_column_was_added(engine, node, rest, added):  # noqa: F811
+    """Newer servers compare only the listed columns."""
+    counts = []
+    for server, settings in (engine.server, {}), (node, {"implicit_transaction": 1}):
+        table = engine.make(new_name(), "k UInt32", REPLICATED)
+        job = Job(server, "http", engine.database, async_insert=0, **settings).run(f"INSERT INTO {table} {rest}")
+        engine.query(f"ALTER TABLE {table} ADD COLUMN {added}")
+        if counts == [1]:
+            job.fails(f"INSERT INTO {table} {rest}", REPEAT)
+        else:
+            job.run(f"INSERT INTO {table} {rest}")
+        counts.append(engine.count(table))
+    assert counts[0] == counts[1]
+
+
 def test_a_table_that_a_view_fills_too(engine, node):  # noqa: F811
     source, table = engine.make("source", "k UInt32", PLAIN), engine.make("t", "k UInt32", REPLICATED)
     engine.query(f"CREATE MATERIALIZED VIEW {engine.table('view')} TO {table} AS SELECT k FROM {source}")

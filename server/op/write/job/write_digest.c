@@ -18,7 +18,7 @@
 
 #define HASH_DIGITS 15U /* of a digest, which fit a JSON integer */
 
-/* Any fixed key: two fingerprints are compared only for rows that make equal parts. */
+/* Any fixed key: equal fingerprints alone never make us drop rows. */
 #define SENT_KEY "9e3779b97f4a7c15f39cc0605cedc834"
 
 /* True if ClickHouse hashes the rows of an INSERT, and not the parts that it makes of them. */
@@ -40,36 +40,55 @@ static bool has_blocks(const struct coord_write *write)
     return write->own.filler && coord_write_needs_body(write);
 }
 
-/* True if ClickHouse hashes the rows as they were sent. */
-static bool is_hashed_as_sent(const struct coord_write *write)
+/* CALLS_SOONER also if ClickHouse does not hash the rows as they were sent. */
+static enum default_calls calls_of(const struct coord_write *write)
 {
-    const struct insert_head *head = &write->head;
-    const struct write_insert insert = {write->query,      head,
+    const struct write_insert insert = {write->query,      &write->head,
                                         write->graph,      write->settings.items,
                                         write->settings.n, has_blocks(write)};
-    return hashes_rows(write) && write->graph->tables[0].route == NULL &&
-           write_settings_calls_later(&insert);
+    return hashes_rows(write) && write->graph->tables[0].route == NULL
+               ? write_settings_calls(&insert)
+               : CALLS_SOONER;
+}
+
+static bool lists_columns(const struct coord_write *write)
+{
+    char **named = NULL;
+    size_t n = 0;
+    insert_head_columns(write->query, strlen(write->query), &write->head, &named, &n);
+    mem_free_texts(named, n);
+    return n != 0;
 }
 
 /* Equal VALUES prove equal rows only if they are constant. */
 static void read_values(struct write_repeat *repeat, const char *data, size_t len)
 {
     struct buf unused = {0};
-    if (repeat->by == BY_BODY && repeat->values &&
-        (!values_guard_put(repeat->values, data, len, &unused) || repeat->values->may_vary))
-        repeat->by = BY_VALUES;
+    if (repeat->values && (repeat->by == BY_BODY || repeat->has_text_name) &&
+        (!values_guard_put(repeat->values, data, len, &unused) || repeat->values->may_vary)) {
+        repeat->by = repeat->by == BY_BODY ? BY_VALUES : repeat->by;
+        repeat->has_text_name = false;
+    }
     buf_clear(&unused);
 }
 
-static void choose_body(struct coord_write *write)
+static void choose_without_token(struct coord_write *write)
 {
-    write->repeat.by = write->head.reads ? BY_VALUES : BY_BODY;
-    if (write->head.reads || has_blocks(write) || !insert_head_has_values(&write->head))
+    struct write_repeat *repeat = &write->repeat;
+    enum default_calls calls = calls_of(write);
+    if (calls == CALLS_LATER)
+        repeat->by = write->head.reads ? BY_VALUES : BY_BODY;
+    else
+        repeat->by = hides_rows(write) ? BY_BOTH : BY_PARTS;
+    repeat->has_text_name = calls != CALLS_SOONER && !write->head.reads && lists_columns(write);
+    if (hashes_rows(write))
+        repeat->sent_hash = hash_new_fingerprint(SENT_KEY);
+    if (calls == CALLS_SOONER || has_blocks(write) || !insert_head_has_values(&write->head))
         return;
     const char *rows = write->query + write->head.data_begin;
-    write->repeat.values = mem_alloc(sizeof *write->repeat.values);
-    read_values(&write->repeat, rows, strlen(rows));
-    read_values(&write->repeat, "\n", 1);
+    repeat->values = mem_alloc(sizeof *repeat->values);
+    read_values(repeat, rows, strlen(rows));
+    read_values(repeat, "\n", 1);
 }
 
 static void choose_digest(struct coord_write *write)
@@ -81,12 +100,8 @@ static void choose_digest(struct coord_write *write)
         repeat->by = BY_PARTS;
     else if (repeat->has_token) /* only the shards would know which partitions a query fills */
         repeat->by = write->head.reads && write->graph->tables[0].route ? BY_BOTH : BY_BODY;
-    else if (is_hashed_as_sent(write))
-        choose_body(write);
     else
-        repeat->by = hides_rows(write) ? BY_BOTH : BY_PARTS;
-    if (!repeat->has_token && hashes_rows(write) && write_may_repeat(write))
-        repeat->sent_hash = hash_new_fingerprint(SENT_KEY);
+        choose_without_token(write);
 }
 
 void write_repeat_put(struct coord_write *write, const void *data, size_t len)
@@ -97,7 +112,7 @@ void write_repeat_put(struct coord_write *write, const void *data, size_t len)
     read_values(&write->repeat, data, len);
     if (write->repeat.by != BY_PARTS)
         hash_update(write->repeat.hash, data, len);
-    else if (write->repeat.sent_hash)
+    if (write->repeat.sent_hash)
         hash_update(write->repeat.sent_hash, data, len);
 }
 
@@ -269,6 +284,16 @@ static json_int_t name_part(const struct coord_write *write, const struct chxa_p
     return name_of(hash);
 }
 
+static json_int_t name_text(const struct coord_write *write)
+{
+    struct hash *hash = hash_new();
+    hash_table(hash, write->op.coord, &write->graph->tables[0]);
+    hash_text(hash, write->write.query_hash);
+    hash_text(hash, write->repeat.sent);
+    hash_partitions(hash, &write->write);
+    return name_of(hash);
+}
+
 /* ClickHouse cuts a large INSERT into blocks, and each makes parts of its own. */
 static bool has_several_blocks(const struct chxa_write *entry)
 {
@@ -286,9 +311,11 @@ json_t *digest_name_parts(struct coord_write *write)
     bool are_compared = entry->n_parts > 1 && !write->repeat.has_token &&
                         !digest_ignores_defaults(&write->repeat) &&
                         (!hashes_rows(write) || has_several_blocks(entry));
-    json_t *names = are_compared ? mem_made(json_array()) : NULL;
-    for (size_t i = 0; names && i < entry->n_parts; i++)
+    json_t *names = mem_made(json_array());
+    for (size_t i = 0; are_compared && i < entry->n_parts; i++)
         json_array_append_new(names, json_integer(name_part(write, &entry->parts[i])));
+    if (write->repeat.has_text_name)
+        json_array_append_new(names, json_integer(name_text(write)));
     return names;
 }
 

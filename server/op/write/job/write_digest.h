@@ -24,8 +24,10 @@
 bool digest_needs_values(struct coord_write *write, struct buf *ret_sql);
 /* Names the rows in the graph's table i. */
 json_int_t digest_name_rows(struct coord_write *write, size_t i);
-/* Returns an array with a name for each part in the write's own table. NULL unless they are
- * several, and ClickHouse would compare each by itself. */
+/* Returns an array of further names, which can only get a write refused. Name its rows first.
+ *   - One for each part in its own table, if they are several, and ClickHouse compares each by itself.
+ *   - With repeat.has_text_name, one for its text. ClickHouse then hashes only the listed columns, so it
+ *     knows a retry even after an ADD COLUMN has changed the parts. */
 json_t *digest_name_parts(struct coord_write *write);
 /* Returns a hash of how the rows were sent, or "" if their name is proof enough. Name them first. */
 const char *digest_sent(const struct write_repeat *repeat);

@@ -123,6 +123,8 @@ static void make_claims(struct coord_write *write)
                       repeat->is_sure && i == repeat->witness, "is_literal", is_literal));
     }
     json_object_set(json_array_get(claims, 0), "part_hashes", repeat->part_keys);
+    if (repeat->has_text_name)
+        json_object_set_new(json_array_get(claims, 0), "ends_with_text", json_true());
     if (!repeat->has_write_id)
         json_object_set_new(json_array_get(claims, 0), "key", json_integer(repeat->key));
     free(write->write.claim);
