@@ -146,8 +146,9 @@ def test_the_next_run_does_not_copy_the_rows_again(life, engine):  # noqa: F811
     move = f"INSERT INTO {archive} SELECT k FROM {inbox}", f"TRUNCATE TABLE {inbox}"
     prepare(life.client, *move, xid="second")
     assert "end that commit first" in life.client.commit("second").fails("BLOCKED").error["message"]
-    life.client.rollback("second").ok()
     give_up_when_blocked(life.client, "x")
+    life.client.commit("second").fails("BLOCKED")
+    life.client.rollback("second").ok()
     engine.query(f"DELETE FROM {inbox} WHERE k = 1")
     prepare(life.client, *move, xid="third")
     life.client.commit("third").ok()

@@ -269,7 +269,12 @@ void commit_start_check(struct txn *txn)
 
 bool commit_only_checks(const struct txn *txn)
 {
-    return txn->op && txn->op->kind == &commit_kind && ((const struct commit *)txn->op)->checks;
+    return commit_of(txn) && commit_of(txn)->checks;
+}
+
+const struct commit *commit_of(const struct txn *txn)
+{
+    return txn->op && txn->op->kind == &commit_kind ? (const struct commit *)txn->op : NULL;
 }
 
 /* ---- iterating over the tables ---- */

@@ -183,6 +183,13 @@ void commit_find_roots(struct commit *commit, bool with_node);
  * Otherwise it loads what the first pass needs, and runs the step again. */
 bool commit_ahead_ends_step(struct commit *commit);
 
+/* Returns the transaction's running commit, or NULL. In commit.c. */
+const struct commit *commit_of(const struct txn *txn);
+/* Returns a blocked commit of this node that has yet to remove rows where `txn` changes the table, or NULL.
+ * In commit_hold.c. */
+const struct txn *commit_find_blocked_removal(const struct txn *txn,
+                                              const struct chxa_target *target);
+
 /* ---- delete/commit_added.c ---- */
 
 op_step_run commit_added, commit_recheck;

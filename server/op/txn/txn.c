@@ -96,6 +96,7 @@ void txn_free(struct txn *txn)
     free(txn->new_copy);
     json_decref(txn->stale_claims);
     free(txn->repeated);
+    free(txn->read_beside);
     json_decref(txn->named);
     free(txn->given_reason);
     access_release(txn->ender);
@@ -190,6 +191,7 @@ void txn_take_record(struct txn *txn, struct chxa_record *record)
         requests_txn_reused(txn);
         json_object_clear(txn->stale_claims);
         mem_replace(&txn->repeated, NULL);
+        mem_replace(&txn->read_beside, NULL);
         mem_replace(&txn->noted, NULL);
     }
     /* The tree is ordered by the xid string's content, so the string may be replaced while it is in

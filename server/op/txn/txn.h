@@ -101,9 +101,11 @@ struct txn {
     bool fails_over; /* its client knows other nodes */
     char *unfit;     /* why it is to be rolled back, until that has ended; or NULL */
     /* Acknowledged writes, see answered_writes.h */
-    uint64_t unadded_ms; /* when added_rows.h last found no new rows (monotonic), or 0 */
-    int64_t begun_ms;    /* created_ms of the record that this process created, or 0 */
-    void *known;         /* tsearch tree of struct batch_known */
+    char *read_beside; /* a blocked commit that was to remove rows which it has read; or NULL */
+    uint64_t
+        unadded_ms;   /* when the last check of added_rows.h that passed began (monotonic), or 0 */
+    int64_t begun_ms; /* created_ms of the record that this process created, or 0 */
+    void *known;      /* tsearch tree of struct batch_known */
     size_t n_known;
     json_t *places;         /* see kept_writes_index; or NULL */
     size_t n_batch_inserts; /* those of them that are the INSERT of a batch */

@@ -100,14 +100,15 @@ static json_int_t mark_of(const json_t *partitions, const char *id, enum mark wh
     return number ? json_integer_value(number) : BELOW_ALL;
 }
 
-enum column { BLOCK, ROWS, PARTITION, FIRST_BLOCK, IS_OF_SOURCE };
+enum column { BLOCK, ROWS, PARTITION, FIRST_BLOCK, LEVEL, IS_OF_SOURCE };
 
 /* What the parts of one partition show. */
 struct growth {
-    size_t end;                         /* the row of the next partition */
-    json_int_t old_rows;                /* in the parts up to its mark */
-    bool has_new;                       /* it has later parts */
-    bool has_other;                     /* … of which one is not in the source of a REPLACE */
+    size_t end;          /* the row of the next partition */
+    json_int_t old_rows; /* in the parts up to its mark */
+    bool has_new;        /* it has later parts */
+    bool has_other,
+        has_merged; /* … that are not in the source of a REPLACE: unmerged, and merged */
     json_int_t first_block, last_block; /* of the later parts */
 };
 
@@ -124,7 +125,8 @@ static struct growth growth_of(const json_t *rows, size_t first, json_int_t mark
         if (!growth.has_new)
             growth.first_block = (json_int_t)ch_number(rows, i, FIRST_BLOCK);
         growth.last_block = (json_int_t)ch_number(rows, i, BLOCK);
-        growth.has_other |= !ch_number(rows, i, IS_OF_SOURCE);
+        bool is_other = !ch_number(rows, i, IS_OF_SOURCE);
+        *(ch_number(rows, i, LEVEL) ? &growth.has_merged : &growth.has_other) |= is_other;
         growth.has_new = true;
     }
     return growth;
@@ -135,8 +137,8 @@ static struct growth growth_of(const json_t *rows, size_t first, json_int_t mark
 static bool is_replaced(const struct growth *growth, json_int_t mark, json_int_t n_parts)
 {
     bool has_run = mark != BELOW_ALL && growth->old_rows == 0 && growth->first_block > mark;
-    return growth->last_block - growth->first_block + 1 == n_parts &&
-           (has_run || !growth->has_other);
+    return growth->last_block - growth->first_block + 1 == n_parts && !growth->has_other &&
+           (has_run || !growth->has_merged);
 }
 
 static void parts_listed(void *arg, const struct ch_answer *answer)
@@ -149,7 +151,8 @@ static void parts_listed(void *arg, const struct ch_answer *answer)
         const char *id = ch_text(answer->rows, i, PARTITION);
         json_int_t block = mark_of(marks, id, MARK_BLOCK), rows = mark_of(marks, id, MARK_ROWS);
         const struct growth growth = growth_of(answer->rows, i, block);
-        if (growth.old_rows && growth.old_rows > rows)
+        /* After a REPLACE and a restart, a plain table may give the old blocks to other rows. */
+        if (growth.old_rows && (growth.old_rows > rows || (own && growth.old_rows != rows)))
             json_object_set_new(grown, id, json_integer(BELOW_ALL));
         else if (growth.has_new && !is_replaced(&growth, block, member_number(own, id)))
             json_object_set_new(grown, id, json_integer(block));
@@ -171,8 +174,8 @@ void table_marks_compare(struct ch_client *client, const char *database, const c
                 member_text(own, "database"), member_text(own, "table"));
     else
         buf_puts(&is_of_source, "0");
-    ch_select_tables(client, CH_ROWS("intin"), parts_listed, question_new(about, done, arg),
-                     "SELECT max_block_number, rows, partition_id, min_block_number, %b"
+    ch_select_tables(client, CH_ROWS("intinn"), parts_listed, question_new(about, done, arg),
+                     "SELECT max_block_number, rows, partition_id, min_block_number, level, %b"
                      " FROM system.parts WHERE active AND rows > 0 AND database = %q AND table = %q"
                      " ORDER BY partition_id, max_block_number",
                      &is_of_source, database, table);

@@ -33,6 +33,7 @@ struct added_rows {
     const struct chxa_record *record;
     struct chxa_record copy; /* of a branch, which a rollback may end meanwhile */
     json_t *notes;
+    uint64_t started_ms;
     char *reader; /* the xid whose folder has them */
     char **roots; /* that may have saved notes */
     size_t n_roots;
@@ -72,6 +73,7 @@ static struct added_rows *start(struct coord *coord, const struct chxa_record *r
 {
     struct added_rows *check = mem_alloc(sizeof *check);
     check->record = record;
+    check->started_ms = clock_monotonic_ms();
     check->done = done;
     check->arg = arg;
     check->op.xid = mem_strdup(record->xid);
@@ -244,29 +246,20 @@ static void replica_known(void *arg, const struct ch_answer *answer)
             target->database, target->table);
 }
 
-/* Returns a blocked commit of this node that has yet to remove rows from the table, or NULL. */
-static const struct txn *find_blocked(const struct coord *coord, const struct chxa_target *target)
-{
-    const struct txn *other = NULL;
-    TAILQ_FOREACH (other, &coord->txns, link) {
-        const struct chxa_record *record = &other->record;
-        if (record->state == CHXA_COMMITTING && record->blocked && !record->placed &&
-            (delete_find(record, target) || overwrite_find(record, target)))
-            break;
-    }
-    return other;
-}
-
 static void added_rows_replica(struct op *op)
 {
     const struct added_rows *check = (struct added_rows *)op;
     const struct chxa_target *target = check->target;
-    const struct txn *blocked = check->only ? NULL : find_blocked(op->coord, target);
-    if (blocked) {
-        op_fail(op, CHXA_E_BLOCKED,
-                "this transaction has read %s.%s, whose rows the blocked commit of %s has yet to "
-                "remove, so both may have copied them. Roll back, and end that commit first",
-                target->database, target->table, txn_xid(blocked));
+    struct txn *txn = check->only ? NULL : txn_find(op->coord, op->xid);
+    const struct txn *blocked = txn ? commit_find_blocked_removal(txn, target) : NULL;
+    if (blocked) /* the refusal must outlast that commit */
+        mem_replace(&txn->read_beside, txn_xid(blocked));
+    if (txn && txn->read_beside) {
+        op_fail(
+            op, CHXA_E_BLOCKED,
+            "this transaction has read rows that the blocked commit of %s had yet to remove, so "
+            "both may have copied them. Roll back, and end that commit first",
+            txn->read_beside);
         return;
     }
     ch_select_tables(op->coord->client, CH_ROWS("nt"), replica_known, op,
@@ -418,7 +411,7 @@ static void added_rows_finished(struct op *op, int code)
     struct added_rows *check = (struct added_rows *)op;
     struct txn *txn = txn_find(op->coord, op->xid);
     if (txn && code == 0 && check->only == NULL && json_object_size(check->notes))
-        txn->unadded_ms = clock_monotonic_ms();
+        txn->unadded_ms = check->started_ms;
     check->done(check->arg, code, &op->error);
 }
 

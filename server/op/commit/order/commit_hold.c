@@ -81,12 +81,6 @@ static void add_obstacle(struct obstacle *worst, enum hold hold, const struct tx
     *worst = (struct obstacle){hold, other, worst->table, is_overwrite};
 }
 
-/* Returns the other transaction's running commit, or NULL. */
-static const struct commit *commit_of(const struct commit *own, const struct txn *other)
-{
-    return other->op && other->op->kind == own->op.kind ? (const struct commit *)other->op : NULL;
-}
-
 /* True if that commit is done with the table. The commit may be NULL. */
 static bool has_finished(const struct commit *commit, const struct chxa_target *target)
 {
@@ -120,7 +114,7 @@ static void find_clashes(const struct commit *commit, const struct txn *other,
 {
     const struct txn_commit *own = with_footprints(commit->op.txn);
     const struct txn_commit *its = with_footprints(other);
-    const struct commit *theirs = commit_of(commit, other);
+    const struct commit *theirs = commit_of(other);
     for (size_t i = 0; i < commit->n_tables; i++) {
         const struct chxa_target *target = commit->tables[i].target;
         char *table = mem_printf("%s.%s", target->database, target->table);
@@ -161,7 +155,7 @@ static bool is_ahead(const struct txn *other, const struct txn *txn, bool overwr
 static bool awaits_origin(const struct commit *commit)
 {
     const struct txn *origin = commit_origin_of(commit->op.coord, commit->op.xid);
-    const struct commit *theirs = commit_of(commit, origin);
+    const struct commit *theirs = commit_of(origin);
     bool is_done = theirs && theirs->tables;
     for (size_t i = 0; is_done && i < theirs->n_tables; i++)
         is_done = theirs->tables[i].done;
@@ -196,6 +190,27 @@ static bool must_wait(const struct commit *commit)
     return true;
 }
 
+const struct txn *commit_find_blocked_removal(const struct txn *txn,
+                                              const struct chxa_target *target)
+{
+    char *table = mem_printf("%s.%s", target->database, target->table);
+    json_t *own = footprint_here(&txn->record);
+    const struct txn *other = NULL;
+    TAILQ_FOREACH (other, &txn->coord->txns, link) {
+        if (other == txn || other->record.state != CHXA_COMMITTING || !other->record.blocked ||
+            !txn_is_ours(other) || !removal_in(&other->record))
+            continue;
+        const json_t *its = with_footprints(other)->here;
+        const struct commit *theirs = commit_of(other);
+        if (footprint_replaces(its, table) && footprints_clash(own, its, table) &&
+            !has_finished(theirs, target))
+            break;
+    }
+    json_decref(own);
+    free(table);
+    return other;
+}
+
 static bool order_matters(const struct chxa_record *record)
 {
     for (size_t i = 0; i < record->n_writes; i++) {
@@ -215,7 +230,7 @@ static bool is_earlier_of_sink(const struct commit *commit, const struct txn *ot
 {
     const struct chxa_record *own = &commit->op.txn->record;
     const struct chxa_record *its = &other->record;
-    return commit_of(commit, other) && its->sink && its->sink_number < own->sink_number &&
+    return commit_of(other) && its->sink && its->sink_number < own->sink_number &&
            strcmp(its->sink, own->sink) == 0 && its->state != CHXA_COMMITTED &&
            !commit_awaits_quorum(other) && !(removal_in(own) && removal_in(its));
 }
