@@ -160,10 +160,11 @@ static bool is_partial(const struct taken_claims *taken)
 
 static enum dedup_likeness likeness_of(const struct taken_claims *taken)
 {
-    if (is_partial(taken) ||
+    bool is_text = member_true(taken->claim, "is_text");
+    if ((is_partial(taken) && !is_text) ||
         strcmp(member_text(taken->claim, "content"), member_text(taken->meta, "content")) == 0)
         return LIKE_IN_ALL;
-    return member_true(taken->claim, "is_literal") ? LIKE_BUT_DEFAULTS : LIKE_IN_NOTHING;
+    return is_text || member_true(taken->claim, "is_literal") ? LIKE_BUT_DEFAULTS : LIKE_IN_NOTHING;
 }
 
 static void meta_read(struct taken_claims *taken)
@@ -433,7 +434,7 @@ static void judge_table(struct taken_claims *taken, const struct chxa_record *re
         .database = table.database,
         .table = table.table,
         .write_id = is_all ? NULL : json_string_value(json_object_get(taken->claim, "write_id")),
-        .partition = member_true(about, "is_part")
+        .partition = member_true(about, "is_part") && !member_true(about, "is_text")
                          ? json_string_value(json_object_get(about, "partitions"))
                          : NULL,
         .likeness = likeness_of(taken)};

@@ -31,8 +31,8 @@ static const char *const made_up[] = {"chxa-unnamed:*", "load:*:" HEX4 HEX4 HEX4
                                       "spark." UUID, "*jdbc-" UUID};
 
 /* The members of a claim that the store keeps. */
-static const char *const in_meta[] = {"database",  "table",      "write_id", "sent",   "content",
-                                      "on_shards", "partitions", "parts",    "is_part"};
+static const char *const in_meta[] = {"database",  "table",      "write_id", "sent",    "content",
+                                      "on_shards", "partitions", "parts",    "is_part", "is_text"};
 
 bool txn_claims_are_needed(const struct chxa_record *record, bool has_write_id)
 {
@@ -119,8 +119,9 @@ static void add_part_claims(json_t *all, json_t *whole)
         json_t *claim = mem_made(json_copy(whole)), *part = json_array_get(parts, i);
         json_object_set(claim, "hash", json_array_get(hashes, i));
         json_object_set_new(claim, "is_part", json_true());
-        json_object_del(claim, "partitions");
-        if (i + 1 < n || !member_true(whole, "ends_with_text"))
+        if (i + 1 == n && member_true(whole, "ends_with_text"))
+            json_object_set_new(claim, "is_text", json_true());
+        else
             json_object_update_new(
                 claim, json_pack("{s:[O], s:s}", "parts", part, "partitions", member_at(part, 0)));
         json_array_append_new(all, claim);

@@ -39,6 +39,7 @@ bool txn_claims_are_needed(const struct chxa_record *record, bool has_write_id);
  *   parts             as op/dedup/part_fate.h takes them; optional
  *   is_part           it is about one of several parts, or the INSERT's text. The entry has these as
  *                     `part_hashes` and `ends_with_text`
+ *   is_text           … about the text
  *   partitions        of that part, or of those that the prepare has merged, with commas; optional
  *   sent              a hash of how the rows were sent, if `hash` does not prove a repeat; else ""
  *   content           a hash of the values in that table, which `hash` may leave out

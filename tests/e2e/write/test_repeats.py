@@ -308,7 +308,7 @@ def test_a_day_that_was_dropped_after_a_compact_job(engine, node):  # noqa: F811
     job = Job(node, "http", engine.database)
 
     def run(*values):
-        inserts = (f"INSERT INTO {table} VALUES ({key})" for key in values)
+        inserts = (f"INSERT INTO {table} (k) VALUES ({key})" for key in values)
         return job.run("BEGIN TRANSACTION SETTINGS chxa_compact = 1", *inserts)
 
     run(10, 11, 20, 21).run("COMMIT")
