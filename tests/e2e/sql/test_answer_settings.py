@@ -3,7 +3,6 @@
 
 import pytest
 
-import versions
 from callers import PLAIN, insert, refused
 from inbox_users import engine  # noqa: F401
 from sql_session import Session, keys
@@ -54,14 +53,11 @@ def test_a_job_stores_what_it_does_without_them(engine, node, tables, name, plac
 
 @pytest.mark.parametrize("profile", ["compressed", "framed"])
 def test_a_named_profile_with_them_is_refused(engine, node, tables, profile):
-    """No parameter overrides such a profile, so chxad could not read the outcome of the INSERT."""
+    """No parameter overrides such a profile, so chxad could not read its settings."""
     statement = f"INSERT INTO {tables[0]} SELECT 4"
     reply = insert("writes", engine, node, statement, user="twin", profile=profile)
-    if profile == "compressed" and versions.numbers(engine.server.version) >= (26, 12):
-        reply.ok()  # it does not compress the answer to an INSERT
-    else:
-        refused(reply, "SETTING_REFUSED")
-        insert("writes", engine, node, statement, user="twin", profile="lossy").ok()
+    refused(reply, "SETTING_REFUSED")
+    insert("writes", engine, node, statement, user="twin", profile="lossy").ok()
     assert keys(engine, tables[0]) == [1, 2, 3, 4]
 
 
