@@ -172,6 +172,7 @@ def test_metrics(engine, node, connect):
         "InsertedBytes": 18,  # as RowBinaryWithDefaults
         "FailedRecords": 1,
         "SkippedRecords": 1,
+        "HeuristicCommits": 0,
         "Retries": 0,
         "Partitions": 1,
         "StalledPartitions": 0,

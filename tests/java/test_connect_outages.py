@@ -49,6 +49,34 @@ def test_blocked_commit_is_loud(engine, node, connect):
     assert "ERROR" in error and record["reason"] in error
 
 
+@pytest.mark.parametrize("meanwhile", ["waits", "is stopped"])
+def test_discarded_rows_are_loud(engine, node, connect, meanwhile):
+    """The position moves on with the commit, so only the task can say that records were left out."""
+    table, blockade = engine.make("t", "n Int64", BY_N), Blockade(engine, node)
+    blockade.begin()
+    connect.append([{"n": 1}])
+    task = connect.start(node)
+
+    def metric(name):
+        task.run(0.2)
+        return connect.send("metrics")["chxa:type=sink-task,connector=orders,task=0"][name]
+
+    until(lambda: metric("BlockedPartitions"), lambda: connect.send("metrics"), 100)
+    if meanwhile == "is stopped":
+        task.send("kill")
+    engine.query(f"CREATE OR REPLACE TABLE {table} (n Int64) {BY_N}")  # now the rows can never be attached
+    operator = blockade.client
+    (xid,) = (record["xid"] for record in operator.list(blocked=1).ok()["transactions"])
+    operator.request("POST", operator.path(xid, "resolve"), b'{"action": "discard", "reason": "not needed"}').ok()
+    if meanwhile == "is stopped":
+        task = connect.start(node)
+    connect.append([{"n": 2}])
+    task.finish()
+    assert (metric("HeuristicCommits"), engine.rows(f"SELECT n FROM {table}")) == (1, [["2"]])
+    (error,) = (line for line in (OUT / "driver.log").read_text().splitlines() if f"of {xid} may be missing" in line)
+    assert "ERROR" in error and "not needed" in error
+
+
 @pytest.fixture
 def mortal(home, engine):
     """A second ClickHouse, which a test may kill, with the same database. It also has a user with a password."""

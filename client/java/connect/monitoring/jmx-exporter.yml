@@ -31,6 +31,10 @@ rules:
     type: COUNTER
     valueFactor: 0.001
     labels: {connector: "$1", task: "$2", duplicate: "$3"}
+  - pattern: 'chxa<type=sink-task, connector=([^,]+), task=(\d+)(?:, instance=(-?\d+))?><>HeuristicCommits:'
+    name: chxa_connect_heuristic_commits_total
+    type: COUNTER
+    labels: {connector: "$1", task: "$2", duplicate: "$3"}
   - pattern: 'chxa<type=sink-task, connector=([^,]+), task=(\d+)(?:, instance=(-?\d+))?><>Retries:'
     name: chxa_connect_retries_total
     type: COUNTER

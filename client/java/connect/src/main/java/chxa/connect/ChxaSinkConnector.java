@@ -95,7 +95,7 @@ public final class ChxaSinkConnector extends SinkConnector {
                 client.sinks(options.name + ":").forEach(sink -> positions.put(sink.text("sink"), Position.NONE));
             }
             for (Map.Entry<String, Position> entry : positions.entrySet()) {
-                new Sink(client, entry.getKey()).moveTo(entry.getValue());
+                new Sink(client, entry.getKey(), new Metrics()).moveTo(entry.getValue());
             }
         } catch (IOException e) {
             throw new ConnectException("cannot change the offsets at chxad: " + e.getMessage(), e);

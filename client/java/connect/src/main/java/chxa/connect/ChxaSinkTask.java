@@ -101,7 +101,7 @@ public final class ChxaSinkTask extends SinkTask {
         close(assigned);
         List<Partition> opened = new ArrayList<>();
         for (TopicPartition id : assigned) {
-            Sink sink = new Sink(client, Sink.name(options.name, id));
+            Sink sink = new Sink(client, Sink.name(options.name, id), metrics);
             Partition partition = new Partition(id, sink, loader, this::execute, metrics);
             partitions.put(id, partition);
             opened.add(partition);

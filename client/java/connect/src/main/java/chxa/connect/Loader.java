@@ -6,6 +6,7 @@ import chxa.client.BatchWriter;
 import chxa.client.ChxaClient;
 import chxa.client.ChxaException;
 import chxa.client.ErrorCode;
+import chxa.client.Json;
 import chxa.client.Transaction;
 import java.io.IOException;
 import java.io.InterruptedIOException;
@@ -120,7 +121,7 @@ final class Loader {
         for (int attempts = 1;; attempts++) {
             Rows rows = early == null ? new Rows(true) : early;
             try (BatchWriter writer = sink.writer().quorum(options.quorum).gzip(options.gzip)) {
-                return new Attempt(rows, reported).run(records, writer);
+                return new Attempt(rows, reported).run(records, sink, writer);
             } catch (Evolved e) {
                 if (!rows.hasRecords) {
                     throw new NeedsRecords(e);
@@ -168,7 +169,7 @@ final class Loader {
             bad = rows.bad;
         }
 
-        Committed run(List<SinkRecord> records, BatchWriter writer) throws IOException {
+        Committed run(List<SinkRecord> records, Sink sink, BatchWriter writer) throws IOException {
             long startMs = Clock.nowMs();
             for (int i = 0; i < records.size() && (goesOn || bad.isEmpty()); i++) {
                 encode(records.get(i), records);
@@ -178,7 +179,7 @@ final class Loader {
             }
             stage(writer);
             reportDeadLetters();
-            publish(writer.end(), rows.end());
+            sink.checkOutcome(publish(writer.end(), rows.end()));
             metrics.inserted.add(rows.records() - bad.size() - rows.skipped());
             metrics.insertedBytes.add(bytes);
             metrics.failed.add(bad.size());
@@ -276,12 +277,11 @@ final class Loader {
          * A commit that is decided finishes without us. One that still makes its rows durable would be fenced by the
          * partition's recovery, and on a slow disk no commit would ever succeed.
          */
-        private void decide(Transaction transaction, Position position) throws ChxaException {
+        private Json decide(Transaction transaction, Position position) throws ChxaException {
             long endMs = Clock.nowMs() + UNDECIDED_MS_MAX;
             while (true) {
                 try {
-                    transaction.commit(position.meta());
-                    return;
+                    return transaction.commit(position.meta());
                 } catch (ChxaException e) {
                     boolean isUndecided = e.code() == ErrorCode.PENDING
                         && "Initialized".equals(e.answer().text("state"));
@@ -292,9 +292,9 @@ final class Loader {
             }
         }
 
-        private void publish(Transaction transaction, Position position) throws ChxaException {
+        private Json publish(Transaction transaction, Position position) throws ChxaException {
             try {
-                decide(transaction, position);
+                return decide(transaction, position);
             } catch (ChxaException e) {
                 // In all other cases the partition's recovery ends the transaction.
                 if (e.isOutcomeKnown() && !e.isRetryable()) {

@@ -21,6 +21,7 @@ final class Metrics implements TaskMXBean {
     final LongAdder skipped = new LongAdder();
     final LongAdder commits = new LongAdder();
     final LongAdder commitMs = new LongAdder();
+    final LongAdder heuristic = new LongAdder();
     final LongAdder retries = new LongAdder();
     private volatile int partitions;
     private volatile int stalled;
@@ -91,6 +92,11 @@ final class Metrics implements TaskMXBean {
     @Override
     public long getCommitMillis() {
         return commitMs.sum();
+    }
+
+    @Override
+    public long getHeuristicCommits() {
+        return heuristic.sum();
     }
 
     @Override

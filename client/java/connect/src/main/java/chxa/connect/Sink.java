@@ -30,7 +30,9 @@ final class Sink {
 
     final String name;
     private final ChxaClient client;
+    private final Metrics metrics;
     private long epoch; // the last one that we asked for; 0: none
+    private String checkedXid; // the last commit whose outcome we have seen; null: none
 
     /** Another task has taken the partition over. */
     static final class TakenOver extends IOException {
@@ -51,8 +53,9 @@ final class Sink {
         }
     }
 
-    Sink(ChxaClient client, String name) {
+    Sink(ChxaClient client, String name, Metrics metrics) {
         this.client = client;
+        this.metrics = metrics;
         this.name = name;
     }
 
@@ -73,7 +76,36 @@ final class Sink {
             settle(open);
         }
         // Read it after the list: a commit may have finished meanwhile.
-        return Position.of(client.sink(name).object("checkpoint").object("meta"));
+        Json checkpoint = client.sink(name).object("checkpoint");
+        checkLastCommit(checkpoint.text("xid"));
+        return Position.of(checkpoint.object("meta"));
+    }
+
+    /** Reports a commit whose rows may be missing. Its position holds, because writing them again could double them. */
+    void checkOutcome(Json record) {
+        checkedXid = record.text("xid");
+        if (record.text("heuristic") != null) {
+            metrics.heuristic.increment();
+            LOG.error("{}: some or all rows of {} may be missing ({}), and its records are not read again. "
+                + "`chxa show {}` says more. Reason: {}", name, checkedXid, record.text("heuristic"), checkedXid,
+                record.text(record.text("given_reason") == null ? "reason" : "given_reason"));
+        }
+    }
+
+    /** A blocked commit ends without us, and the checkpoint does not say how. */
+    private void checkLastCommit(String xid) throws ChxaException {
+        if (xid == null || xid.equals(checkedXid)) {
+            return;
+        }
+        try {
+            checkOutcome(client.transaction(xid, null).get());
+        } catch (ChxaException e) {
+            if (e.isRetryable()) {
+                throw e;
+            }
+            // Its record has expired, or belongs to the user who had the sink before.
+            LOG.debug("{}: cannot read the outcome of {}: {}", name, xid, e.getMessage());
+        }
     }
 
     /** The next recover takes the partition from whoever has it. */

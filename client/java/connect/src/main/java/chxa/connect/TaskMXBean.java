@@ -23,6 +23,9 @@ public interface TaskMXBean {
     /** The time of these transactions, from the encoding of their rows to the answer of the commit. */
     long getCommitMillis();
 
+    /** Commits whose rows may be missing, usually because an operator has discarded them. */
+    long getHeuristicCommits();
+
     /** How often a partition had to go back to its last commit. */
     long getRetries();
 
