@@ -174,7 +174,7 @@ public final class Batches {
         Batch<Void> batch = new Batch<>(Insert.binary(table, List.of("d", "t"), Map.of()));
         batch.add(new RowBinary().decimal(new BigDecimal("12.34"), 18, 2).int8(1).int8(2), null);
         ask("ALTER TABLE $t DROP COLUMN unused");
-        expect(false, table.isCurrent(chxa));
+        expect(false, table.equals(table.readAgain(chxa)));
         commit(batch);
         ask("ALTER TABLE $t MODIFY COLUMN d Decimal(18, 4)");
         try (BatchWriter writer = writer(chxa)) {

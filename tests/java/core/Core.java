@@ -204,7 +204,7 @@ public final class Core {
     static void clickhouse() throws Exception {
         String message = expectError(ErrorCode.BAD_ANSWER, () -> chxa.fence("job.0")).getMessage();
         expect(true, message.startsWith(urls + " answered HTTP 404") && message.endsWith("it must be chxad's, not ClickHouse's"));
-        expectError(ErrorCode.CLICKHOUSE_REJECTED, () -> chxa.columns("nowhere"));
+        expectError(ErrorCode.CLICKHOUSE_REJECTED, () -> chxa.query("DESCRIBE TABLE nowhere"));
     }
 
     /** A proxy has a bad moment. */

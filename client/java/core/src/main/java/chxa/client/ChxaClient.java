@@ -444,17 +444,6 @@ public final class ChxaClient {
         return "`" + identifier.replace("\\", "\\\\").replace("`", "\\`") + "`";
     }
 
-    /** The columns of a table that an INSERT may name, in their order. The table's name as in SQL: {@code db.`t`}. */
-    public Map<String, ClickHouseType> columns(String table) throws ChxaException {
-        Map<String, ClickHouseType> columns = new LinkedHashMap<>();
-        for (Json column : Json.parse(query("DESCRIBE TABLE " + table + " FORMAT JSON")).objects("data")) {
-            if (!column.text("default_type").matches("MATERIALIZED|ALIAS")) {
-                columns.put(column.text("name"), ClickHouseType.parse(column.text("type")));
-            }
-        }
-        return columns;
-    }
-
     // ---- requests ----
 
     Json call(String owner, String method, String path, String body) throws ChxaException {

@@ -211,11 +211,6 @@ public final class TableSchema {
             && client.queryEach(path).values().stream().filter(row -> !row.isEmpty()).distinct().count() <= 1;
     }
 
-    /** Whether the table still has these columns. */
-    public boolean isCurrent(ChxaClient client) throws ChxaException {
-        return equals(readAgain(client));
-    }
-
     /** With its database, in quotes. */
     public String name() {
         return name;
