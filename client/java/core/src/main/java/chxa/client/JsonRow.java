@@ -126,7 +126,7 @@ public final class JsonRow {
             if (type == null && table.nested(name) != null && fillsNested(value)) {
                 flatten(name, value, this::put);
             } else if (value != DEFAULT
-                && (value != null || type == null || isNullable(type) || refusesNull(table, name))) {
+                && (value != null || type == null || SqlType.isNullable(type) || refusesNull(table, name))) {
                 comma(1);
                 if (type == null) {
                     key(name);
@@ -163,10 +163,6 @@ public final class JsonRow {
 
     static boolean refusesNull(TableSchema table, String column) {
         return isEnum(table.columns().get(column)) && table.lacksBinaryDefault(column);
-    }
-
-    private static boolean isNullable(ClickHouseType type) {
-        return type.name().equals("Nullable") || type.name().equals("Variant") || type.name().equals("Dynamic");
     }
 
     static boolean fillsNested(Object value) {

@@ -137,10 +137,9 @@ public final class SqlType {
     }
 
     public static boolean isNullable(ClickHouseType column) {
-        return List.of("Nullable", "Variant", "Dynamic").contains(column.name());
+        return column.name().equals("Nullable") || column.name().equals("Variant") || column.name().equals("Dynamic");
     }
 
-    /** ClickHouse finds the types within such a value by itself. */
     /** How many bytes each value has in ClickHouse's binary formats; 0 if they differ, or if that is not known. */
     public static int width(ClickHouseType type) {
         switch (type.name()) {
@@ -159,6 +158,7 @@ public final class SqlType {
         }
     }
 
+    /** ClickHouse finds the types within such a value by itself. */
     private static boolean takesAnything(ClickHouseType column) {
         return List.of("Variant", "Dynamic", "JSON").contains(column.name());
     }

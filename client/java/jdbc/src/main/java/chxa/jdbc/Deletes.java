@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package chxa.jdbc;
 
+import chxa.client.TableSchema;
 import com.clickhouse.client.api.Client;
 import com.clickhouse.client.api.query.QuerySettings;
 import java.sql.SQLException;
@@ -22,13 +23,13 @@ final class Deletes {
         if (table == null || !(tokens.is("ON") || tokens.is("IN") || tokens.skip("WHERE"))) {
             return null;
         }
-        String condition = takeClause(sql, tokens).replace("\\", "\\\\").replace("'", "\\'");
+        String condition = TableSchema.literal(takeClause(sql, tokens));
         String settings = tokens.skip("SETTINGS") ? takeClause(sql, tokens) + "\n, " : "";
         while (tokens.is(";")) {
             tokens.next();
         }
-        return !tokens.atEnd() ? null : "INSERT INTO TABLE " + table + " SETTINGS " + settings + "chxa_delete = '"
-            + condition + "', chxa_views = 'skip' FORMAT TabSeparated\n";
+        return !tokens.atEnd() ? null : "INSERT INTO TABLE " + table + " SETTINGS " + settings + "chxa_delete = "
+            + condition + ", chxa_views = 'skip' FORMAT TabSeparated\n";
     }
 
     /** Returns the table that an INSERT removes rows from, as SQL; or null. */

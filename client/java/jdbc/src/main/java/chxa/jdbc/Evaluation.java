@@ -3,6 +3,7 @@ package chxa.jdbc;
 
 import chxa.client.ChxaClient;
 import chxa.client.Json;
+import chxa.client.TableSchema;
 import com.clickhouse.client.api.Client;
 import com.clickhouse.client.api.insert.InsertResponse;
 import com.clickhouse.client.api.insert.InsertSettings;
@@ -108,8 +109,8 @@ final class Evaluation {
     /** Those that the statement writes, in its order. Unlike DESCRIBE, this works with a grant on single columns. */
     private List<Json> columns() throws SQLException {
         List<Json> all = lines("SELECT name, type, default_kind FROM system.columns WHERE database = "
-            + (insert.database.isEmpty() ? "currentDatabase()" : literal(insert.database)) + " AND table = "
-            + literal(insert.table) + " ORDER BY position");
+            + (insert.database.isEmpty() ? "currentDatabase()" : TableSchema.literal(insert.database))
+            + " AND table = " + TableSchema.literal(insert.table) + " ORDER BY position");
         List<Json> found = new ArrayList<>();
         for (String name : names(all)) {
             found.add(all.stream().filter(column -> column.text("name").equals(name)).findFirst().orElseThrow(
@@ -136,10 +137,6 @@ final class Evaluation {
         String row = ordinary.stream().map(name -> "0 AS " + ChxaClient.quote(name)).collect(Collectors.joining(", "));
         return lines("DESCRIBE (SELECT " + insert.columnList + " FROM (SELECT " + row + "))").stream()
             .map(column -> column.text("name")).collect(Collectors.toList());
-    }
-
-    private static String literal(String text) {
-        return "'" + text.replace("\\", "\\\\").replace("'", "\\'") + "'";
     }
 
     private static boolean hasDefault(Json column) {
