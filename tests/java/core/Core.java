@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
+import chxa.client.Batch;
+import chxa.client.BatchWriter;
 import chxa.client.ChxaClient;
 import chxa.client.ChxaException;
 import chxa.client.ErrorCode;
+import chxa.client.Insert;
 import chxa.client.Json;
 import chxa.client.RowBinary;
 import chxa.client.RowStream;
-import chxa.client.SinkWriter;
 import chxa.client.Transaction;
 import chxa.client.WriteMode;
 import java.io.IOException;
@@ -234,23 +236,18 @@ public final class Core {
 
     /** A newer instance fences the sink and rolls back what it finds. The older one must hear that, and not take over again. */
     static void takeover() throws Exception {
-        for (boolean streaming : new boolean[] {true, false}) {
-            SinkWriter old = new SinkWriter(chxa, "job.0", chxa.fence("job.0"), "INSERT INTO " + table + " FORMAT RowBinary", Map.of(), false);
-            RowBinary row = new RowBinary();
-            old.write(row.int64(1).string("old"), "a");
-            old.tick();
-            if (!streaming) {
-                old.tick(); // ends the INSERT
-            }
+        Batch<Void> batch = new Batch<>(Insert.of("INSERT INTO " + table + " FORMAT RowBinary", Map.of()));
+        batch.add(new RowBinary().int64(1).string("old"), null);
+        try (BatchWriter old = new BatchWriter(chxa, "job.0", chxa.fence("job.0"))) {
+            old.write(batch, "a");
             chxa.fence("job.0");
             for (Json open : chxa.sink("job.0").objects("open")) {
                 chxa.transaction(open.text("xid"), open.text("owner_url")).rollback();
             }
             expectError(ErrorCode.FENCED, () -> {
-                old.write(row.int64(2).string("old"), "a");
-                return old.end();
+                old.write(batch, "a");
+                return null;
             });
-            old.close();
         }
     }
 
