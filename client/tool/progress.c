@@ -64,7 +64,6 @@ void progress_start(struct progress *progress, const char *label, uint64_t total
 {
     progress->label = label;
     progress->total = total;
-    progress->done = 0;
     progress->started_ms = tool_clock_ms(CLOCK_MONOTONIC);
     progress->drawn_ms = 0;
 }
@@ -72,7 +71,6 @@ void progress_start(struct progress *progress, const char *label, uint64_t total
 void progress_set(struct progress *progress, uint64_t done)
 {
     int64_t now = tool_clock_ms(CLOCK_MONOTONIC);
-    progress->done = done;
     if (!progress->shown || now - progress->drawn_ms < DRAW_MS)
         return;
     size_t mark = tool_mark();

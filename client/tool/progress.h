@@ -13,7 +13,6 @@ struct progress {
     bool shown;         /* enabled, and standard error is a terminal */
     const char *label;  /* the file name, already escaped; borrowed */
     uint64_t total;     /* bytes; 0: not known */
-    uint64_t done;      /* bytes */
     int64_t started_ms; /* monotonic */
     int64_t drawn_ms;
 };
@@ -23,7 +22,7 @@ char *progress_line(const char *label, uint64_t done, uint64_t total, int64_t el
                     unsigned width);
 
 void progress_start(struct progress *progress, const char *label, uint64_t total);
-/* Sets the bytes done so far, and redraws if a redraw is due. */
+/* Shows the bytes done so far, if a redraw is due. */
 void progress_set(struct progress *progress, uint64_t done);
 /* Shows a word instead of the bar, for a phase that cannot be measured ("preparing"). */
 void progress_say(struct progress *progress, const char *word);
