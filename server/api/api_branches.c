@@ -132,6 +132,7 @@ static void judged_read(void *arg, const struct coord_reply *reply)
     const struct reused_id_question question = {
         .record = reply->record,
         .note = json_object_get(call->body, "note"),
+        .only = json_object_get(call->body, "only"),
         .repeat = json_string_value(json_object_get(call->body, "repeat"))};
     if (reply->code)
         answered(call, reply);

@@ -194,10 +194,7 @@ static bool is_emptied(const struct judging *judging, const struct table_window 
 {
     const struct filled *filled = &judging->tables.filled[judging->tables.at];
     const struct window_partition *partition = partition_in(window, id);
-    bool is_filled = filled->n_partitions == 0;
-    for (size_t i = 0; i < filled->n_partitions; i++)
-        is_filled |= strcmp(filled->partitions[i], id) == 0;
-    return is_filled &&
+    return filled_may_have(filled, id) &&
            (partition == NULL || partition->first_block > (uint64_t)json_integer_value(block));
 }
 

@@ -6,6 +6,8 @@
 
 #include "base/mem.h"
 #include "op/txn/coordinator.h"
+#include "proto/member.h"
+#include "record/record_overwrite.h"
 #include "record/record_summary.h"
 #include "sql/sql.h"
 
@@ -90,6 +92,48 @@ void filled_tables_keep(struct filled_tables *tables, const char *partition)
     first->partitions = NULL;
     first->n_partitions = 0;
     add_partition(first, partition);
+}
+
+bool filled_may_have(const struct filled *filled, const char *id)
+{
+    bool may = filled->n_partitions == 0;
+    for (size_t i = 0; i < filled->n_partitions; i++)
+        may |= strcmp(filled->partitions[i], id) == 0;
+    return may;
+}
+
+/* Returns false if none of these partitions is left. */
+static bool keep_partitions(struct filled *filled, json_t *ids)
+{
+    struct filled kept = {0};
+    const char *id;
+    json_t *unused;
+    json_object_foreach (ids, id, unused)
+        if (filled_may_have(filled, id))
+            add_partition(&kept, id);
+    mem_free_texts(filled->partitions, filled->n_partitions);
+    filled->partitions = kept.partitions;
+    filled->n_partitions = kept.n_partitions;
+    return kept.n_partitions != 0;
+}
+
+void filled_tables_narrow(struct filled_tables *tables, const json_t *only)
+{
+    struct filled *all = tables->filled;
+    for (size_t i = 0; member_true(only, "with_views") && i < tables->n_filled; i++)
+        if (all[i].by_view)
+            return;
+    json_t *ids = mem_made(json_object());
+    size_t n = 0;
+    overwrite_ids_add(ids, member_text(only, "partitions"));
+    for (size_t i = 0; i < tables->n_filled; i++) {
+        if (strcmp(all[i].table, member_text(only, "table")) == 0 && keep_partitions(&all[i], ids))
+            all[n++] = all[i];
+        else
+            filled_clear(&all[i]);
+    }
+    tables->n_filled = n;
+    json_decref(ids);
 }
 
 bool filled_tables_load(const struct coord *coord, const struct filled_tables *tables,

@@ -133,6 +133,8 @@ struct reused_id_check *reused_id_check_new(struct coord *coord,
     filled_tables_list(&check->tables, record);
     filled_tables_merge(&check->tables, !is_load(check));
     check->seen[REUSED_RETRY] = was_repaired(record) || check->tables.n_filled == 0;
+    if (question->only)
+        filled_tables_narrow(&check->tables, question->only);
     json_decref(copy);
     return check;
 }
@@ -234,7 +236,10 @@ static void ask_about_parts(struct reused_id_check *check, const struct table_wi
     const json_t *noted = filled_tables_noted(&check->tables);
     json_t *listed = json_object_get(noted, "parts");
     json_decref(check->parts);
-    check->parts = listed ? json_incref(listed) : json_array();
+    check->parts = json_array();
+    for (size_t i = 0; i < json_array_size(listed); i++)
+        if (filled_may_have(filled, member_at(json_array_get(listed, i), 0)))
+            json_array_append(check->parts, json_array_get(listed, i));
     for (size_t i = 0; listed == NULL && i < filled->n_partitions; i++)
         json_array_append_new(check->parts, json_pack("[s, s]", filled->partitions[i], ""));
     check->question = (struct fate_question){

@@ -29,6 +29,7 @@ const char *reused_id_verdict_name(enum reused_id_verdict verdict)
 struct round {
     struct op op;
     const char *repeat;
+    json_t *only;
     json_t *branches; /* those that are not judged yet */
     bool seen[REUSED_N_VERDICTS];
     bool has_parts, overwrites, deletes, is_load, has_same_bytes;
@@ -63,7 +64,8 @@ OP_KIND(reused_id_nodes);
 static void set_current(struct coord *coord, struct round *round, const struct chxa_record *record,
                         json_t *note)
 {
-    const struct reused_id_question question = {record, note, round->repeat, round->has_same_bytes};
+    const struct reused_id_question question = {record, note, round->repeat, round->has_same_bytes,
+                                                round->only};
     round->overwrites |= chxa_record_removes(record);
     round->deletes |= record->deletes;
     round->has_parts |= record->total_parts != 0;
@@ -91,6 +93,7 @@ void reused_id_judge(struct coord *coord, const struct reused_id_question *quest
         .op.xid = mem_strdup(root->xid),
         .repeat = question->repeat,
         .has_same_bytes = question->has_same_bytes,
+        .only = json_incref(question->only),
         .is_load = root->attached != NULL,
         .branches = root->heuristic ? json_array() : chxa_branches_elsewhere(root),
         .done = done,
@@ -146,9 +149,9 @@ static void ask(struct round *round, const char *node, peer_answer_cb *answered)
     char *branch = repeat && repeat->record.token ? chxa_branch_xid(repeat->record.token, node)
                                                   : mem_strdup(round->repeat);
     char *path = mem_printf("/v1/branches/%s/judge", round->record.xid);
-    json_t *body =
-        mem_made(json_pack("{s:I, s:O*, s:s*}", "created_ms", (json_int_t)round->record.created_ms,
-                           "note", round->note, "repeat", branch));
+    json_t *body = mem_made(json_pack("{s:I, s:O*, s:s*, s:O*}", "created_ms",
+                                      (json_int_t)round->record.created_ms, "note", round->note,
+                                      "repeat", branch, "only", round->only));
     const struct peer_request request = {.node = node,
                                          .method = "POST",
                                          .path = path,
@@ -279,5 +282,6 @@ static void reused_id_nodes_release(struct op *op)
     struct round *round = (struct round *)op;
     clear_current(round);
     json_decref(round->branches);
+    json_decref(round->only);
     free(round);
 }

@@ -32,6 +32,8 @@
 #define PAUSE_MS   100U
 #define PAUSES_MAX 20U
 
+#define SOME_ARE_EQUAL "only some rows or columns of the two INSERTs are the same"
+
 struct taken_claims {
     struct op op;
     struct txn *txn; /* its own operation waits for this one */
@@ -158,13 +160,22 @@ static bool is_partial(const struct taken_claims *taken)
     return member_true(taken->claim, "is_part") || member_true(taken->meta, "is_part");
 }
 
+/* True if the rows that views have made of the claimant's count too. */
+static bool asks_views(const struct taken_claims *taken)
+{
+    return member_true(taken->claim, "views_too") &&
+           (asks_all(taken) || !is_partial(taken) || member_true(taken->claim, "by_view"));
+}
+
 static enum dedup_likeness likeness_of(const struct taken_claims *taken)
 {
     bool is_text = member_true(taken->claim, "is_text");
-    if ((is_partial(taken) && !is_text) ||
-        strcmp(member_text(taken->claim, "content"), member_text(taken->meta, "content")) == 0)
+    if (strcmp(member_text(taken->claim, "content"), member_text(taken->meta, "content")) == 0)
         return LIKE_IN_ALL;
-    return is_text || member_true(taken->claim, "is_literal") ? LIKE_BUT_DEFAULTS : LIKE_IN_NOTHING;
+    if (member_true(taken->claim, "is_literal") ||
+        (is_text && !member_true(taken->claim, "by_view")))
+        return LIKE_BUT_DEFAULTS;
+    return is_partial(taken) && !is_text ? LIKE_IN_ALL : LIKE_IN_NOTHING;
 }
 
 static void meta_read(struct taken_claims *taken)
@@ -275,19 +286,23 @@ static bool is_foreign(const struct taken_claims *taken)
            taken->claimant.picked || !target_equal(&ours, &theirs);
 }
 
+static void ask_about_own(struct taken_claims *taken)
+{
+    json_object_set_new(taken->gone, taken->claimant_key, json_false());
+    op_goto(&taken->op, judge_claimant);
+}
+
 static void all_judged(void *arg, int code, struct error *error, enum dedup_verdict verdict,
                        bool is_unpartitioned, bool has_window)
 {
     struct taken_claims *taken = arg;
     (void)is_unpartitioned, (void)has_window;
-    if (code) {
+    if (code)
         end_busy(taken, error_message(error));
-    } else if (verdict == DEDUP_STORES && !(taken->is_behind && is_foreign(taken))) {
+    else if (verdict == DEDUP_STORES && !(taken->is_behind && is_foreign(taken)))
         replace_all(taken);
-    } else {
-        json_object_set_new(taken->gone, taken->claimant_key, json_false());
-        op_goto(&taken->op, judge_claimant);
-    }
+    else
+        ask_about_own(taken);
 }
 
 static void table_judged(void *arg, int code, struct error *error, enum dedup_verdict verdict,
@@ -315,8 +330,14 @@ static void shards_judged(void *arg, int code, struct error *error, enum reused_
     struct taken_claims *taken = arg;
     if (code)
         end_busy(taken, error_message(error));
-    else if (verdict == REUSED_NEW)
+    else if (verdict == REUSED_NEW && asks_all(taken))
         replace_all(taken);
+    else if (verdict == REUSED_NEW)
+        replace_claim(taken);
+    else if (asks_all(taken))
+        ask_about_own(taken);
+    else if (is_partial(taken))
+        refuse(taken, SOME_ARE_EQUAL);
     else
         refuse(taken, "the rows go through a Distributed table");
 }
@@ -362,7 +383,7 @@ static const char *doubt_about(const struct taken_claims *taken, const struct ch
     if (!taken->op.coord->caps.has_uuid)
         return "this version shows no hashes of its parts";
     if (is_partial(taken))
-        return "only some rows or columns of the two INSERTs are the same";
+        return SOME_ARE_EQUAL;
     if (strcmp(member_text(taken->claim, "sent"), member_text(taken->meta, "sent")) != 0)
         return "they were sent in another order or format, with other columns or settings, or "
                "come from another query";
@@ -403,9 +424,15 @@ static void judge_shards(struct taken_claims *taken, const struct chxa_record *r
     struct chxa_record own =
         txn_claims_narrow(record, taken->meta, member_true(taken->claim, "views_too"));
     json_t *note = commit_note_read(record);
+    const char *partitions = asks_all(taken) ? "" : member_text(taken->meta, "partitions");
+    json_t *only = *partitions
+                       ? json_pack("{s:s, s:s, s:b}", "table", member_text(taken->meta, "table"),
+                                   "partitions", partitions, "with_views", asks_views(taken))
+                       : NULL;
     const struct reused_id_question question = {
-        .record = &own, .note = note, .repeat = taken->op.xid};
+        .record = &own, .note = note, .repeat = taken->op.xid, .only = only};
     reused_id_judge(taken->op.coord, &question, shards_judged, taken);
+    json_decref(only);
     json_decref(note);
     free(own.writes);
 }
@@ -414,8 +441,7 @@ static void judge_table(struct taken_claims *taken, const struct chxa_record *re
 {
     const struct chxa_target table = txn_claims_table(taken->claim),
                              theirs = txn_claims_table(taken->meta);
-    bool is_all = asks_all(taken), is_part = !is_all && is_partial(taken);
-    bool views_too = !is_part && member_true(taken->claim, "views_too");
+    bool is_all = asks_all(taken), views_too = asks_views(taken);
     json_t *about =
         is_all ? json_pack("{s:s, s:s}", "database", theirs.database, "table", theirs.table)
                : json_incref(taken->meta);

@@ -24,6 +24,8 @@
  *   reads_id      they, or defaults, have read the query id
  *   key_sources   what their merges compare (views/clock_keys.h)
  *   partitions    the ids of those that the table itself has got rows for, with commas between them
+ *   pieces        if that table deduplicates: [partition id, content] of each part. Empty if its
+ *                 ClickHouse compares blocks as they were sent
  *   overwritten   [database, table, replicated] of each table that loses rows
  *   partition_by  of a table that loses rows: see partition_key_describe
  *   hosts         where the replicas of its tables are (op/write/job/write_hosts.c)
@@ -66,10 +68,11 @@ struct share_rows {
     const struct ch_table *table; /* the Distributed table */
     const struct scratch *outbox;
     const struct cluster_shard *shard;
-    char *view;      /* the view that made the rows, here or at an earlier hop; or NULL */
-    char *definers;  /* as in struct coord_share */
-    bool has_secret; /* their cluster has one */
-    char **parts;    /* the outbox's, in the order of the INSERT */
+    char *view;         /* the view that made the rows, here or at an earlier hop; or NULL */
+    char *definers;     /* as in struct coord_share */
+    bool has_secret;    /* their cluster has one */
+    char **parts;       /* the outbox's, in the order of the INSERT */
+    uint64_t *contents; /* of each */
     size_t n_parts;
     uint64_t rows;
 };

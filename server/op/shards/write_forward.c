@@ -40,11 +40,12 @@ struct forward {
     /* the rows, by outbox and shard */
     struct share_rows *rows;
     size_t n_rows;
+    uint64_t content; /* of all of them */
     /* the shares */
     forward_cb *done;
     struct share **running;
     size_t n_running;
-    json_t *staged, *reads;
+    json_t *staged, *reads, *pieces;
     json_t *key;        /* of an overwrite: the first that a member has told, with its "node" */
     char *own_key;      /* see forward_expect_key; or NULL */
     struct error error; /* the first */
@@ -117,6 +118,7 @@ void forward_free(struct forward *forward)
         return;
     for (size_t i = 0; i < forward->n_rows; i++) {
         mem_free_texts(forward->rows[i].parts, forward->rows[i].n_parts);
+        free(forward->rows[i].contents);
         free(forward->rows[i].view);
         free(forward->rows[i].definers);
     }
@@ -125,6 +127,7 @@ void forward_free(struct forward *forward)
     ch_params_clear(&forward->settings);
     json_decref(forward->staged);
     json_decref(forward->reads);
+    json_decref(forward->pieces);
     json_decref(forward->key);
     free(forward->own_key);
     json_decref(forward->key_sources);
@@ -298,6 +301,16 @@ json_t *forward_key_sources(const struct forward *forward)
     return forward ? forward->key_sources : NULL;
 }
 
+uint64_t forward_content(const struct forward *forward)
+{
+    return forward->content;
+}
+
+json_t *forward_pieces(const struct forward *forward)
+{
+    return forward->pieces;
+}
+
 /* ---- the rows ---- */
 
 /* Returns the entry for the outbox and shard of `like`, and adds it if there is none. `like` has
@@ -317,8 +330,14 @@ static struct share_rows *rows_for(struct forward *forward, const struct share_r
     return rows;
 }
 
+/* Equal values on two shards are no repeat. */
+static uint64_t on_shard(uint64_t content, const struct cluster_shard *shard)
+{
+    return content * (2 * (uint64_t)shard->number + 1);
+}
+
 int forward_list(struct forward *forward, size_t i, struct scratch *outbox, const char *view,
-                 uint64_t *content, uint64_t *ret_rows, struct error *error)
+                 uint64_t *ret_rows, struct error *error)
 {
     struct share_rows like = {.table = &forward->graph->tables[i], .outbox = outbox};
     struct part_list fresh = {0};
@@ -341,14 +360,15 @@ int forward_list(struct forward *forward, size_t i, struct scratch *outbox, cons
             break;
         }
         code = part_count_rows(outbox->paths[part->disk], part->name, &n, error);
-        uint64_t own = 0;
-        if (code == 0 && n && content)
-            code = part_read_content(outbox->paths[part->disk], part->name, &own, error);
+        uint64_t content = 0;
+        if (code == 0 && n)
+            code = part_read_content(outbox->paths[part->disk], part->name, &content, error);
         if (code || n == 0)
             continue;
-        if (content)
-            *content += own * (2 * (uint64_t)like.shard->number + 1);
+        forward->content += on_shard(content, like.shard);
         struct share_rows *rows = rows_for(forward, &like, view);
+        rows->contents = mem_grow(rows->contents, rows->n_parts, sizeof *rows->contents);
+        rows->contents[rows->n_parts] = content;
         rows->parts = mem_grow(rows->parts, rows->n_parts, sizeof *rows->parts);
         rows->parts[rows->n_parts++] = mem_strdup(part->name);
         rows->rows += n;
@@ -544,6 +564,27 @@ static void note_staged(struct forward *forward, const struct share_result *resu
                            (size_t)member_number(answer, "room"));
 }
 
+static void add_piece(struct forward *forward, const struct share_result *result,
+                      const char *partitions, uint64_t content)
+{
+    bool is_stored = !member_true(result->answer, "distributed");
+    json_array_append_new(forward->pieces,
+                          json_pack("[s, I]", is_stored ? partitions : "",
+                                    (json_int_t)on_shard(content, result->rows->shard)));
+}
+
+static void note_pieces(struct forward *forward, const struct share_result *result)
+{
+    const struct share_rows *rows = result->rows;
+    json_t *pieces = rows->view ? NULL : json_object_get(result->answer, "pieces"), *piece;
+    size_t i = 0;
+    json_array_foreach (pieces, i, piece)
+        add_piece(forward, result, member_at(piece, 0),
+                  (uint64_t)json_integer_value(json_array_get(piece, 1)));
+    for (i = 0; pieces && json_array_size(pieces) == 0 && i < rows->n_parts; i++)
+        add_piece(forward, result, member_text(result->answer, "partitions"), rows->contents[i]);
+}
+
 static void share_ended(void *arg, const struct share_result *ended)
 {
     struct forward *forward = arg;
@@ -570,6 +611,7 @@ static void share_ended(void *arg, const struct share_result *ended)
         forward_cancel(forward);
     } else if (forward->error.code == 0) {
         note_staged(forward, &result);
+        note_pieces(forward, &result);
         for (size_t i = 0; result.needs_all && i < shard->n_replicas; i++)
             if (!peers_stands_at(peers, result.node, shard->replicas[i].address))
                 send_rows(forward, result.rows, &shard->replicas[i]);
@@ -586,6 +628,7 @@ bool forward_start(struct forward *forward, forward_cb *done, void *arg)
     forward->arg = arg;
     forward->staged = mem_made(json_array());
     forward->reads = mem_made(json_array());
+    forward->pieces = mem_made(json_array());
     for (size_t i = 0; i < forward->n_rows; i++)
         send_rows(forward, &forward->rows[i], NULL);
     return forward->n_rows > 0;

@@ -59,10 +59,14 @@ bool forward_reads_id(const struct forward *forward);
 json_t *forward_key_sources(const struct forward *forward);
 
 /* Notes the parts that the INSERT has left in the outbox of the graph's table i, and counts their
- * rows. view: what wrote to that table, or NULL. content: or NULL; a hash of each part's values and
- * shard is added to it. Errors as of scratch_list. Worker thread. */
+ * rows. view: what wrote to that table, or NULL. Errors as of scratch_list. Worker thread. */
 int forward_list(struct forward *forward, size_t i, struct scratch *outbox, const char *view,
-                 uint64_t *content, uint64_t *ret_rows, struct error *error);
+                 uint64_t *ret_rows, struct error *error);
+/* Returns a hash of the values and shards of all those parts. */
+uint64_t forward_content(const struct forward *forward);
+/* Returns what the shards would compare by itself, once their shares have ended. Each element is
+ * [partition ids with commas, or "" if unknown; a hash of its values and shard]. */
+json_t *forward_pieces(const struct forward *forward);
 
 /* The error names shard and node, and may be moved out. spoiled: retire the outboxes. shares: an
  * array as in record/record_share.h; valid during the call. */

@@ -92,21 +92,45 @@ static bool is_merged(const struct chxa_record *record, size_t first)
     return false;
 }
 
-/* Gives the claim of a merged write that write's partitions, unless they are too many. */
+/* Limits the claim to these partitions, unless they are unknown or too many. Frees the set. */
+static void set_partitions(json_t *claim, json_t *ids)
+{
+    char *text = overwrite_ids_text(ids);
+    json_object_del(claim, "partitions");
+    if (*text && strlen(text) <= PARTITIONS_BYTES_MAX && !json_object_get(ids, ""))
+        json_object_set_new(claim, "partitions", json_string(text));
+    free(text);
+    json_decref(ids);
+}
+
+/* Returns the set of partitions of the claim's pieces in that range. "" stands for unknown ones. */
+static json_t *partitions_of_pieces(const json_t *claim, size_t first, size_t end)
+{
+    json_t *ids = mem_made(json_object());
+    for (size_t i = first; i < end; i++) {
+        const char *list = member_at(json_object_get(claim, "pieces"), i);
+        if (*list)
+            overwrite_ids_add(ids, list);
+        else
+            json_object_set_new(ids, "", json_true());
+    }
+    return ids;
+}
+
+/* Gives the claim of a merged write, or of one on shards, that write's partitions. */
 static void add_partitions(json_t *claim, const struct chxa_write *write)
 {
     const struct chxa_target table = txn_claims_table(claim);
+    size_t n_pieces = json_array_size(json_object_get(claim, "pieces"));
+    if (n_pieces)
+        set_partitions(claim, partitions_of_pieces(claim, 0, n_pieces));
     if (write->merged == NULL || !target_equal(&write->target, &table))
         return;
     json_t *ids = mem_made(json_object());
     overwrite_ids_add(ids, write->merged);
     for (size_t i = 0; i < write->n_parts; i++)
         json_object_set_new(ids, write->parts[i].partition_id, json_true());
-    char *text = overwrite_ids_text(ids);
-    if (strlen(text) <= PARTITIONS_BYTES_MAX)
-        json_object_set_new(claim, "partitions", json_string(text));
-    free(text);
-    json_decref(ids);
+    set_partitions(claim, ids);
 }
 
 /* Adds a claim for each further hash of the INSERT's claim. */
@@ -121,6 +145,8 @@ static void add_part_claims(json_t *all, json_t *whole)
         json_object_set_new(claim, "is_part", json_true());
         if (i + 1 == n && member_true(whole, "ends_with_text"))
             json_object_set_new(claim, "is_text", json_true());
+        else if (member_true(whole, "on_shards"))
+            set_partitions(claim, partitions_of_pieces(whole, i, i + 1));
         else
             json_object_update_new(
                 claim, json_pack("{s:[O], s:s}", "parts", part, "partitions", member_at(part, 0)));

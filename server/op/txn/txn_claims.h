@@ -38,12 +38,14 @@ bool txn_claims_are_needed(const struct chxa_record *record, bool has_write_id);
  *   write_id          of the INSERT; missing if its parts cannot be told from the table's others
  *   parts             as op/dedup/part_fate.h takes them; optional
  *   is_part           it is about one of several parts, or the INSERT's text. The entry has these as
- *                     `part_hashes` and `ends_with_text`
+ *                     `part_hashes` and `ends_with_text`, and on shards their partitions as `pieces`
  *   is_text           … about the text
- *   partitions        of that part, or of those that the prepare has merged, with commas; optional
+ *   partitions        of that part, of those on shards, or of those that the prepare has merged, with
+ *                     commas; optional
  *   sent              a hash of how the rows were sent, if `hash` does not prove a repeat; else ""
  *   content           a hash of the values in that table, which `hash` may leave out
  *   is_literal        only a default such as now() can give the same INSERT other values
+ *   by_view           a view fills that table; only for an INSERT's first claim
  *   on_shards         the rows go through a Distributed table
  *   views_too         views deduplicate too
  *   is_sure           if that table drops the rows, ClickHouse stores none of the INSERT

@@ -131,10 +131,10 @@ static const struct op_step write_steps[] = {
     {"insert", write_insert, STEP_SENDS, FOR_ALL},
     /* hard-link the new parts into the staging area */
     {"link", write_link, STEP_SENDS, FOR_ALL},
-    /* if a table may deduplicate: end here if ClickHouse would drop the rows */
-    {"repeat", write_repeat, STEP_READS, FOR_SQL},
     /* outbox: send each shard its rows */
     {"forward", write_forward, STEP_LEADS, FOR_SHARDS},
+    /* if a table may deduplicate: end here if ClickHouse would drop the rows */
+    {"repeat", write_repeat, STEP_READS, FOR_SQL},
     /* append a line to the journal: now the write exists */
     {"record", write_record, STEP_SENDS, FOR_ALL},
 };
@@ -361,19 +361,19 @@ static void reply_what(const struct coord_write *write, struct chxa_write *shown
         json_object_set(reply->share, "hosts", write->hosts);
         if (write->reads_id || forward_reads_id(write->forward))
             json_object_set_new(reply->share, "reads_id", json_true());
-        if (!write->replaying)
-            json_object_set_new(
-                reply->share, "key_sources",
-                clock_keys_sources(write->graph, forward_key_sources(write->forward)));
-        if (!write->replaying)
-            share_answer_add_replicas(reply->share, &txn->record, write->graph, write->write_id,
-                                      write->born);
-        if (write_removes(write) && !write->replaying) {
+        if (write->replaying)
+            return;
+        json_object_set_new(reply->share, "key_sources",
+                            clock_keys_sources(write->graph, forward_key_sources(write->forward)));
+        json_object_set_new(reply->share, "pieces", write_repeat_pieces(write));
+        share_answer_add_replicas(reply->share, &txn->record, write->graph, write->write_id,
+                                  write->born);
+        if (write_removes(write)) {
             char *key = partition_key_describe(write->graph->tables[0].schema);
             json_object_set_new(reply->share, "partition_by", json_string(key));
             free(key);
         }
-        if (write->keys && !write->replaying)
+        if (write->keys)
             share_answer_add_key(reply->share, write->graph, write->keys);
         return;
     }
@@ -475,6 +475,7 @@ static void write_release(struct op *op)
     free(write->repeat.values);
     buf_clear(&write->repeat.scratch_parts);
     json_decref(write->repeat.part_keys);
+    json_decref(write->repeat.values_read);
     free(write->drops);
     free(write->partition);
     error_clear(&write->abort);

@@ -27,8 +27,8 @@ struct write_repeat {
     enum { BY_UNDECIDED, BY_PARTS, BY_BODY, BY_BOTH, BY_VALUES } by; /* what that digest is of */
     struct values_guard *values; /* finds out whether they are constant; or NULL */
     struct buf scratch_parts;    /* the names of its parts there, each after a comma */
-    uint64_t outbox_content, values_hash;
-    bool has_values_hash, has_text_name;
+    json_t *values_read;         /* for each of them, its rows and a hash of the sent columns */
+    bool is_literal;             /* equal text proves that those columns have equal values */
     char digest[HASH_HEX_BYTES + 1];
     struct hash *sent_hash; /* of the body or query, until it gives `sent`; or NULL */
     char sent[HASH_HEX_BYTES + 1];
@@ -291,6 +291,8 @@ bool write_notes_reads(const struct coord_write *write);
 op_step_run *write_first_check(const struct coord_write *write);
 /* True if the write needs the step "repeat". Its graph must be loaded. */
 bool write_may_repeat(const struct coord_write *write);
+/* Returns `pieces` for the answer to a share (op/shards/share.h), or NULL. */
+json_t *write_repeat_pieces(const struct coord_write *write);
 /* Takes a piece of the body. */
 void write_repeat_put(struct coord_write *write, const void *data, size_t len);
 /* True if the write, whose body has ended, must run by itself because of its token. */

@@ -266,11 +266,9 @@ static void link_work(struct op *op)
     for (size_t i = 0; i < n_filled(write) && op->work_code == 0; i++) {
         struct filled filled = filled_at(write, i);
         const char *view = i ? filled.entry->view : write->share.view;
-        uint64_t *content = write->repeat.insert ? &write->repeat.outbox_content : NULL;
-        op->work_code = filled.table->route
-                            ? forward_list(write->forward, i, filled.scratch, view, content,
-                                           &filled.entry->rows, &op->work_error)
-                            : link_table(write, &filled, &op->work_error);
+        op->work_code = filled.table->route ? forward_list(write->forward, i, filled.scratch, view,
+                                                           &filled.entry->rows, &op->work_error)
+                                            : link_table(write, &filled, &op->work_error);
     }
     if (op->work_code == 0)
         op->work_code = check_rows(write, &op->work_error);
@@ -278,14 +276,19 @@ static void link_work(struct op *op)
         unlink_parts(write);
 }
 
+static void go_past_forward(struct coord_write *write)
+{
+    op_goto(&write->op, write_may_repeat(write) ? write_repeat : write_record);
+}
+
 static void write_linked(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
     write->retire = op->work_code != 0; /* possibly tampered with */
-    if (op->work_code || write_may_repeat(write))
+    if (op->work_code || write->forward)
         op_worked(op);
     else
-        op_goto(op, write->forward ? write_forward : write_record);
+        go_past_forward(write);
 }
 
 void write_link(struct op *op)
@@ -331,7 +334,7 @@ static void forwarded(void *arg, struct error *error, bool spoiled, const json_t
     if (code || write_check_unseen_on_shards(write))
         write_unstage(write);
     else
-        op_next(op);
+        go_past_forward(write);
 }
 
 void write_forward(struct op *op)
@@ -342,7 +345,7 @@ void write_forward(struct op *op)
     else if (forward_start(write->forward, forwarded, write))
         op_sent(op);
     else
-        op_next(op);
+        go_past_forward(write);
 }
 
 /* Writes the entries, with their overwrites or DELETE, into the journal. Worker thread. txn->home

@@ -325,7 +325,8 @@ def test_a_job_with_more_claims_than_fit_into_one_change(engine, node):  # noqa:
     client, table = Client(node.url, headers=TWIN), engine.make("t", "k UInt32", REPLICATED)
     old, new = ([b"%d\n" % key for key in range(first, first + 130)] for first in (0, 200))
     client.commit(stage(client, unnamed(), table, *old)).ok()
-    assert len(Client(node.url).list(prefix="part:", limit=1000).ok()["transactions"]) == len(old)
+    each = 2 if "deduplicate_insert" in way_out(engine) else 1  # newer servers: also one for the text
+    assert len(Client(node.url).list(prefix="part:", limit=1000).ok()["transactions"]) == each * len(old)
     for batches in *([one] for one in old[::13]), [*new, old[-1]]:
         second = stage(client, unnamed(), table, *batches)
         assert REPEAT in client.commit(second).fails("TARGET_UNSUPPORTED").error["message"]
@@ -366,22 +367,52 @@ def test_one_partition_of_an_insert_is_loaded_again(engine, node, removal):  # n
     assert keys(engine, table) == [1, 2, 3, 4]
 
 
+RETRIED = ["(k) VALUES (1)", "(k) FORMAT TSV\n1", "(k) VALUES (abs(-1))", "(k) SELECT 1 AS k ORDER BY ALL",
+           '(k, d) FORMAT JSONEachRow {"k": 1}', "VALUES (1, 2)"]
+
+
 @pytest.mark.both_pairs
-@pytest.mark.parametrize("rest", ["(k) VALUES (1)", "(k) FORMAT TSV\n1"], ids=["values", "tsv"])
-@pytest.mark.parametrize("added", ["z UInt8", "z UInt64 DEFAULT rand64()"])
-def test_a_retry_after_a_column_was_added(engine, node, rest, added):  # noqa: F811
-    """Newer servers compare only the listed columns."""
-    counts = []
+@pytest.mark.parametrize("added", ["z UInt8", "z UInt64 DEFAULT rand64()", "z UInt64 MATERIALIZED rand64()"])
+def test_a_retry_after_a_column_was_added(engine, node, added):  # noqa: F811
+    """Newer servers compare only the columns that were sent."""
+    columns = "k UInt32, d UInt32 DEFAULT abs(k)" if "DEFAULT" not in added else "k UInt32, d UInt32"
+    for rest in RETRIED if "MATERIALIZED" in added else RETRIED[:-1]:
+        counts = []
+        for server, settings in (engine.server, {}), (node, {"implicit_transaction": 1}):
+            table = engine.make(new_name(), columns, REPLICATED)
+            job = Job(server, "http", engine.database, async_insert=0, **settings).run(f"INSERT INTO {table} {rest}")
+            engine.query(f"ALTER TABLE {table} ADD COLUMN {added}")
+            try:
+                job.run(f"INSERT INTO {table} {rest}")
+            except StatementError as error:
+                assert REPEAT in str(error)
+            counts.append(engine.count(table))
+        assert counts[0] == counts[1], rest
+
+
+@pytest.mark.versions(since="26.7")
+def test_a_retry_into_a_view_after_a_column_was_added(engine, node):  # noqa: F811
     for server, settings in (engine.server, {}), (node, {"implicit_transaction": 1}):
-        table = engine.make(new_name(), "k UInt32", REPLICATED)
-        job = Job(server, "http", engine.database, async_insert=0, **settings).run(f"INSERT INTO {table} {rest}")
-        engine.query(f"ALTER TABLE {table} ADD COLUMN {added}")
-        if counts == [1]:
-            job.fails(f"INSERT INTO {table} {rest}", REPEAT)
+        source, table = (engine.make(new_name(), "k UInt32", one) for one in (PLAIN, REPLICATED))
+        engine.query(f"CREATE MATERIALIZED VIEW {engine.table(new_name())} TO {table} AS SELECT k FROM {source}")
+        insert = f"INSERT INTO {source} (k) VALUES (1)"
+        job = Job(server, "http", engine.database, async_insert=0, **settings).run(insert)
+        engine.query(f"ALTER TABLE {source} ADD COLUMN z UInt8")
+        if settings:
+            job.fails(insert, REPEAT)
         else:
-            job.run(f"INSERT INTO {table} {rest}")
-        counts.append(engine.count(table))
-    assert counts[0] == counts[1]
+            job.run(insert)
+        assert keys(engine, table) == [1]
+
+
+@pytest.mark.both_pairs
+def test_the_same_query_with_other_values_after_a_column_was_added(engine, node):  # noqa: F811
+    table = engine.make("t", "k UInt64", REPLICATED)
+    inserts = [f"INSERT INTO {table} (k) {rest}" for rest in ("VALUES (rand64())", "SELECT rand64() ORDER BY ALL")]
+    job = Job(node, "http", engine.database, implicit_transaction=1).run(*inserts)
+    engine.query(f"ALTER TABLE {table} ADD COLUMN z UInt8")
+    job.run(*inserts)
+    assert engine.count(table) == 4
 
 
 def test_a_table_that_a_view_fills_too(engine, node):  # noqa: F811
@@ -394,17 +425,21 @@ def test_a_table_that_a_view_fills_too(engine, node):  # noqa: F811
 
 
 @pytest.mark.both_pairs
-def test_a_large_insert_that_has_grown(engine, node):  # noqa: F811
-    """ClickHouse compares each block of a million rows."""
-    direct, staged = (engine.make(new_name(), "k UInt32", REPLICATED) for _ in range(2))
+@pytest.mark.parametrize("columns", ["k UInt32", "k UInt32, t DateTime64(6) DEFAULT now64(6)"], ids=["sent", "now"])
+def test_a_large_insert_that_has_grown(engine, node, columns):  # noqa: F811
+    """ClickHouse compares each block of a million rows. Newer servers do so before they add defaults."""
+    direct, staged = (engine.make(new_name(), columns, REPLICATED) for _ in range(2))
     first, second = (b"".join(b"%d\n" % key for key in range(rows)) for rows in (2_300_000, 2_300_001))
     client = Client(node.url, headers=TWIN)
     for body in first, second:
-        engine.query(f"INSERT INTO {direct} FORMAT TSV", body, settings={"async_insert": 0})
-    assert engine.count(direct) < 4_000_000
-    client.commit(stage(client, unnamed(), staged, first)).ok()
-    grown = stage(client, unnamed(), staged, second)
-    assert REPEAT in client.commit(grown).fails("TARGET_UNSUPPORTED").error["message"]
+        engine.query(f"INSERT INTO {direct} (k) FORMAT TSV", body, settings={"async_insert": 0})
+    client.commit(stage(client, unnamed(), f"{staged} (k)", first)).ok()
+    grown = client.commit(stage(client, unnamed(), f"{staged} (k)", second))
+    if "now64" in columns and engine.count(direct) == 4_600_001:
+        grown.ok()
+    else:
+        assert engine.count(direct) < 4_000_000
+        assert REPEAT in grown.fails("TARGET_UNSUPPORTED").error["message"]
 
 
 @pytest.mark.both_pairs
@@ -569,4 +604,57 @@ def test_shards_on_which_only_a_view_deduplicates(start_shards, only_26):
     assert shards.counts("t_local") == [1, 1]
     shards.query_all("TRUNCATE TABLE {db}.t_local")
     job.run("BEGIN", insert, "COMMIT")
+    assert shards.counts("t_local") == [1, 1]
+
+
+@pytest.mark.both_pairs
+def test_an_insert_that_overlaps_on_shards(start_shards, only_26):
+    """Even keys go to one shard. Older servers compare each partition, and newer ones all that a shard gets."""
+    shards = start_shards(2, 1)
+    first, second = (Job(one, "http", "default", user="default") for one in shards.nodes)
+    plainly = Job(shards.servers[0], "http", "default", user="default", distributed_foreground_insert=1, async_insert=0)
+    outcomes = []
+    for rows in ("(1), (2)", "(2), (3)"), ("(2)", "(2), (4)"), ("(1), (2)", "(3), (4)"):
+        direct, staged = (new_name() for _ in range(2))
+        for name in direct, staged:
+            shards.make(name, "k UInt32", engine="ReplicatedMergeTree", order="ORDER BY k PARTITION BY k")
+        plainly.run(*(f"INSERT INTO {shards.table(direct)} VALUES {one}" for one in rows))
+        earlier, later = (f"INSERT INTO {shards.table(staged)} VALUES {one}" for one in rows)
+        outcomes.append(sum(shards.counts(f"{direct}_local")) == "".join(rows).count("("))
+        if outcomes[-1]:
+            first.run("BEGIN", earlier, later, "ROLLBACK", "BEGIN", earlier, "COMMIT")
+            second.run("BEGIN", later, "COMMIT")
+        else:
+            first.run("BEGIN", earlier).fails(later, REPEAT)
+            first.run("BEGIN", earlier, "COMMIT")
+            second.run("BEGIN", later).fails("COMMIT", REPEAT, "only some rows")
+            second.fails(later, REPEAT, implicit_transaction=1)
+            shards.query_all(f"ALTER TABLE {{db}}.{staged}_local DROP PARTITION 2")
+            second.run("BEGIN", later, "COMMIT")
+        assert shards.counts(f"{staged}_local") == shards.counts(f"{direct}_local"), rows
+    assert not outcomes[0] and outcomes[2]
+
+
+@pytest.mark.parametrize("removal", ["ALTER TABLE {db}.t_local DROP PARTITION 1", "DELETE FROM {db}.t_local WHERE k < 4"])
+def test_one_insert_of_a_job_is_loaded_again_on_shards(start_shards, only_26, removal):
+    shards = start_shards(2, 1)
+    for name in "t", "other":
+        shards.make(name, "k UInt32", engine="ReplicatedMergeTree", order="ORDER BY k PARTITION BY intDiv(k, 2)")
+    job = Job(shards.nodes[0], "http", "default", user="default")
+    gone, kept, other = (f"INSERT INTO {shards.table(name)} VALUES ({key}), ({key + 1})"
+                         for name, key in (("t", 2), ("t", 4), ("other", 2)))
+    job.run("BEGIN", gone, kept, other, "COMMIT")
+    shards.query_all(removal)
+    job.run("BEGIN", gone, kept).fails("COMMIT", REPEAT)
+    job.run("BEGIN", gone, other).fails("COMMIT", REPEAT)
+    job.run("BEGIN", gone, "COMMIT", "BEGIN", gone).fails("COMMIT", REPEAT)
+    assert (shards.counts("t_local"), shards.counts("other_local")) == ([2, 2], [1, 1])
+
+
+def test_a_retry_with_a_token_on_shards(start_shards, only_26):
+    """The shards have staged the repeat before it is dropped."""
+    shards = start_shards(2, 1)
+    insert = f"INSERT INTO {shards.make('t', 'k UInt32', engine='ReplicatedMergeTree')} VALUES (1), (2)"
+    job = Job(shards.nodes[0], "http", "default", user="default")
+    job.run("BEGIN").run(insert, insert, insert_deduplication_token="a").run("COMMIT")
     assert shards.counts("t_local") == [1, 1]

@@ -51,23 +51,14 @@ static enum default_calls calls_of(const struct coord_write *write)
                : CALLS_SOONER;
 }
 
-static bool lists_columns(const struct coord_write *write)
-{
-    char **named = NULL;
-    size_t n = 0;
-    insert_head_columns(write->query, strlen(write->query), &write->head, &named, &n);
-    mem_free_texts(named, n);
-    return n != 0;
-}
-
 /* Equal VALUES prove equal rows only if they are constant. */
 static void read_values(struct write_repeat *repeat, const char *data, size_t len)
 {
     struct buf unused = {0};
-    if (repeat->values && (repeat->by == BY_BODY || repeat->has_text_name) &&
+    if (repeat->values && repeat->is_literal &&
         (!values_guard_put(repeat->values, data, len, &unused) || repeat->values->may_vary)) {
         repeat->by = repeat->by == BY_BODY ? BY_VALUES : repeat->by;
-        repeat->has_text_name = false;
+        repeat->is_literal = false;
     }
     buf_clear(&unused);
 }
@@ -80,7 +71,7 @@ static void choose_without_token(struct coord_write *write)
         repeat->by = write->head.reads ? BY_VALUES : BY_BODY;
     else
         repeat->by = hides_rows(write) ? BY_BOTH : BY_PARTS;
-    repeat->has_text_name = calls != CALLS_SOONER && !write->head.reads && lists_columns(write);
+    repeat->is_literal = calls != CALLS_SOONER && !write->head.reads;
     if (hashes_rows(write))
         repeat->sent_hash = hash_new_fingerprint(SENT_KEY);
     if (calls == CALLS_SOONER || has_blocks(write) || !insert_head_has_values(&write->head))
@@ -119,7 +110,7 @@ void write_repeat_put(struct coord_write *write, const void *data, size_t len)
 uint64_t digest_content(struct coord_write *write, size_t i)
 {
     const struct filled filled = filled_at(write, i);
-    uint64_t sum = filled.entry->rows + (filled.table->route ? write->repeat.outbox_content : 0);
+    uint64_t sum = filled.entry->rows + (filled.table->route ? forward_content(write->forward) : 0);
     for (size_t j = 0; j < filled.entry->n_parts; j++)
         sum += filled.entry->parts[j].content;
     return sum;
@@ -145,15 +136,17 @@ static bool affects_reading(const char *setting)
     return false;
 }
 
-/* Adds what turns the same text into other rows: the column list, and some settings. A retry may have
+/* Adds what turns the same text into other rows: the columns, and some settings. A retry may have
  * the settings in another order, and other values in the rest, such as a time limit. */
 static void hash_reading(struct hash *hash, const struct coord_write *write)
 {
     char **columns = NULL;
     size_t n = 0;
     insert_head_columns(write->query, strlen(write->query), &write->head, &columns, &n);
-    for (size_t i = 0; i < n; i++)
-        hash_text(hash, columns[i]);
+    const struct ch_table *table = &write->graph->tables[0];
+    for (size_t i = 0; i < (columns ? n : table->n_columns); i++)
+        hash_text(hash, (columns ? columns : table->columns)[i]);
+    hash_text(hash, columns ? "listed" : "");
     mem_free_texts(columns, n);
     json_t *set = mem_made(json_object());
     for (size_t i = 0; i < write->settings.n; i++) {
@@ -187,21 +180,61 @@ static bool put_sent_columns(const struct coord_write *write, struct buf *sql)
     return are_stored;
 }
 
-bool digest_needs_values(struct coord_write *write, struct buf *ret_sql)
+/* ClickHouse cuts a large INSERT into blocks, and each makes parts of its own. */
+static bool has_several_blocks(const struct chxa_write *entry)
+{
+    json_t *ids = mem_made(json_object());
+    for (size_t i = 0; i < entry->n_parts; i++)
+        json_object_set_new(ids, entry->parts[i].partition_id, json_true());
+    bool has = json_object_size(ids) < entry->n_parts;
+    json_decref(ids);
+    return has;
+}
+
+/* True if ClickHouse compares the sent columns, and neither their text nor the parts can stand in. */
+static bool lacks_values(const struct coord_write *write)
+{
+    const struct write_repeat *repeat = &write->repeat;
+    return repeat->sent_hash && repeat->values_read == NULL &&
+           (!repeat->is_literal || (repeat->by == BY_BODY && has_several_blocks(&write->write)));
+}
+
+void digest_take_values(struct coord_write *write, const json_t *rows)
 {
     struct write_repeat *repeat = &write->repeat;
+    uint64_t n_rows = 0;
+    for (size_t i = 0; i < ch_row_count(rows); i++)
+        n_rows += ch_number(rows, i, 0);
+    bool is_whole = n_rows && n_rows == write->write.rows;
+    repeat->values_read = mem_made(is_whole ? json_deep_copy(rows) : json_array());
+    if (!is_whole && repeat->by == BY_VALUES)
+        repeat->by = BY_BOTH;
+}
+
+bool digest_needs_values(struct coord_write *write, struct buf *ret_sql)
+{
     choose_digest(write);
-    if (repeat->by != BY_VALUES || repeat->has_values_hash)
+    if (!lacks_values(write))
         return false;
     buf_puts(ret_sql, "SELECT count(), bitShiftRight(sum(sipHash64(formatRow('RowBinary'");
     if (write->write.n_parts == 0 || !put_sent_columns(write, ret_sql)) {
-        repeat->by = BY_BOTH;
+        digest_take_values(write, NULL);
         buf_clear(ret_sql);
         return false;
     }
-    sql_put(ret_sql, "))), 1) FROM %t WHERE _part IN (''%s)", write->scratch->database,
-            write->scratch->name, buf_str(&repeat->scratch_parts));
+    sql_put(ret_sql,
+            "))), 1) FROM %t WHERE has([''%s] AS _chxa_parts, _part)"
+            " GROUP BY _part ORDER BY indexOf(_chxa_parts, _part)",
+            write->scratch->database, write->scratch->name, buf_str(&write->repeat.scratch_parts));
     return true;
+}
+
+static uint64_t sum_values(const struct write_repeat *repeat)
+{
+    uint64_t sum = 0;
+    for (size_t i = 0; i < ch_row_count(repeat->values_read); i++)
+        sum += ch_number(repeat->values_read, i, 1);
+    return sum;
 }
 
 static const char *digest_of(struct coord_write *write)
@@ -218,7 +251,7 @@ static const char *digest_of(struct coord_write *write)
     size_t n = write->head.reads && hides_rows(write) ? n_filled(write) : 1;
     for (size_t i = 0; repeat->by != BY_BODY && i < n; i++) {
         uint64_t content =
-            i == 0 && repeat->by == BY_VALUES ? repeat->values_hash : digest_content(write, i);
+            i == 0 && repeat->by == BY_VALUES ? sum_values(repeat) : digest_content(write, i);
         hash_update(repeat->hash, &content, sizeof content);
     }
     hash_final(repeat->hash, repeat->digest);
@@ -275,46 +308,75 @@ static json_int_t name_of(struct hash *hash)
     return strtoll(digits, NULL, 16);
 }
 
-static json_int_t name_part(const struct coord_write *write, const struct chxa_part *part)
+static uint64_t content_of(const struct chxa_part *part)
+{
+    return part->rows + part->content;
+}
+
+static json_int_t name_part(const struct coord_write *write, uint64_t content)
 {
     struct hash *hash = hash_new();
-    uint64_t content = part->rows + part->content;
     hash_table(hash, write->op.coord, &write->graph->tables[0]);
     hash_update(hash, &content, sizeof content);
     return name_of(hash);
 }
 
-static json_int_t name_text(const struct coord_write *write)
+bool digest_names_text(const struct coord_write *write)
 {
+    const struct write_repeat *repeat = &write->repeat;
+    return repeat->is_literal || ch_row_count(repeat->values_read);
+}
+
+static json_int_t name_text(struct coord_write *write)
+{
+    uint64_t values = write->repeat.is_literal ? 0 : sum_values(&write->repeat);
     struct hash *hash = hash_new();
     hash_table(hash, write->op.coord, &write->graph->tables[0]);
     hash_text(hash, write->write.query_hash);
     hash_text(hash, write->repeat.sent);
-    hash_partitions(hash, &write->write);
+    hash_update(hash, &values, sizeof values);
+    hash_partitions(hash, filled_at(write, write->repeat.witness).entry);
     return name_of(hash);
 }
 
-/* ClickHouse cuts a large INSERT into blocks, and each makes parts of its own. */
-static bool has_several_blocks(const struct chxa_write *entry)
+json_t *digest_list_pieces(const struct coord_write *write, const struct chxa_write *entry)
 {
-    json_t *ids = mem_made(json_object());
-    for (size_t i = 0; i < entry->n_parts; i++)
-        json_object_set_new(ids, entry->parts[i].partition_id, json_true());
-    bool has = json_object_size(ids) < entry->n_parts;
-    json_decref(ids);
-    return has;
+    json_t *pieces = mem_made(json_array());
+    if (write->graph->tables[0].route)
+        json_array_extend(pieces, forward_pieces(write->forward));
+    for (size_t i = 0; !hashes_rows(write) && i < entry->n_parts; i++)
+        json_array_append_new(pieces, json_pack("[s, I]", entry->parts[i].partition_id,
+                                                (json_int_t)content_of(&entry->parts[i])));
+    return pieces;
+}
+
+static void add_part_names(const struct coord_write *write, json_t *names)
+{
+    const struct write_repeat *repeat = &write->repeat;
+    const struct chxa_write *entry = &write->write;
+    bool by_values = digest_ignores_defaults(repeat);
+    if (entry->n_parts < 2 || (hashes_rows(write) && !has_several_blocks(entry)))
+        return;
+    for (size_t i = 0; i < (by_values ? ch_row_count(repeat->values_read) : entry->n_parts); i++) {
+        uint64_t content =
+            by_values ? ch_number(repeat->values_read, i, 1) : content_of(&entry->parts[i]);
+        json_array_append_new(names, json_integer(name_part(write, content)));
+    }
 }
 
 json_t *digest_name_parts(struct coord_write *write)
 {
-    const struct chxa_write *entry = &write->write;
-    bool are_compared = entry->n_parts > 1 && !write->repeat.has_token &&
-                        !digest_ignores_defaults(&write->repeat) &&
-                        (!hashes_rows(write) || has_several_blocks(entry));
-    json_t *names = mem_made(json_array());
-    for (size_t i = 0; are_compared && i < entry->n_parts; i++)
-        json_array_append_new(names, json_integer(name_part(write, &entry->parts[i])));
-    if (write->repeat.has_text_name)
+    const struct write_repeat *repeat = &write->repeat;
+    json_t *names = mem_made(json_array()), *piece;
+    size_t i = 0;
+    if (repeat->witness == 0 && !repeat->has_token) {
+        add_part_names(write, names);
+        json_array_foreach (write->forward ? forward_pieces(write->forward) : NULL, i, piece) {
+            uint64_t content = (uint64_t)json_integer_value(json_array_get(piece, 1));
+            json_array_append_new(names, json_integer(name_part(write, content)));
+        }
+    }
+    if (digest_names_text(write))
         json_array_append_new(names, json_integer(name_text(write)));
     return names;
 }
@@ -326,7 +388,7 @@ json_int_t digest_name_rows(struct coord_write *write, size_t i)
     const char *digest = digest_of(write);
     if (i == 0 && write->write.n_parts == 1 && write->repeat.by == BY_PARTS && !write->condition &&
         !write->overwrite.value)
-        return name_part(write, write->write.parts);
+        return name_part(write, content_of(write->write.parts));
     struct hash *hash = hash_new();
     hash_text(hash, digest);
     bool stands_in = write->write.rows == 0 && write->repeat.by != BY_BODY;

@@ -20,15 +20,20 @@
 
 #include "op/write/write_private.h"
 
-/* Returns true, and writes a query, if the digest needs it. It gives the rows, and repeat.values_hash. */
+/* Returns true, and writes a query, if the names need it. Give its rows to digest_take_values. */
 bool digest_needs_values(struct coord_write *write, struct buf *ret_sql);
+void digest_take_values(struct coord_write *write, const json_t *rows);
 /* Names the rows in the graph's table i. */
 json_int_t digest_name_rows(struct coord_write *write, size_t i);
 /* Returns an array of further names, which can only get a write refused. Name its rows first.
  *   - One for each part in its own table, if they are several, and ClickHouse compares each by itself.
- *   - With repeat.has_text_name, one for its text. ClickHouse then hashes only the listed columns, so it
- *     knows a retry even after an ADD COLUMN has changed the parts. */
+ *     On shards, one for each of forward_pieces.
+ *   - With digest_names_text, one for its text and the values that it has sent. ClickHouse then hashes
+ *     only those, so it knows a retry even after an ADD COLUMN has changed the parts. */
 json_t *digest_name_parts(struct coord_write *write);
+bool digest_names_text(const struct coord_write *write);
+/* Returns `pieces` of a share's answer (op/shards/share.h). entry: the share's own. */
+json_t *digest_list_pieces(const struct coord_write *write, const struct chxa_write *entry);
 /* Returns a hash of how the rows were sent, or "" if their name is proof enough. Name them first. */
 const char *digest_sent(const struct write_repeat *repeat);
 /* Returns a hash of the values in the graph's table i. The order of the parts does not matter. */

@@ -8,6 +8,7 @@
  * (op/txn/txn_claims.h).
  *
  * Both go by the names of write_digest.h. A write that shares only some parts with an earlier one is refused.
+ * Only the shards know their parts, so they have staged its shares by now. The prepare drops those.
  */
 #include "op/write/job/write_digest.h"
 
@@ -61,6 +62,14 @@ bool write_may_repeat(const struct coord_write *write)
     return false;
 }
 
+json_t *write_repeat_pieces(const struct coord_write *write)
+{
+    const struct chxa_write *entry = write_find(write->op.txn, write->write_id);
+    return may_deduplicate(write, &write->graph->tables[0]) && entry
+               ? digest_list_pieces(write, entry)
+               : NULL;
+}
+
 /* Finds the first table with rows that may deduplicate them. Returns false if there is none. */
 static bool find_witness(struct coord_write *write)
 {
@@ -101,6 +110,16 @@ static json_t *list_parts(const struct chxa_write *entry)
     return list;
 }
 
+/* Lists the partitions of each piece on shards. */
+static json_t *list_pieces(const struct coord_write *write)
+{
+    json_t *list = mem_made(json_array()), *piece;
+    size_t i = 0;
+    json_array_foreach (forward_pieces(write->forward), i, piece)
+        json_array_append(list, json_array_get(piece, 0));
+    return list;
+}
+
 /* Claims the rows for the write's own table, or else for each view's table that may deduplicate. */
 static void make_claims(struct coord_write *write)
 {
@@ -111,7 +130,7 @@ static void make_claims(struct coord_write *write)
         if (filled.entry->rows == 0 || !may_deduplicate(write, filled.table))
             continue;
         const struct chxa_target table = window_of(filled.table);
-        bool is_literal = i == 0 && (digest_ignores_defaults(repeat) || write->write.is_literal);
+        bool is_literal = i == 0 && digest_ignores_defaults(repeat);
         json_array_append_new(
             claims,
             json_pack("{s:s, s:s, s:I, s:s, s:o, s:o*, s:b, s:b, s:b, s:b}", "database",
@@ -123,7 +142,11 @@ static void make_claims(struct coord_write *write)
                       repeat->is_sure && i == repeat->witness, "is_literal", is_literal));
     }
     json_object_set(json_array_get(claims, 0), "part_hashes", repeat->part_keys);
-    if (repeat->has_text_name)
+    if (repeat->witness == 0 && write->graph->tables[0].route)
+        json_object_set_new(json_array_get(claims, 0), "pieces", list_pieces(write));
+    if (repeat->witness)
+        json_object_set_new(json_array_get(claims, 0), "by_view", json_true());
+    if (digest_names_text(write))
         json_object_set_new(json_array_get(claims, 0), "ends_with_text", json_true());
     if (!repeat->has_write_id)
         json_object_set_new(json_array_get(claims, 0), "key", json_integer(repeat->key));
@@ -243,11 +266,6 @@ void write_repeat_remember(struct coord_write *write)
 
 /* ---- the step ---- */
 
-static void go_on(struct coord_write *write)
-{
-    op_goto(&write->op, write->forward ? write_forward : write_record);
-}
-
 static void fail(struct coord_write *write, struct error *error)
 {
     error_move(&write->op.error, error);
@@ -269,7 +287,7 @@ static void window_read(void *arg, int code, struct error *error, const struct t
     } else if (window->engine && !(has_views && window->blocks == 0) &&
                (parts_since >= window->blocks || replaces_rows(write, window->engine))) {
         write->repeat.is_first = true;
-        go_on(write);
+        op_next(&write->op);
     } else if (window->engine && window->blocks && is_equal && write->repeat.is_sure &&
                strcmp(member_text(earlier, "sent"), digest_sent(&write->repeat)) == 0) {
         mem_replace(&write->write_id, member_text(earlier, "write_id"));
@@ -293,10 +311,7 @@ static void values_hashed(void *arg, const struct ch_answer *answer)
         fail(write, answer->error);
         return;
     }
-    write->repeat.values_hash = ch_number(answer->rows, 0, 1);
-    if (ch_number(answer->rows, 0, 0) != write->write.rows)
-        write->repeat.by = BY_BOTH;
-    write->repeat.has_values_hash = true;
+    digest_take_values(write, answer->rows);
     op_goto(&write->op, write_repeat);
 }
 
@@ -315,21 +330,21 @@ static void scope_found(void *arg, int code, struct error *error, enum dedup_sco
         return;
     }
     if (scope == DEDUP_NOWHERE || is_unknown || !find_witness(write)) {
-        go_on(write);
+        op_next(&write->op);
         return;
     }
     struct buf sql = {0};
     if (digest_needs_values(write, &sql)) {
-        ch_select_tables(op->coord->client, CH_ROW("nn"), values_hashed, write, "%b", &sql);
+        ch_select_tables(op->coord->client, CH_ROWS("nn"), values_hashed, write, "%b", &sql);
         return;
     }
     repeat->key = digest_name_rows(write, repeat->has_token ? 0 : repeat->witness);
     json_decref(repeat->part_keys);
-    repeat->part_keys = repeat->witness ? NULL : digest_name_parts(write);
+    repeat->part_keys = digest_name_parts(write);
     make_claims(write);
     const struct chxa_target table = window_of(&write->graph->tables[repeat->witness]);
     if (repeat->has_write_id) {
-        go_on(write);
+        op_next(&write->op);
     } else if (has_twin(write)) {
         op_retry(op, NULL, TWIN_POLL_MS);
     } else if (find_earlier(write)) {
@@ -337,7 +352,7 @@ static void scope_found(void *arg, int code, struct error *error, enum dedup_sco
                           window_read, write);
     } else {
         repeat->is_first = true;
-        go_on(write);
+        op_next(&write->op);
     }
 }
 
