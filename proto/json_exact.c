@@ -122,11 +122,6 @@ char *chxa_json_dump(const json_t *value, size_t flags)
     return text;
 }
 
-bool chxa_json_is_text(const json_t *value)
-{
-    return json_is_string(value) && (*json_string_value(value) || json_string_length(value) == 0);
-}
-
 struct chxa_json_shape chxa_json_measure(const char *text, size_t len)
 {
     struct chxa_json_shape shape = {.values = 1};

@@ -19,8 +19,6 @@
 json_t *chxa_json_load(const char *text, size_t len, size_t flags, json_error_t *where);
 /* Returns the value's text as json_dumps does, with the numbers that chxa_json_load has kept. */
 char *chxa_json_dump(const json_t *value, size_t flags);
-/* True for a string, but not for a number that is kept as one. */
-bool chxa_json_is_text(const json_t *value);
 
 /* What parsing a text would take. It costs no memory to find out. */
 struct chxa_json_shape {

@@ -99,7 +99,6 @@ struct starting {
 };
 
 struct scratch_pool {
-    uv_loop_t *loop;
     struct ch_client *client;
     struct scratch_config config; /* .database is owned */
     char *database;
@@ -1192,7 +1191,6 @@ int scratch_pool_new(uv_loop_t *loop, struct ch_client *client, const struct scr
 {
     assert(config->tables_max > 0 && config->timeout_ms > 0);
     struct scratch_pool *pool = mem_alloc(sizeof *pool);
-    pool->loop = loop;
     pool->client = client;
     pool->config = *config;
     pool->database = mem_strdup(config->database);

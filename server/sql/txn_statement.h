@@ -39,7 +39,6 @@ enum txn_verb {
     VERB_COMMIT_PREPARED,
     VERB_ROLLBACK_PREPARED,
     VERB_AUDIT,
-    VERB_COUNT
 };
 
 struct txn_statement {

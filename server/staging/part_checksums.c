@@ -120,7 +120,6 @@ static bool parse(struct part_checksums *checksums)
         file->hash = read_hash(&reading);
         const char *compressed = read_bytes(&reading, 1);
         if (compressed && *compressed) {
-            file->is_compressed = true;
             file->plain_bytes = read_varint(&reading);
             file->plain_hash = read_hash(&reading);
         }

@@ -33,7 +33,6 @@ struct part_checksum {
     struct city_hash hash;
     uint64_t plain_bytes; /* uncompressed size; 0: the file is not compressed */
     struct city_hash plain_hash;
-    bool is_compressed; /* also if it is empty */
 };
 
 struct part_checksums {

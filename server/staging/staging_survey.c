@@ -41,7 +41,7 @@ static int item_visit(void *arg, int dir, const struct dirent64 *entry)
     uint64_t inode = number ? dirs_inode(dir, entry->d_name, &failure) : 0;
     if (inode) {
         folder->items = mem_grow(folder->items, folder->n_items, sizeof *folder->items);
-        folder->items[folder->n_items++] = (struct staged_item){number, inode};
+        folder->items[folder->n_items++] = number;
     }
     return failure;
 }

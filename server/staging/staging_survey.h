@@ -13,11 +13,6 @@
 #include <stddef.h>
 #include <stdint.h>
 
-struct staged_item { /* a part in a transaction's folder */
-    uint64_t number;
-    uint64_t inode;
-};
-
 enum staged_kind {
     STAGING_FOLDER,    /* <root>/chxa/t-… */
     STAGING_SET_ASIDE, /* <root>/chxa/lost/… */
@@ -28,9 +23,9 @@ struct staging_folder {
     enum staged_kind kind;
     const char *root; /* borrowed */
     char *name;
-    char *xid;   /* NULL: unknown */
-    char *newer; /* the message if its format is newer than ours; it then has no items */
-    struct staged_item *items;
+    char *xid;       /* NULL: unknown */
+    char *newer;     /* the message if its format is newer than ours; it then has no items */
+    uint64_t *items; /* the numbers of its parts */
     size_t n_items;
     bool promised;       /* for the caller to set: it has prepared parts that are not attached */
     uint64_t bytes;      /* total file size; only for set-aside folders */

@@ -22,7 +22,6 @@ enum standing {
     STANDING_COVERED,
     STANDING_SPOILED, /* its offer was taken, perhaps after the table stopped fitting */
     STANDING_MISSING, /* its files are gone or damaged */
-    STANDING_COUNT
 };
 
 struct cover_part {

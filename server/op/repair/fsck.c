@@ -506,7 +506,7 @@ static void compare_folder(struct fsck *fsck, const struct staging_folder *folde
     struct error ignored = {0}; /* the commit reports this error itself */
     bool known = staged_unexplained(folder->root, record, &unexplained, &ignored) == 0;
     for (size_t i = 0; i < folder->n_items; i++) {
-        uint64_t number = folder->items[i].number;
+        uint64_t number = folder->items[i];
         if (record_of_number(fsck, number) == record)
             continue;
         char *path =

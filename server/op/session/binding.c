@@ -152,12 +152,12 @@ struct txn *binding_txn(struct coord *coord, const struct binding *binding)
     return is_its && txn_is_ours(txn) && txn_is_open(txn) ? txn : NULL;
 }
 
-bool binding_touch(struct coord *coord, const struct binding *binding)
+/* Resets the idle time of the binding's transaction, if that is open. */
+static void binding_touch(struct coord *coord, const struct binding *binding)
 {
     struct txn *txn = binding_txn(coord, binding);
     if (txn)
         txn->touched_ms = clock_monotonic_ms();
-    return txn != NULL;
 }
 
 static void ignored(void *arg, const struct coord_reply *reply)

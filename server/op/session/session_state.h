@@ -79,8 +79,6 @@ void sql_turn_lock(struct sql_turn *turn);
 void binding_set_state(struct coord *coord, struct binding *binding, enum sql_state state);
 /* Returns its transaction if that is open, else NULL. */
 struct txn *binding_txn(struct coord *coord, const struct binding *binding);
-/* Resets the idle time of the binding's transaction. False if that is not open. */
-bool binding_touch(struct coord *coord, const struct binding *binding);
 /* Fails the session and rolls back its transaction, unless that is prepared or got its COMMIT. */
 void binding_abort(struct coord *coord, struct binding *binding, const char *reason);
 /* Stops the running statement for the caller's ROLLBACK, and begins that as binding_abort does. */

@@ -435,7 +435,6 @@ static void read_silence(const struct exchange *exchange, const struct ch_answer
                          struct peer_answer *answer)
 {
     const struct link *link = link_of(exchange->peers, exchange->node);
-    answer->unknown = from->code != CHXA_E_CLICKHOUSE_UNAVAILABLE;
     answer->is_away = from->is_closed;
     if (link == NULL || link->client != exchange->client) {
         error_set(answer->error, CHXA_E_MEMBER_UNAVAILABLE, "node %s stopped before it answered",
@@ -456,7 +455,6 @@ static void read_refusal(const struct exchange *exchange, struct peer_answer *an
 {
     const json_t *told = json_object_get(answer->body, "error");
     int code = chxa_error_from_name(member_text(told, "code"));
-    answer->unknown = code == 0 || !chxa_error_outcome_known(code);
     answer->is_away = code == CHXA_E_NOT_READY;
     if (code == 0)
         error_set(answer->error, CHXA_E_MEMBER_UNAVAILABLE,

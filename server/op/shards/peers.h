@@ -90,7 +90,6 @@ struct peer_answer {
      * MEMBER_UNAVAILABLE: no answer came, or the node is not ready. CANCELLED: ch_request_cancel. */
     int code;
     struct error *error; /* may be moved out */
-    bool unknown;        /* with an error: the request may have taken effect */
     bool is_away;        /* it says that it is not ready, or nothing listens at its address */
     int http_status;     /* 0: no answer */
     json_t *body;        /* also of an error; NULL if it is not JSON. json_incref keeps it */

@@ -46,8 +46,8 @@ START_TEST(integers_and_strings_are_as_usual)
 {
     json_t *value = load("[-9223372036854775808, \"\", 0.5]");
     ck_assert_int_eq(json_integer_value(json_array_get(value, 0)), INT64_MIN);
-    ck_assert(chxa_json_is_text(json_array_get(value, 1)));
-    ck_assert(!chxa_json_is_text(json_array_get(value, 2)));
+    ck_assert_str_eq(json_string_value(json_array_get(value, 1)), "");
+    ck_assert_uint_eq(json_string_length(json_array_get(value, 1)), 0);
     json_decref(value);
 }
 END_TEST
