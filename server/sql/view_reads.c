@@ -50,7 +50,6 @@ size_t view_reads_naming_arguments(const struct insert_lexer *lexer, const struc
 struct way {
     const char *definer, *cluster, *current;
     enum view_right right;
-    const char *databases;
     bool has_addresses, is_unread, is_direct, is_named;
 };
 
@@ -114,8 +113,7 @@ static void add_read(struct search *search, const char *database, const char *ta
                      const char *pattern, struct way way)
 {
     struct view_reads *reads = &search->reads;
-    const char *const texts[] = {database,    table,       pattern,    way.databases,
-                                 way.definer, way.cluster, way.current};
+    const char *const texts[] = {database, table, pattern, way.definer, way.cluster, way.current};
     struct buf key = {0};
     buf_printf(&key, "%d%d%d%d%d", (int)way.right, way.has_addresses, way.is_unread, way.is_direct,
                way.is_named);
@@ -130,7 +128,6 @@ static void add_read(struct search *search, const char *database, const char *ta
     reads->items[reads->n++] = (struct view_read){.database = mem_strdup(database),
                                                   .table = mem_strdup(table),
                                                   .pattern = mem_strdup(pattern),
-                                                  .databases = mem_strdup(way.databases),
                                                   .definer = mem_strdup(way.definer),
                                                   .cluster = mem_strdup(way.cluster),
                                                   .current = mem_strdup(way.current),
@@ -237,10 +234,8 @@ static bool add_proxied(struct search *search, const struct proxy *proxy,
     if (proxy->where != HERE)
         set_remote_way(proxy, place, is_string, &way);
     way.is_direct = way.is_named = false;
-    way.databases = databases;
     add_read(search, database, proxy->has_pattern ? NULL : table, proxy->has_pattern ? table : NULL,
              way);
-    way.databases = NULL;
     if (table && proxy->has_pattern)
         add_matching(search, database, databases, table, way);
     bool is_read = table != NULL;
@@ -539,7 +534,6 @@ void view_reads_clear(struct view_reads *reads)
         free(reads->items[i].database);
         free(reads->items[i].table);
         free(reads->items[i].pattern);
-        free(reads->items[i].databases);
         free(reads->items[i].definer);
         free(reads->items[i].cluster);
         free(reads->items[i].current);

@@ -22,7 +22,6 @@ enum view_right { VIEW_NO_RIGHT, VIEW_SELECT, VIEW_DICT_GET, VIEW_SOURCE, VIEW_I
 struct view_read {
     char *database, *table; /* NULL: any, as behind a Merge table */
     char *pattern;          /* for the tables behind a Merge table; else NULL */
-    char *databases;        /* with that: the pattern for their databases, if it has one */
     char *definer;          /* of the last plain view on the way that has one; else NULL */
     char *cluster;          /* whose servers are read; "": any; NULL: this server */
     char *current;          /* it is read only while this is the current database; or NULL */
