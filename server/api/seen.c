@@ -34,19 +34,6 @@ struct listing {
     void *arg;
 };
 
-static void page_clear(struct store_result *page)
-{
-    for (size_t i = 0; i < page->n_records; i++)
-        chxa_record_clear(&page->records[i]);
-    for (size_t i = 0; i < page->n_sinks; i++) {
-        free(page->sinks[i].name);
-        store_sink_clear(&page->sinks[i].sink);
-    }
-    free(page->records);
-    free(page->sinks);
-    free(page->next);
-}
-
 static void page_take(struct store_result *page, const struct store_result *result)
 {
     *page = (struct store_result){.records = mem_array(result->n_records, sizeof *page->records),
@@ -65,8 +52,8 @@ static void page_take(struct store_result *page, const struct store_result *resu
 static void listing_end(struct listing *listing, const struct store_result *result)
 {
     listing->done(listing->arg, result);
-    page_clear(&listing->page);
-    page_clear(&listing->whole);
+    store_result_clear_page(&listing->page);
+    store_result_clear_page(&listing->whole);
     free(listing);
 }
 

@@ -7,8 +7,8 @@
 
 #include "base/mem.h"
 #include "ch/ch_codes.h"
+#include "sql/table_text.h"
 
-#include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -23,17 +23,12 @@ struct trial {
     size_t n_sent;
 };
 
-static bool is_word(char c)
-{
-    return isalnum((unsigned char)c) || c == '_';
-}
-
 /* Returns the index of the setting that the message names first, or their number. */
 static size_t first_named(const struct trial *trial, const char *message)
 {
     while (*message) {
         size_t len = 0;
-        while (is_word(message[len]))
+        while (table_text_is_word(message[len]))
             len++;
         for (size_t i = 0; i < trial->params->n; i++)
             if (strlen(trial->params->items[i].name) == len &&

@@ -134,6 +134,11 @@ void chxa_target_clear(struct chxa_target *target)
     *target = (struct chxa_target){0};
 }
 
+bool target_equal(const struct chxa_target *a, const struct chxa_target *b)
+{
+    return strcmp(a->database, b->database) == 0 && strcmp(a->table, b->table) == 0;
+}
+
 void chxa_write_clear(struct chxa_write *write)
 {
     if (write == NULL)

@@ -98,6 +98,8 @@ struct chxa_record {
 
 void chxa_part_clear(struct chxa_part *part);
 void chxa_target_clear(struct chxa_target *target);
+/* True if both name the same table. */
+bool target_equal(const struct chxa_target *a, const struct chxa_target *b);
 void chxa_write_clear(struct chxa_write *write);
 void chxa_writes_free(struct chxa_write *writes, size_t n_writes);
 void chxa_record_clear(struct chxa_record *record);

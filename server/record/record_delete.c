@@ -10,11 +10,6 @@
 
 #include <string.h>
 
-static bool is_same_table(const struct chxa_target *a, const struct chxa_target *b)
-{
-    return strcmp(a->database, b->database) == 0 && strcmp(a->table, b->table) == 0;
-}
-
 size_t delete_bytes_of(const char *condition, bool is_replicated)
 {
     size_t bytes = strlen(condition);
@@ -46,7 +41,7 @@ bool removal_forgoes_copy(const struct chxa_record *record)
 
 bool delete_is_for(const struct chxa_write *entry, const struct chxa_target *table)
 {
-    return entry->condition && is_same_table(&entry->target, table);
+    return entry->condition && target_equal(&entry->target, table);
 }
 
 const struct chxa_write *delete_find(const struct chxa_record *record,
@@ -120,7 +115,7 @@ static int check_after(const struct chxa_record *record, size_t n, const struct 
     uint64_t bytes = entry->condition_bytes;
     for (size_t i = 0; (deletes || entry->overwrite) && i < n; i++) {
         const struct chxa_write *earlier = &record->writes[i];
-        if (earlier->dropped || !is_same_table(&earlier->target, table) ||
+        if (earlier->dropped || !target_equal(&earlier->target, table) ||
             (!with_shares && chxa_is_share(record, earlier->write_id)))
             continue;
         if (deletes ? earlier->overwrite : earlier->condition)

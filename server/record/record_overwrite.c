@@ -87,11 +87,6 @@ char *overwrite_parse(const char *text)
 
 /* ---- the record ---- */
 
-static bool is_same_table(const struct chxa_target *a, const struct chxa_target *b)
-{
-    return strcmp(a->database, b->database) == 0 && strcmp(a->table, b->table) == 0;
-}
-
 static bool overwrites(const struct chxa_write *entry)
 {
     return entry->overwrite && !entry->dropped;
@@ -122,7 +117,7 @@ const struct chxa_write *overwrite_find(const struct chxa_record *record,
     const struct chxa_write *drop = NULL;
     for (size_t i = 0; i < record->n_writes; i++) {
         const struct chxa_write *entry = &record->writes[i];
-        if (!overwrites(entry) || !is_same_table(&entry->target, table))
+        if (!overwrites(entry) || !target_equal(&entry->target, table))
             continue;
         if (!overwrite_is_drop(entry))
             return entry;
@@ -137,7 +132,7 @@ static void add_drops(json_t *ids, const struct chxa_record *record,
 {
     for (size_t i = 0; i < record->n_writes; i++) {
         const struct chxa_write *entry = &record->writes[i];
-        if (overwrites(entry) && is_same_table(&entry->target, table) && overwrite_is_drop(entry))
+        if (overwrites(entry) && target_equal(&entry->target, table) && overwrite_is_drop(entry))
             overwrite_ids_add(ids, entry->overwrite);
     }
 }
@@ -172,7 +167,7 @@ static void add_table(json_t *ids, const struct chxa_record *record,
                       const struct chxa_target *table, const json_t *but)
 {
     for (size_t i = 0; i < record->n_writes; i++)
-        if (is_same_table(&record->writes[i].target, table))
+        if (target_equal(&record->writes[i].target, table))
             add_parts(ids, &record->writes[i], but);
 }
 
@@ -194,7 +189,7 @@ json_t *overwrite_partitions(const struct chxa_record *record, const struct chxa
     add_table(ids, record, source, NULL);
     for (size_t i = 0; i < record->n_writes; i++) {
         const struct chxa_write *other = &record->writes[i];
-        if (other->written && !other->dropped && is_same_table(&other->target, source))
+        if (other->written && !other->dropped && target_equal(&other->target, source))
             overwrite_ids_add(ids, other->written);
     }
     return ids;
@@ -206,7 +201,7 @@ void overwrite_add_filled(json_t *ids, const struct chxa_record *record,
     add_table(ids, record, table, NULL);
     for (size_t i = 0; i < record->n_writes; i++) {
         const struct chxa_write *entry = &record->writes[i];
-        for (size_t j = 0; is_same_table(&entry->target, table) && j < entry->sent.n; j++) {
+        for (size_t j = 0; target_equal(&entry->target, table) && j < entry->sent.n; j++) {
             const struct chxa_share *share = &entry->sent.items[j];
             overwrite_ids_add(ids, share->partitions ? share->partitions : "");
             for (void *at = json_object_iter(share->views); at;
@@ -289,7 +284,7 @@ int overwrite_check_entry(const struct chxa_record *record, const struct chxa_wr
     /* Only the prepare knows which shares count. */
     for (size_t i = 0; first == NULL && i < record->n_writes; i++) {
         const struct chxa_write *earlier = &record->writes[i];
-        if (overwrites(earlier) && is_same_table(&earlier->target, &entry->target) &&
+        if (overwrites(earlier) && target_equal(&earlier->target, &entry->target) &&
             !overwrite_is_drop(earlier) && !chxa_is_share(record, earlier->write_id))
             first = earlier;
     }
@@ -313,7 +308,7 @@ static bool replace_the_same(const struct chxa_record *record, const struct chxa
     if (strcmp(a->overwrite, b->overwrite) != 0)
         return false;
     if (strcmp(a->overwrite, OVERWRITE_WRITTEN) != 0 ||
-        is_same_table(&source_of(record, a)->target, &source_of(record, b)->target))
+        target_equal(&source_of(record, a)->target, &source_of(record, b)->target))
         return true;
     json_t *of_a = overwrite_partitions(record, a);
     json_t *of_b = overwrite_partitions(record, b);
@@ -386,7 +381,7 @@ static bool is_kept(const struct chxa_record *record, const json_t *names,
 {
     for (size_t i = 0; i < record->n_writes; i++) {
         const struct chxa_write *other = &record->writes[i];
-        if (overwrites(other) && is_same_table(&other->target, &entry->target) &&
+        if (overwrites(other) && target_equal(&other->target, &entry->target) &&
             (!overwrite_is_drop(other) || strcmp(other->overwrite, entry->overwrite) == 0) &&
             json_object_get(names, other->write_id))
             return true;

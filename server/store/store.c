@@ -192,21 +192,26 @@ void store_nodes_free(struct store_node *nodes, size_t n)
     free(nodes);
 }
 
+void store_result_clear_page(struct store_result *page)
+{
+    for (size_t i = 0; i < page->n_records; i++)
+        chxa_record_clear(&page->records[i]);
+    for (size_t i = 0; i < page->n_sinks; i++) {
+        free(page->sinks[i].name);
+        store_sink_clear(&page->sinks[i].sink);
+    }
+    free(page->records);
+    free(page->sinks);
+    free(page->next);
+}
+
 void store_op_clear_results(struct store_op *op)
 {
     struct store_result *ret = &op->ret;
     chxa_record_clear(&op->ret_record);
     store_sink_clear(&op->ret_sink);
-    for (size_t i = 0; i < ret->n_records; i++)
-        chxa_record_clear(&ret->records[i]);
-    for (size_t i = 0; i < ret->n_sinks; i++) {
-        free(ret->sinks[i].name);
-        store_sink_clear(&ret->sinks[i].sink);
-    }
-    free(ret->records);
-    free(ret->sinks);
+    store_result_clear_page(ret);
     store_nodes_free(ret->nodes, ret->n_nodes);
-    free(ret->next);
     free(ret->removals);
     *ret = (struct store_result){0};
 }

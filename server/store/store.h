@@ -125,6 +125,8 @@ struct store_result {
     char *next;             /* list, sinks: the next page's `after`; NULL: this is the last one */
     char *removals; /* list, with_serial: those of the change that took the last serial; or NULL */
 };
+/* Frees a result's `records`, `sinks` and `next`. */
+void store_result_clear_page(struct store_result *page);
 typedef void store_result_cb(void *arg, const struct store_result *result);
 
 /* Adds an Initialized record, without writes. The record is encoded before the call returns, and

@@ -50,6 +50,15 @@ bool table_window_may_be_unlisted(const struct ch_caps *caps)
     return caps->has_lazy_tables && ch_version_compare(caps->version, "26.11") < 0;
 }
 
+const struct window_partition *table_window_partition(const struct table_window *window,
+                                                      const char *id)
+{
+    for (size_t i = 0; i < window->n_partitions; i++)
+        if (strcmp(window->partitions[i].id, id) == 0)
+            return &window->partitions[i];
+    return NULL;
+}
+
 bool table_window_has_passed(const struct table_window *window,
                              const struct window_partition *partition, uint64_t block,
                              uint64_t written_s)

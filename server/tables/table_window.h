@@ -33,6 +33,9 @@ struct table_window {
 /* True if system.parts may never list a table that a lazy database has loaded, as in 26.7. */
 bool table_window_may_be_unlisted(const struct ch_caps *caps);
 
+/* Returns the partition with this id, or NULL if it has no rows. */
+const struct window_partition *table_window_partition(const struct table_window *window,
+                                                      const char *id);
 /* True if later INSERTs have pushed a block of that partition out of the window. */
 bool table_window_has_passed(const struct table_window *window,
                              const struct window_partition *partition, uint64_t block,

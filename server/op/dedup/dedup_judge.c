@@ -111,22 +111,12 @@ static void table_judged(struct judging *judging, enum dedup_verdict verdict)
 
 /* ---- the window ---- */
 
-/* Returns the partition with this id, or NULL if it has no rows. */
-static const struct window_partition *partition_in(const struct table_window *window,
-                                                   const char *id)
-{
-    for (size_t i = 0; i < window->n_partitions; i++)
-        if (strcmp(window->partitions[i].id, id) == 0)
-            return &window->partitions[i];
-    return NULL;
-}
-
 /* Judges one partition by its block numbers. `noted` is its number in the note; if that is NULL,
  * only the age of its parts can tell. */
 static enum dedup_verdict judge_partition(const struct table_window *window, const char *id,
                                           const json_t *noted, uint64_t committed_s)
 {
-    const struct window_partition *partition = partition_in(window, id);
+    const struct window_partition *partition = table_window_partition(window, id);
     if (partition == NULL)
         return DEDUP_STORES;
     bool is_replicated = chxa_has_prefix(window->engine, "Replicated");
@@ -193,7 +183,7 @@ static bool is_emptied(const struct judging *judging, const struct table_window 
                        const char *id, const json_t *block)
 {
     const struct filled *filled = &judging->tables.filled[judging->tables.at];
-    const struct window_partition *partition = partition_in(window, id);
+    const struct window_partition *partition = table_window_partition(window, id);
     bool is_filled = filled->n_partitions == 0;
     for (size_t i = 0; i < filled->n_partitions; i++)
         is_filled |= strcmp(filled->partitions[i], id) == 0;

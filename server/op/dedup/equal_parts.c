@@ -156,16 +156,6 @@ static uint64_t number_at(const json_t *part, size_t i)
     return (uint64_t)json_integer_value(json_array_get(part, i));
 }
 
-/* Returns the partition of an earlier part, or NULL if it has no rows here. */
-static const struct window_partition *partition_in(const struct table_window *window,
-                                                   const json_t *part)
-{
-    for (size_t i = 0; i < window->n_partitions; i++)
-        if (strcmp(window->partitions[i].id, member_at(part, PARTITION)) == 0)
-            return &window->partitions[i];
-    return NULL;
-}
-
 /* Removes the earlier parts whose partition is empty, or that have left the window. */
 static void window_read(void *arg, int code, struct error *error, const struct table_window *window)
 {
@@ -176,7 +166,7 @@ static void window_read(void *arg, int code, struct error *error, const struct t
     for (size_t i = json_array_size(search->earlier); i-- > 0;) {
         json_t *part = json_array_get(search->earlier, i);
         const struct window_partition *partition =
-            window->engine ? partition_in(window, part) : NULL;
+            window->engine ? table_window_partition(window, member_at(part, PARTITION)) : NULL;
         uint64_t block = number_at(part, BLOCK), since_s = number_at(part, SINCE_S);
         bool has_passed = partition && table_window_has_passed(window, partition, block,
                                                                number_at(part, UNTIL_S));

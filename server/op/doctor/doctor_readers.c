@@ -118,21 +118,6 @@ static bool is_account(const struct survey *survey, const char *user)
            strcmp(member_at(row, DATABASE), survey->mirrors) == 0;
 }
 
-/* Returns a new object whose keys are the roles that the user can enable. */
-static json_t *roles_of(const struct survey *survey, const char *user)
-{
-    struct ch_params granted = {0};
-    const json_t *row;
-    size_t i;
-    json_array_foreach (json_array_get(survey->rules, RULES_ROLES), i, row)
-        if (strcmp(member_at(row, ROLE_OF_USER), user) == 0)
-            ch_params_add(&granted, "role", member_at(row, ROLE_NAME));
-    json_t *roles =
-        view_rules_roles(survey->rules, &(struct view_user){user, granted.items, granted.n});
-    ch_params_clear(&granted);
-    return roles;
-}
-
 static bool shows_all_rows(const json_t *policy)
 {
     return chxa_choice(member_at(policy, POLICY_FILTER), "1|true|1 = 1") >= 0;
@@ -210,7 +195,8 @@ static json_t *holders_of(const struct survey *survey, const char *user, json_t 
  * holders that can read them to the keys of `open`. */
 static const char *judge_user(const struct survey *survey, const char *user, json_t *open)
 {
-    json_t *roles = roles_of(survey, user), *holders = holders_of(survey, user, roles);
+    json_t *roles = view_rules_granted_roles(survey->rules, user),
+           *holders = holders_of(survey, user, roles);
     json_t *readers = mem_made(json_object()), *holder;
     bool reads_all = false;
     size_t i;
@@ -238,7 +224,8 @@ static const char *judge_user(const struct survey *survey, const char *user, jso
 static void add_regrants(const struct survey *survey, const char *user, const json_t *open,
                          struct grant_names names)
 {
-    json_t *roles = roles_of(survey, user), *holders = holders_of(survey, user, roles), *holder;
+    json_t *roles = view_rules_granted_roles(survey->rules, user),
+           *holders = holders_of(survey, user, roles), *holder;
     char *inbox = inbox_database(survey->scratch, user);
     bool loses = false, writes = false;
     size_t i;

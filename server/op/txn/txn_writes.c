@@ -14,11 +14,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-bool target_equal(const struct chxa_target *a, const struct chxa_target *b)
-{
-    return strcmp(a->database, b->database) == 0 && strcmp(a->table, b->table) == 0;
-}
-
 /* Adds those targets that are not there yet. */
 static size_t add_targets(const struct chxa_record *record, bool of_views,
                           const struct chxa_target **targets, size_t n)

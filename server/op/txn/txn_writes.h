@@ -42,6 +42,5 @@ int txn_check_schema(const struct txn *txn, const struct chxa_target *target,
 bool txn_schemas_pass(const struct txn *txn, const struct chxa_target *target,
                       bool (*test)(const char *staged, const char *now), const char *now);
 char **table_paths_by_root(const struct ch_table *table, const struct chxa_target *target);
-bool target_equal(const struct chxa_target *a, const struct chxa_target *b);
 
 #endif

@@ -7,8 +7,8 @@
 #include "base/mem.h"
 #include "proto/text.h"
 #include "sql/insert_lexer.h"
+#include "sql/table_text.h"
 
-#include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -85,17 +85,12 @@ enum view_rows view_rows_of(const char *select)
     return most;
 }
 
-static bool is_in_word(char c)
-{
-    return isalnum((unsigned char)c) || c == '_';
-}
-
 /* True if the text names the type JSON. Such a value is parsed as one of the types that earlier
  * rows had at its path, if it can be. */
 static bool names_json_type(const char *text)
 {
     for (const char *at = text; (at = strstr(at, "JSON")) != NULL; at++)
-        if ((at == text || !is_in_word(at[-1])) && !is_in_word(at[strlen("JSON")]))
+        if ((at == text || !table_text_is_word(at[-1])) && !table_text_is_word(at[strlen("JSON")]))
             return true;
     return false;
 }

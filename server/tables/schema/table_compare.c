@@ -19,19 +19,14 @@
 #include "base/mem.h"
 #include "ch/ch_version.h"
 #include "proto/member.h"
+#include "sql/table_text.h"
 #include "tables/table.h"
 
-#include <ctype.h>
 #include <fnmatch.h>
 #include <stdlib.h>
 #include <string.h>
 
 /* ---- names in expressions ---- */
-
-static bool is_word(char c)
-{
-    return isalnum((unsigned char)c) || c == '_';
-}
 
 /* Searches for the name as a whole word. Errs towards "yes": the name counts in a string, too. */
 bool schema_names(const char *expression, const char *column)
@@ -39,7 +34,8 @@ bool schema_names(const char *expression, const char *column)
     if (strpbrk(column, "`\\"))
         return strchr(expression, '\\') != NULL; /* it would be escaped */
     for (const char *at = expression; *column && (at = strstr(at, column)) != NULL; at++)
-        if ((at == expression || !is_word(at[-1])) && !is_word(at[strlen(column)]))
+        if ((at == expression || !table_text_is_word(at[-1])) &&
+            !table_text_is_word(at[strlen(column)]))
             return true;
     return false;
 }

@@ -183,16 +183,9 @@ static bool has_right(const struct judging *judging, const struct view_needs *ne
  * roles. For the writer all granted roles count, because the writer can enable any. */
 static json_t *roles_of(const struct view_grants *grants, const struct view_need *need)
 {
-    struct ch_params chosen = {0};
-    const json_t *row;
-    size_t i;
-    json_array_foreach (json_array_get(grants->rules, RULES_ROLES), i, row)
-        if (need->is_writer && strcmp(member_at(row, ROLE_OF_USER), need->user) == 0)
-            ch_params_add(&chosen, "role", member_at(row, ROLE_NAME));
-    json_t *roles =
-        view_rules_roles(grants->rules, &(struct view_user){need->user, chosen.items, chosen.n});
-    ch_params_clear(&chosen);
-    return roles;
+    return need->is_writer
+               ? view_rules_granted_roles(grants->rules, need->user)
+               : view_rules_roles(grants->rules, &(struct view_user){.name = need->user});
 }
 
 /* True if the user has the needed grant. */

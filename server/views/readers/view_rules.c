@@ -102,6 +102,19 @@ json_t *view_rules_roles(const json_t *rules, const struct view_user *user)
     return roles;
 }
 
+json_t *view_rules_granted_roles(const json_t *rules, const char *user)
+{
+    struct ch_params granted = {0};
+    const json_t *row;
+    size_t i;
+    json_array_foreach (json_array_get(rules, RULES_ROLES), i, row)
+        if (strcmp(member_at(row, ROLE_OF_USER), user) == 0)
+            ch_params_add(&granted, "role", member_at(row, ROLE_NAME));
+    json_t *roles = view_rules_roles(rules, &(struct view_user){user, granted.items, granted.n});
+    ch_params_clear(&granted);
+    return roles;
+}
+
 static bool lists_user_or_role(const json_t *names, const char *user, const json_t *roles)
 {
     for (size_t i = 0; i < json_array_size(names); i++)

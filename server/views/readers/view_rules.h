@@ -108,6 +108,8 @@ struct view_user {
 json_t *view_rules_roles(const json_t *rules, const struct view_user *user);
 /* Like view_rules_roles, but without the roles that are only granted to other roles. */
 json_t *view_rules_current_roles(const json_t *rules, const struct view_user *user);
+/* Like view_rules_roles, but with all roles that the user can enable. */
+json_t *view_rules_granted_roles(const json_t *rules, const char *user);
 /* True if a policy or a profile is for this user, or for one of these roles. */
 bool view_rule_applies(const json_t *rule, const char *user, const json_t *roles);
 /* True if the policy is on this table, or on its whole database. A NULL name stands for any. */
