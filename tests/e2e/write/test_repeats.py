@@ -415,6 +415,25 @@ def test_the_same_query_with_other_values_after_a_column_was_added(engine, node)
     assert engine.count(table) == 4
 
 
+@pytest.mark.both_pairs
+def test_a_query_into_a_null_table(engine, node):  # noqa: F811
+    inbox = engine.make("inbox", "k UInt32", PLAIN)
+    for server, settings in (engine.server, {}), (node, {"implicit_transaction": 1}):
+        source, table = (engine.make(new_name(), "k UInt32", one) for one in ("ENGINE = Null", REPLICATED))
+        engine.query(f"CREATE MATERIALIZED VIEW {engine.table(new_name())} TO {table} AS SELECT k FROM {source}")
+        insert = f"INSERT INTO {source} SELECT k FROM {inbox} ORDER BY ALL"
+        job = Job(server, "http", engine.database, deduplicate_blocks_in_dependent_materialized_views=1, **settings)
+        for key in 1, 2:
+            engine.query(f"TRUNCATE TABLE {inbox}")
+            engine.query(f"INSERT INTO {inbox} VALUES ({key})")
+            job.run(insert)
+        if settings:
+            job.fails(insert, REPEAT)
+        else:
+            job.run(insert)
+        assert keys(engine, table) == [1, 2]
+
+
 def test_a_table_that_a_view_fills_too(engine, node):  # noqa: F811
     source, table = engine.make("source", "k UInt32", PLAIN), engine.make("t", "k UInt32", REPLICATED)
     engine.query(f"CREATE MATERIALIZED VIEW {engine.table('view')} TO {table} AS SELECT k FROM {source}")

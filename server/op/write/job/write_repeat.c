@@ -74,7 +74,8 @@ json_t *write_repeat_pieces(const struct coord_write *write)
 static bool find_witness(struct coord_write *write)
 {
     struct write_repeat *repeat = &write->repeat;
-    repeat->is_sure = true;
+    /* A query into a Null table may give its views the same rows out of other ones. */
+    repeat->is_sure = repeat->has_token || !write->head.reads || write->write.rows;
     for (size_t i = 0; i < (repeat->views_too ? n_filled(write) : 1); i++) {
         const struct filled filled = filled_at(write, i);
         if (filled.entry->rows && may_deduplicate(write, filled.table)) {
@@ -323,13 +324,11 @@ static void scope_found(void *arg, int code, struct error *error, enum dedup_sco
     struct op *op = &write->op;
     (void)is_async;
     repeat->views_too = scope == DEDUP_VIEWS_TOO;
-    /* Different queries may give a view the same rows. */
-    bool is_unknown = !repeat->has_token && write->head.reads && write->write.rows == 0;
     if (code) {
         fail(write, error);
         return;
     }
-    if (scope == DEDUP_NOWHERE || is_unknown || !find_witness(write)) {
+    if (scope == DEDUP_NOWHERE || !find_witness(write)) {
         op_next(&write->op);
         return;
     }
