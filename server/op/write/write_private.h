@@ -295,6 +295,8 @@ bool write_may_repeat(const struct coord_write *write);
 json_t *write_repeat_pieces(const struct coord_write *write);
 /* Takes a piece of the body. */
 void write_repeat_put(struct coord_write *write, const void *data, size_t len);
+/* Takes a piece of what a plain inbox gives. */
+void write_repeat_put_read(struct coord_write *write, const void *data, size_t len);
 /* True if the write, whose body has ended, must run by itself because of its token. */
 bool write_repeat_bars_batch(struct coord_write *write);
 /* Notes the rows of a write that has succeeded, after the transaction has taken its entry. */

@@ -434,6 +434,34 @@ def test_a_query_into_a_null_table(engine, node):  # noqa: F811
         assert keys(engine, table) == [1, 2]
 
 
+@pytest.mark.both_pairs
+@pytest.mark.parametrize("rest", ["VALUES ({})", "FORMAT TSV\n{}", "SELECT k FROM {inbox} ORDER BY ALL"],
+                         ids=["values", "tsv", "query"])
+def test_a_null_table_whose_view_adds_the_time(engine, node, rest):  # noqa: F811
+    """ClickHouse knows the view's rows by those of its source."""
+    inbox = engine.make("inbox", "k UInt32", PLAIN)
+    for server, settings in (engine.server, {}), (node, {"implicit_transaction": 1}):
+        source = engine.make(new_name(), "k UInt32", "ENGINE = Null")
+        table = engine.make(new_name(), "k UInt32, t DateTime64(6)", REPLICATED)
+        view = f"TO {table} AS SELECT k, now64(6) AS t FROM {source}"
+        engine.query(f"CREATE MATERIALIZED VIEW {engine.table(new_name())} {view}")
+        job = Job(server, "http", engine.database, deduplicate_blocks_in_dependent_materialized_views=1,
+                  async_insert=0, **settings)
+        for key in 1, 2:
+            engine.query(f"TRUNCATE TABLE {inbox}")
+            engine.query(f"INSERT INTO {inbox} VALUES ({key})")
+            insert = f"INSERT INTO {source} {rest.format(key, inbox=inbox)}"
+            job.run(insert)
+        if settings:
+            job.fails(insert, REPEAT)
+        else:
+            job.run(insert)
+        assert keys(engine, table) == [1, 2]
+        engine.query(f"TRUNCATE TABLE {table}")
+        job.run(insert)
+        assert keys(engine, table) == [2]
+
+
 def test_a_table_that_a_view_fills_too(engine, node):  # noqa: F811
     source, table = engine.make("source", "k UInt32", PLAIN), engine.make("t", "k UInt32", REPLICATED)
     engine.query(f"CREATE MATERIALIZED VIEW {engine.table('view')} TO {table} AS SELECT k FROM {source}")

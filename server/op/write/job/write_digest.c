@@ -35,6 +35,17 @@ static bool hides_rows(const struct coord_write *write)
            strcmp(table->engine, "MergeTree") != 0;
 }
 
+static bool is_null_table(const struct coord_write *write)
+{
+    return write->graph->tables[0].n_disks == 0 && write->graph->tables[0].route == NULL;
+}
+
+/* True if equal rows can make other parts: after an ADD COLUMN, or in the views of a Null table. */
+static bool compares_text(const struct coord_write *write)
+{
+    return hashes_rows(write) || is_null_table(write);
+}
+
 static bool has_blocks(const struct coord_write *write)
 {
     return write->own.filler && coord_write_needs_body(write);
@@ -46,9 +57,10 @@ static enum default_calls calls_of(const struct coord_write *write)
     const struct write_insert insert = {write->query,      &write->head,
                                         write->graph,      write->settings.items,
                                         write->settings.n, has_blocks(write)};
-    return hashes_rows(write) && write->graph->tables[0].route == NULL
-               ? write_settings_calls(&insert)
-               : CALLS_SOONER;
+    if (write->graph->tables[0].route || !compares_text(write))
+        return CALLS_SOONER;
+    enum default_calls calls = write_settings_calls(&insert);
+    return calls == CALLS_LATER && !hashes_rows(write) ? CALLS_SOONER : calls;
 }
 
 /* Equal VALUES prove equal rows only if they are constant. */
@@ -71,8 +83,9 @@ static void choose_without_token(struct coord_write *write)
         repeat->by = write->head.reads ? BY_VALUES : BY_BODY;
     else
         repeat->by = hides_rows(write) ? BY_BOTH : BY_PARTS;
-    repeat->is_literal = calls != CALLS_SOONER && !write->head.reads;
-    if (hashes_rows(write))
+    bool rows_are_body = !write->head.reads || (is_null_table(write) && write->inbox);
+    repeat->is_literal = calls != CALLS_SOONER && rows_are_body;
+    if (compares_text(write))
         repeat->sent_hash = hash_new_fingerprint(SENT_KEY);
     if (calls == CALLS_SOONER || has_blocks(write) || !insert_head_has_values(&write->head))
         return;
@@ -105,6 +118,12 @@ void write_repeat_put(struct coord_write *write, const void *data, size_t len)
         hash_update(write->repeat.hash, data, len);
     if (write->repeat.sent_hash)
         hash_update(write->repeat.sent_hash, data, len);
+}
+
+void write_repeat_put_read(struct coord_write *write, const void *data, size_t len)
+{
+    if (write->head.reads && is_null_table(write) && !write->repeat.has_token)
+        write_repeat_put(write, data, len);
 }
 
 uint64_t digest_content(struct coord_write *write, size_t i)
@@ -196,7 +215,8 @@ static bool lacks_values(const struct coord_write *write)
 {
     const struct write_repeat *repeat = &write->repeat;
     return repeat->sent_hash && repeat->values_read == NULL &&
-           (!repeat->is_literal || (repeat->by == BY_BODY && has_several_blocks(&write->write)));
+           (!repeat->is_literal || repeat->by == BY_VALUES ||
+            (repeat->by == BY_BODY && has_several_blocks(&write->write)));
 }
 
 void digest_take_values(struct coord_write *write, const json_t *rows)
