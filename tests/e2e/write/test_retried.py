@@ -271,11 +271,13 @@ def test_a_query_id_after_a_merge_has_hidden_a_dropped_part(engine, node):
         send(table, [key], query_id=f"{table} {key}")
     drop_part_of(engine, table, 4)
 
-    def parts():
-        return engine.query(f"SELECT name FROM system.parts WHERE database = '{engine.database}' AND table = 't'")
+    def parts(which=1):
+        where = f"database = '{engine.database}' AND table = 't' AND {which}"
+        return engine.query(f"SELECT name FROM system.parts WHERE {where}")
 
     def has_no_trace():
-        engine.query(f"OPTIMIZE TABLE {table} FINAL")
+        if len(parts("active").split()) > 1:  # each merge leaves an old part for the next cleanup
+            engine.query(f"OPTIMIZE TABLE {table} FINAL")
         return len(parts().split()) == 1
 
     until(has_no_trace, parts, seconds=40, pause=0.5)
