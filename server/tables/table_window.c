@@ -50,6 +50,12 @@ bool table_window_may_be_unlisted(const struct ch_caps *caps)
     return caps->has_lazy_tables && ch_version_compare(caps->version, "26.11") < 0;
 }
 
+bool table_window_passes_on(const struct table_window *window, bool views_too)
+{
+    return (views_too && window->n_views) ||
+           (window->engine && chxa_has_word("Alias Distributed", window->engine, strncmp));
+}
+
 const struct window_partition *table_window_partition(const struct table_window *window,
                                                       const char *id)
 {

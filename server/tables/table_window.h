@@ -33,6 +33,8 @@ struct table_window {
 /* True if system.parts may never list a table that a lazy database has loaded, as in 26.7. */
 bool table_window_may_be_unlisted(const struct ch_caps *caps);
 
+/* True if the table gives its rows to others, which may deduplicate them. */
+bool table_window_passes_on(const struct table_window *window, bool views_too);
 /* Returns the partition with this id, or NULL if it has no rows. */
 const struct window_partition *table_window_partition(const struct table_window *window,
                                                       const char *id);

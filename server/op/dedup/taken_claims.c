@@ -21,6 +21,7 @@
 #include "op/txn/txn_claims.h"
 #include "op/txn/txn_writes.h"
 #include "proto/member.h"
+#include "record/record_overwrite.h"
 #include "sql/sql.h"
 #include "tables/table_window.h"
 
@@ -230,20 +231,34 @@ static void read_claim(struct op *op)
     store_get(op->coord->store, taken->xid, claim_read, taken);
 }
 
-/* This server's table stands for those of all shards. If it has none, they may deduplicate. So may
- * the tables of its views. */
+/* True if the two claims are known to have no partition in common. A shard's default can do that. */
+static bool are_apart(const struct taken_claims *taken)
+{
+    json_t *ours = mem_made(json_object()), *theirs = mem_made(json_object());
+    overwrite_ids_add(ours, member_text(taken->claim, "partitions"));
+    overwrite_ids_add(theirs, member_text(taken->meta, "partitions"));
+    size_t n_ours = json_object_size(ours), n_theirs = json_object_size(theirs);
+    json_object_update_new(ours, theirs);
+    bool are = n_ours && n_theirs && json_object_size(ours) == n_ours + n_theirs;
+    json_decref(ours);
+    return are;
+}
+
+/* This server's table stands for those of all shards. If it has none, they may deduplicate. */
 static void window_read(void *arg, int code, struct error *error, const struct table_window *window)
 {
     struct taken_claims *taken = arg;
     bool on_shards = member_true(taken->claim, "on_shards");
-    bool has_views =
-        !code && on_shards && window->n_views && member_true(taken->claim, "views_too");
+    bool is_last =
+        !code && window->engine &&
+        !(on_shards && table_window_passes_on(window, member_true(taken->claim, "views_too")));
     if (code)
         end_busy(taken, error_message(error));
-    else if (window->engine && !has_views &&
-             (window->blocks == 0 ||
-              (on_shards && !window->n_views && strstr(window->engine, "ReplacingMergeTree"))))
+    else if (is_last && (window->blocks == 0 || (on_shards && !window->n_views &&
+                                                 strstr(window->engine, "ReplacingMergeTree"))))
         replace_all(taken);
+    else if (is_last && on_shards && are_apart(taken))
+        replace_claim(taken);
     else
         op_goto(&taken->op, *window->path && !on_shards ? read_lag : judge_claimant);
 }

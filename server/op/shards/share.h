@@ -33,6 +33,7 @@
  *   combining     "database.table" of those, also behind views, whose engines combine rows
  *   replicated    the table is a Replicated one
  *   distributed   the table is a Distributed one
+ *   is_alias      it is an Alias, so the rows are in a table of another name
  *
  * Threads: the loop's. The callback comes exactly once, on a later turn.
  */

@@ -49,7 +49,7 @@ struct forward {
     json_t *key;        /* of an overwrite: the first that a member has told, with its "node" */
     char *own_key;      /* see forward_expect_key; or NULL */
     struct error error; /* the first */
-    bool spoiled;
+    bool spoiled, lacks_pieces;
     json_t *clock_defaults; /* NULL: a member's views would treat joined writes differently */
     size_t n_joined;        /* the writes of its batch; 0: it is no batch */
     json_t *sent;           /* columns that each row of that batch has */
@@ -311,6 +311,11 @@ json_t *forward_pieces(const struct forward *forward)
     return forward->pieces;
 }
 
+bool forward_lacks_pieces(const struct forward *forward)
+{
+    return forward->lacks_pieces;
+}
+
 /* ---- the rows ---- */
 
 /* Returns the entry for the outbox and shard of `like`, and adds it if there is none. `like` has
@@ -567,7 +572,8 @@ static void note_staged(struct forward *forward, const struct share_result *resu
 static void add_piece(struct forward *forward, const struct share_result *result,
                       const char *partitions, uint64_t content)
 {
-    bool is_stored = !member_true(result->answer, "distributed");
+    bool is_stored =
+        !member_true(result->answer, "distributed") && !member_true(result->answer, "is_alias");
     json_array_append_new(forward->pieces,
                           json_pack("[s, I]", is_stored ? partitions : "",
                                     (json_int_t)on_shard(content, result->rows->shard)));
@@ -578,6 +584,7 @@ static void note_pieces(struct forward *forward, const struct share_result *resu
     const struct share_rows *rows = result->rows;
     json_t *pieces = rows->view ? NULL : json_object_get(result->answer, "pieces"), *piece;
     size_t i = 0;
+    forward->lacks_pieces |= pieces == NULL && rows->view == NULL && rows->rows;
     json_array_foreach (pieces, i, piece)
         add_piece(forward, result, member_at(piece, 0),
                   (uint64_t)json_integer_value(json_array_get(piece, 1)));

@@ -67,6 +67,8 @@ uint64_t forward_content(const struct forward *forward);
 /* Returns what the shards would compare by itself, once their shares have ended. Each element is
  * [partition ids with commas, or "" if unknown; a hash of its values and shard]. */
 json_t *forward_pieces(const struct forward *forward);
+/* True if a member has got rows of the INSERT's own table, but has named no pieces. */
+bool forward_lacks_pieces(const struct forward *forward);
 
 /* The error names shard and node, and may be moved out. spoiled: retire the outboxes. shares: an
  * array as in record/record_share.h; valid during the call. */

@@ -366,6 +366,7 @@ static void reply_what(const struct coord_write *write, struct chxa_write *shown
         json_object_set_new(reply->share, "key_sources",
                             clock_keys_sources(write->graph, forward_key_sources(write->forward)));
         json_object_set_new(reply->share, "pieces", write_repeat_pieces(write));
+        json_object_set_new(reply->share, "is_alias", json_boolean(write->n_aliases));
         share_answer_add_replicas(reply->share, &txn->record, write->graph, write->write_id,
                                   write->born);
         if (write_removes(write)) {

@@ -462,6 +462,27 @@ def test_a_null_table_whose_view_adds_the_time(engine, node, rest):  # noqa: F81
         assert keys(engine, table) == [2]
 
 
+@pytest.mark.both_pairs
+def test_only_a_tables_own_parts_move_its_window(engine, node):  # noqa: F811
+    narrow = f"{PLAIN} PARTITION BY k SETTINGS non_replicated_deduplication_window = 4"
+    for between, stored in ("other", 1), ("same", 2):
+        tables = {name: engine.make(new_name(), "k UInt32", narrow) for name in ("same", "other")}
+        insert = f"INSERT INTO {tables['same']} VALUES (100)"
+        many = f"INSERT INTO {tables[between]} VALUES (1), (2), (3), (4), (5)"
+        Job(node, "http", engine.database).run("BEGIN", insert, many, insert, "COMMIT")
+        assert keys(engine, tables["same"]).count(100) == stored
+
+
+@pytest.mark.versions(since="26.7")
+def test_a_large_insert_whose_default_chooses_another_partition(engine, node):  # noqa: F811
+    table = engine.make("t", "k UInt32, day UInt8 DEFAULT abs(0)", f"{REPLICATED} PARTITION BY day")
+    client, body = Client(node.url, headers=TWIN), b"".join(b"%d\n" % key for key in range(2_300_000))
+    for day in 1, 2:
+        engine.query(f"ALTER TABLE {table} MODIFY COLUMN day DEFAULT abs({day})")
+        client.commit(stage(client, unnamed(), f"{table} (k)", body)).ok()
+    assert engine.count(table) == 4_600_000
+
+
 def test_a_table_that_a_view_fills_too(engine, node):  # noqa: F811
     source, table = engine.make("source", "k UInt32", PLAIN), engine.make("t", "k UInt32", REPLICATED)
     engine.query(f"CREATE MATERIALIZED VIEW {engine.table('view')} TO {table} AS SELECT k FROM {source}")
@@ -704,4 +725,35 @@ def test_a_retry_with_a_token_on_shards(start_shards, only_26):
     insert = f"INSERT INTO {shards.make('t', 'k UInt32', engine='ReplicatedMergeTree')} VALUES (1), (2)"
     job = Job(shards.nodes[0], "http", "default", user="default")
     job.run("BEGIN").run(insert, insert, insert_deduplication_token="a").run("COMMIT")
+    assert shards.counts("t_local") == [1, 1]
+
+
+def test_a_repeat_on_shards_does_not_move_the_window(start_shards, only_26):
+    shards = start_shards(2, 1)
+    order = "ORDER BY k PARTITION BY k SETTINGS non_replicated_deduplication_window = 2"
+    insert = f"INSERT INTO {shards.make('t', 'k UInt32', order=order)} VALUES (1), (2), (3), (4)"
+    job = Job(shards.nodes[0], "http", "default", user="default")
+    job.run("BEGIN", insert).fails(insert, REPEAT)
+
+
+def test_a_default_of_the_shards_that_chooses_another_partition(start_shards, only_26):
+    shards = start_shards(2, 1)
+    table = shards.make("t", "k UInt32, day UInt8", engine="ReplicatedMergeTree", order="ORDER BY k PARTITION BY day")
+    shards.query_all("ALTER TABLE {db}.t DROP COLUMN day")
+    job, insert = Job(shards.nodes[0], "http", "default", user="default"), f"INSERT INTO {table} VALUES (1), (2)"
+    for day in 1, 2:
+        shards.query_all(f"ALTER TABLE {{db}}.t_local MODIFY COLUMN day DEFAULT {day}")
+        job.run("BEGIN", insert, "COMMIT")
+    job.run("BEGIN", insert).fails("COMMIT", REPEAT)
+    assert shards.counts("t_local") == [2, 2]
+
+
+def test_a_distributed_table_over_another(start_shards, only_26):
+    shards = start_shards(2, 1, shard_access="node")
+    shards.make("t", "k UInt32", engine="ReplicatedMergeTree")
+    shards.query_all("CREATE TABLE {db}.outer (k UInt32) ENGINE = Distributed('all', {db}, 't', k)")
+    job = Job(shards.nodes[0], "http", "default", user="default")
+    insert = f"INSERT INTO {shards.table('outer')} VALUES (1), (2)"
+    job.run("BEGIN", insert).fails(insert, REPEAT)
+    job.run("BEGIN", insert, "COMMIT", "BEGIN", insert).fails("COMMIT", REPEAT)
     assert shards.counts("t_local") == [1, 1]

@@ -236,14 +236,14 @@ bool digest_needs_values(struct coord_write *write, struct buf *ret_sql)
     choose_digest(write);
     if (!lacks_values(write))
         return false;
-    buf_puts(ret_sql, "SELECT count(), bitShiftRight(sum(sipHash64(formatRow('RowBinary'");
+    buf_puts(ret_sql, "SELECT count(), bitAnd(sum(sipHash64(formatRow('RowBinary'");
     if (write->write.n_parts == 0 || !put_sent_columns(write, ret_sql)) {
         digest_take_values(write, NULL);
         buf_clear(ret_sql);
         return false;
     }
     sql_put(ret_sql,
-            "))), 1) FROM %t WHERE has([''%s] AS _chxa_parts, _part)"
+            "))), 0x7fffffffffffffff) FROM %t WHERE has([''%s] AS _chxa_parts, _part)"
             " GROUP BY _part ORDER BY indexOf(_chxa_parts, _part)",
             write->scratch->database, write->scratch->name, buf_str(&write->repeat.scratch_parts));
     return true;
@@ -254,7 +254,7 @@ static uint64_t sum_values(const struct write_repeat *repeat)
     uint64_t sum = 0;
     for (size_t i = 0; i < ch_row_count(repeat->values_read); i++)
         sum += ch_number(repeat->values_read, i, 1);
-    return sum;
+    return sum & INT64_MAX; /* as the query does, so that it does not matter how the rows are cut */
 }
 
 static const char *digest_of(struct coord_write *write)
@@ -333,11 +333,14 @@ static uint64_t content_of(const struct chxa_part *part)
     return part->rows + part->content;
 }
 
-static json_int_t name_part(const struct coord_write *write, uint64_t content)
+/* partition: "" if the content settles it. */
+static json_int_t name_part(const struct coord_write *write, uint64_t content,
+                            const char *partition)
 {
     struct hash *hash = hash_new();
     hash_table(hash, write->op.coord, &write->graph->tables[0]);
     hash_update(hash, &content, sizeof content);
+    hash_text(hash, partition);
     return name_of(hash);
 }
 
@@ -380,7 +383,8 @@ static void add_part_names(const struct coord_write *write, json_t *names)
     for (size_t i = 0; i < (by_values ? ch_row_count(repeat->values_read) : entry->n_parts); i++) {
         uint64_t content =
             by_values ? ch_number(repeat->values_read, i, 1) : content_of(&entry->parts[i]);
-        json_array_append_new(names, json_integer(name_part(write, content)));
+        const char *partition = by_values ? entry->parts[i].partition_id : "";
+        json_array_append_new(names, json_integer(name_part(write, content, partition)));
     }
 }
 
@@ -393,7 +397,7 @@ json_t *digest_name_parts(struct coord_write *write)
         add_part_names(write, names);
         json_array_foreach (write->forward ? forward_pieces(write->forward) : NULL, i, piece) {
             uint64_t content = (uint64_t)json_integer_value(json_array_get(piece, 1));
-            json_array_append_new(names, json_integer(name_part(write, content)));
+            json_array_append_new(names, json_integer(name_part(write, content, "")));
         }
     }
     if (digest_names_text(write))
@@ -408,7 +412,7 @@ json_int_t digest_name_rows(struct coord_write *write, size_t i)
     const char *digest = digest_of(write);
     if (i == 0 && write->write.n_parts == 1 && write->repeat.by == BY_PARTS && !write->condition &&
         !write->overwrite.value)
-        return name_part(write, content_of(write->write.parts));
+        return name_part(write, content_of(write->write.parts), "");
     struct hash *hash = hash_new();
     hash_text(hash, digest);
     bool stands_in = write->write.rows == 0 && write->repeat.by != BY_BODY;

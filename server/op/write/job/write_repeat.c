@@ -25,7 +25,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define TWIN_POLL_MS 5U
+#define TWIN_POLL_MS        5U
+#define SLOWEST_ROWS_PER_MS 10U /* for the query that hashes their values */
 
 /* ---- which table would know the rows ---- */
 
@@ -111,13 +112,15 @@ static json_t *list_parts(const struct chxa_write *entry)
     return list;
 }
 
-/* Lists the partitions of each piece on shards. */
+/* Lists the partitions of each piece on shards, and then "" if some rows are in no piece. */
 static json_t *list_pieces(const struct coord_write *write)
 {
     json_t *list = mem_made(json_array()), *piece;
     size_t i = 0;
     json_array_foreach (forward_pieces(write->forward), i, piece)
         json_array_append(list, json_array_get(piece, 0));
+    if (forward_lacks_pieces(write->forward))
+        json_array_append_new(list, json_string(""));
     return list;
 }
 
@@ -166,16 +169,16 @@ static const char *key_text(json_int_t key, char ret_text[KEY_BYTES])
     return ret_text;
 }
 
-/* n_parts: those of the transaction, up to and with this write's. A part's key gets no write_id. */
+/* end: the transaction's entries up to and with this write's. A part's key gets no write_id. */
 static void remember(struct txn *txn, json_int_t key, const json_t *part_keys, const char *write_id,
-                     const char *sent, size_t n_parts)
+                     const char *sent, size_t end)
 {
     char text[KEY_BYTES];
     for (size_t i = 0; i <= json_array_size(part_keys); i++) {
         const json_t *part = json_array_get(part_keys, i);
         json_object_set_new(txn->write->keys, key_text(part ? json_integer_value(part) : key, text),
                             json_pack("{s:s*, s:s, s:I, s:I}", "write_id", part ? NULL : write_id,
-                                      "sent", sent, "parts", (json_int_t)n_parts, "of",
+                                      "sent", sent, "end", (json_int_t)end, "of",
                                       (json_int_t)txn->record.created_ms));
     }
 }
@@ -183,7 +186,6 @@ static void remember(struct txn *txn, json_int_t key, const json_t *part_keys, c
 /* Begins the transaction's keys, with those of the writes that an earlier process has recorded. */
 static void recall(struct txn *txn)
 {
-    size_t n_parts = 0;
     if (txn->write->keys)
         return;
     txn->write->keys = mem_made(json_object());
@@ -191,10 +193,13 @@ static void recall(struct txn *txn)
         const struct chxa_write *entry = &txn->record.writes[i];
         json_t *claims = entry->claim ? json_loads(entry->claim, 0, NULL) : NULL;
         const json_t *claim = json_array_get(claims, 0);
-        n_parts += entry->n_parts;
+        size_t end = i + 1;
+        while (claim && end < txn->record.n_writes &&
+               strcmp(txn->record.writes[end].write_id, entry->write_id) == 0)
+            end++;
         if (json_object_get(claim, "key"))
             remember(txn, member_number(claim, "key"), json_object_get(claim, "part_hashes"),
-                     entry->write_id, member_text(claim, "sent"), n_parts);
+                     entry->write_id, member_text(claim, "sent"), end);
         json_decref(claims);
     }
 }
@@ -215,7 +220,7 @@ static const json_t *find_earlier(const struct coord_write *write)
     size_t i = 0;
     json_array_foreach (write->repeat.part_keys, i, key) {
         const json_t *one = find_key(write->op.txn, json_integer_value(key));
-        if (one && member_number(one, "parts") >= member_number(last, "parts"))
+        if (one && member_number(one, "end") >= member_number(last, "end"))
             last = one;
     }
     return equal ? equal : last;
@@ -262,7 +267,7 @@ void write_repeat_remember(struct coord_write *write)
     const struct write_repeat *repeat = &write->repeat;
     if (repeat->is_first)
         remember(write->op.txn, repeat->key, repeat->part_keys, write->write_id,
-                 digest_sent(repeat), write->op.txn->n_parts);
+                 digest_sent(repeat), write->op.txn->record.n_writes);
 }
 
 /* ---- the step ---- */
@@ -273,19 +278,31 @@ static void fail(struct coord_write *write, struct error *error)
     write_unstage(write);
 }
 
+/* Counts the parts that the table has got after that write. We cannot see those of shards. */
+static size_t count_parts_since(const struct txn *txn, const json_t *earlier,
+                                const struct ch_table *witness)
+{
+    const struct chxa_target table = window_of(witness);
+    size_t n = 0;
+    for (size_t i = (size_t)member_number(earlier, "end"); i < txn->record.n_writes; i++)
+        if (witness->route == NULL && target_equal(&txn->record.writes[i].target, &table))
+            n += txn->record.writes[i].n_parts;
+    return n;
+}
+
 static void window_read(void *arg, int code, struct error *error, const struct table_window *window)
 {
     struct coord_write *write = arg;
     const json_t *earlier = find_earlier(write);
     const struct ch_table *witness = &write->graph->tables[write->repeat.witness];
-    size_t parts_since = write->op.txn->n_parts - (size_t)member_number(earlier, "parts");
+    size_t parts_since = count_parts_since(write->op.txn, earlier, witness);
     bool is_equal =
         earlier == find_key(write->op.txn, write->repeat.key) && *member_text(earlier, "write_id");
-    /* We cannot see whether the tables of a shard's views deduplicate. */
-    bool has_views = !code && witness->route && window->n_views && write->repeat.views_too;
+    bool passes_on =
+        !code && witness->route && table_window_passes_on(window, write->repeat.views_too);
     if (code) {
         fail(write, error);
-    } else if (window->engine && !(has_views && window->blocks == 0) &&
+    } else if (window->engine && !(passes_on && window->blocks == 0) &&
                (parts_since >= window->blocks || replaces_rows(write, window->engine))) {
         write->repeat.is_first = true;
         op_next(&write->op);
@@ -334,7 +351,13 @@ static void scope_found(void *arg, int code, struct error *error, enum dedup_sco
     }
     struct buf sql = {0};
     if (digest_needs_values(write, &sql)) {
-        ch_select_tables(op->coord->client, CH_ROWS("nn"), values_hashed, write, "%b", &sql);
+        const struct ch_statement statement = {.sql = buf_str(&sql),
+                                               .shape = CH_ROWS("nn"),
+                                               .timeout_ms =
+                                                   op->coord->config->clickhouse_timeout_ms +
+                                                   write->write.rows / SLOWEST_ROWS_PER_MS};
+        ch_query_tables(op->coord->client, &statement, values_hashed, write);
+        buf_clear(&sql);
         return;
     }
     repeat->key = digest_name_rows(write, repeat->has_token ? 0 : repeat->witness);
