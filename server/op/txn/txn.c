@@ -7,6 +7,7 @@
 #include "op/txn/kept_writes.h"
 #include "op/txn/promise.h"
 #include "op/txn/store_restored.h"
+#include "op/txn/txn_claims.h"
 #include "op/txn/upward.h"
 
 #include "base/clock.h"
@@ -14,6 +15,7 @@
 #include "base/mem.h"
 #include "base/metrics.h"
 #include "core/txn_time.h"
+#include "proto/text.h"
 
 #include <assert.h>
 #include <search.h>
@@ -456,12 +458,13 @@ void txn_op_finished(struct txn *txn, struct op *op, enum txn_event event, int c
         txn->coord->unsure_begins = true;
     if (code && event == TXN_COMMIT && !txn->coord->stopping)
         promise_take_back(txn);
-    if (code) {
+    /* An implicit INSERT's exact repeat is dropped, and its client gets a success. */
+    if (code && !(txn->repeated && chxa_has_prefix(txn_xid(txn), INSERT_XID_PREFIX)))
         log_warn("operation failed", "xid=%s op=%s step=%s state=%s code=%s error=\"%s\"",
                  txn_xid(txn), op->kind->name, op->kind->steps[op->at].name,
                  chxa_state_name(txn->record.state), chxa_error_name(code),
                  error_message(&op->error));
+    if (code)
         txn_answer_error(txn, event, &op->error);
-    }
     txn_pump(txn);
 }

@@ -94,6 +94,15 @@ def test_equal_values_that_give_other_rows(engine, node):  # noqa: F811
     assert engine.count(table) == 8
 
 
+def test_a_dropped_repeat_is_no_failure_in_the_log(engine, node):  # noqa: F811
+    insert = f"INSERT INTO {engine.make('t', 'k UInt32', REPLICATED)} VALUES (1)"
+    job = Job(node, "http", engine.database).run(insert, insert, implicit_transaction=1)
+    assert "not stored again" in node.log_path.read_text()
+    assert "operation failed" not in node.log_path.read_text()
+    job.run("BEGIN", insert).fails("COMMIT", REPEAT)
+    assert "operation failed" in node.log_path.read_text()
+
+
 def test_the_rest_route(engine, node):  # noqa: F811
     client, table = Client(node.url, headers=TWIN), engine.make("t", "k UInt32", REPLICATED)
     insert = f"INSERT INTO {table} FORMAT TSV"
