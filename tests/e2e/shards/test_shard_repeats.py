@@ -1,0 +1,126 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A repeat that the shards would drop is not stored twice. write/test_repeats.py has the cases of one server."""
+
+import pytest
+
+from callers import new_name
+from jobs import Job
+
+REPEAT = "looks like a repeat"
+
+
+def test_shards(start_shards, only_26):
+    shards = start_shards(2, 1)
+    for name, kind in ("t", "ReplicatedMergeTree"), ("plain", "MergeTree"):
+        shards.make(name, "k UInt32", engine=kind)
+    first, second = (Job(one, "http", "default", user="default") for one in shards.nodes)
+    insert, plain = (f"INSERT INTO {shards.table(name)} VALUES (1), (2)" for name in ("t", "plain"))
+    first.run("BEGIN", insert).fails(insert, REPEAT, "write_id")
+    first.run("BEGIN").run(insert, insert, chxa_write_id="a").run("ROLLBACK")
+    first.run("BEGIN", insert, "COMMIT")
+    second.run("BEGIN", insert).fails("COMMIT", REPEAT)
+    assert shards.counts("t_local") == [1, 1]
+    shards.query_all("TRUNCATE TABLE {db}.t_local")
+    second.run("BEGIN", insert, "COMMIT", *["BEGIN", plain, plain, "COMMIT"] * 2)
+    assert (shards.counts("t_local"), shards.counts("plain_local")) == ([1, 1], [4, 4])
+
+
+def test_shards_on_which_only_a_view_deduplicates(start_shards, only_26):
+    shards = start_shards(2, 1)
+    shards.make("t", "k UInt32", engine="ReplicatedMergeTree")
+    source = shards.make("source", "k UInt32", order="", engine="Null")
+    shards.query_all("CREATE MATERIALIZED VIEW {db}.view TO {db}.t_local AS SELECT k FROM {db}.source_local")
+    job = Job(shards.nodes[0], "http", "default", user="default", deduplicate_blocks_in_dependent_materialized_views=1)
+    insert = f"INSERT INTO {source} VALUES (1), (2)"
+    job.run("BEGIN", insert).fails(insert, REPEAT)
+    job.run("BEGIN", insert, "COMMIT", "BEGIN", insert).fails("COMMIT", REPEAT)
+    assert shards.counts("t_local") == [1, 1]
+    shards.query_all("TRUNCATE TABLE {db}.t_local")
+    job.run("BEGIN", insert, "COMMIT")
+    assert shards.counts("t_local") == [1, 1]
+
+
+@pytest.mark.both_pairs
+def test_an_insert_that_overlaps_on_shards(start_shards, only_26):
+    """Even keys go to one shard. Older servers compare each partition, and newer ones all that a shard gets."""
+    shards = start_shards(2, 1)
+    first, second = (Job(one, "http", "default", user="default") for one in shards.nodes)
+    plainly = Job(shards.servers[0], "http", "default", user="default", distributed_foreground_insert=1, async_insert=0)
+    outcomes = []
+    for rows in ("(1), (2)", "(2), (3)"), ("(2)", "(2), (4)"), ("(1), (2)", "(3), (4)"):
+        direct, staged = (new_name() for _ in range(2))
+        for name in direct, staged:
+            shards.make(name, "k UInt32", engine="ReplicatedMergeTree", order="ORDER BY k PARTITION BY k")
+        plainly.run(*(f"INSERT INTO {shards.table(direct)} VALUES {one}" for one in rows))
+        earlier, later = (f"INSERT INTO {shards.table(staged)} VALUES {one}" for one in rows)
+        outcomes.append(sum(shards.counts(f"{direct}_local")) == "".join(rows).count("("))
+        if outcomes[-1]:
+            first.run("BEGIN", earlier, later, "ROLLBACK", "BEGIN", earlier, "COMMIT")
+            second.run("BEGIN", later, "COMMIT")
+        else:
+            first.run("BEGIN", earlier).fails(later, REPEAT)
+            first.run("BEGIN", earlier, "COMMIT")
+            second.run("BEGIN", later).fails("COMMIT", REPEAT, "only some rows")
+            second.fails(later, REPEAT, implicit_transaction=1)
+            shards.query_all(f"ALTER TABLE {{db}}.{staged}_local DROP PARTITION 2")
+            second.run("BEGIN", later, "COMMIT")
+        assert shards.counts(f"{staged}_local") == shards.counts(f"{direct}_local"), rows
+    assert not outcomes[0] and outcomes[2]
+
+
+@pytest.mark.parametrize("removal", ["ALTER TABLE {} DROP PARTITION 1", "DELETE FROM {} WHERE k < 4"])
+def test_one_insert_of_a_job_is_loaded_again_on_shards(start_shards, only_26, removal):
+    shards = start_shards(2, 1)
+    for name in "t", "other":
+        shards.make(name, "k UInt32", engine="ReplicatedMergeTree", order="ORDER BY k PARTITION BY intDiv(k, 2)")
+    job = Job(shards.nodes[0], "http", "default", user="default")
+    gone, kept, other = (f"INSERT INTO {shards.table(name)} VALUES ({key}), ({key + 1})"
+                         for name, key in (("t", 2), ("t", 4), ("other", 2)))
+    job.run("BEGIN", gone, kept, other, "COMMIT")
+    shards.query_all(removal.format("{db}.t_local"))
+    job.run("BEGIN", gone, kept).fails("COMMIT", REPEAT)
+    job.run("BEGIN", gone, other).fails("COMMIT", REPEAT)
+    job.run("BEGIN", gone, "COMMIT", "BEGIN", gone).fails("COMMIT", REPEAT)
+    assert (shards.counts("t_local"), shards.counts("other_local")) == ([2, 2], [1, 1])
+
+
+def test_a_retry_with_a_token_on_shards(start_shards, only_26):
+    """The shards have staged the repeat before it is dropped."""
+    shards = start_shards(2, 1)
+    insert = f"INSERT INTO {shards.make('t', 'k UInt32', engine='ReplicatedMergeTree')} VALUES (1), (2)"
+    job = Job(shards.nodes[0], "http", "default", user="default")
+    job.run("BEGIN").run(insert, insert, insert_deduplication_token="a").run("COMMIT")
+    assert shards.counts("t_local") == [1, 1]
+
+
+def test_a_repeat_on_shards_does_not_move_the_window(start_shards, only_26):
+    shards = start_shards(2, 1)
+    order = "ORDER BY k PARTITION BY k SETTINGS non_replicated_deduplication_window = 2"
+    insert = f"INSERT INTO {shards.make('t', 'k UInt32', order=order)} VALUES (1), (2), (3), (4)"
+    job = Job(shards.nodes[0], "http", "default", user="default")
+    job.run("BEGIN", insert).fails(insert, REPEAT)
+
+
+@pytest.mark.slow
+def test_a_default_of_the_shards_that_chooses_another_partition(start_shards, only_26):
+    shards = start_shards(2, 1)
+    table = shards.make("t", "k UInt32, day UInt8", engine="ReplicatedMergeTree", order="ORDER BY k PARTITION BY day")
+    shards.query_all("ALTER TABLE {db}.t DROP COLUMN day")
+    job, insert = Job(shards.nodes[0], "http", "default", user="default"), f"INSERT INTO {table} VALUES (1), (2)"
+    for day in 1, 2:
+        shards.query_all(f"ALTER TABLE {{db}}.t_local MODIFY COLUMN day DEFAULT {day}")
+        job.run("BEGIN", insert, "COMMIT")
+    job.run("BEGIN", insert).fails("COMMIT", REPEAT)
+    assert shards.counts("t_local") == [2, 2]
+
+
+@pytest.mark.slow
+def test_a_distributed_table_over_another(start_shards, only_26):
+    shards = start_shards(2, 1, shard_access="node")
+    shards.make("t", "k UInt32", engine="ReplicatedMergeTree")
+    shards.query_all("CREATE TABLE {db}.outer (k UInt32) ENGINE = Distributed('all', {db}, 't', k)")
+    job = Job(shards.nodes[0], "http", "default", user="default")
+    insert = f"INSERT INTO {shards.table('outer')} VALUES (1), (2)"
+    job.run("BEGIN", insert).fails(insert, REPEAT)
+    job.run("BEGIN", insert, "COMMIT", "BEGIN", insert).fails("COMMIT", REPEAT)
+    assert shards.counts("t_local") == [1, 1]
