@@ -8,6 +8,7 @@ import sqlite3
 import pytest
 
 import servers
+from crash_stories import life  # noqa: F401
 from crash_matrix import PAIRS
 from crash_stories import dies, rows_of
 from evidence import answer_doubts, empty, folder_of, insert_and_merge, kinds, restart, until_only_merged_parts
@@ -330,3 +331,25 @@ def test_a_part_from_nowhere(life, engine, prepared):
     shutil.rmtree(stranger)
     assert until(lambda: (answer := life.client.commit("a")).status == 200 and answer)["heuristic"] is None
     assert engine.count(table) == 20
+
+
+@pytest.mark.slow
+@pytest.mark.own_account
+@pytest.mark.parametrize("engine_name,store_name", [("25.8", "sqlite")])
+def test_an_attach_that_an_alter_has_held_back_needs_no_evidence(life, engine):  # noqa: F811
+    """The journal says that the part was sent, and ZooKeeper's lists no longer reach back to that time."""
+    forgetful = ("min_replicated_logs_to_keep = 1, max_replicated_logs_to_keep = 1, cleanup_delay_period = 1,"
+                 " max_cleanup_delay_period = 1, cleanup_delay_period_random_add = 0")
+    definition = "ReplicatedMergeTree('/held/{database}/{table}', 'r') PARTITION BY k ORDER BY k"
+    table = engine.make("t", "k UInt32", f"ENGINE = {definition} SETTINGS {forgetful}")
+    life.client.begin("x").ok(201)
+    life.client.write("x", f"INSERT INTO {table} FORMAT TSV", b"1\n", "0").ok()
+    life.arm("commit.send:before:delay=8000")
+    life.client.commit("x", wait_ms=0)
+    until(life.fired)
+    engine.query(f"ALTER TABLE {table} ADD COLUMN v UInt8")
+    for key in 2, 3, 4:
+        engine.query(f"INSERT INTO {table} (k) VALUES ({key})")
+        engine.query(f"ALTER TABLE {table} DROP PARTITION {key}")
+    life.client.commit("x", wait_ms=60000).ok()
+    assert engine.count(table) == 1

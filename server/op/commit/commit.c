@@ -328,6 +328,7 @@ static struct commit_table *add_table(struct commit *commit, const struct chxa_t
      * journal knows which its replica has. */
     table->unsent = !table->unsure && !txn->coord->set_back && !txn->record.copy_of &&
                     txn->record.created_ms >= txn->coord->history_ms && !txn->doubt;
+    table->unasked = table->unsent;
     return table;
 }
 
@@ -1060,8 +1061,9 @@ void commit_attach(struct op *op)
     struct commit *commit = (struct commit *)op;
     if (!commit_may_act(commit))
         return;
-    const struct commit_table *table = commit_table(commit);
+    struct commit_table *table = commit_table(commit);
     struct buf sql = {0};
+    table->unasked = false;
     sql_put(&sql, "ALTER TABLE %t", table->target->database, table->target->table);
     for (size_t i = 0; i < commit->n_chunk; i++)
         sql_put(&sql, i ? ", ATTACH PART %q" : " ATTACH PART %q",

@@ -60,14 +60,15 @@ struct commit_table {
     bool vetted;                  /* since the last check: see commit_copy.c */
     bool unsure;                  /* one of our ALTERs may still be running: start at "quiet" */
     bool unsent;                  /* no part has left the staging area, whatever the disk says */
-    bool looked;                  /* the parts' locations are up to date */
-    bool refused;                 /* the table's schema does not fit the parts */
-    bool done;                    /* every part is attached or given up */
-    bool suspect;                 /* at "record": another table may have its name by now */
-    uint64_t upset_s;             /* … as in replica_view */
-    bool unproven;                /* … its replica may have lost attached parts since */
-    bool given_up;                /* its overwrite or DELETE is given up, or it is retired */
-    struct error trouble;         /* why the table is blocked; code 0: it is not */
+    bool unasked;         /* no ATTACH of its parts has gone out, whatever the journal says */
+    bool looked;          /* the parts' locations are up to date */
+    bool refused;         /* the table's schema does not fit the parts */
+    bool done;            /* every part is attached or given up */
+    bool suspect;         /* at "record": another table may have its name by now */
+    uint64_t upset_s;     /* … as in replica_view */
+    bool unproven;        /* … its replica may have lost attached parts since */
+    bool given_up;        /* its overwrite or DELETE is given up, or it is retired */
+    struct error trouble; /* why the table is blocked; code 0: it is not */
 };
 
 struct commit {

@@ -215,8 +215,9 @@ static bool has_left(const struct commit_part *part)
 }
 
 static enum verdict judge_by_hash(const struct commit_part *part, const struct replica_lists *lists,
-                                  const struct replica *replica)
+                                  const struct commit_table *table)
 {
+    const struct replica *replica = table->replica;
     const struct part_place *place = &part->place;
     const struct replica_trace *trace = &part->trace;
     bool losses = lists->lost > place->note.counts.ids;
@@ -239,7 +240,7 @@ static enum verdict judge_by_hash(const struct commit_part *part, const struct r
     if (place->active)
         return VERDICT_STRAY;
     bool early = is_early(place, replica->ids_kept_ms);
-    return !place->note.sent ||
+    return !place->note.sent || table->unasked ||
                    replica_lists_whole(lists, &place->note.counts, early, replica->ids_max)
                ? VERDICT_AGAIN
                : VERDICT_UNKNOWN;
@@ -302,11 +303,11 @@ static void lists_read(void *arg, int code, struct error *error, const struct re
 {
     struct commit *commit = arg;
     struct tally tallies[VERDICT_COUNT] = {{0}};
-    const struct replica *replica = commit_table(commit)->replica;
     size_t n;
     struct commit_part **parts = doubted_parts(commit_table(commit), &n);
     for (size_t i = 0; code == 0 && i < n; i++)
-        commit_give_verdict(parts[i], judge_by_hash(parts[i], lists, replica), tallies);
+        commit_give_verdict(parts[i], judge_by_hash(parts[i], lists, commit_table(commit)),
+                            tallies);
     free(parts);
     if (code) {
         commit_wait_for_clickhouse(commit, error);
