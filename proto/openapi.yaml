@@ -749,7 +749,7 @@ paths:
                 created_ms: {type: integer, description: That of the transaction.}
                 note: {type: object, description: "Where its parts went, if its meta does not say so."}
                 repeat: {type: string, description: An open transaction at this node that has staged the same INSERT.}
-                only: {type: object, description: "The `table` and `partitions` that matter, unless `with_views` is set and a view has made rows."}
+                only: {type: object, description: "The `table` and `partitions` that matter, unless `with_views` is set and a view has made rows. With `has_same_data`, only defaults can make the rows of `repeat` differ."}
       responses:
         "200":
           description: Nothing has changed. server/op/dedup/reused_id.h explains the verdicts.

@@ -134,7 +134,7 @@ void commit_note_outcome(const struct commit *commit, struct chxa_record *record
 {
     bool is_wanted = record->meta && strcmp(record->meta, COMMIT_NOTE_WANTED) == 0;
     json_t *claims = txn_claims_list(&commit->op.txn->record);
-    bool has_claims = json_object_size(claims) != 0;
+    bool has_claims = json_object_size(claims) != 0 || txn_claims_may_name_root(record);
     json_decref(claims);
     if (!is_wanted && !has_claims && !is_named_load(record))
         return;

@@ -9,8 +9,8 @@
  *                              "ttl": its TTL, if any, "expires_s": when that may remove a row}}}
  *
  * A named load's meta is its client's. So its record gets the same in the field `attached`, with
- * a "format". So does a transaction with claims (op/txn/txn_claims.h), with "claims": true. Streams,
- * and other ids that chxad has made up, get no note.
+ * a "format". So does a transaction with claims (op/txn/txn_claims.h), and each branch whose root may
+ * have some, with "claims": true. Streams, and other ids that chxad has made up, get no note.
  *
  * What the commit does not know is left out. Pure.
  */
@@ -31,7 +31,7 @@ json_int_t commit_note_columns(const json_t *schema);
 
 /* Returns the tables of a record's note (a new reference), or NULL if it has none that we can read. */
 json_t *commit_note_read(const struct chxa_record *record);
-/* True if `attached` says that claims name the transaction. */
+/* True if `attached` says that claims name the transaction, or may name its root. */
 bool commit_note_has_claims(const struct chxa_record *record);
 
 #endif

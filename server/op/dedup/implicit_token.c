@@ -189,14 +189,20 @@ static void act_on_verdict(struct search *search, enum dedup_verdict verdict)
     error_clear(&error);
 }
 
-/* Acts on this node's verdict, unless only some of the earlier rows are left on the shards. */
+/* Acts on this node's verdict, unless only some of the earlier rows are left on the shards. If another
+ * node has written them, our tables may be those of another shard, and know nothing of them. */
 static void shards_judged(void *arg, int code, struct error *cause, enum reused_id_verdict verdict)
 {
     struct search *search = arg;
+    bool is_foreign = strcmp(search->record.owner, search->coord->config->node) != 0;
     if (code)
         search_end(search, code, cause);
+    else if (verdict == REUSED_SPLIT)
+        act_on_verdict(search, DEDUP_UNKNOWN);
+    else if (is_foreign && search->verdict == DEDUP_STORES && verdict != REUSED_NEW)
+        act_on_verdict(search, verdict == REUSED_RETRY ? DEDUP_DROPS : DEDUP_UNKNOWN);
     else
-        act_on_verdict(search, verdict == REUSED_SPLIT ? DEDUP_UNKNOWN : search->verdict);
+        act_on_verdict(search, search->verdict);
 }
 
 /* Asks whether the earlier INSERT's rows are still on all its shards. */

@@ -39,8 +39,9 @@ struct reused_id_check {
     struct filled_tables tables;
     const char *repeat;
     bool has_same_data; /* only defaults can make the repeat's rows differ */
-    bool is_ours;       /* this node has attached the earlier parts */
-    bool has_copy;      /* this node had the copy, so it has replicas, even if no note says so */
+    bool is_load;
+    bool is_ours;  /* this node has attached the earlier parts */
+    bool has_copy; /* this node had the copy, so it has replicas, even if no note says so */
     bool seen[REUSED_N_VERDICTS]; /* the verdicts on the tables so far */
     /* About the current table */
     char *path;    /* as in struct table_window */
@@ -87,7 +88,7 @@ static const struct filled *current(const struct reused_id_check *check)
 
 static bool is_load(const struct reused_id_check *check)
 {
-    return check->tables.record.attached != NULL;
+    return check->is_load;
 }
 
 /* True if an operator has decided or converted the transaction. It then counts as kept. */
@@ -126,7 +127,9 @@ struct reused_id_check *reused_id_check_new(struct coord *coord,
         .op.xid = mem_strdup(record->xid),
         .tables.note = note,
         .repeat = question->repeat,
-        .has_same_data = has_same_data(coord, question),
+        .has_same_data =
+            has_same_data(coord, question) || member_true(question->only, "has_same_data"),
+        .is_load = record->attached && !commit_note_has_claims(record),
         .is_ours = strcmp(record->owner, coord->config->node) == 0 && record->picked == NULL,
         .has_copy = strcmp(member_text(copy, "node"), coord->config->node) == 0,
     };

@@ -39,7 +39,8 @@ struct reused_id_question {
     json_t *note;                     /* of dedup_note; NULL: its meta may have one */
     const char *repeat;  /* or NULL: the open transaction of an equal INSERT; lives until done */
     bool has_same_bytes; /* with a load's repeat: its client has compared the writes */
-    json_t *only;        /* or NULL: the rows that matter, as filled_tables_narrow takes them */
+    json_t *only;        /* or NULL: the rows that matter, as filled_tables_narrow takes them.
+                          * Its has_same_data says that only defaults can make the repeat's rows differ */
 };
 /* After an error, a later try may succeed. */
 typedef void reused_id_cb(void *arg, int code, struct error *error, enum reused_id_verdict verdict);

@@ -33,8 +33,6 @@
 #define PAUSE_MS   100U
 #define PAUSES_MAX 20U
 
-#define SOME_ARE_EQUAL "only some rows or columns of the two INSERTs are the same"
-
 struct taken_claims {
     struct op op;
     struct txn *txn; /* its own operation waits for this one */
@@ -161,6 +159,13 @@ static bool is_partial(const struct taken_claims *taken)
     return member_true(taken->claim, "is_part") || member_true(taken->meta, "is_part");
 }
 
+static const char *what_is_equal(const struct taken_claims *taken)
+{
+    return member_true(taken->claim, "has_token")
+               ? "only their " INSERT_TOKEN " is known to be the same. New rows need a new one"
+               : "only some rows or columns of the two INSERTs are the same";
+}
+
 /* True if the rows that views have made of the claimant's count too. */
 static bool asks_views(const struct taken_claims *taken)
 {
@@ -173,6 +178,8 @@ static enum dedup_likeness likeness_of(const struct taken_claims *taken)
     bool is_text = member_true(taken->claim, "is_text");
     if (strcmp(member_text(taken->claim, "content"), member_text(taken->meta, "content")) == 0)
         return LIKE_IN_ALL;
+    if (is_text && member_true(taken->claim, "has_token"))
+        return LIKE_IN_NOTHING;
     if (member_true(taken->claim, "is_literal") ||
         (is_text && !member_true(taken->claim, "by_view")))
         return LIKE_BUT_DEFAULTS;
@@ -231,7 +238,7 @@ static void read_claim(struct op *op)
     store_get(op->coord->store, taken->xid, claim_read, taken);
 }
 
-/* True if the two claims are known to have no partition in common. A shard's default can do that. */
+/* True if the two claims are known to have no partition in common, as a token or a default allows. */
 static bool are_apart(const struct taken_claims *taken)
 {
     json_t *ours = mem_made(json_object()), *theirs = mem_made(json_object());
@@ -257,7 +264,7 @@ static void window_read(void *arg, int code, struct error *error, const struct t
     else if (is_last && (window->blocks == 0 || (on_shards && !window->n_views &&
                                                  strstr(window->engine, "ReplacingMergeTree"))))
         replace_all(taken);
-    else if (is_last && on_shards && are_apart(taken))
+    else if (is_last && are_apart(taken))
         replace_claim(taken);
     else
         op_goto(&taken->op, *window->path && !on_shards ? read_lag : judge_claimant);
@@ -352,9 +359,10 @@ static void shards_judged(void *arg, int code, struct error *error, enum reused_
     else if (asks_all(taken))
         ask_about_own(taken);
     else if (is_partial(taken))
-        refuse(taken, SOME_ARE_EQUAL);
+        refuse(taken, what_is_equal(taken));
     else
-        refuse(taken, "the rows go through a Distributed table");
+        refuse(taken, "the rows go through a Distributed table. If this is a retry, the first "
+                      "attempt has succeeded");
 }
 
 /* True if a view has made rows in our transaction, but none in that one. */
@@ -398,7 +406,7 @@ static const char *doubt_about(const struct taken_claims *taken, const struct ch
     if (!taken->op.coord->caps.has_uuid)
         return "this version shows no hashes of its parts";
     if (is_partial(taken))
-        return SOME_ARE_EQUAL;
+        return what_is_equal(taken);
     if (strcmp(member_text(taken->claim, "sent"), member_text(taken->meta, "sent")) != 0)
         return "they were sent in another order or format, with other columns or settings, or "
                "come from another query";
@@ -440,10 +448,11 @@ static void judge_shards(struct taken_claims *taken, const struct chxa_record *r
         txn_claims_narrow(record, taken->meta, member_true(taken->claim, "views_too"));
     json_t *note = commit_note_read(record);
     const char *partitions = asks_all(taken) ? "" : member_text(taken->meta, "partitions");
-    json_t *only = *partitions
-                       ? json_pack("{s:s, s:s, s:b}", "table", member_text(taken->meta, "table"),
-                                   "partitions", partitions, "with_views", asks_views(taken))
-                       : NULL;
+    json_t *only =
+        *partitions ? json_pack("{s:s, s:s, s:b, s:b}", "table", member_text(taken->meta, "table"),
+                                "partitions", partitions, "with_views", asks_views(taken),
+                                "has_same_data", !member_true(taken->claim, "has_token"))
+                    : NULL;
     const struct reused_id_question question = {
         .record = &own, .note = note, .repeat = taken->op.xid, .only = only};
     reused_id_judge(taken->op.coord, &question, shards_judged, taken);

@@ -37,7 +37,8 @@ static void refuse_loose(struct error *error)
     "Keep the new rows in a temporary table too and read that, or commit first. To read the old "  \
     "rows, send this statement before that change"
 #define READ_ADVICE                                                                                \
-    "The transaction stays open. To check its rows, prepare it and use an audit: see audit.md. "   \
+    "The transaction stays open, unless your driver disconnects after an error. "                  \
+    "To check its rows, prepare it and use an audit: see audit.md. "                               \
     "To read the committed rows, give the query SETTINGS chxa_committed_reads = 1, or send it "    \
     "from outside of the transaction"
 

@@ -29,6 +29,8 @@
 
 /* True if nobody has chosen an id by which a second run would know this write. */
 bool txn_claims_are_needed(const struct chxa_record *record, bool has_write_id);
+/* True for a branch whose root may have claims. */
+bool txn_claims_may_name_root(const struct chxa_record *branch);
 
 /* Returns {claim's xid: an element of a write's `claim`}, with these members:
  *
@@ -39,7 +41,7 @@ bool txn_claims_are_needed(const struct chxa_record *record, bool has_write_id);
  *   parts             as op/dedup/part_fate.h takes them; optional
  *   is_part           it is about one of several parts, or the INSERT's text. The entry has these as
  *                     `part_hashes` and `ends_with_text`, and on shards their partitions as `pieces`
- *   is_text           … about the text
+ *   is_text           … about the text, or with `has_token` about the token alone
  *   partitions        of that part, of those on shards, or of those that the prepare has merged, with
  *                     commas; optional
  *   sent              a hash of how the rows were sent, if `hash` does not prove a repeat; else ""

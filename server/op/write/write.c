@@ -233,7 +233,10 @@ struct coord_write *coord_write_start(struct coord *coord, const struct coord_wr
                                           .has_write_id = params->has_write_id};
     if (write->repeat.insert) {
         write->repeat.hash = hash_new();
-        hash_text(write->repeat.hash, params->token ? params->token : "");
+        struct hash *token = hash_new();
+        hash_text(token, params->token ? params->token : "");
+        hash_final(token, write->repeat.token_hash);
+        hash_text(write->repeat.hash, write->repeat.token_hash);
     }
     write->rows_sent = WRITE_COUNT_UNKNOWN;
     write->hash = hash_new_fingerprint(NULL);

@@ -29,7 +29,7 @@ struct write_repeat {
     struct buf scratch_parts;    /* the names of its parts there, each after a comma */
     json_t *values_read;         /* for each of them, its rows and a hash of the sent columns */
     bool is_literal;             /* equal text proves that those columns have equal values */
-    char digest[HASH_HEX_BYTES + 1];
+    char digest[HASH_HEX_BYTES + 1], token_hash[HASH_HEX_BYTES + 1];
     struct hash *sent_hash; /* of the body or query, until it gives `sent`; or NULL */
     char sent[HASH_HEX_BYTES + 1];
     json_int_t key;          /* from digest_name_rows */

@@ -124,3 +124,63 @@ def test_a_distributed_table_over_another(start_shards, only_26):
     job.run("BEGIN", insert).fails(insert, REPEAT)
     job.run("BEGIN", insert, "COMMIT", "BEGIN", insert).fails("COMMIT", REPEAT)
     assert shards.counts("t_local") == [1, 1]
+
+
+@pytest.mark.both_pairs
+def test_a_token_at_the_node_of_another_shard(start_shards, only_26):
+    shards = start_shards(2, 1)
+    insert = f"INSERT INTO {shards.make('t', 'k UInt32', engine='ReplicatedMergeTree')} VALUES (1), (2)"
+    settings = {"user": "default", "implicit_transaction": 1, "insert_deduplication_token": "a"}
+    first, second = (Job(one, "http", "default", **settings) for one in shards.nodes)
+    for jobs in (first, second, first, second), (second, first):
+        for job in jobs:
+            job.run(insert)
+        assert shards.counts("t_local") == [1, 1]
+        shards.query_all("TRUNCATE TABLE {db}.t_local")
+
+
+@pytest.mark.parametrize("removal", ["TRUNCATE TABLE {}", "DELETE FROM {} WHERE k > 2"])
+def test_files_of_one_partition_are_loaded_again(start_shards, only_26, removal):
+    """The rows of the first file prove nothing about the others."""
+    shards = start_shards(2, 1)
+    table = shards.make("t", "k UInt32", engine="ReplicatedMergeTree")
+    files = [f"INSERT INTO {table} VALUES ({key}), ({key + 1})" for key in (1, 3, 5)]
+    job = Job(shards.nodes[0], "http", "default", user="default")
+    for insert in files:
+        job.run("BEGIN", insert, "COMMIT")
+    shards.query_all("OPTIMIZE TABLE {db}.t_local FINAL")
+    shards.query_all(removal.format("{db}.t_local"))
+    if "DELETE" in removal:
+        job.run("BEGIN", files.pop(0)).fails("COMMIT", REPEAT)
+    for insert in files:
+        job.run("BEGIN", insert, "COMMIT")
+    job.run("BEGIN", files[-1]).fails("COMMIT", REPEAT, "first attempt has succeeded")
+    assert shards.counts("t_local") == [3, 3]
+
+
+def test_a_token_with_other_rows_on_shards(start_shards, only_26):
+    shards = start_shards(2, 1)
+    table = shards.make("t", "k UInt32, r UInt64", engine="ReplicatedMergeTree")
+    job = Job(shards.nodes[0], "http", "default", user="default", insert_deduplication_token="a")
+    insert = f"INSERT INTO {table} SELECT number, rand64() FROM numbers(2)"
+    job.run("BEGIN", insert, insert, "COMMIT", "BEGIN", insert).fails("COMMIT", REPEAT)
+    job.run("BEGIN", f"INSERT INTO {table} VALUES (3, 0), (4, 0)").fails("COMMIT", "insert_deduplication_token")
+    assert shards.counts("t_local") == [1, 1]
+
+
+@pytest.mark.versions(since="26.7")
+def test_a_default_of_the_distributed_table(start_shards, only_26):
+    """Newer servers hash the rows before they add it."""
+    shards = start_shards(2, 1)
+    at_once = {"distributed_foreground_insert": 1, "async_insert": 0}
+    job = Job(shards.nodes[0], "http", "default", user="default")
+    for kind, rest in ("MATERIALIZED", "VALUES (0), (1)"), ("DEFAULT", "SELECT number FROM numbers(2) ORDER BY ALL"):
+        direct, staged = (new_name() for _ in range(2))
+        for name in direct, staged:
+            shards.make(name, f"k UInt32, t DateTime64(6) {kind} now64(6)", engine="ReplicatedMergeTree")
+        for _ in range(2):
+            shards.engines[0].query(f"INSERT INTO {shards.table(direct)} (k) {rest}", settings=at_once)
+        insert = f"INSERT INTO {shards.table(staged)} (k) {rest}"
+        job.run("BEGIN", insert, "COMMIT", "BEGIN", insert).fails("COMMIT", REPEAT)
+        assert shards.counts(f"{staged}_local") == shards.counts(f"{direct}_local")
+        job.run("BEGIN", insert.replace("(1)", "(3)").replace("numbers(2)", "numbers(2, 2)"), "COMMIT")

@@ -646,6 +646,23 @@ def test_a_delete_does_not_hide_other_values_with_the_same_token(engine, node, r
     assert keys(engine, table) == [1, 2]
 
 
+@pytest.mark.both_pairs
+def test_a_second_run_with_the_same_token_and_other_rows(engine, node):  # noqa: F811
+    """ClickHouse compares a token within a partition."""
+    table = engine.make("t", "k UInt32", f"{REPLICATED} PARTITION BY intDiv(k, 10)")
+    job, insert = Job(node, "http", engine.database, insert_deduplication_token="a"), f"INSERT INTO {table} VALUES"
+    job.run("BEGIN", f"{insert} (1)", f"{insert} (2)", "COMMIT")
+    job.run("BEGIN", f"{insert} (3), (10)").fails("COMMIT", REPEAT, "insert_deduplication_token")
+    engine.query(f"DELETE FROM {table} WHERE k = 1")
+    job.run("BEGIN", f"{insert} (3)").fails("COMMIT", REPEAT)
+    job.run("BEGIN").run(f"{insert} (3)", insert_deduplication_token="b").run("COMMIT")
+    job.run("BEGIN", f"{insert} (10)", "COMMIT")
+    assert keys(engine, table) == [2, 3, 10]
+    engine.query(f"TRUNCATE TABLE {table}")
+    job.run("BEGIN", f"{insert} (11)", "COMMIT")
+    assert keys(engine, table) == [11]
+
+
 def test_equal_rows_stay_welcome_where_they_do_no_harm(engine, node):  # noqa: F811
     job = Job(node, "http", engine.database)
     for definition in PLAIN, REPLICATED.replace("Merge", "ReplacingMerge"):

@@ -154,7 +154,8 @@ static void refuse(struct added_rows *check)
     op_fail(
         &check->op, CHXA_E_BLOCKED,
         "rows were added to %s.%s after this transaction had read it, and the commit may remove "
-        "them unread. %s. Beside a steady writer, remove only partitions that are finished",
+        "them unread. %s. Beside a steady writer, remove only partitions that are finished, or "
+        "read before BEGIN if the job does not move what it reads",
         check->target->database, check->target->table,
         check->only ? decided : "Roll back, and run the job again");
 }

@@ -35,15 +35,16 @@ static bool hides_rows(const struct coord_write *write)
            strcmp(table->engine, "MergeTree") != 0;
 }
 
-static bool is_null_table(const struct coord_write *write)
+/* True for a Null or a Distributed table. */
+static bool keeps_no_rows(const struct coord_write *write)
 {
-    return write->graph->tables[0].n_disks == 0 && write->graph->tables[0].route == NULL;
+    return write->graph->tables[0].n_disks == 0 || write->graph->tables[0].route;
 }
 
 /* True if equal rows can make other parts: after an ADD COLUMN, or in the views of a Null table. */
 static bool compares_text(const struct coord_write *write)
 {
-    return hashes_rows(write) || is_null_table(write);
+    return hashes_rows(write) || (keeps_no_rows(write) && !write->graph->tables[0].route);
 }
 
 static bool has_blocks(const struct coord_write *write)
@@ -57,7 +58,7 @@ static enum default_calls calls_of(const struct coord_write *write)
     const struct write_insert insert = {write->query,      &write->head,
                                         write->graph,      write->settings.items,
                                         write->settings.n, has_blocks(write)};
-    if (write->graph->tables[0].route || !compares_text(write))
+    if (!compares_text(write))
         return CALLS_SOONER;
     enum default_calls calls = write_settings_calls(&insert);
     return calls == CALLS_LATER && !hashes_rows(write) ? CALLS_SOONER : calls;
@@ -79,11 +80,11 @@ static void choose_without_token(struct coord_write *write)
 {
     struct write_repeat *repeat = &write->repeat;
     enum default_calls calls = calls_of(write);
-    if (calls == CALLS_LATER)
+    if (calls == CALLS_LATER && write->graph->tables[0].route == NULL)
         repeat->by = write->head.reads ? BY_VALUES : BY_BODY;
     else
         repeat->by = hides_rows(write) ? BY_BOTH : BY_PARTS;
-    bool rows_are_body = !write->head.reads || (is_null_table(write) && write->inbox);
+    bool rows_are_body = !write->head.reads || (keeps_no_rows(write) && write->inbox);
     repeat->is_literal = calls != CALLS_SOONER && rows_are_body;
     if (compares_text(write))
         repeat->sent_hash = hash_new_fingerprint(SENT_KEY);
@@ -102,8 +103,8 @@ static void choose_digest(struct coord_write *write)
         return;
     if (!write_may_repeat(write))
         repeat->by = BY_PARTS;
-    else if (repeat->has_token) /* only the shards would know which partitions a query fills */
-        repeat->by = write->head.reads && write->graph->tables[0].route ? BY_BOTH : BY_BODY;
+    else if (repeat->has_token)
+        repeat->by = BY_BODY;
     else
         choose_without_token(write);
 }
@@ -122,7 +123,7 @@ void write_repeat_put(struct coord_write *write, const void *data, size_t len)
 
 void write_repeat_put_read(struct coord_write *write, const void *data, size_t len)
 {
-    if (write->head.reads && is_null_table(write) && !write->repeat.has_token)
+    if (write->head.reads && keeps_no_rows(write) && !write->repeat.has_token)
         write_repeat_put(write, data, len);
 }
 
@@ -142,6 +143,15 @@ static void hash_set(struct hash *hash, json_t *set)
     hash_text(hash, text);
     free(text);
     json_decref(set);
+}
+
+/* Adds their partitions. */
+static void hash_pieces(struct hash *hash, const json_t *pieces)
+{
+    json_t *ids = mem_made(json_object());
+    for (size_t i = 0; i < json_array_size(pieces); i++)
+        overwrite_ids_add(ids, member_at(json_array_get(pieces, i), 0));
+    hash_set(hash, ids);
 }
 
 static bool affects_reading(const char *setting)
@@ -267,6 +277,9 @@ static const char *digest_of(struct coord_write *write)
         hash_text(repeat->hash, write->write.query_hash);
     for (size_t i = 0; repeat->has_token && write->head.reads && i < write->write.n_parts; i++)
         hash_text(repeat->hash, write->write.parts[i].partition_id);
+    const json_t *pieces = write->forward ? forward_pieces(write->forward) : NULL;
+    if (repeat->has_token && write->head.reads && pieces)
+        hash_pieces(repeat->hash, pieces);
     /* A query has no body, so its views must show what the table hides. */
     size_t n = write->head.reads && hides_rows(write) ? n_filled(write) : 1;
     for (size_t i = 0; repeat->by != BY_BODY && i < n; i++) {
@@ -347,7 +360,7 @@ static json_int_t name_part(const struct coord_write *write, uint64_t content,
 bool digest_names_text(const struct coord_write *write)
 {
     const struct write_repeat *repeat = &write->repeat;
-    return repeat->is_literal || ch_row_count(repeat->values_read);
+    return repeat->has_token || repeat->is_literal || ch_row_count(repeat->values_read);
 }
 
 static json_int_t name_text(struct coord_write *write)
@@ -355,6 +368,10 @@ static json_int_t name_text(struct coord_write *write)
     uint64_t values = write->repeat.is_literal ? 0 : sum_values(&write->repeat);
     struct hash *hash = hash_new();
     hash_table(hash, write->op.coord, &write->graph->tables[0]);
+    if (write->repeat.has_token) {
+        hash_text(hash, write->repeat.token_hash);
+        return name_of(hash);
+    }
     hash_text(hash, write->write.query_hash);
     hash_text(hash, write->repeat.sent);
     hash_update(hash, &values, sizeof values);

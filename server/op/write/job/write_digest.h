@@ -4,7 +4,7 @@
  * It comes from the table, and from a digest of
  *   with a token    the token, the statement and its body; for a query, the partitions that it fills
  *   without one     the values in its parts. Also the body, if those parts may lack rows that views get,
- *                   or that ClickHouse would hash. For a query into a Null table, its inbox is the body.
+ *                   or that ClickHouse would hash. If that table keeps no rows, a query's inbox is the body.
  *                   Only the body and the partitions, if ClickHouse would hash the rows before it adds a
  *                   column such as now(). If a query or an expression makes those rows, also their values,
  *                   which we read from the scratch table
@@ -29,7 +29,8 @@ json_int_t digest_name_rows(struct coord_write *write, size_t i);
  *   - One for each part in its own table, if they are several, and ClickHouse compares each by itself.
  *     On shards, one for each of forward_pieces.
  *   - With digest_names_text, one for its text and the values that it has sent. ClickHouse then hashes
- *     only those, so it knows a retry even if an ADD COLUMN or a view's now() has changed the parts. */
+ *     only those, so it knows a retry even if an ADD COLUMN or a view's now() has changed the parts.
+ *     With a token, it is one for that alone. */
 json_t *digest_name_parts(struct coord_write *write);
 bool digest_names_text(const struct coord_write *write);
 /* Returns `pieces` of a share's answer (op/shards/share.h). entry: the share's own. */

@@ -148,6 +148,8 @@ static void make_claims(struct coord_write *write)
     json_object_set(json_array_get(claims, 0), "part_hashes", repeat->part_keys);
     if (repeat->witness == 0 && write->graph->tables[0].route)
         json_object_set_new(json_array_get(claims, 0), "pieces", list_pieces(write));
+    if (repeat->has_token)
+        json_object_set_new(json_array_get(claims, 0), "has_token", json_true());
     if (repeat->witness)
         json_object_set_new(json_array_get(claims, 0), "by_view", json_true());
     if (digest_names_text(write))
@@ -218,6 +220,8 @@ static const json_t *find_earlier(const struct coord_write *write)
 {
     const json_t *equal = find_key(write->op.txn, write->repeat.key), *last = NULL, *key;
     size_t i = 0;
+    if (write->repeat.has_token) /* a job may send one token with all its INSERTs */
+        return equal;
     json_array_foreach (write->repeat.part_keys, i, key) {
         const json_t *one = find_key(write->op.txn, json_integer_value(key));
         if (one && member_number(one, "end") >= member_number(last, "end"))
@@ -312,12 +316,12 @@ static void window_read(void *arg, int code, struct error *error, const struct t
         write->replaying = true;
         write_unstage(write);
     } else {
-        error_set(
-            &write->op.error, CHXA_E_TARGET_UNSUPPORTED,
-            "this INSERT looks like a repeat of an earlier one in its transaction. chxad "
-            "cannot tell whether ClickHouse would drop all of it, because of %s.%s, so "
-            "nothing of it was inserted. To retry an INSERT, give it a write_id. " REPEAT_ADVICE,
-            witness->database, witness->table);
+        error_set(&write->op.error, CHXA_E_TARGET_UNSUPPORTED,
+                  "this INSERT looks like a repeat of an earlier one in its transaction. chxad "
+                  "cannot tell whether ClickHouse would drop all of it, because of %s.%s, so "
+                  "nothing of it was inserted. To make retries safe, give each INSERT a write_id, "
+                  "or in SQL the setting chxa_write_id, from its first attempt on. " REPEAT_ADVICE,
+                  witness->database, witness->table);
         write_unstage(write);
     }
 }
