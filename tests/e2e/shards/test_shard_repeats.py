@@ -174,7 +174,10 @@ def test_a_default_of_the_distributed_table(start_shards, only_26):
     shards = start_shards(2, 1)
     at_once = {"distributed_foreground_insert": 1, "async_insert": 0}
     job = Job(shards.nodes[0], "http", "default", user="default")
-    for kind, rest in ("MATERIALIZED", "VALUES (0), (1)"), ("DEFAULT", "SELECT number FROM numbers(2) ORDER BY ALL"):
+    source = shards.make("source", "k UInt32")
+    shards.engines[0].query(f"INSERT INTO {source} VALUES (0), (1), (2), (3)", settings=at_once)
+    query = f"SELECT k FROM {source} WHERE k < 2 ORDER BY ALL"
+    for kind, rest in ("MATERIALIZED", "VALUES (0), (1)"), ("DEFAULT", query):
         direct, staged = (new_name() for _ in range(2))
         for name in direct, staged:
             shards.make(name, f"k UInt32, t DateTime64(6) {kind} now64(6)", engine="ReplicatedMergeTree")
@@ -183,4 +186,4 @@ def test_a_default_of_the_distributed_table(start_shards, only_26):
         insert = f"INSERT INTO {shards.table(staged)} (k) {rest}"
         job.run("BEGIN", insert, "COMMIT", "BEGIN", insert).fails("COMMIT", REPEAT)
         assert shards.counts(f"{staged}_local") == shards.counts(f"{direct}_local")
-        job.run("BEGIN", insert.replace("(1)", "(3)").replace("numbers(2)", "numbers(2, 2)"), "COMMIT")
+        job.run("BEGIN", insert.replace("(1)", "(3)").replace("k < 2", "k > 1"), "COMMIT")
