@@ -12,6 +12,7 @@
 #include "op/dedup/filled_tables.h"
 #include "op/dedup/part_fate.h"
 #include "op/dedup/rows_left.h"
+#include "record/record_branch.h"
 #include "sql/table_engine.h"
 #include "tables/replica.h"
 
@@ -132,16 +133,33 @@ static enum dedup_verdict judge_partition(const struct table_window *window, con
                                                                              : DEDUP_UNKNOWN;
 }
 
+static bool deduplicates(const struct judging *judging, const struct table_window *window)
+{
+    const struct filled *filled = &judging->tables.filled[judging->tables.at];
+    return window->blocks && (!filled->by_view || judging->scope == DEDUP_VIEWS_TOO);
+}
+
+static bool has_other_path(const struct judging *judging, const struct table_window *window)
+{
+    const json_t *noted = filled_tables_noted(&judging->tables);
+    const char *path = json_string_value(json_object_get(noted, "path"));
+    return path && strcmp(path, window->path) != 0;
+}
+
 /* True if the current table deduplicates this INSERT, and is the same table that got its rows. */
 static bool may_remember(const struct judging *judging, const struct table_window *window)
 {
-    const struct filled *filled = &judging->tables.filled[judging->tables.at];
     const json_t *noted = filled_tables_noted(&judging->tables);
     const char *identity = json_string_value(json_object_get(noted, "identity"));
-    const char *path = json_string_value(json_object_get(noted, "path"));
-    return window->blocks && (!filled->by_view || judging->scope == DEDUP_VIEWS_TOO) &&
-           (path == NULL || strcmp(path, window->path) == 0) &&
+    return deduplicates(judging, window) && !has_other_path(judging, window) &&
            (!judging->is_ours || identity == NULL || strcmp(identity, window->identity) == 0);
+}
+
+/* True if the INSERT went to shards, and our table is not that of its root's shard. */
+static bool is_other_shard(const struct judging *judging, const struct table_window *window)
+{
+    return !judging->is_ours && chxa_record_is_root(&judging->tables.record) &&
+           deduplicates(judging, window) && has_other_path(judging, window);
 }
 
 /* Judges the current table by its block numbers. All partitions that got rows must agree. */
@@ -152,7 +170,7 @@ static enum dedup_verdict judge_table(const struct judging *judging,
     const struct filled *filled = &judging->tables.filled[judging->tables.at];
     const json_t *noted = filled_tables_noted(&judging->tables);
     if (!may_remember(judging, window))
-        return DEDUP_STORES;
+        return is_other_shard(judging, window) ? DEDUP_UNKNOWN : DEDUP_STORES;
     if (!judging->is_ours && !chxa_has_prefix(window->engine, "Replicated"))
         return DEDUP_UNKNOWN;
     enum dedup_verdict verdict = DEDUP_UNKNOWN;

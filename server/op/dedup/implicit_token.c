@@ -189,20 +189,17 @@ static void act_on_verdict(struct search *search, enum dedup_verdict verdict)
     error_clear(&error);
 }
 
-/* Acts on this node's verdict, unless only some of the earlier rows are left on the shards. If another
- * node has written them, our tables may be those of another shard, and know nothing of them. */
+/* Acts on this node's verdict, unless only some of the earlier rows are left on the shards. If it has
+ * none, the absence of all rows decides. */
 static void shards_judged(void *arg, int code, struct error *cause, enum reused_id_verdict verdict)
 {
     struct search *search = arg;
-    bool is_foreign = strcmp(search->record.owner, search->coord->config->node) != 0;
     if (code)
         search_end(search, code, cause);
-    else if (verdict == REUSED_SPLIT)
-        act_on_verdict(search, DEDUP_UNKNOWN);
-    else if (is_foreign && search->verdict == DEDUP_STORES && verdict != REUSED_NEW)
-        act_on_verdict(search, verdict == REUSED_RETRY ? DEDUP_DROPS : DEDUP_UNKNOWN);
+    else if (search->verdict == DEDUP_UNKNOWN && verdict == REUSED_NEW)
+        act_on_verdict(search, DEDUP_STORES);
     else
-        act_on_verdict(search, search->verdict);
+        act_on_verdict(search, verdict == REUSED_SPLIT ? DEDUP_UNKNOWN : search->verdict);
 }
 
 /* Asks whether the earlier INSERT's rows are still on all its shards. */
@@ -231,8 +228,8 @@ static void judged(void *arg, int code, struct error *cause, enum dedup_verdict 
     search->token->drops_any = verdict == DEDUP_DROPS && search->is_plain && is_unpartitioned;
     if (code)
         search_end(search, code, cause);
-    else if (has_window && chxa_record_is_root(&search->record) &&
-             (verdict == DEDUP_DROPS || verdict == DEDUP_STORES))
+    else if (chxa_record_is_root(&search->record) &&
+             (verdict == DEDUP_UNKNOWN || (has_window && verdict != DEDUP_LAGS)))
         coord_get(search->coord, search->token->xid, root_read, search);
     else
         act_on_verdict(search, verdict);

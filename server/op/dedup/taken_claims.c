@@ -178,7 +178,7 @@ static enum dedup_likeness likeness_of(const struct taken_claims *taken)
     bool is_text = member_true(taken->claim, "is_text");
     if (strcmp(member_text(taken->claim, "content"), member_text(taken->meta, "content")) == 0)
         return LIKE_IN_ALL;
-    if (is_text && member_true(taken->claim, "has_token"))
+    if (is_partial(taken) && member_true(taken->claim, "has_token"))
         return LIKE_IN_NOTHING;
     if (member_true(taken->claim, "is_literal") ||
         (is_text && !member_true(taken->claim, "by_view")))
@@ -238,7 +238,7 @@ static void read_claim(struct op *op)
     store_get(op->coord->store, taken->xid, claim_read, taken);
 }
 
-/* True if the two claims are known to have no partition in common, as a token or a default allows. */
+/* True if the two claims are known to have no partition in common. A shard's default can do that. */
 static bool are_apart(const struct taken_claims *taken)
 {
     json_t *ours = mem_made(json_object()), *theirs = mem_made(json_object());
@@ -264,7 +264,7 @@ static void window_read(void *arg, int code, struct error *error, const struct t
     else if (is_last && (window->blocks == 0 || (on_shards && !window->n_views &&
                                                  strstr(window->engine, "ReplacingMergeTree"))))
         replace_all(taken);
-    else if (is_last && are_apart(taken))
+    else if (is_last && on_shards && are_apart(taken))
         replace_claim(taken);
     else
         op_goto(&taken->op, *window->path && !on_shards ? read_lag : judge_claimant);
@@ -447,12 +447,14 @@ static void judge_shards(struct taken_claims *taken, const struct chxa_record *r
     struct chxa_record own =
         txn_claims_narrow(record, taken->meta, member_true(taken->claim, "views_too"));
     json_t *note = commit_note_read(record);
+    bool has_same_data =
+        !member_true(taken->claim, "has_token") && !member_true(taken->claim, "is_text");
     const char *partitions = asks_all(taken) ? "" : member_text(taken->meta, "partitions");
-    json_t *only =
-        *partitions ? json_pack("{s:s, s:s, s:b, s:b}", "table", member_text(taken->meta, "table"),
-                                "partitions", partitions, "with_views", asks_views(taken),
-                                "has_same_data", !member_true(taken->claim, "has_token"))
-                    : NULL;
+    json_t *only = *partitions
+                       ? json_pack("{s:s, s:s, s:b, s:b}", "table",
+                                   member_text(taken->meta, "table"), "partitions", partitions,
+                                   "with_views", asks_views(taken), "has_same_data", has_same_data)
+                       : NULL;
     const struct reused_id_question question = {
         .record = &own, .note = note, .repeat = taken->op.xid, .only = only};
     reused_id_judge(taken->op.coord, &question, shards_judged, taken);

@@ -50,7 +50,7 @@ bool txn_claims_are_needed(const struct chxa_record *record, bool has_write_id)
 
 bool txn_claims_may_name_root(const struct chxa_record *branch)
 {
-    return branch->parent && !branch->copy_of && !branch->sink && is_unnamed(branch->parent, false);
+    return branch->parent && !branch->copy_of && is_unnamed(branch->parent, false);
 }
 
 struct chxa_target txn_claims_table(const json_t *claim)
@@ -125,14 +125,6 @@ static json_t *partitions_of_pieces(const json_t *claim, size_t first, size_t en
     return ids;
 }
 
-static json_t *partitions_of_parts(const json_t *parts)
-{
-    json_t *ids = mem_made(json_object());
-    for (size_t i = 0; i < json_array_size(parts); i++)
-        json_object_set_new(ids, member_at(json_array_get(parts, i), 0), json_true());
-    return ids;
-}
-
 /* Gives the claim of a merged write, or of one on shards, that write's partitions. */
 static void add_partitions(json_t *claim, const struct chxa_write *write)
 {
@@ -159,16 +151,13 @@ static void add_part_claims(json_t *all, json_t *whole)
         json_t *claim = mem_made(json_copy(whole)), *part = json_array_get(parts, i);
         json_object_set(claim, "hash", json_array_get(hashes, i));
         json_object_set_new(claim, "is_part", json_true());
-        if (i + 1 == n && member_true(whole, "ends_with_text")) {
+        if (i + 1 == n && member_true(whole, "ends_with_text"))
             json_object_set_new(claim, "is_text", json_true());
-            if (parts && member_true(whole, "has_token"))
-                set_partitions(claim, partitions_of_parts(parts));
-        } else if (member_true(whole, "on_shards")) {
+        else if (member_true(whole, "on_shards"))
             set_partitions(claim, partitions_of_pieces(whole, i, i + 1));
-        } else {
+        else
             json_object_update_new(
                 claim, json_pack("{s:[O], s:s}", "parts", part, "partitions", member_at(part, 0)));
-        }
         json_array_append_new(all, claim);
     }
 }

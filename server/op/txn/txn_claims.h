@@ -41,7 +41,8 @@ bool txn_claims_may_name_root(const struct chxa_record *branch);
  *   parts             as op/dedup/part_fate.h takes them; optional
  *   is_part           it is about one of several parts, or the INSERT's text. The entry has these as
  *                     `part_hashes` and `ends_with_text`, and on shards their partitions as `pieces`
- *   is_text           … about the text, or with `has_token` about the token alone
+ *   is_text           … about the text
+ *   has_token         the hash of a part is only of the token and its partition
  *   partitions        of that part, of those on shards, or of those that the prepare has merged, with
  *                     commas; optional
  *   sent              a hash of how the rows were sent, if `hash` does not prove a repeat; else ""

@@ -231,13 +231,8 @@ struct coord_write *coord_write_start(struct coord *coord, const struct coord_wr
     write->repeat = (struct write_repeat){.insert = params->share.hop ? NULL : params->dedup,
                                           .has_token = params->token && *params->token,
                                           .has_write_id = params->has_write_id};
-    if (write->repeat.insert) {
-        write->repeat.hash = hash_new();
-        struct hash *token = hash_new();
-        hash_text(token, params->token ? params->token : "");
-        hash_final(token, write->repeat.token_hash);
-        hash_text(write->repeat.hash, write->repeat.token_hash);
-    }
+    if (write->repeat.insert)
+        write_repeat_begin(write, params->token ? params->token : "");
     write->rows_sent = WRITE_COUNT_UNKNOWN;
     write->hash = hash_new_fingerprint(NULL);
     write->op.xid = mem_strdup(params->xid);

@@ -29,7 +29,8 @@ struct write_repeat {
     struct buf scratch_parts;    /* the names of its parts there, each after a comma */
     json_t *values_read;         /* for each of them, its rows and a hash of the sent columns */
     bool is_literal;             /* equal text proves that those columns have equal values */
-    char digest[HASH_HEX_BYTES + 1], token_hash[HASH_HEX_BYTES + 1];
+    char digest[HASH_HEX_BYTES + 1];
+    uint64_t token_hash;
     struct hash *sent_hash; /* of the body or query, until it gives `sent`; or NULL */
     char sent[HASH_HEX_BYTES + 1];
     json_int_t key;          /* from digest_name_rows */
@@ -293,6 +294,8 @@ op_step_run *write_first_check(const struct coord_write *write);
 bool write_may_repeat(const struct coord_write *write);
 /* Returns `pieces` for the answer to a share (op/shards/share.h), or NULL. */
 json_t *write_repeat_pieces(const struct coord_write *write);
+/* Begins the hashes of a client's write. token: "" if it has none. */
+void write_repeat_begin(struct coord_write *write, const char *token);
 /* Takes a piece of the body. */
 void write_repeat_put(struct coord_write *write, const void *data, size_t len);
 /* Takes a piece of what a plain inbox gives. */

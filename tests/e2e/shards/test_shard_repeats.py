@@ -127,16 +127,19 @@ def test_a_distributed_table_over_another(start_shards, only_26):
 
 
 @pytest.mark.both_pairs
-def test_a_token_at_the_node_of_another_shard(start_shards, only_26):
+@pytest.mark.parametrize("rows", ["(1), (2)", "(1)", "(2)"], ids=["both", "second", "first"])
+def test_a_token_at_the_node_of_another_shard(start_shards, only_26, rows):
+    """That node cannot see the first one's window, so it must not drop the rows either."""
     shards = start_shards(2, 1)
-    insert = f"INSERT INTO {shards.make('t', 'k UInt32', engine='ReplicatedMergeTree')} VALUES (1), (2)"
+    insert = f"INSERT INTO {shards.make('t', 'k UInt32', engine='ReplicatedMergeTree')} VALUES {rows}"
     settings = {"user": "default", "implicit_transaction": 1, "insert_deduplication_token": "a"}
-    first, second = (Job(one, "http", "default", **settings) for one in shards.nodes)
-    for jobs in (first, second, first, second), (second, first):
-        for job in jobs:
-            job.run(insert)
-        assert shards.counts("t_local") == [1, 1]
-        shards.query_all("TRUNCATE TABLE {db}.t_local")
+    jobs = [Job(one, "http", "default", **settings) for one in shards.nodes]
+    jobs[0].run(insert)
+    jobs[1].fails(insert, "was committed before")
+    assert sum(shards.counts("t_local")) == rows.count("(")
+    shards.query_all("TRUNCATE TABLE {db}.t_local")
+    jobs[1].run(insert)
+    assert sum(shards.counts("t_local")) == rows.count("(")
 
 
 @pytest.mark.parametrize("removal", ["TRUNCATE TABLE {}", "DELETE FROM {} WHERE k > 2"])
@@ -163,7 +166,8 @@ def test_a_token_with_other_rows_on_shards(start_shards, only_26):
     table = shards.make("t", "k UInt32, r UInt64", engine="ReplicatedMergeTree")
     job = Job(shards.nodes[0], "http", "default", user="default", insert_deduplication_token="a")
     insert = f"INSERT INTO {table} SELECT number, rand64() FROM numbers(2)"
-    job.run("BEGIN", insert, insert, "COMMIT", "BEGIN", insert).fails("COMMIT", REPEAT)
+    job.run("BEGIN", insert).fails(insert, REPEAT)
+    job.run("BEGIN", *[insert.replace("rand64()", "0")] * 2, "COMMIT", "BEGIN", insert).fails("COMMIT", REPEAT)
     job.run("BEGIN", f"INSERT INTO {table} VALUES (3, 0), (4, 0)").fails("COMMIT", "insert_deduplication_token")
     assert shards.counts("t_local") == [1, 1]
 

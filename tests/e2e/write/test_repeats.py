@@ -657,6 +657,7 @@ def test_a_second_run_with_the_same_token_and_other_rows(engine, node):  # noqa:
     job.run("BEGIN", f"{insert} (3)").fails("COMMIT", REPEAT)
     job.run("BEGIN").run(f"{insert} (3)", insert_deduplication_token="b").run("COMMIT")
     job.run("BEGIN", f"{insert} (10)", "COMMIT")
+    job.run("BEGIN", f"{insert} (4)").fails("COMMIT", REPEAT)
     assert keys(engine, table) == [2, 3, 10]
     engine.query(f"TRUNCATE TABLE {table}")
     job.run("BEGIN", f"{insert} (11)", "COMMIT")

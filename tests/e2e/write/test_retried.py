@@ -458,6 +458,8 @@ def test_a_prompt_repeat_at_another_replica_succeeds(start_shards, only_26):
 def test_an_equal_select_of_other_rows_into_a_distributed_table(start_shards, only_26):
     shards = start_shards(2, 1, **ONCE)
     source = shards.engines[0].make("source", "k UInt32", PLAIN)
+    # With a random key, each shard gets another block. But on newer servers, chxad also compares what was sent.
+    by_text = shards.engines[0].value("SELECT count() FROM system.settings WHERE name = 'deduplicate_insert'") == "1"
     for name, key in ("steady", "k"), ("random", "rand()"):
         table = shards.make(name, "k UInt32", key=key, engine="ReplicatedMergeTree")
         insert = f"INSERT INTO {table} SELECT * FROM {source} ORDER BY ALL"
@@ -465,8 +467,9 @@ def test_an_equal_select_of_other_rows_into_a_distributed_table(start_shards, on
             shards.engines[0].query(f"TRUNCATE TABLE {source}")
             shards.engines[0].query(f"INSERT INTO {source} SELECT number FROM numbers({start}, 1000)")
             ask(shards.nodes[0].url, body=insert).ok()
-            assert is_refused(shards.nodes[0], insert) == (name == "steady")  # else each shard gets another block
-    assert (shards.counts("steady_local"), sum(shards.counts("random_local"))) == ([1000, 1000], 4000)
+            assert is_refused(shards.nodes[0], insert) == (name == "steady" or by_text)
+    assert shards.counts("steady_local") == [1000, 1000]
+    assert sum(shards.counts("random_local")) == (2000 if by_text else 4000)
 
 
 @pytest.mark.sample(1)

@@ -13,6 +13,7 @@
 #include "sql/sql.h"
 #include "sql/values_guard.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -289,6 +290,10 @@ static const char *digest_of(struct coord_write *write)
     }
     hash_final(repeat->hash, repeat->digest);
     repeat->hash = NULL;
+    /* The same partitions may be on other shards, so only equal rows prove a repeat there. */
+    if (repeat->has_token && write->head.reads && write->graph->tables[0].route)
+        snprintf(repeat->sent, sizeof repeat->sent, "%0*llx", (int)HASH_HEX_BYTES,
+                 (unsigned long long)digest_content(write, 0));
     if (repeat->sent_hash) {
         bool has_rows = !write->head.reads && write->write.body_bytes;
         hash_text(repeat->sent_hash, has_rows ? "" : write->write.query_hash);
@@ -341,6 +346,15 @@ static json_int_t name_of(struct hash *hash)
     return strtoll(digits, NULL, 16);
 }
 
+void write_repeat_begin(struct coord_write *write, const char *token)
+{
+    struct hash *hash = hash_new();
+    hash_text(hash, token);
+    write->repeat.token_hash = (uint64_t)name_of(hash);
+    write->repeat.hash = hash_new();
+    hash_text(write->repeat.hash, token);
+}
+
 static uint64_t content_of(const struct chxa_part *part)
 {
     return part->rows + part->content;
@@ -360,7 +374,7 @@ static json_int_t name_part(const struct coord_write *write, uint64_t content,
 bool digest_names_text(const struct coord_write *write)
 {
     const struct write_repeat *repeat = &write->repeat;
-    return repeat->has_token || repeat->is_literal || ch_row_count(repeat->values_read);
+    return repeat->is_literal || ch_row_count(repeat->values_read);
 }
 
 static json_int_t name_text(struct coord_write *write)
@@ -368,10 +382,6 @@ static json_int_t name_text(struct coord_write *write)
     uint64_t values = write->repeat.is_literal ? 0 : sum_values(&write->repeat);
     struct hash *hash = hash_new();
     hash_table(hash, write->op.coord, &write->graph->tables[0]);
-    if (write->repeat.has_token) {
-        hash_text(hash, write->repeat.token_hash);
-        return name_of(hash);
-    }
     hash_text(hash, write->write.query_hash);
     hash_text(hash, write->repeat.sent);
     hash_update(hash, &values, sizeof values);
@@ -408,14 +418,21 @@ static void add_part_names(const struct coord_write *write, json_t *names)
 json_t *digest_name_parts(struct coord_write *write)
 {
     const struct write_repeat *repeat = &write->repeat;
+    const struct chxa_write *entry = filled_at(write, repeat->witness).entry;
     json_t *names = mem_made(json_array()), *piece;
     size_t i = 0;
-    if (repeat->witness == 0 && !repeat->has_token) {
+    for (i = 0; repeat->has_token && i < entry->n_parts; i++)
+        json_array_append_new(names, json_integer(name_part(write, repeat->token_hash,
+                                                            entry->parts[i].partition_id)));
+    if (repeat->witness == 0 && !repeat->has_token)
         add_part_names(write, names);
-        json_array_foreach (write->forward ? forward_pieces(write->forward) : NULL, i, piece) {
-            uint64_t content = (uint64_t)json_integer_value(json_array_get(piece, 1));
-            json_array_append_new(names, json_integer(name_part(write, content, "")));
-        }
+    json_array_foreach (
+        write->forward && repeat->witness == 0 ? forward_pieces(write->forward) : NULL, i, piece) {
+        uint64_t content = (uint64_t)json_integer_value(json_array_get(piece, 1));
+        json_array_append_new(
+            names, json_integer(repeat->has_token
+                                    ? name_part(write, repeat->token_hash, member_at(piece, 0))
+                                    : name_part(write, content, "")));
     }
     if (digest_names_text(write))
         json_array_append_new(names, json_integer(name_text(write)));
