@@ -8,9 +8,12 @@ import sqlite3
 import pytest
 
 import servers
-from crash_stories import life  # noqa: F401
 from crash_matrix import PAIRS
-from crash_stories import dies, rows_of
+from crash_stories import (
+    dies,
+    life,  # noqa: F401
+    rows_of,
+)
 from evidence import answer_doubts, empty, folder_of, insert_and_merge, kinds, restart, until_only_merged_parts
 from half_committed import COLUMNS, DEFINITION, Half, forgets_soon
 from life import Life
