@@ -181,7 +181,9 @@ static void act_on_verdict(struct search *search, enum dedup_verdict verdict)
                   "an INSERT with this " INSERT_TOKEN
                   " was committed before (transaction %s), and chxad cannot tell whether "
                   "ClickHouse would drop all of this one; nothing of it was inserted. If these are "
-                  "new rows, give it another token",
+                  "new rows, give it another token. If it is a retry, and the table lacks some of "
+                  "its rows, "
+                  "delete or overwrite them in one transaction with this INSERT, without the token",
                   record->xid);
         break;
     }

@@ -33,6 +33,8 @@
 #define PAUSE_MS   100U
 #define PAUSES_MAX 20U
 
+#define THROUGH_SHARDS "the rows go through a Distributed table"
+
 struct taken_claims {
     struct op op;
     struct txn *txn; /* its own operation waits for this one */
@@ -360,9 +362,10 @@ static void shards_judged(void *arg, int code, struct error *error, enum reused_
         ask_about_own(taken);
     else if (is_partial(taken))
         refuse(taken, what_is_equal(taken));
+    else if (verdict == REUSED_RETRY && chxa_has_prefix(taken->op.xid, INSERT_XID_PREFIX))
+        refuse(taken, THROUGH_SHARDS ". If this is a retry, the first attempt has succeeded");
     else
-        refuse(taken, "the rows go through a Distributed table. If this is a retry, the first "
-                      "attempt has succeeded");
+        refuse(taken, THROUGH_SHARDS);
 }
 
 /* True if a view has made rows in our transaction, but none in that one. */
@@ -535,7 +538,7 @@ static void claimant_read(void *arg, const struct coord_reply *reply)
                       "commit or chxa rollback");
     else if (record->state != CHXA_COMMITTED)
         wait_for_claimant(taken);
-    else if (member_true(taken->claim, "on_shards"))
+    else if (member_true(taken->claim, "on_shards") || member_true(taken->meta, "on_shards"))
         judge_shards(taken, record);
     else if (record->converted_to)
         coord_get(taken->op.coord, record->converted_to, claimant_read, taken);

@@ -24,8 +24,8 @@
  *   reads_id      they, or defaults, have read the query id
  *   key_sources   what their merges compare (views/clock_keys.h)
  *   partitions    the ids of those that the table itself has got rows for, with commas between them
- *   pieces        if that table deduplicates: [partition id, content] of each part. Empty if its
- *                 ClickHouse compares blocks as they were sent
+ *   pieces        if that table deduplicates: as of forward_pieces. One without a content stands for the
+ *                 blocks as they were sent
  *   overwritten   [database, table, replicated] of each table that loses rows
  *   partition_by  of a table that loses rows: see partition_key_describe
  *   hosts         where the replicas of its tables are (op/write/job/write_hosts.c)

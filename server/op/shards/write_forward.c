@@ -335,12 +335,6 @@ static struct share_rows *rows_for(struct forward *forward, const struct share_r
     return rows;
 }
 
-/* Equal values on two shards are no repeat. */
-static uint64_t on_shard(uint64_t content, const struct cluster_shard *shard)
-{
-    return content * (2 * (uint64_t)shard->number + 1);
-}
-
 int forward_list(struct forward *forward, size_t i, struct scratch *outbox, const char *view,
                  uint64_t *ret_rows, struct error *error)
 {
@@ -370,7 +364,7 @@ int forward_list(struct forward *forward, size_t i, struct scratch *outbox, cons
             code = part_read_content(outbox->paths[part->disk], part->name, &content, error);
         if (code || n == 0)
             continue;
-        forward->content += on_shard(content, like.shard);
+        forward->content += content * (2 * (uint64_t)like.shard->number + 1);
         struct share_rows *rows = rows_for(forward, &like, view);
         rows->contents = mem_grow(rows->contents, rows->n_parts, sizeof *rows->contents);
         rows->contents[rows->n_parts] = content;
@@ -570,13 +564,13 @@ static void note_staged(struct forward *forward, const struct share_result *resu
 }
 
 static void add_piece(struct forward *forward, const struct share_result *result,
-                      const char *partitions, uint64_t content)
+                      const json_t *piece, json_t *content)
 {
     bool is_stored =
         !member_true(result->answer, "distributed") && !member_true(result->answer, "is_alias");
-    json_array_append_new(forward->pieces,
-                          json_pack("[s, I]", is_stored ? partitions : "",
-                                    (json_int_t)on_shard(content, result->rows->shard)));
+    json_array_append_new(
+        forward->pieces, json_pack("[s, O, o]", is_stored ? member_at(piece, PIECE_PARTITIONS) : "",
+                                   json_array_get(piece, PIECE_TABLE), content));
 }
 
 static void note_pieces(struct forward *forward, const struct share_result *result)
@@ -584,12 +578,14 @@ static void note_pieces(struct forward *forward, const struct share_result *resu
     const struct share_rows *rows = result->rows;
     json_t *pieces = rows->view ? NULL : json_object_get(result->answer, "pieces"), *piece;
     size_t i = 0;
-    forward->lacks_pieces |= pieces == NULL && rows->view == NULL && rows->rows;
-    json_array_foreach (pieces, i, piece)
-        add_piece(forward, result, member_at(piece, 0),
-                  (uint64_t)json_integer_value(json_array_get(piece, 1)));
-    for (i = 0; pieces && json_array_size(pieces) == 0 && i < rows->n_parts; i++)
-        add_piece(forward, result, member_text(result->answer, "partitions"), rows->contents[i]);
+    forward->lacks_pieces |= json_array_size(pieces) == 0 && rows->view == NULL && rows->rows;
+    json_array_foreach (pieces, i, piece) {
+        json_t *content = json_array_get(piece, PIECE_CONTENT);
+        if (content)
+            add_piece(forward, result, piece, json_incref(content));
+        for (size_t j = 0; content == NULL && j < rows->n_parts; j++)
+            add_piece(forward, result, piece, json_integer((json_int_t)rows->contents[j]));
+    }
 }
 
 static void share_ended(void *arg, const struct share_result *ended)

@@ -64,8 +64,13 @@ int forward_list(struct forward *forward, size_t i, struct scratch *outbox, cons
                  uint64_t *ret_rows, struct error *error);
 /* Returns a hash of the values and shards of all those parts. */
 uint64_t forward_content(const struct forward *forward);
-/* Returns what the shards would compare by itself, once their shares have ended. Each element is
- * [partition ids with commas, or "" if unknown; a hash of its values and shard]. */
+/* Returns what the shards would compare by itself, once their shares have ended. Each element is an
+ * array of these. */
+enum {
+    PIECE_PARTITIONS, /* their ids with commas, or "" if unknown */
+    PIECE_TABLE,      /* a number for the table that stores it, the same at all its replicas */
+    PIECE_CONTENT,    /* a hash of its values */
+};
 json_t *forward_pieces(const struct forward *forward);
 /* True if a member has got rows of the INSERT's own table, but has named no pieces. */
 bool forward_lacks_pieces(const struct forward *forward);

@@ -157,7 +157,7 @@ def test_files_of_one_partition_are_loaded_again(start_shards, only_26, removal)
         job.run("BEGIN", files.pop(0)).fails("COMMIT", REPEAT)
     for insert in files:
         job.run("BEGIN", insert, "COMMIT")
-    job.run("BEGIN", files[-1]).fails("COMMIT", REPEAT, "first attempt has succeeded")
+    job.fails(files[-1], REPEAT, "first attempt has succeeded", implicit_transaction=1)
     assert shards.counts("t_local") == [3, 3]
 
 
@@ -191,3 +191,20 @@ def test_a_default_of_the_distributed_table(start_shards, only_26):
         job.run("BEGIN", insert, "COMMIT", "BEGIN", insert).fails("COMMIT", REPEAT)
         assert shards.counts(f"{staged}_local") == shards.counts(f"{direct}_local")
         job.run("BEGIN", insert.replace("(1)", "(3)").replace("k < 2", "k > 1"), "COMMIT")
+
+
+@pytest.mark.both_pairs
+def test_the_same_rows_under_another_name(start_shards, only_26):
+    """The first shard stores the even keys."""
+    shards = start_shards(2, 1)
+    shards.make("t", "k UInt32", engine="ReplicatedMergeTree", order="ORDER BY k PARTITION BY k")
+    shards.query_all("CREATE TABLE {db}.twin (k UInt32) ENGINE = Distributed('all', {db}, 't_local', k)")
+    job = Job(shards.nodes[0], "http", "default", user="default")
+    for names in ("t", "t_local"), ("t_local", "t"), ("t", "twin"):
+        first, second = (f"INSERT INTO {shards.table(name)} VALUES" for name in names)
+        job.run("BEGIN", f"{first} (2), (4)").fails(f"{second} (2), (4)", REPEAT)
+        for settings, rows in ({}, "(2), (4)"), ({"insert_deduplication_token": "a"}, "(6)"):
+            job.run("BEGIN").run(f"{first} {rows}", **settings).run("COMMIT")
+            job.run("BEGIN").run(f"{second} {rows}", **settings).fails("COMMIT", REPEAT)
+        assert shards.counts("t_local") == [3, 0]
+        shards.query_all("TRUNCATE TABLE {db}.t_local")

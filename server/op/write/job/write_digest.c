@@ -151,7 +151,7 @@ static void hash_pieces(struct hash *hash, const json_t *pieces)
 {
     json_t *ids = mem_made(json_object());
     for (size_t i = 0; i < json_array_size(pieces); i++)
-        overwrite_ids_add(ids, member_at(json_array_get(pieces, i), 0));
+        overwrite_ids_add(ids, member_at(json_array_get(pieces, i), PIECE_PARTITIONS));
     hash_set(hash, ids);
 }
 
@@ -360,12 +360,18 @@ static uint64_t content_of(const struct chxa_part *part)
     return part->rows + part->content;
 }
 
-/* partition: "" if the content settles it. */
-static json_int_t name_part(const struct coord_write *write, uint64_t content,
-                            const char *partition)
+static json_int_t name_table(const struct coord_write *write, size_t i)
 {
     struct hash *hash = hash_new();
-    hash_table(hash, write->op.coord, &write->graph->tables[0]);
+    hash_table(hash, write->op.coord, &write->graph->tables[i]);
+    return name_of(hash);
+}
+
+/* table: from name_table. partition: "" if the content settles it. */
+static json_int_t name_part(json_int_t table, uint64_t content, const char *partition)
+{
+    struct hash *hash = hash_new();
+    hash_update(hash, &table, sizeof table);
     hash_update(hash, &content, sizeof content);
     hash_text(hash, partition);
     return name_of(hash);
@@ -391,12 +397,27 @@ static json_int_t name_text(struct coord_write *write)
 
 json_t *digest_list_pieces(const struct coord_write *write, const struct chxa_write *entry)
 {
-    json_t *pieces = mem_made(json_array());
     if (write->graph->tables[0].route)
-        json_array_extend(pieces, forward_pieces(write->forward));
-    for (size_t i = 0; !hashes_rows(write) && i < entry->n_parts; i++)
-        json_array_append_new(pieces, json_pack("[s, I]", entry->parts[i].partition_id,
-                                                (json_int_t)content_of(&entry->parts[i])));
+        return json_incref(forward_pieces(write->forward));
+    json_t *pieces = mem_made(json_array()), *ids = mem_made(json_object());
+    json_int_t table = name_table(write, 0);
+    bool by_blocks = hashes_rows(write) && (hides_rows(write) || calls_of(write) != CALLS_NEVER);
+    bool is_whole = by_blocks || (hashes_rows(write) && !has_several_blocks(entry));
+    uint64_t sum = 0;
+    for (const struct chxa_part *part = entry->parts; part < entry->parts + entry->n_parts;
+         part++) {
+        sum += content_of(part);
+        json_object_set_new(ids, part->partition_id, json_true());
+        if (!is_whole)
+            json_array_append_new(pieces, json_pack("[s, I, I]", part->partition_id, table,
+                                                    (json_int_t)content_of(part)));
+    }
+    char *all = overwrite_ids_text(ids);
+    if (is_whole && entry->n_parts)
+        json_array_append_new(pieces, json_pack("[s, I, o*]", all, table,
+                                                by_blocks ? NULL : json_integer((json_int_t)sum)));
+    free(all);
+    json_decref(ids);
     return pieces;
 }
 
@@ -405,13 +426,14 @@ static void add_part_names(const struct coord_write *write, json_t *names)
     const struct write_repeat *repeat = &write->repeat;
     const struct chxa_write *entry = &write->write;
     bool by_values = digest_ignores_defaults(repeat);
+    json_int_t table = name_table(write, 0);
     if (entry->n_parts < 2 || (hashes_rows(write) && !has_several_blocks(entry)))
         return;
     for (size_t i = 0; i < (by_values ? ch_row_count(repeat->values_read) : entry->n_parts); i++) {
         uint64_t content =
             by_values ? ch_number(repeat->values_read, i, 1) : content_of(&entry->parts[i]);
         const char *partition = by_values ? entry->parts[i].partition_id : "";
-        json_array_append_new(names, json_integer(name_part(write, content, partition)));
+        json_array_append_new(names, json_integer(name_part(table, content, partition)));
     }
 }
 
@@ -419,20 +441,23 @@ json_t *digest_name_parts(struct coord_write *write)
 {
     const struct write_repeat *repeat = &write->repeat;
     const struct chxa_write *entry = filled_at(write, repeat->witness).entry;
-    json_t *names = mem_made(json_array()), *piece;
-    size_t i = 0;
-    for (i = 0; repeat->has_token && i < entry->n_parts; i++)
-        json_array_append_new(names, json_integer(name_part(write, repeat->token_hash,
-                                                            entry->parts[i].partition_id)));
+    const json_t *pieces =
+        write->forward && repeat->witness == 0 ? forward_pieces(write->forward) : NULL;
+    json_t *names = mem_made(json_array());
+    for (size_t i = 0; repeat->has_token && i < entry->n_parts; i++)
+        json_array_append_new(
+            names, json_integer(name_part(name_table(write, repeat->witness), repeat->token_hash,
+                                          entry->parts[i].partition_id)));
     if (repeat->witness == 0 && !repeat->has_token)
         add_part_names(write, names);
-    json_array_foreach (
-        write->forward && repeat->witness == 0 ? forward_pieces(write->forward) : NULL, i, piece) {
-        uint64_t content = (uint64_t)json_integer_value(json_array_get(piece, 1));
+    for (size_t i = 0; i < json_array_size(pieces); i++) {
+        const json_t *piece = json_array_get(pieces, i);
+        json_int_t table = json_integer_value(json_array_get(piece, PIECE_TABLE));
+        uint64_t content = (uint64_t)json_integer_value(json_array_get(piece, PIECE_CONTENT));
         json_array_append_new(
-            names, json_integer(repeat->has_token
-                                    ? name_part(write, repeat->token_hash, member_at(piece, 0))
-                                    : name_part(write, content, "")));
+            names, json_integer(repeat->has_token ? name_part(table, repeat->token_hash,
+                                                              member_at(piece, PIECE_PARTITIONS))
+                                                  : name_part(table, content, "")));
     }
     if (digest_names_text(write))
         json_array_append_new(names, json_integer(name_text(write)));
@@ -444,9 +469,9 @@ json_t *digest_name_parts(struct coord_write *write)
 json_int_t digest_name_rows(struct coord_write *write, size_t i)
 {
     const char *digest = digest_of(write);
-    if (i == 0 && write->write.n_parts == 1 && write->repeat.by == BY_PARTS && !write->condition &&
+    if (i == 0 && write->write.n_parts && write->repeat.by == BY_PARTS && !write->condition &&
         !write->overwrite.value)
-        return name_part(write, content_of(write->write.parts), "");
+        return name_part(name_table(write, 0), digest_content(write, 0), "");
     struct hash *hash = hash_new();
     hash_text(hash, digest);
     bool stands_in = write->write.rows == 0 && write->repeat.by != BY_BODY;

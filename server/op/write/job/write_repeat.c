@@ -118,7 +118,7 @@ static json_t *list_pieces(const struct coord_write *write)
     json_t *list = mem_made(json_array()), *piece;
     size_t i = 0;
     json_array_foreach (forward_pieces(write->forward), i, piece)
-        json_array_append(list, json_array_get(piece, 0));
+        json_array_append(list, json_array_get(piece, PIECE_PARTITIONS));
     if (forward_lacks_pieces(write->forward))
         json_array_append_new(list, json_string(""));
     return list;
