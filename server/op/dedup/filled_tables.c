@@ -102,12 +102,14 @@ bool filled_may_have(const struct filled *filled, const char *id)
     return may;
 }
 
-/* Returns false if none of these partitions is left. */
+/* Returns false if none of these partitions is left. An empty set stands for all. */
 static bool keep_partitions(struct filled *filled, json_t *ids)
 {
     struct filled kept = {0};
     const char *id;
     json_t *unused;
+    if (json_object_size(ids) == 0)
+        return true;
     json_object_foreach (ids, id, unused)
         if (filled_may_have(filled, id))
             add_partition(&kept, id);

@@ -35,8 +35,8 @@ void filled_tables_list(struct filled_tables *tables, const struct chxa_record *
 void filled_tables_merge(struct filled_tables *tables, bool with_views);
 /* Gives the first table only this partition. */
 void filled_tables_keep(struct filled_tables *tables, const char *partition);
-/* Keeps only the `partitions`, with commas, of the entries whose table has the name `table`. Does
- * nothing if `with_views` is set and a view has filled a table. */
+/* Keeps only the entries whose table has the name `table`, and their `partitions`, if it lists any.
+ * Does nothing if `with_views` is set and a view has filled a table. */
 void filled_tables_narrow(struct filled_tables *tables, const json_t *only);
 /* True if the table has got rows for this partition, or the record does not say. */
 bool filled_may_have(const struct filled *filled, const char *id);

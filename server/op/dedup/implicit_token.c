@@ -196,10 +196,12 @@ static void act_on_verdict(struct search *search, enum dedup_verdict verdict)
 static void shards_judged(void *arg, int code, struct error *cause, enum reused_id_verdict verdict)
 {
     struct search *search = arg;
+    bool may_be_other_shard =
+        search->note == NULL && strcmp(search->record.owner, search->coord->config->node) != 0;
     if (code)
         search_end(search, code, cause);
-    else if (search->verdict == DEDUP_UNKNOWN && verdict == REUSED_NEW)
-        act_on_verdict(search, DEDUP_STORES);
+    else if (search->verdict == DEDUP_UNKNOWN || may_be_other_shard)
+        act_on_verdict(search, verdict == REUSED_NEW ? DEDUP_STORES : DEDUP_UNKNOWN);
     else
         act_on_verdict(search, verdict == REUSED_SPLIT ? DEDUP_UNKNOWN : search->verdict);
 }

@@ -445,23 +445,47 @@ static json_t *add_blocks(json_t *note)
     return tables;
 }
 
+/* Returns the stored claim, or while asks_all only its table. */
+static json_t *what_is_asked(const struct taken_claims *taken)
+{
+    const struct chxa_target theirs = txn_claims_table(taken->meta);
+    if (!asks_all(taken))
+        return json_incref(taken->meta);
+    return json_pack("{s:s, s:s}", "database", theirs.database, "table", theirs.table);
+}
+
+/* Returns those of a stored claim, with commas, malloc'd; "" if it does not say. */
+static char *partitions_of(const json_t *meta)
+{
+    const json_t *parts = json_object_get(meta, "parts");
+    json_t *ids = mem_made(json_object());
+    overwrite_ids_add(ids, member_text(meta, "partitions"));
+    for (size_t i = 0; i < json_array_size(parts); i++)
+        overwrite_ids_add(ids, member_at(json_array_get(parts, i), 0));
+    char *text = overwrite_ids_text(ids);
+    json_decref(ids);
+    return text;
+}
+
+/* On shards, only a claim with partitions is sure to have the name of the table that stores its rows. */
 static void judge_shards(struct taken_claims *taken, const struct chxa_record *record)
 {
+    json_t *about = what_is_asked(taken), *note = commit_note_read(record), *only = NULL;
     struct chxa_record own =
-        txn_claims_narrow(record, taken->meta, member_true(taken->claim, "views_too"));
-    json_t *note = commit_note_read(record);
+        txn_claims_narrow(record, about, member_true(taken->claim, "views_too"));
+    char *partitions = partitions_of(about);
     bool has_same_data =
         !member_true(taken->claim, "has_token") && !member_true(taken->claim, "is_text");
-    const char *partitions = asks_all(taken) ? "" : member_text(taken->meta, "partitions");
-    json_t *only = *partitions
-                       ? json_pack("{s:s, s:s, s:b, s:b}", "table",
-                                   member_text(taken->meta, "table"), "partitions", partitions,
-                                   "with_views", asks_views(taken), "has_same_data", has_same_data)
-                       : NULL;
+    if (!asks_all(taken) && (*partitions || !member_true(about, "on_shards")))
+        only =
+            json_pack("{s:s, s:s, s:b, s:b}", "table", member_text(about, "table"), "partitions",
+                      partitions, "with_views", asks_views(taken), "has_same_data", has_same_data);
     const struct reused_id_question question = {
         .record = &own, .note = note, .repeat = taken->op.xid, .only = only};
     reused_id_judge(taken->op.coord, &question, shards_judged, taken);
+    free(partitions);
     json_decref(only);
+    json_decref(about);
     json_decref(note);
     free(own.writes);
 }
@@ -471,9 +495,7 @@ static void judge_table(struct taken_claims *taken, const struct chxa_record *re
     const struct chxa_target table = txn_claims_table(taken->claim),
                              theirs = txn_claims_table(taken->meta);
     bool is_all = asks_all(taken), views_too = asks_views(taken);
-    json_t *about =
-        is_all ? json_pack("{s:s, s:s}", "database", theirs.database, "table", theirs.table)
-               : json_incref(taken->meta);
+    json_t *about = what_is_asked(taken);
     struct chxa_record own = txn_claims_narrow(record, about, views_too);
     json_t *note = commit_note_read(record), *parts = add_blocks(note);
     json_t *listed = json_object_get(about, "parts");

@@ -37,7 +37,9 @@ def test_shards_on_which_only_a_view_deduplicates(start_shards, only_26):
     assert shards.counts("t_local") == [1, 1]
     shards.query_all("TRUNCATE TABLE {db}.t_local")
     job.run("BEGIN", insert, "COMMIT")
-    assert shards.counts("t_local") == [1, 1]
+    job.run("BEGIN").run(f"INSERT INTO {source} VALUES (3), (4)", insert_deduplication_token="a").run("COMMIT", "BEGIN")
+    job.run(f"INSERT INTO {source} VALUES (4), (3)", insert_deduplication_token="a").fails("COMMIT", REPEAT)
+    assert shards.counts("t_local") == [2, 2]
 
 
 @pytest.mark.both_pairs
@@ -208,3 +210,30 @@ def test_the_same_rows_under_another_name(start_shards, only_26):
             job.run("BEGIN").run(f"{second} {rows}", **settings).fails("COMMIT", REPEAT)
         assert shards.counts("t_local") == [3, 0]
         shards.query_all("TRUNCATE TABLE {db}.t_local")
+
+
+def test_local_inserts_are_judged_one_by_one(start_shards, only_26):
+    shards = start_shards(2, 1)
+    table = shards.make("t", "k UInt32", engine="ReplicatedMergeTree", order="ORDER BY k PARTITION BY k")
+    log = shards.make("log", "k UInt32")
+    first, second = (Job(one, "http", "default", user="default") for one in shards.nodes)
+    local = f"INSERT INTO {shards.table('t_local')} VALUES"
+    for dropped in 1, 2:
+        for job, key in (first, 2), (second, 1):
+            job.run("BEGIN", f"{local} ({key})", f"{local} (7{key})", f"INSERT INTO {log} VALUES (0), (1)", "COMMIT")
+        shards.query_all(f"ALTER TABLE {{db}}.t_local DROP PARTITION {dropped}")
+        first.run("BEGIN", f"INSERT INTO {table} VALUES (1), (2)").fails("COMMIT", REPEAT)
+        first.run("BEGIN", f"INSERT INTO {table} VALUES ({dropped})", "COMMIT")
+        assert shards.counts("t_local") == [2, 2]
+        shards.query_all("TRUNCATE TABLE {db}.t_local")
+
+
+@pytest.mark.versions(since="26.7")
+def test_a_token_that_fills_one_more_partition(start_shards, only_26):
+    shards = start_shards(2, 1)
+    table = shards.make("t", "k UInt32", engine="ReplicatedMergeTree", order="ORDER BY k PARTITION BY k")
+    job = Job(shards.nodes[0], "http", "default", user="default", insert_deduplication_token="a")
+    job.run("BEGIN", f"INSERT INTO {table} VALUES (2), (4)", "COMMIT")
+    job.run("BEGIN", f"INSERT INTO {table} VALUES (2), (4), (6)").fails("COMMIT", REPEAT)
+    job.run("BEGIN", f"INSERT INTO {table} VALUES (6)", "COMMIT")
+    assert shards.counts("t_local") == [3, 0]

@@ -377,14 +377,24 @@ static json_int_t name_part(json_int_t table, uint64_t content, const char *part
     return name_of(hash);
 }
 
+/* True if no part and no piece would get the token's name. */
+static bool names_token_alone(const struct coord_write *write)
+{
+    const struct write_repeat *repeat = &write->repeat;
+    return repeat->has_token && write->graph->tables[repeat->witness].route &&
+           (repeat->witness || forward_lacks_pieces(write->forward));
+}
+
 bool digest_names_text(const struct coord_write *write)
 {
     const struct write_repeat *repeat = &write->repeat;
-    return repeat->is_literal || ch_row_count(repeat->values_read);
+    return repeat->is_literal || ch_row_count(repeat->values_read) || names_token_alone(write);
 }
 
 static json_int_t name_text(struct coord_write *write)
 {
+    if (write->repeat.has_token)
+        return name_part(name_table(write, 0), write->repeat.token_hash, "");
     uint64_t values = write->repeat.is_literal ? 0 : sum_values(&write->repeat);
     struct hash *hash = hash_new();
     hash_table(hash, write->op.coord, &write->graph->tables[0]);
@@ -437,17 +447,36 @@ static void add_part_names(const struct coord_write *write, json_t *names)
     }
 }
 
+json_t *digest_pieces_on_shards(const struct coord_write *write)
+{
+    json_t *all = mem_made(json_array()), *piece, *unused;
+    const char *id;
+    size_t i = 0;
+    if (write->forward == NULL || write->repeat.witness)
+        return all;
+    json_array_foreach (forward_pieces(write->forward), i, piece) {
+        json_t *ids = mem_made(json_object());
+        if (write->repeat.has_token)
+            overwrite_ids_add(ids, member_at(piece, PIECE_PARTITIONS));
+        json_object_foreach (ids, id, unused)
+            json_array_append_new(all, json_pack("[s, O]", id, json_array_get(piece, PIECE_TABLE)));
+        if (json_object_size(ids) == 0)
+            json_array_append(all, piece);
+        json_decref(ids);
+    }
+    return all;
+}
+
 json_t *digest_name_parts(struct coord_write *write)
 {
     const struct write_repeat *repeat = &write->repeat;
     const struct chxa_write *entry = filled_at(write, repeat->witness).entry;
-    const json_t *pieces =
-        write->forward && repeat->witness == 0 ? forward_pieces(write->forward) : NULL;
+    json_t *pieces = digest_pieces_on_shards(write);
     json_t *names = mem_made(json_array());
     for (size_t i = 0; repeat->has_token && i < entry->n_parts; i++)
-        json_array_append_new(
-            names, json_integer(name_part(name_table(write, repeat->witness), repeat->token_hash,
-                                          entry->parts[i].partition_id)));
+        json_array_append_new(names,
+                              json_integer(name_part(name_table(write, 0), repeat->token_hash,
+                                                     entry->parts[i].partition_id)));
     if (repeat->witness == 0 && !repeat->has_token)
         add_part_names(write, names);
     for (size_t i = 0; i < json_array_size(pieces); i++) {
@@ -459,6 +488,7 @@ json_t *digest_name_parts(struct coord_write *write)
                                                               member_at(piece, PIECE_PARTITIONS))
                                                   : name_part(table, content, "")));
     }
+    json_decref(pieces);
     if (digest_names_text(write))
         json_array_append_new(names, json_integer(name_text(write)));
     return names;

@@ -27,10 +27,13 @@ void digest_take_values(struct coord_write *write, const json_t *rows);
 json_int_t digest_name_rows(struct coord_write *write, size_t i);
 /* Returns an array of further names, which can only get a write refused. Name its rows first.
  *   - One for each part in its own table, if they are several, and ClickHouse compares each by itself.
- *     On shards, one for each of forward_pieces. With a token, each has only that and its partition.
+ *     On shards, one for each piece. With a token, each has only that and its partition.
  *   - With digest_names_text, one for its text and the values that it has sent. ClickHouse then hashes
- *     only those, so it knows a retry even if an ADD COLUMN or a view's now() has changed the parts. */
+ *     only those, so it knows a retry even if an ADD COLUMN or a view's now() has changed the parts.
+ *     With a token that has no other name, one for that. */
 json_t *digest_name_parts(struct coord_write *write);
+/* Returns a new array of those pieces: as of forward_pieces, but with a token one for each partition. */
+json_t *digest_pieces_on_shards(const struct coord_write *write);
 bool digest_names_text(const struct coord_write *write);
 /* Returns `pieces` of a share's answer (op/shards/share.h). entry: the share's own. */
 json_t *digest_list_pieces(const struct coord_write *write, const struct chxa_write *entry);

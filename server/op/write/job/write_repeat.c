@@ -115,10 +115,11 @@ static json_t *list_parts(const struct chxa_write *entry)
 /* Lists the partitions of each piece on shards, and then "" if some rows are in no piece. */
 static json_t *list_pieces(const struct coord_write *write)
 {
-    json_t *list = mem_made(json_array()), *piece;
+    json_t *list = mem_made(json_array()), *pieces = digest_pieces_on_shards(write), *piece;
     size_t i = 0;
-    json_array_foreach (forward_pieces(write->forward), i, piece)
+    json_array_foreach (pieces, i, piece)
         json_array_append(list, json_array_get(piece, PIECE_PARTITIONS));
+    json_decref(pieces);
     if (forward_lacks_pieces(write->forward))
         json_array_append_new(list, json_string(""));
     return list;
