@@ -65,6 +65,7 @@ def story_batch(life, engine):
         ship(life, table, "(1)")
         assert keys(engine, table) == [1]
     engine.query(f"INSERT INTO {table} VALUES (2)")
+    engine.query(f"SYSTEM SYNC REPLICA {table}")  # or the OPTIMIZE may wait 30 seconds for the queue
     engine.query(f"OPTIMIZE TABLE {table} FINAL")
     engine.query(DELETE.format(table, 1))
     ship(life, table, "(1)")
