@@ -16,6 +16,7 @@
 #include "record/record_overwrite.h"
 #include "scratch/outbox.h"
 #include "sql/key/partition_key.h"
+#include "sql/sql.h"
 #include "views/clock_keys.h"
 #include "views/readers/policy_files.h"
 #include "views/readers/view_readers.h"
@@ -299,6 +300,14 @@ bool forward_reads_id(const struct forward *forward)
 json_t *forward_key_sources(const struct forward *forward)
 {
     return forward ? forward->key_sources : NULL;
+}
+
+void forward_put_parts(const struct forward *forward, const struct scratch *outbox, struct buf *sql)
+{
+    for (const struct share_rows *rows = forward->rows; rows < forward->rows + forward->n_rows;
+         rows++)
+        for (size_t i = 0; rows->outbox == outbox && i < rows->n_parts; i++)
+            sql_put(sql, ", %q", rows->parts[i]);
 }
 
 uint64_t forward_content(const struct forward *forward)

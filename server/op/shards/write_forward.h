@@ -62,6 +62,9 @@ json_t *forward_key_sources(const struct forward *forward);
  * rows. view: what wrote to that table, or NULL. Errors as of scratch_list. Worker thread. */
 int forward_list(struct forward *forward, size_t i, struct scratch *outbox, const char *view,
                  uint64_t *ret_rows, struct error *error);
+/* Appends the names of those in this outbox, each after a comma. */
+void forward_put_parts(const struct forward *forward, const struct scratch *outbox,
+                       struct buf *sql);
 /* Returns a hash of the values and shards of all those parts. */
 uint64_t forward_content(const struct forward *forward);
 /* Returns what the shards would compare by itself, once their shares have ended. Each element is an

@@ -183,16 +183,18 @@ def test_a_default_of_the_distributed_table(start_shards, only_26):
     source = shards.make("source", "k UInt32")
     shards.engines[0].query(f"INSERT INTO {source} VALUES (0), (1), (2), (3)", settings=at_once)
     query = f"SELECT k FROM {source} WHERE k < 2 ORDER BY ALL"
-    for kind, rest in ("MATERIALIZED", "VALUES (0), (1)"), ("DEFAULT", query):
+    json = 'FORMAT JSONEachRow {"k": 0} {"k": 1}'
+    for kind, rest in ("MATERIALIZED", "(k) VALUES (0), (1)"), ("DEFAULT", f"(k) {query}"), ("MATERIALIZED", json):
         direct, staged = (new_name() for _ in range(2))
+        columns = f"k UInt32, d UInt32 DEFAULT abs(k), t DateTime64(6) {kind} now64(6)"
         for name in direct, staged:
-            shards.make(name, f"k UInt32, t DateTime64(6) {kind} now64(6)", engine="ReplicatedMergeTree")
+            shards.make(name, columns, engine="ReplicatedMergeTree")
         for _ in range(2):
-            shards.engines[0].query(f"INSERT INTO {shards.table(direct)} (k) {rest}", settings=at_once)
-        insert = f"INSERT INTO {shards.table(staged)} (k) {rest}"
+            shards.engines[0].query(f"INSERT INTO {shards.table(direct)} {rest}", settings=at_once)
+        insert = f"INSERT INTO {shards.table(staged)} {rest}"
         job.run("BEGIN", insert, "COMMIT", "BEGIN", insert).fails("COMMIT", REPEAT)
         assert shards.counts(f"{staged}_local") == shards.counts(f"{direct}_local")
-        job.run("BEGIN", insert.replace("(1)", "(3)").replace("k < 2", "k > 1"), "COMMIT")
+        job.run("BEGIN", insert.replace("(1)", "(3)").replace("k < 2", "k > 1").replace(": 1}", ": 3}"), "COMMIT")
 
 
 @pytest.mark.both_pairs

@@ -248,7 +248,9 @@ bool digest_needs_values(struct coord_write *write, struct buf *ret_sql)
     if (!lacks_values(write))
         return false;
     buf_puts(ret_sql, "SELECT count(), bitAnd(sum(sipHash64(formatRow('RowBinary'");
-    if (write->write.n_parts == 0 || !put_sent_columns(write, ret_sql)) {
+    if (write->forward)
+        forward_put_parts(write->forward, write->scratch, &write->repeat.scratch_parts);
+    if (write->repeat.scratch_parts.len == 0 || !put_sent_columns(write, ret_sql)) {
         digest_take_values(write, NULL);
         buf_clear(ret_sql);
         return false;
