@@ -400,6 +400,21 @@ def test_a_retry_after_a_column_was_added(engine, node, added):  # noqa: F811
 
 
 @pytest.mark.versions(since="26.7")
+def test_a_query_into_an_ephemeral_column_after_a_column_was_added(engine, node):  # noqa: F811
+    table = engine.make("t", "e String EPHEMERAL, k UInt32 DEFAULT length(e)", REPLICATED)
+    inbox = engine.make("inbox", "s String", "ENGINE = Memory")
+    job = Job(node, "http", engine.database, implicit_transaction=1)
+    insert = f"INSERT INTO {table} (e) SELECT s FROM {inbox} ORDER BY ALL"
+    for text in "a", "bb":
+        engine.query(f"TRUNCATE TABLE {inbox}")
+        engine.query(f"INSERT INTO {inbox} VALUES ('{text}')")
+        job.run(insert)
+    engine.query(f"ALTER TABLE {table} ADD COLUMN z UInt8")
+    job.fails(insert, REPEAT)
+    assert keys(engine, table) == [1, 2]
+
+
+@pytest.mark.versions(since="26.7")
 def test_a_retry_into_a_view_after_a_column_was_added(engine, node):  # noqa: F811
     for server, settings in (engine.server, {}), (node, {"implicit_transaction": 1}):
         source, table = (engine.make(new_name(), "k UInt32", one) for one in (PLAIN, REPLICATED))

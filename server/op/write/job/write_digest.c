@@ -12,6 +12,7 @@
 #include "record/record_overwrite.h"
 #include "sql/sql.h"
 #include "sql/values_guard.h"
+#include "sql/view_text.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -190,7 +191,20 @@ static void hash_reading(struct hash *hash, const struct coord_write *write)
     hash_set(hash, set);
 }
 
-/* Appends the columns that the statement fills. Returns false if one of them is not stored. */
+/* Appends the stored columns whose defaults read that one. */
+static void put_derived_columns(json_t *columns, const char *source, struct buf *sql)
+{
+    const char *name;
+    json_t *column;
+    json_object_foreach (columns, name, column) {
+        const char *rule = member_at(column, 2);
+        if (!chxa_has_prefix(rule, "EPHEMERAL") && !chxa_has_prefix(rule, "ALIAS") &&
+            view_text_has_name(rule, source))
+            sql_put(sql, ", %i", name);
+    }
+}
+
+/* Appends the columns that the statement fills. Returns false if others must stand in for some. */
 static bool put_sent_columns(const struct coord_write *write, struct buf *sql)
 {
     const struct ch_table *table = &write->graph->tables[0];
@@ -201,9 +215,14 @@ static bool put_sent_columns(const struct coord_write *write, struct buf *sql)
         insert_head_columns(write->query, strlen(write->query), &write->head, &named, &n);
     for (size_t i = 0; i < (named ? n : table->n_columns); i++) {
         const char *name = (named ? named : table->columns)[i];
-        const json_t *column = json_object_get(json_object_get(schema, "columns"), name);
-        are_stored &= !chxa_has_prefix(member_at(column, 2), "EPHEMERAL");
-        sql_put(sql, ", %i", name);
+        json_t *columns = json_object_get(schema, "columns");
+        bool is_stored =
+            !chxa_has_prefix(member_at(json_object_get(columns, name), 2), "EPHEMERAL");
+        if (is_stored)
+            sql_put(sql, ", %i", name);
+        else
+            put_derived_columns(columns, name, sql);
+        are_stored &= is_stored;
     }
     mem_free_texts(named, n);
     json_decref(schema);
@@ -247,14 +266,15 @@ bool digest_needs_values(struct coord_write *write, struct buf *ret_sql)
     choose_digest(write);
     if (!lacks_values(write))
         return false;
-    buf_puts(ret_sql, "SELECT count(), bitAnd(sum(sipHash64(formatRow('RowBinary'");
     if (write->forward)
         forward_put_parts(write->forward, write->scratch, &write->repeat.scratch_parts);
-    if (write->repeat.scratch_parts.len == 0 || !put_sent_columns(write, ret_sql)) {
+    if (write->repeat.scratch_parts.len == 0) {
         digest_take_values(write, NULL);
-        buf_clear(ret_sql);
         return false;
     }
+    buf_puts(ret_sql, "SELECT count(), bitAnd(sum(sipHash64(formatRow('RowBinary', 0");
+    if (!put_sent_columns(write, ret_sql) && write->repeat.by == BY_VALUES)
+        write->repeat.by = BY_BOTH;
     sql_put(ret_sql,
             "))), 0x7fffffffffffffff) FROM %t WHERE has([''%s] AS _chxa_parts, _part)"
             " GROUP BY _part ORDER BY indexOf(_chxa_parts, _part)",
