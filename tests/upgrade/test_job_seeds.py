@@ -4,8 +4,11 @@
 CHXA_SEEDS=600-699,817 tests/run tests/upgrade/test_job_seeds.py
 """
 
+import pytest
+
 import released
-from drawn_runs import fixture_jobs  # noqa: F401
+from drawn_jobs import OnReplicatedShards, first_seeds
+from drawn_runs import REPEAT, fixture_jobs  # noqa: F401
 from promise import with_seeds
 
 
@@ -14,3 +17,12 @@ def test_drawn_jobs(jobs, seeds):
     jobs.hold(seeds)
     if seeds[0] < 500:
         jobs.hold_against(released.kind(released.REVISIONS[-1]))
+
+
+@pytest.mark.parametrize("jobs", [OnReplicatedShards], indirect=True)
+def test_drawn_repeats_on_shards(jobs):
+    jobs.hold(first_seeds(OnReplicatedShards, lambda job: job.repeats_on_shards, 45))
+    assert REPEAT in jobs.refusals.values()
+    jobs.outcomes.clear()
+    jobs.hold(first_seeds(OnReplicatedShards, lambda job: job.runs_again, 45))
+    assert jobs.outcomes["equal"]
