@@ -414,7 +414,7 @@ static const char *doubt_about(const struct taken_claims *taken, const struct ch
         return "they were sent in another order or format, with other columns or settings, or "
                "come from another query";
     if (!member_true(taken->claim, "is_sure"))
-        return "a view's table would drop them, but not every table";
+        return "only a view's table may drop them, or they may be made of other values";
     return member_true(taken->claim, "views_too") && has_new_view(&taken->txn->record, record)
                ? "it gives the table the same rows, but its views other ones"
                : NULL;

@@ -155,7 +155,7 @@ static void add_part_claims(json_t *all, json_t *whole)
             json_object_set_new(claim, "is_text", json_true());
         else if (member_true(whole, "on_shards"))
             set_partitions(claim, partitions_of_pieces(whole, i, i + 1));
-        else
+        else if (n - member_true(whole, "ends_with_text") == json_array_size(parts))
             json_object_update_new(
                 claim, json_pack("{s:[O], s:s}", "parts", part, "partitions", member_at(part, 0)));
         json_array_append_new(all, claim);

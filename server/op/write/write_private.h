@@ -24,11 +24,13 @@ struct write_repeat {
     const struct dedup_insert *insert; /* NULL: no client has sent the write */
     bool has_token, has_write_id;
     struct hash *hash; /* of the token and the body, until it gives the digest */
-    enum { BY_UNDECIDED, BY_PARTS, BY_BODY, BY_BOTH, BY_VALUES } by; /* what that digest is of */
+    enum { BY_UNDECIDED, BY_PARTS, BY_BODY, BY_VIEWS, BY_VALUES } by; /* what that digest is of */
     struct values_guard *values; /* finds out whether they are constant; or NULL */
     struct buf scratch_parts;    /* the names of its parts there, each after a comma */
     json_t *values_read;         /* for each of them, its rows and a hash of the sent columns */
     bool is_literal;             /* equal text proves that those columns have equal values */
+    bool is_computed;            /* its VALUES are not constant */
+    bool has_stand_ins;          /* some of those columns are not stored, so we have read others */
     char digest[HASH_HEX_BYTES + 1];
     uint64_t token_hash;
     struct hash *sent_hash; /* of the body or query, until it gives `sent`; or NULL */

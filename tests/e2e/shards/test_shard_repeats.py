@@ -198,6 +198,22 @@ def test_a_default_of_the_distributed_table(start_shards, only_26):
 
 
 @pytest.mark.both_pairs
+def test_another_name_of_a_table_that_changes_its_rows(start_shards, only_26):
+    shards = start_shards(2, 1)
+    job = Job(shards.nodes[0], "http", "default", user="default")
+    for more, kind in ("MATERIALIZED abs(k)", ""), ("DEFAULT abs(k)", ""), ("", "Summing"):
+        name = new_name()
+        shards.make(name, f"k UInt32, v UInt32, m UInt32 {more}", engine=f"Replicated{kind}MergeTree")
+        if kind:
+            view = f"{{db}}.{name}_view ENGINE = MergeTree ORDER BY k"
+            shards.query_all(f"CREATE MATERIALIZED VIEW {view} AS SELECT k FROM {{db}}.{name}_local")
+        for key, names in (2, (name, f"{name}_local")), (4, (f"{name}_local", name)):
+            first, second = (f"INSERT INTO {shards.table(one)} (k, v) VALUES ({key}, 5)" for one in names)
+            job.run("BEGIN", first, "COMMIT", "BEGIN", second).fails("COMMIT", REPEAT)
+        assert shards.counts(f"{name}_local") == [2, 0]
+
+
+@pytest.mark.both_pairs
 def test_the_same_rows_under_another_name(start_shards, only_26):
     """The first shard stores the even keys."""
     shards = start_shards(2, 1)

@@ -117,25 +117,24 @@ def test_the_rest_route(engine, node):  # noqa: F811
     assert keys(engine, table) == [1, 2, 2, 3, 3]
 
 
+@pytest.mark.both_pairs
 def test_other_rows_that_make_the_same_part_reach_the_views(engine, node):  # noqa: F811
     table = engine.make("t", "k UInt32, v UInt32", REPLICATED.replace("Merge", "SummingMerge"))
     seen = engine.make("seen", "k UInt32", PLAIN)
     engine.query(f"CREATE MATERIALIZED VIEW {engine.table('view')} TO {seen} AS SELECT v AS k FROM {table}")
     inserts = [f"INSERT INTO {table} VALUES (1, {one}), (1, {5 - one})" for one in (1, 1, 2)]
-    Job(node, "http", engine.database).run("BEGIN", *inserts, "COMMIT")
+    job = Job(node, "http", engine.database).run("BEGIN", *inserts[:2]).fails(inserts[2], REPEAT)
+    job.run("BEGIN", *inserts[:2]).run(inserts[2], **way_out(engine)).run("COMMIT")
     assert (keys(engine, seen), engine.value(f"SELECT sum(v) FROM {table}")) == ([1, 2, 3, 4], "10")
 
 
 @pytest.mark.both_pairs
 def test_other_rows_that_make_the_same_sum(engine, node):  # noqa: F811
     """Newer servers compare the rows before they are summed."""
-    sums = []
-    for server, steps in (engine.server, []), (node, ["BEGIN", "COMMIT"]):
-        table = engine.make(new_name(), "k UInt32, v UInt32", REPLICATED.replace("Merge", "SummingMerge"))
-        inserts = [f"INSERT INTO {table} VALUES {rows}" for rows in ("(1, 1), (1, 1)", "(1, 2)", "(1, 2)")]
-        Job(server, "http", engine.database, async_insert=0).run(*steps[:1], *inserts, *steps[1:])
-        sums.append(engine.value(f"SELECT sum(v) FROM {table}"))
-    assert sums[0] == sums[1]
+    definition = REPLICATED.replace("Merge", "SummingMerge") + " SETTINGS max_replicated_merges_in_queue = 0"
+    inserts = ((f"VALUES {rows}", {}) for rows in ("(1, 1), (1, 1)", "(1, 2)"))
+    directly, *staged = twice(engine, node, "k UInt32, v UInt32", definition, *inserts)
+    assert staged == [directly] * 2
 
 
 @ports

@@ -43,10 +43,15 @@ static bool keeps_no_rows(const struct coord_write *write)
     return write->graph->tables[0].n_disks == 0 || write->graph->tables[0].route;
 }
 
+static bool is_null_table(const struct coord_write *write)
+{
+    return keeps_no_rows(write) && write->graph->tables[0].route == NULL;
+}
+
 /* True if equal rows can make other parts: after an ADD COLUMN, or in the views of a Null table. */
 static bool compares_text(const struct coord_write *write)
 {
-    return hashes_rows(write) || (keeps_no_rows(write) && !write->graph->tables[0].route);
+    return hashes_rows(write) || is_null_table(write);
 }
 
 static bool has_blocks(const struct coord_write *write)
@@ -70,9 +75,9 @@ static enum default_calls calls_of(const struct coord_write *write)
 static void read_values(struct write_repeat *repeat, const char *data, size_t len)
 {
     struct buf unused = {0};
-    if (repeat->values && repeat->is_literal &&
+    if (repeat->values && !repeat->is_computed &&
         (!values_guard_put(repeat->values, data, len, &unused) || repeat->values->may_vary)) {
-        repeat->by = repeat->by == BY_BODY ? BY_VALUES : repeat->by;
+        repeat->is_computed = true;
         repeat->is_literal = false;
     }
     buf_clear(&unused);
@@ -83,14 +88,14 @@ static void choose_without_token(struct coord_write *write)
     struct write_repeat *repeat = &write->repeat;
     enum default_calls calls = calls_of(write);
     if (calls == CALLS_LATER && write->graph->tables[0].route == NULL)
-        repeat->by = write->head.reads ? BY_VALUES : BY_BODY;
+        repeat->by = BY_VALUES;
     else
-        repeat->by = hides_rows(write) ? BY_BOTH : BY_PARTS;
+        repeat->by = is_null_table(write) ? BY_VIEWS : BY_PARTS;
     bool rows_are_body = !write->head.reads || (keeps_no_rows(write) && write->inbox);
     repeat->is_literal = calls != CALLS_SOONER && rows_are_body;
-    if (compares_text(write))
+    if (compares_text(write) || hides_rows(write))
         repeat->sent_hash = hash_new_fingerprint(SENT_KEY);
-    if (calls == CALLS_SOONER || has_blocks(write) || !insert_head_has_values(&write->head))
+    if (!compares_text(write) || has_blocks(write) || !insert_head_has_values(&write->head))
         return;
     const char *rows = write->query + write->head.data_begin;
     repeat->values = mem_alloc(sizeof *repeat->values);
@@ -117,7 +122,7 @@ void write_repeat_put(struct coord_write *write, const void *data, size_t len)
         return;
     choose_digest(write);
     read_values(&write->repeat, data, len);
-    if (write->repeat.by != BY_PARTS)
+    if (write->repeat.has_token || is_null_table(write))
         hash_update(write->repeat.hash, data, len);
     if (write->repeat.sent_hash)
         hash_update(write->repeat.sent_hash, data, len);
@@ -167,9 +172,8 @@ static bool affects_reading(const char *setting)
     return false;
 }
 
-/* Adds what turns the same text into other rows: the columns, and some settings. A retry may have
- * the settings in another order, and other values in the rest, such as a time limit. */
-static void hash_reading(struct hash *hash, const struct coord_write *write)
+/* Adds the columns that the statement fills. Returns true if it lists them. */
+static bool hash_columns(struct hash *hash, const struct coord_write *write)
 {
     char **columns = NULL;
     size_t n = 0;
@@ -177,8 +181,15 @@ static void hash_reading(struct hash *hash, const struct coord_write *write)
     const struct ch_table *table = &write->graph->tables[0];
     for (size_t i = 0; i < (columns ? n : table->n_columns); i++)
         hash_text(hash, (columns ? columns : table->columns)[i]);
-    hash_text(hash, columns ? "listed" : "");
     mem_free_texts(columns, n);
+    return n != 0;
+}
+
+/* Adds what turns the same text into other rows: the columns, and some settings. A retry may have
+ * the settings in another order, and other values in the rest, such as a time limit. */
+static void hash_reading(struct hash *hash, const struct coord_write *write)
+{
+    hash_text(hash, hash_columns(hash, write) ? "listed" : "");
     json_t *set = mem_made(json_object());
     for (size_t i = 0; i < write->settings.n; i++) {
         if (!affects_reading(write->settings.items[i].name))
@@ -191,17 +202,24 @@ static void hash_reading(struct hash *hash, const struct coord_write *write)
     hash_set(hash, set);
 }
 
-/* Appends the stored columns whose defaults read that one. */
-static void put_derived_columns(json_t *columns, const char *source, struct buf *sql)
+/* Appends the column, or if it is not stored, those that are computed from it. Each is taken out of
+ * `columns`, by a null. Returns true if it is stored. */
+static bool put_column(json_t *columns, const char *name, struct buf *sql)
 {
-    const char *name;
+    const char *rule = member_at(json_object_get(columns, name), 2), *other;
+    bool is_stored = !chxa_has_prefix(rule, "EPHEMERAL") && !chxa_has_prefix(rule, "ALIAS");
     json_t *column;
-    json_object_foreach (columns, name, column) {
-        const char *rule = member_at(column, 2);
-        if (!chxa_has_prefix(rule, "EPHEMERAL") && !chxa_has_prefix(rule, "ALIAS") &&
-            view_text_has_name(rule, source))
-            sql_put(sql, ", %i", name);
+    if (json_is_null(json_object_get(columns, name)))
+        return true;
+    json_object_set_new(columns, name, json_null());
+    if (is_stored) {
+        sql_put(sql, ", %i", name);
+        return true;
     }
+    json_object_foreach (columns, other, column)
+        if (view_text_has_name(member_at(column, 2), name))
+            put_column(columns, other, sql);
+    return false;
 }
 
 /* Appends the columns that the statement fills. Returns false if others must stand in for some. */
@@ -213,17 +231,9 @@ static bool put_sent_columns(const struct coord_write *write, struct buf *sql)
     size_t n = 0;
     bool are_stored =
         insert_head_columns(write->query, strlen(write->query), &write->head, &named, &n);
-    for (size_t i = 0; i < (named ? n : table->n_columns); i++) {
-        const char *name = (named ? named : table->columns)[i];
-        json_t *columns = json_object_get(schema, "columns");
-        bool is_stored =
-            !chxa_has_prefix(member_at(json_object_get(columns, name), 2), "EPHEMERAL");
-        if (is_stored)
-            sql_put(sql, ", %i", name);
-        else
-            put_derived_columns(columns, name, sql);
-        are_stored &= is_stored;
-    }
+    for (size_t i = 0; i < (named ? n : table->n_columns); i++)
+        are_stored &= put_column(json_object_get(schema, "columns"),
+                                 (named ? named : table->columns)[i], sql);
     mem_free_texts(named, n);
     json_decref(schema);
     return are_stored;
@@ -244,9 +254,8 @@ static bool has_several_blocks(const struct chxa_write *entry)
 static bool lacks_values(const struct coord_write *write)
 {
     const struct write_repeat *repeat = &write->repeat;
-    return repeat->sent_hash && repeat->values_read == NULL &&
-           (!repeat->is_literal || repeat->by == BY_VALUES ||
-            (repeat->by == BY_BODY && has_several_blocks(&write->write)));
+    return compares_text(write) && !repeat->has_token && repeat->values_read == NULL &&
+           (!repeat->is_literal || repeat->by == BY_VALUES);
 }
 
 void digest_take_values(struct coord_write *write, const json_t *rows)
@@ -257,8 +266,12 @@ void digest_take_values(struct coord_write *write, const json_t *rows)
         n_rows += ch_number(rows, i, 0);
     bool is_whole = n_rows && n_rows == write->write.rows;
     repeat->values_read = mem_made(is_whole ? json_deep_copy(rows) : json_array());
-    if (!is_whole && repeat->by == BY_VALUES)
-        repeat->by = BY_BOTH;
+    if (is_whole || repeat->by != BY_VALUES)
+        return;
+    if (is_null_table(write))
+        repeat->by = repeat->is_literal && !write->head.reads ? BY_BODY : BY_VIEWS;
+    else
+        repeat->by = BY_PARTS;
 }
 
 bool digest_needs_values(struct coord_write *write, struct buf *ret_sql)
@@ -273,11 +286,11 @@ bool digest_needs_values(struct coord_write *write, struct buf *ret_sql)
         return false;
     }
     buf_puts(ret_sql, "SELECT count(), bitAnd(sum(sipHash64(formatRow('RowBinary', 0");
-    if (!put_sent_columns(write, ret_sql) && write->repeat.by == BY_VALUES)
-        write->repeat.by = BY_BOTH;
+    write->repeat.has_stand_ins = !put_sent_columns(write, ret_sql);
     sql_put(ret_sql,
             "))), 0x7fffffffffffffff) FROM %t WHERE has([''%s] AS _chxa_parts, _part)"
-            " GROUP BY _part ORDER BY indexOf(_chxa_parts, _part)",
+            " GROUP BY _part ORDER BY indexOf(_chxa_parts, _part)"
+            " SETTINGS format_binary_max_string_size = 0, format_binary_max_array_size = 0",
             write->scratch->database, write->scratch->name, buf_str(&write->repeat.scratch_parts));
     return true;
 }
@@ -296,7 +309,10 @@ static const char *digest_of(struct coord_write *write)
     if (repeat->hash == NULL)
         return repeat->digest;
     choose_digest(write);
-    if (repeat->by != BY_PARTS || write->condition || write->overwrite.value)
+    if (repeat->by == BY_VALUES)
+        hash_columns(repeat->hash, write);
+    if (repeat->by == BY_BODY || repeat->by == BY_VIEWS || write->condition ||
+        write->overwrite.value)
         hash_text(repeat->hash, write->write.query_hash);
     for (size_t i = 0; repeat->has_token && write->head.reads && i < write->write.n_parts; i++)
         hash_text(repeat->hash, write->write.parts[i].partition_id);
@@ -308,7 +324,8 @@ static const char *digest_of(struct coord_write *write)
     for (size_t i = 0; repeat->by != BY_BODY && i < n; i++) {
         uint64_t content =
             i == 0 && repeat->by == BY_VALUES ? sum_values(repeat) : digest_content(write, i);
-        hash_update(repeat->hash, &content, sizeof content);
+        hash_update(i == 0 || repeat->by == BY_VIEWS ? repeat->hash : repeat->sent_hash, &content,
+                    sizeof content);
     }
     hash_final(repeat->hash, repeat->digest);
     repeat->hash = NULL;
@@ -324,6 +341,15 @@ static const char *digest_of(struct coord_write *write)
         repeat->sent_hash = NULL;
     }
     return repeat->digest;
+}
+
+bool digest_proves_rows(const struct coord_write *write)
+{
+    const struct write_repeat *repeat = &write->repeat;
+    if (!hashes_rows(write) || repeat->has_token || !(write->head.reads || repeat->is_computed))
+        return true;
+    return !hides_rows(write) && !repeat->has_stand_ins &&
+           (!insert_head_has_values(&write->head) || write->write.rows == 1);
 }
 
 const char *digest_sent(const struct write_repeat *repeat)
@@ -433,7 +459,7 @@ json_t *digest_list_pieces(const struct coord_write *write, const struct chxa_wr
         return json_incref(forward_pieces(write->forward));
     json_t *pieces = mem_made(json_array()), *ids = mem_made(json_object());
     json_int_t table = name_table(write, 0);
-    bool by_blocks = hashes_rows(write) && (hides_rows(write) || calls_of(write) != CALLS_NEVER);
+    bool by_blocks = hashes_rows(write) && calls_of(write) != CALLS_NEVER;
     bool is_whole = by_blocks || (hashes_rows(write) && !has_several_blocks(entry));
     uint64_t sum = 0;
     for (const struct chxa_part *part = entry->parts; part < entry->parts + entry->n_parts;
@@ -446,21 +472,26 @@ json_t *digest_list_pieces(const struct coord_write *write, const struct chxa_wr
     }
     char *all = overwrite_ids_text(ids);
     if (is_whole && entry->n_parts)
-        json_array_append_new(pieces, json_pack("[s, I, o*]", all, table,
-                                                by_blocks ? NULL : json_integer((json_int_t)sum)));
+        json_array_append_new(pieces, json_pack("[s, I, I]", all, table, (json_int_t)sum));
+    if (by_blocks && entry->n_parts)
+        json_array_append_new(pieces, json_pack("[s, I]", all, table));
     free(all);
     json_decref(ids);
     return pieces;
 }
 
-static void add_part_names(const struct coord_write *write, json_t *names)
+static void add_part_names(struct coord_write *write, json_t *names)
 {
     const struct write_repeat *repeat = &write->repeat;
     const struct chxa_write *entry = &write->write;
     bool by_values = digest_ignores_defaults(repeat);
     json_int_t table = name_table(write, 0);
-    if (entry->n_parts < 2 || (hashes_rows(write) && !has_several_blocks(entry)))
+    if (entry->n_parts < 2 || (hashes_rows(write) && !has_several_blocks(entry))) {
+        if (repeat->by == BY_VALUES) /* as a Distributed table names them */
+            json_array_append_new(names,
+                                  json_integer(name_part(table, digest_content(write, 0), "")));
         return;
+    }
     for (size_t i = 0; i < (by_values ? ch_row_count(repeat->values_read) : entry->n_parts); i++) {
         uint64_t content =
             by_values ? ch_number(repeat->values_read, i, 1) : content_of(&entry->parts[i]);

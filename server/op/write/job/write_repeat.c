@@ -365,6 +365,7 @@ static void scope_found(void *arg, int code, struct error *error, enum dedup_sco
         buf_clear(&sql);
         return;
     }
+    repeat->is_sure &= digest_proves_rows(write);
     repeat->key = digest_name_rows(write, repeat->has_token ? 0 : repeat->witness);
     json_decref(repeat->part_keys);
     repeat->part_keys = digest_name_parts(write);

@@ -1,0 +1,102 @@
+# SPDX-License-Identifier: Apache-2.0
+"""From 26.7 on, ClickHouse compares the rows that were sent, and a table's parts may show more or less than those.
+
+Whatever it decides, chxad must store the same, or refuse."""
+
+import contextlib
+
+import pytest
+
+from callers import new_name
+from inbox_users import engine  # noqa: F401
+from jobs import Job, StatementError
+from native_clients import start_native  # noqa: F401
+
+COLUMNS = "k UInt32, v Int8"
+TABLES = {
+    "plain": (COLUMNS, "MergeTree"),
+    "materialized": (f"{COLUMNS}, m UInt32 MATERIALIZED abs(k)", "MergeTree"),
+    "clock": (f"{COLUMNS}, at DateTime64(6) DEFAULT now64(6)", "MergeTree"),
+    "ephemeral": ("k UInt32, v Int8 EPHEMERAL, m Bool DEFAULT v > 0", "MergeTree"),
+    "ephemeral in two steps": ("k UInt32, v Int8 EPHEMERAL, w Int8 EPHEMERAL abs(v), m Int8 DEFAULT w", "MergeTree"),
+    "summing": (COLUMNS, "SummingMergeTree"),
+    "summing with a default": (f"{COLUMNS}, m UInt32 DEFAULT abs(k)", "SummingMergeTree(v)"),
+    "aggregating": ("k UInt32, v SimpleAggregateFunction(min, Int8)", "AggregatingMergeTree"),
+}
+QUERY = "SELECT k, v FROM {source} ORDER BY ALL"
+FEW, OTHERS = "(1, 1), (1, 2), (1, 4)", "(1, 1), (1, 3), (1, 3)"  # with the same sum and minimum
+# Each INSERT with the rows that its source has.
+PAIRS = {
+    "another format": [(f"VALUES {FEW}", FEW), ("FORMAT CSV\n1,1\n1,2\n1,4", FEW)],
+    "another source": [(QUERY, FEW), (QUERY, OTHERS)],
+    "another subquery": [("VALUES (1, (SELECT max(v) FROM {source})), (1, (SELECT 7 - max(v) FROM {source}))", one)
+                         for one in (FEW, OTHERS)],
+}
+
+
+def rows_after(engine, job, kind, inserts, between=()):  # noqa: F811
+    """Returns the rows in the parts, or None if the second INSERT is refused."""
+    columns, merging = TABLES[kind]
+    name, arguments = merging.partition("(")[::2]
+    replicated = f"Replicated{name}('/equal/{{database}}/{{table}}', 'r'{', ' + arguments if arguments else ')'}"
+    no_merges = "SETTINGS max_replicated_merges_in_queue = 0"
+    table = engine.make(new_name(), columns, f"ENGINE = {replicated} ORDER BY k {no_merges}")
+    try:
+        job.run(*between[-1:])
+        for number, (rest, rows) in enumerate(inserts):
+            source = engine.table("source")
+            engine.query(f"CREATE OR REPLACE TABLE {source} ({COLUMNS}) ENGINE = Memory")
+            engine.query(f"INSERT INTO {source} VALUES {rows}")
+            job.run(*between[:-1] * number, f"INSERT INTO {table} (k, v) {rest.format(source=source)}")
+        job.run(*["COMMIT"] * bool(between))
+    except StatementError as error:
+        if "looks like a repeat" not in str(error):
+            raise
+        with contextlib.suppress(StatementError):
+            job.run("ROLLBACK")
+        return None
+    return engine.count(table)
+
+
+@pytest.mark.versions(since="26.7")
+@pytest.mark.parametrize("pair", PAIRS)
+def test_as_directly_or_refused(engine, start_native, pair):  # noqa: F811
+    node, wrong = start_native(), []
+    ways = {"one transaction": (["BEGIN"], 0), "two": (["COMMIT", "BEGIN", "BEGIN"], 0), "implicit": ([], 1)}
+    for kind in TABLES:
+        right = rows_after(engine, Job(engine.server, "http", engine.database, async_insert=0), kind, PAIRS[pair])
+        for way, (between, is_implicit) in ways.items():
+            job = Job(node, "http", engine.database, async_insert=0, implicit_transaction=is_implicit)
+            rows = rows_after(engine, job, kind, PAIRS[pair], between)
+            if rows not in (right, None):
+                wrong.append(f"{kind}, {way}: {rows} rows, but {right} directly")
+    assert not wrong
+
+
+@pytest.mark.versions(since="26.7")
+def test_what_needs_no_refusal(engine, start_native):  # noqa: F811
+    job = Job(start_native(), "http", engine.database, implicit_transaction=1)
+    for kind in "plain", "materialized", "clock":
+        assert rows_after(engine, job, kind, [(QUERY, FEW)] * 2) == 3, kind
+    for kind in TABLES:
+        retry = PAIRS["another format"][1:]
+        assert rows_after(engine, job, kind, retry * 2) == rows_after(engine, job, kind, retry) > 0, kind
+    assert rows_after(engine, job, "ephemeral in two steps", PAIRS["another source"]) == 6
+
+
+@pytest.mark.versions(since="26.7")
+def test_a_retry_beside_a_clock_with_any_type(engine, start_native):  # noqa: F811
+    values = {
+        "JSON": """'{"a": 1, "b": [{"c": "d"}]}'""",
+        "Dynamic": "[1]",
+        "Variant(String, UInt8)": "1",
+        "AggregateFunction(count)": r"'\x01'",
+        "Map(LowCardinality(String), Tuple(a Nullable(Float32)))": "{'a': (nan)}",
+        "QBit(Float32, 2)": "[1, 2]",
+    }
+    columns = ", ".join(f"c{number} {kind}" for number, kind in enumerate(values))
+    definition = "ENGINE = ReplicatedMergeTree('/equal/{database}/{table}', 'r') ORDER BY ()"
+    table = engine.make("t", f"{columns}, n Nested(a UInt8), at DateTime64(6) MATERIALIZED now64(6)", definition)
+    insert = f"INSERT INTO {table} VALUES ({', '.join(values.values())}, [1])"
+    Job(start_native(), "http", engine.database, implicit_transaction=1).run(insert, insert)
+    assert engine.count(table) == 1
