@@ -12,6 +12,7 @@
 #include "proto/member.h"
 #include "sql/insert_lexer.h"
 #include "sql/sql.h"
+#include "sql/view_text.h"
 
 #include <ctype.h>
 #include <stdlib.h>
@@ -165,40 +166,11 @@ bool outbox_wraps(const struct ch_table *table)
     return loses_version(table->schema);
 }
 
-/* True if the function may give another value when it is called again for the same row. */
-static bool is_unsteady(const char *function)
-{
-    static const char *const prefixes[] = {
-        "rand",    "generate",  "now",   "today", "yesterday", "utc",          "current", "uptime",
-        "running", "rowNumber", "block", "dict",  "joinGet",   "initialQuery", "query",   "fuzz"};
-    for (size_t i = 0; i < sizeof prefixes / sizeof prefixes[0]; i++)
-        if (strncasecmp(function, prefixes[i], strlen(prefixes[i])) == 0)
-            return true;
-    return false;
-}
-
-static bool is_steady(const char *key, bool *ret_calls)
-{
-    struct insert_lexer lexer = {.text = key, .len = strlen(key)};
-    struct token before = {0}, token = insert_lexer_next(&lexer);
-    bool calls = false;
-    for (; token.kind != TOKEN_END && token.kind != TOKEN_ERROR;
-         token = insert_lexer_next(&lexer)) {
-        bool is_call = before.kind == TOKEN_WORD && token_is_char(&lexer, &token, '(');
-        if (is_call && is_unsteady(key + before.begin))
-            return false;
-        calls = calls || is_call;
-        before = token;
-    }
-    *ret_calls = calls;
-    return true;
-}
-
 /* True if the key calls functions, and only steady ones. */
 static bool key_can_be_checked(const char *key)
 {
     bool calls;
-    return is_steady(key, &calls) && calls;
+    return view_text_is_steady(key, &calls) && calls;
 }
 
 /* Appends a condition that fails the SELECT if a row is in the wrong shard. ClickHouse prepares a

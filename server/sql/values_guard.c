@@ -69,7 +69,7 @@ static bool end_word(struct values_guard *guard, struct buf *out)
     if (guard->refuses_only_queries)
         return !chxa_has_word(query_words, word, strncasecmp);
     bool is_usual = is_number(word) || strcmp(word, "NULL") == 0;
-    guard->may_vary |= !is_usual && chxa_has_word(CHANGING " DEFAULT", word, strncasecmp);
+    guard->may_vary |= !is_usual && chxa_has_word(CHANGING, word, strncasecmp);
     if (is_usual || chxa_has_word(constants, word, strncasecmp))
         guard->last = VALUES_LAST_CONSTANT;
     else if (guard->last == VALUES_LAST_BRACE)
@@ -202,7 +202,6 @@ static bool put_code(struct values_guard *guard, char c, struct buf *out)
         guard->recent = 0;
     }
     guard->last = c == '{' ? VALUES_LAST_BRACE : VALUES_LAST_OTHER;
-    guard->may_vary |= c == '{';
     count_place(guard, c);
     return buf_append(out, &c, 1);
 }

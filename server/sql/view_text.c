@@ -14,6 +14,7 @@
 #include <jansson.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 /* `database` . `table`, or a table alone, which leaves the database NULL. */
 static bool read_names(struct insert_lexer *lexer, char **ret_database, char **ret_table)
@@ -123,6 +124,35 @@ bool view_text_has_name(const char *text, const char *name)
         if (walk_token_names(&walk, &walk.token, name))
             return true;
     return false;
+}
+
+/* True if the function may give another value when it is called again for the same row. */
+static bool is_unsteady(const char *function)
+{
+    static const char *const prefixes[] = {
+        "rand",    "generate",  "now",   "today", "yesterday", "utc",          "current", "uptime",
+        "running", "rowNumber", "block", "dict",  "joinGet",   "initialQuery", "query",   "fuzz"};
+    for (size_t i = 0; i < sizeof prefixes / sizeof prefixes[0]; i++)
+        if (strncasecmp(function, prefixes[i], strlen(prefixes[i])) == 0)
+            return true;
+    return false;
+}
+
+bool view_text_is_steady(const char *text, bool *ret_calls)
+{
+    struct insert_lexer lexer = {.text = text, .len = strlen(text)};
+    struct token before = {0}, token = insert_lexer_next(&lexer);
+    bool calls = false;
+    for (; token.kind != TOKEN_END && token.kind != TOKEN_ERROR;
+         token = insert_lexer_next(&lexer)) {
+        bool is_call = before.kind == TOKEN_WORD && token_is_char(&lexer, &token, '(');
+        if (is_call && is_unsteady(text + before.begin))
+            return false;
+        calls = calls || is_call;
+        before = token;
+    }
+    *ret_calls = calls;
+    return true;
 }
 
 /* How often the name stands alone: not as an alias, and not in a name with dots. */

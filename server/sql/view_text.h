@@ -27,6 +27,9 @@ bool view_text_move(const char *select, const char *database, const char *table,
 /* True if the text has this name, bare or quoted. */
 bool view_text_has_name(const char *text, const char *name);
 
+/* False if the expression calls a function such as now() or rand(). Else *ret_calls says whether it calls any. */
+bool view_text_is_steady(const char *text, bool *ret_calls);
+
 /* True if the SELECT may use one query of a WITH clause twice. */
 bool view_text_repeats_query(const char *select);
 

@@ -4,6 +4,9 @@
 Whatever it decides, chxad must store the same, or refuse."""
 
 import contextlib
+import urllib.error
+import urllib.parse
+import urllib.request
 
 import pytest
 
@@ -100,3 +103,53 @@ def test_a_retry_beside_a_clock_with_any_type(engine, start_native):  # noqa: F8
     insert = f"INSERT INTO {table} VALUES ({', '.join(values.values())}, [1])"
     Job(start_native(), "http", engine.database, implicit_transaction=1).run(insert, insert)
     assert engine.count(table) == 1
+
+
+CLOCK = "at DateTime64(6) DEFAULT now64(6)"
+PARSED = "raw String EPHEMERAL{}, at DateTime64(6) DEFAULT coalesce(parseDateTime64BestEffortOrNull(raw), now64(6))"
+# The columns besides k, the engine, the rest of the INSERT, and whether its retry may be refused.
+RETRIES = [
+    ("m Map(String, String)", "", "VALUES (1, {'a': 'b'}), (2, {'a': 'c'})", False),
+    ("v UInt32 DEFAULT 5", "Summing", "VALUES (1, DEFAULT), (2, DEFAULT)", False),
+    (CLOCK, "", "(* EXCEPT (at)) VALUES (1), (2)", False),
+    (CLOCK, "", "(* EXCEPT (at)) SELECT number FROM numbers(2) ORDER BY ALL", True),
+    (f"n Nested(a UInt8), {CLOCK}", "", "(k, n.a) VALUES (1, [1]), (2, [2])", False),
+    (PARSED.format(" ''"), "", "(k, raw) VALUES (1, ''), (2, '')", False),
+    (PARSED.format(""), "", "(k, raw) VALUES (1, ''), (2, '')", True),
+    (PARSED.format(" ''"), "", "(k, raw) SELECT number, '' FROM numbers(2) ORDER BY ALL", True),
+    (f"s String DEFAULT toString(k), {CLOCK}", "Replacing", "(k, s) SELECT arrayJoin([1, 2]), '' ORDER BY ALL", True),
+]
+
+
+def with_view(engine, columns, merging):  # noqa: F811
+    """Returns a table, and one that gets all its rows."""
+    definition = f"ENGINE = Replicated{merging}MergeTree('/equal/{{database}}/{{table}}', 'r') ORDER BY k"
+    table, seen = engine.make(new_name(), columns, definition), engine.table(new_name())
+    engine.query(f"CREATE MATERIALIZED VIEW {seen} ENGINE = MergeTree ORDER BY k AS SELECT * FROM {table}")
+    return table, seen
+
+
+@pytest.mark.versions(since="26.7")
+def test_a_retry_adds_no_rows(engine, start_native):  # noqa: F811
+    job = Job(start_native(), "http", engine.database, implicit_transaction=1)
+    for columns, merging, rest, may_be_refused in RETRIES:
+        table, seen = with_view(engine, f"k UInt32, {columns}", merging)
+        refusal = job.run(f"INSERT INTO {table} {rest}").refusal_of(f"INSERT INTO {table} {rest}")
+        assert not refusal or (may_be_refused and "looks like a repeat" in refusal), rest
+        assert engine.count(seen) == 2, rest
+
+
+@pytest.mark.both_pairs
+def test_rows_in_the_url_count_beside_a_body(engine, start_native):  # noqa: F811
+    node, (table, _) = start_native(), with_view(engine, COLUMNS, "Summing")
+
+    def send(rows):
+        query = urllib.parse.quote(f"INSERT INTO {table} VALUES {rows}")
+        urllib.request.urlopen(f"{node.url}/?implicit_transaction=1&query={query}", b"\n").close()
+
+    send("(1, 1), (1, 1)")
+    send("(1, 1), (1, 1)")
+    with pytest.raises(urllib.error.HTTPError) as refusal:
+        send("(1, 2)")
+    assert b"looks like a repeat" in refusal.value.read()
+    assert engine.value(f"SELECT sum(v) FROM {table}") == "2"

@@ -122,7 +122,7 @@ void write_repeat_put(struct coord_write *write, const void *data, size_t len)
         return;
     choose_digest(write);
     read_values(&write->repeat, data, len);
-    if (write->repeat.has_token || is_null_table(write))
+    if (write->repeat.by != BY_PARTS)
         hash_update(write->repeat.hash, data, len);
     if (write->repeat.sent_hash)
         hash_update(write->repeat.sent_hash, data, len);
@@ -203,13 +203,13 @@ static void hash_reading(struct hash *hash, const struct coord_write *write)
 }
 
 /* Appends the column, or if it is not stored, those that are computed from it. Each is taken out of
- * `columns`, by a null. Returns true if it is stored. */
-static bool put_column(json_t *columns, const char *name, struct buf *sql)
+ * `columns`, by a null. A stand-in is of no use if a retry changes it. Returns false if it needs some. */
+static bool put_column(json_t *columns, const char *name, bool is_stand_in, struct buf *sql)
 {
-    const char *rule = member_at(json_object_get(columns, name), 2), *other;
-    bool is_stored = !chxa_has_prefix(rule, "EPHEMERAL") && !chxa_has_prefix(rule, "ALIAS");
-    json_t *column;
-    if (json_is_null(json_object_get(columns, name)))
+    json_t *column = json_object_get(columns, name);
+    const char *rule = member_at(column, 2), *other;
+    bool is_stored = !chxa_has_prefix(rule, "EPHEMERAL") && !chxa_has_prefix(rule, "ALIAS"), calls;
+    if (json_is_null(column) || (is_stand_in && !view_text_is_steady(rule, &calls)))
         return true;
     json_object_set_new(columns, name, json_null());
     if (is_stored) {
@@ -218,7 +218,7 @@ static bool put_column(json_t *columns, const char *name, struct buf *sql)
     }
     json_object_foreach (columns, other, column)
         if (view_text_has_name(member_at(column, 2), name))
-            put_column(columns, other, sql);
+            put_column(columns, other, true, sql);
     return false;
 }
 
@@ -226,14 +226,15 @@ static bool put_column(json_t *columns, const char *name, struct buf *sql)
 static bool put_sent_columns(const struct coord_write *write, struct buf *sql)
 {
     const struct ch_table *table = &write->graph->tables[0];
-    json_t *schema = json_loads(table->schema, 0, NULL);
+    json_t *schema = json_loads(table->schema, 0, NULL),
+           *columns = json_object_get(schema, "columns");
     char **named = NULL;
     size_t n = 0;
-    bool are_stored =
+    bool are_known =
         insert_head_columns(write->query, strlen(write->query), &write->head, &named, &n);
+    bool are_stored = are_known;
     for (size_t i = 0; i < (named ? n : table->n_columns); i++)
-        are_stored &= put_column(json_object_get(schema, "columns"),
-                                 (named ? named : table->columns)[i], sql);
+        are_stored &= put_column(columns, (named ? named : table->columns)[i], !are_known, sql);
     mem_free_texts(named, n);
     json_decref(schema);
     return are_stored;
@@ -258,6 +259,18 @@ static bool lacks_values(const struct coord_write *write)
            (!repeat->is_literal || repeat->by == BY_VALUES);
 }
 
+/* Names the rows in another way, because we cannot read all that were sent. */
+static void give_up_values(struct coord_write *write)
+{
+    struct write_repeat *repeat = &write->repeat;
+    if (repeat->by != BY_VALUES)
+        return;
+    if (repeat->is_literal && !write->head.reads)
+        repeat->by = BY_BODY;
+    else
+        repeat->by = is_null_table(write) ? BY_VIEWS : BY_PARTS;
+}
+
 void digest_take_values(struct coord_write *write, const json_t *rows)
 {
     struct write_repeat *repeat = &write->repeat;
@@ -266,12 +279,8 @@ void digest_take_values(struct coord_write *write, const json_t *rows)
         n_rows += ch_number(rows, i, 0);
     bool is_whole = n_rows && n_rows == write->write.rows;
     repeat->values_read = mem_made(is_whole ? json_deep_copy(rows) : json_array());
-    if (is_whole || repeat->by != BY_VALUES)
-        return;
-    if (is_null_table(write))
-        repeat->by = repeat->is_literal && !write->head.reads ? BY_BODY : BY_VIEWS;
-    else
-        repeat->by = BY_PARTS;
+    if (!is_whole || repeat->has_stand_ins)
+        give_up_values(write);
 }
 
 bool digest_needs_values(struct coord_write *write, struct buf *ret_sql)
@@ -309,8 +318,11 @@ static const char *digest_of(struct coord_write *write)
     if (repeat->hash == NULL)
         return repeat->digest;
     choose_digest(write);
-    if (repeat->by == BY_VALUES)
+    if (repeat->by == BY_VALUES) { /* the body was only hashed for give_up_values */
+        hash_free(repeat->hash);
+        repeat->hash = hash_new();
         hash_columns(repeat->hash, write);
+    }
     if (repeat->by == BY_BODY || repeat->by == BY_VIEWS || write->condition ||
         write->overwrite.value)
         hash_text(repeat->hash, write->write.query_hash);
@@ -319,8 +331,9 @@ static const char *digest_of(struct coord_write *write)
     const json_t *pieces = write->forward ? forward_pieces(write->forward) : NULL;
     if (repeat->has_token && write->head.reads && pieces)
         hash_pieces(repeat->hash, pieces);
-    /* A query has no body, so its views must show what the table hides. */
-    size_t n = write->head.reads && hides_rows(write) ? n_filled(write) : 1;
+    /* A query has no body, so its views must show what the table hides. For digest_proves_rows, they do not. */
+    bool asks_views = is_null_table(write) || (hides_rows(write) && !hashes_rows(write));
+    size_t n = write->head.reads && asks_views ? n_filled(write) : 1;
     for (size_t i = 0; repeat->by != BY_BODY && i < n; i++) {
         uint64_t content =
             i == 0 && repeat->by == BY_VALUES ? sum_values(repeat) : digest_content(write, i);
@@ -335,7 +348,8 @@ static const char *digest_of(struct coord_write *write)
                  (unsigned long long)digest_content(write, 0));
     if (repeat->sent_hash) {
         bool has_rows = !write->head.reads && write->write.body_bytes;
-        hash_text(repeat->sent_hash, has_rows ? "" : write->write.query_hash);
+        hash_text(repeat->sent_hash,
+                  has_rows ? write->query + write->head.data_begin : write->write.query_hash);
         hash_reading(repeat->sent_hash, write);
         hash_final(repeat->sent_hash, repeat->sent);
         repeat->sent_hash = NULL;
@@ -487,7 +501,7 @@ static void add_part_names(struct coord_write *write, json_t *names)
     bool by_values = digest_ignores_defaults(repeat);
     json_int_t table = name_table(write, 0);
     if (entry->n_parts < 2 || (hashes_rows(write) && !has_several_blocks(entry))) {
-        if (repeat->by == BY_VALUES) /* as a Distributed table names them */
+        if (by_values && entry->n_parts) /* as a Distributed table names them */
             json_array_append_new(names,
                                   json_integer(name_part(table, digest_content(write, 0), "")));
         return;
