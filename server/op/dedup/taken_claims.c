@@ -405,7 +405,7 @@ static const char *doubt_about(const struct taken_claims *taken, const struct ch
     int code = outcome_check(record, &incomplete);
     error_clear(&incomplete);
     if (code)
-        return "an operator has discarded some of its rows";
+        return "its tables may lack some of what it wrote. Run chxa show for it first";
     if (!taken->op.coord->caps.has_uuid)
         return "this version shows no hashes of its parts";
     if (is_partial(taken))

@@ -169,7 +169,7 @@ def test_names(engine, ida, client):
     longest, twin = "x" * (250 - excess), f"a__{engine.database}"
     for xid, its in ((longest, table), ("a", alike), (twin, table)):
         prepare(client, xid, its)
-    assert engine.count(audit(client, longest)["t"]) == 6
+    assert len(ida.rows(f"SELECT * FROM {audit(client, longest)['t']}")) == 6
     (name,) = audit(client, "a").values()
     assert "belongs to transaction a:" in client.audit(twin).fails("INVALID_REQUEST").error["message"]
     client.rollback("a").ok()
@@ -204,7 +204,7 @@ def test_only_the_writes_that_count_and_tables_that_store(engine, ida, client):
         client.write("x", days.insert(feed), days.rows(run, 1), f"w{run}").ok()
     client.prepare("x", writes=["w1", "w3"]).ok()
     (shown,) = audit(client, "x").values()
-    assert days.held(engine, shown) == {(1, 1): 3, (1, 3): 3}
+    assert days.held(ida, shown) == {(1, 1): 3, (1, 3): 3}
     prepare(client, "empty")
     assert audit(client, "empty") == {}
     for xid in ("x", "empty"):
@@ -215,7 +215,7 @@ def test_only_the_writes_that_count_and_tables_that_store(engine, ida, client):
 def test_no_end_waits_for_an_audit_or_its_reader(engine, ida, client):
     table = days.make(engine, "t", REPLICATED, days=(3,))
     prepare(client, "read", table)
-    with days.slow_reader(engine, audit(client, "read")["t"]):
+    with days.slow_reader(engine, audit(client, "read")["t"], user=ida.name):
         client.audit("read").ok()
         client.commit("read").ok()
         until(lambda: not ida.audit_tables(), ida.audit_tables)

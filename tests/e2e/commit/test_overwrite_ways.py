@@ -67,6 +67,8 @@ def test_a_table_corrects_itself(pair):
 
     chxa = Tool(pair.nodes[0].url)
     load = ("load", "--user", "eve", "--views-overwrite", "--txn", "fix", "--query", again("day = 2 AND k = 0"))
+    assert "chxa_committed_reads" in chxa(*load, "--overwrite", "2", "--dry-run", exit=1).err
+    load = (*load[:-1], f"{load[-1]} SETTINGS chxa_committed_reads = 1")
     tried = chxa.json(*load, "--overwrite", "2", "--dry-run")["partitions"]
     assert [(one["partition_id"], one["old_rows"], one["new_rows"]) for one in tried] == [("2", 3, 1)] * 2
     blind = ("load", "--user", "blind", "-t", f"{pair.database}.copy", "--format", "TSV", "--overwrite", "2")

@@ -103,7 +103,8 @@ def test_clickhouses_clients_get_an_error(engine, start_native, way):  # noqa: F
         named = {"query_id": "load"} if way == "query id" else {}
         message = ask(node.url, body=insert, **named).body.decode()
         rename(engine, table, "x TO b")
-        assert ask(node.url, body=insert, **named).status == 409
+        again = ask(node.url, body=insert, **named)
+        assert (again.status, b"may lack some of what it wrote" in again.body) == (409 if named else 422, True)
     proxy.close()
     assert "had a column renamed" in message
     assert engine.count(table) == 2

@@ -28,7 +28,7 @@ NONE, TWO, AT_LEAST_ONE = (None, None, None), (2, 2, "n2"), (2, 1, "n2")
 
 @pytest.mark.slow
 def test_over_http(pair):  # noqa: F811
-    owner, insert = pair[0], f"INSERT INTO {pair.table} {{}} VALUES (1, 'v1')"
+    owner, insert = pair[0], f"INSERT INTO {pair.table} {{}} VALUES (rand(), 'v1')"
     session = Session(owner.node)
     for statement, parameters, expected in (
         ("BEGIN TRANSACTION SETTINGS chxa_copies = 2", {}, TWO),

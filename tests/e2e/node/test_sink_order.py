@@ -82,7 +82,7 @@ def test_at_two_replicas(start_shards):
 
 
 @pytest.mark.slow
-def test_a_commit_that_waits_for_a_shard_holds_only_a_recover(shards):
+def test_a_commit_that_waits_for_a_shard_holds_the_later_ones(shards):
     """The shard's node dies after the decision."""
     table, node = shards.make("t", COLUMNS, engine=REPLACING), shards.nodes[1]
     proxy = Proxy(shards.servers[1].http_port, b"ATTACH PART", node.kill)
@@ -93,12 +93,12 @@ def test_a_commit_that_waits_for_a_shard_holds_only_a_recover(shards):
         prepare(shards.client, f"s.{number}", table, rows)
     shards.client.commit("s.1", wait_ms=0).ok(202)
     until(lambda: node.process.poll() is not None)
-    shards.client.commit("s.2", wait_ms=60000).ok(200)
-    lines = shards.client.recover("s", 2, ["s.3"], wait_ms=300).ok(202)["transactions"]
-    assert [(line["state"], line["pending"]) for line in lines] == [("Prepared", True), ("Committing", True)]
+    assert "transaction s.1" in shards.client.commit("s.2", wait_ms=1000).ok(202)["reason"]
+    lines = shards.client.recover("s", 2, ["s.2", "s.3"], wait_ms=300).ok(202)["transactions"]
+    assert [(line["state"], line["pending"]) for line in lines] == [*[("Prepared", True)] * 2, ("Committing", True)]
     node.bury()
     node.start()
-    recover_fully(shards.client, ["s.3"])
+    recover_fully(shards.client, ["s.2", "s.3"])
     values = "SELECT groupArray(v) FROM (SELECT v FROM {db}.t_local FINAL ORDER BY k)"
     assert shards.query_all(values) == ["[3,2]", "[1]"]
     node.stop()

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """With zookeeper_auth_file, what chxad keeps in ZooKeeper is open to chxad alone."""
+import re
 import subprocess
 
 import pytest
@@ -80,7 +81,7 @@ def test_a_tree_that_was_open(lab, engine, start_node, auth, xid):
     node.start()
     assert Client(node.url).get(xid).ok()["state"] == "Committed"
     commit(node, engine, table, f"{xid}-2")
-    example = (servers.ROOT / "deploy/docs/security.md").read_text().split("```text\n")[1].split("```")[0]
+    (example,) = re.findall(r"```text\n(addauth [^`]*)", (servers.ROOT / "deploy/docs/security.md").read_text())
     commands = example.replace("/chxa", root).replace("user:password", "chxa:secret") + "quit\n"
     subprocess.run(["/usr/share/zookeeper/bin/zkCli.sh", "-server", lab.zookeeper.address], input=commands.encode(),
                    check=True, capture_output=True, timeout=60)

@@ -20,9 +20,13 @@ static bool heeds_changes(const struct commit *commit)
            !txn->record.discarding && !txn->commit->decide_anyway && !copy_is_spent(txn);
 }
 
+/* On an empty disk every view is new, and "check" will find that there are no rows to convert. */
 bool commit_must_find_changes(const struct commit *commit)
 {
-    return !commit->knows_changes && commit->op.txn->record.n_writes && heeds_changes(commit);
+    const struct txn *txn = commit->op.txn;
+    bool has_lost_rows = txn->lost_disk && txn->record.total_parts && !commit_is_decided(commit);
+    return !commit->knows_changes && txn->record.n_writes && !has_lost_rows &&
+           heeds_changes(commit);
 }
 
 bool commit_is_outdated(const struct commit *commit)
