@@ -76,8 +76,9 @@ def test_polars_stores_what_a_direct_insert_stores(engine, node):
 @pytest.mark.slow
 @pytest.mark.versions
 def test_threads_need_no_special_client(shop):
+    nothing = "SELECT 0, '' WHERE sleep(0.3)"
     with chxa.transaction(shop.client, "day-1") as txn:
-        at_once(6, lambda i: shop.write(txn, [i]) if i else shop.client.command("SELECT sleep(0.3)"))
+        at_once(6, lambda i: shop.write(txn, [i]) if i else txn.insert_select("orders", nothing))
     assert shop.numbers() == [1, 2, 3, 4, 5]
 
 
