@@ -14,7 +14,8 @@ def test_a_branch_goes_with_its_root(start_shards):
     shards = start_shards(store_bytes_budget=1, sink_retention_ms=1000)
     table = shards.make("t", "k UInt64")
     for xid in ("first", None, None, "last"):
-        Session(shards.nodes[0]).begin(xid).run(f"INSERT INTO {table} VALUES (1), (2)", "COMMIT")
+        session = Session(shards.nodes[0], insert_deduplicate=0)  # or its record must stay, to know a repeat
+        session.begin(xid).run(f"INSERT INTO {table} VALUES (1), (2)", "COMMIT")
 
     def roots():
         records = listed(shards.clients[0], branches=1)

@@ -252,7 +252,8 @@ def test_transactions_of_clickhouse_still_pass(engine_of_its_own, start_node):
     for key, ending in ((1, "ROLLBACK"), (2, "COMMIT")):
         assert session.run("BEGIN TRANSACTION", insert(table, key), count).body == b"1\n"
         assert markers(engine) == [] and "X-Chxa-Transaction" not in session.run(ending).headers
-    assert session.begin("ours").run(insert(table, 3), count).body == b"1\n"
+    session.begin("ours").run(insert(table, 3))
+    assert b"would miss" in session.send(count).body
     session.run("COMMIT", "COMMIT")
     Session(node, chxa_txn_required=1).begin().run(insert(table, 4), "COMMIT")
     assert "X-Chxa-Transaction" not in session.send(insert(table, 5), implicit_transaction=1).ok().headers

@@ -186,7 +186,8 @@ def test_a_dictionary_without_its_database(shop, name):
 @pytest.mark.slow
 def test_a_column_that_holds_a_dictionarys_name(shop):
     shop.table("DEFAULT dictGet(n, 'pay', k), n String EPHEMERAL 'dbhr.d'")
-    shop.denies("no_inbox", "name that in a string")
+    shop.denies("no_inbox", "GRANT dictGet ON ")
+    shop.denies("trusted", "name that in a string", ways=["writes"])
 
 
 @pytest.mark.slow
@@ -196,7 +197,7 @@ def test_a_batch_on_the_native_port(shop):
     session = driver(port_of(shop.node), shop.engine, user="ann")
     session.execute("BEGIN TRANSACTION SETTINGS chxa_batch = 1")
     session.execute(f"INSERT INTO {shop.source} VALUES", [(1, 5)])
-    assert "lacks the grant dictGet" in refusal(session, f"INSERT INTO {shop.source} (k) VALUES", [(1,)]).message
+    assert "GRANT dictGet ON " in refusal(session, f"INSERT INTO {shop.source} (k) VALUES", [(1,)]).message
 
 
 def test_a_definers_star(shop):
