@@ -12,19 +12,24 @@
 #include <string.h>
 #include <strings.h>
 
-enum { REPLICA_HOST, REPLICA_PORT, REPLICA_NAME };
+enum { REPLICA_HOST, REPLICA_PORT, REPLICA_NAME, REPLICA_LISTED };
 
+/* A Replicated database has a cluster of its name, which says at what address it lists each replica. */
 void replica_hosts_load(struct ch_client *client, const char *database, const char *table,
                         ch_answer_cb *done, void *arg)
 {
     ch_select_tables(
-        client, CH_JSON_ROWS("ttt"), done, arg,
+        client, CH_JSON_ROWS("tttt"), done, arg,
         "SELECT extract(value, 'host: ([[:graph:]]+)'), extract(value, 'tcp_port: ([0-9]+)'),"
-        " basename(path) FROM system.zookeeper WHERE name = 'host' AND path IN (SELECT"
+        " basename(path), (SELECT mapFromArrays(groupArray(database_replica_name),"
+        " groupArray(concat(host_name, ':', toString(port)))) FROM system.clusters"
+        " WHERE (cluster, shard_num) IN (SELECT cluster, shard_num FROM system.clusters"
+        " WHERE cluster = %q AND is_local))[basename(path)]"
+        " FROM system.zookeeper WHERE name = 'host' AND path IN (SELECT"
         " concat(zookeeper_path, '/replicas/', arrayJoin(mapKeys(replica_is_active)))"
         " FROM system.replicas WHERE database = %q AND table = %q AND zookeeper_name = 'default'"
         " UNION ALL SELECT zookeeper_path FROM system.replicas WHERE database = %q AND table = %q)",
-        database, table, database, table);
+        database, database, table, database, table);
 }
 
 /* True for equal names, and for a name with and without its domain. */
@@ -65,6 +70,7 @@ static bool has_replica(const json_t *rows, const char *address, bool needs_port
         if (is_same_host(host, its) || strcmp(host, ch_text(rows, i, REPLICA_NAME)) == 0)
             has |= has_port || !needs_port;
         has |= has_port && is_loopback(host) && is_loopback(its);
+        has |= strcmp(address, ch_text(rows, i, REPLICA_LISTED)) == 0;
     }
     free(host);
     return has;

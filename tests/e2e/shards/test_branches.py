@@ -146,7 +146,8 @@ def test_only_operators_may_speak_for_a_root(start_shards):
     branch = branch_of(shards.client.prepared("x", shards.make("t", COLUMNS), BOTH))
     user = Client(shards.nodes[1].url, headers={"X-ClickHouse-User": "ann", "X-ClickHouse-Key": "a"})
     user.request("GET", "/v1/nodes").ok()
-    user.get(branch).fails("ACCESS_DENIED")
+    if shards.servers[1].account:  # on 18.16 it has no password, so anybody may see its transactions
+        user.get(branch).fails("ACCESS_DENIED")
     to_branch(user, f"branch.{'f' * 32}.n2", parent="x", parent_owner="n1").fails("ACCESS_DENIED")
     for verb in ("prepare", "check", "try", "look"):
         to_branch(user, branch, verb).fails("ACCESS_DENIED")

@@ -12,6 +12,8 @@ static const struct {
 } cases[] = {
     {"ch1.example.org:9000", "10.0.0.2:9000", ""},
     {"CH1:9440", "named:9440", ""},
+    {"ch1:9000", "pod-2:9000", ""},
+    {"ch1:9000", "pod-2:9001", "pod-2:9001"},
     {"ch1:9000", "ch10:9000", "ch10:9000"},
     {"ch1.example.com:9000", "named:9000", "ch1.example.com:9000"},
     {"ch1:9000", "10.0.0.20:9000", "10.0.0.20:9000"},
@@ -21,8 +23,9 @@ static const struct {
 
 START_TEST(compares_hosts_and_ports)
 {
-    json_t *rows = json_pack("[[s, s, s], [s, s, s], [s, s, s]]", "ch1.example.org", "9000", "r1",
-                             "10.0.0.2", "9000", "named", "127.0.0.2", "9002", "r3");
+    json_t *rows =
+        json_pack("[[s, s, s, s], [s, s, s, s], [s, s, s, s]]", "ch1.example.org", "9000", "r1", "",
+                  "10.0.0.2", "9000", "named", "pod-2:9000", "127.0.0.2", "9002", "r3", "");
     struct cluster_replica replicas[] = {{.address = cases[_i].first},
                                          {.address = cases[_i].second}};
     const struct cluster_shard shard = {.replicas = replicas, .n_replicas = 2};
