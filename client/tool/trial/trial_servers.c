@@ -195,7 +195,7 @@ static const char *inspect(struct trial *trial, struct trial_server *server)
 }
 
 /* Names the store and ClickHouse's coordination service. Only Keeper has filtered lists. Without the
- * grant to read them, the report is less exact. */
+ * grant to read them, or to see the store's address, the report is less exact. */
 static void name_services(struct trial *trial, const char *store)
 {
     const char *row[2];
@@ -206,7 +206,7 @@ static void name_services(struct trial *trial, const char *store)
                      "FROM system.zookeeper_connection WHERE name = 'default'");
     if (trial_next_row(&answer, row, 2))
         trial->replication = strcmp(row[1], "1") == 0 ? "ClickHouse Keeper" : "ZooKeeper";
-    if (strncmp(store, "sqlite:", strlen("sqlite:")) == 0)
+    if (strncmp(store, "sqlite", strlen("sqlite")) == 0)
         trial->store = "SQLite";
     else if (trial->replication && strstr(store, row[0]))
         trial->store = trial->replication;

@@ -391,7 +391,7 @@ static void nodes_listed(void *arg, const struct store_result *result)
 {
     struct inspection *inspection = arg;
     const struct coord *coord = inspection->coord;
-    const char *uri = place_or(inspection, coord->config->store, "the store");
+    const char *uri = place_or(inspection, coord->config->store, store_kind(coord->store));
     size_t n_live = 0, n_nodes = 0;
     for (size_t i = 0; result->code == 0 && i < result->n_nodes; i++) {
         n_live += result->nodes[i].live;

@@ -283,7 +283,7 @@ def test_it_passes_on_one_node(engine, node, lab):
     print(done.out)
     assert len(re.findall(r" passed +passed$", done.out, re.M)) == len(JOBS)
     assert len(re.findall(r"^  in a transaction( +[\d.]+ ms \([\d.]+x\)){2}$", done.out, re.M)) == 2
-    store = "SQLite" if node.store.startswith("sqlite") else "ZooKeeper\n"
+    store = "SQLite" if node.store.startswith("sqlite") else "ZooKeeper or Keeper"  # ann may not see its address
     version = engine.value("SELECT version()")
     for phrase in version, f"store in {store}", "Not proven", "--cluster", "All 16 jobs passed":
         assert phrase in done.out
