@@ -390,6 +390,9 @@ def test_the_window_follows_a_renamed_table(engine, node, definition):
 
 
 def test_other_rows_that_collapse_into_the_same_part(engine, node):
+    """They could be the same rows in another text, so they are refused."""
+    is_new = engine.value("SELECT count() FROM system.settings WHERE name = 'deduplicate_insert'") == "1"
+    way_out = {"deduplicate_insert": "disable"} if is_new else {"insert_deduplicate": 0}
     for send in senders(engine, node):
         table = engine.make(new_name(), "k UInt32", REPLICATED.replace("MergeTree", "ReplacingMergeTree"))
         seen = engine.make(new_name(), "k UInt32, id UUID DEFAULT generateUUIDv4()", PLAIN)
@@ -397,10 +400,10 @@ def test_other_rows_that_collapse_into_the_same_part(engine, node):
         send(table, [1, 1])
         send(table, [1, 1])
         assert (engine.count(table), engine.count(seen)) == (1, 2)
-        send(table, [1, 1, 1])
-        assert engine.count(seen) == 5
-        for rows in 2, 3:
-            ask(node.url, body=f"INSERT INTO {table} SELECT 2 AS k FROM numbers({rows}) ORDER BY ALL").ok()
+        ask(node.url, body=f"INSERT INTO {table} SELECT 2 AS k FROM numbers(2) ORDER BY ALL").ok()
+        for rest in "VALUES (1), (1), (1)", "SELECT 2 AS k FROM numbers(3) ORDER BY ALL":
+            assert b"looks like a repeat" in ask(node.url, body=f"INSERT INTO {table} {rest}").body
+            ask(node.url, body=f"INSERT INTO {table} {rest}", **way_out).ok()
         assert engine.count(seen) == 10
 
 
