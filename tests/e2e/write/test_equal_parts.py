@@ -117,6 +117,8 @@ RETRIES = [
     (PARSED.format(" ''"), "", "(k, raw) VALUES (1, ''), (2, '')", False),
     (PARSED.format(""), "", "(k, raw) VALUES (1, ''), (2, '')", True),
     (PARSED.format(" ''"), "", "(k, raw) SELECT number, '' FROM numbers(2) ORDER BY ALL", True),
+    (f"raw String EPHEMERAL '', {CLOCK}, s String DEFAULT concat(raw, toString(at))", "",
+     "(k, raw) SELECT number, '' FROM numbers(2) ORDER BY ALL", True),
     (f"s String DEFAULT toString(k), {CLOCK}", "Replacing", "(k, s) SELECT arrayJoin([1, 2]), '' ORDER BY ALL", True),
 ]
 

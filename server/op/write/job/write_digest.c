@@ -18,7 +18,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define HASH_DIGITS 15U /* of a digest, which fit a JSON integer */
+#define HASH_DIGITS        15U /* of a digest, which fit a JSON integer */
+#define DEFAULTS_DEPTH_MAX 8U
 
 /* Any fixed key: equal fingerprints alone never make us drop rows. */
 #define SENT_KEY "9e3779b97f4a7c15f39cc0605cedc834"
@@ -202,14 +203,31 @@ static void hash_reading(struct hash *hash, const struct coord_write *write)
     hash_set(hash, set);
 }
 
+/* True if the rule calls a function such as now(), also through other columns. A longer chain counts too. */
+static bool is_unsteady(json_t *columns, const char *rule, unsigned depth)
+{
+    const char *name;
+    json_t *column;
+    bool calls;
+    if (*rule == '\0')
+        return false;
+    if (depth == DEFAULTS_DEPTH_MAX || !view_text_is_steady(rule, &calls))
+        return true;
+    json_object_foreach (columns, name, column)
+        if (*member_at(column, 2) && view_text_has_name(rule, name) &&
+            is_unsteady(columns, member_at(column, 2), depth + 1))
+            return true;
+    return false;
+}
+
 /* Appends the column, or if it is not stored, those that are computed from it. Each is taken out of
  * `columns`, by a null. A stand-in is of no use if a retry changes it. Returns false if it needs some. */
 static bool put_column(json_t *columns, const char *name, bool is_stand_in, struct buf *sql)
 {
     json_t *column = json_object_get(columns, name);
     const char *rule = member_at(column, 2), *other;
-    bool is_stored = !chxa_has_prefix(rule, "EPHEMERAL") && !chxa_has_prefix(rule, "ALIAS"), calls;
-    if (json_is_null(column) || (is_stand_in && !view_text_is_steady(rule, &calls)))
+    bool is_stored = !chxa_has_prefix(rule, "EPHEMERAL") && !chxa_has_prefix(rule, "ALIAS");
+    if (json_is_null(column) || (is_stand_in && is_unsteady(columns, rule, 0)))
         return true;
     json_object_set_new(columns, name, json_null());
     if (is_stored) {
