@@ -388,6 +388,7 @@ static int read_refusal(const struct question *question, const struct access_cal
     case CH_UNKNOWN_DATABASE:
         return error_set(error, CHXA_E_TARGET_NOT_FOUND, "%s", text);
     case CH_QUOTA_EXCEEDED:
+    case CH_TOO_MANY_SIMULTANEOUS_QUERIES:
     case CH_TOO_MANY_PARTS: /* ClickHouse refuses even an INSERT without rows */
         return error_set(error, CHXA_E_BUSY, "ClickHouse is overloaded: try again. %s", text);
     }
@@ -536,7 +537,8 @@ static int read_answer(const struct question *question, const struct access_call
                                 "%s.%s takes no INSERT now: try again. %s", question->database,
                                 question->table, error_message(answer->error));
     int code = read_refusal(question, caller, answer, error);
-    if (code != CHXA_E_CLICKHOUSE_UNAVAILABLE) {
+    if (code != CHXA_E_CLICKHOUSE_UNAVAILABLE &&
+        answer->ch_code != CH_TOO_MANY_SIMULTANEOUS_QUERIES) {
         forget(caller->access, question);
         return code;
     }

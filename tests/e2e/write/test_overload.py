@@ -6,6 +6,7 @@ import threading
 import pytest
 
 import servers
+import versions
 from rest import Client, at_once, until
 
 COLUMNS = "k UInt32, s String"
@@ -39,6 +40,8 @@ def test_too_many_queries(engine, client, table, xid):
     with slow_query(engine):
         refused = client.write(xid, insert, b"1,a\n", write_id="w", **limit).fails("BUSY")
     assert "Code: 202" in refused.error["message"]
+    if versions.is_patched(engine.server.version):  # an endless query of `default` keeps that engine running
+        limit["max_concurrent_queries_for_user"] += 1
     until(lambda: client.write(xid, insert, b"1,a\n", write_id="w", **limit).status == 200)
     client.commit(xid).ok()
     assert engine.rows(f"SELECT * FROM {table}") == [["1", "a"]]
