@@ -4,6 +4,7 @@
 import pytest
 
 import stored
+import versions
 from clickhouse_http import ask
 from life import Chxad
 from old_store import HOUR_MS, await_rounds, set_age
@@ -35,6 +36,7 @@ def test_the_next_pass_finishes_one_that_has_failed(engine, table, start_node, f
     await_rounds(node)
     pass_hours(node, 4)
     client = Client(node.url)
-    until(lambda: kinds(client) == {"insert": 5, "part": 5}, lambda: kinds(client), seconds=30)
+    claims = 2 if versions.numbers(engine.server.version) >= (26, 7) else 1  # the second names the INSERT's text
+    until(lambda: kinds(client) == {"insert": 5, "part": 5 * claims}, lambda: kinds(client), seconds=30)
     ask(node.url, body=insert(table, 3)).ok()  # the oldest in the window
     assert keys(engine, table) == list(range(8))

@@ -209,7 +209,11 @@ def cases_for(shards):
     for name, case in cases.items():
         if case.harmless_since and versions.numbers(case.harmless_since) <= version:
             cases[name] = dataclasses.replace(case, blocks="")
-    return {name: case for name, case in cases.items() if versions.numbers(case.since) <= version}
+    return {
+        name: case
+        for name, case in cases.items()
+        if versions.numbers(case.since) <= version < versions.numbers(case.refused_since)
+    }
 
 
 @pytest.mark.slow

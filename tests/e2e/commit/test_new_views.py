@@ -6,6 +6,7 @@ import time
 import pytest
 
 import days
+import versions
 from operator_calls import post
 from rest import Client, until
 from two_replicas import ROWS, pair  # noqa: F401
@@ -93,8 +94,10 @@ def test_the_first_view_is_in_another_database(engine, client, xid, database):
         run(engine, "DROP DATABASE {db}_more")
 
 
-@pytest.mark.parametrize("engine_name", ["25.8"])  # the others hide the writer's grants from the account
+@pytest.mark.parametrize("engine_name", ["25.8"])
 def test_each_insert_is_repeated_in_its_turn_and_with_its_settings(engine, client, xid):
+    if not versions.is_whole(engine.server.version):
+        pytest.skip("only a whole server shows the writer's grants to the account")
     table, names = make(engine), engine.make("names", "k UInt8, n Int32", PLAIN)
     client.begin(xid).ok(201)
     client.write(xid, f"INSERT INTO {table} SETTINGS join_use_nulls = 1 VALUES (3, 3)").ok()
