@@ -126,12 +126,21 @@ bool view_text_has_name(const char *text, const char *name)
     return false;
 }
 
+bool view_text_has_column(const char *text, const char *name)
+{
+    for (struct walk walk = walk_of(text); walk_next(&walk);)
+        if (walk_token_names(&walk, &walk.token, name) && !walk_is_before(&walk, "("))
+            return true;
+    return false;
+}
+
 /* True if the function may give another value when it is called again for the same row. */
 static bool is_unsteady(const char *function)
 {
     static const char *const prefixes[] = {
-        "rand",    "generate",  "now",   "today", "yesterday", "utc",          "current", "uptime",
-        "running", "rowNumber", "block", "dict",  "joinGet",   "initialQuery", "query",   "fuzz"};
+        "rand",    "generate",     "now",     "today",     "yesterday",  "utc",
+        "current", "uptime",       "running", "rowNumber", "block",      "dict",
+        "joinGet", "initialQuery", "queryID", "query_id",  "queryStart", "fuzz"};
     for (size_t i = 0; i < sizeof prefixes / sizeof prefixes[0]; i++)
         if (strncasecmp(function, prefixes[i], strlen(prefixes[i])) == 0)
             return true;

@@ -31,12 +31,14 @@ struct write_repeat {
     bool is_literal;             /* equal text proves that those columns have equal values */
     bool is_computed;            /* its VALUES are not constant */
     bool has_stand_ins;          /* some of those columns are not stored, so we have read others */
+    bool misses_columns;         /* and of those, some would change in a retry */
     char digest[HASH_HEX_BYTES + 1];
     uint64_t token_hash;
-    struct hash *sent_hash; /* of the body or query, until it gives `sent`; or NULL */
-    char sent[HASH_HEX_BYTES + 1];
-    json_int_t key;          /* from digest_name_rows */
-    json_t *part_keys;       /* from digest_name_parts */
+    struct hash *sent_hash;             /* of the body or query, until it gives `sent`; or NULL */
+    char rows_sent[HASH_HEX_BYTES + 1]; /* of the rows as text, and how they are read */
+    char sent[HASH_HEX_BYTES + 1];      /* of that; without a body, also of the statement */
+    json_int_t key;                     /* from digest_name_rows */
+    json_t *part_keys;                  /* from digest_name_parts */
     size_t witness;          /* the first table of the graph that may deduplicate the rows */
     bool views_too, is_sure; /* as in op/txn/txn_claims.h */
     bool is_first;           /* no equal write counts */

@@ -141,6 +141,39 @@ def test_a_retry_adds_no_rows(engine, start_native):  # noqa: F811
         assert engine.count(seen) == 2, rest
 
 
+UPPER = f"raw String EPHEMERAL '', m String DEFAULT upper(raw), {CLOCK}"
+CSV, QUERIED = "FORMAT CSV\n1,a\n2,b", "SELECT arrayJoin([1, 2]), 'a' ORDER BY ALL"
+LONGER = f"SETTINGS max_execution_time = 30 {CSV}", f"SETTINGS max_execution_time = 60 {CSV}"
+
+
+@pytest.mark.versions(since="26.7")
+def test_a_retry_in_other_words_adds_no_rows(engine, start_native):  # noqa: F811
+    job = Job(start_native(), "http", engine.database, implicit_transaction=1)
+    for columns, (first, retry) in (
+        (UPPER, LONGER),
+        (UPPER, ("VALUES (1, 'a'), (2, 'b')", CSV)),
+        (UPPER, (QUERIED, f"/* again */ {QUERIED}")),
+        (PARSED.format(" ''"), LONGER),
+    ):
+        table, seen = with_view(engine, f"k UInt32, {columns}", "")
+        refusal = job.run(f"INSERT INTO {table} (k, raw) {first}").refusal_of(f"INSERT INTO {table} (k, raw) {retry}")
+        assert not refusal or "looks like a repeat" in refusal, retry
+        assert engine.count(seen) == 2, retry
+
+
+@pytest.mark.versions(since="26.7")
+def test_a_function_is_no_column_and_no_clock(engine, start_native):  # noqa: F811
+    job = Job(start_native(), "http", engine.database, implicit_transaction=1)
+    source = engine.make("source", "url String", "ENGINE = Memory")
+    for column in "domain String DEFAULT domain(url)", "asked String DEFAULT queryString(url)":
+        table, seen = with_view(engine, f"k UInt32, url String EPHEMERAL, {column}", "")
+        for name in "ab":
+            engine.query(f"TRUNCATE TABLE {source}")
+            engine.query(f"INSERT INTO {source} VALUES ('http://{name}.example/?{name}')")
+            job.run(f"INSERT INTO {table} (k, url) SELECT 1, url FROM {source} ORDER BY ALL")
+        assert engine.count(seen) == 2, column
+
+
 @pytest.mark.both_pairs
 def test_rows_in_the_url_count_beside_a_body(engine, start_native):  # noqa: F811
     node, (table, _) = start_native(), with_view(engine, COLUMNS, "Summing")

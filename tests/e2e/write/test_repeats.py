@@ -475,10 +475,11 @@ def test_a_null_table_whose_view_adds_the_time(engine, node, rest):  # noqa: F81
             engine.query(f"INSERT INTO {inbox} VALUES ({key})")
             insert = f"INSERT INTO {source} {rest.format(key, inbox=inbox)}"
             job.run(insert)
-        if settings:
-            job.fails(insert, REPEAT)
-        else:
-            job.run(insert)
+        for retry in insert, insert.replace(source, f"{source} SETTINGS max_execution_time = 60"):
+            if settings:
+                job.fails(retry, REPEAT)
+            else:
+                job.run(retry)
         assert keys(engine, table) == [1, 2]
         engine.query(f"TRUNCATE TABLE {table}")
         job.run(insert)

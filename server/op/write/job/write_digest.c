@@ -214,34 +214,40 @@ static bool is_unsteady(json_t *columns, const char *rule, unsigned depth)
     if (depth == DEFAULTS_DEPTH_MAX || !view_text_is_steady(rule, &calls))
         return true;
     json_object_foreach (columns, name, column)
-        if (*member_at(column, 2) && view_text_has_name(rule, name) &&
+        if (*member_at(column, 2) && member_at(column, 2) != rule &&
+            view_text_has_column(rule, name) &&
             is_unsteady(columns, member_at(column, 2), depth + 1))
             return true;
     return false;
 }
 
 /* Appends the column, or if it is not stored, those that are computed from it. Each is taken out of
- * `columns`, by a null. A stand-in is of no use if a retry changes it. Returns false if it needs some. */
-static bool put_column(json_t *columns, const char *name, bool is_stand_in, struct buf *sql)
+ * `columns`, by a null. A stand-in is of no use if a retry changes it. */
+static void put_column(struct write_repeat *repeat, json_t *columns, const char *name,
+                       bool is_stand_in, struct buf *sql)
 {
     json_t *column = json_object_get(columns, name);
     const char *rule = member_at(column, 2), *other;
     bool is_stored = !chxa_has_prefix(rule, "EPHEMERAL") && !chxa_has_prefix(rule, "ALIAS");
-    if (json_is_null(column) || (is_stand_in && is_unsteady(columns, rule, 0)))
-        return true;
+    if (json_is_null(column))
+        return;
+    repeat->has_stand_ins |= is_stand_in || !is_stored;
+    if (is_stand_in && is_unsteady(columns, rule, 0)) {
+        repeat->misses_columns = true;
+        return;
+    }
     json_object_set_new(columns, name, json_null());
     if (is_stored) {
         sql_put(sql, ", %i", name);
-        return true;
+        return;
     }
     json_object_foreach (columns, other, column)
-        if (view_text_has_name(member_at(column, 2), name))
-            put_column(columns, other, true, sql);
-    return false;
+        if (view_text_has_column(member_at(column, 2), name))
+            put_column(repeat, columns, other, true, sql);
 }
 
-/* Appends the columns that the statement fills. Returns false if others must stand in for some. */
-static bool put_sent_columns(const struct coord_write *write, struct buf *sql)
+/* Appends the columns that the statement fills, or their stand-ins. */
+static void put_sent_columns(struct coord_write *write, struct buf *sql)
 {
     const struct ch_table *table = &write->graph->tables[0];
     json_t *schema = json_loads(table->schema, 0, NULL),
@@ -250,12 +256,10 @@ static bool put_sent_columns(const struct coord_write *write, struct buf *sql)
     size_t n = 0;
     bool are_known =
         insert_head_columns(write->query, strlen(write->query), &write->head, &named, &n);
-    bool are_stored = are_known;
     for (size_t i = 0; i < (named ? n : table->n_columns); i++)
-        are_stored &= put_column(columns, (named ? named : table->columns)[i], !are_known, sql);
+        put_column(&write->repeat, columns, (named ? named : table->columns)[i], !are_known, sql);
     mem_free_texts(named, n);
     json_decref(schema);
-    return are_stored;
 }
 
 /* ClickHouse cuts a large INSERT into blocks, and each makes parts of its own. */
@@ -297,7 +301,7 @@ void digest_take_values(struct coord_write *write, const json_t *rows)
         n_rows += ch_number(rows, i, 0);
     bool is_whole = n_rows && n_rows == write->write.rows;
     repeat->values_read = mem_made(is_whole ? json_deep_copy(rows) : json_array());
-    if (!is_whole || repeat->has_stand_ins)
+    if (!is_whole || repeat->misses_columns)
         give_up_values(write);
 }
 
@@ -313,7 +317,7 @@ bool digest_needs_values(struct coord_write *write, struct buf *ret_sql)
         return false;
     }
     buf_puts(ret_sql, "SELECT count(), bitAnd(sum(sipHash64(formatRow('RowBinary', 0");
-    write->repeat.has_stand_ins = !put_sent_columns(write, ret_sql);
+    put_sent_columns(write, ret_sql);
     sql_put(ret_sql,
             "))), 0x7fffffffffffffff) FROM %t WHERE has([''%s] AS _chxa_parts, _part)"
             " GROUP BY _part ORDER BY indexOf(_chxa_parts, _part)"
@@ -328,6 +332,20 @@ static uint64_t sum_values(const struct write_repeat *repeat)
     for (size_t i = 0; i < ch_row_count(repeat->values_read); i++)
         sum += ch_number(repeat->values_read, i, 1);
     return sum & INT64_MAX; /* as the query does, so that it does not matter how the rows are cut */
+}
+
+static void end_sent_hash(struct coord_write *write)
+{
+    struct write_repeat *repeat = &write->repeat;
+    hash_text(repeat->sent_hash, write->query + write->head.data_begin);
+    hash_reading(repeat->sent_hash, write);
+    hash_final(repeat->sent_hash, repeat->rows_sent);
+    repeat->sent_hash = NULL;
+    struct hash *hash = hash_new();
+    hash_text(hash, repeat->rows_sent);
+    if (write->head.reads || write->write.body_bytes == 0)
+        hash_text(hash, write->write.query_hash);
+    hash_final(hash, repeat->sent);
 }
 
 static const char *digest_of(struct coord_write *write)
@@ -364,14 +382,8 @@ static const char *digest_of(struct coord_write *write)
     if (repeat->has_token && write->head.reads && write->graph->tables[0].route)
         snprintf(repeat->sent, sizeof repeat->sent, "%0*llx", (int)HASH_HEX_BYTES,
                  (unsigned long long)digest_content(write, 0));
-    if (repeat->sent_hash) {
-        bool has_rows = !write->head.reads && write->write.body_bytes;
-        hash_text(repeat->sent_hash,
-                  has_rows ? write->query + write->head.data_begin : write->write.query_hash);
-        hash_reading(repeat->sent_hash, write);
-        hash_final(repeat->sent_hash, repeat->sent);
-        repeat->sent_hash = NULL;
-    }
+    if (repeat->sent_hash)
+        end_sent_hash(write);
     return repeat->digest;
 }
 
@@ -478,8 +490,9 @@ static json_int_t name_text(struct coord_write *write)
     uint64_t values = write->repeat.is_literal ? 0 : sum_values(&write->repeat);
     struct hash *hash = hash_new();
     hash_table(hash, write->op.coord, &write->graph->tables[0]);
-    hash_text(hash, write->write.query_hash);
-    hash_text(hash, write->repeat.sent);
+    if (!write->repeat.is_literal || write->condition || write->overwrite.value)
+        hash_text(hash, write->write.query_hash);
+    hash_text(hash, write->repeat.rows_sent);
     hash_update(hash, &values, sizeof values);
     hash_partitions(hash, filled_at(write, write->repeat.witness).entry);
     return name_of(hash);

@@ -27,9 +27,9 @@ json_int_t digest_name_rows(struct coord_write *write, size_t i);
  *   - One for each part in its own table, if they are several, and ClickHouse compares each by itself.
  *     Else one for all its parts, if its own name is of the sent columns.
  *     On shards, one for each piece. With a token, each has only that and its partition.
- *   - With digest_names_text, one for its text and the values that it has sent. ClickHouse then hashes
- *     only those, so it knows a retry even if an ADD COLUMN or a view's now() has changed the parts.
- *     With a token that has no other name, one for that. */
+ *   - With digest_names_text, one for its rows as text, or else for its statement and values.
+ *     ClickHouse then hashes only the sent values, so it knows a retry even if an ADD COLUMN or a view's
+ *     now() has changed the parts. With a token that has no other name, one for that. */
 json_t *digest_name_parts(struct coord_write *write);
 /* Returns a new array of those pieces: as of forward_pieces, but with a token one for each partition. */
 json_t *digest_pieces_on_shards(const struct coord_write *write);
