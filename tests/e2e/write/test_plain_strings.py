@@ -27,6 +27,13 @@ CSV = TSV.replace(b"\t", b",")
 _numbers = itertools.count()
 
 
+@pytest.fixture(autouse=True)
+def with_ports(engine_name):
+    """input() reads the body of a request."""
+    if engine_name == versions.USUAL:
+        versions.skip_unless_ports(versions.CHOSEN)
+
+
 def n_plain(client):
     return sum(client.metrics("plain_string_writes_total"))
 
