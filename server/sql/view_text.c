@@ -128,9 +128,18 @@ bool view_text_has_name(const char *text, const char *name)
 
 bool view_text_has_column(const char *text, const char *name)
 {
-    for (struct walk walk = walk_of(text); walk_next(&walk);)
-        if (walk_token_names(&walk, &walk.token, name) && !walk_is_before(&walk, "("))
+    size_t len = strlen(name), begin = 0; /* of the words that dots join */
+    bool follows_dot = false;
+    for (struct walk walk = walk_of(text); walk_next(&walk);) {
+        bool is_dot = token_is_char(&walk.lexer, &walk.token, '.');
+        if (!is_dot && !follows_dot)
+            begin = walk.token.begin;
+        follows_dot = is_dot;
+        bool is_joined = walk.token.end - begin == len && memcmp(text + begin, name, len) == 0;
+        if ((is_joined || walk_token_names(&walk, &walk.token, name)) &&
+            !walk_is_before(&walk, "("))
             return true;
+    }
     return false;
 }
 
@@ -138,9 +147,11 @@ bool view_text_has_column(const char *text, const char *name)
 static bool is_unsteady(const char *function)
 {
     static const char *const prefixes[] = {
-        "rand",    "generate",     "now",     "today",     "yesterday",  "utc",
-        "current", "uptime",       "running", "rowNumber", "block",      "dict",
-        "joinGet", "initialQuery", "queryID", "query_id",  "queryStart", "fuzz"};
+        "rand",       "generate",   "now",     "today",        "yesterday",
+        "utc",        "current",    "uptime",  "running",      "rowNumber",
+        "block",      "dict",       "joinGet", "initialQuery", "queryID",
+        "query_id",   "queryStart", "fuzz",    "arrayShuffle", "arrayPartialShuffle",
+        "arrayRandom"};
     for (size_t i = 0; i < sizeof prefixes / sizeof prefixes[0]; i++)
         if (strncasecmp(function, prefixes[i], strlen(prefixes[i])) == 0)
             return true;

@@ -119,6 +119,8 @@ RETRIES = [
     (PARSED.format(" ''"), "", "(k, raw) SELECT number, '' FROM numbers(2) ORDER BY ALL", True),
     (f"raw String EPHEMERAL '', {CLOCK}, s String DEFAULT concat(raw, toString(at))", "",
      "(k, raw) SELECT number, '' FROM numbers(2) ORDER BY ALL", True),
+    ("raw Array(UInt8) EPHEMERAL [], a Array(UInt8) DEFAULT arrayShuffle(raw)", "",
+     f"(k, raw) VALUES (1, {list(range(20))}), (2, [])", False),
     (f"s String DEFAULT toString(k), {CLOCK}", "Replacing", "(k, s) SELECT arrayJoin([1, 2]), '' ORDER BY ALL", True),
 ]
 
@@ -172,6 +174,47 @@ def test_a_function_is_no_column_and_no_clock(engine, start_native):  # noqa: F8
             engine.query(f"INSERT INTO {source} VALUES ('http://{name}.example/?{name}')")
             job.run(f"INSERT INTO {table} (k, url) SELECT 1, url FROM {source} ORDER BY ALL")
         assert engine.count(seen) == 2, column
+
+
+LOG = ("SETTINGS format_regexp_skip_unmatched = 1, format_regexp = '{} (.*)' FORMAT Regexp\n"
+       "GET http://a.example/x\nPUT http://a.example/y\n")
+READINGS = {
+    "format": ['(raw) FORMAT TSV\n"a"', '(raw) FORMAT CSV\n"a"'],
+    "settings": [f"(raw) {LOG.format(verb)}" for verb in ("GET", "PUT")],
+    "columns": [f"(* EXCEPT ({name})) VALUES ('1')" for name in ("k", "raw")],
+}
+
+
+@pytest.mark.both_pairs
+@pytest.mark.parametrize("reading", READINGS)
+def test_the_same_bytes_read_as_other_rows_are_stored(engine, start_native, reading):  # noqa: F811
+    job = Job(start_native(), "http", engine.database, implicit_transaction=1,
+              deduplicate_blocks_in_dependent_materialized_views=1)
+    (table, _), (behind, _) = (with_view(engine, "k UInt32, raw String", "") for _ in range(2))
+    source = engine.make("source", "k UInt32, raw String", "ENGINE = Null")
+    engine.query(f"CREATE MATERIALIZED VIEW {engine.table(new_name())} TO {behind} AS SELECT * FROM {source}")
+    job.run(*(f"INSERT INTO {target} {rest}" for target in (table, source) for rest in READINGS[reading]))
+    assert (engine.count(table), engine.count(behind)) == (2, 2)
+
+
+@pytest.mark.versions(since="26.7")
+@pytest.mark.parametrize("reading", ["format", "settings"])
+def test_the_same_bytes_read_as_other_rows_are_never_dropped(engine, start_native, reading):  # noqa: F811
+    job = Job(start_native(), "http", engine.database, implicit_transaction=1)
+    first, second = READINGS[reading]
+    for rest in "Bool DEFAULT raw != ''", f"Bool DEFAULT notEmpty(raw), {CLOCK}":
+        table, seen = with_view(engine, f"k UInt32, raw String EPHEMERAL '', m {rest}", "")
+        refusal = job.run(f"INSERT INTO {table} {first}").refusal_of(f"INSERT INTO {table} {second}")
+        assert not refusal or "looks like a repeat" in refusal, rest
+        assert engine.count(seen) == (1 if refusal else 2), rest
+
+
+@pytest.mark.versions(since="26.7")
+def test_a_default_may_name_a_dotted_column_without_quotes(engine, start_native):  # noqa: F811
+    job = Job(start_native(), "http", engine.database, implicit_transaction=1)
+    table, seen = with_view(engine, f"k UInt32, `u.id` String EPHEMERAL '', m String DEFAULT u.id, {CLOCK}", "")
+    job.run(*(f"INSERT INTO {table} (k, `u.id`) VALUES (1, '{value}')" for value in "xyy"))
+    assert engine.count(seen) == 2
 
 
 @pytest.mark.both_pairs

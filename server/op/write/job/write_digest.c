@@ -164,9 +164,16 @@ static void hash_pieces(struct hash *hash, const json_t *pieces)
 
 static bool affects_reading(const char *setting)
 {
-    static const char *const prefixes[] = {
-        "param_", "input_format_",        "format_", "date_time_", "session_timezone",
-        "cast_",  "precise_float_parsing"};
+    static const char *const prefixes[] = {"param_",
+                                           "input_format_",
+                                           "format_",
+                                           "date_time_",
+                                           "session_timezone",
+                                           "cast_",
+                                           "precise_float_parsing",
+                                           "bool_",
+                                           "insert_null_as_default",
+                                           "type_json_"};
     for (size_t i = 0; i < sizeof prefixes / sizeof *prefixes; i++)
         if (chxa_has_prefix(setting, prefixes[i]))
             return true;
@@ -176,9 +183,14 @@ static bool affects_reading(const char *setting)
 /* Adds the columns that the statement fills. Returns true if it lists them. */
 static bool hash_columns(struct hash *hash, const struct coord_write *write)
 {
+    const struct insert_head *head = &write->head;
     char **columns = NULL;
-    size_t n = 0;
-    insert_head_columns(write->query, strlen(write->query), &write->head, &columns, &n);
+    size_t n = 0, end = head->source_begin;
+    if (head->n_settings && head->settings[0].lead > head->target_end &&
+        head->settings[0].lead < end)
+        end = head->settings[0].lead;
+    if (!insert_head_columns(write->query, strlen(write->query), head, &columns, &n))
+        hash_update(hash, write->query + head->target_end, end - head->target_end);
     const struct ch_table *table = &write->graph->tables[0];
     for (size_t i = 0; i < (columns ? n : table->n_columns); i++)
         hash_text(hash, (columns ? columns : table->columns)[i]);
@@ -186,20 +198,28 @@ static bool hash_columns(struct hash *hash, const struct coord_write *write)
     return n != 0;
 }
 
-/* Adds what turns the same text into other rows: the columns, and some settings. A retry may have
- * the settings in another order, and other values in the rest, such as a time limit. */
+static void add_if_reading(json_t *set, const char *name, const char *value)
+{
+    if (!affects_reading(name))
+        return;
+    char *pair = mem_printf("%s=%s", name, value);
+    json_object_set_new_nocheck(set, pair, json_true());
+    free(pair);
+}
+
+/* Adds what turns the same text into other rows: the columns, the format, and some settings. A retry may
+ * have the settings in another order or place, and other values in the rest, such as a time limit. */
 static void hash_reading(struct hash *hash, const struct coord_write *write)
 {
+    const struct insert_head *head = &write->head;
     hash_text(hash, hash_columns(hash, write) ? "listed" : "");
+    hash_text(hash, head->format && !insert_head_has_values(head) ? head->format : "");
     json_t *set = mem_made(json_object());
-    for (size_t i = 0; i < write->settings.n; i++) {
-        if (!affects_reading(write->settings.items[i].name))
-            continue;
-        char *pair =
-            mem_printf("%s=%s", write->settings.items[i].name, write->settings.items[i].value);
-        json_object_set_new_nocheck(set, pair, json_true());
-        free(pair);
-    }
+    for (size_t i = 0; i < write->settings.n; i++)
+        if (insert_head_setting(head, write->settings.items[i].name) == NULL)
+            add_if_reading(set, write->settings.items[i].name, write->settings.items[i].value);
+    for (size_t i = 0; i < head->n_settings; i++)
+        add_if_reading(set, head->settings[i].name, head->settings[i].value);
     hash_set(hash, set);
 }
 
