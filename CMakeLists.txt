@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # One library per layer (see server/server.cmake), so that a wrong include or a
 # dependency that points upwards fails to link; tests mirror the tree.
-cmake_minimum_required(VERSION 3.20)
+cmake_minimum_required(VERSION 3.25...4.4)
 project(chxa VERSION 0.9.0 LANGUAGES C)
 
 # Within another project, the default is libchxa alone, and the build type is that project's.
@@ -20,7 +20,7 @@ cmake_dependent_option(CHXA_TESTS "Build the tests" ON "CHXA_SERVER;CHXA_IS_TOP"
 if(CHXA_IS_TOP AND NOT CMAKE_BUILD_TYPE)
   set(CMAKE_BUILD_TYPE RelWithDebInfo)
 endif()
-set(CMAKE_C_STANDARD 11)
+set(CMAKE_C_STANDARD 23) # as far as the GCC of Debian 12 has it; the public headers stay C11
 set(CMAKE_C_STANDARD_REQUIRED ON)
 set(CMAKE_C_EXTENSIONS OFF)
 if(CHXA_IS_TOP)

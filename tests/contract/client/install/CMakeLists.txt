@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # A stranger's project, against the installed package, or with the sources in FETCH or SUBDIRECTORY.
-cmake_minimum_required(VERSION 3.20)
+cmake_minimum_required(VERSION 3.25...4.4)
 project(stranger LANGUAGES C CXX)
 if(FETCH)
   include(FetchContent)
