@@ -10,6 +10,7 @@ client   Runs the clickhouse-client of 25.8's package, with these arguments.
 
 Only for replicated tables in the mode `local` is code of the library changed: see chdb_launcher.c.
 """
+import contextlib
 import ctypes
 import importlib
 import os
@@ -27,11 +28,8 @@ def load(folder):
     package = types.ModuleType("chdb")
     package.__path__ = [f"{folder}/chdb"]
     sys.modules["chdb"] = package
-    before = os.getcwd()  # Python 3.10 has no contextlib.chdir
-    os.chdir(package.__path__[0])
-    engine = importlib.import_module("chdb._chdb")
-    os.chdir(before)
-    return engine
+    with contextlib.chdir(package.__path__[0]):
+        return importlib.import_module("chdb._chdb")
 
 
 def call_main(engine, symbol, *words):

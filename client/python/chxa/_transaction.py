@@ -15,7 +15,7 @@ import json
 import os
 from collections.abc import Callable, Mapping
 from types import TracebackType
-from typing import Any, TypeVar
+from typing import Any, Self
 
 from . import _rows, errors
 from ._error import Error
@@ -25,7 +25,6 @@ from ._receipts import Receipts
 from ._worker import WRITE_ID_PREFIX, Worker, make_ticket
 from ._writer import GIVEN_ID_PREFIX, Settings, Writer
 
-Self = TypeVar("Self", bound="Transaction")
 _CLEANUP_SECONDS = 3  # an unprepared transaction times out anyway
 _forks = 0  # of this process; each child may be a worker
 
@@ -323,7 +322,7 @@ class Transaction(Writer):
         if self._phase not in phases:
             raise errors.Misuse(f"cannot {verb} {self.xid}: it is {self._phase.value}")
 
-    def __enter__(self: Self) -> Self:
+    def __enter__(self) -> Self:
         if self._entered and os.getpid() != self._pid:
             raise errors.Misuse(f"the process that has begun {self.xid} will end it; a worker needs no `with`")
         self._entered = True

@@ -20,7 +20,7 @@ import inspect
 import threading
 from collections.abc import Awaitable, Callable, Coroutine, Generator
 from types import EllipsisType, TracebackType
-from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, TypeVar
+from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, Self, TypeVar
 
 from . import _once, _sink, _transaction, _worker
 from ._node import Node
@@ -127,7 +127,7 @@ class Transaction(_Writer):
     async def rollback(self) -> None:
         await _in_thread(self._txn.rollback)
 
-    async def __aenter__(self: AnyTransaction) -> AnyTransaction:
+    async def __aenter__(self) -> Self:
         return self
 
     async def __aexit__(

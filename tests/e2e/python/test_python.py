@@ -40,7 +40,7 @@ def test_stores_what_a_direct_insert_stores(engine, node):
     columns = "n Nullable(Int64), s LowCardinality(String), t DateTime64(3, 'UTC'), d Decimal(9, 2), a Array(Int64), " \
               "left_out String DEFAULT 'x'"
     direct, staged = (engine.make(name, columns, "ENGINE = MergeTree ORDER BY s") for name in ("direct", "sta ged"))
-    time = datetime.datetime(2026, 12, 25, 1, 2, 3, 4000, datetime.timezone.utc)
+    time = datetime.datetime(2026, 12, 25, 1, 2, 3, 4000, datetime.UTC)
     names = ["n", "s", "t", "d", "a"]
     rows = [[n if n % 2 else None, f"é\t{n}", time, decimal.Decimal("1.25"), [n]] for n in range(3)]
     table = library("pyarrow").Table.from_pylist([dict(zip(names, row)) for row in rows])

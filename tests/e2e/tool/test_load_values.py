@@ -226,7 +226,7 @@ def test_random_instants(make):
     chance, cases = random.Random(1), {"1969-12-31T23:59:58.5Z": "1969-12-31 23:59:58.500000"}
     for _ in range(200):
         offset = datetime.timezone(datetime.timedelta(minutes=15 * chance.randint(-48, 56)))
-        time = datetime.datetime(1901, 1, 1, tzinfo=datetime.timezone.utc) + datetime.timedelta(
+        time = datetime.datetime(1901, 1, 1, tzinfo=datetime.UTC) + datetime.timedelta(
             microseconds=chance.randrange(125 * 10**14)
         )
         cases[time.astimezone(offset).isoformat(chance.choice("T "))] = time.strftime("%Y-%m-%d %H:%M:%S.%f")
