@@ -70,11 +70,20 @@ def run(folder, *command, **variables):
     return done.stdout
 
 
+def only_in_main(block):
+    """As the page says for a script with workers: they import it, and must run only its imports and definitions."""
+    if "__main__" in block:
+        return block
+    imports = "".join(re.findall(r"^import .*\n", block, re.M))
+    return f'{imports}if __name__ == "__main__":\n{textwrap.indent(block, "    ")}'
+
+
 @pytest.mark.own_account
 def test_python(engine, node, tmp_path):
     first, *others = blocks(PACKAGE, "python")
     total = 'print(client.command("SELECT sum(amount) FROM orders"))\n'
-    script = first + first + PYTHON_INPUTS + total.join(others)
+    script = "".join(map(only_in_main, (first, first, PYTHON_INPUTS)))
+    script += only_in_main(total).join(map(only_in_main, others))
     (tmp_path / "page.py").write_text(script.replace("http://ch2:8124", node.url))
     variables = {"CHXA": f"{node.url}/{engine.database}", "PYTHONPATH": str(PACKAGE)}
     printed = run(tmp_path, environment() / "bin/python", "-Bu", "page.py", **variables).splitlines()
