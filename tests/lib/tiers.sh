@@ -131,6 +131,17 @@ python_tests() {
     return "$rc"
 }
 
+# package_tests ARGUMENT…: the same on the Python of .python-version, if this machine has it. These tests import client/python.
+package_tests() {
+    local venv options=("${pytest[@]:1}")
+    venv=$(PYTHONPATH=tests/e2e/fixtures:tests/lib /usr/bin/python3 -B -c \
+        'import clients; print(clients.virtual_environment("pytest", clients.projects_python()))') || return 1
+    local pytest=("$venv/bin/python" "${options[@]}")
+    echo "-- $("$venv/bin/python" --version)"
+    # Some tests fork on purpose, of which Python warns in a process with threads.
+    python_tests "$@" -W error::DeprecationWarning -W 'ignore:This process:DeprecationWarning'
+}
+
 # only_in TIER ARGUMENT…: runs the files with the marker only_in("TIER"), and a folder whose conftest.py gives it to all tests.
 # grep finds them, because importing some of them fetches what they need.
 only_in() {
@@ -156,7 +167,7 @@ tier_quick() {
 
 # The files and tests that the command line names, slow or not, in one process.
 tier_files() {
-    local file files program python=() java=() rc=0
+    local file files program python=() package=() java=() rc=0
     mapfile -t files <<< "$CHXA_FILES"
     use_memory
     for file in "${files[@]}"; do
@@ -165,11 +176,13 @@ tier_files() {
         tests/contract/*.c) /usr/bin/python3 -B tests/lib/servers.py --clickhouse 25.8 --zookeeper -- tests/lib/contract 25.8 "$program" || rc=1 ;;
         *.c) ctest --test-dir "$build" --verbose --no-tests=error -R "^${program##*/}\$" | sed -En 's/^[0-9]+: //p' || rc=1 ;;
         tests/java*) java+=("$file") ;; # their conftest.py cannot be loaded beside another
+        tests/e2e/python | tests/e2e/python/*) package+=("$file") ;;
         *) python+=("$file") ;;
         esac
     done
     count_checks "$log"
     [[ ${#python[@]} == 0 ]] || CHXA_ALL_CASES=1 python_tests "${python[@]}" "${pytest_words[@]}" || rc=1
+    [[ ${#package[@]} == 0 ]] || CHXA_ALL_CASES=1 package_tests "${package[@]}" "${pytest_words[@]}" || rc=1
     [[ ${#java[@]} == 0 ]] || CHXA_ALL_CASES=1 python_tests "${java[@]}" "${pytest_words[@]}" || rc=1
     return "$rc"
 }
@@ -178,7 +191,12 @@ tier_files() {
 # (pytest's -v is not for two: xdist then asks the workers first, and may run the tests in a thread that gets no signals.)
 tier_e2e() {
     use_memory
-    python_tests tests/e2e -m "$unmarked" -n 3 --dist loadfile "${pytest_words[@]}"
+    python_tests tests/e2e --ignore tests/e2e/python -m "$unmarked" -n 3 --dist loadfile "${pytest_words[@]}"
+}
+
+tier_python() {
+    use_memory
+    package_tests tests/e2e/python -m "$unmarked" -n 3 --dist loadfile "${pytest_words[@]}"
 }
 
 tier_e2e-full() {
@@ -266,7 +284,7 @@ oldest_version() {
     local rc=0 tier
     echo "-- ClickHouse 18.16"
     engines=18.16 tier_contract || rc=1
-    for tier in e2e crash java; do
+    for tier in e2e python crash java; do
         CHXA_CLICKHOUSE=18.16 "tier_$tier" || rc=1
     done
     return "$rc"

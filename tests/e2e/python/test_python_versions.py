@@ -3,7 +3,6 @@
 import os
 import re
 import subprocess
-import sys
 
 import pytest
 
@@ -15,26 +14,26 @@ FILES = ("test_python.py", "test_python_aio.py", "test_python_jobs.py", "test_py
 CHOSEN = os.environ.get("CHXA_CLICKHOUSE_CONNECT")
 
 
-def pinned(end):
+def pinned(end=None):
     folder = f"python_package_{end}" if end else "python_package"
     return re.search(r"clickhouse-connect==(\S+)", (CLIENTS / folder / "requirements.txt").read_text())[1]
 
 
 def test_the_stated_range_is_the_tested_one():
-    assert f"clickhouse-connect {pinned('oldest')} to {pinned('newest')}" in (PACKAGE / "README.md").read_text()
+    assert f"clickhouse-connect {pinned('oldest')} to {pinned()}" in (PACKAGE / "README.md").read_text()
     assert f'"clickhouse-connect>={pinned("oldest").removesuffix(".0")},' in (PACKAGE / "pyproject.toml").read_text()
     assert library("clickhouse_connect.common").version() == pinned(CHOSEN)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("end", ["oldest", "newest"])
-def test_all_works_with(end):
+def test_all_works_with_the_oldest():
+    """On Debian's Python, because that clickhouse-connect has no build for the newest one."""
     folder = ROOT / "tests" / "e2e"
     options = ["-p", "no:cacheprovider", "-c", folder / "pytest.ini", "--rootdir", folder.parent, "-m", "not slow"]
     environment = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST_")}
     done = subprocess.run(
-        [sys.executable, "-B", "-m", "pytest", *options, *(folder / "python" / name for name in FILES)],
-        env={**environment, "CHXA_CLICKHOUSE_CONNECT": end},
+        ["/usr/bin/python3", "-B", "-m", "pytest", *options, *(folder / "python" / name for name in FILES)],
+        env={**environment, "CHXA_CLICKHOUSE_CONNECT": "oldest"},
         capture_output=True,
         text=True,
     )
