@@ -3,14 +3,13 @@
 
 import re
 import subprocess
-import sys
 
 import pytest
 
 import servers
 import versions
 from callers import user
-from clients import install
+from clients import virtual_environment
 from native_clients import port_of
 from proxies import Relay
 from rest import split_url
@@ -42,8 +41,7 @@ SMALL_BLOCKS = {
 
 
 def environment():
-    pip = ["venv/bin/pip", "install", "--quiet", "--disable-pip-version-check", "--no-compile"]
-    return install("tools", [sys.executable, "-m", "venv", "venv"], [*pip, "-r", "requirements.txt"]) / "venv"
+    return virtual_environment("tools")
 
 
 def run(command, folder, succeeds=True, **variables):
