@@ -9,6 +9,7 @@ import pathlib
 import subprocess
 import sys
 
+import old_jdk
 import servers
 
 VERSION = os.environ.get("CHXA_SPARK", "4.3.0")
@@ -32,6 +33,8 @@ os.environ.update(
     PYTHONPATH=os.pathsep.join([*PATHS, *filter(None, [os.environ.get("PYTHONPATH")])]),
     JAVA_TOOL_OPTIONS="-XX:TieredStopAtLevel=1 -XX:+UseSerialGC",
 )
+if VERSION < "4":
+    os.environ["JAVA_HOME"] = old_jdk.HOME
 
 
 def start(jar, folder, master="local[2,3]", **more):

@@ -13,6 +13,7 @@ import sys
 
 import pytest
 
+import old_jdk
 import servers
 from block_marks import IN_BLOCK
 from conftest import JVM, compile_programs, resolve, run, sources_in
@@ -37,7 +38,8 @@ def test_quick_job(engine, start_node, classpath, tmp_path):
     columns = f"n UInt32, s String, twice Int64 DEFAULT 2 * n, {IN_BLOCK}"
     table = engine.make("t", columns, "ENGINE = MergeTree ORDER BY n")
     unnamed = engine.make("unnamed", columns, "ENGINE = MergeTree ORDER BY n")
-    run([*JVM, *OPENS, "-cp", classpath, "QuickJob", tmp_path, node.url, table, unnamed], env=ENVIRONMENT)
+    job = ["QuickJob", tmp_path, node.url, table, unnamed]
+    run([old_jdk.JAVA, *JVM[1:], *OPENS, "-cp", classpath, *job], env=ENVIRONMENT)
     right = "countIf(s = concat('row ', toString(n)) AND twice = 2 * n)"
     assert engine.rows(f"SELECT count(), uniqExact(n), {right} FROM {table}") == [["4000"] * 3]
     assert engine.value(f"SELECT countIf(in_block) FROM {table}") == "0"
@@ -55,7 +57,7 @@ def test_spark_rate(engine, node, classpath, tmp_path, capsys):
     table = engine.make("t", "id Int64, customer Int32, day Date, note String, amount Float64",
                         "ENGINE = MergeTree ORDER BY id")
     urls = {"chxa": node.url, "jdbc": engine.server.url}
-    command = ["java", "-Xmx1g", *OPENS, "-cp", classpath, "SparkRate", tmp_path]
+    command = [old_jdk.JAVA, "-Xmx1g", *OPENS, "-cp", classpath, "SparkRate", tmp_path]
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
     with subprocess.Popen(command, env=ENVIRONMENT, **pipes) as spark:
 

@@ -26,14 +26,15 @@ class Jvm(servers.Server):
 
     name = "jobs"
 
-    def __init__(self, folder, classpath, program):
+    def __init__(self, folder, classpath, program, launcher="java"):
         """program: its options for Java, and its class."""
         super().__init__(folder)
         self.program, self.classpath, self.gc_log = program, classpath, self.folder / "gc.log"
+        self.launcher = launcher
 
     def start(self):
         options = ["-Xms1g", "-Xmx1g", heap_option(self.gc_log), "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"]
-        command = ["java", *options, f"-Djava.io.tmpdir={self.folder}", "-cp", self.classpath, *self.program]
+        command = [self.launcher, *options, f"-Djava.io.tmpdir={self.folder}", "-cp", self.classpath, *self.program]
         with open(self.log_path, "ab") as log:
             self.process = servers.child(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, text=True)
         return self

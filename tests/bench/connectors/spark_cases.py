@@ -4,6 +4,7 @@
 import os
 import pathlib
 
+import old_jdk
 import servers
 from conftest import JAVA, compile_programs, resolve
 from connect_cases import built_jar
@@ -30,7 +31,8 @@ class Runner:
         libraries = f"{built_jar(JAVA / 'spark')}:{resolve('spark.xml', 'spark')}"
         classpath = compile_programs("bench-spark", libraries, *sources)
         self.site, self.warm = site, set()
-        self.jvm = site.lab.program("spark", lambda: Jvm(site.lab.folder / "spark", classpath, [*OPENS, "SparkJobs"]))
+        program = [*OPENS, "SparkJobs"]
+        self.jvm = site.lab.program("spark", lambda: Jvm(site.lab.folder / "spark", classpath, program, old_jdk.JAVA))
 
     def run(self, sink, setting):
         """From the job's start until its rows are visible."""
