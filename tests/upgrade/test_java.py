@@ -22,7 +22,8 @@ def released_classes(revision, flink):
     modules = [released.checkout(revision) / "client" / "java" / name / "src" / "main" for name in ("core", "flink")]
     classes = java.OUT / f"flink-{revision}"
     sources = [source for module in modules for source in module.rglob("*.java")]
-    java.run(["javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-d", classes, "-cp", flink, *sources])
+    options = ["-J-XX:TieredStopAtLevel=1", "--release", "11", "-proc:none"]  # 11, as in the release's jars
+    java.run(["javac", *options, "-d", classes, "-cp", flink, *sources])
     return f"{classes}:{modules[1] / 'resources'}"
 
 
