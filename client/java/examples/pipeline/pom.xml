@@ -13,8 +13,10 @@
 
   <properties>
     <chxa.root>${project.basedir}/../../../..</chxa.root>
+    <maven.compiler.release>17</maven.compiler.release> <!-- as Kafka's broker -->
     <flink.version>2.3.0</flink.version>
     <kafka.version>4.4.0</kafka.version>
+    <slf4j.version>2.0.20</slf4j.version>
   </properties>
 
   <dependencies>
@@ -32,7 +34,6 @@
       <groupId>org.apache.kafka</groupId>
       <artifactId>kafka_2.13</artifactId>
       <version>${kafka.version}</version>
-      <scope>runtime</scope>
     </dependency>
     <dependency>
       <groupId>org.apache.flink</groupId>
@@ -59,10 +60,15 @@
       <artifactId>flink-json</artifactId>
       <version>${flink.version}</version>
     </dependency>
+    <dependency> <!-- Flink and Kafka would bring 1.7, which does not find the logger below -->
+      <groupId>org.slf4j</groupId>
+      <artifactId>slf4j-api</artifactId>
+      <version>${slf4j.version}</version>
+    </dependency>
     <dependency>
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-simple</artifactId>
-      <version>1.7.36</version>
+      <version>${slf4j.version}</version>
     </dependency>
   </dependencies>
 
@@ -82,7 +88,7 @@
       </plugin>
       <plugin>
         <artifactId>maven-dependency-plugin</artifactId>
-        <version>3.8.1</version>
+        <version>3.11.0</version>
         <executions>
           <execution>
             <phase>package</phase>

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 package pipeline;
 
-import java.io.PrintStream;
 import java.io.Writer;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.Properties;
+import kafka.Kafka;
+import kafka.tools.StorageTool;
 import org.apache.kafka.common.Uuid;
 
 /** A whole Kafka on 127.0.0.1, one node. Arguments: a folder, a port, another port. */
@@ -31,8 +32,7 @@ public final class Broker {
         }
         String cluster = new Uuid(1, 1).toString(); // the same after a restart
         String[] format = {"format", "--ignore-formatted", "-t", cluster, "-c", file.toString()};
-        // By name, for these classes need Java 17, and Java 11 compiles the others.
-        Class.forName("kafka.tools.StorageTool").getMethod("execute", String[].class, PrintStream.class).invoke(null, format, System.out);
-        Class.forName("kafka.Kafka").getMethod("main", String[].class).invoke(null, (Object) new String[] {file.toString()});
+        StorageTool.execute(format, System.out);
+        Kafka.main(new String[] {file.toString()});
     }
 }
