@@ -86,7 +86,7 @@ def resolve(pom, name, *options):
     with open(f"{found}.lock", "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not found.exists() or found.stat().st_mtime < source.stat().st_mtime:
-            goal = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:build-classpath"
+            goal = "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:build-classpath"
             run(["mvn", "-B", "-q", "-f", source, goal, f"-Dmdep.outputFile={found}", *options])
     return found.read_text().strip()
 

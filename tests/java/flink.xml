@@ -54,12 +54,12 @@
     <dependency>
       <groupId>com.clickhouse</groupId>
       <artifactId>jdbc-v2</artifactId>
-      <version>0.11.2</version>
+      <version>0.11.3</version>
     </dependency>
     <dependency>
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-simple</artifactId>
-      <version>1.7.36</version>
+      <version>1.7.36</version> <!-- as the slf4j-api that Flink brings -->
     </dependency>
   </dependencies>
 

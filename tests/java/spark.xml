@@ -16,7 +16,7 @@
     <dependency>
       <groupId>com.clickhouse</groupId>
       <artifactId>jdbc-v2</artifactId>
-      <version>0.11.2</version>
+      <version>0.11.3</version>
       <exclusions>
         <exclusion> <!-- the driver has a copy, and Spark's parser needs another version -->
           <groupId>org.antlr</groupId>

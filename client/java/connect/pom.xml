@@ -24,7 +24,7 @@
     <dependency>
       <groupId>org.apache.kafka</groupId>
       <artifactId>connect-api</artifactId>
-      <version>3.9.1</version>
+      <version>3.9.2</version> <!-- compiled against 3.x, it runs on 4.x too -->
       <scope>provided</scope>
     </dependency>
   </dependencies>
@@ -44,7 +44,7 @@
       </plugin>
       <plugin>
         <artifactId>maven-assembly-plugin</artifactId>
-        <version>3.7.1</version>
+        <version>3.8.0</version>
         <executions>
           <execution>
             <phase>package</phase>

@@ -19,7 +19,7 @@
     <dependency>
       <groupId>com.clickhouse</groupId>
       <artifactId>jdbc-v2</artifactId>
-      <version>0.11.2</version>
+      <version>0.11.3</version>
     </dependency>
     <dependency>
       <!-- To compile SpringBootDefaults: the last line of Spring for Java 11. Programs do not get it. -->

@@ -15,7 +15,8 @@
     <spark.version>3.5.10</spark.version>
   </properties>
 
-  <!-- Of Spark's own dependencies only those that the compiler needs. All are provided: none goes into the jar. -->
+  <!-- Of Spark's own dependencies only those that the compiler needs, each of the line that Spark 3.5 has.
+       All are provided: none goes into the jar. -->
   <dependencies>
     <dependency>
       <groupId>chxa</groupId>
@@ -67,25 +68,25 @@
     <dependency>
       <groupId>com.esotericsoftware</groupId>
       <artifactId>kryo-shaded</artifactId>
-      <version>4.0.2</version>
+      <version>4.0.3</version>
       <scope>provided</scope>
     </dependency>
     <dependency>
       <groupId>com.fasterxml.jackson.core</groupId>
       <artifactId>jackson-databind</artifactId>
-      <version>2.15.2</version>
+      <version>2.15.4</version>
       <scope>provided</scope>
     </dependency>
     <dependency>
       <groupId>org.scala-lang</groupId>
       <artifactId>scala-library</artifactId>
-      <version>2.12.18</version>
+      <version>2.12.21</version>
       <scope>provided</scope>
     </dependency>
     <dependency>
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-api</artifactId>
-      <version>2.0.7</version>
+      <version>2.0.20</version>
       <scope>provided</scope>
     </dependency>
   </dependencies>
