@@ -11,12 +11,12 @@
     <dependency>
       <groupId>com.clickhouse</groupId>
       <artifactId>jdbc-v2</artifactId>
-      <version>0.11.2</version>
+      <version>0.11.3</version>
     </dependency>
     <dependency>
       <groupId>org.postgresql</groupId>
       <artifactId>postgresql</artifactId>
-      <version>42.7.4</version>
+      <version>42.7.15</version>
     </dependency>
     <dependency>
       <groupId>jakarta.transaction</groupId>
@@ -26,12 +26,12 @@
     <dependency>
       <groupId>org.jboss.narayana.jta</groupId>
       <artifactId>narayana-jta</artifactId>
-      <version>7.1.0.Final</version>
+      <version>7.3.4.Final</version>
     </dependency>
     <dependency>
       <groupId>org.jboss.narayana.jts</groupId>
       <artifactId>narayana-jts-integration</artifactId>
-      <version>7.1.0.Final</version>
+      <version>7.3.4.Final</version>
       <exclusions>
         <exclusion>
           <groupId>*</groupId>
@@ -47,7 +47,7 @@
     <dependency>
       <groupId>org.jboss.logging</groupId>
       <artifactId>jboss-logging</artifactId>
-      <version>3.6.1.Final</version>
+      <version>3.6.3.Final</version>
     </dependency>
     <dependency>
       <groupId>jakarta.resource</groupId>
@@ -57,12 +57,12 @@
     <dependency>
       <groupId>io.agroal</groupId>
       <artifactId>agroal-pool</artifactId>
-      <version>2.5</version>
+      <version>3.2.1</version>
     </dependency>
     <dependency>
       <groupId>io.agroal</groupId>
       <artifactId>agroal-narayana</artifactId>
-      <version>2.5</version>
+      <version>3.2.1</version>
     </dependency>
     <dependency>
       <groupId>com.atomikos</groupId>
@@ -78,7 +78,7 @@
     <dependency>
       <groupId>org.springframework.boot</groupId>
       <artifactId>spring-boot-starter-jdbc</artifactId>
-      <version>3.4.1</version>
+      <version>4.2.1</version>
     </dependency>
   </dependencies>
 </project>
