@@ -176,6 +176,37 @@ def test_a_function_is_no_column_and_no_clock(engine, start_native):  # noqa: F8
         assert engine.count(seen) == 2, column
 
 
+NESTED, ROWS = "k UInt32, n Nested(a UInt8)", "FORMAT CSV\n1,[1]\n2,[2]"
+
+
+@pytest.mark.both_pairs
+def test_a_column_list_is_the_same_whatever_surrounds_it(engine, start_native):  # noqa: F811
+    job = Job(start_native(), "http", engine.database, implicit_transaction=1,
+              deduplicate_blocks_in_dependent_materialized_views=1)
+    for retry in f"(k,n.a) /* again */ {ROWS}", f"(k, n.a)\nSETTINGS max_execution_time = 60 {ROWS}":
+        (table, _), source = with_view(engine, NESTED, ""), engine.make(new_name(), NESTED, "ENGINE = Null")
+        engine.query(f"CREATE MATERIALIZED VIEW {engine.table(new_name())} TO {table} AS SELECT * FROM {source}")
+        refusal = job.run(f"INSERT INTO {source} (k, n.a) {ROWS}").refusal_of(f"INSERT INTO {source} {retry}")
+        assert not refusal or "looks like a repeat" in refusal, retry
+        assert engine.count(table) == 2, retry
+
+
+@pytest.mark.versions(since="26.7")
+@pytest.mark.parametrize("columns", ["(k, n.a)", "(* EXCEPT (at))", "(COLUMNS('^[kn]'))"],
+                         ids=["dotted", "except", "pattern"])
+def test_a_list_with_more_than_names_beside_a_clock(engine, start_native, columns):  # noqa: F811
+    job = Job(start_native(), "http", engine.database, implicit_transaction=1)
+    for retry in f"SETTINGS input_format_parallel_parsing = 0 {ROWS}", "VALUES (1, [1]), (2, [2])":
+        table, seen = with_view(engine, f"{NESTED}, {CLOCK}", "")
+        into = f"INSERT INTO {table} {columns}"
+        refusal = job.run(f"{into} {ROWS}").refusal_of(f"{into} {retry}")
+        assert not refusal or "looks like a repeat" in refusal, retry
+        job.run(f"{into} VALUES (1, [2]), (2, [1])")
+        for day, with_clock in enumerate(["(k, n.a, at)"] * 2 + ["(*)"] * 2, 1):
+            job.run(f"INSERT INTO {table} {with_clock} VALUES (3, [3], '2026-01-0{day}')")
+        assert engine.count(seen) == 8, retry
+
+
 LOG = ("SETTINGS format_regexp_skip_unmatched = 1, format_regexp = '{} (.*)' FORMAT Regexp\n"
        "GET http://a.example/x\nPUT http://a.example/y\n")
 READINGS = {

@@ -10,6 +10,7 @@
 #include "proto/member.h"
 #include "proto/text.h"
 #include "record/record_overwrite.h"
+#include "sql/insert_lexer.h"
 #include "sql/sql.h"
 #include "sql/values_guard.h"
 #include "sql/view_text.h"
@@ -180,17 +181,50 @@ static bool affects_reading(const char *setting)
     return false;
 }
 
+/* Appends a column list that has more than plain names, without comments or needless blanks. */
+static void put_list(const struct coord_write *write, struct buf *out)
+{
+    struct insert_lexer lexer = {
+        .text = write->query, .len = write->head.source_begin, .pos = write->head.target_end};
+    struct token token = {.kind = TOKEN_CHAR};
+    int depth = 0;
+    do {
+        bool follows_word = token.kind != TOKEN_CHAR;
+        token = insert_lexer_next(&lexer);
+        if (token.kind == TOKEN_END || token.kind == TOKEN_ERROR)
+            break;
+        buf_puts(out, follows_word && token.kind != TOKEN_CHAR ? " " : "");
+        buf_append(out, lexer.text + token.begin, token.end - token.begin);
+        depth += token_is_char(&lexer, &token, '(') - token_is_char(&lexer, &token, ')');
+    } while (depth > 0);
+}
+
+/* True if such a list surely fills the column. We do not match patterns. */
+static bool list_fills(const char *list, const char *column)
+{
+    struct insert_lexer lexer = {.text = list, .len = strlen(list)};
+    bool has_star = false, excepts = false;
+    for (struct token token = insert_lexer_next(&lexer); token.kind != TOKEN_END;
+         token = insert_lexer_next(&lexer)) {
+        if (token.kind == TOKEN_STRING || token.kind == TOKEN_ERROR)
+            return false;
+        has_star |= token_is_char(&lexer, &token, '*');
+        excepts |= token_is_word(&lexer, &token, "EXCEPT");
+    }
+    return view_text_has_column(list, column) ? !excepts : has_star;
+}
+
 /* Adds the columns that the statement fills. Returns true if it lists them. */
 static bool hash_columns(struct hash *hash, const struct coord_write *write)
 {
-    const struct insert_head *head = &write->head;
     char **columns = NULL;
-    size_t n = 0, end = head->source_begin;
-    if (head->n_settings && head->settings[0].lead > head->target_end &&
-        head->settings[0].lead < end)
-        end = head->settings[0].lead;
-    if (!insert_head_columns(write->query, strlen(write->query), head, &columns, &n))
-        hash_update(hash, write->query + head->target_end, end - head->target_end);
+    size_t n = 0;
+    if (!insert_head_columns(write->query, strlen(write->query), &write->head, &columns, &n)) {
+        struct buf list = {0};
+        put_list(write, &list);
+        hash_text(hash, buf_str(&list));
+        buf_clear(&list);
+    }
     const struct ch_table *table = &write->graph->tables[0];
     for (size_t i = 0; i < (columns ? n : table->n_columns); i++)
         hash_text(hash, (columns ? columns : table->columns)[i]);
@@ -276,8 +310,18 @@ static void put_sent_columns(struct coord_write *write, struct buf *sql)
     size_t n = 0;
     bool are_known =
         insert_head_columns(write->query, strlen(write->query), &write->head, &named, &n);
-    for (size_t i = 0; i < (named ? n : table->n_columns); i++)
-        put_column(&write->repeat, columns, (named ? named : table->columns)[i], !are_known, sql);
+    struct buf list = {0};
+    if (!are_known)
+        put_list(write, &list);
+    for (size_t i = 0; i < (named ? n : table->n_columns); i++) {
+        const char *name = (named ? named : table->columns)[i];
+        bool is_sent = are_known || list_fills(buf_str(&list), name);
+        put_column(&write->repeat, columns, name, !is_sent, sql);
+    }
+    /* If such a list fills a clock after all, the other columns can only get the rows refused. */
+    write->repeat.misses_columns &= are_known;
+    write->repeat.has_stand_ins |= !are_known;
+    buf_clear(&list);
     mem_free_texts(named, n);
     json_decref(schema);
 }
