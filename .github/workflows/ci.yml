@@ -25,6 +25,10 @@ jobs:
         with:
           fetch-depth: 0 # some tests build earlier releases
           persist-credentials: false
+      - uses: actions/setup-node@v4
+        with: { node-version: 26 }
+      - uses: actions/setup-java@v4
+        with: { distribution: temurin, java-version: 25 }
       - run: git config --system --add safe.directory "$PWD" && .ci/run
 
   # ClickHouse's own packages, with its Keeper: each week, for each tag, and on request.
@@ -54,6 +58,8 @@ jobs:
         with:
           fetch-depth: 0
           persist-credentials: false
+      - uses: actions/setup-node@v4
+        with: { node-version: 26 }
       - run: git config --system --add safe.directory "$PWD"
       - name: Install the binary, without its service
         id: install
