@@ -111,7 +111,8 @@ class Root:
         else:
             self.emulator = ["/usr/bin/qemu-aarch64"]
             shutil.copytree("/usr/aarch64-linux-gnu/lib", folder / "lib", symlinks=True)
-            run("cp", "--parents", *self.emulator, *re.findall(r"/\S+", run("ldd", *self.emulator)), folder)
+            libraries = re.findall(r"/\S+", run("ldd", *self.emulator))
+            run("cp", "--parents", *self.emulator, *libraries, "/etc/ld.so.cache", folder)
 
     def write(self, path, content):
         (self.folder / path).parent.mkdir(parents=True, exist_ok=True)
