@@ -2,7 +2,7 @@
 # One library per layer (see server/server.cmake), so that a wrong include or a
 # dependency that points upwards fails to link; tests mirror the tree.
 cmake_minimum_required(VERSION 3.25...4.4)
-project(chxa VERSION 0.9.0 LANGUAGES C)
+project(chxa VERSION 0.10.0 LANGUAGES C)
 
 # Within another project, the default is libchxa alone, and the build type is that project's.
 string(COMPARE EQUAL "${CMAKE_SOURCE_DIR}" "${PROJECT_SOURCE_DIR}" CHXA_IS_TOP)

@@ -4,7 +4,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>chxa</groupId>
   <artifactId>chxa-java</artifactId>
-  <version>0.9.0</version>
+  <version>0.10.0</version>
   <packaging>pom</packaging>
   <name>chxa for the JVM</name>
   <licenses>

@@ -19,7 +19,7 @@ x-clickhouse: &clickhouse
 
 # Each has the files of its ClickHouse at the same path. It does not share that container's network, which a restart replaces.
 x-chxad: &chxad
-  image: chxa:0.9.0
+  image: chxa:0.10.0
   build: {context: ../.., dockerfile: deploy/container/Containerfile}
   restart: always
   stop_grace_period: 45s

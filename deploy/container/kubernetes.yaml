@@ -180,7 +180,7 @@ spec:
             - {name: cluster, mountPath: /etc/clickhouse-server/users.d/chxa.xml, subPath: users.xml}
       containers:
         - name: chxad
-          image: chxa:0.9.0
+          image: chxa:0.10.0
           securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}, readOnlyRootFilesystem: true}
           args:
             - --node=$(POD)

@@ -184,7 +184,7 @@ uint64_t store_finished_bytes(const struct store *store);
 /* ---- formats ---- */
 
 /* The oldest release that may run beside this one. It reads every format that we write. */
-#define STORE_PREVIOUS_RELEASE "0.8.0"
+#define STORE_PREVIOUS_RELEASE "0.9.0"
 /* Says that this node of the directory runs an older release than that, and what to do; malloc'd.
  * NULL: it does not. node NULL: any other node. We do not join such a node, but it may start later. */
 char *store_outdated(const struct store *store, const char *node);

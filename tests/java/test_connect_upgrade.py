@@ -34,6 +34,7 @@ def released():
         ("6897112c", "0.6.0", 0),
         ("13e12d9e", "0.7.0", 0),
         ("e5b44660", "0.8.0", 0),
+        ("9bb90780", "0.9.0", 0),
     ],
 )
 def test_released_offsets(revision, version, left_open, engine, start_node, connect, released):

@@ -8,7 +8,18 @@ import subprocess
 import openapi_check
 import servers
 
-REVISIONS = ("8f42924", "7a0c8d8", "7470137", "78173cc", "b05027a", "c4d4f8c", "6897112c", "13e12d9e", "e5b44660")
+REVISIONS = (
+    "8f42924",  # 0.1.0
+    "7a0c8d8",  # 0.1.0 too
+    "7470137",  # 0.2.0
+    "78173cc",  # 0.3.0
+    "b05027a",  # 0.4.0
+    "c4d4f8c",  # 0.5.0
+    "6897112c",  # 0.6.0
+    "13e12d9e",  # 0.7.0
+    "e5b44660",  # 0.8.0
+    "9bb90780",  # 0.9.0
+)
 PREVIOUS = REVISIONS[-1]  # the only one that may run beside today's build
 
 

@@ -70,6 +70,8 @@ def send(url, body="", method="POST"):
     ("13e12d9e", "cluster", False),
     ("e5b44660", "", True),
     ("e5b44660", "cluster", False),
+    ("9bb90780", "", True),
+    ("9bb90780", "cluster", False),
 ])
 def test_folder_keeps_its_engine_and_its_data(quickstart, revision, words, left_running):
     url = quickstart(revision, *words.split())

@@ -5,7 +5,7 @@
   <parent>
     <groupId>chxa</groupId>
     <artifactId>chxa-java</artifactId>
-    <version>0.9.0</version>
+    <version>0.10.0</version>
   </parent>
   <artifactId>kafka-connect-chxa</artifactId>
   <name>kafka-connect-chxa: rows and offsets in one commit</name>

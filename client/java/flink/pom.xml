@@ -5,7 +5,7 @@
   <parent>
     <groupId>chxa</groupId>
     <artifactId>chxa-java</artifactId>
-    <version>0.9.0</version>
+    <version>0.10.0</version>
   </parent>
   <artifactId>flink-connector-chxa</artifactId>
   <name>flink-connector-chxa: exactly-once into ClickHouse, for Flink 1.20 and 2.x</name>

@@ -5,7 +5,7 @@
   <parent>
     <groupId>chxa</groupId>
     <artifactId>chxa-java</artifactId>
-    <version>0.9.0</version>
+    <version>0.10.0</version>
   </parent>
   <artifactId>chxa-jdbc</artifactId>
   <name>chxa-jdbc: commit, rollback and XA over the official driver</name>

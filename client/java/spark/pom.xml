@@ -5,7 +5,7 @@
   <parent>
     <groupId>chxa</groupId>
     <artifactId>chxa-java</artifactId>
-    <version>0.9.0</version>
+    <version>0.10.0</version>
   </parent>
   <artifactId>spark-connector-chxa</artifactId>
   <name>spark-connector-chxa: all or nothing into ClickHouse, for Spark 3.5 and 4.x</name>

@@ -16,5 +16,5 @@ from ._transaction import Transaction
 from ._worker import Worker, join
 from ._writer import RowCount
 
-__version__ = "0.9.0"
+__version__ = "0.10.0"
 __all__ = ["Error", "Node", "RowCount", "Sink", "Transaction", "Worker", "aio", "errors", "join", "transaction"]

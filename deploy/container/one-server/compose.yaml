@@ -18,7 +18,7 @@ services:
       - ../users.xml:/etc/clickhouse-server/users.d/chxa.xml:ro,z
 
   chxad:
-    image: chxa:0.9.0
+    image: chxa:0.10.0
     build: {context: ../../.., dockerfile: deploy/container/Containerfile}
     restart: unless-stopped
     stop_grace_period: 45s

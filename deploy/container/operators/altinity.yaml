@@ -52,7 +52,7 @@ spec:
             - name: clickhouse # the operator finds it by this name
               image: docker.io/clickhouse/clickhouse-server:25.8
             - name: chxad
-              image: chxa:0.9.0
+              image: chxa:0.10.0
               args:
                 - --node=$(POD)
                 - --listen=0.0.0.0:8124

@@ -44,7 +44,7 @@ extraEnvVars:
     valueFrom: {secretKeyRef: {name: chxa, key: loader}}
 sidecars:
   - name: chxad
-    image: chxa:0.9.0
+    image: chxa:0.10.0
     args:
       - --node=$(POD)
       - --listen=0.0.0.0:8124

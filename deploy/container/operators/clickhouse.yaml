@@ -60,7 +60,7 @@ spec:
     initContainers:
       # It stops after ClickHouse, so a commit that is running then waits for the next start.
       - name: chxad
-        image: chxa:0.9.0
+        image: chxa:0.10.0
         restartPolicy: Always # it starts before ClickHouse, so it must have no startupProbe on /readyz
         args:
           - --node=$(POD)

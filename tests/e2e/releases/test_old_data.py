@@ -12,7 +12,7 @@ import stored
 from old_samples import FIXTURES, engine  # noqa: F401
 from rest import Client
 
-REVISIONS = ("8f42924", "7a0c8d8", "7470137", "78173cc", "b05027a", "c4d4f8c", "6897112c", "13e12d9e", "e5b44660")
+REVISIONS = sorted({path.name.split("-")[0] for path in FIXTURES.glob("*.json")})
 
 
 @pytest.mark.parametrize("store_name", ["sqlite", "zookeeper"])

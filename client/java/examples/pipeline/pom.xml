@@ -5,7 +5,7 @@
   <parent>
     <groupId>chxa</groupId>
     <artifactId>chxa-java</artifactId>
-    <version>0.9.0</version>
+    <version>0.10.0</version>
     <relativePath>../..</relativePath>
   </parent>
   <artifactId>pipeline</artifactId>
