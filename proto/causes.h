@@ -7,7 +7,7 @@
 #define CHXA_PROTO_CAUSES_H
 
 #include <jansson.h>
-#include <stdbool.h>
+#include <stdint.h>
 
 enum {
 #define CAUSE(constant, name) CAUSE_BIT_##constant,
@@ -15,8 +15,8 @@ enum {
     CAUSE_COUNT
 };
 
-enum {
-#define CAUSE(constant, name) CAUSE_##constant = 1 << CAUSE_BIT_##constant,
+enum causes : uint64_t {
+#define CAUSE(constant, name) CAUSE_##constant = UINT64_C(1) << CAUSE_BIT_##constant,
 #include "proto/causes.def"
     CAUSES_MAY_BE_COMMITTED = CAUSE_COMMIT_FORGOTTEN | CAUSE_FOLDER_GONE | CAUSE_BRANCH_UNSURE,
     /* The state does not tell which of the rows are in their tables. */
@@ -28,20 +28,20 @@ enum {
 };
 
 /* Returns a new array of their names. */
-json_t *chxa_causes_to_json(unsigned causes);
+json_t *chxa_causes_to_json(enum causes causes);
 /* Passes over a name that a later release has added. */
-unsigned chxa_causes_from_json(const json_t *names);
+enum causes chxa_causes_from_json(const json_t *names);
 
 /* The causes of a Transaction or an ErrorDetail of openapi.yaml. NULL has none. */
-unsigned chxa_causes_of(const json_t *object);
+enum causes chxa_causes_of(const json_t *object);
 
 /* True if the object has one of these causes. */
-static inline bool chxa_has_cause(const json_t *object, unsigned causes)
+static inline bool chxa_has_cause(const json_t *object, enum causes causes)
 {
     return (chxa_causes_of(object) & causes) != 0;
 }
 
 /* What the causes of a branch or a copy mean for the transaction that waits for it. */
-unsigned chxa_causes_inherited(unsigned causes);
+enum causes chxa_causes_inherited(enum causes causes);
 
 #endif

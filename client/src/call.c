@@ -39,7 +39,7 @@ struct round {
     unsigned n_nodes, next; /* next: index into preferred + order */
     char at[CHXA_URL_BYTES_MAX + 1];
     unsigned pauses, n_moves, n_cut_off;
-    unsigned causes; /* of the last error that a node has sent */
+    enum causes causes; /* of the last error that a node has sent */
     uint64_t begun, retry_after_ms;
     uint64_t hurry_until; /* a takeover is expected before this time; 0: none was */
     bool may_move;        /* a begin may go to other nodes, whatever has happened at this one */

@@ -18,7 +18,7 @@ int error_set(struct error *error, int code, const char *format, ...)
     return code;
 }
 
-int error_set_caused(struct error *error, int code, unsigned causes, const char *format, ...)
+int error_set_caused(struct error *error, int code, enum causes causes, const char *format, ...)
 {
     va_list args;
     va_start(args, format);

@@ -9,10 +9,10 @@
 #include "proto/errors.h"
 
 struct error {
-    int code;        /* 0: no error */
-    char *message;   /* owned; NULL: the code's own text */
-    unsigned causes; /* CAUSE_…, for code that must know more than `code` */
-    char *grant;     /* owned; the GRANT statement that the message advises, or NULL */
+    int code;           /* 0: no error */
+    char *message;      /* owned; NULL: the code's own text */
+    enum causes causes; /* CAUSE_…, for code that must know more than `code` */
+    char *grant;        /* owned; the GRANT statement that the message advises, or NULL */
 };
 
 /* Replaces *error and returns code, for `return error_set(…)`. The arguments may point into the old
@@ -20,7 +20,7 @@ struct error {
 int error_set(struct error *error, int code, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 /* The same, for an error with causes. To quote another error, pass on that one's. */
-int error_set_caused(struct error *error, int code, unsigned causes, const char *format, ...)
+int error_set_caused(struct error *error, int code, enum causes causes, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
 /* Ends the message with "To allow it: " and the statement, and sets `grant`. */
 void error_advise_grant(struct error *error, const char *statement);

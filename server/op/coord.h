@@ -56,7 +56,7 @@ void coord_halt(struct coord *coord);
 
 /* Returns NULL if requests are served, else what is missing (store, ClickHouse, recovery). */
 const char *coord_not_ready(const struct coord *coord);
-unsigned coord_not_ready_causes(const struct coord *coord);
+enum causes coord_not_ready_causes(const struct coord *coord);
 /* True if this node has stepped aside, and another one has a copy of its transaction. *ret_shown is
  * then a shallow copy of the record, with that node as the owner. It is valid until the next turn. */
 bool coord_find_stand_in(struct coord *coord, const char *xid, struct chxa_record *ret_shown);

@@ -20,7 +20,7 @@
  * a star any text, and $ the end of the text. Each list ends with a row without a pattern. */
 struct sentence {
     const char *pattern;
-    unsigned causes;
+    enum causes causes;
 };
 
 /* These begin the reason of an undecided transaction. */
@@ -128,7 +128,7 @@ static const char *match(const char *text, const char *pattern, const json_t *ta
     return rest;
 }
 
-static unsigned look_up(const char *text, const struct sentence *sentence, const json_t *tables)
+static enum causes look_up(const char *text, const struct sentence *sentence, const json_t *tables)
 {
     bool is_table = table_bytes(text, tables) > 0;
     for (; sentence->pattern; sentence++)
@@ -159,12 +159,12 @@ static const char *next_clause(const char *text, const json_t *tables)
     return *text ? text + strlen("; ") : NULL;
 }
 
-static unsigned read_clauses(const char *text, bool is_hazard, const json_t *tables)
+static enum causes read_clauses(const char *text, bool is_hazard, const json_t *tables)
 {
-    unsigned causes = 0;
+    enum causes causes = 0;
     for (const char *clause = text; clause; clause = next_clause(text, tables)) {
         text = skip_quotations(clause, tables);
-        unsigned found = look_up(text, of_commit, tables);
+        enum causes found = look_up(text, of_commit, tables);
         if (text != clause)
             found = chxa_causes_inherited(found | look_up(text, of_undecided, tables));
         else if (is_hazard && found == 0)
@@ -174,13 +174,13 @@ static unsigned read_clauses(const char *text, bool is_hazard, const json_t *tab
     return causes;
 }
 
-static unsigned read_record(const json_t *record, const json_t *tables)
+static enum causes read_record(const json_t *record, const json_t *tables)
 {
     const char *state = member_text(record, "state"), *given = member_text(record, "given_reason");
     /* Without a reason of its own, a record shows the given one. */
     const char *reason = member_text(record, "reason"), *own = strcmp(reason, given) ? reason : "";
     if (chxa_has_prefix(state, "Abort")) {
-        unsigned causes = look_up(own, of_rollback, NULL);
+        enum causes causes = look_up(own, of_rollback, NULL);
         bool is_unasked = causes & CAUSE_TIMED_OUT || chxa_has_prefix(own, "the machine restarted");
         return causes | (is_unasked ? look_up(given, of_restore, NULL) : 0);
     }
@@ -191,14 +191,14 @@ static unsigned read_record(const json_t *record, const json_t *tables)
            (strcmp(state, "Prepared") == 0 ? read_clauses(own, false, tables) : 0);
 }
 
-unsigned chxa_causes_upgrade(const json_t *record)
+enum causes chxa_causes_upgrade(const json_t *record)
 {
     /* The store has the array as a text. */
     const json_t *tables = json_object_get(record, "tables");
     json_t *parsed = json_is_string(tables) && *member_text(record, "reason")
                          ? json_loads(json_string_value(tables), 0, NULL)
                          : NULL;
-    unsigned causes = read_record(record, parsed ? parsed : tables);
+    enum causes causes = read_record(record, parsed ? parsed : tables);
     json_decref(parsed);
     return causes;
 }

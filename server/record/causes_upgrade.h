@@ -5,10 +5,12 @@
 #ifndef CHXA_RECORD_CAUSES_UPGRADE_H
 #define CHXA_RECORD_CAUSES_UPGRADE_H
 
+#include "proto/causes.h"
+
 #include <jansson.h>
 
 /* Returns the causes (proto/causes.h) that the sentences of a stored record name. Only for a format
  * below CHXA_RECORD_FORMAT_CAUSES. */
-unsigned chxa_causes_upgrade(const json_t *record);
+enum causes chxa_causes_upgrade(const json_t *record);
 
 #endif

@@ -20,6 +20,7 @@
 #include "record/record_summary.h"
 
 #include <inttypes.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -207,7 +208,7 @@ void chxa_record_set_reason(struct chxa_record *record, struct chxa_reason reaso
     record->causes = (record->causes & CAUSES_GIVEN) | reason.causes;
 }
 
-void chxa_record_give_reason(struct chxa_record *record, const char *text, unsigned causes)
+void chxa_record_give_reason(struct chxa_record *record, const char *text, enum causes causes)
 {
     mem_replace(&record->given_reason, text);
     record->causes = chxa_record_reason(record).causes | causes;
@@ -218,7 +219,8 @@ void chxa_record_give_reason(struct chxa_record *record, const char *text, unsig
 /* Saturates at the largest number a record can hold. Totals are only for display. */
 static uint64_t add(uint64_t a, uint64_t b)
 {
-    return b > INT64_MAX || a > INT64_MAX - b ? INT64_MAX : a + b;
+    int64_t sum;
+    return ckd_add(&sum, a, b) ? INT64_MAX : (uint64_t)sum;
 }
 
 struct chxa_totals chxa_record_totals(const struct chxa_record *record)
@@ -547,7 +549,7 @@ static json_t *field_to_json(const struct field *field, const void *object)
     case KIND_FLAG:
         return json_boolean(*(const bool *)value);
     case KIND_CAUSES:
-        return chxa_causes_to_json(*(const unsigned *)value);
+        return chxa_causes_to_json(*(const enum causes *)value);
     case KIND_STATE:
         return json_string(chxa_state_name(*(const enum chxa_state *)value));
     case KIND_HEURISTIC:
@@ -672,7 +674,7 @@ static bool read_field(const struct field *field, const json_t *json, void *obje
         *(bool *)value = json_is_true(json);
         return json_is_boolean(json);
     case KIND_CAUSES:
-        *(unsigned *)value = chxa_causes_from_json(json);
+        *(enum causes *)value = chxa_causes_from_json(json);
         return json_is_array(json);
     case KIND_STATE:
         *(enum chxa_state *)value = text ? chxa_state_from_name(text) : CHXA_UNKNOWN;

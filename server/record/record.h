@@ -43,7 +43,7 @@
 #define CHXA_FIELD_TIME(name)      int64_t name
 #define CHXA_FIELD_DISK(name)      uint32_t name
 #define CHXA_FIELD_FLAG(name)      bool name
-#define CHXA_FIELD_CAUSES(name)    unsigned name
+#define CHXA_FIELD_CAUSES(name)    enum causes name
 #define CHXA_FIELD_STATE(name)     enum chxa_state name
 #define CHXA_FIELD_HEURISTIC(name) enum chxa_heuristic name
 
@@ -117,24 +117,24 @@ bool chxa_record_is_claim(const struct chxa_record *record);
 /* A reason, for people and for programs. The text is borrowed, and may be NULL. */
 struct chxa_reason {
     const char *text;
-    unsigned causes;
+    enum causes causes;
 };
 #define NO_REASON ((struct chxa_reason){NULL, 0})
 
 static inline struct chxa_reason chxa_record_reason(const struct chxa_record *record)
 {
-    return (struct chxa_reason){record->reason, record->causes & ~(unsigned)CAUSES_GIVEN};
+    return (struct chxa_reason){record->reason, record->causes & ~CAUSES_GIVEN};
 }
 
 /* True if the record has one of these causes. */
-static inline bool chxa_record_has_cause(const struct chxa_record *record, unsigned causes)
+static inline bool chxa_record_has_cause(const struct chxa_record *record, enum causes causes)
 {
     return (record->causes & causes) != 0;
 }
 
 /* Each replaces one of the two reasons, with its causes. Only a restore gives a reason that has any. */
 void chxa_record_set_reason(struct chxa_record *record, struct chxa_reason reason);
-void chxa_record_give_reason(struct chxa_record *record, const char *text, unsigned causes);
+void chxa_record_give_reason(struct chxa_record *record, const char *text, enum causes causes);
 
 /* Replaces `shares` and `sent`. text NULL: it has none. Returns false, and changes nothing, if the
  * text does not parse. */

@@ -384,9 +384,9 @@ static char *whole_reason(const struct commit *commit)
     return buf_take(&text);
 }
 
-static unsigned all_causes(const struct commit *commit)
+static enum causes all_causes(const struct commit *commit)
 {
-    unsigned causes = store_restored_cause(commit->op.txn) | commit->trouble.causes;
+    enum causes causes = store_restored_cause(commit->op.txn) | commit->trouble.causes;
     if (commit->op.txn->commit->later_ms && !commit_is_decided(commit))
         causes |= CAUSE_SUPERSEDED;
     if (commit_is_outdated(commit))

@@ -119,7 +119,7 @@ static bool is_another(const struct commit *commit, const char *staged, const ch
 /* Makes the outcome `hazard`, and adds the table to its reason. That names only the first table of
  * each cause. */
 static void tell_hazard(struct commit *commit, const struct chxa_target *target, const char *what,
-                        unsigned cause)
+                        enum causes cause)
 {
     commit->hazard = true;
     char **reason = commit->unexplained ? &commit->unexplained : &commit->remark, *before = *reason;

@@ -161,7 +161,7 @@ static bool is_converted(const struct commit_table *table)
 
 /* ClickHouse also refuses a carrier if an ALTER has come since "check". So after the first refusal
  * with a definition, this checks the table again, and returns true. */
-static bool recheck_ends_step(struct commit *commit)
+[[nodiscard]] static bool recheck_ends_step(struct commit *commit)
 {
     struct commit_table *table = commit_table(commit);
     char **failed = &table->overwrite->failed_shape;
@@ -174,7 +174,7 @@ static bool recheck_ends_step(struct commit *commit)
 }
 
 /* Returns true, and ends the step, if a statement has failed. */
-static bool failure_ends_step(struct commit *commit, int code, struct error *error)
+[[nodiscard]] static bool failure_ends_step(struct commit *commit, int code, struct error *error)
 {
     if (code == CHXA_E_CLICKHOUSE_UNAVAILABLE || code == CHXA_E_CLICKHOUSE_UNKNOWN ||
         code == CHXA_E_CANCELLED)

@@ -33,7 +33,7 @@ void commit_drop_carriers(struct commit *commit);
 
 /* Returns true, and ends the step, if another commit of this node must go first, or if the tables
  * must be checked again after such a wait. Call it right before the decision. */
-bool commit_hold_ends_step(struct commit *commit);
+[[nodiscard]] bool commit_hold_ends_step(struct commit *commit);
 /* True if the step "rivals" must run before the decision. */
 bool commit_may_have_rivals(const struct commit *commit);
 

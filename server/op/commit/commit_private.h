@@ -104,7 +104,7 @@ struct commit {
     unsigned blocks;  /* failed attempts in a row */
     uint64_t next_ms; /* monotonic: time of the next retry */
     char *block;      /* the reason that was last reported */
-    unsigned block_causes, outcome_causes;
+    enum causes block_causes, outcome_causes;
     bool converts; /* it has started txn->convert, and waits for that in "quiet" */
     /* <xid>:converted may be unfinished, is committed, or was rolled back */
     enum { FOLLOW_DUE, FOLLOW_DONE, FOLLOW_LOST } follow;
@@ -182,7 +182,7 @@ void commit_find_roots(struct commit *commit, bool with_node);
 
 /* Call it in "check", with the tables just read. Returns false if there is nothing to gain.
  * Otherwise it loads what the first pass needs, and runs the step again. */
-bool commit_ahead_ends_step(struct commit *commit);
+[[nodiscard]] bool commit_ahead_ends_step(struct commit *commit);
 
 /* Returns the transaction's running commit, or NULL. In commit.c. */
 const struct commit *commit_of(const struct txn *txn);
@@ -203,7 +203,7 @@ op_step_run commit_follow;
 
 /* Call it in "block". Returns true if it has ended the step, because the rows can be converted.
  * Otherwise it may add why they cannot to commit->trouble. */
-bool commit_convert_ends_step(struct commit *commit);
+[[nodiscard]] bool commit_convert_ends_step(struct commit *commit);
 /* Marks the table's converted parts as given up, so that they are never attached. */
 void commit_take_converted(struct commit *commit, struct commit_table *table);
 /* Like txn_check_schema, before the current table loses rows. Sets op.error. */
@@ -312,7 +312,7 @@ bool commit_must_vet(const struct commit *commit);
 bool commit_is_unable(const struct commit *commit);
 /* Returns true if it has ended the step with "yield". or_else: commit_block, whose next call
  * returns false; or commit_quiet, after a pause. */
-bool commit_yield_ends_step(struct commit *commit, op_step_run *or_else);
+[[nodiscard]] bool commit_yield_ends_step(struct commit *commit, op_step_run *or_else);
 
 /* ---- commit_settle.c ---- */
 

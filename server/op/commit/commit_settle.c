@@ -95,7 +95,7 @@ static bool is_newly_attached(const struct commit_part *part)
     return part->fate == FATE_SURE && !part->place.note.done;
 }
 
-static bool failure_ends_step(struct commit *commit)
+[[nodiscard]] static bool failure_ends_step(struct commit *commit)
 {
     if (commit->op.work_code) { /* neither may carry over to the next table */
         error_clear(&commit->doubt);

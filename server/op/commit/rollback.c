@@ -36,7 +36,7 @@
 struct rollback {
     struct op op;
     char *reason;
-    unsigned causes;
+    enum causes causes;
     bool is_unasked; /* and it drops answered writes */
     enum store_restored_asker asker;
     struct branch_round *round; /* while "branches" reads; else NULL */

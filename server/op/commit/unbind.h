@@ -12,6 +12,6 @@
 
 /* Drops the scratch tables that depend on the user's objects. Returns true if the step must wait
  * for that, and will run again. Call it in a step, once no write is in flight. */
-bool unbind_ends_step(struct op *op);
+[[nodiscard]] bool unbind_ends_step(struct op *op);
 
 #endif

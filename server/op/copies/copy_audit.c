@@ -371,7 +371,7 @@ static void copy_audit_finished(struct op *op, int code)
     if (txn == NULL || op->txn == NULL)
         return;
     char *note = txn->record.copy_of ? mem_strdup(txn->note) : NULL; /* of its last look */
-    unsigned note_causes = txn->note_causes;
+    enum causes note_causes = txn->note_causes;
     /* Recovery reads no record again while an operation runs on it. */
     txn->stale = txn->stale || txn->read_epoch != store_epoch(op->coord->store);
     txn_op_finished(txn, op, TXN_PREPARE, 0);

@@ -84,11 +84,17 @@ static void note_number(const struct copy_make *make, const char *name, uint64_t
     json_object_set_new(current_table(make), name, json_integer((json_int_t)number));
 }
 
-static bool failure_ends_step(struct copy_make *make, int code, const struct error *error)
+static void fail(struct copy_make *make, const struct error *error)
+{
+    op_fail(&make->op, CHXA_E_CLICKHOUSE_UNAVAILABLE, "cannot make a copy: %s",
+            error_message(error));
+}
+
+[[nodiscard]] static bool failure_ends_step(struct copy_make *make, int code,
+                                            const struct error *error)
 {
     if (code)
-        op_fail(&make->op, CHXA_E_CLICKHOUSE_UNAVAILABLE, "cannot make a copy: %s",
-                error_message(error));
+        fail(make, error);
     return code != 0;
 }
 
@@ -180,7 +186,7 @@ static void place_known(void *arg, const char *node, const struct error *why)
         return;
     }
     if (why && why->code == CHXA_E_CLICKHOUSE_UNAVAILABLE) { /* no reason to do with one copy */
-        failure_ends_step(make, why->code, why);
+        fail(make, why);
         return;
     }
     if (op->error.code == 0 && (why == NULL || why->code == CHXA_E_TARGET_UNSUPPORTED))
@@ -310,7 +316,7 @@ static void copy_make_send(struct op *op)
         op_next_or_end(op, make->sent.code, &make->sent);
     else if (make->sent.code == CHXA_E_CLICKHOUSE_UNAVAILABLE ||
              make->sent.code == CHXA_E_CLICKHOUSE_UNKNOWN) /* no reason to do with one copy */
-        failure_ends_step(make, make->sent.code, &make->sent);
+        fail(make, &make->sent);
     else
         try_elsewhere(make, &make->sent);
 }

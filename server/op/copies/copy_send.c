@@ -187,7 +187,7 @@ void copy_send_cancel(struct copy_send *send)
 }
 
 /* Returns true, and ends the operation, if it has failed. */
-static bool failure_ends_step(struct copy_send *send)
+[[nodiscard]] static bool failure_ends_step(struct copy_send *send)
 {
     int code = send->failure.code;
     if (code)

@@ -298,7 +298,7 @@ static void next_table(struct pass *pass)
     continue_pass(pass);
 }
 
-static bool failure_ends_step(struct pass *pass, int code, struct error *error)
+[[nodiscard]] static bool failure_ends_step(struct pass *pass, int code, struct error *error)
 {
     if (code)
         op_next_or_end(&pass->op, code, error);
@@ -541,8 +541,8 @@ static void load_view(struct pass *pass, replica_view_cb *done)
                       done, pass);
 }
 
-static bool view_failure_ends_step(struct pass *pass, int code, struct error *error,
-                                   const struct replica_view *view)
+[[nodiscard]] static bool view_failure_ends_step(struct pass *pass, int code, struct error *error,
+                                                 const struct replica_view *view)
 {
     const struct cover_table *table = current(pass);
     if (code == 0 && view->readonly)

@@ -44,7 +44,7 @@ struct stand_in {
     bool changed;     /* it has changed the record's state */
     bool has_blocked; /* it has stored a reason. Once is enough: the words may differ each time */
     char *waiting;    /* for whom, if it ends with that */
-    unsigned waiting_causes;
+    enum causes waiting_causes;
 };
 
 static op_step_run stand_in_read, stand_in_parent, stand_in_history, stand_in_branches,
@@ -117,7 +117,7 @@ static void leave_to_owner(struct stand_in *stand_in)
     op_end(&stand_in->op, record_is_elsewhere(&stand_in->record, &stand_in->op.error));
 }
 
-static bool read_failure_ends_step(struct stand_in *stand_in, int code)
+[[nodiscard]] static bool read_failure_ends_step(struct stand_in *stand_in, int code)
 {
     if (code)
         op_fail(&stand_in->op, code, "cannot read transaction %s from the store: %s",
@@ -390,7 +390,8 @@ static void stand_in_branches(struct op *op)
 /* ---- ask, gather ---- */
 
 /* Sends the request, unless it is out. Returns true, and ends the step, while answers are missing. */
-static bool round_ends_step(struct stand_in *stand_in, const struct branch_request *request)
+[[nodiscard]] static bool round_ends_step(struct stand_in *stand_in,
+                                          const struct branch_request *request)
 {
     if (stand_in->round == NULL)
         return false;
@@ -509,7 +510,7 @@ static void end_unfinished(struct stand_in *stand_in, bool blocked)
     struct op *op = &stand_in->op;
     const struct chxa_record *record = &stand_in->record;
     char *whom = branch_round_explain(stand_in->round);
-    unsigned causes = branch_round_causes(stand_in->round);
+    enum causes causes = branch_round_causes(stand_in->round);
     bool lacks_quorum = causes & CAUSE_QUORUM_AWAITED;
     bool is_stored = blocked == record->blocked &&
                      (blocked ? has_reason(record, whom)
@@ -537,7 +538,7 @@ static void end_unfinished(struct stand_in *stand_in, bool blocked)
 
 /* Sends an operator's waiver of the quorum, if there is one, to the copy and the branches. Returns
  * true, and ends the step, while answers are missing. The look after it shows the result. */
-static bool waiver_ends_step(struct stand_in *stand_in)
+[[nodiscard]] static bool waiver_ends_step(struct stand_in *stand_in)
 {
     if (stand_in->waiver == NULL || stand_in->round == NULL)
         return false;

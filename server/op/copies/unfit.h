@@ -20,6 +20,6 @@
  * if it has ended the step, which then runs again while the nodes are asked, and fails if this one
  * is unfit. txn->unfit then asks for the rollback. The error is retryable, because that rollback is
  * not decided yet. */
-bool unfit_ends_step(struct op *op, const char *database, const char *table);
+[[nodiscard]] bool unfit_ends_step(struct op *op, const char *database, const char *table);
 
 #endif

@@ -166,7 +166,8 @@ static void read_next(struct cursor *cursor)
 
 /* True if the reply has no record. It has then gone on to the next part, or ended with the
  * error. */
-static bool missing_record_ends_step(struct cursor *cursor, const struct coord_reply *reply)
+[[nodiscard]] static bool missing_record_ends_step(struct cursor *cursor,
+                                                   const struct coord_reply *reply)
 {
     if (reply->code != CHXA_E_TXN_NOT_FOUND)
         return dedup_failure_ends_step(&cursor->op, reply->code, reply->error);

@@ -167,8 +167,9 @@ static void table_judged(struct reused_id_check *check, enum reused_id_verdict v
 /* True if a query has failed; the step is then over. If ClickHouse has rejected it because it is
  * too old, or for a load, the table gets the verdict `otherwise`. Any other error ends with
  * BUSY. */
-static bool failure_ends_step(struct reused_id_check *check, int code, const struct error *error,
-                              enum reused_id_verdict otherwise)
+[[nodiscard]] static bool failure_ends_step(struct reused_id_check *check, int code,
+                                            const struct error *error,
+                                            enum reused_id_verdict otherwise)
 {
     if (code == CHXA_E_CLICKHOUSE_REJECTED && (!check->op.coord->caps.has_uuid || is_load(check))) {
         log_warn("cannot look for the rows of an earlier INSERT", "xid=%s error=\"%s\"",

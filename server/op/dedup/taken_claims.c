@@ -115,7 +115,7 @@ static bool asks_all(const struct taken_claims *taken)
 }
 
 /* Looks again after a pause. Returns false if it has waited long enough. */
-static bool pause_ends_step(struct taken_claims *taken)
+[[nodiscard]] static bool pause_ends_step(struct taken_claims *taken)
 {
     if (taken->n_pauses++ >= PAUSES_MAX)
         return false;

@@ -229,7 +229,7 @@ const char *coord_not_ready(const struct coord *coord)
     return coord->not_ready;
 }
 
-unsigned coord_not_ready_causes(const struct coord *coord)
+enum causes coord_not_ready_causes(const struct coord *coord)
 {
     return coord->silence || coord->node->awaits_clickhouse ? CAUSE_CLICKHOUSE_AWAY : 0;
 }

@@ -20,6 +20,7 @@ struct branch_trial {
 /* Asks the branches whether they can follow a conversion. Call it in a step of the root's
  * conversion. Returns true if it has ended the step, which will run again. Otherwise the trial is
  * over, and *error is set if a branch could not follow. */
-bool branch_trial_ends_step(struct branch_trial *trial, struct op *op, struct error *error);
+[[nodiscard]] bool branch_trial_ends_step(struct branch_trial *trial, struct op *op,
+                                          struct error *error);
 
 #endif

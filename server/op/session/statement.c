@@ -556,7 +556,7 @@ static void begun(void *arg, const struct coord_reply *reply)
 
 /* Ends the statement and returns true if the node takes no requests, because it has begun to stop
  * or has lost its store. */
-static bool hold_up_ends_step(struct statement *statement)
+[[nodiscard]] static bool hold_up_ends_step(struct statement *statement)
 {
     const char *not_ready = statement->op.coord->not_ready;
     if (not_ready == NULL)

@@ -424,9 +424,9 @@ char *branch_round_explain(const struct branch_round *round)
     return buf_take(&text);
 }
 
-unsigned branch_round_causes(const struct branch_round *round)
+enum causes branch_round_causes(const struct branch_round *round)
 {
-    unsigned causes = 0;
+    enum causes causes = 0;
     for (size_t i = 0; i < round->n_replies; i++)
         if (is_awaited(&round->replies[i]))
             causes |= round->replies[i].error.causes | round->replies[i].causes;

@@ -34,7 +34,7 @@ struct branch_reply {
     enum chxa_heuristic heuristic;
     bool blocked, placed;
     char *reason;
-    unsigned causes;
+    enum causes causes;
     char *cover; /* of a copy; or NULL */
 };
 
@@ -88,10 +88,10 @@ void branch_round_outcome(const struct branch_round *round, bool counts,
 bool branch_round_has_failed(const struct branch_round *round);
 /* Returns false if all have answered. Otherwise it ends the step, which runs again when they have,
  * or earlier. The operation sleeps meanwhile, so a rollback can overtake it. */
-bool branch_round_ends_step(struct branch_round *round, struct op *op);
+[[nodiscard]] bool branch_round_ends_step(struct branch_round *round, struct op *op);
 /* Names the branches that are not settled, each with its error or reason. The caller frees it. */
 char *branch_round_explain(const struct branch_round *round);
 /* Returns the causes that go with that text. */
-unsigned branch_round_causes(const struct branch_round *round);
+enum causes branch_round_causes(const struct branch_round *round);
 
 #endif

@@ -116,7 +116,7 @@ void share_cancel(struct share *share)
 }
 
 /* Returns true, and ends the step, if the share was cancelled. */
-static bool cancel_ends_step(struct share *share)
+[[nodiscard]] static bool cancel_ends_step(struct share *share)
 {
     if (share->cancelled)
         op_fail(&share->op, CHXA_E_CANCELLED, "%s", chxa_error_text(CHXA_E_CANCELLED));

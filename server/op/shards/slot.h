@@ -34,7 +34,8 @@ struct slot {
 
 /* Takes a slot. If none is free, it returns true and ends the step, which runs again when it gets
  * one, or after op_wake. BUSY after clickhouse_timeout_ms. */
-bool slot_wait_ends_step(struct slot *slot, struct op *op, enum slot_kind kind, unsigned hop);
+[[nodiscard]] bool slot_wait_ends_step(struct slot *slot, struct op *op, enum slot_kind kind,
+                                       unsigned hop);
 /* Gives the slot back, or stops waiting for it. Does nothing without either. */
 void slot_leave(struct slot *slot);
 

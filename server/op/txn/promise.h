@@ -23,7 +23,7 @@ void promise_take_back(struct txn *txn);
 
 /* Returns true, and retries the step later, if the note is being changed. Call it first in a step
  * that decides or blocks a commit, or removes the folder. */
-bool promise_ends_step(struct op *op);
+[[nodiscard]] bool promise_ends_step(struct op *op);
 
 /* Sends the commit that recovery has found in txn->request. */
 void promise_resume(struct txn *txn);

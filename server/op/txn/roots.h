@@ -19,6 +19,6 @@
 void roots_add(struct coord *coord, const char *root);
 /* Returns false if all disks of the table are locked. Otherwise it starts to lock one, and then
  * ends the step: the step runs again, or the operation fails. */
-bool roots_locking_ends_step(struct op *op, const struct ch_table *table);
+[[nodiscard]] bool roots_locking_ends_step(struct op *op, const struct ch_table *table);
 
 #endif

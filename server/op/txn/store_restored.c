@@ -41,7 +41,7 @@ const char *store_restored_reason(const struct txn *txn)
     return is_undecided(&txn->record) ? reasons[txn->doubt].text : NULL;
 }
 
-unsigned store_restored_cause(const struct txn *txn)
+enum causes store_restored_cause(const struct txn *txn)
 {
     return is_undecided(&txn->record) ? reasons[txn->doubt].causes : 0;
 }
@@ -242,7 +242,7 @@ enum store_restored_asker store_restored_asker(const struct txn *txn)
 
 /* No branch of a root that was never prepared has committed, whatever became of it. */
 enum txn_doubt store_restored_judge_branch(const struct txn *root, enum chxa_state state,
-                                           unsigned causes)
+                                           enum causes causes)
 {
     if (state == CHXA_COMMITTING || state == CHXA_COMMITTED || (causes & CAUSE_COMMIT_FORGOTTEN))
         return DOUBT_DECIDED;

@@ -45,7 +45,7 @@ void store_restored_resume(struct txn *txn);
 
 /* Why the transaction may have been committed; NULL if it is decided, or there is no doubt. */
 const char *store_restored_reason(const struct txn *txn);
-unsigned store_restored_cause(const struct txn *txn);
+enum causes store_restored_cause(const struct txn *txn);
 
 /* True if the record's owner has stored such a reason. */
 bool store_restored_is_noted(const struct chxa_record *record);
@@ -62,7 +62,7 @@ enum store_restored_asker { ASKER_NODE, ASKER_CLIENT, ASKER_PERSON };
 enum store_restored_asker store_restored_asker(const struct txn *txn);
 /* What a branch's record says about its undecided root. state: UNKNOWN if there is no record. */
 enum txn_doubt store_restored_judge_branch(const struct txn *root, enum chxa_state state,
-                                           unsigned causes);
+                                           enum causes causes);
 /* Gives the root the doubt that its branches have raised. WRONG_STATE, as from store_restored_check. */
 int store_restored_check_root(struct txn *root, enum txn_doubt doubt,
                               enum store_restored_asker asker, struct error *error);

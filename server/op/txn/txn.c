@@ -232,7 +232,7 @@ bool txn_take_answer(struct txn *txn, const struct store_result *result)
 }
 
 /* Takes ownership of the note, which may be NULL. */
-static void set_note(struct txn *txn, char *note, unsigned causes)
+static void set_note(struct txn *txn, char *note, enum causes causes)
 {
     if (note && (txn->note == NULL || strcmp(txn->note, note) != 0))
         log_info("transaction waits", "xid=%s state=%s reason=\"%s\"", txn_xid(txn),
@@ -250,7 +250,7 @@ void txn_note(struct txn *txn, const char *format, ...)
     va_end(args);
 }
 
-void txn_note_caused(struct txn *txn, unsigned causes, const char *format, ...)
+void txn_note_caused(struct txn *txn, enum causes causes, const char *format, ...)
 {
     va_list args;
     va_start(args, format);
@@ -264,9 +264,9 @@ static bool shows_note(const struct txn *txn)
     return txn->note && txn->record.state != CHXA_COMMITTED;
 }
 
-unsigned txn_causes(const struct txn *txn)
+enum causes txn_causes(const struct txn *txn)
 {
-    unsigned stored = txn->record.causes, doubt = store_restored_cause(txn);
+    enum causes stored = txn->record.causes, doubt = store_restored_cause(txn);
     if (shows_note(txn))
         return txn->note_causes | doubt | (stored & (CAUSES_HAZARD | CAUSES_GIVEN));
     return doubt | (doubt && !txn->record.blocked ? stored & CAUSES_GIVEN : stored);

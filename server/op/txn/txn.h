@@ -110,7 +110,7 @@ struct txn {
     json_t *places;         /* see kept_writes_index; or NULL */
     size_t n_batch_inserts; /* those of them that are the INSERT of a batch */
     char *note; /* what the running operation waits for; shown as the reason, not stored */
-    unsigned note_causes;
+    enum causes note_causes;
     char *progress;     /* of its long writes; shown, not stored */
     char *given_reason; /* from the request that started the operation; goes into the record */
     struct access_caller *ender; /* that request's caller; a counted reference */
@@ -175,13 +175,13 @@ bool prepare_runs(const struct txn *txn);
 bool prepare_drains(const struct txn *txn);
 /* Sets (or with NULL clears) what the running operation waits for. */
 void txn_note(struct txn *txn, const char *format, ...) __attribute__((format(printf, 2, 3)));
-void txn_note_caused(struct txn *txn, unsigned causes, const char *format, ...)
+void txn_note_caused(struct txn *txn, enum causes causes, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 /* Returns the reason that clients see: what the running operation waits for, else why the
  * transaction is rollback-only, else the stored reason, else NULL. The caller frees it. */
 char *txn_reason(const struct txn *txn);
 /* The causes that clients see. A note hides no hazard. */
-unsigned txn_causes(const struct txn *txn);
+enum causes txn_causes(const struct txn *txn);
 /* Returns the state for a refusal's message, with the reason of a rollback. The caller frees it. */
 char *txn_state_text(const struct txn *txn);
 /* Sets the error for a request that the record's state does not allow. */

@@ -97,7 +97,7 @@ static int check_schema(const struct txn *txn, const struct chxa_target *target,
     char *copied = txn->is_from_backup ? table_schema_take_folder(schema, now->schema) : NULL;
     bool fits = table_schema_compatible_on(txn->coord->caps.version, copied ? copied : schema,
                                            now->schema, &why);
-    unsigned causes = CAUSE_TABLE_ALTERED;
+    enum causes causes = CAUSE_TABLE_ALTERED;
     if (!fits && !table_schema_same_table(copied ? copied : schema, now->schema))
         causes |= CAUSE_TABLE_RECREATED;
     else if (!fits && table_schema_has_renames(schema, now->schema, &why))

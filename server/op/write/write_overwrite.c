@@ -306,7 +306,8 @@ static char *find_odd_id(const struct coord_write *write, const char *existing)
 }
 
 /* Returns true, and ends the step, if the write cannot go on. */
-static bool failure_ends_step(struct coord_write *write, const struct ch_answer *answer)
+[[nodiscard]] static bool failure_ends_step(struct coord_write *write,
+                                            const struct ch_answer *answer)
 {
     if (write_gave_up(write))
         return true;

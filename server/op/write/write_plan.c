@@ -236,8 +236,8 @@ static char *views_into(const struct view_graph *graph, size_t table)
 
 /* Gives the rules to the write, and keeps them in its target for later writes. Returns true if it
  * has ended the step. */
-static bool taking_rules_ends_step(struct coord_write *write, int code, struct error *error,
-                                   json_t *rules)
+[[nodiscard]] static bool taking_rules_ends_step(struct coord_write *write, int code,
+                                                 struct error *error, json_t *rules)
 {
     struct txn_target *target = write->target;
     json_decref(write->rules);
@@ -438,7 +438,8 @@ static void rules_renewed(void *arg, int code, struct error *error, json_t *rule
 }
 
 /* Gives the write what its views need. True: it has ended the step, or will. */
-static bool view_planning_ends_step(struct coord_write *write, const struct caller_profile *profile)
+[[nodiscard]] static bool view_planning_ends_step(struct coord_write *write,
+                                                  const struct caller_profile *profile)
 {
     const struct ch_params *planned = &write->plan.settings;
     name_writer(write);

@@ -256,7 +256,8 @@ bool write_preview_failure_ends_step(struct coord_write *write, int code, struct
 
 /* Ends the step and returns true if the statement has failed, or the write was aborted. A failed
  * statement may still be running, so the mirror is not reused. */
-static bool failure_ends_step(struct coord_write *write, const struct ch_answer *answer)
+[[nodiscard]] static bool failure_ends_step(struct coord_write *write,
+                                            const struct ch_answer *answer)
 {
     int code = answer->code;
     write->retire |= code != 0;

@@ -282,14 +282,14 @@ op_step_run write_names, write_condition, write_query, write_repeat;
 op_step_run *write_after_access(const struct coord_write *write);
 /* Returns true if the session must first tell which tables the text's query parameters name. The write
  * then goes to `next`, or fails. */
-bool write_names_ends_step(struct coord_write *write, const char *text, size_t len,
-                           op_step_run *next);
+[[nodiscard]] bool write_names_ends_step(struct coord_write *write, const char *text, size_t len,
+                                         op_step_run *next);
 /* Returns the value of such a parameter, from the session or the request. arg is the write. */
 insert_parameter write_find_name;
 /* Returns the first of "condition", "query" and "source" that the write needs. */
 op_step_run write_note_reads;
 /* Fills write->hosts. True: the step "quorum" runs again when more are known, or fails. */
-bool write_hosts_ends_step(struct coord_write *write);
+[[nodiscard]] bool write_hosts_ends_step(struct coord_write *write);
 
 /* True if the tables that it reads must be noted (job/noted_reads.h). */
 bool write_notes_reads(const struct coord_write *write);
@@ -369,7 +369,8 @@ bool write_has_previews(const struct coord_write *write);
 /* For "scratch": returns the write's graph, with its previews. NULL: the step has ended. */
 struct view_graph *write_graph_to_mirror(struct coord_write *write);
 /* If the error may be due to the previews, takes it, ends the step, and returns true. */
-bool write_preview_failure_ends_step(struct coord_write *write, int code, struct error *error);
+[[nodiscard]] bool write_preview_failure_ends_step(struct coord_write *write, int code,
+                                                   struct error *error);
 /* Checks that the views may still read the previews. Call it after the INSERT, if the row policies
  * have changed. Sets op.error. */
 int write_previews_check_again(struct coord_write *write);

@@ -79,7 +79,7 @@ static void judge_values(struct coord_write *write)
 
 /* Returns true, and ends the step, if the node may be unfit for one of the write's tables. The
  * transaction may have loaded its tables before one of them became read-only. */
-static bool unfit_table_ends_step(struct coord_write *write)
+[[nodiscard]] static bool unfit_table_ends_step(struct coord_write *write)
 {
     for (size_t i = 0; i < write->graph->n_tables; i++) {
         const struct ch_table *table = &write->graph->tables[i];

@@ -49,7 +49,7 @@ static op_step_run *after_announce(const struct coord_write *write)
     return write->forward ? root_announce : write_inbox;
 }
 
-static bool disk_locking_ends_step(struct coord_write *write)
+[[nodiscard]] static bool disk_locking_ends_step(struct coord_write *write)
 {
     for (size_t i = 0; i < write->graph->n_tables; i++)
         if (roots_locking_ends_step(&write->op, &write->graph->tables[i]))

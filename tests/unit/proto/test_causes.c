@@ -5,17 +5,20 @@
 #include "lib/suite.h"
 #include "proto/causes.h"
 
-static void has(json_t *object, unsigned causes)
+#include <inttypes.h>
+
+static void has(json_t *object, enum causes causes)
 {
-    ck_assert_msg(chxa_causes_of(object) == causes, "%x and not %x: %s", chxa_causes_of(object),
-                  causes, json_dumps(object, 0));
+    ck_assert_msg(chxa_causes_of(object) == causes, "%" PRIx64 " and not %" PRIx64 ": %s",
+                  chxa_causes_of(object), causes, json_dumps(object, 0));
     json_decref(object);
 }
 
 START_TEST(names)
 {
     for (unsigned bit = 0; bit < CAUSE_COUNT; bit++)
-        has(json_pack("{s:o}", "causes", chxa_causes_to_json(1U << bit)), 1U << bit);
+        has(json_pack("{s:o}", "causes", chxa_causes_to_json(UINT64_C(1) << bit)), UINT64_C(1)
+                                                                                       << bit);
     has(json_pack("{s:[s, s, i]}", "causes", "of_tomorrow", "timed_out", 1), CAUSE_TIMED_OUT);
     has(NULL, 0);
 }

@@ -8,6 +8,7 @@
 #include "proto/member.h"
 #include "record/causes_upgrade.h"
 
+#include <inttypes.h>
 #include <string.h>
 
 #define FORGOTTEN                                                                                  \
@@ -22,7 +23,7 @@
 
 static const struct {
     const char *state, *reason;
-    unsigned causes;
+    enum causes causes;
 } sentences[] = {
     {"Prepared", ALTERED, CAUSE_TABLE_ALTERED},
     {"Prepared", "the table d.u does not exist; " ALTERED, CAUSE_TABLE_ALTERED},
@@ -83,9 +84,9 @@ static json_t *old_record(const char *state, json_t *reason, json_t *table)
                      strcmp(state, "Committed") ? NULL : "hazard");
 }
 
-static void has(json_t *object, unsigned causes)
+static void has(json_t *object, enum causes causes)
 {
-    ck_assert_msg(chxa_causes_upgrade(object) == causes, "%x and not %x: %s",
+    ck_assert_msg(chxa_causes_upgrade(object) == causes, "%" PRIx64 " and not %" PRIx64 ": %s",
                   chxa_causes_upgrade(object), causes, json_dumps(object, 0));
     json_decref(object);
 }

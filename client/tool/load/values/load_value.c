@@ -13,6 +13,7 @@
 #include <ctype.h>
 #include <float.h>
 #include <math.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <strings.h>
@@ -99,8 +100,7 @@ static enum load_verdict check_integer(const struct load_column *column, const c
     uint64_t number = 0;
     bool overflows = false;
     for (; at < end && !overflows; at++)
-        overflows = __builtin_mul_overflow(number, 10, &number) ||
-                    __builtin_add_overflow(number, *at - '0', &number);
+        overflows = ckd_mul(&number, number, 10) || ckd_add(&number, number, *at - '0');
     if (is_negative && !column->is_signed && (number || overflows))
         return load_value_bad(value, "is out of range", NULL);
     if (column->bits > 64 || column->bits == 0)

@@ -103,7 +103,7 @@ static char *lossless_schemas(const struct commit *commit)
 
 /* A conversion ends with the decision, so it waits for what "decide" waits for. Returns true if it
  * has ended the step. */
-static bool turn_wait_ends_step(struct commit *commit)
+[[nodiscard]] static bool turn_wait_ends_step(struct commit *commit)
 {
     if (commit_is_decided(commit))
         return false;

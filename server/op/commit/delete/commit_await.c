@@ -128,7 +128,7 @@ static void tell_wait(const struct commit *commit, const json_t *rows)
 }
 
 /* Ends the step and returns true if the query has failed. */
-static bool failure_ends_step(struct commit *commit, const struct ch_answer *answer)
+[[nodiscard]] static bool failure_ends_step(struct commit *commit, const struct ch_answer *answer)
 {
     if (answer->code == CHXA_E_CLICKHOUSE_REJECTED)
         block(commit, answer->error);

@@ -138,7 +138,7 @@ static void fail(struct commit *commit, struct error *error)
 }
 
 /* Ends the step and returns true if the statement has failed. */
-static bool failure_ends_step(struct commit *commit, const struct ch_answer *answer)
+[[nodiscard]] static bool failure_ends_step(struct commit *commit, const struct ch_answer *answer)
 {
     if (answer->code == 0)
         return false;
@@ -178,7 +178,8 @@ static void refuse_change(struct commit *commit)
 }
 
 /* Ends the step and returns true unless the answer to table_replace_ask allows the DELETE. */
-static bool database_refusal_ends_step(struct commit *commit, const struct ch_answer *answer)
+[[nodiscard]] static bool database_refusal_ends_step(struct commit *commit,
+                                                     const struct ch_answer *answer)
 {
     if (ch_row_count(answer->rows) == 0)
         return failure_ends_step(commit, answer);

@@ -18,7 +18,7 @@ bool runs_must_wait(const struct commit *commit);
 void runs_take_removals(struct commit *commit, const char *removals);
 /* Returns true, and ends the step, if the run is superseded and no client waits for it. If the commit
  * then fails with that cause, roll it back. */
-bool runs_superseded_ends_step(struct commit *commit);
+[[nodiscard]] bool runs_superseded_ends_step(struct commit *commit);
 /* Supersedes the blocked runs that this one passes. Call it right before the decision. */
 void runs_decide(const struct txn *txn);
 

@@ -98,7 +98,7 @@ void freeze_start(struct coord_write *write, freeze_cb *done)
 }
 
 /* Ends the operation and returns true if the statement has failed, or the write was aborted. */
-static bool failure_ends_step(struct freeze *freeze, const struct ch_answer *answer)
+[[nodiscard]] static bool failure_ends_step(struct freeze *freeze, const struct ch_answer *answer)
 {
     struct op *op = &freeze->op;
     if (freeze->write->abort.code)

@@ -53,7 +53,7 @@ int write_check_reach(const struct coord_write *write, struct error *error);
 /* Takes a share's condition from the front of its body. True: nothing else is left of these bytes. */
 bool write_takes_condition(struct coord_write *write, const void **data, size_t *len);
 /* True if the step has ended, or runs again when a share's condition has come. */
-bool write_condition_ends_step(struct coord_write *write);
+[[nodiscard]] bool write_condition_ends_step(struct coord_write *write);
 void write_spread_clear(struct write_spread *spread);
 
 /* Ends the write if it is a DELETE on shards whose subqueries would read only one of them. Otherwise

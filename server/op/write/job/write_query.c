@@ -133,7 +133,7 @@ static void find_missed(struct coord_write *write)
 }
 
 /* Returns true if the step has ended, or runs again when the VALUES and their tables are known. */
-static bool values_wait_ends_step(struct coord_write *write)
+[[nodiscard]] static bool values_wait_ends_step(struct coord_write *write)
 {
     const struct buf *rows = &write->kept;
     if (write->own.filler == NULL && !write_collect(write))
