@@ -18,8 +18,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#define JOURNAL_START    "converted from 8f42924 ;\n" /* readers skip a line that they do not know */
-#define PLACEHOLDER      "rows of 8f42924 without a record\n"
+#define JOURNAL_START "converted from 8f42924 ;\n" /* readers skip a line that they do not know */
+#define PLACEHOLDER   "rows of 8f42924 without a record\n"
 #define MARKER_BYTES_MAX 320u
 
 /* ---- what a folder has ---- */

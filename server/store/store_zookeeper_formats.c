@@ -27,7 +27,7 @@ struct zk_survey {
     size_t n_live;
     struct surveyed_node {
         int64_t epoch_zxid, about_zxid; /* 0: it never ran; it has no `about` */
-    } * nodes;
+    } *nodes;
     struct store_node *directory; /* in the same order; NULL once the store has it */
     size_t n_nodes;
 };
@@ -130,7 +130,7 @@ void zk_survey_free(struct zk_survey *survey)
 
 static void survey_end(struct zk_store *zk, bool good)
 {
-    void (*then)(struct zk_store * zk, bool good) = zk->survey->then;
+    void (*then)(struct zk_store *zk, bool good) = zk->survey->then;
     bool again = good && zk->survey->again;
     zk_survey_free(zk->survey);
     zk->survey = NULL;

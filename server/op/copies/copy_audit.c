@@ -27,8 +27,8 @@
 #include <string.h>
 
 #define FILES_GONE "its staged files are gone or damaged"
-#define LAGS       "its replica has lacked the rows for five minutes: see system.replication_queue there"
-#define LAGS_MS    300000u
+#define LAGS "its replica has lacked the rows for five minutes: see system.replication_queue there"
+#define LAGS_MS 300000u
 
 #define PAUSE_MS     2000u
 #define PAUSE_FACTOR 10u /* a pause is also that much longer than the work before it */

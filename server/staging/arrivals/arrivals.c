@@ -96,6 +96,7 @@ static void take_events(void)
 {
     _Alignas(struct inotify_event) char events[16384];
     ssize_t n;
+    /* NOLINTNEXTLINE(clang-analyzer-unix.BlockInCriticalSection): it is IN_NONBLOCK */
     while ((n = read(all.fd, events, sizeof events)) > 0)
         for (size_t at = 0; at < (size_t)n;) {
             const struct inotify_event *event = (const void *)(events + at);

@@ -112,10 +112,7 @@ START_TEST(each_event_has_its_ruling)
     assert_ruling(sql_rules_decide(events[_i].state, &events[_i].facts), events[_i].ruling);
 }
 
-#define RULING(state, action, refusal)                                                             \
-    {                                                                                              \
-        SQL_##state, SQL_##action, SQL_##refusal                                                   \
-    }
+#define RULING(state, action, refusal) {SQL_##state, SQL_##action, SQL_##refusal}
 
 static const struct {
     struct sql_ruling done;

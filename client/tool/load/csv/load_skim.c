@@ -64,8 +64,9 @@ static size_t check_widths(const struct skim *skim, const struct load_index *ind
 
 /* Returns how many of the first n rows precede a value in this field that is not clean. It is
  * inlined with a constant `kind`, so that each loop holds only its own test. */
-static inline __attribute__((always_inline)) size_t
-check_values(const struct skim *skim, size_t field, size_t n, enum load_kind kind)
+static inline __attribute__((always_inline)) size_t check_values(const struct skim *skim,
+                                                                 size_t field, size_t n,
+                                                                 enum load_kind kind)
 {
     /* A copy, which the compiler can keep in registers. */
     const struct skim own = *skim;

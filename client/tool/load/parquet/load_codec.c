@@ -40,7 +40,7 @@ static uint64_t take_number(const unsigned char **at, const unsigned char *end, 
     if (n > (size_t)(end - *at))
         return UINT32_MAX;
     for (size_t i = 0; i < n; i++)
-        number |= (uint64_t) * (*at)++ << 8 * i;
+        number |= (uint64_t)*(*at)++ << 8 * i;
     return number;
 }
 

@@ -196,6 +196,7 @@ static uint64_t read_node(struct thrift *thrift, const unsigned char *footer,
             uint64_t len = read_varint(thrift);
             const unsigned char *name = take(thrift, len);
             field->name = name ? tool_printf("%.*s", (int)len, (const char *)name) : "";
+            /* NOLINTNEXTLINE(clang-analyzer-core.NullPointerArithm): only `name` may be NULL */
             field->name_bytes = (size_t)(thrift->at - footer) - field->name_at;
         } else if (type == THRIFT_I32) {
             uint64_t number = read_varint(thrift) >> 1 & UINT32_MAX;

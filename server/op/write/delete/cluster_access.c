@@ -25,7 +25,7 @@ struct inquiry {
 static void finish(struct inquiry *inquiry)
 {
     struct coord_write *write = inquiry->write;
-    void (*allowed)(struct coord_write * write) = inquiry->allowed;
+    void (*allowed)(struct coord_write *write) = inquiry->allowed;
     free(inquiry);
     if (write_gave_up(write))
         return;
