@@ -329,7 +329,9 @@ struct coord_share {
     /* Who has sent the rows, as JSON: their `user`, the `roles` that they chose, and `has_left` once
      * the rows have taken a connection. NULL: not known. A batch has it too. */
     const char *writer;
-    bool is_replay;         /* a conversion repeats a write of the transaction's user; hop is 0 */
+    /* If a conversion repeats a write of the transaction's user: the only views' tables that get rows,
+     * as keys "database.table". It outlives the write, and hop is 0. */
+    const json_t *replayed;
     const char *tried_as;   /* the doctor's write stands for a share of this user; hop is 0 */
     size_t condition_bytes; /* its body begins with the frozen condition of a DELETE; or 0 */
     const char *zone;       /* … which a server in this time zone has frozen */

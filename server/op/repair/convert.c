@@ -890,7 +890,13 @@ static void convert_write(struct op *op)
         .flow = flow,
     };
     const struct chxa_write *fed = entry_with_role(convert, REPLAY_FEEDS);
-    json_t *replay = fed ? write_replay_apply(fed, &params, &settings) : NULL;
+    json_t *replay = nullptr;
+    if (fed) {
+        const struct chxa_record *record = &op->txn->record;
+        replay =
+            write_replay_apply(replay_insert_of(record, fed),
+                               replay_tables_of(&convert->views, record, fed), &params, &settings);
+    }
     params.settings = settings.items;
     params.n_settings = settings.n;
     convert->write = coord_write_start(op->coord, &params, written, convert);

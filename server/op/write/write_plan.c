@@ -563,9 +563,9 @@ static void use_profile(struct coord_write *write, const struct caller_profile *
 {
     struct op *op = &write->op;
     const struct config *config = op->coord->config;
-    const char *user = write->share.hop || write->share.is_replay ? op->txn->record.user
-                       : write->caller                            ? write->caller->user
-                                                                  : NULL;
+    const char *user = write->share.hop || write->share.replayed ? op->txn->record.user
+                       : write->caller                           ? write->caller->user
+                                                                 : NULL;
     const struct write_insert sent = insert_of(write);
     if (profile && write_settings_check_order(&sent, write->inbox != NULL, profile, &op->error)) {
         op_end(op, op->error.code);

@@ -5,13 +5,64 @@
 #include "op/write/write_replay.h"
 
 #include "base/mem.h"
+#include "op/txn/txn_writes.h"
 #include "op/write/write_private.h"
 #include "proto/member.h"
 #include "scratch/outbox.h"
 #include "tables/schema/table_convert.h"
+#include "tables/schema/table_schema.h"
 #include "views/readers/view_definer.h"
 
+#include <stdlib.h>
 #include <string.h>
+
+/* Each transaction stores one for each view, and only a few are ever compared. */
+constexpr size_t DIGEST_BYTES = 12;
+
+/* A view that is created again, with the same text and into the same table, makes the same rows. */
+static void digest_view(const struct view_graph *graph, const struct view *view,
+                        char ret_hex[HASH_HEX_BYTES + 1])
+{
+    char *uuid = table_schema_uuid(graph->tables[view->target].schema);
+    struct hash *hash = hash_new();
+    hash_text(hash, view->definition);
+    hash_text(hash, *uuid ? uuid : view->identity);
+    hash_final(hash, ret_hex);
+    ret_hex[DIGEST_BYTES] = '\0';
+    free(uuid);
+}
+
+static void add_views(json_t *replay, const struct view_graph *graph)
+{
+    json_t *digests = member_object(replay, "views");
+    char digest[HASH_HEX_BYTES + 1];
+    for (size_t i = 0; i < graph->n_views; i++) {
+        digest_view(graph, &graph->views[i], digest);
+        json_object_set_new(digests, digest, json_true());
+    }
+}
+
+json_t *write_replay_views(const struct chxa_record *record, const struct chxa_target *source)
+{
+    for (size_t i = 0; i < record->n_writes; i++) {
+        const struct chxa_write *entry = &record->writes[i];
+        if (entry->target.views && entry->replay && target_equal(&entry->target, source)) {
+            json_t *replay = json_loads(entry->replay, 0, nullptr);
+            json_t *views = json_incref(json_object_get(replay, "views"));
+            json_decref(replay);
+            return views;
+        }
+    }
+    return nullptr;
+}
+
+bool write_replay_has_view(const json_t *views, const struct view_graph *graph,
+                           const struct view *view)
+{
+    char digest[HASH_HEX_BYTES + 1];
+    digest_view(graph, view, digest);
+    return json_object_get(views, digest) != nullptr;
+}
 
 /* Adds a setting of the writer, if it matters. False if it cannot be repeated: a filter may be one that
  * the node has made of a row policy. */
@@ -42,7 +93,7 @@ static bool add_settings(json_t *replay, const struct coord_write *write)
 char *write_replay_describe(const struct coord_write *write)
 {
     const struct coord_share *share = &write->share;
-    if (write->skip_views || share->writer == NULL || outbox_in(write->graph) ||
+    if (write->skip_views || share->replayed || share->writer == NULL || outbox_in(write->graph) ||
         !table_keeps_rows_as_sent(&write->graph->tables[0]))
         return NULL;
     json_t *replay = json_loads(share->writer, 0, NULL);
@@ -54,13 +105,15 @@ char *write_replay_describe(const struct coord_write *write)
         json_object_set_new(replay, "n_replicas", json_integer((json_int_t)share->n_replicas));
     if (write->asks_committed)
         json_object_set_new(replay, "committed_reads", json_true());
+    if (write->write.target.views)
+        add_views(replay, write->graph);
     char *text = replay && add_settings(replay, write) ? json_dumps(replay, JSON_COMPACT) : NULL;
     json_decref(replay);
     return text;
 }
 
-json_t *write_replay_apply(const struct chxa_write *entry, struct coord_write_params *params,
-                           struct ch_params *settings)
+json_t *write_replay_apply(const struct chxa_write *entry, const json_t *tables,
+                           struct coord_write_params *params, struct ch_params *settings)
 {
     json_t *replay = json_loads(entry->replay, 0, NULL);
     json_t *own = json_object_get(replay, "settings");
@@ -70,7 +123,7 @@ json_t *write_replay_apply(const struct chxa_write *entry, struct coord_write_pa
     params->skip_views = false;
     params->committed_reads = member_true(replay, "committed_reads");
     params->share = (struct coord_share){
-        .is_replay = true,
+        .replayed = tables,
         .writer = entry->replay,
         .user = json_string_value(json_object_get(replay, "cluster_user")),
         .definers = json_string_value(json_object_get(replay, "definers")),

@@ -175,17 +175,36 @@ void write_scratch(struct op *op)
 
 /* ---- link ---- */
 
-static void unlink_parts(struct coord_write *write)
+static void unlink_entry(const struct coord_write *write, const struct chxa_write *entry)
 {
     struct error ignored = {0};
-    for (size_t i = 0; i < n_filled(write); i++) {
-        const struct chxa_write *entry = i ? &write->views[i - 1] : &write->write;
-        for (size_t j = 0; j < entry->n_parts; j++)
-            if (entry->parts[j].name)
-                staged_remove_part(write->op.xid, entry->target.roots[entry->parts[j].disk],
-                                   entry->parts[j].number, &ignored);
-    }
+    for (size_t i = 0; i < entry->n_parts; i++)
+        if (entry->parts[i].name)
+            staged_remove_part(write->op.xid, entry->target.roots[entry->parts[i].disk],
+                               entry->parts[i].number, &ignored);
     error_clear(&ignored);
+}
+
+static void unlink_parts(struct coord_write *write)
+{
+    for (size_t i = 0; i < n_filled(write); i++)
+        unlink_entry(write, i ? &write->views[i - 1] : &write->write);
+}
+
+/* Takes the rows of the unchanged views out of a replay. Their staged ones count. */
+static void unlink_unchanged(struct coord_write *write)
+{
+    for (size_t i = 1; i < n_filled(write); i++) {
+        struct chxa_write *entry = &write->views[i - 1];
+        char *table = mem_printf("%s.%s", entry->target.database, entry->target.table);
+        if (json_object_get(write->share.replayed, table) == nullptr) {
+            unlink_entry(write, entry);
+            while (entry->n_parts)
+                chxa_part_clear(&entry->parts[--entry->n_parts]);
+            entry->rows = entry->bytes = 0;
+        }
+        free(table);
+    }
 }
 
 static int link_parts(struct coord_write *write, const struct filled *filled,
@@ -274,6 +293,8 @@ static void link_work(struct op *op)
         op->work_code = check_rows(write, &op->work_error);
     if (op->work_code)
         unlink_parts(write);
+    else if (write->share.replayed)
+        unlink_unchanged(write);
 }
 
 static void go_past_forward(struct coord_write *write)

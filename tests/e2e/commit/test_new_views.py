@@ -16,6 +16,7 @@ pytestmark = pytest.mark.usefixtures("only_26")
 PLAIN = "ENGINE = MergeTree ORDER BY k"
 NEW = f"CREATE MATERIALIZED VIEW {{db}}.new {PLAIN} POPULATE AS SELECT k, v + 100 AS v FROM {{db}}"
 TIMES_TEN = "SELECT k, v * 10 AS v FROM {db}.t"
+PRICED = "SELECT k, v * (SELECT max(rate) FROM {db}.rates) AS v FROM {db}"
 REFILL = f"TRUNCATE TABLE {{db}}.d; INSERT INTO {{db}}.d {TIMES_TEN}"
 ALTERED = f"ALTER TABLE {{db}}.mv MODIFY QUERY {TIMES_TEN}; {REFILL}"
 REBUILT = (
@@ -109,6 +110,71 @@ def test_each_insert_is_repeated_in_its_turn_and_with_its_settings(engine, clien
     run(engine, f"CREATE MATERIALIZED VIEW {{db}}.new (k UInt8, v Int32) {PLAIN} AS {joined}")
     client.commit(xid).ok()
     assert [values(engine, name) for name in ("t", "d", "new")] == [[1, 3, 4, 5], [1, 3, 4, 5, 9], [-1, 0, 7]]
+
+
+STATES = b"1\tnew\n1\tpaid\n1\tdelivered\n"  # their table sorts them the other way
+COUNTER = "CREATE MATERIALIZED VIEW {db}.counter ENGINE = MergeTree ORDER BY () AS SELECT count() AS v FROM {db}"
+FILL = "CREATE MATERIALIZED VIEW {db}.fill TO {db}.latest AS SELECT * FROM {db}"
+LATEST = "SELECT state FROM {}.latest FINAL"
+
+
+@pytest.mark.parametrize("kind,change", [("", "new"), ("Replicated", "new"), ("", "same again")])
+def test_an_unchanged_view_keeps_the_order_of_its_rows(engine, client, xid, kind, change):
+    place = f"('/new/{engine.name}/{{database}}/{{table}}', 'r')" if kind else ""
+    table = engine.make("events", "id UInt32, state String", f"ENGINE = {kind}MergeTree{place} ORDER BY (state, id)")
+    engine.make("latest", "id UInt32, state String", f"ENGINE = {kind}ReplacingMergeTree{place} ORDER BY id")
+    run(engine, f"{FILL}.events")
+    client.prepared(xid, table, STATES)
+    run(engine, f"{COUNTER}.events" if change == "new" else f"DROP VIEW {{db}}.fill; {FILL}.events")
+    assert client.commit(xid).ok()["heuristic"] is None
+    assert engine.query(LATEST.format(engine.database)).split() == ["delivered"]
+    assert change != "new" or values(engine, "counter") == [3]
+    until(lambda: not engine.staged(), engine.staged)
+
+
+def test_an_unchanged_view_keeps_its_rows_on_shards(shards):
+    table = shards.make("t", "k UInt8, v Int32")
+    for engine in shards.engines:
+        engine.make("rates", "rate Int32", "ENGINE = MergeTree ORDER BY ()")
+        run(engine, "INSERT INTO {db}.rates VALUES (10)")
+        run(engine, f"CREATE MATERIALIZED VIEW {{db}}.mv {PLAIN} AS {PRICED}.t_local")
+    shards.client.prepared("x", table, b"2\t2\n3\t3\n")
+    for engine in shards.engines:
+        run(engine, f"INSERT INTO {{db}}.rates VALUES (15); {NEW}.t_local")
+    assert shards.client.commit("x").ok()["heuristic"] is None
+    assert [values(engine, name) for engine in shards.engines for name in ("mv", "new")] == [[20], [102], [30], [103]]
+
+
+@pytest.mark.parametrize("source,expected", [("t", 102), ("d", 120)])
+def test_an_unchanged_view_keeps_what_it_has_looked_up(engine, client, xid, source, expected):
+    """A new view behind it gets the same rows as its table."""
+    table, _ = (engine.make(name, "k UInt8, v Int32", PLAIN) for name in ("t", "d"))
+    engine.make("rates", "rate Int32", "ENGINE = MergeTree ORDER BY ()")
+    run(engine, f"INSERT INTO {{db}}.rates VALUES (10); CREATE MATERIALIZED VIEW {{db}}.mv TO {{db}}.d AS {PRICED}.t")
+    client.prepared(xid, table, b"2\t2\n")
+    run(engine, f"INSERT INTO {{db}}.rates VALUES (15); {NEW}.{source}")
+    client.commit(xid).ok()
+    assert [values(engine, name) for name in ("t", "d", "new")] == [[2], [20], [expected]]
+
+
+def test_the_views_behind_a_summing_table_and_behind_an_altered_view(engine, client, xid):
+    table = make(engine)
+    run(engine, "CREATE TABLE {db}.sums (k UInt8, v Int32) ENGINE = SummingMergeTree ORDER BY k")
+    run(engine, "CREATE MATERIALIZED VIEW {db}.sum TO {db}.sums AS SELECT * FROM {db}.t")
+    run(engine, f"{NEW}.d".replace(".new", ".behind").replace("POPULATE", ""))
+    client.prepared(xid, table, b"3\t3\n3\t4\n")
+    run(engine, f"ALTER TABLE {{db}}.mv MODIFY QUERY {TIMES_TEN}; {NEW}.sums")
+    client.commit(xid).ok()
+    expected = {"d": [1, 30, 40], "behind": [130, 140], "sums": [7], "new": [103, 104]}
+    assert {name: values(engine, name) for name in expected} == expected
+
+
+def test_a_table_of_a_new_view_and_an_unchanged_one(engine, client, xid):
+    client.prepared(xid, make(engine), b"3\t3\n")
+    run(engine, f"CREATE MATERIALIZED VIEW {{db}}.more TO {{db}}.d AS {TIMES_TEN}")
+    assert "also gets rows from another view" in blocked(client, xid)
+    assert post(client, xid, "resolve", CONVERT).ok()["heuristic"] is None
+    assert [values(engine, name) for name in ("t", "d")] == [[1, 3], [1, 3]]
 
 
 def test_changes_that_need_no_conversion(engine, client, xid):

@@ -7,12 +7,14 @@
 #include "base/fault.h"
 #include "base/mem.h"
 #include "op/txn/txn_writes.h"
+#include "op/write/write_replay.h"
 #include "proto/member.h"
 #include "record/record_delete.h"
 #include "scratch/inbox.h"
 #include "scratch/mirror.h"
 #include "sql/sql.h"
 #include "staging/part_files.h"
+#include "tables/schema/table_convert.h"
 #include "views/view_files.h"
 
 #include <stdlib.h>
@@ -44,27 +46,47 @@ void changed_views_clear(struct changed_views *views)
 
 /* ---- what a replay would do ---- */
 
-/* True if the source still feeds the entry's table, or a view with the name of the entry's. */
-static bool is_still_fed(const json_t *source, const struct chxa_write *entry)
+static const json_t *find_name(const json_t *names, const char *database, const char *name)
 {
-    const json_t *fed = json_object_get(source, "fed");
-    char *table = mem_printf("%s.%s", entry->target.database, entry->target.table);
-    bool is = json_object_get(fed, table) || json_object_get(fed, entry->view);
-    free(table);
-    return is;
+    char *both = mem_printf("%s.%s", database, name);
+    const json_t *found = json_object_get(names, both);
+    free(both);
+    return found;
 }
 
+const struct chxa_write *replay_insert_of(const struct chxa_record *record,
+                                          const struct chxa_write *entry)
+{
+    while (entry > record->writes && strcmp(entry[-1].write_id, entry->write_id) == 0)
+        entry--;
+    return entry;
+}
+
+/* Returns the table of this INSERT in views->sources, or NULL if its views have not changed. */
+static const json_t *source_of(const struct changed_views *views, const struct chxa_write *insert)
+{
+    return json_object_get(json_object_get(views->sources, insert->target.database),
+                           insert->target.table);
+}
+
+const json_t *replay_tables_of(const struct changed_views *views, const struct chxa_record *record,
+                               const struct chxa_write *entry)
+{
+    const json_t *source = source_of(views, replay_insert_of(record, entry));
+    return find_name(json_object_get(source, "fills"), entry->target.database, entry->target.table);
+}
+
+/* A changed view takes the place of the one with its name, even if it has another table. */
 enum replay_role replay_role_of(const struct changed_views *views, const struct chxa_record *record,
                                 const struct chxa_write *entry)
 {
-    const struct chxa_write *own = entry;
-    while (own > record->writes && strcmp(own[-1].write_id, entry->write_id) == 0)
-        own--;
-    const json_t *source =
-        json_object_get(json_object_get(views->sources, own->target.database), own->target.table);
-    if (source == NULL || (own != entry && !is_still_fed(source, entry)))
-        return REPLAY_COPIES;
-    return own == entry ? REPLAY_FEEDS : REPLAY_REPLACES;
+    const struct chxa_write *insert = replay_insert_of(record, entry);
+    const json_t *feeders = json_object_get(source_of(views, insert), "feeders");
+    const json_t *feeder = find_name(feeders, entry->target.database, entry->target.table);
+    if (entry != insert &&
+        json_string_length(feeder ? feeder : json_object_get(feeders, entry->view)))
+        return REPLAY_REPLACES;
+    return replay_tables_of(views, record, entry) ? REPLAY_FEEDS : REPLAY_COPIES;
 }
 
 static bool all_have_role(const struct changed_views *views, const struct chxa_record *record,
@@ -97,7 +119,8 @@ static const char *find_obstacle(const struct search *search)
     for (size_t i = 0; i < record->n_writes; i++) {
         const struct chxa_write *entry = &record->writes[i];
         enum replay_role role = replay_role_of(search->views, record, entry);
-        if (role == REPLAY_FEEDS && entry->replay == NULL && !entry->dropped)
+        if (entry == replay_insert_of(record, entry) && source_of(search->views, entry) &&
+            entry->replay == NULL && !entry->dropped)
             return "the staged parts are not enough to repeat the INSERTs";
         if (entry->merged == NULL || (unmixed && target_equal(unmixed, &entry->target)))
             continue;
@@ -147,26 +170,66 @@ static void search_end(struct search *search, int code)
 
 static void ask_next(struct search *search);
 
-static void add_name(json_t *names, const char *database, const char *name)
+/* Returns the table whose staged rows a changed view gets. One without a definer may inherit that of an
+ * earlier view, so all of them must then run. */
+static const struct ch_table *find_feeder(const struct view_graph *now, const struct view *view)
 {
-    char *both = mem_printf("%s.%s", database, name);
-    json_object_set_new_nocheck(names, both, json_true());
-    free(both);
+    const struct ch_table *feeder = &now->tables[0];
+    for (const struct view *earlier = now->views; earlier < view; earlier++) {
+        const struct ch_table *table = &now->tables[earlier->target];
+        if (earlier->definer && view->definer == nullptr)
+            return &now->tables[0];
+        if (strcmp(table->table, view->from_table) == 0 &&
+            strcmp(table->database, view->from_database) == 0 && table_keeps_rows_as_sent(table))
+            feeder = table;
+    }
+    return feeder;
 }
 
-/* Returns a new value for changed_views.sources. */
-static json_t *describe(const struct view_graph *now)
+/* Adds a view and its table to an entry of changed_views.sources. False if the table has another feeder
+ * already: its parts do not tell which view has made a row. */
+static bool add_view(json_t *source, const struct view_graph *now, const struct view *view,
+                     bool has_changed)
 {
-    json_t *fed = mem_made(json_object());
-    for (size_t i = 0; i < now->n_views; i++)
-        add_name(fed, now->views[i].database, now->views[i].name);
-    for (size_t i = 0; i < now->n_tables; i++)
-        add_name(fed, now->tables[i].database, now->tables[i].table);
-    return json_pack("{s:s, s:o}", "stamp", now->stamp, "fed", fed);
+    json_t *feeders = member_object(source, "feeders");
+    const json_t *inherited = find_name(feeders, view->from_database, view->from_table);
+    const struct ch_table *own = find_feeder(now, view);
+    json_t *feeder = json_string_length(inherited) ? json_deep_copy(inherited)
+                     : has_changed ? json_sprintf("%s.%s", own->database, own->table)
+                                   : json_string("");
+    const struct ch_table *target = &now->tables[view->target];
+    char *name = mem_printf("%s.%s", view->database, view->name);
+    char *table = mem_printf("%s.%s", target->database, target->table);
+    const json_t *other = json_object_get(feeders, table);
+    bool agrees = other == nullptr || json_equal(other, mem_made(feeder));
+    if (json_string_length(feeder))
+        json_object_set_new_nocheck(
+            member_object(member_object(source, "fills"), json_string_value(feeder)), table,
+            json_true());
+    json_object_set_nocheck(feeders, name, feeder);
+    json_object_set_new_nocheck(feeders, table, feeder);
+    free(table);
+    free(name);
+    return agrees;
 }
 
-/* Notes that the current source's views have changed. Takes `what`. now: NULL if they are unsupported. */
-static void note_change(struct search *search, char *what, const struct view_graph *now)
+/* Returns a new value for changed_views.sources. before: see write_replay_views. */
+static json_t *describe(struct search *search, const struct view_graph *now, const json_t *before)
+{
+    json_t *source = mem_made(json_pack("{s:s}", "stamp", now->stamp));
+    if (before == nullptr)
+        search->obstacle = "the staged parts are not enough to repeat the INSERTs";
+    for (const struct view *view = now->views; before && view < now->views + now->n_views; view++)
+        if (!add_view(source, now, view, !write_replay_has_view(before, now, view)))
+            search->obstacle = "its table, or one behind that, also gets rows from another view";
+    for (size_t i = 1; i < now->n_tables; i++)
+        if (now->tables[i].route)
+            search->obstacle = "one of them writes into a Distributed table";
+    return source;
+}
+
+/* Notes that the current source's views have changed. Takes `what` and `described`. */
+static void note_change(struct search *search, char *what, json_t *described)
 {
     const struct chxa_target *source = search->sources[search->at];
     struct changed_views *views = search->views;
@@ -175,8 +238,7 @@ static void note_change(struct search *search, char *what, const struct view_gra
                                     source->table);
     if (views->sources == NULL)
         views->sources = mem_made(json_object());
-    json_object_set_new(member_object(views->sources, source->database), source->table,
-                        now ? describe(now) : json_object());
+    json_object_set_new(member_object(views->sources, source->database), source->table, described);
     free(what);
 }
 
@@ -193,22 +255,34 @@ static const struct view *find_new(const struct search *search, const struct vie
     return found;
 }
 
+/* Returns the first view of the graph that the writes did not have, or NULL. */
+static const struct view *find_changed(const struct view_graph *now, const json_t *before)
+{
+    for (size_t i = 0; i < now->n_views; i++)
+        if (!write_replay_has_view(before, now, &now->views[i]))
+            return &now->views[i];
+    return nullptr;
+}
+
 static void compare(struct search *search, const struct view_graph *now)
 {
     const struct chxa_record *record = &search->op->txn->record;
+    const struct chxa_target *source = search->sources[search->at];
     const struct view *view = find_new(search, now);
     if (record->copy_of ? view == NULL
                         : (view == NULL && search->is_complete) ||
-                              record_views_hold(record, search->sources[search->at], now->stamp))
+                              record_views_hold(record, source, now->stamp))
         return;
-    note_change(search,
-                view ? mem_printf("the materialized view %s.%s was created or altered",
-                                  view->database, view->name)
-                     : mem_strdup("the materialized views have changed"),
-                now);
-    for (size_t i = 1; i < now->n_tables; i++)
-        if (now->tables[i].route)
-            search->obstacle = "one of them writes into a Distributed table";
+    json_t *before = write_replay_views(record, source);
+    if (before)
+        view = find_changed(now, before);
+    if (view || before == nullptr)
+        note_change(search,
+                    view ? mem_printf("the materialized view %s.%s was created or altered",
+                                      view->database, view->name)
+                         : mem_strdup("the materialized views have changed"),
+                    describe(search, now, before));
+    json_decref(before);
 }
 
 /* A source that is gone is for the commit's check of its tables. */
@@ -218,7 +292,7 @@ static void graph_loaded(void *arg, int code, struct error *error, struct view_g
     if (code == CHXA_E_TARGET_HAS_VIEWS) {
         note_change(search,
                     mem_printf("the materialized views have changed (%s)", error_message(error)),
-                    NULL);
+                    json_object());
         search->obstacle = "it does not support one of them";
     } else if (code && code != CHXA_E_TARGET_NOT_FOUND && code != CHXA_E_TARGET_UNSUPPORTED) {
         error_move(&search->views->error, error);
