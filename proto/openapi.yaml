@@ -1978,9 +1978,6 @@ components:
             more:
               type: boolean
               description: There are more; `GET /v1/transactions?unfinished=1&sink=…` lists all.
-            strict:
-              type: boolean
-              description: Always true. An older Spark connector needs it to fail a replay that has other rows.
     SinkRecover:
       type: object
       required: [epoch]

@@ -146,8 +146,6 @@ static void open_listed(void *arg, const struct store_result *result)
         list_open(look, result->next);
         return;
     }
-    if (!look->forgets) /* without it, the Spark connector of 0.8.0 lets a changed rerun pass */
-        json_object_set_new(call->answer, "strict", json_true());
     json_object_set_new(call->answer, "more", json_boolean(more));
     if (code) {
         api_answer_code(call, code);

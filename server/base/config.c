@@ -93,7 +93,7 @@ static size_t edit_distance(const char *a, const char *b)
 static const char *closest_key(const char *name)
 {
     const char *closest = NULL;
-    size_t distance = 3 + strlen(name) / 4;
+    size_t distance = strlen(name) < 8 ? 4 : 5; /* any further, and it is another word */
     for (size_t i = 0; i < config_n_rows; i++) {
         if (config_rows[i].kind == KIND_GROUP)
             continue;
@@ -345,17 +345,6 @@ static void check_together(struct loader *loader)
                 "native_listen = \"%s\": it needs access = clickhouse and proxy = all, because "
                 "each client's own connection reaches ClickHouse",
                 config->native_listen);
-    if (!config->strict_transactions)
-        problem(loader,
-                "strict_transactions = false: remove it, because chxad always refuses what would "
-                "give wrong rows. To read the old rows of a changed table, give the statement "
-                "chxa_committed_reads = 1. To delete at once, send the DELETE to ClickHouse's own "
-                "port. To fill all shards after a TRUNCATE, send that ON CLUSTER. To skip a Spark "
-                "job's rerun that has other rows, give it compare=false");
-    if (!config->implicit_deduplication)
-        problem(loader, "implicit_deduplication = false: remove it, because chxad no longer stores "
-                        "a repeat that its table would drop. To store equal rows again, send them "
-                        "with insert_deduplicate = 0");
     if (config->wait_ms_default > config->wait_ms_max)
         problem(loader, "wait_ms_default = %" PRIu64 ": must not be above wait_ms_max = %" PRIu64,
                 config->wait_ms_default, config->wait_ms_max);

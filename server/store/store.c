@@ -550,11 +550,6 @@ bool store_upgrade_due(const struct store *store)
     return !store->upgraded && store->outdated == NULL;
 }
 
-uint64_t store_upgrade_era(const struct store *store)
-{
-    return store->era;
-}
-
 void store_upgrade_record(struct store *store, const struct chxa_record *record,
                           store_result_cb *done, void *arg)
 {
@@ -571,10 +566,10 @@ void store_upgrade_record(struct store *store, const struct chxa_record *record,
     op_start(op, code);
 }
 
-void store_upgrade_end(struct store *store, uint64_t era, store_result_cb *done, void *arg)
+void store_upgrade_end(struct store *store, store_result_cb *done, void *arg)
 {
     struct store_op *op = op_new(store, STORE_OP_UPGRADE_END, done, arg);
-    op_start(op, era == store->era && store->outdated == NULL ? 0 : CHXA_E_STORE_CONFLICT);
+    op_start(op, store->outdated ? CHXA_E_STORE_CONFLICT : 0);
 }
 
 /* ---- sinks ---- */

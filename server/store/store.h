@@ -194,14 +194,12 @@ char *store_outdated(const struct store *store, const char *node);
 bool store_is_upgraded(const struct store *store);
 /* True if they are not, and no outdated node runs. */
 bool store_upgrade_due(const struct store *store);
-/* Changes whenever a node of 0.1.0 has run, because no index has its records. */
-uint64_t store_upgrade_era(const struct store *store);
 /* Indexes a record from store_get, of any owner. A finished one is also rewritten in today's
  * format. No sink's entry changes. Idempotent. STORE_CONFLICT: its version has changed. */
 void store_upgrade_record(struct store *store, const struct chxa_record *record,
                           store_result_cb *done, void *arg);
-/* Ends the upgrade. era: from before the first record was listed; STORE_CONFLICT if it is over. */
-void store_upgrade_end(struct store *store, uint64_t era, store_result_cb *done, void *arg);
+/* Ends the upgrade. STORE_CONFLICT: an outdated node runs, or another node was faster. */
+void store_upgrade_end(struct store *store, store_result_cb *done, void *arg);
 
 /* ---- sinks ---- */
 

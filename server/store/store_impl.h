@@ -138,7 +138,6 @@ struct store {
     uint64_t losses;   /* see store_losses */
     /* See "formats" in store.h. Set by the implementation before READY. */
     char *outdated; /* store_outdated of any node, at the last look */
-    uint64_t era;
     bool upgraded;
     uint64_t age_ms; /* at age_since_ms, which is monotonic */
     uint64_t age_since_ms;

@@ -168,11 +168,8 @@ static bool judge_nodes(struct zk_store *zk, int64_t since_zxid)
         bool is_us = strcmp(zk->base.directory[i].name, zk->base.config->node) == 0;
         bool is_live = zk->base.directory[i].live;
         zk->has_about = zk->has_about || (is_us && node->about_zxid);
-        if (node->epoch_zxid <= node->about_zxid || (!is_live && node->epoch_zxid <= since_zxid))
-            continue;
-        any = true;
-        if ((uint64_t)node->epoch_zxid > zk->base.era)
-            zk->base.era = (uint64_t)node->epoch_zxid;
+        if (node->epoch_zxid > node->about_zxid && (is_live || node->epoch_zxid > since_zxid))
+            any = true;
     }
     return any;
 }

@@ -57,7 +57,7 @@ def checkout(revision):
 
 
 def chxad(revision, faults=False):
-    openapi_check.RETIRED.update(("gather", "gathered"))
+    openapi_check.RETIRED.update(("gather", "gathered", "strict"))
     source = checkout(revision)
     if not faults:
         return source / "build" / "chxad"

@@ -34,7 +34,7 @@
  *            - from the library: INVALID_XID and INVALID_REQUEST, with nothing sent; NO_MEMORY;
  *            - from the network: UNREACHABLE, LOST, BAD_ANSWER, REDIRECTS, CREDENTIALS,
  *              UNKNOWN_CODE;
- *            - from an older node: ROUTE_NOT_FOUND, METHOD_NOT_ALLOWED;
+ *            - from a server that lacks the endpoint: ROUTE_NOT_FOUND, METHOD_NOT_ALLOWED;
  *            - from a node in trouble: NOT_READY, BUSY, STORE_..., CLICKHOUSE_UNAVAILABLE,
  *              CLICKHOUSE_UNKNOWN, IO_FAILED, CANCELLED, INVALID_RECORD, INTERNAL.
  *            PROTOCOL.md explains them under "Errors" and "When the answer is lost".

@@ -23,7 +23,6 @@
 
 struct upgrade_store {
     struct op op;
-    uint64_t era;
     uint64_t page_ms;  /* monotonic: when the page was asked for */
     char *page, *next; /* tokens */
     char **xids;       /* this page's records to convert */
@@ -48,7 +47,6 @@ OP_KIND(upgrade_store);
 void upgrade_store_start(struct coord *coord)
 {
     struct upgrade_store *upgrade = mem_alloc(sizeof *upgrade);
-    upgrade->era = store_upgrade_era(coord->store);
     coord->node->retention = &upgrade->op;
     log_info("converting the records of older releases", "%s", "");
     op_start(&upgrade->op, &upgrade_store_kind, coord, NULL, NULL);
@@ -94,10 +92,10 @@ static void upgrade_store_list(struct op *op)
     struct store *store = op->coord->store;
     struct store_filter filter = {.skip_unreadable = true, .after = upgrade->page, .limit = PAGE};
     upgrade->page_ms = clock_monotonic_ms();
-    if (store_upgrade_due(store) && store_upgrade_era(store) == upgrade->era)
+    if (store_upgrade_due(store))
         store_list(store, &filter, listed, upgrade);
     else
-        op_end(op, 0); /* another node was faster, or an older one has run */
+        op_end(op, 0); /* another node was faster, or an older one runs */
 }
 
 /* ---- convert ---- */
@@ -167,7 +165,7 @@ static void ended(void *arg, const struct store_result *result)
 
 static void upgrade_store_end(struct op *op)
 {
-    store_upgrade_end(op->coord->store, ((struct upgrade_store *)op)->era, ended, op);
+    store_upgrade_end(op->coord->store, ended, op);
     op_sent(op);
 }
 

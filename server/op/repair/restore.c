@@ -228,11 +228,12 @@ static void read_work(struct op *op)
                       "%s was never prepared: it may lack rows, and its client writes them again",
                       restore->name);
     } else if (saved_parse(text, &restore->record) != 0) {
-        op->work_code =
-            error_set(&op->work_error, CHXA_E_WRONG_STATE,
-                      "the record in %s cannot be read: it is of another version or "
-                      "damaged. If revision 8f42924 set the rows aside, see upgrade-0.1.md",
-                      restore->name);
+        op->work_code = error_set(
+            &op->work_error, CHXA_E_WRONG_STATE,
+            "the record in %s cannot be read: it is of another version or damaged. If 0.1.0 set "
+            "the rows aside, move each lost/%s/<number> into its table's detached/ as "
+            "<partition id>_1_1_0, and run ALTER TABLE ... ATTACH PART",
+            restore->name, restore->name);
     } else if (restore->record.converted_to && saved_has_orphans(&restore->record)) {
         op->work_code = error_set(&op->work_error, CHXA_E_WRONG_STATE,
                                   "some rows of %s were converted, and a restore would double "

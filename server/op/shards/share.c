@@ -311,7 +311,7 @@ static void check_overwritten(struct share *share)
     if (json_array_size(tables) == 0 ||
         (hash && strcmp(hash, member_text(attempt->answer, "condition")) != 0)) {
         op_fail(op, CHXA_E_TARGET_UNSUPPORTED, "node %s did not confirm the %s", attempt->node,
-                hash ? "DELETE: upgrade it" : "overwrite");
+                hash ? "DELETE" : "overwrite");
         return;
     }
     for (; attempt->n_allowed < json_array_size(tables); attempt->n_allowed++) {

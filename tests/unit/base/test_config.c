@@ -184,20 +184,15 @@ START_TEST(single_problems)
     expect_problem("advertise is not set");
     ck_assert_int_ne(load("--node", "a", "--wait-ms-default", "400000", NULL), 0);
     expect_problem("wait_ms_default = 400000: must not be above wait_ms_max");
-    put_file("node = n1\nstrict_transactions = true\n", 0600);
-    ck_assert_int_eq(load("--config", path, NULL), 0);
-    config_clear(&config);
-    ck_assert_int_ne(load("--node", "a", "--strict_transactions=false", NULL), 0);
-    ck_assert_ptr_nonnull(strstr(error_message(&error), "chxa_committed_reads = 1"));
-    expect_problem("strict_transactions = false: remove it");
-    ck_assert_int_ne(load("--node", "a", "--implicit_deduplication=false", NULL), 0);
-    expect_problem("implicit_deduplication = false: remove it");
     ck_assert_int_ne(load("--node", "a", "--http-head-bytes-max", "1024", NULL), 0);
     expect_problem("must not be below http_url_bytes_max");
     ck_assert_int_ne(load("--node", "a", "--zzzzzzzzzzzzzzzzzzzz", "--cluster", "b", NULL), 0);
     ck_assert_ptr_null(strstr(error_message(&error), "did you mean"));
     ck_assert_str_eq(config.cluster, "b"); /* not taken for the unknown flag's value */
     expect_problem("unknown key \"zzz");
+    ck_assert_int_ne(load("--node", "a", "--strict_transactions=true", NULL), 0);
+    ck_assert_ptr_null(strstr(error_message(&error), "implicit_transactions"));
+    expect_problem("unknown key \"strict_transactions\"");
     ck_assert_int_ne(load("--node", "a", "--cluster", "a\nb", NULL), 0);
     expect_problem("\"a?b\"");
 }
