@@ -20,6 +20,10 @@ enum Effect {
         return List.of("DELETE", "TRUNCATE", "ALTER", "UPDATE").stream().anyMatch(new Tokens(sql, 0)::is);
     }
 
+    static boolean isDelete(String sql) {
+        return new Tokens(sql, 0).is("DELETE");
+    }
+
     /** For a statement without an effect: true if it may read the rows of a table. */
     static boolean isQuery(String sql) {
         return List.of("SELECT", "WITH", "FROM", "(").stream().anyMatch(new Tokens(sql, 0)::is);

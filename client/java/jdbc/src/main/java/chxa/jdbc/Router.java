@@ -50,14 +50,10 @@ final class Router {
                 () -> official.send(own));
         }
         QuerySettings settings = new QuerySettings(own.getAllSettings());
-        if (effect == Effect.STAGED) {
+        // Without strict, programs rely on a DELETE that runs at once, and needs no further grant.
+        if (effect == Effect.STAGED || connection.strict && Effect.isDelete(sql)) {
             T result = atAnyNode(work, () -> insert(work, sql, settings, official, ofRows));
             return work.batches() && result instanceof Long && (Long) result <= 0 ? ofRows.apply(rowsIn(sql)) : result;
-        }
-        // Without strict, programs rely on a DELETE that runs at once, and needs no further grant.
-        if (connection.strict && Deletes.asInsert(sql) != null) {
-            connection.withoutSending(() -> official.send(settings));
-            return ofRows.apply(atAnyNode(work, () -> delete(work, sql, settings)));
         }
         // The guard is for an INSERT that we have not recognized. With it, the node would refuse to change rows.
         settings.setOption(Links.TRANSACTION_REQUIRED, Effect.changesRows(sql) ? null : "1");
@@ -98,8 +94,8 @@ final class Router {
      * A query that the owner has not seen may have read the table. So we read it once more, and the commit then
      * removes no row that arrives after this statement.
      */
-    private void readBeforeRemoval(Work work, Client client, String insert) throws SQLException {
-        String table = work.hasUnseenQuery() ? Deletes.tableOf(insert) : null;
+    private void readBeforeRemoval(Work work, Client client, String sql) throws SQLException {
+        String table = work.hasUnseenQuery() ? Deletes.tableOf(sql) : null;
         if (table == null) {
             return;
         }
@@ -193,14 +189,6 @@ final class Router {
                 throw second;
             }
         }
-    }
-
-    private long delete(Work work, String sql, QuerySettings own) throws SQLException {
-        Client client = connection.clientOf(work);
-        String insert = Deletes.asInsert(connection.nativeSQL(sql));
-        readBeforeRemoval(work, client, insert);
-        QuerySettings settings = QuerySettings.merge(connection.getDefaultQuerySettings(), own);
-        return write(work, settings, () -> Deletes.send(client, insert, settings));
     }
 
     private long evaluated(Work work, Client client, String sql, QuerySettings own) throws SQLException {
