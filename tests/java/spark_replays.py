@@ -3,11 +3,12 @@
 
 import pytest
 
-from spark_fixtures import engine, fails, spark, target  # noqa: F401
+from spark_fixtures import Target, engine, fails, spark, target  # noqa: F401
 from spark_session import numbers
 from tool import Tool
 
 pytestmark = pytest.mark.only_in("spark")
+HASH_OF_100 = "1e83b755e9348ce7"  # of numbers(spark, 100)
 
 
 def test_a_replay_is_compared(spark, target):  # noqa: F811
@@ -56,7 +57,7 @@ def test_the_stored_hash_stays_the_same(spark, target):  # noqa: F811
     """Another release, or another Spark, must find the same sum."""
     target.save(numbers(spark, 100), name="day")
     meta = target.client.sink("once:day")["checkpoint"]["meta"]
-    assert meta == {"table": target.table, "rows": 100, "row_hashes": "1e83b755e9348ce7"}
+    assert meta == {"table": target.table, "rows": 100, "row_hashes": HASH_OF_100}
 
 
 def test_a_name_that_was_committed_without_compare(spark, target):  # noqa: F811
@@ -77,6 +78,30 @@ def test_a_name_that_an_earlier_release_has_committed(spark, target):  # noqa: F
         target.save(numbers(spark, 10), name="day")
     target.save(numbers(spark, 10), name="day", compare=False)
     target.has_exactly(1)
+
+
+def test_a_name_whose_first_run_sent_rows(spark, engine, node):  # noqa: F811
+    """So did 0.9.0. The rerun's blocks may make other parts, so after a DELETE it may be unable to find its rows."""
+    target = Target(engine, node, columns="n Int64, s LowCardinality(String)")
+    client, xid = target.client, "once:day:earlier"
+    rows = "".join(f"{n}\trow {n}\n" for n in range(100)).encode()
+    meta = {"table": target.table, "rows": 100, "row_hashes": HASH_OF_100}
+    client.prepared(xid, target.table, rows, sink="once:day", epoch=1, meta=meta)
+    client.commit(xid).ok()
+    target.save(numbers(spark, 100, 1), name="day")
+    with fails("with other rows"):
+        target.save(numbers(spark, 100, 1, first=1), name="day")
+    target.has_exactly(100)
+
+    engine.query(f"DELETE FROM {target.table} WHERE n >= 90")
+    with fails("some of its rows", "accept-deleted=true"):
+        target.save(numbers(spark, 100, 1), name="day")
+    assert target.staged_rows() == 200, "the replay has not staged its rows"
+    target.save(numbers(spark, 100, 1), name="day", accept_deleted=True)
+    with fails("with other rows"):
+        target.save(numbers(spark, 100, 1, first=1), name="day", accept_deleted=True)
+    target.has_exactly(90)
+    assert target.open() == []
 
 
 def test_only_the_last_batch_may_be_repeated(spark, target):  # noqa: F811

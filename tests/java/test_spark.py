@@ -37,15 +37,13 @@ def test_quick_job(engine, start_node, classpath, tmp_path):
     node = start_node(engine, "sqlite")
     columns = f"n UInt32, s String, twice Int64 DEFAULT 2 * n, {IN_BLOCK}"
     table = engine.make("t", columns, "ENGINE = MergeTree ORDER BY n")
-    unnamed = engine.make("unnamed", columns, "ENGINE = MergeTree ORDER BY n")
-    job = ["QuickJob", tmp_path, node.url, table, unnamed]
+    job = ["QuickJob", tmp_path, node.url, table]
     run([old_jdk.JAVA, *JVM[1:], *OPENS, "-cp", classpath, *job], env=ENVIRONMENT)
     right = "countIf(s = concat('row ', toString(n)) AND twice = 2 * n)"
     assert engine.rows(f"SELECT count(), uniqExact(n), {right} FROM {table}") == [["4000"] * 3]
-    assert engine.value(f"SELECT countIf(in_block) FROM {table}") == "0"
-    assert engine.value(f"SELECT countIf(in_block AND twice = 2 * n) FROM {unnamed}") == "100"
+    assert engine.value(f"SELECT countIf(in_block) FROM {table}") == "4000"
     client = Client(node.url)
-    assert client.metrics("write_rows_total")[0] > 4100, "the failed attempts have staged no rows"
+    assert client.metrics("write_rows_total")[0] > 4000, "the failed attempts have staged no rows"
     assert client.list(unfinished=1)["transactions"] == []
 
 

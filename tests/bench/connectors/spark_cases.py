@@ -53,8 +53,8 @@ class Runner:
 
 
 def speeds(results):
-    peer, *ours = SINKS
-    return results.table(("job", *SINKS.values()), lambda setting: (
+    peer, *ours = measured = [sink for sink in SINKS if any(run["sink"] == sink for run in results.runs)]
+    return results.table(("job", *map(SINKS.get, measured)), lambda setting: (
         f"{setting['parallelism']} tasks",
         results.rate(peer, setting),
         *(f"{results.speed(sink, peer, setting):.2f}" if results.of(sink, setting) else "" for sink in ours),

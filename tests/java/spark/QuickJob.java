@@ -11,7 +11,7 @@ public final class QuickJob {
     private QuickJob() {
     }
 
-    /** Arguments: a folder, chxad's address, the table of the named job, another one. */
+    /** Arguments: a folder, chxad's address, a table. */
     public static void main(String[] args) {
         SparkSession spark = Local.start(args[0]);
         FilterFunction<Long> failOnce = n -> {
@@ -24,8 +24,6 @@ public final class QuickJob {
         for (int run = 0; run < 2; run++) {
             named(rows, args).save();
         }
-        spark.range(0, 100, 1, 1).selectExpr("id n").write().format("chxa").mode("append").option("url", args[1])
-            .option("table", args[3]).save();
         Dataset<Row> stamped = spark.range(4000).selectExpr("'" + System.nanoTime() + "' s", "id n");
         named(stamped.where("n < 0"), args).save();
         named(stamped, args).option("compare", false).save();

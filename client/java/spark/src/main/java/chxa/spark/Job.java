@@ -133,8 +133,7 @@ final class Job implements BatchWrite, StreamingWrite {
                 parameters.put("views", "skip");
             }
             Tasks tasks = new Tasks(options, schema, casts, transaction.id(), transaction.ownerUrl(), parameters,
-                stagesReplay ? -1 : lastBatch, sink == null ? null : sink.steadyFields(schema.size()),
-                sink != null && sink.isLoad());
+                stagesReplay ? -1 : lastBatch, sink == null ? null : sink.steadyFields(schema.size()));
             keepAlive(transaction);
             isBegun = true;
             return tasks;
@@ -268,14 +267,12 @@ final class Job implements BatchWrite, StreamingWrite {
         try {
             transaction.checkReload(guard == Guard.EVERY);
         } catch (ChxaException e) {
-            if (e.code() != ErrorCode.EMPTY_RELOAD && e.code() != ErrorCode.ROUTE_NOT_FOUND) {
+            if (e.code() != ErrorCode.EMPTY_RELOAD) {
                 throw failure(e);
             }
-            String cause = e.code() == ErrorCode.EMPTY_RELOAD ? e.getMessage()
-                : "this chxad cannot check that no partition is left empty, so upgrade it";
             String all = guard == Guard.EVERY ? ". Name the partitions in the option overwrite, or give overwrite=all"
                 : "";
-            throw new UncheckedIOException("cannot overwrite " + options.tableName() + ": " + cause + all
+            throw new UncheckedIOException("cannot overwrite " + options.tableName() + ": " + e.getMessage() + all
                 + ". If the source is meant to have no such rows, give the option allow-empty=true", e);
         }
     }

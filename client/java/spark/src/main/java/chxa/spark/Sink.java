@@ -246,7 +246,7 @@ final class Sink {
     }
 
     /** Whether the name stands for one commit, whose rows a later run may look for. */
-    boolean isLoad() {
+    private boolean isLoad() {
         return !isStream && !options.has("batch-id");
     }
 

@@ -38,8 +38,6 @@ final class Tasks implements DataWriterFactory, StreamingDataWriterFactory {
     private final HashMap<String, String> parameters;
     private final long lastBatch;
     private final int[] steadyFields; // those that the checksum covers; null: none is needed
-    /** A rerun must make the same parts as its first run, which an older release may have sent as rows. */
-    private final boolean isNamedLoad;
 
     /** What an attempt reports to the driver. */
     static final class Written implements WriterCommitMessage {
@@ -57,7 +55,7 @@ final class Tasks implements DataWriterFactory, StreamingDataWriterFactory {
     }
 
     Tasks(Options options, StructType schema, Casts casts, String transactionId, String ownerUrl,
-        Map<String, String> parameters, long lastBatch, int[] steadyFields, boolean isNamedLoad) {
+        Map<String, String> parameters, long lastBatch, int[] steadyFields) {
         this.options = options;
         this.schema = schema;
         this.casts = casts;
@@ -66,7 +64,6 @@ final class Tasks implements DataWriterFactory, StreamingDataWriterFactory {
         this.parameters = new HashMap<>(parameters);
         this.lastBatch = lastBatch;
         this.steadyFields = steadyFields;
-        this.isNamedLoad = isNamedLoad;
     }
 
     /** The number of a job that is no stream. */
@@ -111,9 +108,6 @@ final class Tasks implements DataWriterFactory, StreamingDataWriterFactory {
             if (rows == null) {
                 rows = new Rows(schema, options.readTable(), casts);
                 batch = rows.newBatch(parameters);
-                if (isNamedLoad) {
-                    batch.insert().stopBlocks();
-                }
             }
             rows.add(row, batch);
             if (batch.bytes() >= options.writeBytes || batch.rows() >= WRITE_ROWS_MAX) {
