@@ -1,8 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The Connect sink beside a plain one and that of 0.8.0. Each has a real worker, and reads a backlog."""
+"""The Connect sink beside a plain one. Each has a real worker, and reads a backlog."""
 
 import collections
-import subprocess
 import time
 import urllib.parse
 
@@ -14,9 +13,8 @@ from lab import LoadFailed
 from rest import Client, until
 from sink_lab import DATABASE, Events, Meter, heap_option, matrix, number
 
-SINKS = ("plain", "chxa", "0.8.0")
+SINKS = ("plain", "chxa")
 MODULES = ("connect", "examples/pipeline")  # the example has a broker
-RELEASE = "e5b44660"
 SOURCES = servers.ROOT / "tests" / "bench" / "connectors" / "connect"
 CONVERTERS = {"JSON": "org.apache.kafka.connect.json.JsonConverter", "Avro": "AvroClicks"}
 PARTITIONS = 8
@@ -31,17 +29,6 @@ def settings(wanted):
 def built_jar(module):
     jars = (jar for jar in module.glob("target/*.jar") if not jar.name.startswith("original-"))
     return max(jars, key=lambda jar: jar.stat().st_mtime)
-
-
-def released_jar():
-    folder = servers.CACHE / f"connect-{RELEASE}"
-    module = folder / "client" / "java" / "connect"
-    if not list(module.glob("target/*.zip")):
-        folder.mkdir(parents=True, exist_ok=True)
-        archive = subprocess.check_output(["git", "-C", servers.ROOT, "archive", RELEASE, "client/java", "LICENSE"])
-        subprocess.run(["tar", "-x", "-C", folder], input=archive, check=True)
-        run(["mvn", "-B", "-q", "package", "-pl", "connect", "-am"], cwd=module.parent)
-    return built_jar(module)
 
 
 def compile_plugins():
@@ -86,7 +73,7 @@ class Runner:
         self.warm = set()  # pairs of a sink and a topic
 
     def worker(self, sink):
-        jar = released_jar() if sink == "0.8.0" else built_jar(JAVA / "connect")
+        jar = built_jar(JAVA / "connect")
         name = f"worker-{sink}"
         return self.lab.program(name, lambda: Worker(self.lab.folder / name, self.broker, jar, self.classpath))
 
