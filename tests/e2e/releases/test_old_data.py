@@ -29,6 +29,8 @@ def test_every_state(revision, store_name, engine, store, home):
 
 
 ALTERED = "upgraded.t was altered after rows were staged: the column hazard_class is gone"
+# Their samples have records of a format that stores no causes.
+WITHOUT_CAUSES = ("8f42924", "7a0c8d8", "7470137", "78173cc", "b05027a", "c4d4f8c", "6897112c", "13e12d9e", "e5b44660")
 REASONS = {
     "aborted": ({"reason": "idle time-out"}, ["timed_out"]),
     "job:1": ({"given_reason": ALTERED}, []),
@@ -39,7 +41,7 @@ REASONS = {
 
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("store_name", ["sqlite"])
-@pytest.mark.parametrize("revision", REVISIONS)
+@pytest.mark.parametrize("revision", WITHOUT_CAUSES)
 def test_causes(revision, store_name, engine, store, home):
     """The samples have no reasons, so they get some here. In the tier `upgrade`, the releases write their own."""
     old_data.make_tables(engine)
