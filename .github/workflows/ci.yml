@@ -27,8 +27,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v4
         with: { node-version: 26 }
-      - uses: actions/setup-java@v4
-        with: { distribution: temurin, java-version: 25 }
+      - uses: ./.github/actions/java
       - run: git config --system --add safe.directory "$PWD" && .ci/run
 
   # ClickHouse's own packages, with its Keeper: each week, for each tag, and on request.
@@ -60,6 +59,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v4
         with: { node-version: 26 }
+      - uses: ./.github/actions/java
       - run: git config --system --add safe.directory "$PWD"
       - name: Install the binary, without its service
         id: install
@@ -90,6 +90,7 @@ jobs:
       - uses: actions/checkout@v4
       - name: The tag names this version
         run: test "$GITHUB_REF_NAME" = "v$(deploy/version)"
+      - uses: ./.github/actions/java
       - run: deploy/release build-release
       - uses: actions/upload-artifact@v4
         with:

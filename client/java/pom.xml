@@ -23,8 +23,8 @@
   </modules>
 
   <properties>
-    <!-- Flink 1.20, Spark 3.5 and Kafka Connect 3.x load these jars, often on Java 11. -->
-    <maven.compiler.release>11</maven.compiler.release>
+    <!-- Spark 3.5 loads these jars, and runs on no newer Java than 17. -->
+    <maven.compiler.release>17</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <project.build.outputTimestamp>2026-01-01T00:00:00Z</project.build.outputTimestamp>
     <!-- The repository's root, as a module sees it. -->
@@ -44,6 +44,31 @@
         <targetPath>META-INF</targetPath>
       </resource>
     </resources>
+    <plugins>
+      <plugin>
+        <artifactId>maven-enforcer-plugin</artifactId>
+        <version>3.7.0</version>
+        <executions>
+          <execution>
+            <goals>
+              <goal>enforce</goal>
+            </goals>
+            <configuration>
+              <rules>
+                <requireJavaVersion>
+                  <version>[25,)</version>
+                  <message>Building chxa needs JDK 25 or newer: set JAVA_HOME to one. The jars then run on Java 17.</message>
+                </requireJavaVersion>
+                <requireMavenVersion>
+                  <version>[3.10,)</version>
+                  <message>Building chxa needs Maven 3.10 or newer.</message>
+                </requireMavenVersion>
+              </rules>
+            </configuration>
+          </execution>
+        </executions>
+      </plugin>
+    </plugins>
     <pluginManagement>
       <plugins>
         <plugin>
@@ -55,14 +80,14 @@
           <version>3.16.0</version>
           <configuration>
             <compilerArgs>
-              <arg>-Xlint:all,-processing,-options</arg>
+              <arg>-Xlint:all,-processing</arg>
               <arg>-Werror</arg>
             </compilerArgs>
           </configuration>
         </plugin>
         <plugin>
           <artifactId>maven-surefire-plugin</artifactId>
-          <version>3.6.1</version> <!-- 3.7 needs Maven 3.9, and Debian 12 has 3.8 -->
+          <version>3.7.0</version>
         </plugin>
         <plugin>
           <artifactId>maven-jar-plugin</artifactId>

@@ -62,7 +62,7 @@ def compile_programs(module, classpath, *sources):
     """Compiles tests/java/<module>/*.java, or other sources; returns the class path to run them with."""
     classes = OUT / module
     sources = sources or sources_in(module)
-    run(["javac", "-J-XX:TieredStopAtLevel=1", "-J-XX:+UseSerialGC", "--release", "11", "-Xlint:all,-options,-processing,-path,-classfile", "-Werror", "-d", classes, "-cp", classpath, *sources])
+    run(["javac", "-J-XX:TieredStopAtLevel=1", "-J-XX:+UseSerialGC", "--release", "17", "-Xlint:all,-processing,-path,-classfile", "-Werror", "-d", classes, "-cp", classpath, *sources])
     return f"{classes}:{classpath}"
 
 

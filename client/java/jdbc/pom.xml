@@ -22,10 +22,10 @@
       <version>0.11.3</version>
     </dependency>
     <dependency>
-      <!-- To compile SpringBootDefaults: the last line of Spring for Java 11. Programs do not get it. -->
+      <!-- To compile SpringBootDefaults. Programs do not get it. -->
       <groupId>org.springframework</groupId>
       <artifactId>spring-context</artifactId>
-      <version>5.3.39</version>
+      <version>7.1.0</version>
       <scope>provided</scope>
     </dependency>
   </dependencies>

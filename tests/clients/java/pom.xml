@@ -7,8 +7,7 @@
   <artifactId>clients</artifactId>
   <version>1</version>
   <properties>
-    <!-- The tests also run on a Debian 12 that has only its own JDK. -->
-    <maven.compiler.release>17</maven.compiler.release>
+    <maven.compiler.release>25</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <clickhouse.version>0.11.3</clickhouse.version>
   </properties>

@@ -13,7 +13,7 @@
 
   <properties>
     <chxa.root>${project.basedir}/../../../..</chxa.root>
-    <maven.compiler.release>17</maven.compiler.release> <!-- as Kafka's broker -->
+    <maven.compiler.release>25</maven.compiler.release>
     <flink.version>2.3.0</flink.version>
     <kafka.version>4.4.0</kafka.version>
     <slf4j.version>2.0.20</slf4j.version>
