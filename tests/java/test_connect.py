@@ -2,7 +2,7 @@
 """kafka-connect-chxa in a real worker, with a real broker: killed workers, a node that is away, every kind of record."""
 
 import pytest
-from conftest import JVM, JavaServer, compile_programs, resolve, run
+from conftest import JAVA, JVM, JavaServer, compile_programs, resolve, run
 from rest import Client, until
 
 
@@ -134,6 +134,16 @@ def test_records(engine, node, broker, feed, start_worker, classpath):
     dead = run([*JVM, "-cp", classpath, "Dead", broker.address, f"{topic}-dead", 4], timeout=60)
     for reason in ("column n, Int64", "column c8, Decimal(18, 2)", "the table has no column for [other]", "not a record with fields"):
         assert reason in dead, dead
+
+
+@pytest.mark.slow
+def test_the_manuals_way_to_drop_tombstones(engine, feed, start_worker):
+    section = (JAVA / "connect" / "README.md").read_text().split("### Tombstones")[1]
+    lines = section.split("```properties\n")[1].split("```")[0].splitlines()
+    table, topic = engine.make("t", "n Int64", "ENGINE = ReplacingMergeTree ORDER BY n"), f"keyed{engine.database}"
+    feed(topic, [record for n in range(20) for record in ("", {"n": n})])
+    worker = start_worker(topics=topic, table="t", **dict(line.split("=") for line in lines))
+    until(lambda: engine.count(table) == 20, worker.log_tail, 100)
 
 
 @pytest.mark.slow

@@ -46,6 +46,13 @@ def test_change_events(shards, connect):
     assert "the delete lacks n" in connect.load(shards.nodes, [event("d", 14, n=None, s="old")], DEBEZIUM)[10]
 
 
+def test_tombstones(shards, connect):
+    shards.make("t", CHANGES, "ORDER BY n", "n", engine=REPLACING)
+    dead = connect.load(shards.nodes, [{"n": 1}, None, {"n": 2}], {"test.tombstone.key": "1"})
+    assert list(dead) == [1] and "it is a tombstone" in dead[1]
+    assert on_shards(shards, "n") == [["2"], ["1"]]
+
+
 @pytest.mark.slow
 def test_keys_that_change_events_may_have(shards, connect):
     computed = f"{CHANGES}, by_n UInt64 MATERIALIZED cityHash64(n), "

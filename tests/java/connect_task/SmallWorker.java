@@ -183,7 +183,8 @@ final class SmallWorker implements SinkTaskContext {
                 : converter.toConnectData(id.topic(), text == null ? null : text.getBytes(StandardCharsets.UTF_8));
             boolean routes = config.containsKey("test.route") && value.value() instanceof Map;
             String topic = routes ? (String) ((Map<?, ?>) value.value()).remove(config.get("test.route")) : id.topic();
-            Object key = value.value() instanceof Map ? ((Map<?, ?>) value.value()).remove("test.key") : null;
+            Object key = value.value() instanceof Map ? ((Map<?, ?>) value.value()).remove("test.key")
+                : text == null ? config.get("test.tombstone.key") : null;
             records.add(new SinkRecord(topic, id.partition(), null, key, value.schema(), value.value(), offset,
                 kafka.createdMs + offset, TimestampType.CREATE_TIME, null, id.topic(), id.partition(), offset));
         }

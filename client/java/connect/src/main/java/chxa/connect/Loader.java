@@ -198,6 +198,9 @@ final class Loader {
                 tables.addColumns(topic, all);
                 throw new Evolved(topic);
             }
+            if (rows.lacksTargets(record, topic)) {
+                tables.findReplacing(topic, rows.tables.get(topic));
+            }
             try {
                 rows.add(record, topic);
             } catch (ConnectException e) {

@@ -33,9 +33,9 @@ final class Rows {
         this.hasRecords = hasRecords;
     }
 
-    /** Takes the partition's next record. Unless it is a tombstone, {@link #tables} must have the topic. */
+    /** Takes the partition's next record. It must lack neither its table nor that one's targets. */
     void add(SinkRecord record, String topic) {
-        Table table = record.value() == null ? null : tables.get(topic);
+        Table table = tables.get(topic);
         try {
             if (table == null || !encode(record, table)) {
                 skipped++;
@@ -52,13 +52,23 @@ final class Rows {
 
     /** False: the record has no row. */
     private boolean encode(SinkRecord record, Table table) {
+        if (record.value() == null) {
+            table.checkTombstone(record);
+            return false;
+        }
         Batch<SinkRecord> batch = batches.computeIfAbsent(table.insert(record, batches.keySet()), Batch::new);
         return table.add(record, batch, hasRecords ? record : null);
     }
 
     /** Whether the record needs a table that {@link #tables} lacks. */
     boolean lacksTable(SinkRecord record, String topic) {
-        return record.value() != null && !tables.containsKey(topic);
+        return (record.value() != null || record.key() != null) && !tables.containsKey(topic);
+    }
+
+    /** Whether {@link Tables#findReplacing} must come first. */
+    boolean lacksTargets(SinkRecord record, String topic) {
+        Table table = tables.get(topic);
+        return table != null && table.replacing == null && table.isDelete(record);
     }
 
     /** Whether auto.evolve must add columns to its table first. */

@@ -48,7 +48,7 @@ final class Stretch {
             if (rows.lacksTable(record, topic) && rows.tables.computeIfAbsent(topic, tables::ifKnown) == null) {
                 return false;
             }
-            if (rows.lacksColumns(record, topic)) {
+            if (rows.lacksColumns(record, topic) || rows.lacksTargets(record, topic)) {
                 return false;
             }
             rows.add(record, topic);

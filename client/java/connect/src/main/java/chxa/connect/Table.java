@@ -45,6 +45,8 @@ final class Table {
     final Set<String> checkedLayouts = ConcurrentHashMap.newKeySet();
     /** See {@link Destinations#definitionsQuery}; null: the records are no change events. */
     final String definitionsQuery;
+    /** The tables that get its rows and may keep only a key's last one. Null until the first tombstone. */
+    volatile List<String> replacing;
     private final Options options;
     private final Map<String, ClickHouseType> columns;
     private final TypedRows typed; // guarded by this
@@ -115,6 +117,21 @@ final class Table {
             lastComplete = ((Struct) row).schema();
         }
         return missing;
+    }
+
+    /** Whether it is a tombstone that stands for a delete. Debezium's only follow the event of that delete. */
+    boolean isDelete(SinkRecord record) {
+        return record.value() == null && record.key() != null && !options.debezium;
+    }
+
+    /** @throws DataException if the row that it deletes would stay, and look current */
+    void checkTombstone(SinkRecord record) {
+        if (isDelete(record) && !replacing.isEmpty()) {
+            throw new DataException("it is a tombstone, and the row of its key would stay in "
+                + String.join(", ", replacing) + ". Send a delete as a row that the table marks as deleted, or set "
+                + "sink.envelope=debezium for change events. To ignore tombstones, drop them with the transform "
+                + "Filter and the predicate RecordIsTombstone");
+        }
     }
 
     /** The statement for this record's row. Fields and JSON text share one that is in use, to keep their order. */

@@ -4,6 +4,7 @@ package chxa.connect;
 import chxa.client.BatchWriter;
 import chxa.client.ChxaClient;
 import chxa.client.ChxaException;
+import chxa.client.Destination;
 import chxa.client.Destinations;
 import chxa.client.ErrorCode;
 import chxa.client.Route;
@@ -76,9 +77,26 @@ final class Tables {
         } else if (options.debezium && options.hasSeveralNodes) {
             requireReplicas(schema);
         }
-        boolean followsViews = !"skip".equals(options.parameters.get("views"));
-        return new Table(schema, options.debezium ? new Destinations(client, name, schema, route, followsViews) : null,
-            options);
+        return new Table(schema, options.debezium ? destinations(name, schema, route) : null, options);
+    }
+
+    private Destinations destinations(List<String> name, TableSchema schema, Route route) throws ChxaException {
+        return new Destinations(client, name, schema, route, !"skip".equals(options.parameters.get("views")));
+    }
+
+    /** Sets {@link Table#replacing}. Most topics have no tombstones, and are spared these queries. */
+    void findReplacing(String topic, Table table) throws ChxaException {
+        try {
+            Route route = table.schema.isDistributed() ? Route.read(client, table.schema) : null;
+            table.replacing = destinations(name(topic), table.schema, route).all().stream().map(Destination::table)
+                .filter(one -> one.engine().matches(".*(Replacing|Coalescing)MergeTree"))
+                .map(Destination.Definition::name).distinct().toList();
+        } catch (ChxaException e) {
+            if (e.code() != ErrorCode.TARGET_UNSUPPORTED) {
+                throw e;
+            }
+            table.replacing = List.of(table.schema.name()); // no node knows the engine of its shards
+        }
     }
 
     /**
