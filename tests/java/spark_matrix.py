@@ -57,7 +57,7 @@ FITTING = [
     ("Tuple(Int32, String)", "named_struct('x', 1, 'y', 'z')", "(1, 'z')"),
 ]
 CAST = [
-    ("Int8", "127L", "127"), ("Int32", "-1.9D", "-1"), ("UInt64", "1.9", "1"), ("UInt64", f"{2**63}D", 2**63),
+    ("Int8", "127L", "127"), ("Int32", "-2.0D", "-2"), ("UInt64", "2.0", "2"), ("UInt64", f"{2**63}D", 2**63),
     ("Float32", "0.1D", "0.1"), ("Float32", "double('-Infinity')", "-inf"), ("Float64", "3L", "3"),
     ("Decimal(9, 2)", "19.99D", "'19.99'"), ("Decimal(9, 2)", "-1.005", "'-1.01'"), ("Decimal(2, 2)", "0D", "0"),
     ("Decimal(76, 38)", "1E30D", f"'{10**30}'"), ("String", "12L", "'12'"), ("Nullable(Date)", "NULL", "NULL"),
@@ -87,7 +87,8 @@ UNFIT = [
     ("Float32", "1E39D"), ("BFloat16", "-1E39D"), ("Array(Float32)", "array(1E39D)"),
     ("Nullable(Decimal(9, 2))", "double('NaN')"), ("Map(Int32, Nullable(Decimal(9, 2)))", "map(1, float('Infinity'))"),
     ("Nullable(UInt64)", "double('NaN')"), ("Int64", f"{2**63}D"), ("Nullable(Int8)", "128"),
-    ("Decimal(4, 2)", "99.995"), ("Decimal(76, 38)", "1E38D"), ("Map(Int8, Int32)", "map(1.1D, 1, 1.2D, 2)"),
+    ("Decimal(4, 2)", "99.995"), ("Decimal(76, 38)", "1E38D"), ("Map(Decimal(2, 0), Int32)", "map(1.1D, 1, 1.2D, 2)"),
+    ("Int32", "2.7D"), ("UInt64", "2.7"), ("Nullable(UInt8)", "-0.5F"), ("Array(Int64)", "array(1D, 1E-9D)"),
     ("DateTime('Asia/Tokyo')", "timestamp_ntz'1970-01-01 08:59:59'"), ("DateTime", "date'2106-02-08'"),
     ("Nullable(DateTime64(9))", "timestamp_ntz'2262-04-12 00:00:00'"),
     ("Nullable(DateTime64(9))", "timestamp'2262-04-12 00:00:00Z'"),

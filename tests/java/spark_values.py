@@ -133,6 +133,7 @@ def test_values_that_do_not_fit(spark, engine, node):
         ("UInt8", "256S", "256 does not fit"), ("UInt32", "-1L", "-1 does not fit"), ("UInt64", "-1L", "does not fit"),
         ("UInt64", "18446744073709551616BD", "does not fit"), ("Int32", "4294967301L", "OVERFLOW"),
         ("Decimal(4, 2)", "100.5", "OVERFLOW"), ("Int32", "'1'", "CANNOT_SAFELY_CAST"),
+        ("Int32", "2.7D", "2.7 has a fraction"), ("Tuple(a Int8)", "named_struct('a', 0.5)", "Round the field"),
         ("Date", "date'1960-01-01'", "1960-01-01"), ("Date32", f"date'{beyond}'", beyond),
         ("DateTime", "timestamp'1960-01-01'", "1960-01-01"), ("DateTime64(3)", f"timestamp'{beyond}'", beyond),
         ("Int64", "bigint(NULL)", "not Nullable"), ("Array(String)", "array('a', NULL)", "not Nullable"),

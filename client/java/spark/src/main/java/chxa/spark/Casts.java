@@ -86,7 +86,12 @@ final class Casts implements Serializable {
         int bits = Integer.parseInt(column.name().replaceAll("[^0-9]", "")) - (isSigned ? 1 : 0);
         return value -> {
             requireFit(isFinite(value), value, column);
-            BigInteger whole = exact(value).toBigInteger();
+            BigDecimal digits = exact(value);
+            BigInteger whole = digits.toBigInteger();
+            if (digits.compareTo(new BigDecimal(whole)) != 0) {
+                throw new ArithmeticException(value + " has a fraction, which " + column + " cannot hold. "
+                    + "Round the field, or cast it to an integer");
+            }
             requireFit(whole.bitLength() <= bits && (isSigned || whole.signum() >= 0), value, column);
             return whole.bitLength() < Long.SIZE ? (Object) whole.longValue() : new BigDecimal(whole);
         };
