@@ -28,6 +28,8 @@ jobs:
       - uses: actions/setup-node@v4
         with: { node-version: 26 }
       - uses: ./.github/actions/java
+      - uses: astral-sh/setup-uv@v7
+      - run: uv python install 3.14 3.15 && uv python dir --bin >> "$GITHUB_PATH"
       - run: git config --system --add safe.directory "$PWD" && .ci/run
 
   # ClickHouse's own packages, with its Keeper: each week, for each tag, and on request.
@@ -60,6 +62,8 @@ jobs:
       - uses: actions/setup-node@v4
         with: { node-version: 26 }
       - uses: ./.github/actions/java
+      - uses: astral-sh/setup-uv@v7
+      - run: uv python install 3.15 && uv python dir --bin >> "$GITHUB_PATH"
       - run: git config --system --add safe.directory "$PWD"
       - name: Install the binary, without its service
         id: install

@@ -20,6 +20,7 @@ and keeps its folder: soak.log, and the logs and the last state of each server.
 import argparse
 import contextlib
 import faulthandler
+import importlib
 import os
 import pathlib
 import random
@@ -30,6 +31,7 @@ import time
 
 TESTS = pathlib.Path(__file__).resolve().parents[1]
 sys.path[:0] = [str(TESTS / "lib"), str(TESTS / "e2e" / "fixtures"), str(TESTS / "fault")]
+importlib.import_module("clients").continue_on_projects_python()
 
 import servers  # noqa: E402
 import soak  # noqa: E402

@@ -6,13 +6,13 @@ import os
 import re
 import shutil
 import subprocess
-import sys
 import time
 
 import pytest
 
 import servers
 import spark_session
+from clients import projects_python
 from conftest import JAVA
 from spark_fixtures import LOGIN, PASSWORD, Target, add_file, engine, fails, spark, target  # noqa: F401
 from spark_session import numbers, run_stream, stream_of, troubled
@@ -134,7 +134,7 @@ def test_names(spark, target):
     in_python = "import sys; from chxa._names import as_id; print(as_id('', sys.argv[1], 250))"
     for other in name, "x" * 250, "x" * 251:
         target.save(numbers(spark, 0), name=other)
-        its_id = subprocess.run([sys.executable, "-B", "-c", in_python, other], check=True, stdout=subprocess.PIPE,
+        its_id = subprocess.run([projects_python(), "-B", "-c", in_python, other], check=True, stdout=subprocess.PIPE,
                                 cwd=servers.ROOT / "client" / "python", text=True).stdout.strip()
         meta = target.client.sink(f"once:{its_id}")["checkpoint"]["meta"]
         assert meta.pop("row_hashes") and meta == {"table": target.table, "rows": 100 if other == name else 0}
@@ -145,7 +145,7 @@ def test_names(spark, target):
     with fails("was used without batch-id"):
         target.save(numbers(spark, 1), name=name, batch_id=0)
     load = "import chxa, sys; chxa.transaction(chxa.Node(sys.argv[1]), 'by-python').commit()"
-    subprocess.run([sys.executable, "-B", "-c", load, target.node.url], check=True,
+    subprocess.run([projects_python(), "-B", "-c", load, target.node.url], check=True,
                    cwd=servers.ROOT / "client" / "python")
     with fails("was committed by another client", "chxa retire"):
         target.save(numbers(spark, 1), name="by-python")

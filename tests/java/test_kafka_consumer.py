@@ -4,14 +4,13 @@
 import contextlib
 import importlib
 import subprocess
-import sys
 
 import pytest
 
 import servers
-from clients import install
-from python_package import PACKAGE, PIP_OPTIONS, Tap
+from clients import PACKAGE, projects_python, virtual_environment
 from rest import until
+from tapping import Tap
 
 ROWS = 600
 
@@ -31,18 +30,18 @@ class Killer(Tap):
 
 @pytest.mark.parametrize("engine_name,store_name", [("25.8", "sqlite")])
 def test_each_message_is_stored_once_through_kills(engine, node, broker, monkeypatch):
-    library = install("kafka", [sys.executable, "-m", "pip", *PIP_OPTIONS, "--target", "lib"]) / "lib"
-    monkeypatch.syspath_prepend(library)
+    python = virtual_environment("kafka", projects_python()) / "bin" / "python"
+    monkeypatch.syspath_prepend(next(virtual_environment("kafka").glob("lib/*/site-packages")))
     producer = importlib.import_module("confluent_kafka").Producer({"bootstrap.servers": broker.address})
     table = engine.make("t", "n UInt32", f"ENGINE = ReplicatedMergeTree('/kafka/{engine.database}', 'r1') ORDER BY n")
-    command = [sys.executable, "-B", servers.ROOT / "client/examples/consume_kafka.py", broker.address, "consumed"]
+    command = [python, "-B", servers.ROOT / "client/examples/consume_kafka.py", broker.address, "consumed"]
 
     for run, way in enumerate(("up", "down", None)):
         for n in range(run * ROWS, (run + 1) * ROWS):
             producer.produce("consumed", f'{{"n": {n}}}', partition=n % 3)
         assert producer.flush(300) == 0
         with contextlib.closing(Killer(node)) as killer:
-            own = {**servers.ENVIRONMENT, "CHXA": killer.url, "PYTHONPATH": f"{library}:{PACKAGE}"}
+            own = {**servers.ENVIRONMENT, "CHXA": killer.url, "PYTHONPATH": str(PACKAGE)}
             killer.fatal_way, killer.process = way, subprocess.Popen([*command, f"{engine.database}.t"], env=own)
             try:
                 if way:

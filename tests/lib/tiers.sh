@@ -118,8 +118,8 @@ tier_contract-25.8() { engines=25.8 tier_contract; }
 
 tier_contract-26.12() { engines=26.12 tier_contract; }
 
-# python_tests FOLDER ARGUMENT…
-python_tests() {
+# run_pytest ARGUMENT…
+run_pytest() {
     local rc=0 version=${CHXA_CLICKHOUSE:-usual}
     [[ -x $CHXA_BUILD/chxad ]] || { echo "chxad was not built"; return 1; }
     if [[ " $continuing " == *" $this_tier "* ]]; then
@@ -131,15 +131,45 @@ python_tests() {
     return "$rc"
 }
 
-# package_tests ARGUMENT…: the same on the Python of .python-version, if this machine has it. These tests import client/python.
+# package_tests ARGUMENT…: the same on a Python that client/python supports. $package_python is a function of clients.py.
 package_tests() {
-    local venv options=("${pytest[@]:1}")
-    venv=$(PYTHONPATH=tests/e2e/fixtures:tests/lib /usr/bin/python3 -B -c \
-        'import clients; print(clients.virtual_environment("pytest", clients.projects_python()))') || return 1
-    local pytest=("$venv/bin/python" "${options[@]}")
-    echo "-- $("$venv/bin/python" --version)"
+    local python options=("${pytest[@]:1}")
+    python=$(PYTHONPATH=tests/e2e/fixtures:tests/lib /usr/bin/python3 -B -c \
+        "import clients; print(clients.pytest_on(clients.${package_python:-projects_python}()))") || return 1
+    local pytest=("$python" "${options[@]}")
+    echo "-- $("$python" --version)"
     # Some tests fork on purpose, of which Python warns in a process with threads.
-    python_tests "$@" -W error::DeprecationWarning -W 'ignore:This process:DeprecationWarning'
+    run_pytest "$@" -W error::DeprecationWarning -W 'ignore:This process:DeprecationWarning'
+}
+
+# package_files FOLDER: its test files that import client/python, also through other modules of the tests.
+package_files() {
+    local files=tests/e2e/fixtures/python_package.py before='' modules
+    until [[ $files == "$before" ]]; do
+        before=$files modules=python_package\|$(xargs basename -s .py <<< "$files" | paste -sd '|')
+        files=$(grep -rlE --include='*.py' "^ *(from|import) ($modules)\b" tests/{e2e,fault,java,upgrade,containers,package} | sort)
+    done
+    grep -E "^${1%/}/(.*/)?test_[^/]*\$" <<< "$files"
+}
+
+# python_tests PATH… OPTION…: runs the files of package_files as package_tests, and the others on Debian's Python.
+python_tests() {
+    local all file own=() package=() others=() results=''
+    all=$(package_files tests)
+    while [[ $# -gt 0 && $1 != -* ]]; do
+        if grep -qxF "${1%%::*}" <<< "$all"; then
+            package+=("$1")
+        else
+            own+=("$1")
+            for file in $all; do
+                [[ $file != "${1%/}"/* ]] || package+=("$file") others+=("--ignore=$file")
+            done
+        fi
+        shift
+    done
+    [[ ${#own[@]} == 0 ]] || { run_pytest "${own[@]}" "${others[@]}" "$@"; results+=" $?"; }
+    [[ ${#package[@]} == 0 ]] || { package_tests "${package[@]}" "$@"; results+=" $?"; }
+    [[ $results =~ ^( 0| 0 [05]| 5 0)$ ]] # with 5, pytest has selected no test
 }
 
 # only_in TIER ARGUMENT…: runs the files with the marker only_in("TIER"), and a folder whose conftest.py gives it to all tests.
@@ -148,7 +178,7 @@ only_in() {
     local paths
     mapfile -t paths < <(grep -rlE --include='*.py' "^[^#\"']*mark\.only_in\(\"$1\"\)" tests | sed 's|/conftest\.py$||' | sort)
     [[ ${#paths[@]} -gt 0 ]] || { echo "no test is marked only_in(\"$1\")"; return 1; }
-    python_tests "${paths[@]}" "${@:2}" "${pytest_words[@]}"
+    "${runner:-python_tests}" "${paths[@]}" "${@:2}" "${pytest_words[@]}"
 }
 
 # The servers' folders go into memory, if there is room. Then nobody waits for a disk.
@@ -162,12 +192,12 @@ tier_quick() {
     local files
     mapfile -t files < <(grep -oE '^ +[a-z]+ +[^ :]+' tests/quick.txt | awk '{ print "tests/" $2 }' | sort -u)
     use_memory
-    CHXA_QUICK=only python_tests "${files[@]}" -n 3 --dist loadfile "${pytest_words[@]}"
+    CHXA_QUICK=only run_pytest "${files[@]}" -n 3 --dist loadfile "${pytest_words[@]}"
 }
 
 # The files and tests that the command line names, slow or not, in one process.
 tier_files() {
-    local file files program python=() package=() java=() rc=0
+    local file files program python=() recipes=() java=() rc=0
     mapfile -t files <<< "$CHXA_FILES"
     use_memory
     for file in "${files[@]}"; do
@@ -176,13 +206,13 @@ tier_files() {
         tests/contract/*.c) /usr/bin/python3 -B tests/lib/servers.py --clickhouse 25.8 --zookeeper -- tests/lib/contract 25.8 "$program" || rc=1 ;;
         *.c) ctest --test-dir "$build" --verbose --no-tests=error -R "^${program##*/}\$" | sed -En 's/^[0-9]+: //p' || rc=1 ;;
         tests/java*) java+=("$file") ;; # their conftest.py cannot be loaded beside another
-        tests/e2e/python | tests/e2e/python/*) package+=("$file") ;;
+        tests/e2e/recipes/*) recipes+=("$file") ;;
         *) python+=("$file") ;;
         esac
     done
     count_checks "$log"
     [[ ${#python[@]} == 0 ]] || CHXA_ALL_CASES=1 python_tests "${python[@]}" "${pytest_words[@]}" || rc=1
-    [[ ${#package[@]} == 0 ]] || CHXA_ALL_CASES=1 package_tests "${package[@]}" "${pytest_words[@]}" || rc=1
+    [[ ${#recipes[@]} == 0 ]] || CHXA_ALL_CASES=1 package_python=oldest_python package_tests "${recipes[@]}" "${pytest_words[@]}" || rc=1
     [[ ${#java[@]} == 0 ]] || CHXA_ALL_CASES=1 python_tests "${java[@]}" "${pytest_words[@]}" || rc=1
     return "$rc"
 }
@@ -191,12 +221,14 @@ tier_files() {
 # (pytest's -v is not for two: xdist then asks the workers first, and may run the tests in a thread that gets no signals.)
 tier_e2e() {
     use_memory
-    python_tests tests/e2e --ignore tests/e2e/python -m "$unmarked" -n 3 --dist loadfile "${pytest_words[@]}"
+    # shellcheck disable=SC2046 # a list of words
+    run_pytest tests/e2e $(package_files tests/e2e | sed 's/^/--ignore=/') -m "$unmarked" -n 3 --dist loadfile "${pytest_words[@]}"
 }
 
 tier_python() {
     use_memory
-    package_tests tests/e2e/python -m "$unmarked" -n 3 --dist loadfile "${pytest_words[@]}"
+    # shellcheck disable=SC2046 # a list of words
+    package_tests $(package_files tests/e2e) -m "$unmarked" -n 3 --dist loadfile "${pytest_words[@]}"
 }
 
 tier_e2e-full() {
@@ -368,9 +400,10 @@ tier_go() {
     only_in go
 }
 
+# On the oldest Python of client/python, which is the newest one of dlt.
 tier_tools() {
     use_memory
-    only_in tools
+    runner=package_tests package_python=oldest_python only_in tools
 }
 
 # The short run's cases with the programs of the tarball. A release has no fault points, which those in tests/fault need.

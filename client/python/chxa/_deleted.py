@@ -5,8 +5,6 @@ After a DELETE or a copy, the node may need the rows themselves to tell. The rep
 transaction of their own, which is rolled back.
 """
 
-from __future__ import annotations
-
 import contextlib
 import secrets
 import threading

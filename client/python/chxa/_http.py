@@ -5,8 +5,6 @@ An exchange returns any answer that arrived whole. Otherwise it raises Unreachab
 sent, Lost if something may have been, or Credentials if a certificate was refused. It never retries.
 """
 
-from __future__ import annotations
-
 import contextlib
 import http.client
 import socket

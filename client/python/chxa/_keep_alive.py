@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Keeps a transaction from the node's idle time-out while its program lives."""
 
-from __future__ import annotations
-
 import threading
 import weakref
 from collections.abc import Callable

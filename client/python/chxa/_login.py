@@ -5,8 +5,6 @@ A client cannot be pickled, a forked one shares its sockets with the parent, and
 loop. Only this file reads private attributes of clickhouse-connect; the tests run it on the oldest and newest version.
 """
 
-from __future__ import annotations
-
 import base64
 import dataclasses
 import functools

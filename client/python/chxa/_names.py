@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Turns the names of loads, sinks and writes into ids of the protocol. The ids are stored, so this must not change."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Requests to chxad, retried as proto/PROTOCOL.md says."""
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import dataclasses
@@ -19,7 +17,7 @@ import time
 import urllib.parse
 import weakref
 from collections.abc import Callable, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import TYPE_CHECKING, Any, cast
 
 from . import _http, _rows, _session, _watch, errors
 from ._error import Error
@@ -30,7 +28,6 @@ if TYPE_CHECKING:
     from clickhouse_connect.driver.httpclient import HttpClient
 
 Json = dict[str, Any]
-T = TypeVar("T")
 
 log = logging.getLogger("chxa")
 _CLASSES = {kind.code: kind for kind in Error.__subclasses__()}
@@ -206,7 +203,7 @@ class Node:
     def _login_of_client(self) -> Login | None:
         return self._client_login if self.client is None else Login.of(self.client)
 
-    def query_with(self, query: Callable[[HttpClient, dict[str, object]], T]) -> T:
+    def query_with[T](self, query: Callable[[HttpClient, dict[str, object]], T]) -> T:
         """Calls `query` with a client of a node that answers, and the settings that give it the session's database.
 
         Only if `connect` returns a client.
@@ -223,7 +220,7 @@ class Node:
 
         return self._read(attempt)
 
-    def _read(self, attempt: Callable[[str], T]) -> T:
+    def _read[T](self, attempt: Callable[[str], T]) -> T:
         """A request through clickhouse-connect. It passes once by each server that has no tables yet."""
         lacking: set[str] = set()
 
@@ -400,7 +397,7 @@ class Node:
             log.warning("%s", pending)
             time.sleep(0.1)
 
-    def _moving(self, xid: str, attempt: Callable[[str], T]) -> Callable[[str], T]:
+    def _moving[T](self, xid: str, attempt: Callable[[str], T]) -> Callable[[str], T]:
         """`attempt`, for an open transaction. If that has no write yet, it moves on from an owner that has left it."""
         moves_left = len(self.urls) if self.urls[1:] else 0
         gives_up = False
@@ -494,7 +491,7 @@ class Node:
                 )
         raise errors.Redirects(f"{url}{path} was redirected {_REDIRECTS_MAX} times")
 
-    def _watched(self, url: str, request: Callable[[], T], upload: _watch.Upload | None = None) -> T:
+    def _watched[T](self, url: str, request: Callable[[], T], upload: _watch.Upload | None = None) -> T:
         """Leaves a frozen node, if there is another one."""
         if len(self.urls) == 1 and url == self.url:
             return request()
@@ -505,7 +502,7 @@ class Node:
 
         return _watch.watch(url, request, ignores_ping, upload)
 
-    def _anywhere(self, attempt: Callable[[str], T]) -> T:
+    def _anywhere[T](self, attempt: Callable[[str], T]) -> T:
         """Calls `attempt` with one URL after the other, until a node serves it. That is how a write finds its owner."""
         first = self.url
         failures: list[Error] = []
@@ -523,13 +520,13 @@ class Node:
                 return result
         raise min(failures, key=lambda failure: (failure.outcome_known, not failure.retryable))
 
-    def _request(self, attempt: Callable[[str], T], seconds: float | None = None, known: bool = True) -> T:
+    def _request[T](self, attempt: Callable[[str], T], seconds: float | None = None, known: bool = True) -> T:
         """Retries `attempt` at all nodes."""
         seconds = self.retry_seconds if seconds is None else seconds
         return self.retry(lambda: self._anywhere(attempt), seconds, known, has_others=len(self.urls) > 1)
 
     @staticmethod
-    def retry(attempt: Callable[[], T], seconds: float, known: bool = True, *, has_others: bool = False) -> T:
+    def retry[T](attempt: Callable[[], T], seconds: float, known: bool = True, *, has_others: bool = False) -> T:
         """Repeats `attempt` while its error is retryable, for `seconds` from the first failure."""
         ends, hurry_ends, pause = math.inf, math.inf, 0.1
         while True:

@@ -7,8 +7,6 @@ and writes all its rows into a transaction of its own: rows of two runs never mi
 digest of the writes, with which a later run compares its own.
 """
 
-from __future__ import annotations
-
 import hashlib
 import uuid
 from collections.abc import Iterable

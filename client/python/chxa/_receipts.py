@@ -9,8 +9,6 @@ A write without a receipt shows in the real transaction's record. That does not 
 announces those first, with a receipt that has no digest. The receipt of a write without rows has a mark.
 """
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Mapping
 from typing import NamedTuple

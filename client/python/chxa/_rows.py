@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Turns rows into the body of an INSERT that can be sent more than once. clickhouse-connect encodes them."""
 
-from __future__ import annotations
-
 import contextlib
 import dataclasses
 import datetime

@@ -5,8 +5,6 @@ At the client's own node, a write just names the session. A worker and another n
 get what it held when the transaction began, as parameters of the URL.
 """
 
-from __future__ import annotations
-
 import json
 import weakref
 from collections.abc import Callable

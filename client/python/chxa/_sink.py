@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Sinks: a named writer whose source offsets are committed together with its rows."""
 
-from __future__ import annotations
-
 import copy
 import itertools
 import json

@@ -5,8 +5,6 @@ A transaction belongs to a sink, which fences older runs and remembers the last 
 a name has the sink "" and the epoch 0. The subclasses in _once.py and _sink.py say what its meta is.
 """
 
-from __future__ import annotations
-
 import collections
 import contextlib
 import enum
@@ -310,13 +308,6 @@ class Transaction(Writer):
         except errors.EmptyReload as error:
             error.args = (f"{error.args[0]}. {way_out}",)
             raise
-        except errors.RouteNotFound as error:  # a node of the previous release
-            record = self._node.find(self.xid) or {}
-            removes = self._removes or record.get("overwrites") or record.get("deletes")
-            only_deletes = record.get("deletes") and not record.get("overwrites")
-            if removes and not (only_deletes and not every_table):
-                error.args = (f"this chxad cannot check that {self.xid} leaves no day empty: upgrade it. {way_out}",)
-                raise
 
     def _expect(self, verb: str, *phases: Phase) -> None:
         if self._phase not in phases:

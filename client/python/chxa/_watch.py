@@ -5,17 +5,12 @@ A node that works may take minutes to answer, and so may a frozen one. A ping te
 library cannot be interrupted, so the request runs in a thread, which is left to its own time-out.
 """
 
-from __future__ import annotations
-
 import concurrent.futures
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator
-from typing import TypeVar
 
 from . import errors
-
-T = TypeVar("T")
 
 _WATCH_SECONDS = 2.0  # without progress; then the node gets a ping
 _PING_SECONDS = 3.0
@@ -48,7 +43,9 @@ class Upload:
             self._is_stopped = True
 
 
-def watch(url: str, request: Callable[[], T], ignores_ping: Callable[[float], bool], upload: Upload | None = None) -> T:
+def watch[T](
+    url: str, request: Callable[[], T], ignores_ping: Callable[[float], bool], upload: Upload | None = None
+) -> T:
     """Returns what `request` returns. Raises Unreachable or Lost if the node at `url` ignores a ping."""
     if time.monotonic() < _silent_until.get(url, 0) and ignores_ping(_PING_AGAIN_SECONDS):
         raise errors.Unreachable(f"{url}: no answer to a ping")

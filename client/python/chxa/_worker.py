@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Workers: other processes that insert into a transaction, on any machine."""
 
-from __future__ import annotations
-
 import os
 import re
 import secrets

@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """The inserts, which a transaction and its workers have in common."""
 
-from __future__ import annotations
-
 import contextlib
 import threading
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -10,8 +10,6 @@ commit waits without limit, and must hold up neither the loop's executor nor the
 Up to 8 inserts of a transaction run at the same time. raw_insert takes no asynchronous iterator.
 """
 
-from __future__ import annotations
-
 import asyncio
 import concurrent.futures
 import contextvars
@@ -20,7 +18,7 @@ import inspect
 import threading
 from collections.abc import Awaitable, Callable, Coroutine, Generator
 from types import EllipsisType, TracebackType
-from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, Self, TypeVar
+from typing import TYPE_CHECKING, Any, Concatenate, Self
 
 from . import _once, _sink, _transaction, _worker
 from ._node import Node
@@ -31,13 +29,10 @@ if TYPE_CHECKING:
 
 __all__ = ["Sink", "SinkTransaction", "Transaction", "Worker", "join", "sink", "transaction"]
 
-P = ParamSpec("P")
-T = TypeVar("T")
-AnyTransaction = TypeVar("AnyTransaction", bound="Transaction")
 _INSERTS_AT_ONCE_MAX = 8
 
 
-async def _in_thread(function: Callable[P, T], *arguments: P.args, **options: P.kwargs) -> T:
+async def _in_thread[**P, T](function: Callable[P, T], *arguments: P.args, **options: P.kwargs) -> T:
     """If the task is cancelled, the thread still runs to its end."""
     future: concurrent.futures.Future[T] = concurrent.futures.Future()
     context = contextvars.copy_context()
@@ -57,7 +52,7 @@ def _as_node(client: Client | Node) -> Node:
     return client if isinstance(client, Node) else Node(client)
 
 
-def _awaitable(
+def _awaitable[**P, T](
     insert: Callable[Concatenate[Writer, P], T],
 ) -> Callable[Concatenate[_Writer, P], Coroutine[Any, Any, T]]:
     @functools.wraps(insert)
@@ -148,7 +143,7 @@ class SinkTransaction(Transaction):
         self._txn.offsets = offsets
 
 
-class _Beginning(Generic[AnyTransaction]):
+class _Beginning[AnyTransaction: Transaction]:
     """Begins a transaction when it is awaited, or entered with `async with`."""
 
     def __init__(self, begin: Callable[[], Awaitable[AnyTransaction]]) -> None:

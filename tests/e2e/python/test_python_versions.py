@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from clients import CLIENTS
+from clients import CLIENTS, oldest_python, pytest_on
 from python_package import PACKAGE, library
 from servers import ROOT
 
@@ -27,12 +27,12 @@ def test_the_stated_range_is_the_tested_one():
 
 @pytest.mark.slow
 def test_all_works_with_the_oldest():
-    """On Debian's Python, because that clickhouse-connect has no build for the newest one."""
+    """On the oldest Python, because that clickhouse-connect has no build for the newest one."""
     folder = ROOT / "tests" / "e2e"
     options = ["-p", "no:cacheprovider", "-c", folder / "pytest.ini", "--rootdir", folder.parent, "-m", "not slow"]
     environment = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST_")}
     done = subprocess.run(
-        ["/usr/bin/python3", "-B", "-m", "pytest", *options, *(folder / "python" / name for name in FILES)],
+        [pytest_on(oldest_python()), "-B", "-m", "pytest", *options, *(folder / "python" / name for name in FILES)],
         env={**environment, "CHXA_CLICKHOUSE_CONNECT": "oldest"},
         capture_output=True,
         text=True,

@@ -7,7 +7,6 @@ import types
 import pytest
 
 from clickhouse_http import ask
-from python_package import chxa
 from real_balancers import HAProxy, Nginx, start_balancer  # noqa: F401
 from rest import Client, at_once, until
 from sql_session import Session, insert, keys
@@ -252,9 +251,6 @@ def test_the_limits_of_nginx_are_named(engine, start_node, start_balancer, home)
     (home / "rows.tsv").write_text(rows)
     told = Tool(small.url)("load", "--table", table, home / "rows.tsv", exit=1).err
     assert "client_max_body_size" in told and "check the address" not in told
-    with pytest.raises(chxa.errors.BadAnswer, match="client_max_body_size"):
-        with chxa.transaction(chxa.Node(small.url), "large") as txn:
-            txn.raw_insert(table, insert_block=rows.encode(), fmt="TSV")
 
     hasty = start_balancer(Nginx, [node], ("proxy_read_timeout 1h", "proxy_read_timeout 4s"))
     endless = "SELECT number + sleepEachRow(1) FROM numbers(1000) SETTINGS max_block_size = 1"

@@ -13,8 +13,9 @@ import pytest
 import servers
 import versions
 from loading import PEOPLE, Loader
-from python_package import Tap, library
+from python_package import library
 from tables import Engine
+from tapping import Tap
 
 pytestmark = pytest.mark.versions
 modern = pytest.mark.usefixtures("only_26")
