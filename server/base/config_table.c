@@ -220,6 +220,6 @@ char *config_set(struct config *config, const struct config_row *row, const char
         return NULL;
     }
     }
-    assert(!"not a group");
+    assert(false); /* not a group */
     return NULL;
 }

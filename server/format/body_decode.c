@@ -387,14 +387,14 @@ static size_t native_memory(const struct body_decoder *decoder)
 /* ---- interface ---- */
 
 static const struct coding codings[] = {
-    [BODY_CLEAR] = {"identity", clear_begin, clear_begin, clear_step, NULL},
+    [BODY_CLEAR] = {"identity", clear_begin, clear_begin, clear_step, NULL, 0},
     [BODY_GZIP] = {"gzip", zlib_begin, zlib_end, zlib_step, NULL, 16 + MAX_WBITS},
     [BODY_DEFLATE] = {"deflate", zlib_begin, zlib_end, zlib_step, NULL, MAX_WBITS},
-    [BODY_ZSTD] = {"zstd", zstd_begin, zstd_end, zstd_step, zstd_memory},
-    [BODY_LZ4] = {"lz4", lz4_begin, lz4_end, lz4_step, NULL},
-    [BODY_BR] = {"br", br_begin, br_end, br_step, NULL},
-    [BODY_NATIVE] = {NULL, clear_begin, native_end, native_step, native_memory}, /* has no
-                                                                       Content-Encoding */
+    [BODY_ZSTD] = {"zstd", zstd_begin, zstd_end, zstd_step, zstd_memory, 0},
+    [BODY_LZ4] = {"lz4", lz4_begin, lz4_end, lz4_step, NULL, 0},
+    [BODY_BR] = {"br", br_begin, br_end, br_step, NULL, 0},
+    /* has no Content-Encoding */
+    [BODY_NATIVE] = {NULL, clear_begin, native_end, native_step, native_memory, 0},
 };
 
 bool body_coding_of(const char *content_encoding, enum body_coding *ret_coding)

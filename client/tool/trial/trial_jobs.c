@@ -12,6 +12,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+static constexpr unsigned ALL_TABLES = (unsigned)TRIAL_TWINS * TRIAL_TABLES;
+
 #define FIRST_YEAR 2001U
 #define SMALL_ROWS 1000U
 #define LARGE_ROWS 1000000U
@@ -256,7 +258,7 @@ static const char *digests_sql(const struct run *run)
     for (unsigned job = 0; FIRST_YEAR + job < run->year; job++)
         if (run->setup->results[job].status != TRIAL_PASSED)
             years = tool_printf("%s, %u", years, FIRST_YEAR + job);
-    for (unsigned i = 0; i < TRIAL_TWINS * TRIAL_TABLES; i++) {
+    for (unsigned i = 0; i < ALL_TABLES; i++) {
         enum trial_table table = i % TRIAL_TABLES;
         const char *one =
             tool_printf("SELECT %u AS place, count() AS total, sum(cityHash64(*)) AS "
@@ -272,13 +274,13 @@ static bool read_server(struct run *run, size_t at, struct contents *ret_content
 {
     const struct trial_setup *setup = run->setup;
     const struct trial_server *server = &setup->servers[at];
-    for (unsigned i = 0; has_replicas(setup, at) && i < TRIAL_TWINS * TRIAL_TABLES; i++)
+    for (unsigned i = 0; has_replicas(setup, at) && i < ALL_TABLES; i++)
         if (!send_to(run, server, NULL,
                      tool_printf("SYSTEM SYNC REPLICA %s",
                                  table_of(run, i / TRIAL_TABLES, i % TRIAL_TABLES))))
             return false;
     run->failure = trial_select(run->trial, server, digests_sql(run));
-    for (unsigned i = 0; run->failure.error == NULL && i < TRIAL_TWINS * TRIAL_TABLES; i++) {
+    for (unsigned i = 0; run->failure.error == NULL && i < ALL_TABLES; i++) {
         const char *row[2];
         if (trial_next_row(&run->failure, row, 2))
             ret_contents->of[i / TRIAL_TABLES][i % TRIAL_TABLES] = (struct digest){row[0], row[1]};
