@@ -6,6 +6,7 @@
 
 #include "base/mem.h"
 
+#include <openssl/evp.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -23,31 +24,19 @@ static int count_fields(const struct http_field *fields, size_t n, const char *n
     return found;
 }
 
-/* Returns the value of a base64 digit, or 64 if c is not one. */
-static unsigned digit_value(char c)
-{
-    static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    const char *at = c ? strchr(digits, c) : NULL;
-    return at ? (unsigned)(at - digits) : 64;
-}
-
-/* Decodes "Basic …" to "name:password", which the caller frees. Returns NULL if malformed. */
-static char *decode_basic(const char *value)
+char *caller_decode_basic(const char *value)
 {
     if (strncasecmp(value, "Basic ", 6) != 0)
         return NULL;
     value += 6 + strspn(value + 6, " ");
-    size_t len = strlen(value), n = 0;
+    size_t len = strlen(value), digits = strcspn(value, "="), n = digits * 3 / 4;
     char *text = mem_alloc(len + 1);
-    unsigned bits = 0, digit;
-    size_t i = 0;
-    for (; (digit = digit_value(value[i])) < 64; i++) {
-        bits = (bits << 6 | digit) & 0xffffff;
-        if (i % 4)
-            text[n++] = (char)(bits >> (6 - 2 * (i % 4)));
-    }
-    bool ends = strspn(value + i, "=") == len - i && len - i <= 2 && len % 4 == 0;
-    if (ends && strlen(text) == n && strchr(text, ':'))
+    /* OpenSSL skips blanks at both ends, and takes "=" anywhere for a zero. */
+    int decoded = EVP_DecodeBlock((unsigned char *)text, (const unsigned char *)value, (int)len);
+    bool is_whole = decoded > 0 && (size_t)decoded * 4 == len * 3;
+    bool ends = strspn(value + digits, "=") == len - digits && len - digits <= 2;
+    text[n] = '\0';
+    if (is_whole && ends && strlen(text) == n && strchr(text, ':'))
         return text;
     free(text);
     return NULL;
@@ -117,7 +106,7 @@ int caller_read(const struct http_request *request, const struct config *config,
                                       .password = key ? key : password,
                                       .address = http_request_address(request),
                                       .voucher = http_request_header(request, ACCESS_VOUCHER)};
-    char *pair = basic ? decode_basic(basic) : NULL;
+    char *pair = basic ? caller_decode_basic(basic) : NULL;
     if (basic && pair == NULL)
         return error_set(error, CHXA_E_UNAUTHENTICATED,
                          "Authorization must be Basic, with a name and a password");

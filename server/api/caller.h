@@ -23,4 +23,7 @@
 int caller_read(const struct http_request *request, const struct config *config,
                 struct access *access, struct access_caller **ret_caller, struct error *error);
 
+/* Decodes "Basic …" to "name:password", which the caller frees. Returns NULL if malformed. */
+char *caller_decode_basic(const char *value);
+
 #endif
