@@ -71,14 +71,6 @@ chxa_layer(chxa_http server/http chxa_base chxa_llhttp PkgConfig::SSL)
 chxa_layer(chxa_native server/native chxa_op chxa_http)
 chxa_layer(chxa_api server/api chxa_page chxa_http)
 
-# The page's style, as the array page_style.
-set(style server/page/page.css)
-set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${style})
-file(READ ${style} bytes HEX)
-string(REGEX REPLACE "(..)" "0x\\1," bytes "${bytes}")
-file(CONFIGURE OUTPUT page_style.c CONTENT "extern const char page_style[];\nconst char page_style[] = {${bytes} 0};\n")
-target_sources(chxa_page PRIVATE ${PROJECT_BINARY_DIR}/page_style.c)
-
 add_executable(chxad server/main.c)
 target_link_libraries(chxad PRIVATE chxa_flags chxa_api chxa_native)
 include(GNUInstallDirs)

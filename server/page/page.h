@@ -66,6 +66,6 @@ void page_put_results(struct buf *out, const struct page *page, enum page_action
 void page_put_error(struct buf *out, const char *node, const char *code, const char *message);
 
 /* server/page/page.css */
-extern const char page_style[];
+extern const char *const page_style;
 
 #endif
