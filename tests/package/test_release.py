@@ -82,7 +82,7 @@ def test_all_forms_have_the_same_programs_manual_and_licences(processor, tmp_pat
 
     documents = tree / "share/doc/chxa"
     libraries = dict(map(str.split, (documents / "licenses/versions.txt").read_text().splitlines()))
-    assert {"openssl", "curl", "zookeeper", "sqlite3"} <= libraries.keys()
+    assert {"openssl", "curl", "zookeeper", "sqlite3", "expat"} <= libraries.keys()
     assert all("copyright" in (documents / f"licenses/{name}.txt").read_text().lower() for name in libraries)
     pages = documents / "deploy/docs"
     assert set(os.listdir(pages)) == set(os.listdir(servers.ROOT / "deploy/docs"))

@@ -10,6 +10,8 @@
 #include "proto/text.h"
 
 #include <dirent.h>
+#include <expat.h>
+#include <fnmatch.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -28,65 +30,129 @@ static char *read_text(const char *server_path, const char *folder, const char *
     return text;
 }
 
-/* Returns one of ClickHouse's merged XML files with its comments blanked out (malloc'd), or
- * NULL. */
-static char *read_xml(const char *server_path, const char *name)
+/* ---- the XML files ---- */
+
+struct xml_facts {
+    bool are_strict;
+    bool has_sql;    /* SQL keeps users in access/ */
+    bool has_others; /* or in Keeper or memory, where we cannot read them */
+    struct buf grants, secretive;
+};
+
+struct xml_walk {
+    XML_Parser parser;
+    const char *xml;
+    struct buf path; /* of the open element, as in "/clickhouse/users/ann" */
+    struct buf text; /* since the last tag, on one line */
+    struct xml_facts facts;
+};
+
+static void xml_facts_clear(struct xml_facts *facts)
 {
-    char *text = read_text(server_path, "preprocessed_configs", name), *end;
-    for (char *at = text; at && (at = strstr(at, "<!--")) && (end = strstr(at, "-->"));)
-        memset(at, ' ', (size_t)(end - at) + strlen("-->"));
-    return text;
+    buf_clear(&facts->grants);
+    buf_clear(&facts->secretive);
+    *facts = (struct xml_facts){};
 }
 
-/* True if the configuration has this element, and sets it to false. `tag` includes the "<". */
-static bool is_off(const char *config, const char *tag)
+static void element_began(void *arg, const char *name, const char **)
 {
-    const char *at = strstr(config, tag);
-    at = at ? strchr(at, '>') : NULL;
-    if (at == NULL)
-        return false;
-    at += strspn(at, "> \t\r\n");
-    char *value = mem_strndup(at, strcspn(at, "< \t\r\n"));
-    bool is_false = chxa_has_word("0 false no off", value, strncasecmp);
-    free(value);
-    return is_false;
+    struct xml_walk *walk = arg;
+    const char *as_written = walk->xml + XML_GetCurrentByteIndex(walk->parser) + strlen("<");
+    buf_printf(&walk->path, "/%.*s", (int)strlen(name), as_written);
+    buf_clear(&walk->text);
 }
 
-/* Appends one line for each <tag> inside a user, role or cluster, which are the elements two levels
- * below the root. The line is that element's name or, with wants_text, "TEXT TO `name`". So a
- * <query> with a GRANT becomes a complete statement. */
-static void list_elements_with_tag(const char *xml, const char *tag, bool wants_text,
-                                   struct buf *out)
+static void text_found(void *arg, const char *text, int len)
 {
-    const char *name = "";
-    int depth = 0;
-    for (const char *at = xml, *end; (at = strchr(at, '<')) && (end = strchr(at, '>')); at = end) {
-        if (at[1] == '/' || at[1] == '?' || at[1] == '!' || end[-1] == '/') {
-            depth -= at[1] == '/';
-            continue;
-        }
-        if (++depth == 3)
-            name = at + 1;
-        size_t len = strcspn(at + 1, " >");
-        if (depth <= 3 || len != strlen(tag) || strncmp(at + 1, tag, len) != 0)
-            continue;
-        for (const char *c = end + 1; wants_text && *c && *c != '<'; c++)
-            buf_append(out, *c == '\n' ? " " : c, 1);
-        buf_printf(out, wants_text ? " TO `%.*s`\n" : "\n%.*s\n", (int)strcspn(name, " >"), name);
+    struct xml_walk *walk = arg;
+    for (int i = 0; i < len; i++)
+        buf_append(&walk->text, text[i] == '\n' ? " " : text + i, 1);
+}
+
+static bool is_at(const struct xml_walk *walk, const char *pattern)
+{
+    return fnmatch(pattern, walk->path.data, FNM_PATHNAME) == 0;
+}
+
+/* The user, role or cluster that the open element belongs to, which is the path's third name. The
+ * caller frees it. */
+static char *owner_of(const struct xml_walk *walk)
+{
+    const char *name = strchr(strchr(walk->path.data + 1, '/') + 1, '/') + 1;
+    return mem_strndup(name, strcspn(name, "/"));
+}
+
+static void element_ended(void *arg, const char *)
+{
+    struct xml_walk *walk = arg;
+    struct xml_facts *facts = &walk->facts;
+    const char *text = buf_str(&walk->text);
+    text += strspn(text, " \t");
+    char *word = mem_strndup(text, strcspn(text, " \t")), *owner = nullptr;
+    if (*text && is_at(walk, "/*/*/*/grants/query"))
+        buf_printf(&facts->grants, "%s TO `%s`\n", text, owner = owner_of(walk));
+    else if (*text && (is_at(walk, "/*/remote_servers/*/secret") ||
+                       is_at(walk, "/*/remote_servers/*/discovery/secret")))
+        buf_printf(&facts->secretive, "\n%s\n", owner = owner_of(walk));
+    else if (is_at(walk, "/*/access_control_improvements/users_without_row_policies_can_read_rows"))
+        facts->are_strict |= chxa_has_word("0 false no off", word, strncasecmp);
+    facts->has_sql |=
+        is_at(walk, "/*/user_directories/local_directory") || is_at(walk, "/*/access_control_path");
+    facts->has_others |=
+        is_at(walk, "/*/user_directories/replicated") || is_at(walk, "/*/user_directories/memory");
+    free(word);
+    free(owner);
+    buf_clear(&walk->text);
+    char *slash = strrchr(walk->path.data, '/');
+    *slash = '\0';
+    walk->path.len = (size_t)(slash - walk->path.data);
+}
+
+/* A key of a YAML file becomes an element even if XML forbids its name, as with "1shard" or
+ * "ann@corp". So expat gets a copy, in which each such character is replaced once it has
+ * stopped there. The names come from the original. Returns false if that does not help. */
+static bool parse_xml(const char *xml, struct xml_facts *ret_facts)
+{
+    constexpr int tries_max = 256;
+    char *copy = mem_strdup(xml);
+    bool is_parsed = false, is_mended = true;
+    for (int i = 0; is_mended && i < tries_max; i++) {
+        struct xml_walk walk = {.parser = mem_made(XML_ParserCreate("UTF-8")), .xml = xml};
+        XML_SetUserData(walk.parser, &walk);
+        XML_SetElementHandler(walk.parser, element_began, element_ended);
+        XML_SetCharacterDataHandler(walk.parser, text_found);
+        is_parsed = XML_Parse(walk.parser, copy, (int)strlen(copy), true) == XML_STATUS_OK;
+        XML_Index at = XML_GetCurrentByteIndex(walk.parser);
+        is_mended =
+            XML_GetErrorCode(walk.parser) == XML_ERROR_INVALID_TOKEN && !strchr("<>_", copy[at]);
+        if (is_mended)
+            copy[at] = '_';
+        if (is_parsed)
+            *ret_facts = walk.facts;
+        else
+            xml_facts_clear(&walk.facts);
+        buf_clear(&walk.path);
+        buf_clear(&walk.text);
+        XML_ParserFree(walk.parser);
     }
+    free(copy);
+    return is_parsed;
 }
 
-/* Appends the GRANTs of users.xml. Returns false if the
- * file cannot be read. */
-static bool add_from_xml(const char *server_path, struct buf *grants)
+/* Reads one of ClickHouse's merged files. Returns false if it is missing or cannot be parsed. */
+static bool read_xml(const char *server_path, const char *name, struct xml_facts *facts)
 {
-    char *users = read_xml(server_path, "users.xml");
-    if (users == NULL)
-        return false;
-    list_elements_with_tag(users, "query", true, grants);
-    free(users);
-    return true;
+    char *xml = read_text(server_path, "preprocessed_configs", name);
+    /* The first comment lists the merged files, whose names may hold a "--". XML forbids that. */
+    const char *end = xml && strncmp(xml, "<!--", 4) == 0 ? strstr(xml, "-->") : nullptr;
+    bool is_parsed = xml && parse_xml(end ? end + strlen("-->") : xml, facts);
+    if (xml && !is_parsed)
+        facts->are_strict = true;
+    free(xml);
+    return is_parsed;
 }
+
+/* ---- all files ---- */
 
 /* Appends the GRANTs that were given in SQL. Returns
  * false if any file in access/ cannot be read. */
@@ -114,21 +180,16 @@ static bool add_from_sql(const char *server_path, struct buf *grants)
 
 struct policy_files policy_files_read(const char *server_path, bool wants_grants)
 {
-    struct policy_files files = {0};
-    char *config = server_path ? read_xml(server_path, "config.xml") : NULL;
-    if (config == NULL)
-        return files;
-    struct buf grants = {0}, secretive = {0};
-    bool has_sql = strstr(config, "<local_directory") || strstr(config, "<access_control_path");
-    bool has_others = strstr(config, "</replicated>") || strstr(config, "<memory/>");
-    files.are_strict = is_off(config, "<users_without_row_policies_can_read_rows");
-    if (wants_grants && !has_others && add_from_xml(server_path, &grants) &&
-        (!has_sql || add_from_sql(server_path, &grants)))
-        files.grants = mem_strdup(buf_str(&grants));
-    list_elements_with_tag(config, "secret", false, &secretive);
-    files.secretive = secretive.len ? buf_take(&secretive) : NULL;
-    buf_clear(&grants);
-    free(config);
+    struct xml_facts config = {}, users = {};
+    bool has_config = server_path && read_xml(server_path, "config.xml", &config);
+    struct policy_files files = {.are_strict = config.are_strict};
+    if (has_config && wants_grants && !config.has_others &&
+        read_xml(server_path, "users.xml", &users) &&
+        (!config.has_sql || add_from_sql(server_path, &users.grants)))
+        files.grants = mem_strdup(buf_str(&users.grants));
+    files.secretive = config.secretive.len ? buf_take(&config.secretive) : NULL;
+    xml_facts_clear(&config);
+    xml_facts_clear(&users);
     return files;
 }
 

@@ -12,7 +12,8 @@
 
 struct policy_files {
     /* users_without_row_policies_can_read_rows is off: a table with a policy for somebody is empty
-     * for those who have none. No system table shows this setting. */
+     * for those who have none. No system table shows this setting. Also true if the
+     * configuration is there, but cannot be parsed. */
     bool are_strict;
     /* All GRANTs and REVOKEs, one a line, each with TO or FROM (malloc'd). NULL: not asked for, or
      * some may be where we cannot read them. */
