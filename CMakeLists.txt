@@ -1,8 +1,17 @@
 # SPDX-License-Identifier: Apache-2.0
 # One library per layer (see server/server.cmake), so that a wrong include or a
 # dependency that points upwards fails to link; tests mirror the tree.
-cmake_minimum_required(VERSION 3.25...4.4)
+set(chxa_way_out "On Debian 12 and 13, run this, and use a new build folder:\n  tests/lib/install build && . tests/lib/toolchain.sh")
+if(CMAKE_VERSION VERSION_LESS 4.4)
+  message(FATAL_ERROR "chxa needs CMake 4.4 or newer, but this is ${CMAKE_VERSION}.\n" ${chxa_way_out})
+endif()
+cmake_minimum_required(VERSION 4.4)
 project(chxa VERSION 0.10.0 LANGUAGES C)
+if((CMAKE_C_COMPILER_ID STREQUAL "GNU" AND CMAKE_C_COMPILER_VERSION VERSION_LESS 16) OR
+   (CMAKE_C_COMPILER_ID STREQUAL "Clang" AND CMAKE_C_COMPILER_VERSION VERSION_LESS 22))
+  message(FATAL_ERROR "chxa needs GCC 16, Clang 22 or newer, but ${CMAKE_C_COMPILER} has version "
+    "${CMAKE_C_COMPILER_VERSION}. Name another compiler in CC.\n" ${chxa_way_out})
+endif()
 
 # Within another project, the default is libchxa alone, and the build type is that project's.
 string(COMPARE EQUAL "${CMAKE_SOURCE_DIR}" "${PROJECT_SOURCE_DIR}" CHXA_IS_TOP)
@@ -20,7 +29,7 @@ cmake_dependent_option(CHXA_TESTS "Build the tests" ON "CHXA_SERVER;CHXA_IS_TOP"
 if(CHXA_IS_TOP AND NOT CMAKE_BUILD_TYPE)
   set(CMAKE_BUILD_TYPE RelWithDebInfo)
 endif()
-set(CMAKE_C_STANDARD 23) # as far as the GCC of Debian 12 has it; the public headers stay C11
+set(CMAKE_C_STANDARD 23) # the public headers stay C11
 set(CMAKE_C_STANDARD_REQUIRED ON)
 set(CMAKE_C_EXTENSIONS OFF)
 if(CHXA_IS_TOP)

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Builds chxa's image, and a stand-in for each other image that deploy/container names, under that name."""
 
+import os
 import re
 import shutil
 import subprocess
@@ -28,7 +29,7 @@ def _import(box, folder, name, *options):
 
 
 def _make_debian(box):
-    """Makes the base, whose apt is set up like this machine's. So these images are not for publishing."""
+    """Makes the base, whose apt and pip are set up like this machine's. So these images are not for publishing."""
     root = box.folder / "debian"
     mirrors = subprocess.getoutput("apt-get indextargets --format '$(REPO_URI)' 'RELEASE: bookworm'").split()
     subprocess.run(
@@ -38,6 +39,11 @@ def _make_debian(box):
         shutil.rmtree(root / downloads)
     settings = subprocess.getoutput("apt-config dump | grep -E '^Acquire::(https?|Check|Retries)'")
     (root / "etc/apt/apt.conf.d/90host").write_text(settings + "\n")
+    security = subprocess.getoutput("apt-get indextargets --format '$(REPO_URI)' 'RELEASE: bookworm-security'").split()
+    assert security, "apt needs the source bookworm-security, which has Clang 22"
+    (root / "etc/apt/sources.list.d/security.list").write_text(f"deb {security[0]} bookworm-security main\n")
+    for path in filter(os.path.exists, ("/etc/pip.conf", "/usr/local/share/ca-certificates")):
+        subprocess.run(["cp", "--recursive", "--dereference", "--parents", path, root], check=True)
     _import(box, root, DEBIAN, "--change=ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin")
 
 

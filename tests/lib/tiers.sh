@@ -27,7 +27,7 @@ configure_and_build() {
     shift
     local launcher=()
     command -v ccache > /dev/null && launcher=(-DCMAKE_C_COMPILER_LAUNCHER=ccache)
-    cmake -S . -B "$folder" -G Ninja -DCHXA_WERROR=ON "${launcher[@]}" "$@" > "$folder.cmake.log" 2>&1 || {
+    configure "$folder" -DCHXA_WERROR=ON "${launcher[@]}" "$@" > "$folder.cmake.log" 2>&1 || {
         cat "$folder.cmake.log"
         return 1
     }
@@ -575,7 +575,7 @@ tier_fuzz() {
     local folder=$build-fuzz name names
     mapfile -t names < <(basename -s .c tests/fuzz/fuzz_*.c | cut -d_ -f2- | grep -E -e "${CHXA_ONLY:-.}")
     [[ ${#names[@]} -gt 0 ]] || { echo "No target of tests/fuzz has '$CHXA_ONLY' in its name."; return 1; }
-    CC=clang targets=${names[*]/#/fuzz_} \
+    CC=clang-22 targets=${names[*]/#/fuzz_} \
         configure_and_build "$folder" -DCHXA_FUZZ=ON -DCHXA_ASAN=ON -DCHXA_UBSAN=ON -DCHXA_WERROR=OFF || return 1
     for name in "${names[@]}"; do
         (($(jobs -pr | wc -l) < $(nproc))) || wait -n

@@ -22,7 +22,8 @@ def with_programs(source, build, root):
     for program in ("chxad", "chxa"):
         (root / "build-quickstart" / program).symlink_to((build / program).resolve())
     for tool in ("cmake", "ninja"):
-        (root / "bin" / tool).symlink_to("/bin/true")
+        (root / "bin" / tool).write_text(f"#!/bin/sh\necho {tool} version 99.0\n")
+        (root / "bin" / tool).chmod(0o755)
     return root
 
 

@@ -107,7 +107,7 @@ def test_c(engine, node, tmp_path, example, rows):
     flags = ["-std=c11", "-Wall", "-Wextra", "-Werror", f"-I{CLIENT}/include", f"-L{library}"]
     if "CHXA_ASAN:BOOL=ON" in (servers.BUILD / "CMakeCache.txt").read_text():
         flags.append("-fsanitize=address,undefined")
-    run(tmp_path, "cc", *flags, "app.c", "-lchxa")
+    run(tmp_path, *os.environ.get("CC", "cc").split(), *flags, "app.c", "-lchxa")
     run(tmp_path, "./a.out", LD_LIBRARY_PATH=str(library))
     assert engine.count(table) == rows
 
