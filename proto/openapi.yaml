@@ -798,7 +798,7 @@ paths:
     post:
       tags: [branches]
       operationId: checkAddedRows
-      summary: A node asks whether a prepared branch would remove rows that were added after its root's read; operators only
+      summary: A node asks whether a prepared branch would still remove the same rows; operators only
       parameters:
         - {$ref: "#/components/parameters/WaitMs"}
       requestBody:
@@ -821,7 +821,7 @@ paths:
     post:
       tags: [branches]
       operationId: listMarks
-      summary: A node asks for the highest block numbers of tables that a transaction is about to read; operators only
+      summary: A node asks for the parts of tables that a transaction is about to read; operators only
       requestBody:
         required: true
         content:

@@ -214,7 +214,8 @@ void api_marks(struct api_call *call)
 {
     json_t *tables = json_object_get(call->body, "tables");
     if (json_object_size(tables))
-        table_marks_load(call->api->clickhouse, tables, marks_loaded, call);
+        table_marks_load(call->api->clickhouse, coord_caps(call->api->coord), tables, marks_loaded,
+                         call);
     else
         api_answer_error(call, CHXA_E_INVALID_REQUEST, "tables must name at least one table");
 }

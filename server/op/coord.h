@@ -319,7 +319,7 @@ struct coord_writer {
 struct coord_share {
     unsigned hop;         /* the Distributed tables that the rows have passed; 0: it is no share */
     size_t n_replicas;    /* cluster_shard_n_replicas of the shard */
-    uint64_t types;       /* outbox_types of the last of them */
+    uint64_t types;       /* outbox_types of the last of them; 0: its statement is no INSERT */
     const char *view;     /* the materialized view that made the rows, or NULL */
     const char *user;     /* the cluster's own, as whom a direct INSERT runs here; or NULL */
     bool batched;         /* the client has its answer already */

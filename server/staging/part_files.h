@@ -184,6 +184,10 @@ int staged_move_back(const char *root, const char *xid, const struct chxa_part *
  * replacing any entry of that name. The part stays staged. */
 int staged_link_out(const char *root, const char *xid, const struct chxa_part *part,
                     const char *table_path, struct error *error);
+/* The same for a part in the folder `from_path` of a table, which may have merged it away since.
+ * *ret_found is false if it is not there, or ClickHouse has begun to remove it. */
+int table_part_link_out(const char *from_path, const char *name, const char *table_path,
+                        bool *ret_found, struct error *error);
 
 /*
  * Clones parts as <number>.out with hard links; staged_move_out then moves the clones, and the

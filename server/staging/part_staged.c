@@ -249,6 +249,24 @@ int staged_link_out(const char *root, const char *xid, const struct chxa_part *p
     return result;
 }
 
+/* ClickHouse renames a part before it removes the files. */
+int table_part_link_out(const char *from_path, const char *name, const char *table_path,
+                        bool *ret_found, struct error *error)
+{
+    int detached = -1;
+    if (detached_open(table_path, &detached, error))
+        return error->code;
+    int from = dirs_open_below(from_path, name);
+    int to = from < 0 ? from : dirs_link_part(from, detached, name, nullptr);
+    int still = to < 0 ? to : dirs_open_below(from_path, name);
+    int number = still < 0 && still != -ENOENT ? still : 0;
+    *ret_found = still >= 0;
+    dirs_close(&still);
+    dirs_close(&to);
+    dirs_close(&detached);
+    return dirs_failed(error, number, "link the part", from_path, name);
+}
+
 int detached_rename(const char *table_path, const char *from, const struct chxa_part *part,
                     struct error *error)
 {

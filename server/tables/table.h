@@ -177,6 +177,8 @@ struct ch_table {
 };
 
 void ch_caps_clear(struct ch_caps *caps);
+/* Appends a SETTINGS clause with sign_params, for a small query of system tables. */
+void ch_caps_put_cheaper(const struct ch_caps *caps, struct buf *sql);
 void ch_table_clear(struct ch_table *table);
 void ch_table_copy(const struct ch_table *from, struct ch_table *ret);
 /* Returns the column's type, and its length. NULL: table_schema_types has none. */

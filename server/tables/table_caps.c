@@ -225,6 +225,13 @@ void ch_caps_clear(struct ch_caps *caps)
     *caps = (struct ch_caps){0};
 }
 
+void ch_caps_put_cheaper(const struct ch_caps *caps, struct buf *sql)
+{
+    for (size_t i = 0; i < caps->sign_params.n; i++)
+        buf_printf(sql, "%s%s = %s", i ? ", " : " SETTINGS ", caps->sign_params.items[i].name,
+                   caps->sign_params.items[i].value);
+}
+
 /* ---- the query ---- */
 
 static void put_names(struct buf *sql, const struct ch_param *settings, size_t n)

@@ -178,9 +178,7 @@ void table_signs_ask(struct ch_client *client, const struct ch_caps *caps, unsig
     json_array_foreach (names, at, name)
         if (asks_version(asked, name))
             put_version(&sql, name);
-    for (size_t i = 0; i < caps->sign_params.n; i++)
-        buf_printf(&sql, "%s%s = %s", i ? ", " : " SETTINGS ", caps->sign_params.items[i].name,
-                   caps->sign_params.items[i].value);
+    ch_caps_put_cheaper(caps, &sql);
     ch_select_shared(client, CH_ROWS("t"), done, arg, "%b", &sql);
 }
 

@@ -162,7 +162,7 @@ def test_without_a_kill(engine, life, proxy, name, words, kind):
 
 @pytest.mark.parametrize("name", ["delete", "drop"])
 def test_the_next_alter_and_the_next_run(engine, life, name):
-    """The erasure is asked for while the rows are converted twice, and must remove them."""
+    """The overwrite is asked for while the rows are converted twice, and must remove them."""
     job = Job(engine, life, name)
     with job.down():
         job.alter(WIDEN)
@@ -171,7 +171,10 @@ def test_the_next_alter_and_the_next_run(engine, life, name):
         life.dead()
         job.alter("MODIFY COLUMN v Int128")
         life.arm("commit.follow:before:delay=1500")
-    job.prepare("next", "empty")
+    job.client.begin("next").ok(201)
+    job.client.write("next", NEW.format(t=job.table), overwrite="all").ok()
+    for statement in *JOBS["empty"], NEW:
+        engine.query(statement.format(t=job.twin))
     job.assert_ends("next")
     assert life.client.get(f"{job.xid}:converted")["converted_to"]
     assert_needed_nobody(job)

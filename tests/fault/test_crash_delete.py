@@ -41,6 +41,19 @@ kinds = pytest.mark.parametrize("kind", [PLAIN, REPLICATED])
 serial = itertools.count(1)
 
 
+def beside_a_read(engine, xid):
+    """Requests that overwrite a table after reading it, and read another one after its DELETE, which then grows."""
+    kept, read = engine.table("kept"), engine.table("read_later")
+    for table in kept, read:
+        engine.query(f"CREATE OR REPLACE TABLE {table} ENGINE = MergeTree ORDER BY k AS SELECT 1 AS k")
+    yield lambda c: c.write(xid, f"INSERT INTO {read} FORMAT CSV", b"3", "w3", delete="k = 1")
+    yield lambda c: c.request(
+        "POST", f"/?chxa_txn={xid}", f"SELECT 1 FROM {kept}, {read} SETTINGS chxa_committed_reads = 1".encode()
+    )
+    engine.query(f"INSERT INTO {read} SELECT 2")
+    yield lambda c: c.write(xid, f"INSERT INTO {kept} FORMAT CSV", b"3", "w4", overwrite="all")
+
+
 def story_delete(world, fault, alters=False):
     """The plain table loses the last story's rows by either kind of DELETE, and the replicated one by an option.
     A SELECT and the first DELETE read these tables, and a neighbour then adds a row that stays."""
@@ -54,14 +67,17 @@ def story_delete(world, fault, alters=False):
         lambda c: c.write(xid, f"{delete} WHERE a > (SELECT 0 * count() FROM {plain})", b"", "w0"),
         lambda c: c.write(xid, f"INSERT INTO {plain} FORMAT CSV", rows, "w1"),
         lambda c: c.write(xid, f"INSERT INTO {replicated} FORMAT CSV", rows, "w2", delete="abs(a) > 0"),
-        lambda c: c.prepare(xid),
     ):
         world.life.call(request).ok()
+    for request in [] if alters else beside_a_read(world.engine, xid):
+        world.life.call(request).ok()
+    world.life.call(lambda c: c.prepare(xid)).ok()
     world.engine.query(f"INSERT INTO {plain} VALUES ('2030-01-01', 0, '')")
     if alters:
         alter_after_decision(world.life, xid, fault, world.engine.query, world.tables)
     assert world.life.call(lambda c: c.commit(xid)).ok()["heuristic"] is None
     assert world.engine.value(f"SELECT count() FROM {plain} WHERE a = 0") == "1"
+    assert alters or world.engine.value(f"SELECT min(k), max(k) FROM {world.engine.table('read_later')}") == "2\t3"
     world.engine.query(f"ALTER TABLE {plain} DROP PARTITION 203001")
     world.expected = []
     world.expect(first)
@@ -85,7 +101,7 @@ def test_sample(world):
     assert_visited(visits, set(STEPS) - set(steps_in_code("STEP_CACHED")))
     faults = ["commit.queue:sent:crash:1", "commit.queue:after:lost:2", "commit.attach:after:crash:1"]
     faults += ["save_reads.file:after:crash:1"]
-    faults += sample_of(visits, ("commit.recheck", "commit.enter", "commit.place", "added_rows.scan"))
+    faults += sample_of(visits, ("commit.recheck", "commit.enter", "commit.place", "same_rows.digest", "old_rows.drop"))
     tell_all(world, "delete", faults)
 
 
@@ -93,8 +109,12 @@ def test_sample(world):
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize(
     "heads",
-    ["commit.", ("write.", "freeze.", "prepare.", "dry_run.", "added_rows.", "save_reads.")],
-    ids=["commit", "before"],
+    [
+        "commit.",
+        ("write.", "freeze.", "prepare.", "dry_run.", "added_rows.", "save_reads."),
+        ("sight.", "same_rows.", "old_rows."),
+    ],
+    ids=["commit", "before", "same-rows"],
 )
 def test_matrix(world, heads, kind):
     faults = faults_of(visited_by(world, "delete", ()), kind)

@@ -99,6 +99,15 @@ def reloading(life, removal, table, run):
     return client, xid
 
 
+def replacing(life, table, run, **option):
+    """A later run that takes the rows of an unfinished one too."""
+    client = deleter(life.server.url)
+    xid = begin(client)
+    client.write(xid, insert(table), rows(run, 1, n=2), **option).ok()
+    client.prepare(xid).ok()
+    return client, xid
+
+
 def die_together(owner, member, client, xid, member_dies="before"):
     """The root is decided, and the branch has changed no row."""
     owner.arm("commit.decide:after")
@@ -148,7 +157,7 @@ def test_an_abandoned_run_keeps_its_turn_for_its_branch(start, start_node, engin
     other = shards.make("other", COLUMNS, LAYOUT, cluster="first", engine="ReplicatedMergeTree")
     client, beside = reloading(owner, DELETE.format(other), other, 3)
     client.commit(beside).ok()
-    client, second = reloading(owner, DELETE.format(table), table, 2)
+    client, second = replacing(owner, table, 2, delete="day = 1")
     waits(client, second, f"transaction {branch}, a branch of the abandoned transaction {first}")
     if branch_is == "abandoned":
         abandon(operator, branch).ok()
@@ -170,7 +179,8 @@ def test_all_shards_end_with_the_run_after_an_abandoned_one(start, removal):
     die_together(lives[2], member, client, first)
     abandon(deleter(other.server.url), first).ok()
 
-    client, second = reloading(other, removal, table, 2)
+    option = {"delete": "day = 1"} if removal.startswith("DELETE") else {"overwrite": "1"}
+    client, second = replacing(other, table, 2, **option)
     waits(client, second, f"If node {member.server.node} is down")
     if removal.startswith("DELETE"):
         waits_through_faults(other, second, "commit.rivals")

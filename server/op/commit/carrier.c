@@ -110,6 +110,17 @@ static void carrier_path(struct op *op)
                      carrier->plan.name, NULL, path_loaded, carrier);
 }
 
+static int link_from_table(const struct carrier *carrier, const char *name, struct error *error)
+{
+    char *const *from = carrier->plan.table_paths;
+    bool is_found = false;
+    for (size_t i = 0; !is_found && i < carrier->n_paths; i++)
+        if (from[i] && carrier->paths[i] &&
+            table_part_link_out(from[i], name, carrier->paths[i], &is_found, error))
+            return error->code;
+    return is_found ? 0 : error_set(error, CHXA_E_BLOCKED, "the part %s is gone", name);
+}
+
 static void fill_work(struct op *op)
 {
     const struct carrier *carrier = (const struct carrier *)op;
@@ -117,6 +128,10 @@ static void fill_work(struct op *op)
     for (size_t i = 0; op->work_code == 0 && i < plan->n_parts; i++) {
         const struct chxa_part *part = &plan->parts[i];
         const char *root = plan->target->roots[part->disk];
+        if (plan->table_paths) {
+            op->work_code = link_from_table(carrier, part->name, &op->work_error);
+            continue;
+        }
         if (carrier->verifies)
             op->work_code = staged_verify(root, op->xid, part, VERIFY_CONTENT, &op->work_error);
         if (op->work_code == 0)

@@ -20,6 +20,9 @@ struct carrier_plan {
     const struct chxa_target *target;
     const struct chxa_part *parts; /* the target's, in the order of the writes */
     size_t n_parts;
+    /* Or NULL. The parts are not staged, and have only names. They are in the table's folder on one of the
+     * target's roots, which this lists. */
+    char *const *table_paths;
     char **
         ret_paths; /* or NULL. It gets the folder on each of the target's roots, malloc'd or NULL */
 };

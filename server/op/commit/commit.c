@@ -28,8 +28,8 @@
  *   with a copy              decide         vet, perhaps part       clone
  *   the copy attaches        check, quiet   yield                   the end
  *   another node ended it    pass two       outlast                 clear
- *   any removal              explain, ask   added                   rivals or decide
- *   overwrite in a cluster   explain, ask   rivals                  decide
+ *   removal in a cluster     explain, ask   rivals                  added
+ *   any removal              explain, ask   added                   decide
  *   overwrite                look           survey … seal           the next table
  *   DELETE, undecided        look           try                     the next table
  *   DELETE, decided          look           bar … enter             clone
@@ -125,10 +125,10 @@ static const struct op_step commit_steps[] = {
     {"explain", commit_explain, STEP_READS, FOR_ALL},
     /* a root: have each branch run this pass */
     {"ask", commit_ask, STEP_SENDS, FOR_SHARDS},
-    /* if it removes rows from a table that it has read: check that none were added since */
-    {"added", commit_added, STEP_LEADS, FOR_DELETE},
     /* wait for the overwrites that other nodes have decided */
     {"rivals", commit_rivals, STEP_READS, FOR_OVERWRITE},
+    /* if it removes rows: check that nobody has added, changed or removed such rows meanwhile */
+    {"added", commit_added, STEP_LEADS, FOR_DELETE},
     /* record Committing; start pass two */
     {"decide", commit_decide, STEP_SENDS, FOR_ALL},
     /* with a copy: check that it can tell what is attached */
@@ -185,7 +185,7 @@ static const struct op_step commit_steps[] = {
     {"hush", commit_hush, STEP_READS, FOR_DELETE},
     /* look for the mutation, and sync its file */
     {"find", commit_find, STEP_READS, FOR_DELETE},
-    /* if there is none, and before "mark": after a delay, look for new rows again */
+    /* if there is none, and before "mark": after a delay, run the check of "added" again */
     {"recheck", commit_recheck, STEP_LEADS, FOR_DELETE},
     /* journal the name of a new fence */
     {"arm", commit_arm, STEP_SENDS, FOR_DELETE},
@@ -402,10 +402,10 @@ void commit_continue_pass(struct commit *commit)
         op_goto(op, commit_block);
     else if (commit->checks)
         op_end(op, 0);
-    else if (commit_must_check_added(commit))
-        op_goto(op, commit_added);
+    else if (!commit_is_decided(commit) && commit_may_have_rivals(commit))
+        op_goto(op, commit_rivals);
     else if (!commit_is_decided(commit))
-        op_goto(op, commit_may_have_rivals(commit) ? commit_rivals : commit_decide);
+        op_goto(op, commit_must_check_added(commit) ? commit_added : commit_decide);
     else if (commit->obey)
         op_goto(op, op->txn->record.ended_by_node ? commit_outlast : commit_clear);
     else if (commit_must_follow(commit))
@@ -920,6 +920,7 @@ void commit_decide(struct op *op)
         return;
     }
     runs_decide(op->txn);
+    commit_outdate_checks(op->txn);
     txn_store_amended(op, CHXA_COMMITTING,
                       is_blocked ? chxa_record_reason(&op->txn->record) : NO_REASON, is_blocked,
                       amend_decision, commit_decided);

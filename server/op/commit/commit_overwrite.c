@@ -12,9 +12,8 @@
  * Invariants
  *   - A REPLACE is sent only after the decision, from a carrier that has just been counted.
  *   - Sending it again does no harm until the journal says done: the commits that clash wait
- *     (commit_hold.c), and rows that others insert before Committed may go, unless the job has read the
- *     table (delete/added_rows.h). After that it is never
- *     sent again. A journal that is gone proves nothing, and blocks the commit.
+ *     (commit_hold.c), and rows that others insert before Committed may go, unless delete/added_rows.h
+ *     protects them. After that it is never sent again. A journal that is gone proves nothing, and blocks the commit.
  *   - The journal says done only when no REPLACE can arrive late, because its carrier is dropped;
  *     when no old row can come back; and when the new ones are durable.
  *   - The table gets all of its parts or none. An operator can give up only the whole table.
@@ -31,6 +30,7 @@
 #include "base/mem.h"
 #include "ch/ch_sync.h"
 #include "op/commit/carrier.h"
+#include "op/commit/commit.h"
 #include "op/commit/commit_moved.h"
 #include "op/commit/commit_state.h"
 #include "op/commit/merge_wake.h"
@@ -129,18 +129,33 @@ bool commit_can_replace(const struct commit_table *table)
     return overwrite && overwrite->carrier && overwrite->note.linked && !overwrite->note.done;
 }
 
-json_t *commit_parts_sent(const struct commit *commit)
+/* Returns the table whose REPLACE may have been sent: the current one, or that of the commit whose
+ * converted rows these are. */
+static const struct commit_table *find_sent(const struct commit *commit)
 {
     const struct commit_table *table = commit_table(commit);
-    if (table->overwrite == NULL || !table->overwrite->note.sent)
-        return NULL;
+    if (table->overwrite == nullptr || table->overwrite->note.sent)
+        return table->overwrite ? table : nullptr;
+    const struct txn *origin = commit_origin_of(commit->op.coord, commit->op.xid);
+    const struct commit *theirs = origin ? commit_of(origin) : nullptr;
+    for (size_t i = 0; theirs && i < theirs->n_tables; i++)
+        if (theirs->tables[i].overwrite && target_equal(theirs->tables[i].target, table->target))
+            return &theirs->tables[i];
+    return nullptr;
+}
+
+json_t *commit_parts_sent(const struct commit *commit)
+{
+    const struct commit_table *table = find_sent(commit);
+    if (table == nullptr)
+        return nullptr;
     json_t *parts = mem_made(json_object());
     for (size_t i = 0; i < table->n_parts; i++) {
         const char *id = table->parts[i].part.partition_id;
         json_object_set_new(parts, id, json_integer(member_number(parts, id) + 1));
     }
     return mem_made(json_pack("{s:s, s:s, s:o}", "database", commit->op.coord->config->database,
-                              "table", table->overwrite->carrier, "parts", parts));
+                              "table", commit_table(commit)->overwrite->carrier, "parts", parts));
 }
 
 static struct commit_overwrite *overwrite_of(const struct op *op)

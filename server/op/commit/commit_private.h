@@ -96,7 +96,7 @@ struct commit {
     struct error outdated;      /* why the staged rows are outdated; code 0: they are not */
     bool needs_operator;        /* … and the commit may not convert them by itself */
     bool explained;             /* "explain" has run */
-    bool checked_added;         /* so has "added" */
+    bool checked_added;         /* "added" has, or is running */
     char *unexplained;          /* what it found, or NULL */
     struct error trouble;       /* why the commit is blocked, besides its tables' reasons */
     bool overtaken;   /* the table was altered between the last check and the end of the ATTACH */
@@ -190,6 +190,11 @@ const struct commit *commit_of(const struct txn *txn);
  * In commit_hold.c. */
 const struct txn *commit_find_blocked_removal(const struct txn *txn,
                                               const struct chxa_target *target);
+/* Keep a check of the rows that go (delete/added_rows.h) apart from this node's other commits. Also there. */
+void commit_begin_check(struct commit *commit);
+void commit_end_check(struct commit *commit);
+/* Call it before the decision. */
+void commit_outdate_checks(const struct txn *txn);
 
 /* ---- delete/commit_added.c ---- */
 

@@ -143,6 +143,11 @@ void forward_add_delete(struct forward *forward, const struct share_delete *dele
     forward->origin.deletion = *deletion;
 }
 
+void forward_only_remove(struct forward *forward)
+{
+    forward->origin.only_removes = true;
+}
+
 void forward_expect_key(struct forward *forward, const char *schema)
 {
     forward->own_key = partition_key_describe(schema);

@@ -40,6 +40,7 @@
 #include "op/txn/answered_writes.h"
 #include "op/txn/txn_writes.h"
 #include "op/txn/upward.h"
+#include "op/write/delete/sight.h"
 #include "op/write/delete/write_delete.h"
 #include "op/write/write.h"
 #include "op/write/write_state.h"
@@ -87,6 +88,8 @@ static const struct op_step write_steps[] = {
     {"query", write_query, STEP_READS, FOR_SQL},
     /* note which rows the tables have that it reads */
     {"note", write_note_reads, STEP_READS, FOR_SQL},
+    /* an overwrite of a table that the job has read: check that no row policy hides rows there */
+    {"blind", write_blind, STEP_READS, FOR_DELETE},
     /* decide whether the statement needs an inbox */
     {"source", write_source, STEP_LEADS, FOR_ALL},
     /* inbox: check that the caller may fill one */
@@ -133,6 +136,8 @@ static const struct op_step write_steps[] = {
     {"link", write_link, STEP_SENDS, FOR_ALL},
     /* outbox: send each shard its rows */
     {"forward", write_forward, STEP_LEADS, FOR_SHARDS},
+    /* a removal: note which rows it is meant for */
+    {"sight", write_sight, STEP_LEADS, FOR_DELETE},
     /* if a table may deduplicate: end here if ClickHouse would drop the rows */
     {"repeat", write_repeat, STEP_READS, FOR_SQL},
     /* append a line to the journal: now the write exists */
@@ -475,6 +480,7 @@ static void write_release(struct op *op)
     buf_clear(&write->repeat.scratch_parts);
     json_decref(write->repeat.part_keys);
     json_decref(write->repeat.values_read);
+    json_decref(write->sight);
     free(write->drops);
     free(write->partition);
     error_clear(&write->abort);

@@ -97,6 +97,7 @@ struct coord_write {
     char *drops; /* its DROP PARTITIONs or its IN PARTITION, until their ids are known; or NULL */
     char
         *partition; /* the id for its IN PARTITION, which "freeze" adds to the condition; or NULL */
+    json_t *sight;  /* see delete/sight.h; or NULL */
     struct write_spread spread;
     struct write_input input;
     json_t *names; /* see job/write_names.c; or NULL */
@@ -411,6 +412,8 @@ void write_keep_apart(struct coord_write *write, char *reason);
 
 op_step_run write_journal, write_announce, write_turn, write_scratch, write_link, write_forward,
     write_record;
+/* Ends a step with the first of "sight", "repeat" and "record" that the write still needs. */
+void write_go_to_record(struct coord_write *write);
 /* Removes the parts that the write has linked, and ends it with op.error, which may be none. */
 void write_unstage(struct coord_write *write);
 

@@ -12,11 +12,13 @@
 #include "op/txn/roots.h"
 #include "op/txn/txn_writes.h"
 #include "op/txn/write_limits.h"
+#include "op/write/delete/sight.h"
 #include "op/write/delete/write_delete.h"
 #include "op/write/write_replay.h"
 #include "op/write/write_state.h"
 #include "sql/sql.h"
 #include "staging/delete/staging_delete.h"
+#include "staging/delete/staging_reads.h"
 #include "tables/insert_quorum.h"
 #include "tables/table_replace.h"
 
@@ -297,9 +299,12 @@ static void link_work(struct op *op)
         unlink_unchanged(write);
 }
 
-static void go_past_forward(struct coord_write *write)
+void write_go_to_record(struct coord_write *write)
 {
-    op_goto(&write->op, write_may_repeat(write) ? write_repeat : write_record);
+    if (write_lacks_sight(write))
+        op_goto(&write->op, write_sight);
+    else
+        op_goto(&write->op, write_may_repeat(write) ? write_repeat : write_record);
 }
 
 static void write_linked(struct op *op)
@@ -309,7 +314,7 @@ static void write_linked(struct op *op)
     if (op->work_code || write->forward)
         op_worked(op);
     else
-        go_past_forward(write);
+        write_go_to_record(write);
 }
 
 void write_link(struct op *op)
@@ -355,18 +360,20 @@ static void forwarded(void *arg, struct error *error, bool spoiled, const json_t
     if (code || write_check_unseen_on_shards(write))
         write_unstage(write);
     else
-        go_past_forward(write);
+        write_go_to_record(write);
 }
 
 void write_forward(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
+    if (write_is_delete(write))
+        forward_only_remove(write->forward);
     if (write->abort.code)
         write_unstage(write);
     else if (forward_start(write->forward, forwarded, write))
         op_sent(op);
     else
-        go_past_forward(write);
+        write_go_to_record(write);
 }
 
 /* Writes the entries, with their overwrites or DELETE, into the journal. Worker thread. txn->home
@@ -385,6 +392,10 @@ static void record_work(struct op *op)
     if (op->work_code == 0 && write->condition && write->write.target.n_roots)
         op->work_code = staged_delete_begin(op->xid, &write->write, write->condition,
                                             op->coord->config->fsync, &op->work_error);
+    if (op->work_code == 0 && write->sight)
+        op->work_code = staged_reads_add(write->write.target.roots[0], op->xid, NOTES_OF_REMOVAL,
+                                         coord_number(op->coord), write->sight,
+                                         op->coord->config->fsync, &op->work_error);
     if (op->work_code == 0)
         op->work_code = staged_writes_add(op->txn->home, op->xid, entries, n, &op->work_error);
     free(entries);

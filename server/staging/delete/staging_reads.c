@@ -14,18 +14,19 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define FILE_HEAD    "reads-"
 #define READS_FORMAT 1
 
-int staged_reads_add(const char *root, const char *xid, uint64_t number, const json_t *notes,
-                     bool durable, struct error *error)
+static const char *const heads[] = {[NOTES_OF_READS] = "reads-", [NOTES_OF_REMOVAL] = "sight-"};
+
+int staged_reads_add(const char *root, const char *xid, enum notes_kind kind, uint64_t number,
+                     const json_t *notes, bool durable, struct error *error)
 {
     int staged = -1;
     if (dirs_open_staged(root, xid, true, &staged, error))
         return error->code;
     char *tables = mem_made(json_dumps(notes, JSON_COMPACT));
     char *text = mem_printf("{\"format\":%d,\"tables\":%s}\n", READS_FORMAT, tables);
-    char *name = mem_printf(FILE_HEAD "%" PRIu64, number);
+    char *name = mem_printf("%s%" PRIu64, heads[kind], number);
     int result = dirs_write_file(root, staged, name, text, durable);
     dirs_close(&staged);
     free(name);
@@ -34,17 +35,23 @@ int staged_reads_add(const char *root, const char *xid, uint64_t number, const j
     return dirs_failed(error, result, "note a transaction's reads under", root, STAGING_AREA);
 }
 
+struct loading {
+    const char *head;
+    json_t *all;
+};
+
 /* A file without its last newline was cut by a crash, so its statement has not run. */
-static int load_file(void *all, int dir, const struct dirent64 *entry)
+static int load_file(void *arg, int dir, const struct dirent64 *entry)
 {
+    const struct loading *loading = arg;
     struct buf text = {0};
-    if (!chxa_has_prefix(entry->d_name, FILE_HEAD))
+    if (!chxa_has_prefix(entry->d_name, loading->head))
         return 0;
     int result = dirs_read_file(dir, entry->d_name, 0, &text);
     if (result == 0 && strchr(buf_str(&text), '\n')) {
         json_t *file = json_loads(text.data, 0, NULL);
         if (member_number(file, "format") != READS_FORMAT ||
-            json_array_append(all, json_object_get(file, "tables")))
+            json_array_append(loading->all, json_object_get(file, "tables")))
             result = -EBADMSG;
         json_decref(file);
     }
@@ -52,11 +59,13 @@ static int load_file(void *all, int dir, const struct dirent64 *entry)
     return result;
 }
 
-int staged_reads_load(const char *root, const char *xid, json_t *all, struct error *error)
+int staged_reads_load(const char *root, const char *xid, enum notes_kind kind, json_t *all,
+                      struct error *error)
 {
     int staged = -1;
     if (dirs_open_staged(root, xid, false, &staged, error))
         return error->code;
-    return dirs_failed(error, staged < 0 ? 0 : dirs_each(staged, load_file, all),
-                       "read the notes of a transaction's reads under", root, STAGING_AREA);
+    return dirs_failed(
+        error, staged < 0 ? 0 : dirs_each(staged, load_file, &(struct loading){heads[kind], all}),
+        "read the notes of a transaction's reads under", root, STAGING_AREA);
 }

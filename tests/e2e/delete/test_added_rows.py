@@ -8,15 +8,12 @@ import pytest
 import days
 from deleting import PLAIN, REPLICATED
 from jobs import Job
+from moving import ADDED, COLUMNS, DELETE, LAYOUT, MOVE, Inbox, inbox  # noqa: F401
 from native_clients import start_native  # noqa: F401
 from rest import Client, until
 
 pytestmark = pytest.mark.usefixtures("only_26")
 
-COLUMNS, LAYOUT = "day UInt8, k UInt8", "PARTITION BY intDiv(day, 10) ORDER BY k"
-ADDED = "rows were added", "run the job again"
-MOVE = "INSERT INTO archive SELECT * FROM inbox WHERE day = 1"
-DELETE = "DELETE FROM inbox WHERE day = 1"
 # Each moves the day 1, which is alone in its partition.
 JOBS = {
     "truncate": (MOVE, "TRUNCATE inbox"),
@@ -33,31 +30,6 @@ JOBS = {
         MOVE.replace("inbox", "held"),
     ),
 }
-
-
-class Inbox:
-    def __init__(self, engine, node, kind, port="http"):
-        self.engine, self.node = engine, node
-        path = f"('/moved/{engine.name}/{engine.database}', 'r')" if kind == REPLICATED else ""
-        self.table = engine.make("inbox", COLUMNS, f"ENGINE = {kind}{path} {LAYOUT}")
-        engine.make("archive", COLUMNS, f"ENGINE = {PLAIN} {LAYOUT}")
-        engine.query(f"CREATE VIEW {engine.table('over')} AS SELECT * FROM {self.table}")
-        self.add(1, 1)
-        self.job = Job(node, port, engine.database, "admin")
-
-    def add(self, day: int, k: int) -> None:
-        self.engine.query(f"INSERT INTO {self.table} VALUES ({day}, {k})")
-
-    def keys(self) -> list[list[str]]:
-        return [
-            self.engine.query(f"SELECT k FROM {self.engine.table(name)} ORDER BY k").split()
-            for name in ("inbox", "archive")
-        ]
-
-
-@pytest.fixture
-def inbox(engine, start_native) -> Inbox:
-    return Inbox(engine, start_native(), PLAIN)
 
 
 @pytest.mark.parametrize("name", JOBS)
@@ -115,13 +87,6 @@ def test_rows_that_stay_do_not_stop_it(inbox: Inbox, name: str, day: int) -> Non
     inbox.add(day, 2)
     inbox.job.run("COMMIT")
     assert inbox.keys() == [["2"], ["1", "3"]]
-
-
-def test_a_reload_that_does_not_read_its_table(inbox: Inbox) -> None:
-    inbox.job.run("BEGIN", DELETE, "INSERT INTO inbox SELECT 1, 5 + count() FROM archive")
-    inbox.add(1, 2)
-    inbox.job.run("COMMIT")
-    assert inbox.keys() == [["5"], []]
 
 
 @pytest.mark.parametrize("restarts", ["after the read", "after the prepare"])

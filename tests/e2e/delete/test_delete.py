@@ -22,7 +22,7 @@ def test_a_day_is_loaded_again(engine, client):
     assert client.prepare(xid).ok()["deletes"]
     assert b"day = 1" in client.get(xid).body
     assert (held(engine, table), mutations(engine)) == (old(1, 2, 3), 0)
-    engine.query(f"INSERT INTO {table} VALUES (1, 7, 0), (2, 7, 0)")
+    engine.query(f"INSERT INTO {table} VALUES (2, 7, 0)")
     assert client.commit(xid).ok()["heuristic"] is None
     assert held(engine, table) == {**reloaded(), (2, 7): 1}
     assert b"day = 1" not in client.get(xid).body

@@ -42,7 +42,7 @@ def test_the_statements_of_a_small_reload(engine, eraser, start_node):
         recorder.take()
         client.commit(reload(client, table, run)).ok()
     sent = recorder.take()
-    assert len(sent) == 26, "\n".join(sent)
+    assert len(sent) == 31, "\n".join(sent)
     assert held(engine, table) == reloaded(3)
 
 

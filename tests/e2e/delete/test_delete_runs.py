@@ -12,7 +12,7 @@ import days
 import servers
 import versions
 from days import held
-from deleting import LAYOUT, REPLICATED, month, reload, reloaded
+from deleting import LAYOUT, REPLICATED, month, reload, reloaded, replace
 from native_clients import driver, port_of
 from rest import read_response, until
 from sql_session import SESSION_IS_LOCKED, Session
@@ -31,6 +31,11 @@ class AsShipped(servers.Chxad):
 
 def statements(table, run):
     return f"DELETE FROM {table} WHERE day = 1", f"INSERT INTO {table} SELECT 1, {run}, number FROM numbers(3)"
+
+
+def replacing(table, run):
+    """Unlike a DELETE, it takes the rows of any run that has committed meanwhile."""
+    return f"{statements(table, run)[1]} SETTINGS chxa_delete = 'day = 1'"
 
 
 def reason_has(client, xid, words):
@@ -163,7 +168,7 @@ def test_the_runs_of_one_node_keep_their_order(replicas):
     slow, client, xids = replicas.slow_reload(quorum=2), replicas.clients[0], []
     for run in 2, 3, 4:
         session = Session(replicas.nodes[0], user="admin").begin()
-        session.run(*statements(replicas.table, run))
+        session.run(replacing(replicas.table, run))
         with client.raw() as line:
             send_commit(line, session)
             reason_has(client, session.xid, slow)
@@ -186,7 +191,7 @@ def overtake(replicas):
 @pytest.mark.parametrize("is_prepared", [False, True])
 def test_a_promised_run_does_not_return_after_a_later_one(replicas, is_prepared):
     slow, client = replicas.slow_reload(quorum=2), replicas.clients[0]
-    xid = reload(client, replicas.table, 2)
+    xid = replace(client, replicas.table, 2)
     if is_prepared:
         client.prepare(xid).ok()
     days.waits(client, xid, slow)
@@ -211,7 +216,7 @@ def test_a_superseded_run_commits_only_while_its_client_waits(replicas, client_d
     replicas.pair.query_all(f"CREATE TABLE {other} ({days.COLUMNS}) ENGINE = {kind} {LAYOUT}")
     slow = replicas.slow_reload(quorum=2)
     session = Session(replicas.nodes[0], user="admin").begin()
-    session.run(*statements(other, 2), *statements(table, 2))
+    session.run(replacing(other, 2), replacing(table, 2))
     later, has_given_up = reload(second, other, 3), client_does in ("hang up", "show")
     with first.raw() as line:
         if client_does in ("poll", "show"):

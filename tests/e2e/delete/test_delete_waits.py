@@ -9,7 +9,7 @@ import pytest
 import days
 from clickhouse_http import ask
 from days import held, old
-from deleting import LAYOUT, PLAIN, REPLICATED, client, eraser, month, mutations, reload, reloaded  # noqa: F401
+from deleting import LAYOUT, PLAIN, REPLICATED, client, eraser, month, mutations, reload, reloaded, replace  # noqa: F401
 from inbox_users import engine, node  # noqa: F401
 from operator_calls import post
 from proxies import Relay
@@ -117,7 +117,7 @@ def test_two_nodes_beside_a_direct_writer(start_shards, only_26):
         return [{run: n for (its, run), n in held(one, table).items() if its == day} for one in pair.engines]
 
     def race(first):
-        xids = [reload(one, table, first + place, quorum=2) for place, one in enumerate(clients)]
+        xids = [replace(one, table, first + place, quorum=2) for place, one in enumerate(clients)]
         at_once(2, lambda place: clients[place].commit(xids[place], wait_ms=120000).ok())
         until(lambda: seen(1) in ([{first: 3}] * 2, [{first + 1: 3}] * 2), lambda: seen(1))
 

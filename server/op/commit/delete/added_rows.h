@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Checks that a commit would remove no row that was added after its transaction had read the table
- * (op/write/job/noted_reads.h). A job that moves rows would lose such a row.
- *
- * An overwrite must find no new part in its partitions. A DELETE must match no row of a new part, which
- * has old rows too once it is merged. A replica first waits until it has fetched what the others have.
+ * Checks the rule for removals: a DELETE, a TRUNCATE or a DROP PARTITION takes the rows that were there when
+ * it was sent, or when the job first read the table (op/write/job/noted_reads.h). If others have since added,
+ * changed or removed such rows, the commit fails. An overwrite and chxa_delete are checked only after a read.
+ * This lists a transaction's removals, and same_rows.h checks each.
  *
  * It runs before the decision, and again before a removal that was delayed, as by a crash or an outage.
  * For that, a branch saves the notes that it gets from its root. Nothing else is changed.
@@ -19,7 +18,7 @@
 /* BLOCKED if there are such rows, or if that cannot be ruled out. */
 typedef void added_rows_cb(void *arg, int code, struct error *error);
 
-/* Checks an undecided transaction of this node, with its branches. Without notes, it sends nothing. The
+/* Checks an undecided transaction of this node, with its branches. The
  * record must not change meanwhile. Each branch answers with coord_check_added. */
 void added_rows_check(const struct txn *txn, added_rows_cb *done, void *arg);
 /* Checks one table of a decided transaction or branch, on this node alone. own: as for

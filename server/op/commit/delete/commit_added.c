@@ -10,6 +10,7 @@
 #include "op/commit/commit_state.h"
 #include "op/commit/delete/added_rows.h"
 #include "op/commit/delete/commit_delete.h"
+#include "op/commit/order/commit_runs.h"
 #include "record/record_delete.h"
 
 #define PROMPT_MS 500U
@@ -25,24 +26,32 @@ bool commit_must_check_added(const struct commit *commit)
 static void checked(void *arg, int code, struct error *error)
 {
     struct commit *commit = arg;
+    commit_end_check(commit);
     if (code == CHXA_E_CLICKHOUSE_UNAVAILABLE) {
         commit_begin_attempt(commit);
         txn_note(commit->op.txn, "waiting for ClickHouse: %s", error_message(error));
         commit_wait(commit, commit_quiet);
-        return;
-    }
-    commit->checked_added = true;
-    if (code)
+    } else if (code) {
         error_move(&commit->trouble, error);
-    commit_continue_pass(commit);
+        commit_continue_pass(commit);
+    } else {
+        op_next(&commit->op);
+    }
 }
 
+/* A run that has lost its turn for good ends as such, whatever has become of its rows. */
 void commit_added(struct op *op)
 {
-    if (op->txn->give_way)
+    struct commit *commit = (struct commit *)op;
+    if (op->txn->give_way) {
         txn_give_way(op);
-    else
+    } else if (!commit_must_check_added(commit)) {
+        op_next(op);
+    } else if (op->txn->deciding || !runs_superseded_ends_step(commit)) {
+        commit->checked_added = true;
+        commit_begin_check(commit);
         added_rows_check(op->txn, checked, op);
+    }
 }
 
 static void rechecked(void *arg, int code, struct error *error)

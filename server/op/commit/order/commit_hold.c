@@ -211,6 +211,46 @@ const struct txn *commit_find_blocked_removal(const struct txn *txn,
     return other;
 }
 
+/* A removal that is under way may end before the check does, so "decide" must start over even if it
+ * then finds nobody ahead. A claim lasts as long as the check, or appends could always slip in. */
+void commit_begin_check(struct commit *commit)
+{
+    const struct txn *txn = commit->op.txn;
+    const struct txn *other = nullptr;
+    struct obstacle worst = {};
+    TAILQ_FOREACH (other, &txn->coord->txns, link)
+        if (is_ahead(other, txn, true) && removal_in(&other->record))
+            find_clashes(commit, other, &worst);
+    commit->was_held |= worst.hold != HOLD_NONE && !commit_completes_removal(txn);
+    free(worst.table);
+    if (txn->commit->claim_ms > clock_monotonic_ms())
+        txn->commit->claim_ms = UINT64_MAX;
+}
+
+void commit_end_check(struct commit *commit)
+{
+    struct txn_commit *own = commit->op.txn->commit;
+    if (own->claim_ms == UINT64_MAX)
+        own->claim_ms = clock_monotonic_ms() + CLAIM_MS;
+}
+
+void commit_outdate_checks(const struct txn *txn)
+{
+    const struct txn *other = nullptr;
+    if (!removal_in(&txn->record))
+        return;
+    TAILQ_FOREACH (other, &txn->coord->txns, link) {
+        if (other == txn || commit_of(other) == nullptr)
+            continue;
+        struct commit *theirs = (struct commit *)other->op;
+        char *table = theirs->checked_added && !commit_is_decided(theirs)
+                          ? footprint_contested(&txn->record, &other->record)
+                          : nullptr;
+        theirs->was_held |= table != nullptr;
+        free(table);
+    }
+}
+
 static bool order_matters(const struct chxa_record *record)
 {
     for (size_t i = 0; i < record->n_writes; i++) {

@@ -211,6 +211,7 @@ void commit_rivals(struct op *op)
     }
     struct search *search = mem_alloc(sizeof *search);
     search->commit = (struct commit *)op;
+    search->commit->checked_added = false; /* a rival may have come and gone */
     search->roots = mem_made(json_object());
     search->branches = mem_made(json_object());
     list_unfinished(search, NULL);

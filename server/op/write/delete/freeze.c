@@ -283,7 +283,7 @@ static void freeze_policies(struct op *op)
     view_graph_release(alone);
 }
 
-static struct view_user reader_of(const struct coord_write *write)
+struct view_user write_reader(const struct coord_write *write)
 {
     const struct access_caller *caller = write->caller;
     return (struct view_user){caller->login ? caller->login : user_of(write), caller->roles.items,
@@ -293,7 +293,7 @@ static struct view_user reader_of(const struct coord_write *write)
 static void far_rules_loaded(void *arg, int code, struct error *error, json_t *rules)
 {
     struct freeze *freeze = arg;
-    const struct view_user caller = reader_of(freeze->write);
+    const struct view_user caller = write_reader(freeze->write);
     struct error refusal = {0};
     if (code == 0)
         code = hidden_rows_check_far(rules, &caller, error = &refusal);
@@ -326,7 +326,7 @@ static void filters_known(void *arg, const struct ch_answer *answer)
         .condition = write->condition,
         .database = write_named_database(write),
         .params = &write->own.params,
-        .caller = reader_of(write),
+        .caller = write_reader(write),
         .rules = freeze->rules,
         .rows = answer->rows,
     };

@@ -60,6 +60,15 @@ bool write_removes(const struct coord_write *write)
     return write->condition || write->overwrite.value || write->drops;
 }
 
+bool write_is_delete(const struct coord_write *write)
+{
+    if (write->condition == nullptr || write->share.hop)
+        return write->condition && write->share.types == 0;
+    return write->verb == HEAD_DELETE ||
+           (write->skip_views && write->write.body_bytes == 0 && write->head.format &&
+            !write->head.reads && write->own.filler == nullptr);
+}
+
 bool write_awaits_replicas(const struct coord_write *write)
 {
     for (const char *const *name = sync_settings; write_removes(write) && *name; name++) {

@@ -17,7 +17,7 @@
 #include "op/write/write_private.h"
 #include "sql/job/query_tables.h"
 
-op_step_run write_cluster, write_freeze, write_drops, write_size;
+op_step_run write_cluster, write_freeze, write_drops, write_size, write_blind;
 
 /* Turns a DELETE or a TRUNCATE into its INSERT, once the statement is hashed and its target named. Sets
  * op.error, like the next one. */
@@ -31,7 +31,10 @@ void write_plan_removal(struct coord_write *write);
 
 /* True for a DELETE, a TRUNCATE, a DROP PARTITION or an overwrite. */
 bool write_removes(const struct coord_write *write);
-/* Gives such a write the settings like mutations_sync that the direct statement would have. Its shares
+/* True for a DELETE. An INSERT with chxa_delete spells one if it has no rows and skips the views, as for
+ * Python's txn.delete. The body must have ended. */
+bool write_is_delete(const struct coord_write *write);
+/* Gives a write that removes rows the settings like mutations_sync that the direct statement would have. Its shares
  * get them too. profile: or NULL. */
 void write_take_sync_settings(struct coord_write *write, const struct caller_profile *profile);
 /* True if one of them asks to wait for all active replicas. */
@@ -59,6 +62,11 @@ void write_spread_clear(struct write_spread *spread);
 /* Ends the write if it is a DELETE on shards whose subqueries would read only one of them. Otherwise
  * calls `passed`, perhaps at once. */
 void write_check_keys(struct coord_write *write, void (*passed)(struct coord_write *write));
+
+/* Returns "blind" if the write needs that step, and else "source". In blind_overwrite.c. */
+op_step_run *write_after_reads(const struct coord_write *write);
+/* Returns the caller, as row policies see it. */
+struct view_user write_reader(const struct coord_write *write);
 
 /* Replaces write->condition by the frozen one. The error may be moved out. */
 typedef void freeze_cb(struct coord_write *write, int code, struct error *error);

@@ -60,6 +60,14 @@ json_t *noted_reads_copy(const struct txn *txn)
     return mem_made(has_notes(txn) ? json_deep_copy(txn->write->reads.notes) : json_object());
 }
 
+bool noted_reads_have(const struct txn *txn, const char *database, const char *table)
+{
+    char *key = mem_printf("%s.%s", database, table);
+    bool have = has_notes(txn) && json_object_get(txn->write->reads.notes, key);
+    free(key);
+    return have;
+}
+
 void noted_reads_merge(json_t *notes, json_t *more)
 {
     const char *key = NULL;
@@ -213,7 +221,8 @@ static void traced(void *arg, int code, struct error *error, struct view_graph *
     }
     if (json_object_size(here)) {
         noting->n_waiting++;
-        table_marks_load(noting->coord->client, here, own_marks_loaded, noting);
+        table_marks_load(noting->coord->client, &noting->coord->caps, here, own_marks_loaded,
+                         noting);
     }
     if (json_object_size(elsewhere))
         ask_peers(noting, elsewhere);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Notes which rows the tables had when a transaction first read them. If it also removes rows from one
- * of them, its commit checks that nobody has added any (op/commit/delete/added_rows.h).
+ * of them, its commit checks that nobody has changed those (op/commit/delete/added_rows.h).
  *
  * A read cannot know whether a removal will follow. So each statement with new names costs two queries,
  * and if it reads shards, a request to each other node. The *notes* are
@@ -27,6 +27,8 @@ bool noted_reads_add(struct txn *txn, const struct query_tables *tables, const c
 
 /* Returns a copy of the notes that this process has taken. */
 json_t *noted_reads_copy(const struct txn *txn);
+/* True if they have that table. */
+bool noted_reads_have(const struct txn *txn, const char *database, const char *table);
 /* Adds `more` to `notes`. Of two marks for a table and a node, the earlier one stays. Pure. */
 void noted_reads_merge(json_t *notes, json_t *more);
 

@@ -50,8 +50,9 @@ static void file_work(struct op *op)
         op->work_code =
             staged_writes_begin(txn->home, op->xid, txn->record.created_ms, &op->work_error);
     if (op->work_code == 0)
-        op->work_code = staged_reads_add(txn->home, op->xid, coord_number(op->coord), save->notes,
-                                         op->coord->config->fsync, &op->work_error);
+        op->work_code =
+            staged_reads_add(txn->home, op->xid, NOTES_OF_READS, coord_number(op->coord),
+                             save->notes, op->coord->config->fsync, &op->work_error);
 }
 
 static void filed(struct op *op)

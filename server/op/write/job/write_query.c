@@ -72,10 +72,11 @@ bool write_notes_reads(const struct coord_write *write)
 op_step_run *write_first_check(const struct coord_write *write)
 {
     if (!may_miss(write))
-        return write_notes_reads(write) ? write_query : write_source;
+        return write_notes_reads(write) ? write_query : write_after_reads(write);
     if (write->condition)
         return write_condition;
-    return write->head.reads || insert_head_has_values(&write->head) ? write_query : write_source;
+    return write->head.reads || insert_head_has_values(&write->head) ? write_query
+                                                                     : write_after_reads(write);
 }
 
 /* ---- condition ---- */
@@ -179,7 +180,7 @@ void write_note_reads(struct op *op)
                         write) &&
         noted_reads_add(op->txn, &of_condition, write_named_database(write), true, reads_noted,
                         write))
-        op_next(op);
+        op_goto(op, write_after_reads(write));
     query_tables_clear(&of_query);
     query_tables_clear(&of_condition);
 }

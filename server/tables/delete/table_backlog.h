@@ -1,0 +1,34 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Finds the changes that others have made to a table, and that a SELECT on this server does not show yet:
+ * unfinished mutations, and whatever a replica has not fetched.
+ *
+ * Threads: the loop's. Errors as for ch_query_tables.
+ */
+#ifndef CHXA_TABLES_DELETE_TABLE_BACKLOG_H
+#define CHXA_TABLES_DELETE_TABLE_BACKLOG_H
+
+#include "tables/table.h"
+
+/* A replica gets five seconds to catch up. */
+constexpr unsigned BACKLOG_PAUSE_MS = 50;
+constexpr unsigned BACKLOG_TRIES_MAX = 100;
+
+/* Start with it zeroed. Ask again while it lags: only what the replica lacked at first counts, so a
+ * steady writer elsewhere does not prolong that. */
+struct table_backlog {
+    bool is_rough; /* set it to save a look for a mutation that the replica has not loaded yet */
+    bool lags;
+    bool is_mutating;
+    /* private */
+    enum { BACKLOG_UNASKED, BACKLOG_IN_LOG, BACKLOG_IN_QUEUE } where;
+    uint64_t last; /* the last entry there that counts */
+};
+
+void table_backlog_ask(struct ch_client *client, const struct ch_caps *caps,
+                       const struct ch_table *table, const struct table_backlog *backlog,
+                       ch_answer_cb *done, void *arg);
+/* Reads the rows of a successful answer. */
+void table_backlog_take(struct table_backlog *backlog, const json_t *rows);
+
+#endif

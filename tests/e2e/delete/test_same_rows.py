@@ -1,0 +1,321 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A removal takes the rows that were there when it was sent, or when its job first read the table. If others have since
+added, changed or removed such rows, the commit fails. No other row counts."""
+
+import contextlib
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+import days
+from deleting import PLAIN, REPLICATED
+from jobs import Job, StatementError
+from moving import ADDED, COLUMNS, DELETE, LAYOUT, MOVE, Inbox, inbox  # noqa: F401
+from native_clients import start_native  # noqa: F401
+from rest import until
+
+pytestmark = pytest.mark.usefixtures("only_26")
+
+MERGE = "OPTIMIZE TABLE inbox FINAL"
+COUNT = "SELECT count() FROM inbox WHERE day = 1"
+TRUNCATE, DROP = "TRUNCATE inbox", "ALTER TABLE inbox DROP PARTITION 0"
+PATCHES = "SETTINGS enable_block_number_column = 1, enable_block_offset_column = 1"
+on_25_8 = pytest.mark.parametrize("engine_name", ["25.8"])
+
+
+def rows(inbox: Inbox, name: str = "inbox") -> str:
+    return inbox.engine.value(f"SELECT arraySort(groupArray((day, k))) FROM {inbox.engine.table(name)}")
+
+
+@pytest.mark.parametrize("port", ["http", "native"])
+def test_a_removal_without_a_read_takes_no_later_row(engine, start_native, port: str) -> None:
+    inbox = Inbox(engine, start_native(), REPLICATED if port == "http" else PLAIN, port)
+    with contextlib.closing(inbox.job) as job:
+        for k, removal in enumerate((DELETE, "ALTER TABLE inbox DELETE WHERE day = 1", TRUNCATE, DROP), 2):
+            job.run("BEGIN", removal, "INSERT INTO inbox SELECT 1, 9")
+            inbox.add(1, k)
+            job.fails("COMMIT", *ADDED, "after the removal was sent")
+        assert inbox.keys() == [["1", "2", "3", "4", "5"], []]
+        job.run("BEGIN", DELETE, "INSERT INTO inbox SELECT 1, 9", "COMMIT")
+    assert inbox.keys() == [["9"], []]
+
+
+def test_a_read_that_chxad_overlooks(inbox: Inbox) -> None:
+    function = f"keys_of_{inbox.engine.database}"
+    inbox.directly(f"CREATE FUNCTION {function} AS () -> (SELECT groupArray(k) FROM {inbox.table})")
+    try:
+        inbox.job.run("BEGIN", f"INSERT INTO archive SELECT 1, arrayJoin({function}())", TRUNCATE)
+        inbox.add(1, 2)
+        inbox.job.fails("COMMIT", *ADDED)
+    finally:
+        inbox.directly(f"DROP FUNCTION {function}")
+    assert inbox.keys() == [["1", "2"], []]
+
+
+def test_the_delete_of_a_client_library(inbox: Inbox) -> None:
+    client = days.deleter(inbox.node.url)
+    client.begin("x").ok(201)
+    spelled = f"INSERT INTO {inbox.table} SETTINGS chxa_delete = 'day = 1' FORMAT TabSeparated\n"
+    client.request("POST", "/?chxa_txn=x&chxa_views=skip", spelled.encode()).ok()
+    inbox.add(1, 2)
+    assert ADDED[0] in client.commit("x").fails("BLOCKED").error["message"]
+    client.rollback("x").ok()
+    assert inbox.keys() == [["1", "2"], []]
+
+
+@pytest.mark.parametrize("option", ["chxa_delete = 'day = 1'", "chxa_overwrite = '0'"], ids=["delete", "overwrite"])
+def test_an_option_replaces_whatever_is_there_unless_the_job_has_read_it(inbox: Inbox, option: str) -> None:
+    replace = f"INSERT INTO inbox SETTINGS {option} VALUES (1, 9)"
+    for job in (COUNT, replace), (replace, f"{COUNT} SETTINGS chxa_committed_reads = 1"):
+        inbox.job.run("BEGIN", *job)
+        inbox.add(1, 2)
+        inbox.job.fails("COMMIT", *ADDED)
+    inbox.job.run("BEGIN", replace)
+    inbox.add(1, 3)
+    inbox.job.run("COMMIT")
+    assert inbox.keys() == [["9"], []]
+
+
+@pytest.mark.parametrize("kind", [PLAIN, REPLICATED, "ReplacingMergeTree"])
+def test_a_reload_beside_a_writer_of_another_day(engine, start_native, kind: str) -> None:
+    """Both days are in one partition. In a ReplacingMergeTree, a merge also combines rows of the reload."""
+    inbox = Inbox(engine, start_native(), kind)
+    inbox.directly("SYSTEM STOP MERGES inbox", "INSERT INTO inbox SETTINGS insert_deduplicate = 0 VALUES (1, 1)")
+    inbox.job.run("BEGIN")
+    for k, statement in enumerate((COUNT, DELETE, "INSERT INTO inbox VALUES (1, 9)"), 2):
+        inbox.job.run(statement)
+        inbox.add(5, k)
+        inbox.directly("SYSTEM START MERGES inbox", MERGE)
+    inbox.directly("DELETE FROM inbox WHERE k = 3")
+    inbox.job.run("COMMIT")
+    assert rows(inbox) == "[(1,9),(5,2),(5,4)]"
+
+
+def test_the_old_parts_may_go_after_the_delete(inbox: Inbox) -> None:
+    inbox.job.run("BEGIN", MOVE, DELETE)
+    inbox.add(5, 2)
+    forget_old_parts(inbox)
+    inbox.job.run("COMMIT")
+    assert inbox.keys() == [["2"], ["1"]]
+
+
+def forget_old_parts(inbox: Inbox) -> None:
+    inbox.directly("ALTER TABLE inbox MODIFY SETTING old_parts_lifetime = 0", MERGE)
+    where = f"database = '{inbox.engine.database}' AND table = 'inbox' AND NOT active"
+    until(lambda: inbox.engine.count(f"system.parts WHERE {where}") == 0)
+
+
+def test_old_parts_that_are_gone_prove_nothing(inbox: Inbox) -> None:
+    inbox.job.run("BEGIN", MOVE)
+    inbox.add(5, 2)
+    forget_old_parts(inbox)
+    inbox.job.run(DELETE).fails("COMMIT", *ADDED, "no longer has the old parts")
+    assert inbox.keys() == [["1", "2"], []]
+
+
+def test_rows_that_merges_have_combined(engine, start_native) -> None:
+    """Their number stays the same."""
+    engine.make("sums", "k UInt8, n UInt64", "ENGINE = SummingMergeTree ORDER BY k")
+    inbox = Inbox(engine, start_native(), PLAIN)
+    inbox.directly("INSERT INTO sums VALUES (1, 1)")
+    inbox.job.run("BEGIN", "DELETE FROM sums WHERE k = 1")
+    inbox.directly("INSERT INTO sums VALUES (1, 1)", "OPTIMIZE TABLE sums FINAL")
+    inbox.job.fails("COMMIT", *ADDED)
+
+
+def test_columns_of_many_types(inbox: Inbox) -> None:
+    types = (
+        "Nullable(String); Array(Nullable(UInt8)); Map(String, UInt8); Tuple(a UInt8); LowCardinality(String); JSON; "
+        "Array(Decimal(40, 2)); Dynamic; Int256; IPv6; UUID; DateTime64(3); Enum('a'); FixedString(2); Bool; Point"
+    )
+    columns = ", ".join(f"`c {n}` {name}" for n, name in enumerate(types.split("; ")))
+    states = "state AggregateFunction(uniqExact, UInt8), other ALIAS k + 1, noise MATERIALIZED rand()"
+    inbox.engine.make("wide", f"k UInt8, {columns}, {states}", "ENGINE = ReplacingMergeTree ORDER BY k")
+    inbox.directly("INSERT INTO wide (k) VALUES (1)")
+    reload = "BEGIN", "DELETE FROM wide WHERE k = 1", "INSERT INTO wide (k) VALUES (1)"
+    inbox.job.run(*reload)
+    inbox.directly("INSERT INTO wide (k) VALUES (2)", "OPTIMIZE TABLE wide FINAL")
+    inbox.job.run("COMMIT", *reload)
+    inbox.directly("ALTER TABLE wide UPDATE `c 0` = '' WHERE 1")
+    inbox.job.fails("COMMIT", *ADDED)
+
+
+CHANGES = {
+    "update into": "ALTER TABLE tasks UPDATE state = 'done' WHERE id = 2",
+    "update out of": "ALTER TABLE tasks UPDATE state = 'open' WHERE id = 1",
+    "update a value": "ALTER TABLE tasks UPDATE note = 1 WHERE id = 1",
+    "patch into": "UPDATE tasks SET state = 'done' WHERE id = 2 SETTINGS allow_experimental_lightweight_update = 1",
+    "delete": "DELETE FROM tasks WHERE id = 1",
+    "truncate": "TRUNCATE tasks",
+}
+
+
+@pytest.mark.both_pairs
+def test_a_move_notices_any_change_of_its_rows(inbox: Inbox) -> None:
+    for name in "tasks", "finished":
+        inbox.engine.make(name, "id UInt8, state String, note UInt8", f"ENGINE = MergeTree ORDER BY id {PATCHES}")
+    copy = "INSERT INTO finished SELECT * FROM tasks WHERE state = 'done'"
+    delete = "DELETE FROM tasks WHERE state = 'done'"
+    for change in CHANGES.values():
+        for before, after in ([copy], [delete]), ([copy, delete], []):
+            inbox.directly("TRUNCATE tasks", "INSERT INTO tasks VALUES (1, 'done', 0), (2, 'open', 0)")
+            inbox.job.run("BEGIN", *before)
+            inbox.directly(change)
+            inbox.job.run(*after).fails("COMMIT", *ADDED)
+    inbox.directly("INSERT INTO tasks VALUES (1, 'done', 0), (2, 'open', 0)")
+    for note, statement in enumerate(("BEGIN", copy, delete)):
+        inbox.job.run(statement)
+        inbox.directly(f"ALTER TABLE tasks UPDATE note = {note} WHERE id = 2")
+    inbox.job.run("COMMIT")
+    for name, left in ("tasks", "2"), ("finished", "1"):
+        assert inbox.engine.value(f"SELECT groupArray(id) FROM {inbox.engine.table(name)}") == f"[{left}]"
+
+
+def test_an_overwrite_brings_no_deleted_row_back(inbox: Inbox) -> None:
+    inbox.add(2, 2)
+    inbox.job.run("BEGIN", "INSERT INTO inbox SELECT * FROM inbox WHERE day != 1 SETTINGS chxa_overwrite = '0'")
+    inbox.directly("DELETE FROM inbox WHERE day = 2")
+    inbox.job.fails("COMMIT", *ADDED)
+    assert inbox.keys() == [["1"], []]
+
+
+@pytest.mark.parametrize("removal", [TRUNCATE, DROP, DELETE], ids=["truncate", "drop", "delete"])
+def test_two_runs_of_a_move(inbox: Inbox, removal: str) -> None:
+    other = inbox.session()
+    for statement in "BEGIN", MOVE, removal:
+        inbox.job.run(statement)
+        other.run(statement)
+    other.run("COMMIT")
+    inbox.job.fails("COMMIT", *ADDED)
+    assert inbox.keys() == [[], ["1"]]
+
+
+@pytest.mark.parametrize("removal", [DROP, DELETE], ids=["drop", "delete"])
+def test_moves_of_other_rows_both_commit(inbox: Inbox, removal: str) -> None:
+    inbox.add(11, 2)
+    inbox.add(21, 3)
+    inbox.add(1, 4)
+    inbox.job.run("BEGIN", MOVE, removal)
+    inbox.session().run("BEGIN", MOVE + "1", "ALTER TABLE inbox DROP PARTITION 1", "COMMIT")
+    inbox.session().run("BEGIN", MOVE.replace("= 1", "= 21"), DELETE.replace("= 1", "= 21"), "COMMIT")
+    inbox.directly(MERGE)
+    inbox.job.run("COMMIT")
+    assert inbox.keys() == [[], ["1", "2", "3", "4"]]
+
+
+@pytest.mark.both_pairs
+def test_a_run_that_starts_before_the_mutation_of_the_last_one_ends(inbox: Inbox) -> None:
+    client, database = days.deleter(inbox.node.url), inbox.engine.database
+
+    def start(xid: str, *statements: str) -> None:
+        client.begin(xid).ok(201)
+        for statement in statements:
+            client.write(xid, statement, database=database).ok()
+
+    inbox.add(2, 2)
+    inbox.directly("SYSTEM STOP MERGES inbox")
+    start("first", MOVE, DELETE)
+    start("early", MOVE, DELETE)
+    days.waits(client, "first", "waiting for the mutation")
+    start("late", MOVE, DELETE)
+    start("whole", MOVE, TRUNCATE)
+    for xid in "early", "late", "whole":
+        assert ADDED[0] in client.commit(xid).fails("BLOCKED").error["message"]
+        client.rollback(xid).ok()
+    start("other", MOVE.replace("= 1", "= 2"), DELETE.replace("= 1", "= 2"))
+    start("reload", DELETE, "INSERT INTO inbox SELECT 1, 9")
+    for xid in "other", "reload":
+        days.waits(client, xid, "waiting for the mutation")
+    inbox.directly("SYSTEM START MERGES inbox")
+    for xid in "first", "other", "reload":
+        client.commit(xid).ok()
+    assert inbox.keys() == [["9"], ["1", "2"]]
+
+
+@on_25_8
+def test_a_mutation_whose_result_is_not_known_yet(inbox: Inbox) -> None:
+    """ClickHouse cannot apply one with a subquery to a SELECT."""
+    client = days.deleter(inbox.node.url)
+    inbox.add(2, 2)
+    inbox.directly("SYSTEM STOP MERGES inbox")
+    inbox.engine.query(f"ALTER TABLE {inbox.table} DELETE WHERE k IN (SELECT 2)", settings={"mutations_sync": 0})
+    for xid, day in ("other", 1), ("same", 2):
+        client.begin(xid).ok(201)
+        client.write(xid, f"DELETE FROM {inbox.table} WHERE day = {day}").ok()
+    days.waits(client, "other", "an unfinished mutation")
+    inbox.directly("SYSTEM START MERGES inbox")
+    client.commit("other").ok()
+    assert ADDED[0] in client.commit("same").fails("BLOCKED").error["message"]
+    client.rollback("same").ok()
+
+
+def race(jobs: list[Job], *statements: str) -> None:
+    """All run the statements, and commit at once. Only one may succeed."""
+
+    def commit(job: Job) -> bool:
+        try:
+            job.run("COMMIT")
+        except StatementError as error:
+            assert ADDED[0] in str(error)
+            job.run("ROLLBACK")
+            return False
+        return True
+
+    for job in jobs:
+        job.run("BEGIN", *statements)
+    with ThreadPoolExecutor(len(jobs)) as pool:
+        assert sum(pool.map(commit, jobs)) == 1
+
+
+def test_runs_that_commit_at_once(inbox: Inbox) -> None:
+    for k, removal in enumerate((TRUNCATE, DELETE), 2):
+        race([inbox.session() for _ in range(3)], MOVE, removal)
+        inbox.add(1, k)
+    assert inbox.keys() == [["3"], ["1", "2"]]
+
+
+def test_runs_at_two_replicas(start_shards) -> None:
+    shards = start_shards(n_shards=1, n_replicas=2)
+    shards.make("inbox", COLUMNS, LAYOUT, engine=REPLICATED)
+    shards.make("archive", COLUMNS, LAYOUT)
+    jobs = [Job(node, "http", shards.database, "admin") for node in shards.nodes]
+    for k, removal in enumerate((TRUNCATE, DELETE), 1):
+        shards.engines[0].query(f"INSERT INTO {shards.table('inbox_local')} VALUES (1, {k})")
+        until(lambda: shards.counts("inbox_local") == [1, 1])
+        race(jobs, MOVE.replace("archive", "archive_local").replace("inbox", "inbox_local"),
+             removal.replace("inbox", "inbox_local"))
+        until(lambda: shards.counts("inbox_local") == [0, 0])
+    assert sum(shards.counts("archive_local")) == 2
+
+
+def test_on_shards(start_shards) -> None:
+    shards = start_shards(connect=days.deleter)
+    for name in "inbox", "archive":
+        shards.make(name, COLUMNS, LAYOUT)
+    shards.query_all("INSERT INTO {db}.inbox_local VALUES (1, 0)")
+    job, local = Job(shards.nodes[0], "http", shards.database, "admin"), shards.table("inbox_local")
+    spelled = "INSERT INTO inbox SETTINGS chxa_delete = 'day = 1', chxa_views = 'skip' FORMAT TabSeparated"
+    for removal in DELETE, spelled, "ALTER TABLE inbox_local ON CLUSTER 'all' DROP PARTITION 0":
+        for engine in shards.engines:
+            job.run("BEGIN", removal)
+            engine.query(f"INSERT INTO {local} VALUES (1, 1)")
+            job.fails("COMMIT", *ADDED)
+    job.run("BEGIN")
+    for statement in MOVE, DELETE:
+        job.run(statement)
+        shards.query_all("INSERT INTO {db}.inbox_local VALUES (5, 0)")
+        shards.query_all("OPTIMIZE TABLE {db}.inbox_local FINAL")
+    job.run("COMMIT", "BEGIN", "INSERT INTO inbox SETTINGS chxa_delete = 'day = 1' VALUES (1, 7)")
+    shards.query_all("INSERT INTO {db}.inbox_local VALUES (1, 0)")
+    job.run("COMMIT")
+    assert (sum(shards.counts("archive_local")), sum(shards.counts("inbox_local"))) == (8, 5)
+
+
+def test_an_alter_that_keeps_the_rows(inbox: Inbox) -> None:
+    inbox.engine.make("t", "day UInt8, a UInt8", "ENGINE = MergeTree ORDER BY day")
+    for alter in "ADD COLUMN c UInt8 DEFAULT rand()", "ADD INDEX i a TYPE minmax":
+        inbox.directly("INSERT INTO t (day, a) VALUES (1, 1)")
+        inbox.job.run("BEGIN", "DELETE FROM t WHERE day = 1")
+        inbox.directly(f"ALTER TABLE t {alter}", "INSERT INTO t (day) VALUES (2)")
+        inbox.job.run("COMMIT")
+    assert inbox.engine.value(f"SELECT groupArray(day) FROM {inbox.engine.table('t')}") == "[2,2]"
