@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A DELETE never takes rows because a policy or a filter hides others from its subquery."""
+"""A DELETE never takes rows because a policy or a filter hides others from its subquery, or from chxad."""
 
 import pytest
 
@@ -7,6 +7,8 @@ import days
 from deleting import client, eraser, month  # noqa: F401
 from granted import ida  # noqa: F401
 from inbox_users import engine, node  # noqa: F401
+from jobs import Job
+from moving import ADDED, DELETE, MOVE
 from rest import Client
 from sql_session import Session
 
@@ -115,9 +117,46 @@ def test_a_policy_that_hides_the_same_rows_from_everybody(engine, client, table,
         policy("other", "USING k = 2 TO admin")
         assert "the row policy live" in refusal(client, table, condition)
         policy("other", "USING k = 0 AS RESTRICTIVE TO tess")
+        for unlike_directly in condition, "k IN (SELECT k FROM source)":
+            assert "the row policy live" in refusal(client, table, unlike_directly)
         xid = days.begin(client)
-        client.write(xid, f"DELETE FROM {table} WHERE {condition}").ok()
+        client.write(xid, f"DELETE FROM {table} WHERE {condition.replace('source', 'source WHERE k < 2')}").ok()
         client.commit(xid).ok()
         assert left(engine, table) == "[10,20,30]"
     finally:
         ida.manage(f"DROP ROW POLICY IF EXISTS live, other ON {db}.source")
+
+
+@pytest.fixture
+def owner(engine, node, ida):
+    """A session of ida, who may move the rows of inbox."""
+    for name in "inbox", "archive":
+        engine.make(name, "day UInt8, k UInt8", "ENGINE = MergeTree ORDER BY k")
+    engine.query(f"INSERT INTO {engine.table('inbox')} VALUES (1, 1), (2, 2)")
+    ida.grant("ALTER DELETE ON db*.*", f"ALTER DELETE ON {ida.database}.*")
+    yield Job(node, "http", engine.database, ida.name)
+    ida.manage(f"DROP ROW POLICY IF EXISTS own, whole ON {engine.table('inbox')}")
+
+
+@pytest.mark.parametrize("engine_name", ["25.8"])
+def test_a_policy_that_hides_rows_from_chxad(engine, ida, owner):
+    inbox = engine.table("inbox")
+    ida.manage(f"CREATE ROW POLICY own ON {inbox} USING currentUser() IN ('admin', '{ida.name}') TO ALL")
+    owner.run("BEGIN", MOVE, DELETE)
+    engine.query(f"INSERT INTO {inbox} VALUES (1, 3)")
+    owner.fails("COMMIT", *ADDED, "row policy own").run("BEGIN", MOVE, DELETE, "COMMIT")
+    ida.manage(f"CREATE ROW POLICY whole ON {inbox} USING 1 TO {engine.server.account['clickhouse_user']}")
+    owner.run("BEGIN", MOVE, DELETE)
+    engine.query(f"INSERT INTO {inbox} VALUES (5, 4)")
+    owner.run("COMMIT")
+    assert (left(engine, inbox), left(engine, engine.table("archive"))) == ("[22,54]", "[11,13]")
+
+
+@pytest.mark.parametrize("engine_name", ["25.8"])
+def test_an_overwrite_that_has_read_through_a_policy(engine, ida, owner):
+    ida.manage(f"CREATE ROW POLICY own ON {engine.table('inbox')} USING k = 1 TO {ida.name}")
+    keep = "INSERT INTO inbox SELECT * FROM inbox WHERE day != 5 SETTINGS chxa_overwrite = 'all'"
+    owner.run("BEGIN").fails(keep, "row policy own", "a DELETE")
+    owner.run("BEGIN", "SELECT * FROM inbox")
+    owner.fails("INSERT INTO inbox SETTINGS chxa_overwrite = 'all' FORMAT CSV\n1,1", "row policy own")
+    assert left(engine, engine.table("inbox")) == "[11,22]"

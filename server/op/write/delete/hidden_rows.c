@@ -135,12 +135,12 @@ static int refuse(const char *kind, const char *name, struct error *error)
     return error_set(
         error, CHXA_E_INVALID_QUERY,
         "%s %s may hide rows from a subquery of this DELETE, but does not protect them, so it "
-        "could remove more than a direct DELETE. " KEYS_ADVICE,
+        "could remove other rows than a direct DELETE. " KEYS_ADVICE,
         kind, name);
 }
 
 /* Returns a copy of the rules, in which two kinds of filter hide nothing: those that the subquery
- * repeats, and those whose rows nobody sees. */
+ * repeats, and for a monotone one, those that are meant to keep rows from some users only. */
 static json_t *rules_in_effect(const struct reach *reach, const json_t *rules)
 {
     json_t *copy = mem_made(json_deep_copy(rules));
@@ -148,7 +148,7 @@ static json_t *rules_in_effect(const struct reach *reach, const json_t *rules)
     for (size_t i = 0; i < json_array_size(policies); i++) {
         json_t *policy = json_array_get(policies, i);
         if ((reach->query && monotone_repeats(reach->query, member_at(policy, POLICY_FILTER))) ||
-            view_policy_hides_from_all(rules, policy))
+            (reach->is_monotone && !view_policy_hides_from_all(rules, policy)))
             json_array_set_new(policy, POLICY_FILTER, json_string("1"));
     }
     return copy;
@@ -196,7 +196,7 @@ static int check_reach(const struct reach *reach, const struct hidden_rows *fact
                        struct error *error)
 {
     int code = check_policies(reach, facts, error);
-    for (size_t i = 0; code == 0 && i < ch_row_count(facts->rows); i++)
+    for (size_t i = 0; code == 0 && !reach->is_monotone && i < ch_row_count(facts->rows); i++)
         if (strcmp(ch_text(facts->rows, i, ROW_KIND), "filters") == 0)
             code = check_filters(reach, ch_text(facts->rows, i, ROW_TEXT), error);
     return code;
@@ -216,7 +216,7 @@ int hidden_rows_check(const struct hidden_rows *facts, struct buf *traced, struc
         add_name(&reach, facts->database, true);
         add_text(&reach, subquery, facts->params);
         add_definitions(&reach, facts);
-        code = reach.is_monotone ? 0 : check_reach(&reach, facts, error);
+        code = check_reach(&reach, facts, error);
         if (!reach.is_monotone)
             buf_puts(traced, buf_str(&reach.texts));
         buf_clear(&reach.texts);
@@ -248,8 +248,7 @@ static const char *policy_of_read(const json_t *rules, const struct view_read *r
 static int check_server(const json_t *own, const json_t *server, const struct view_user *caller,
                         struct error *error)
 {
-    json_t *told = view_readers_rules_at(own, server);
-    json_t *rules = rules_in_effect(&(struct reach){0}, told);
+    json_t *rules = view_readers_rules_at(own, server);
     struct view_reads reads = view_readers_reads_at(server);
     const char *found = reads.n ? NULL : policy_of_read(rules, &(struct view_read){0}, caller);
     for (size_t i = 0; found == NULL && i < reads.n; i++)
@@ -257,7 +256,6 @@ static int check_server(const json_t *own, const json_t *server, const struct vi
     int code = found ? refuse("on another server, the row policy", found, error) : 0;
     view_reads_clear(&reads);
     json_decref(rules);
-    json_decref(told);
     return code;
 }
 

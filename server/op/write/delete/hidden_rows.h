@@ -5,7 +5,8 @@
  * A subquery runs as the caller, so row policies and additional_table_filters apply to it. In a direct DELETE
  * they do not, and they never apply to the mutation. `id NOT IN (SELECT id FROM t …)` would so take the rows of
  * all other tenants. A subquery that may read such a table must be monotone (sql/delete/monotone.h).
- * A policy that hides the same rows from every user, such as deleted ones, is no reason to refuse.
+ * Even that is refused
+ * if a policy hides the same rows from every user, such as deleted ones, whose keys a direct DELETE would get.
  *
  * Pure.
  */
