@@ -37,7 +37,6 @@ final class Work {
     private KeepAlive keepAlive; // null: neither begun nor joined here
     private boolean isPrepared;
     private long writes;
-    private boolean hasUnseenQuery;
     private final Set<String> writesInDoubt = new HashSet<>();
     private final List<String> irreversible = new ArrayList<>();
     private long irreversibleCount;
@@ -114,15 +113,6 @@ final class Work {
 
     synchronized void wrote() {
         writes++;
-    }
-
-    /** A query has run that the owner knows nothing of, as before the first write. */
-    synchronized void queriedUnseen() {
-        hasUnseenQuery = true;
-    }
-
-    synchronized boolean hasUnseenQuery() {
-        return hasUnseenQuery;
     }
 
     synchronized boolean hasWrites() {
