@@ -549,6 +549,12 @@ static void advise_superseded(struct advice *advice)
                 "and keeps those of the later run:");
     command(advice, "rollback", "");
     choice(advice);
+    if (chxa_has_cause(advice->record, CAUSE_OVERTAKEN)) {
+        say(advice, "Otherwise roll it back, and run its job again. Or an operator can commit it. "
+                    "Where the two overlap, that removes the later commit's rows:");
+        command(advice, "resolve", "--replace-later --reason TEXT");
+        return;
+    }
     say(advice,
         "Otherwise commit it. Where the two overlap, that removes the later commit's rows:");
     command(advice, "commit", "");

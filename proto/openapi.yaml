@@ -535,7 +535,8 @@ paths:
         discarded stay on the owner's disk, in lost/. With `dry_run`, `convert` publishes nothing: 200 means that the
         rows can be converted, and the transaction is as before.
         A conversion that is not possible gets BLOCKED with the reason, and changes nothing. `waive_quorum`: stop
-        waiting for replicas. An action continues after a crash of the node.
+        waiting for replicas. These actions continue after a crash of the node. `replace_later`: commit a
+        transaction that has the cause `overtaken`.
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: "#/components/schemas/Resolve"}}}
@@ -1510,14 +1511,14 @@ components:
       additionalProperties: false
       required: [action]
       properties:
-        action: {type: string, enum: [retry, discard, convert, waive_quorum]}
+        action: {type: string, enum: [retry, discard, convert, replace_later, waive_quorum]}
         dry_run: {type: boolean, default: false, description: Only for convert.}
         change_values: {type: boolean, default: false, description: Only for convert. Go on although values do not fit their new type.}
         reason:
           type: string
           minLength: 1
           maxLength: 1024
-          description: As in Reason. Required for discard and waive_quorum.
+          description: As in Reason. Required for discard, replace_later and waive_quorum.
     Commit:
       type: object
       additionalProperties: false

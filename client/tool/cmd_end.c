@@ -21,16 +21,19 @@ static const char *do_it(const struct tool *tool, const char *action)
 {
     if (tool->options->waive_quorum)
         return "waive its quorum";
+    if (tool->options->replace_later)
+        return "let it replace a later run";
     return tool->command == TOOL_CMD_rollback ? "roll it back" : tool_printf("%s it", action);
 }
 
 static const char *action_of(const struct tool *tool)
 {
     const struct tool_options *options = tool->options;
-    return options->convert        ? "convert"
-           : options->discard      ? "discard"
-           : options->waive_quorum ? "waive_quorum"
-                                   : tool_command_name(tool->command);
+    return options->convert         ? "convert"
+           : options->discard       ? "discard"
+           : options->replace_later ? "replace_later"
+           : options->waive_quorum  ? "waive_quorum"
+                                    : tool_command_name(tool->command);
 }
 
 static bool may_commit(const struct tool *tool)
@@ -447,14 +450,16 @@ int tool_cmd_forget(struct tool *tool)
 int tool_cmd_resolve(struct tool *tool)
 {
     const struct tool_options *options = tool->options;
-    if (options->convert + options->discard + options->waive_quorum != 1)
-        return tool_usage_error(
-            "resolve needs --convert or --discard, or --waive-quorum; chxa commit tries again");
+    if (options->convert + options->discard + options->replace_later + options->waive_quorum != 1)
+        return tool_usage_error("resolve needs --convert or --discard, or --replace-later or "
+                                "--waive-quorum; chxa commit tries again");
     if (options->change_values && !options->convert)
         return tool_usage_error("--change-values needs --convert");
-    if ((options->discard || options->waive_quorum) && options->reason == NULL)
+    if (!options->convert && options->reason == NULL)
         return tool_usage_error("resolve --%s needs --reason, which is kept in the record",
-                                options->discard ? "discard" : "waive-quorum");
+                                options->discard         ? "discard"
+                                : options->replace_later ? "replace-later"
+                                                         : "waive-quorum");
     return each_id(tool);
 }
 

@@ -16,6 +16,7 @@ void api_resolve(struct api_call *call)
     static const char *const names[] = {[COORD_RESOLVE_RETRY] = "retry",
                                         [COORD_RESOLVE_DISCARD] = "discard",
                                         [COORD_RESOLVE_WAIVE] = "waive_quorum",
+                                        [COORD_RESOLVE_REPLACE] = "replace_later",
                                         [COORD_RESOLVE_CONVERT] = "convert"};
     const char *name = json_string_value(json_object_get(call->body, "action"));
     const json_t *dry_run = json_object_get(call->body, "dry_run");
@@ -25,7 +26,7 @@ void api_resolve(struct api_call *call)
         action--;
     if (action == COORD_RESOLVE_NONE)
         api_answer_error(call, CHXA_E_INVALID_REQUEST,
-                         "action must be retry, discard, convert or waive_quorum");
+                         "action must be retry, discard, convert, replace_later or waive_quorum");
     else if (dry_run && (!json_is_boolean(dry_run) || action != COORD_RESOLVE_CONVERT))
         api_answer_error(call, CHXA_E_INVALID_REQUEST,
                          "dry_run must be true or false, and only convert has it");
@@ -35,7 +36,7 @@ void api_resolve(struct api_call *call)
     else if (action == COORD_RESOLVE_CONVERT)
         coord_convert(call->api->coord, call->caller, call->xid, json_is_true(dry_run),
                       json_is_true(changes), call->reason, call->wait_ms, api_answered, call);
-    else if ((action == COORD_RESOLVE_DISCARD || action == COORD_RESOLVE_WAIVE) && !call->reason)
+    else if (action != COORD_RESOLVE_RETRY && !call->reason)
         api_answer_error(call, CHXA_E_INVALID_REQUEST, "%s needs a reason", name);
     else
         coord_resolve(call->api->coord, call->caller, call->xid, (enum coord_resolve)action,

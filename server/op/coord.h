@@ -159,6 +159,7 @@ enum coord_resolve {
     COORD_RESOLVE_RETRY,   /* retry now */
     COORD_RESOLVE_DISCARD, /* give up the parts that cannot be attached; the outcome is heuristic */
     COORD_RESOLVE_WAIVE,   /* stop waiting for a quorum */
+    COORD_RESOLVE_REPLACE, /* commit an overtaken run, although it replaces a later one */
     COORD_RESOLVE_CONVERT, /* rewrite the rows to fit the altered table */
     COORD_RESOLVE_TRY      /* dry run of CONVERT */
 };

@@ -84,6 +84,7 @@
 #include "op/commit/commit_state.h"
 #include "op/commit/delete/commit_delete.h"
 #include "op/commit/order/commit_runs.h"
+#include "op/commit/order/overtaken.h"
 #include "op/commit/quorum.h"
 #include "op/commit/spent.h"
 #include "op/copies/copies.h"
@@ -244,9 +245,10 @@ static struct commit *start(struct txn *txn, bool recovering, bool checks)
     txn->op = &commit->op;
     if (txn->asked_ms == 0)
         runs_resume(txn);
+    overtaken_resume(txn);
     txn->commit_waits = txn->record.state == CHXA_PREPARED && txn->record.blocked;
-    op_start(&commit->op, &commit_kind, txn->coord, txn,
-             recovering || commit_needs_clickhouse(commit, txn) ? commit_quiet : commit_check);
+    bool is_quiet = recovering || txn->commit->overtaken || commit_needs_clickhouse(commit, txn);
+    op_start(&commit->op, &commit_kind, txn->coord, txn, is_quiet ? commit_quiet : commit_check);
     return commit;
 }
 

@@ -34,13 +34,17 @@ const struct txn *commit_origin_of(struct coord *coord, const char *xid);
 
 /* Lets a blocked commit store its decision, because an operator has asked to discard. */
 void commit_decide_anyway(struct txn *txn);
+/* Lets an overtaken commit go on (order/overtaken.h), as if its rows were written now. reason: the
+ * operator's. */
+void commit_replace_later(struct txn *txn, const char *reason);
 /* True once the commit has come to wait for other replicas. */
 bool commit_awaits_quorum(const struct txn *txn);
 /* Ends the wait for other replicas, here and at the branches. reason: the operator's. */
 void commit_waive(struct txn *txn, const char *reason);
 
 void commits_open(struct coord *coord);
-/* Sends the merge wakes that are due (merge_wake.h). Call it four times a second. */
+/* Sends the merge wakes that are due (merge_wake.h), and looks for overtaken runs. Call it four times a
+ * second. */
 void commits_sweep(struct coord *coord);
 void commits_txn_new(struct txn *txn);
 void commits_op_ended(struct txn *txn);

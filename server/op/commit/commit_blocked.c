@@ -28,6 +28,7 @@
 #include "ch/ch_ask.h"
 #include "op/commit/commit_state.h"
 #include "op/commit/delete/commit_delete.h"
+#include "op/commit/order/overtaken.h"
 #include "op/txn/promise.h"
 #include "op/txn/saved.h"
 #include "op/txn/store_restored.h"
@@ -204,7 +205,7 @@ void commit_quiet(struct op *op)
         txn_give_way(op);
         return;
     }
-    if (!commit->checks && !commit_may_act(commit))
+    if ((!commit->checks && !commit_may_act(commit)) || overtaken_ends_step(commit))
         return;
     if (op->txn->record.picked && !commit->obey) {
         op_goto(op, commit_yield);

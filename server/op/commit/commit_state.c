@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "op/commit/commit.h"
 #include "op/commit/merge_wake.h"
+#include "op/commit/order/overtaken.h"
 #include "op/commit/quorum.h"
 
 #include <stdlib.h>
@@ -22,6 +23,7 @@ void commits_open(struct coord *coord)
 void commits_sweep(struct coord *coord)
 {
     merge_wakes_send(coord->commits->wakes);
+    overtaken_sweep(coord);
 }
 
 void commits_txn_new(struct txn *txn)
@@ -33,6 +35,7 @@ void commits_op_ended(struct txn *txn)
 {
     quorum_wait_free(txn->commit->quorum_wait);
     free(txn->commit->waiver);
+    free(txn->commit->overtaken);
     json_decref(txn->commit->here);
     json_decref(txn->commit->on_shards);
     *txn->commit = (struct txn_commit){.tried = txn->commit->tried};

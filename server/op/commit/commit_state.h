@@ -14,6 +14,7 @@ struct coord_commits {
     struct replica_listings listings; /* for the commits that wait for a quorum */
     STAILQ_HEAD(, spent) spent;       /* see spent.h; the first one is being removed */
     size_t n_spent;
+    uint64_t overtaken_due_ms; /* monotonic: the next overtaken_sweep */
 };
 
 /* It lasts for one operation, except for `tried`. */
@@ -29,6 +30,9 @@ struct txn_commit {
     uint64_t ticket;           /* grows with each commit that begins to wait; 0: it has not */
     /* commit_runs.c */
     int64_t later_ms; /* when the last run that supersedes this one was asked for; 0: none does */
+    /* overtaken.c */
+    char *overtaken;     /* why it is; or NULL */
+    int64_t insisted_ms; /* when an operator has asked for it all the same; or 0 */
 };
 
 #endif

@@ -302,6 +302,22 @@ static void answer_waive(struct waiter *waiter)
     op_wake(txn->op);
 }
 
+static void answer_replace(struct waiter *waiter)
+{
+    struct txn *txn = waiter->txn;
+    if (!chxa_record_has_cause(&txn->record, CAUSE_OVERTAKEN)) {
+        waiter_answer_error(waiter, CHXA_E_WRONG_STATE,
+                            "no later run has overtaken transaction %s: see its reason",
+                            txn_xid(txn));
+        return;
+    }
+    commit_replace_later(txn, waiter->given_reason);
+    txn_set_ender(txn, waiter->caller);
+    waiter->joined = true;
+    if (txn->op) /* none while the node stops */
+        op_wake(txn->op);
+}
+
 static void refuse_picked(struct waiter *waiter)
 {
     json_t *copy = chxa_copy_read(&waiter->txn->record);
@@ -333,6 +349,8 @@ static void answer_resolve(struct waiter *waiter)
         waiter_answer_error(waiter, CHXA_E_WRONG_STATE,
                             "only a blocked commit can be resolved: transaction %s is %s",
                             txn_xid(txn), chxa_state_name(record->state));
+    } else if (waiter->resolve == COORD_RESOLVE_REPLACE && waits) {
+        answer_replace(waiter);
     } else if ((converts || discards) && !record->blocked && !record->discarding) {
         waiter_answer_error(waiter, CHXA_E_WRONG_STATE,
                             "transaction %s is not blocked: there is nothing to %s", txn_xid(txn),

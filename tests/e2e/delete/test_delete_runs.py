@@ -14,6 +14,7 @@ import versions
 from days import held
 from deleting import LAYOUT, REPLICATED, month, reload, reloaded, replace
 from native_clients import driver, port_of
+from operator_calls import post
 from rest import read_response, until
 from sql_session import SESSION_IS_LOCKED, Session
 from tool import Tool
@@ -260,3 +261,98 @@ def test_a_blocked_run_stays_behind_across_a_restart(engine, start_node):
     reason_has(client, xid, "Roll it back")
     client.rollback(xid).ok()
     assert held(engine, table) == reloaded(3)
+
+
+# ---- an old run that nobody has asked for ----
+
+REMOVALS = {  # of day 1, or of more
+    "overwrite": [("INSERT INTO {table} FORMAT TSV", {"overwrite": "0"})],
+    "chxa_delete": [("INSERT INTO {table} SETTINGS chxa_delete = 'day >= {run} - 2' FORMAT TSV", {})],
+    "TRUNCATE": [("TRUNCATE TABLE {table}", {}), ("INSERT INTO {table} FORMAT TSV", {})],
+    "DELETE": [("DELETE FROM {table} WHERE 1", {}), ("INSERT INTO {table} FORMAT TSV", {})],
+}
+
+
+def run_of(client, table, removal, run):
+    xid = days.begin(client)
+    for sql, options in REMOVALS[removal]:
+        body = days.rows(run, 1) if sql.startswith("INSERT") else b""
+        client.write(xid, sql.format(table=table, run=run), body, **options).ok()
+    return xid
+
+
+def is_overtaken(client, old, later):
+    error = client.commit(old).fails("BLOCKED").error
+    assert error["causes"] == ["superseded", "overtaken"] and later in error["message"], error
+
+
+@pytest.mark.parametrize("removal", REMOVALS)
+def test_a_prepared_run_does_not_replace_a_later_one(engine, start_node, removal):
+    node, table = start_node(engine, "sqlite"), month(engine, kind="MergeTree")
+    client = days.deleter(node.url)
+    old = run_of(client, table, removal, 1)
+    client.prepare(old).ok()
+    later = run_of(client, table, removal, 2)
+    client.commit(later).ok()
+    node.bury()
+    node.start()
+    shown = " ".join(Tool(node.url)("show", old, "--user", "admin").out.split())
+    assert f"transaction {later} began after" in shown and "roll this one back" in shown
+    for _ in range(2):
+        is_overtaken(client, old, later)
+    post(client, old, "resolve", {"action": "retry"}).fails("BLOCKED")
+    assert held(engine, table) == {(1, 2): 3}
+    if removal == "overwrite":
+        post(client, old, "resolve", {"action": "replace_later"}).fails("INVALID_REQUEST")
+        Tool(node.url)("resolve", old, "--replace-later", "--reason", "run 2 was wrong", "--user", "admin")
+        assert (client.get(old)["given_reason"], held(engine, table)) == ("run 2 was wrong", {(1, 1): 3})
+    else:
+        client.rollback(old).ok()
+        assert held(engine, table) == {(1, 2): 3}
+
+
+def test_runs_that_overtake_nobody(engine, node):
+    """They overlap, commit in their order, or replace other rows."""
+    client, table, other = days.deleter(node.url), days.make(engine, "t"), month(engine, "u", "MergeTree")
+    early = days.begin(client)
+    first = days.staged(client, table, "1", days.rows(1, 1))
+    second, elsewhere = days.staged(client, table, "1", days.rows(2, 1)), days.begin(client)
+    client.write(elsewhere, days.insert(table), days.rows(1, 2), overwrite="2").ok()
+    client.write(elsewhere, f"DELETE FROM {other} WHERE day = 1").ok()
+    client.write(early, days.insert(table), days.rows(3, 1), overwrite="1").ok()
+    for xid in first, second, elsewhere:
+        client.prepare(xid).ok()
+    another_day = reload(client, other, day=2)
+    for xid in early, first, second, another_day, days.staged(client, table, "3", days.rows(1, 3)), elsewhere:
+        client.commit(xid).ok()
+    assert held(engine, table) == {(1, 2): 3, (2, 1): 3, (3, 1): 3}
+
+
+@pytest.mark.parametrize("is_asked", [False, True])
+def test_the_later_run_is_at_another_node(replicas, is_asked):
+    (first, second), table = replicas.clients, replicas.table
+    old = run_of(first, table, "overwrite", 1)
+    first.prepare(old).ok()
+    if is_asked:  # before it has looked by itself
+        replicas.nodes[0].bury()
+    later = run_of(second, table, "overwrite", 2)
+    second.commit(later).ok()
+    if is_asked:
+        replicas.nodes[0].start()
+    else:
+        reason_has(first, old, later)
+    is_overtaken(first, old, later)
+    post(first, old, "resolve", {"action": "replace_later", "reason": "test"}).ok()
+    assert held(replicas.pair.engines[0], table) == {(1, 1): 3}
+
+
+def test_a_prepared_run_on_shards(shards):
+    table, client = shards.make("t", "k UInt8, v Int32"), days.deleter(shards.nodes[0].url)
+    old = days.staged(client, table, "all", b"2\t1\n3\t1\n")
+    client.prepare(old).ok()
+    other = days.deleter(shards.nodes[1].url)
+    later = days.staged(other, table, "all", b"2\t2\n3\t2\n")
+    other.commit(later).ok()
+    is_overtaken(client, old, later)
+    client.rollback(old).ok()
+    assert shards.engines[0].rows(f"SELECT v FROM {table}") == [["2"], ["2"]]

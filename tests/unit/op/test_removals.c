@@ -21,7 +21,7 @@ static void add(const char *table, const char *partition, int64_t asked_ms)
 {
     json_t *footprint = replaced(table, partition);
     char *before = text;
-    text = removals_add(before, footprint, asked_ms);
+    text = removals_add(before, footprint, asked_ms, asked_ms - 5, partition);
     free(before);
     json_decref(footprint);
 }
@@ -47,6 +47,33 @@ START_TEST(knows_the_latest_request_for_each_partition)
     ck_assert_int_eq(latest("d.u", NULL), 0);
 }
 
+/* Returns the later run's id, "?" if that is not known, or "" if there is none. */
+static const char *later(const char *table, const char *partition, int64_t after_ms)
+{
+    static char *found;
+    json_t *footprint = replaced(table, partition);
+    struct later_run run = {};
+    bool is = removals_find_later(text, footprint, after_ms, &run);
+    mem_replace(&found, !is ? "" : run.xid ? run.xid : "?");
+    free(run.xid);
+    json_decref(footprint);
+    return found;
+}
+
+START_TEST(names_a_run_that_began_later)
+{
+    mem_replace(
+        &text,
+        "{\"format\":1,\"forgotten_ms\":0,\"commits\":[[10,{\"d.t\":{\"replaces\":true}}]]}");
+    ck_assert_str_eq(later("d.t", "1", 9), "?"); /* as 0.9.0 leaves it */
+    add("d.t", "1", 30);
+    add("d.t", "1", 20);
+    ck_assert_str_eq(later("d.t", "1", 24), "1");
+    ck_assert_str_eq(later("d.t", "1", 25), "");
+    ck_assert_str_eq(later("d.t", "2", 10), "");
+    ck_assert_str_eq(later("d.u", nullptr, 0), "");
+}
+
 START_TEST(what_it_drops_counts_for_all_tables)
 {
     for (int i = 1; i <= 200; i++) {
@@ -57,10 +84,12 @@ START_TEST(what_it_drops_counts_for_all_tables)
     }
     ck_assert_int_gt(latest("d.other", NULL), 100);
     ck_assert_int_lt(latest("d.other", NULL), 160);
+    ck_assert_str_eq(later("d.other", nullptr, 100), "?");
+    ck_assert_str_eq(later("d.other", nullptr, 160), "");
 }
 
 int main(void)
 {
     return suite_main(0, NULL, NULL, {knows_the_latest_request_for_each_partition, 1},
-                      {what_it_drops_counts_for_all_tables, 1});
+                      {names_a_run_that_began_later, 1}, {what_it_drops_counts_for_all_tables, 1});
 }

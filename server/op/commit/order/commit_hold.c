@@ -27,6 +27,7 @@
 #include "op/commit/commit_state.h"
 #include "op/commit/order/commit_runs.h"
 #include "op/commit/order/footprint.h"
+#include "op/commit/order/overtaken.h"
 #include "op/commit/quorum.h"
 #include "op/txn/txn_writes.h"
 #include "op/txn/waiters.h"
@@ -300,7 +301,10 @@ bool commit_hold_ends_step(struct commit *commit)
     struct op *op = &commit->op;
     if (op->txn->deciding) /* the store may have the decision */
         return false;
-    if (awaits_its_sink(commit) || must_wait(commit) || runs_must_wait(commit)) {
+    if (overtaken_ends_step(commit))
+        return true;
+    if (awaits_its_sink(commit) || must_wait(commit) || runs_must_wait(commit) ||
+        overtaken_must_wait(op->txn)) {
         commit->was_held = commit->has_waited = true;
         txn_pump(op->txn); /* a rollback need not wait */
         op_retry(op, NULL, POLL_MS);

@@ -20,6 +20,7 @@
 #include "base/mem.h"
 #include "op/commit/order/commit_runs.h"
 #include "op/commit/order/footprint.h"
+#include "op/commit/order/overtaken.h"
 #include "op/txn/promise.h"
 #include "op/txn/waiters.h"
 #include "proto/member.h"
@@ -182,6 +183,7 @@ static void listed(void *arg, const struct store_result *result)
     if (result->version) {
         search->commit->serial = result->version;
         runs_take_removals(search->commit, result->removals);
+        overtaken_take_removals(search->commit->op.txn, result->removals);
     }
     for (size_t i = 0; i < result->n_records; i++) {
         const struct chxa_record *other = &result->records[i];
@@ -209,6 +211,8 @@ void commit_rivals(struct op *op)
         txn_give_way(op);
         return;
     }
+    if (overtaken_ends_step((struct commit *)op))
+        return;
     struct search *search = mem_alloc(sizeof *search);
     search->commit = (struct commit *)op;
     search->commit->checked_added = false; /* a rival may have come and gone */

@@ -10,6 +10,8 @@
  *   - A superseded run is decided only while its client waits for it, because the later one is then no
  *     retry. Otherwise it is rolled back. If it is prepared, it is blocked until somebody ends it.
  *
+ * overtaken.h has a stricter rule for a prepared run, if the later one began only after its last write.
+ *
  * After a crash, an undecided run goes on only if it has a promise, which has its time; or if it is
  * blocked, and its record then says whether it is superseded.
  */
@@ -79,7 +81,8 @@ void runs_take_removals(struct commit *commit, const char *removals)
     json_t *replaced = footprint_replaced(&txn->record);
     supersede(txn, removals_latest_ms(removals, replaced));
     free(commit->removals);
-    commit->removals = removals_add(removals, replaced, txn->asked_ms);
+    commit->removals =
+        removals_add(removals, replaced, txn->asked_ms, txn->record.created_ms, txn_xid(txn));
     json_decref(replaced);
 }
 

@@ -179,6 +179,19 @@ json_t *footprint_replaced(const struct chxa_record *record)
     return replaced;
 }
 
+json_t *footprint_replaced_blindly(const struct chxa_record *record)
+{
+    struct chxa_record rest = *record; /* shallow */
+    rest.writes = mem_array(record->n_writes, sizeof *rest.writes);
+    rest.n_writes = 0;
+    for (size_t i = 0; i < record->n_writes; i++)
+        if (record->writes[i].condition == nullptr || record->writes[i].rows)
+            rest.writes[rest.n_writes++] = record->writes[i];
+    json_t *replaced = footprint_replaced(&rest);
+    free(rest.writes);
+    return replaced;
+}
+
 char *footprint_contested(const struct chxa_record *a, const struct chxa_record *b)
 {
     json_t *of_a = footprint_replaced(a);

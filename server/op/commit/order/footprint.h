@@ -21,6 +21,8 @@ json_t *footprint_here(const struct chxa_record *record);
 json_t *footprint_on_shards(const struct chxa_record *record);
 /* Returns only what the commit replaces, on any server. */
 json_t *footprint_replaced(const struct chxa_record *record);
+/* The same without its DELETE statements, which take no row that others have added. */
+json_t *footprint_replaced_blindly(const struct chxa_record *record);
 
 bool footprints_clash(const json_t *a, const json_t *b, const char *table);
 /* The first table in which both replace the same partition, or NULL. It points into `a`. */

@@ -52,18 +52,38 @@ static const json_t *footprint_at(const struct removals *removals, size_t i)
     return json_array_get(json_array_get(removals->commits, i), 1);
 }
 
-char *removals_add(const char *text, json_t *replaced, int64_t asked_ms)
+static int64_t began_at(const struct removals *removals, size_t i)
+{
+    const json_t *began = json_array_get(json_array_get(removals->commits, i), 2);
+    return began ? json_integer_value(began) : time_at(removals, i);
+}
+
+static const char *xid_at(const struct removals *removals, size_t i)
+{
+    return json_string_value(json_array_get(json_array_get(removals->commits, i), 3));
+}
+
+char *removals_add(const char *text, json_t *replaced, int64_t asked_ms, int64_t began_ms,
+                   const char *xid)
 {
     struct removals removals = decode(text);
-    for (size_t i = json_array_size(removals.commits); i-- > 0;)
-        if (json_equal(footprint_at(&removals, i), replaced)) {
-            asked_ms = MAX(asked_ms, time_at(&removals, i));
-            json_array_remove(removals.commits, i);
-        }
-    json_array_append_new(removals.commits, json_pack("[I,O]", (json_int_t)asked_ms, replaced));
+    size_t n = json_array_size(removals.commits);
+    size_t same = 0;
+    while (same < n && !json_equal(footprint_at(&removals, same), replaced))
+        same++;
+    if (same < n)
+        asked_ms = MAX(asked_ms, time_at(&removals, same));
+    if (same < n && began_at(&removals, same) > began_ms) {
+        began_ms = began_at(&removals, same);
+        xid = xid_at(&removals, same);
+    }
+    json_array_append_new(removals.commits, json_pack("[I,O,I,s?]", (json_int_t)asked_ms, replaced,
+                                                      (json_int_t)began_ms, xid));
+    if (same < n)
+        json_array_remove(removals.commits, same);
     char *longer = encode(&removals);
     while (strlen(longer) > REMOVALS_BYTES_MAX) {
-        for (size_t n = json_array_size(removals.commits) / 4 + 1; n > 0; n--) {
+        for (n = json_array_size(removals.commits) / 4 + 1; n > 0; n--) {
             removals.forgotten_ms = MAX(removals.forgotten_ms, time_at(&removals, 0));
             json_array_remove(removals.commits, 0);
         }
@@ -83,4 +103,19 @@ int64_t removals_latest_ms(const char *text, json_t *replaced)
             latest_ms = MAX(latest_ms, time_at(&removals, i));
     json_decref(removals.commits);
     return latest_ms;
+}
+
+bool removals_find_later(const char *text, json_t *replaced, int64_t after_ms,
+                         struct later_run *ret_run)
+{
+    struct removals removals = decode(text);
+    const char *table = nullptr;
+    for (size_t i = json_array_size(removals.commits); table == nullptr && i-- > 0;) {
+        if (began_at(&removals, i) > after_ms)
+            table = footprints_both_replace(replaced, footprint_at(&removals, i));
+        if (table)
+            *ret_run = (struct later_run){mem_strdup(xid_at(&removals, i)), table};
+    }
+    json_decref(removals.commits);
+    return table || (removals.forgotten_ms > after_ms && json_object_size(replaced));
 }

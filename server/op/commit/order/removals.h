@@ -4,10 +4,11 @@
  * The store keeps this text with the serial, so "rivals" reads it, and the decision changes it, at no
  * further request.
  *
- *   {"format": 1, "forgotten_ms": 0, "commits": [[asked_ms, footprint], …]}
+ *   {"format": 1, "forgotten_ms": 0, "commits": [[asked_ms, footprint, began_ms, xid], …]}
  *
  * The text is bounded. forgotten_ms is the latest time of the commits that it had to drop. Any other text
- * counts as empty, such as the "" that a decision of 0.5.0 leaves.
+ * counts as empty, such as the "" that a decision of 0.5.0 leaves. Releases up to 0.9.0 ignore a commit's
+ * last two members, and write none.
  *
  * Pure. `text` may be NULL, and `replaced` is from footprint_replaced.
  */
@@ -20,8 +21,17 @@
 #define REMOVALS_BYTES_MAX 16384U
 
 /* Returns the text with one more commit, malloc'd. */
-char *removals_add(const char *text, json_t *replaced, int64_t asked_ms);
+char *removals_add(const char *text, json_t *replaced, int64_t asked_ms, int64_t began_ms,
+                   const char *xid);
 /* Returns the latest time of a commit that may have replaced one of these partitions, or 0. */
 int64_t removals_latest_ms(const char *text, json_t *replaced);
+
+struct later_run {
+    char *xid;         /* malloc'd; NULL: the text does not name it */
+    const char *table; /* that both replace; it points into `replaced` */
+};
+/* True if a commit that began after this time may have replaced one of these partitions. */
+bool removals_find_later(const char *text, json_t *replaced, int64_t after_ms,
+                         struct later_run *ret_run);
 
 #endif
