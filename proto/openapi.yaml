@@ -1732,7 +1732,7 @@ components:
           description: While it is open and has a DELETE, the tables that views fill at other nodes, and that keep their old rows.
         placed:
           type: boolean
-          description: Its rows are attached, and other commits go on while its mutations run. Missing if false.
+          description: Its rows are attached, and other commits go on while it waits for mutations or replicas. Missing if false.
         discarded_parts: {$ref: "#/components/schemas/Count"}
         discarded_rows: {$ref: "#/components/schemas/Count"}
         writes:

@@ -214,6 +214,7 @@ struct replica_watch {
     struct spans wanted;
     bool looked;        /* `wanted` is complete */
     bool gone;          /* a wanted part is, or nothing was there to stand in for one */
+    bool lets_go;       /* see replica_watch_let_go */
     json_t *place;      /* a row of enum place_cell */
     char *tag;          /* of a mutation; or NULL */
     json_t *blocks;     /* {partition id: that mutation's block}; NULL: not loaded yet */
@@ -334,6 +335,11 @@ void replica_watch_add_mutation(struct replica_watch *watch, char *tag)
     watch->tag = tag;
 }
 
+void replica_watch_let_go(struct replica_watch *watch)
+{
+    watch->lets_go = true;
+}
+
 bool replica_watch_has_mutation(const struct replica_watch *watch)
 {
     return watch->tag != NULL;
@@ -373,6 +379,20 @@ static void want_own_parts(struct replica_watch *watch, const struct spans *own)
         watch->gone = watch->gone || json_is_true(unknown);
     json_decref(bare);
     watch->looked = true;
+}
+
+/* Keeps the wanted parts that `spans` cover, or the others. */
+static void keep_wanted(struct replica_watch *watch, const struct spans *spans, bool are_covered)
+{
+    size_t n = 0;
+    for (size_t i = 0; i < watch->wanted.n; i++) {
+        struct span *span = &watch->wanted.items[i];
+        if (spans_cover(spans, span) == are_covered)
+            watch->wanted.items[n++] = *span;
+        else
+            free(span->partition);
+    }
+    watch->wanted.n = n;
 }
 
 static uint64_t fewest_copies(const struct spans *wanted)
@@ -437,19 +457,12 @@ static void replaced_listed(void *arg, const struct ch_answer *answer)
     struct replica_watch *watch = arg;
     struct spans dropped = {0};
     json_t *rows = rows_of(answer);
-    size_t n = 0;
     for (size_t i = 0; i < ch_row_count(rows); i++)
         spans_add_part(&dropped, ch_text(rows, i, 0), watch->old_syntax);
     spans_reduce(&dropped);
-    for (size_t i = 0; i < watch->wanted.n; i++) {
-        struct span *span = &watch->wanted.items[i];
-        span->unreplaced = rows && span->missing;
-        if (spans_cover(&dropped, span))
-            free(span->partition);
-        else
-            watch->wanted.items[n++] = *span;
-    }
-    watch->wanted.n = n;
+    for (size_t i = 0; i < watch->wanted.n; i++)
+        watch->wanted.items[i].unreplaced = rows && watch->wanted.items[i].missing;
+    keep_wanted(watch, &dropped, false);
     spans_clear(&dropped);
     conclude(watch, answer->error);
 }
@@ -541,6 +554,8 @@ static void take_parts(struct replica_watch *watch, const json_t *rows, struct e
         spans_reduce(&listed[i]);
         if (is_own && !watch->looked)
             want_own_parts(watch, &listed[i]);
+        if (is_own && watch->lets_go)
+            keep_wanted(watch, &listed[i], true);
         if (is_own || has_mutated(watch, &listed[i])) {
             watch->n_mutated++;
         } else {
@@ -555,7 +570,7 @@ static void take_parts(struct replica_watch *watch, const json_t *rows, struct e
     for (size_t i = 0; i < n; i++)
         spans_clear(&listed[i]);
     free(listed);
-    if (error->code == 0 && json_object_size(watch->partitions))
+    if (error->code == 0 && json_object_size(watch->partitions) && !watch->lets_go)
         list_served(watch);
     else
         look_end(watch, error, fewest_copies(&watch->wanted));

@@ -52,6 +52,8 @@ void replica_watch_add(struct replica_watch *watch, const char *partition_id, co
 /* Counts only the replicas that have finished the mutations whose commands have this text. This
  * replica must have. Takes the text. Call it before the first look. */
 void replica_watch_add_mutation(struct replica_watch *watch, char *tag);
+/* Lets the watch forget the parts that this replica no longer has, because others may delete their rows. */
+void replica_watch_let_go(struct replica_watch *watch);
 bool replica_watch_has_mutation(const struct replica_watch *watch);
 
 /* copies: how many replicas have the rarest part. It is an error if this replica has lost an added

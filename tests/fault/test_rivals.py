@@ -43,7 +43,10 @@ def prepared(life, table, run, *days):
 def test_only_one_of_two_at_once_is_decided(start, n_shards):
     """Both look for a rival before either decides. Then both nodes are killed."""
     shards, table, lives = start(n_shards)
-    runs = [prepared(life, table, run, 1, 2) for run, life in enumerate(lives)]
+    runs = [(client, begin(client)) for client in (deleter(life.server.url) for life in lives)]  # they overlap
+    for run, (client, xid) in enumerate(runs):
+        client.write(xid, insert(table), rows(run, 1, 2, n=2), overwrite="written").ok()
+        client.prepare(xid).ok()
     for life, (client, xid) in zip(lives, runs):
         life.arm("commit.rivals:after:delay=2000,commit.replace:before:delay=600000")
         client.commit(xid, wait_ms=0).ok(202)
@@ -83,6 +86,25 @@ def test_a_node_that_returns_does_not_undo_the_next_run(start):
     dying.start()
     until(lambda: client.get(second)["state"] == "Committed", lambda: client.get(second))
     until(lambda: held_by(shards, "t") == [{(1, 3): 2, (2, 4): 2}] * 2, lambda: held_by(shards, "t"))
+
+
+@pytest.mark.sample(1)
+@pytest.mark.parametrize("place", ["commit.decide:after", "commit.block:before", "commit.block:sent"])
+def test_a_kill_while_a_prepared_run_is_overtaken(start, place):
+    """The table is not replicated, so only the old run's record can tell of the later one."""
+    shards, _, (life, _) = start(1)
+    table = shards.engines[0].make("plain", COLUMNS, f"ENGINE = MergeTree {LAYOUT}")
+    (client, old), (_, later) = (prepared(life, table, run, 1) for run in (1, 2))
+    life.arm(place)
+    with pytest.raises(OSError):
+        client.commit(later)
+    life.dead()
+    life.server.bury()
+    life.start()
+    client = deleter(life.server.url)
+    until(lambda: client.commit(later).status == 200, lambda: client.get(later))
+    assert later in client.commit(old).fails("BLOCKED").error["message"]
+    assert shards.engines[0].rows(f"SELECT DISTINCT run FROM {table}") == [["2"]]
 
 
 # ---- an abandoned root ----

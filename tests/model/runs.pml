@@ -4,6 +4,7 @@
  * runs delete the same day of a replicated table, and insert it again. They are asked for in the order of their numbers,
  * each at one of two nodes. delete.pml has the inside of a DELETE, which is one step here.
  * With SHARDS, each run is a root, whose branch replaces the day on a second shard in one step.
+ * With QUORUM, a second replica must fetch each run's rows.
  *
  * What may go wrong:
  *   - a client gives up, at any time;
@@ -18,6 +19,7 @@
  *   - A branch never replaces the rows of a later decision.
  *   - A run that starts over after `placed` ends as `hazard`.
  *   - No run waits for another one's mutation.
+ *   - With QUORUM, no run deletes rows that have yet to be fetched.
  *
  * Mistakes, which `run` makes one at a time to see that they are found:
  *   NO_REMOVALS   a run does not look whether it is superseded
@@ -25,6 +27,7 @@
  *   NO_TURNS      the runs of one node do not wait for the earlier ones
  *   NO_PLACED     a rival counts until it is Committed
  *   PLACED_EARLY  the record says `placed` before the new rows are attached
+ *   UNFETCHED     with QUORUM, the record says `placed` before the rows are fetched
  *   SENDS_AGAIN   a restored run sends its DELETE and its rows again
  *   ONLY_ROOTS    with SHARDS, a run loses its turn when its root is abandoned
  */
@@ -41,6 +44,7 @@ byte decided, placed, ended, hazard, removals; /* in the store */
 byte serial = 1;
 byte deleted, attached, restored;              /* in the journals */
 byte day, last;                                /* whose rows it has; the last decision */
+byte fetched;                                  /* by the second replica */
 byte abandoned, fenced;                        /* roots; and the undecided runs of their nodes */
 byte open_branches;                            /* of decided roots: neither placed nor abandoned */
 
@@ -56,7 +60,13 @@ byte open_branches;                            /* of decided roots: neither plac
 #else
 #define RIVALS ((decided & ~placed & ~abandoned & ~HERE) | STRAYS)
 #endif
+#if defined QUORUM || defined UNFETCHED
+#define AT_WORK (decided & ~(attached & placed))
+#define UNSAFE (day && !(fetched & BIT(day)))
+#else
 #define AT_WORK ((decided & ~attached) | open_branches)
+#define UNSAFE false
+#endif
 #ifdef NO_TURNS
 #define AHEAD (HERE & ~ended & AT_WORK)
 #else
@@ -75,6 +85,8 @@ byte open_branches;                            /* of decided roots: neither plac
 #endif
 #ifdef PLACED_EARLY
 #define PLACES deleted
+#elif defined QUORUM
+#define PLACES (attached & fetched)
 #else
 #define PLACES attached
 #endif
@@ -103,7 +115,8 @@ end:
         open_branches = open_branches | ME;
 #endif
         seen = 0; superseded = false; restarted = false; waits = waits & ~ME }
-    :: d_step { SENDS & ~deleted -> day = 0; deleted = deleted | ME }
+    :: d_step { SENDS & ~deleted -> assert(!UNSAFE); day = 0; deleted = deleted | ME }
+    :: d_step { UNSAFE && day == r -> fetched = fetched | ME }
     :: d_step { SENDS & deleted & ~attached -> assert(day == 0); day = r; attached = attached | ME }
     :: d_step { PLACES & ~placed & ~open_branches & ~abandoned & ME -> placed = placed | ME }
 #ifdef SHARDS

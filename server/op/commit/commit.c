@@ -218,7 +218,7 @@ static const struct op_step commit_steps[] = {
     {"follow", commit_follow, STEP_SENDS, FOR_SOME},
     /* a root: wait until its branches have finished */
     {"gather", commit_gather, STEP_LEADS, FOR_SHARDS},
-    /* with a quorum: wait until enough replicas have the parts */
+    /* with a quorum: wait until enough replicas have the parts; also before "place" */
     {"quorum", commit_quorum, STEP_READS, FOR_SOME},
     /* record Committed */
     {"record", commit_record, STEP_SENDS, FOR_ALL},
@@ -413,7 +413,7 @@ void commit_continue_pass(struct commit *commit)
     else if (commit_must_follow(commit))
         op_goto(op, commit_follow);
     else if (commit_must_place(commit))
-        op_goto(op, commit_place);
+        op_goto(op, commit_parts_need_quorum(commit) ? commit_quorum : commit_place);
     else if (!commit_awaits_attaching(commit) && commit_find_awaited(commit))
         op_goto(op, commit_await);
     else if (op->txn->record.branches && !commit->gathered)

@@ -17,6 +17,7 @@
  */
 #include "op/commit/commit_private.h"
 #include "op/commit/commit_state.h"
+#include "op/commit/delete/commit_delete.h"
 #include "op/shards/branch_round.h"
 
 #include "base/mem.h"
@@ -162,7 +163,8 @@ void commit_ask(struct op *op)
 bool commit_awaits_attaching(const struct commit *commit)
 {
     const struct chxa_record *record = &commit->op.txn->record;
-    return record->branches && record->deletes && !record->placed && !commit->branches_attached;
+    return record->branches && chxa_record_removes(record) && !record->placed &&
+           !commit->branches_attached;
 }
 
 static bool has_attached(const struct branch_reply *reply)
@@ -302,7 +304,7 @@ void commit_gather(struct op *op)
     else
         txn_note_caused(op->txn, branch_round_causes(round), "waiting for %s", whom);
     free(whom);
-    if (finished || blocked || attached)
+    if (finished || blocked || attached || commit_must_place(commit))
         commit_continue_pass(commit);
     else
         op_retry(op, NULL, op_backoff_ms(op->tries, PAUSE_FIRST_MS, PAUSE_MAX_MS));

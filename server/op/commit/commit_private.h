@@ -131,7 +131,7 @@ struct commit {
     uint64_t check_wait_ms;                            /* for the next request of "ask" */
     bool asked;                                        /* "ask" has run in this attempt */
     bool tells;                                        /* the round is the one after the decision */
-    bool branches_attached; /* with a DELETE: all only await mutations or replicas */
+    bool branches_attached; /* with a removal: all only await mutations or replicas */
     bool gathered;          /* all have finished */
     bool only_branches;     /* none of its own tables blocked the last attempt */
 };
@@ -318,6 +318,11 @@ bool commit_is_unable(const struct commit *commit);
 /* Returns true if it has ended the step with "yield". or_else: commit_block, whose next call
  * returns false; or commit_quiet, after a pause. */
 [[nodiscard]] bool commit_yield_ends_step(struct commit *commit, op_step_run *or_else);
+
+/* ---- commit_quorum.c ---- */
+
+/* True if the commit attaches parts that other replicas must have. */
+bool commit_parts_need_quorum(const struct commit *commit);
 
 /* ---- commit_settle.c ---- */
 

@@ -2,6 +2,9 @@
  *
  * The commit's step that waits for the quorum (quorum.h). The step table is in commit.c.
  *
+ * A commit that is to be placed (delete/commit_place.c) comes here twice. First it waits only for the quorum
+ * of its attached parts. At its end it waits for all the rest, but not for parts that have left the table.
+ *
  * After a crash, recovery finds Committing with every part attached, and waits again. By then the
  * parts may be merged or lost, so a wait journals their names in the table. It has no time limit: it
  * ends when the replicas have the rows, or when an operator waives it.
@@ -42,17 +45,34 @@ static void watch_changes(struct replica_watch *watch, const struct chxa_record 
     }
     if (table->deletion && table->deletion->note.gone)
         replica_watch_add_mutation(watch, commit_delete_tag_of(record->xid));
+    if (record->placed)
+        replica_watch_let_go(watch);
 }
 
-/* Returns a new wait for the tables that have a quorum, or NULL if none has. */
-static struct quorum_wait *tables_to_await(const struct commit *commit)
+static bool parts_need_quorum(const struct chxa_record *record, const struct commit_table *table)
+{
+    return table->n_parts && table->overwrite == nullptr && quorum_of(record, table->target) > 1;
+}
+
+bool commit_parts_need_quorum(const struct commit *commit)
+{
+    for (size_t i = 0; i < commit->n_tables; i++)
+        if (parts_need_quorum(&commit->op.txn->record, &commit->tables[i]))
+            return true;
+    return false;
+}
+
+/* Returns a new wait for the tables that have a quorum, or NULL if none has. is_early: the commit is
+ * yet to be placed. */
+static struct quorum_wait *tables_to_await(const struct commit *commit, bool is_early)
 {
     const struct chxa_record *record = &commit->op.txn->record;
     struct quorum_wait *wait = NULL;
     for (size_t i = 0; i < commit->n_tables; i++) {
         const struct commit_table *table = &commit->tables[i];
         uint64_t quorum = quorum_of(record, table->target);
-        if (!quorum_is_awaited(record, table->target) || !has_changed(table))
+        if (!quorum_is_awaited(record, table->target) || !has_changed(table) ||
+            (is_early && !parts_need_quorum(record, table)))
             continue;
         wait = wait ? wait : quorum_wait_new();
         if (table->overwrite)
@@ -60,7 +80,7 @@ static struct quorum_wait *tables_to_await(const struct commit *commit)
         else
             watch_changes(quorum_wait_add(wait, &table->now, quorum), record, table);
         quorum_wait_relax(wait, quorum_least_of(record, table->target));
-        if (quorum_awaits_active(record, table->target))
+        if (!is_early && quorum_awaits_active(record, table->target))
             quorum_wait_add_active(wait);
     }
     return wait;
@@ -95,6 +115,17 @@ static void note_names_work(struct op *op)
     error_clear(&ignored);
 }
 
+static void go_on(struct op *op)
+{
+    if (commit_must_place((struct commit *)op)) {
+        quorum_wait_free(op->txn->commit->quorum_wait);
+        op->txn->commit->quorum_wait = nullptr;
+        op_goto(op, commit_place);
+    } else {
+        op_next(op);
+    }
+}
+
 static void looked(void *arg, const char *why)
 {
     struct commit *commit = arg;
@@ -108,7 +139,7 @@ static void looked(void *arg, const char *why)
     if (why)
         waive(commit, why);
     txn_note(txn, NULL);
-    op_next(op);
+    go_on(op);
 }
 
 static void look(struct op *op)
@@ -123,9 +154,10 @@ void commit_quorum(struct op *op)
         look(op);
         return;
     }
-    txn->commit->quorum_wait = tables_to_await((struct commit *)op);
+    struct commit *commit = (struct commit *)op;
+    txn->commit->quorum_wait = tables_to_await(commit, commit_must_place(commit));
     if (txn->commit->quorum_wait)
         op_blocking(op, note_names_work, look);
     else
-        op_next(op);
+        go_on(op);
 }

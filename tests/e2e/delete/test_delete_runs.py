@@ -138,7 +138,16 @@ class Replicas:
         days.waits(self.clients[1], xid, "waiting for the mutation")
         return xid
 
+    def rival(self):
+        """The same, but it keeps its turn: the first replica does not fetch its rows, which have a quorum."""
+        self.pair.engines[0].query(f"SYSTEM SYNC REPLICA {self.table}")
+        self.pair.engines[0].query(f"SYSTEM STOP FETCHES {self.table}")
+        xid = reload(self.clients[1], self.table, day=2, quorum=2)
+        days.waits(self.clients[1], xid, "waiting for a quorum")
+        return xid
+
     def mutate(self):
+        self.pair.engines[0].query(f"SYSTEM START FETCHES {self.table}")
         self.pair.engines[1].query(f"SYSTEM START MERGES {self.table}")
 
     def end_with(self, run):
@@ -153,20 +162,49 @@ def replicas(start_shards):
     return Replicas(start_shards(1, 2))
 
 
-def test_a_rival_counts_until_its_rows_are_placed(replicas):
+@pytest.mark.sample(2)
+@pytest.mark.parametrize("asks", [{}, {"quorum": 2}, {"settings": {"lightweight_deletes_sync": 1}}])
+def test_a_rival_counts_until_its_rows_are_placed(replicas, asks):
     alone = {"lightweight_deletes_sync": 1}
-    slow = replicas.slow_reload(settings=alone)
+    slow = replicas.slow_reload(**asks)
     replicas.nodes[1].bury()
-    replicas.clients[0].commit(reload(replicas.clients[0], replicas.table, 2, settings=alone), wait_ms=90_000).ok()
+    replicas.clients[0].commit(reload(replicas.clients[0], replicas.table, 2, settings=alone), wait_ms=30_000).ok()
     replicas.nodes[1].start()
     replicas.mutate()
     assert ends_as(replicas.clients[1], slow, "Committed")["heuristic"] is None
     replicas.end_with(2)
 
 
+def test_a_placed_run_ends_although_a_later_one_has_deleted_its_rows(replicas):
+    slow, first = replicas.slow_reload(quorum=2), replicas.clients[0]
+    replicas.nodes[1].bury()
+    replicas.mutate()
+    running = f"SELECT count() FROM system.mutations WHERE database = '{replicas.pair.database}' AND NOT is_done"
+    until(lambda: [engine.value(running) for engine in replicas.pair.engines] == ["0", "0"])
+    later = days.begin(first)
+    first.write(later, f"ALTER TABLE {replicas.table} DELETE WHERE 1", mutations_sync=2).ok()
+    first.commit(later, wait_ms=30_000).ok()
+    replicas.nodes[1].start()
+    assert ends_as(replicas.clients[1], slow, "Committed")["heuristic"] is None
+    assert held(replicas.pair.engines[1], replicas.table) == {}
+
+
+def test_an_overwrite_that_waits_for_a_replica_holds_up_nobody(replicas):
+    (first, second), table = replicas.clients, replicas.table
+    replicas.pair.query_all(f"SYSTEM SYNC REPLICA {table}")
+    replicas.pair.engines[0].query(f"SYSTEM STOP REPLICATION QUEUES {table}")
+    slow = days.staged(second, table, "0", days.rows(1, 1, 2), insert_quorum=2)
+    days.waits(second, slow, "waiting for a quorum")
+    replicas.nodes[1].bury()
+    replicas.pair.engines[0].query(f"SYSTEM START REPLICATION QUEUES {table}")
+    first.commit(days.staged(first, table, "0", days.rows(2, 1) + days.rows(1, 2)), wait_ms=30_000).ok()
+    replicas.nodes[1].start()
+    assert ends_as(second, slow, "Committed")["heuristic"] is None
+    replicas.end_with(2)
+
+
 def test_the_runs_of_one_node_keep_their_order(replicas):
-    """A rival with a quorum holds them all until its end."""
-    slow, client, xids = replicas.slow_reload(quorum=2), replicas.clients[0], []
+    slow, client, xids = replicas.rival(), replicas.clients[0], []
     for run in 2, 3, 4:
         session = Session(replicas.nodes[0], user="admin").begin()
         session.run(replacing(replicas.table, run))
@@ -180,23 +218,25 @@ def test_the_runs_of_one_node_keep_their_order(replicas):
     replicas.end_with(4)
 
 
-def overtake(replicas):
-    """The later run commits at the second node, while the first one is stopped."""
+def supersede(replicas, later):
+    """The later run, which has begun already, commits at the second node while the first one is stopped."""
     replicas.nodes[0].bury()
     replicas.mutate()
-    replicas.clients[1].commit(reload(replicas.clients[1], replicas.table, 3)).ok()
+    replicas.clients[1].write(later, days.insert(replicas.table), days.rows(3, 1), delete="day = 1").ok()
+    replicas.clients[1].commit(later).ok()
     replicas.nodes[0].start()
 
 
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("is_prepared", [False, True])
 def test_a_promised_run_does_not_return_after_a_later_one(replicas, is_prepared):
-    slow, client = replicas.slow_reload(quorum=2), replicas.clients[0]
+    later = days.begin(replicas.clients[1])
+    slow, client = replicas.rival(), replicas.clients[0]
     xid = replace(client, replicas.table, 2)
     if is_prepared:
         client.prepare(xid).ok()
     days.waits(client, xid, slow)
-    overtake(replicas)
+    supersede(replicas, later)
     if is_prepared:
         until(lambda: client.get(xid)["blocked"], lambda: client.get(xid))
         assert "roll this one back" in " ".join(Tool(replicas.nodes[0].url)("show", xid).out.split())
@@ -215,7 +255,7 @@ def test_a_superseded_run_commits_only_while_its_client_waits(replicas, client_d
     other = replicas.pair.table("other")
     kind = f"{REPLICATED}('/runs/{replicas.pair.database}-other', '{{replica}}')"
     replicas.pair.query_all(f"CREATE TABLE {other} ({days.COLUMNS}) ENGINE = {kind} {LAYOUT}")
-    slow = replicas.slow_reload(quorum=2)
+    slow = replicas.rival()
     session = Session(replicas.nodes[0], user="admin").begin()
     session.run(replacing(other, 2), replacing(table, 2))
     later, has_given_up = reload(second, other, 3), client_does in ("hang up", "show")
@@ -248,12 +288,12 @@ def test_a_superseded_run_commits_only_while_its_client_waits(replicas, client_d
 def test_a_blocked_run_stays_behind_across_a_restart(engine, start_node):
     node, table, other = start_node(engine, "sqlite"), month(engine, kind="MergeTree"), month(engine, "u", "MergeTree")
     client = days.deleter(node.url)
-    xid = reload(client, table, 2)
+    xid, later = reload(client, table, 2), reload(client, table, 3)
     client.write(xid, days.insert(other), days.rows(2, 4)).ok()
     client.prepare(xid).ok()
     engine.query(f"RENAME TABLE {other} TO {engine.database}.away")
     client.commit(xid).fails("BLOCKED")
-    client.commit(reload(client, table, 3)).ok()
+    client.commit(later).ok()
     until(lambda: client.get(xid)["causes"] == ["superseded"], lambda: client.get(xid))
     node.bury()
     engine.query(f"RENAME TABLE {engine.database}.away TO {other}")

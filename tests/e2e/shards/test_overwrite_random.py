@@ -57,9 +57,8 @@ class Mix:
     def new_rows(self, n):
         return [Row(self.random.choice(DAYS), next(self.numbers), 1) for _ in range(n)]
 
-    def stage(self):
+    def stage(self, xid):
         choose = self.random.choice
-        xid = begin(self.client, **choose([{}, {}, {"batch": True}, {"compact": True}]))
         kind, views = choose([None, None, "ids", "ids", "written", "written", "all"]), "apply"
         rows, cancelled = (
             self.new_rows(choose([0, 1, 2, 4] if kind else [3, 8])),
@@ -115,7 +114,9 @@ class Mix:
         return self.read("t_local", "day"), self.read("behind_local", "d")
 
     def play_round(self):
-        jobs = [self.stage() for _ in range(self.random.randint(2, 4))]
+        options = self.random.choices([{}, {}, {"batch": True}, {"compact": True}], k=self.random.randint(2, 4))
+        xids = [begin(self.client, **one) for one in options]  # they overlap, so that any order is right
+        jobs = [self.stage(xid) for xid in xids]
         for _ in range(self.random.choice([0, 2])):
             self.mutate()
         with concurrent.futures.ThreadPoolExecutor(len(jobs)) as pool:

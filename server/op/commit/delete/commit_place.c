@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The commit step that lets other nodes' commits go on while a DELETE's mutations run. The step table
- * is in commit.c.
+ * The commit step that lets other commits go on while this one only waits: for a DELETE's mutations, or for
+ * replicas. The step table is in commit.c.
  *
  * It stores `placed` in the record, once every table has its mutation and its parts. From then on this
- * commit sends neither a DELETE nor a part, even if its disk is restored: a later run may have committed.
+ * commit sends neither a removal nor a part, even if its disk is restored: a later run may have committed.
+ * That run may also delete its rows, so attached parts must first have their quorum (commit_quorum.c).
  * A root is placed only after all its branches.
  *
  * After a crash, recovery finds `placed`, or comes here again.
@@ -17,13 +18,12 @@
 bool commit_must_place(struct commit *commit)
 {
     const struct chxa_record *record = &commit->op.txn->record;
-    if (!record->deletes || record->placed || record->discarding ||
+    if (!chxa_record_removes(record) || record->placed || record->discarding ||
         !commit_branches_are_placed(commit))
         return false;
-    for (size_t i = 0; i < commit->n_tables; i++)
-        if (quorum_is_awaited(record, commit->tables[i].target))
-            return false; /* its rows must stay until they have that */
     bool waits = (record->branches && !commit->gathered) || commit_find_awaited(commit);
+    for (size_t i = 0; i < commit->n_tables; i++)
+        waits = waits || quorum_is_awaited(record, commit->tables[i].target);
     return waits && (record->parent || commit_may_have_rivals(commit));
 }
 

@@ -97,7 +97,7 @@ static bool has_finished(const struct commit *commit, const struct chxa_target *
 }
 
 /* True if the other commit appends to the table, and its rows must stay until they have their
- * quorum. A root that waits for its branches does not count, because it may be waiting for this
+ * quorum. Those of a placed commit have it. A root that waits for its branches does not count, because it may be waiting for this
  * very commit. */
 static bool awaits_quorum(const struct commit *theirs, const struct chxa_target *target)
 {
@@ -105,7 +105,8 @@ static bool awaits_quorum(const struct commit *theirs, const struct chxa_target 
     bool appends = false;
     for (size_t i = 0; i < theirs->n_tables; i++)
         appends |= target_equal(theirs->tables[i].target, target) && !theirs->tables[i].overwrite;
-    return appends && (!record->branches || theirs->gathered) && quorum_is_awaited(record, target);
+    return appends && !record->placed && (!record->branches || theirs->gathered) &&
+           quorum_is_awaited(record, target);
 }
 
 /* Updates `worst` for each table in which this commit clashes with unfinished work of the other

@@ -10,7 +10,7 @@
  * wait, and only for decided ones, so there is no deadlock.
  *
  * A record does not say which tables are replicas of each other, so equal names count as one table.
- * A DELETE counts as an overwrite of all partitions, until its record says `placed`.
+ * A DELETE counts as an overwrite of all partitions. A commit is no rival once its record says `placed`.
  *
  * The branches of an abandoned root go on. So it stays a rival until each of them is placed or has
  * ended. The store does not list it as unfinished, but it does list those branches.
