@@ -354,6 +354,12 @@ static void count_work(struct op *op)
     if (op->work_code == 0 && write->rows_written != WRITE_COUNT_UNKNOWN &&
         write->rows_written != total)
         op->work_code = scratch_tampered(inbox->table, "changed", &op->work_error);
+    if (op->work_code == 0 && inbox->may_lose_order && inbox->parts.n_entries > 1)
+        op->work_code =
+            error_set(&op->work_error, CHXA_E_SETTING_REFUSED,
+                      "the rows may have lost their order, because a constraint forbids "
+                      "your user " INSERT_THREADS " = 1: remove it, or send fewer rows "
+                      "in each INSERT");
     write->rows_sent = total;
 }
 

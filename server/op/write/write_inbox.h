@@ -23,9 +23,10 @@ struct write_inbox {
     bool is_wish;   /* without the grant, the write goes on without an inbox */
     char *occasion; /* which value needs it, for a refusal; or NULL */
     bool is_full;
-    bool keeps_order;   /* the caller's statement gets one thread for its blocks */
-    bool was_collected; /* the filler was asked to collect the rows for a batch */
-    bool lacks_setting; /* `query` would not get one of the statement's settings */
+    bool keeps_order;    /* the caller's statement gets one thread for its blocks */
+    bool may_lose_order; /* it should, as in a direct INSERT, but a constraint forbids that */
+    bool was_collected;  /* the filler was asked to collect the rows for a batch */
+    bool lacks_setting;  /* `query` would not get one of the statement's settings */
     /* `listed` with their types, if the client's blocks can be the body of `query`; else NULL. For a
      * batch, even a full inbox has these three. */
     struct batch_column *columns;

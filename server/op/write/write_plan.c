@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "base/mem.h"
+#include "ch/ch_version.h"
 #include "op/copies/copies.h"
 #include "op/shards/views/cluster_rules.h"
 #include "op/txn/txn_writes.h"
@@ -557,6 +558,34 @@ static bool inbox_keeps_order(const struct coord_write *write, const struct call
            (profile ? profile->may_drop_threads : write_settings_may_order(&write->op.coord->caps));
 }
 
+/* Refuses a write whose blocks must keep their order, if a constraint leaves the account's INSERT several
+ * threads. For the caller's statement, "count" decides, because one block has no order to lose. Sets
+ * op.error. */
+static int check_threads(struct coord_write *write, const struct caller_profile *profile)
+{
+    const struct ch_caps *caps = &write->op.coord->caps;
+    const struct write_insert insert = insert_of(write);
+    struct write_inbox *inbox = write->inbox;
+    if (write->verb != HEAD_INSERT || (inbox && inbox->is_full) ||
+        !batch_rules_need_order(write->graph))
+        return 0;
+    bool are_usual = ch_version_compare(caps->version, "26.8") >= 0; /* several threads */
+    if (inbox && !inbox->keeps_order && write->graph->n_views) {
+        const char *threads = write_setting(&insert, profile, INSERT_THREADS);
+        uint64_t n = threads ? strtoull(threads, nullptr, 10) : 0;
+        inbox->may_lose_order = n > 1 || (n == 0 && are_usual);
+    }
+    bool may_have_several = insert.head->source != INSERT_SELECT
+                                ? are_usual
+                                : !write->caller && ch_version_compare(caps->version, "24.8") >= 0;
+    if (!may_have_several || write_settings_may_order(caps))
+        return 0;
+    return error_set(&write->op.error, CHXA_E_SETTING_REFUSED,
+                     "the rows for %s.%s must keep their order, and a constraint forbids chxad's "
+                     "account " INSERT_THREADS " = 1: remove it from that account's profile",
+                     write->graph->tables[0].database, write->graph->tables[0].table);
+}
+
 /* Merges the profile into the write's settings, checks them, and decides whether the write may be
  * batched. profile: NULL if nothing needs it. */
 static void use_profile(struct coord_write *write, const struct caller_profile *profile)
@@ -579,7 +608,8 @@ static void use_profile(struct coord_write *write, const struct caller_profile *
     write_take_sync_settings(write, profile);
     if (write->inbox)
         write->inbox->keeps_order = inbox_keeps_order(write, profile);
-    if (write->overwrite.value && write_take_drop_limit(write, profile)) {
+    if (check_threads(write, profile) ||
+        (write->overwrite.value && write_take_drop_limit(write, profile))) {
         op_end(op, op->error.code);
         return;
     }

@@ -16,10 +16,13 @@ from tool import Tool
 
 PROFILES = "<fixed><constraints><max_insert_threads><const/></max_insert_threads></constraints></fixed>"
 PROFILES += "<four><max_insert_threads>4</max_insert_threads></four>"
+PROFILES += "<many><max_insert_threads>4</max_insert_threads><profile>fixed</profile></many>"
 GRANTS = ["SELECT, INSERT ON *.*"]
 USERS = user("free", GRANTS) + user("fixed", GRANTS).replace("profile>default", "profile>fixed")
 USERS += user("four", GRANTS).replace("profile>default", "profile>four")
+USERS += user("many", GRANTS).replace("profile>default", "profile>many")
 N_UPDATES = 1000
+ONE, REFUSED = "max_insert_threads = 1", 452
 COMPUTED = "((SELECT 0), 1)"
 
 parallel = pytest.mark.versions(since="26.8")
@@ -141,6 +144,29 @@ def test_a_view_overrides_the_threads_that_a_request_asks_for(shards):
         run(f"INSERT INTO {table} {before} SELECT {key}, getSetting('max_insert_threads') {after}")
         run("COMMIT")
     assert shards.engines[0].rows(f"SELECT v FROM {table} ORDER BY k") == [["1"]] * 8
+
+
+@pytest.mark.usefixtures("only_26")
+def test_a_query_whose_user_may_not_have_one_thread(shards):
+    add_view(shards)
+    table, session = shards.table("t_local"), Session(shards.nodes[0], user="many").begin()
+    session.fails(f"INSERT INTO {table} SELECT number, 1 FROM numbers(2200000)", ONE, number=REFUSED)
+    session.run("ROLLBACK")
+    session.begin().run(f"INSERT INTO {table} SELECT number, 2 FROM numbers({N_UPDATES})", "COMMIT")
+    assert shards.engines[0].value(f"SELECT count() FROM {table}") == str(N_UPDATES)
+
+
+@parallel
+def test_an_account_that_may_not_have_one_thread(start_shards):
+    users = user("staging", ["ALL ON *.*"]).replace("profile>default", "profile>fixed")
+    shards = start_shards(1, users=users, profiles=PROFILES, clickhouse_user="staging")
+    engine, session = shards.engines[0], Session(shards.nodes[0], user="staging").begin()
+    plain, latest = (
+        engine.make(f"t{kind}", "k UInt8", f"ENGINE = {kind}MergeTree ORDER BY k") for kind in ("", "Replacing")
+    )
+    session.run(f"INSERT INTO {plain} VALUES (1)", "COMMIT")
+    session.begin().fails(f"INSERT INTO {latest} VALUES (1)", f"forbids chxad's account {ONE}", number=REFUSED)
+    assert (engine.count(plain), engine.count(latest)) == (1, 0)
 
 
 @parallel
