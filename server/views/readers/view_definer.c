@@ -11,6 +11,7 @@
 
 #include "base/mem.h"
 #include "proto/member.h"
+#include "proto/text.h"
 #include "sql/setting.h"
 #include "sql/values_guard.h"
 #include "views/readers/view_policies.h"
@@ -441,6 +442,33 @@ static bool is_listed(const json_t *rules, const char *user)
     return !json_is_array(rows); /* they were not needed */
 }
 
+/* True if this value lets a SELECT leave out rows without an error. chxad's statements never do that. */
+static bool leaves_out_rows(const char *name, const char *value)
+{
+    if (strcmp(name, "limit") == 0 || strcmp(name, "offset") == 0)
+        return strcmp(value, "0") != 0;
+    if (strcmp(name, "additional_result_filter") == 0)
+        return *value;
+    return fnmatch("*_overflow_mode*", name, 0) == 0 && strcmp(value, "throw") != 0 &&
+           !chxa_has_prefix(name, "result_") && !chxa_has_prefix(name, "timeout_");
+}
+
+/* Refuses a view whose definer has such a limit. users: as in struct poll. */
+static void check_limits(const struct view *view, const json_t *users, struct error *error)
+{
+    const json_t *orders = view->definer ? json_object_get(users, view->definer) : nullptr;
+    const char *name = nullptr;
+    const json_t *row = nullptr;
+    for (size_t i = 0; i < json_array_size(orders); i++)
+        json_object_foreach (json_array_get(orders, i), name, row)
+            if (error->code == 0 && value_in(row) && leaves_out_rows(name, value_in(row)))
+                error_set(error, CHXA_E_TARGET_HAS_VIEWS,
+                          "the materialized view %s.%s has the DEFINER %s, whose setting %s can "
+                          "leave out rows, and cannot apply in a transaction: remove it from that "
+                          "user's profile, or write with views=skip",
+                          view->database, view->name, view->definer, name);
+}
+
 int view_definer_choose(const struct view_writer *writer, struct ch_params *changes,
                         struct error *error)
 {
@@ -450,8 +478,10 @@ int view_definer_choose(const struct view_writer *writer, struct ch_params *chan
     json_t *users = mem_made(json_object()), *rows = mem_made(json_object()), *row;
     const char *name;
     add_user(writer->rules, writer->cluster_user, users, rows);
-    for (size_t i = 0; i < writer->graph->n_views; i++)
+    for (size_t i = 0; i < writer->graph->n_views; i++) {
         add_user(writer->rules, writer->graph->views[i].definer, users, rows);
+        check_limits(&writer->graph->views[i], users, error);
+    }
     json_t *own =
         json_object_size(rows) ? settings_in_both_orders(writer->rules, &writer->user) : NULL;
     json_object_foreach (rows, name, row) {

@@ -655,3 +655,24 @@ def test_the_clusters_own_user_without_views(start_shards):
     for way in "direct", "writes":
         write(way, "hop", "default").ok()
         assert taken(here, last) == [b"1.7091\t9"]
+
+
+@pytest.mark.parametrize(
+    "settings,is_refused",
+    [
+        ("limit = 1", True),
+        ("offset = 1", True),
+        ("additional_result_filter = 'k = 1'", True),
+        ("max_rows_in_join = 1, join_overflow_mode = 'break'", True),
+        ("limit = 0, read_overflow_mode = 'throw', max_result_rows = 1, result_overflow_mode = 'break'", False),
+    ],
+)
+def test_a_definers_limit(tenants, settings, is_refused):
+    tenants.run("INSERT INTO cust VALUES (3, 'cy')", "SYSTEM STOP MERGES cust")
+    tenants.run(f"ALTER USER dora SETTINGS {settings}", DORAS)
+    whole = [*ALL[:2], b"3\tcy"]
+    tenants.write("direct").ok()
+    assert (tenants.seen() != whole) == is_refused
+    reply = tenants.write("writes")
+    assert refused(reply, "materialized view", "can leave out rows") if is_refused else reply.ok()
+    assert tenants.seen() == ([] if is_refused else whole)
