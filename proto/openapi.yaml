@@ -1249,7 +1249,7 @@ paths:
                             `active`: its transaction is open. `ended`: its transaction has ended, but the client has not
                             sent ROLLBACK. `refused`: its BEGIN failed. `lost`: its native connection has closed.
                         xid: {type: string, nullable: true}
-                        expires_in_ms: {type: integer, description: From then on it may lose its place to a newer session. A lost one is freed then.}
+                        expires_in_ms: {type: integer, description: Then a lost session is freed. 0 for the others.}
         default: {$ref: "#/components/responses/Failed"}
     delete:
       tags: [cluster]

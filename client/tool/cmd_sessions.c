@@ -18,6 +18,7 @@ static const struct table_column columns[] = {
 static void add_row(struct table *table, const char *node, const json_t *session)
 {
     const char *address = member_text(session, "address");
+    int64_t expires_ms = member_number(session, "expires_in_ms");
     *table_add(table) = (struct table_row){
         .cells = {
             tool_printf("%.*s", KEY_SHOWN, text_safe(member_text(session, "key"))),
@@ -27,7 +28,7 @@ static void add_row(struct table *table, const char *node, const json_t *session
             text_safe(*address ? tool_printf("native, from %s", address)
                                : member_text(session, "session_id")),
             text_safe(member_text(session, "xid")),
-            text_duration(member_number(session, "expires_in_ms")),
+            expires_ms ? text_duration(expires_ms) : "-",
         }};
 }
 

@@ -97,16 +97,12 @@ static int marker_visit(void *arg, int dir, const struct dirent64 *entry)
     struct session_markers *markers = reading->markers;
     const char *name = entry->d_name;
     struct buf content = {0};
-    struct stat status;
     if (strlen(name) != HASH_HEX_BYTES || strspn(name, "0123456789abcdef") != HASH_HEX_BYTES)
         return 0;
-    int number = fstatat(dir, name, &status, AT_SYMLINK_NOFOLLOW) == 0 ? 0 : -errno;
-    if (number == 0)
-        number = dirs_read_file(dir, name, 0, &content);
+    int number = dirs_read_file(dir, name, 0, &content);
     if (number)
         return number == -ENOENT ? 0 : number;
-    struct session_marker marker = {.root = reading->root,
-                                    .modified_ms = (int64_t)status.st_mtim.tv_sec * 1000};
+    struct session_marker marker = {.root = reading->root};
     char *text = buf_take(&content);
     memcpy(marker.key, name, sizeof marker.key);
     marker_parse(text, &marker);

@@ -32,7 +32,6 @@ struct session_marker {
     int64_t created_ms;               /* of the transaction: an xid can be used again */
     char *user, *address;             /* or NULL; only a list owns them */
     /* Only when it is read: */
-    int64_t modified_ms;
     bool is_newer; /* its format is; the xid is then unknown */
 };
 

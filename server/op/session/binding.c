@@ -139,12 +139,6 @@ void binding_set_state(struct coord *coord, struct binding *binding, enum sql_st
     mem_replace(&binding->token, NULL);
 }
 
-/* Returns how long an orphan stays without use, or how long another session is sure of its place. */
-static uint64_t lifetime_ms(const struct config *config, const struct binding *binding)
-{
-    return binding->is_orphan ? config->idle_timeout_ms : config->retention_ms;
-}
-
 struct txn *binding_txn(struct coord *coord, const struct binding *binding)
 {
     struct txn *txn = binding->xid ? txn_find(coord, binding->xid) : NULL;
@@ -259,7 +253,7 @@ void sql_turn_leave(struct sql_turn *turn)
     struct coord_sessions *sessions = turn->coord->sessions;
     if (turn->has_lock) {
         binding->is_locked = false;
-        binding->expires_ms = clock_monotonic_ms() + lifetime_ms(turn->coord->config, binding);
+        binding->expires_ms = clock_monotonic_ms() + turn->coord->config->idle_timeout_ms;
         binding_touch(turn->coord, binding);
         if (binding->waiting)
             statement_resume(binding);
@@ -311,20 +305,6 @@ void sql_turn_staged(struct sql_turn *turn, bool overwrites)
 
 /* ---- after a restart ---- */
 
-/* Returns the lifetime_ms that is left for a restored session. Its marker is as old as the BEGIN, and the
- * transaction may have run for long. A script also needs time to find the node again, whatever the
- * wall clock says. */
-static uint64_t time_left_ms(const struct config *config, const struct session_marker *marker)
-{
-    if (marker->address)
-        return config->idle_timeout_ms;
-    int64_t left_ms = marker->modified_ms + (int64_t)config->transaction_timeout_ms +
-                      (int64_t)config->retention_ms - clock_wall_ms();
-    uint64_t ms =
-        left_ms > (int64_t)config->idle_timeout_ms ? (uint64_t)left_ms : config->idle_timeout_ms;
-    return ms < config->retention_ms ? ms : config->retention_ms;
-}
-
 /* Makes a binding for each marker whose session has none. */
 static void take_markers(struct coord *coord, const struct session_markers *markers)
 {
@@ -338,7 +318,7 @@ static void take_markers(struct coord *coord, const struct session_markers *mark
         binding->root = mem_strdup(marker->root);
         binding->is_newer = marker->is_newer;
         binding->is_restored = binding->xid != NULL;
-        binding->expires_ms = clock_monotonic_ms() + time_left_ms(coord->config, marker);
+        binding->expires_ms = clock_monotonic_ms() + coord->config->idle_timeout_ms;
         binding->user = mem_strdup(marker->user);
         binding->address = mem_strdup(marker->address);
         place_set(coord->sessions, binding, true);
@@ -501,7 +481,7 @@ void bindings_sweep(struct coord *coord, uint64_t now_ms)
             binding_touch(coord, binding);
         /* The time counts from the end of the transaction, at the earliest. */
         if (binding->state != SQL_FAILED && binding_txn(coord, binding)) {
-            binding->expires_ms = now_ms + lifetime_ms(coord->config, binding);
+            binding->expires_ms = now_ms + coord->config->idle_timeout_ms;
         } else if (is_idle && !binding->has_place && n_placeless > PLACELESS_MAX) {
             n_placeless--;
             binding_expire(coord, binding, NULL, NULL);

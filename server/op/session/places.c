@@ -5,7 +5,6 @@
 #include "op/session/session_state.h"
 
 #include "base/clock.h"
-#include "base/log.h"
 #include "base/mem.h"
 #include "base/metrics.h"
 
@@ -13,7 +12,7 @@
 #include <string.h>
 
 #define PLACES_MAX 100000U
-#define WAY_OUT    "End each with ROLLBACK, or let an operator free them: see chxa sessions"
+#define WAY_OUT    "End each with ROLLBACK, or let an operator run chxa sessions --free"
 
 static const char *user_of(const struct binding *binding)
 {
@@ -34,38 +33,8 @@ static bool is_active(struct coord *coord, const struct binding *binding)
            (binding->state != SQL_FAILED && binding_txn(coord, binding));
 }
 
-/* Returns the oldest session of that user (NULL: of any) that may lose its place; or NULL. */
-static struct binding *find_expired(struct coord *coord, const char *user)
-{
-    uint64_t now_ms = clock_monotonic_ms();
-    struct binding *binding;
-    TAILQ_FOREACH (binding, &coord->sessions->active, link)
-        if (binding->has_place && now_ms >= binding->expires_ms && !is_active(coord, binding) &&
-            (user == NULL || strcmp(user, user_of(binding)) == 0))
-            break;
-    return binding;
-}
-
-/* Frees expired sessions until the user has a place, if there are enough of them. */
-static void make_room(struct coord *coord, const char *user)
-{
-    while (!coord->not_ready) {
-        bool has_all =
-            (uint64_t)places_of(coord->sessions, user) >= coord->config->sessions_per_user_max;
-        if (!has_all && coord->sessions->n_places < PLACES_MAX)
-            return;
-        struct binding *expired = find_expired(coord, has_all ? user : NULL);
-        if (expired == NULL)
-            return;
-        log_info("session freed: a newer one needs its place", "xid=%s",
-                 expired->xid ? expired->xid : "-");
-        binding_expire(coord, expired, NULL, NULL);
-    }
-}
-
 int place_find(struct coord *coord, const struct binding *binding, struct error *error)
 {
-    make_room(coord, user_of(binding));
     json_int_t n = places_of(coord->sessions, user_of(binding));
     if ((uint64_t)n >= coord->config->sessions_per_user_max)
         return error_set(error, CHXA_E_BUSY,
@@ -112,10 +81,11 @@ static json_t *binding_json(struct coord *coord, const struct binding *binding)
                         : binding->is_orphan      ? "lost"
                         : binding->xid            ? "ended"
                                                   : "refused";
+    bool expires = binding->is_orphan && binding->expires_ms > now_ms;
     return json_pack("{s:s, s:s?, s:s?, s:s?, s:s, s:s?, s:I}", "key", binding->key, "user",
                      binding->user, "session_id", binding->session_id, "address", binding->address,
                      "state", state, "xid", binding->xid, "expires_in_ms",
-                     (json_int_t)(binding->expires_ms > now_ms ? binding->expires_ms - now_ms : 0));
+                     (json_int_t)(expires ? binding->expires_ms - now_ms : 0));
 }
 
 json_t *sql_sessions_list(struct coord *coord, const struct sql_choice *choice, size_t limit)

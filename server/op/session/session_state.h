@@ -38,7 +38,7 @@ struct binding {
     uint64_t orphan_number; /* from 1, in the order of their loss */
     LIST_ENTRY(binding) orphan_link;
     size_t n_turns;
-    uint64_t expires_ms; /* monotonic */
+    uint64_t expires_ms; /* monotonic: when it is freed, if it is an orphan */
 };
 TAILQ_HEAD(binding_list, binding);
 

@@ -271,7 +271,7 @@ def test_a_node_without_its_store_knows_its_sessions(engine, start_node, table):
     assert keys(engine, table) == [2]
 
 
-def test_time_frees_no_session_until_its_place_is_needed(engine, start_node, table):
+def test_time_frees_no_session(engine, start_node, table):
     node = start_node(engine, "sqlite", kind=Skipping, retention_ms=600_000, sessions_per_user_max=2)
     oldest, paused = Session(node).begin(), Session(node).begin()
     node.skip(100_000)
@@ -280,9 +280,8 @@ def test_time_frees_no_session_until_its_place_is_needed(engine, start_node, tab
     for statement in f"TRUNCATE TABLE {table}", insert(table, 1):
         paused.fails(statement)
     assert len(markers(engine)) == 2
-    Session(node).begin().run(insert(table, 2))
-    oldest.fails("COMMIT", "no transaction")
-    assert Session(node).send("BEGIN").status == 503
+    assert Session(node).fails("BEGIN", "chxa sessions --free", number=202).status == 503
+    oldest.fails(insert(table, 2))
     paused.fails(insert(table, 3))
     assert keys(engine, table) == []
 
