@@ -35,7 +35,7 @@ add_library(chxa::chxa_static ALIAS chxa_static)
 # their own, for the tests of the pure ones.
 file(GLOB_RECURSE tool_sources CONFIGURE_DEPENDS tool/*.c)
 list(FILTER tool_sources EXCLUDE REGEX "/main\\.c$")
-foreach(name advice advice_copies advice_list advice_shards grants human)
+foreach(name advice advice_copies advice_list advice_offers advice_shards grants human)
   list(APPEND tool_sources ${PROJECT_SOURCE_DIR}/proto/${name}.c)
 endforeach()
 add_library(chxa_tool_files STATIC ${tool_sources})

@@ -15,6 +15,7 @@
 #include "proto/advice.h"
 
 #include "proto/advice_copies.h"
+#include "proto/advice_offers.h"
 #include "proto/advice_shards.h"
 #include "proto/human.h"
 #include "proto/member.h"
@@ -53,6 +54,12 @@ static bool removes_rows(const json_t *record)
     return member_true(record, "deletes") || member_true(record, "overwrites");
 }
 
+bool advice_only_removes(const json_t *record)
+{
+    return removes_rows(record) && json_object_get(record, "rows") &&
+           member_number(record, "rows") == 0 && member_number(record, "bytes") == 0;
+}
+
 /* True for a DELETE or overwrite before its decision, which can be neither converted nor discarded.
  * Converted rows belong to a commit that is decided. */
 static bool is_undecided_removal(const json_t *record)
@@ -65,7 +72,8 @@ bool advice_converts(const json_t *record)
 {
     /* A transaction is converted only once, and a converted root has asked its branches already. */
     return member_true(record, "blocked") && *member_text(record, "converted_to") == '\0' &&
-           !is_undecided_removal(record) && chxa_has_cause(record, CAUSE_TABLE_ALTERED);
+           !is_undecided_removal(record) && chxa_has_cause(record, CAUSE_TABLE_ALTERED) &&
+           strlen(member_text(record, "xid")) + strlen(CHXA_TAIL_CONVERTED) <= CHXA_XID_BYTES_MAX;
 }
 
 bool advice_discards(const json_t *record)
@@ -222,12 +230,37 @@ size_t advice_choice_bytes(const char *line)
     return line[0] >= '1' && line[0] <= '9' && line[1] == '.' && line[2] == ' ' ? strlen("1. ") : 0;
 }
 
+/* Follows a choice that has no command. If the reader may not take it, this says whom to ask. */
+static void say_whom(struct advice *advice, enum advice_right right)
+{
+    char *whom = advice_whom_to_ask(advice->record, right);
+    if (whom)
+        say(advice, "For that, ask %s.", whom);
+    free(whom);
+}
+
+/* Returns whom the reader must ask to run this command of the tool, as advice_whom_to_ask does. */
+static char *whom_to_ask_for(const json_t *record, const char *verb)
+{
+    if (chxa_has_word("show list", verb, strncmp))
+        return nullptr;
+    return advice_whom_to_ask(record, chxa_has_word("commit rollback", verb, strncmp)
+                                          ? ADVICE_TO_END
+                                      : strcmp(verb, "fsck") == 0 ? ADVICE_TO_WATCH
+                                                                  : ADVICE_TO_OPERATE);
+}
+
 /* Adds a line with a command. An id that starts with a dash must come last, behind "--". */
 static void command_for(struct advice *advice, const char *verb, const char *xid,
                         const char *option)
 {
     const char *dashes = chxa_dashes(xid);
-    add(&advice->next, "\n", "chxa %s", verb);
+    char *whom = whom_to_ask_for(advice->record, verb);
+    if (whom)
+        add(&advice->next, "\n", "Ask %s to run: chxa %s", whom, verb);
+    else
+        add(&advice->next, "\n", "chxa %s", verb);
+    free(whom);
     add(&advice->next, " ", "%s", *dashes ? option : xid);
     add(&advice->next, " ", "%s%s", dashes, *dashes ? xid : option);
     advice->ends_with_command = true;
@@ -268,7 +301,9 @@ static void say_stake(struct advice *advice)
     if (!advice->has_counts)
         return;
     say(advice, "It");
-    if (rows)
+    if (advice_only_removes(advice->record))
+        say(advice, "only removes rows, and");
+    else if (rows)
         say(advice, "holds %s, and", rows);
     say(advice, "has been %s for %s.", advice_state(advice->record),
         human_duration(HUMAN_ROOM, member_number(advice->record, "in_state_ms")));
@@ -332,8 +367,9 @@ static void explain_sink(struct advice *advice, const json_t *sink)
 static void offer_rollback(struct advice *advice, const char *only_if)
 {
     choice(advice);
-    say(advice, "Only if %s, roll it back (see chxa help rollback). A rollback drops the rows.",
-        only_if);
+    say(advice, "Only if %s, roll it back (see chxa help rollback). A rollback %s the rows.",
+        only_if, advice_only_removes(advice->record) ? "keeps" : "drops");
+    say_whom(advice, ADVICE_TO_END);
 }
 
 static void advise_converted(struct advice *advice, const char *tail)
@@ -376,8 +412,10 @@ static void advise_former_branch(struct advice *advice)
     choice(advice);
     say(advice, "Commit it only if the other shards have their rows, and just these are missing. "
                 "A commit doubles any that are there.");
+    say_whom(advice, ADVICE_TO_END);
     choice(advice);
     say(advice, "Otherwise roll it back (see chxa help rollback). A rollback drops the rows.");
+    say_whom(advice, ADVICE_TO_END);
 }
 
 static void advise_xa_branch(struct advice *advice)
@@ -400,9 +438,11 @@ static void advise_named_load(struct advice *advice)
     choice(advice);
     say(advice, "Leave it as it is, because the next run of its script commits it.");
     choice(advice);
-    say(advice, "To publish its rows now, commit it yourself. This cannot be undone:");
+    bool only_removes = advice_only_removes(advice->record);
+    say(advice, "To %s rows now, commit it yourself. This cannot be undone:",
+        only_removes ? "remove the" : "publish its");
     command(advice, "commit", "");
-    offer_rollback(advice, "the rows are not wanted");
+    offer_rollback(advice, only_removes ? "the rows are to stay" : "the rows are not wanted");
     say(advice, "The script can then load again.");
 }
 
@@ -413,6 +453,13 @@ static void advise_without_sink(struct advice *advice)
     choice(advice);
     say(advice, "If its client is running or will come back, leave it to that client.");
     choice(advice);
+    if (advice_only_removes(advice->record)) {
+        say(advice, "If its client never comes back, and the rows are still to be removed, commit "
+                    "it yourself. This cannot be undone:");
+        command(advice, "commit", "");
+        offer_rollback(advice, "the rows are to stay, or the job will run again");
+        return;
+    }
     say(advice, "If it is a load (chxa load), or if its client never comes back and nobody will "
                 "write the rows again, publish them yourself. They double if somebody does write "
                 "them again:");
@@ -462,6 +509,8 @@ static void advise_prepared(struct advice *advice, const json_t *sink)
     const json_t *record = advice->record;
     const char *name = member_text(record, "sink"),
                *converted = advice_copy_of(record, CHXA_TAIL_CONVERTED);
+    if (member_true(record, "owner_silent") && member_true(record, "owner_live"))
+        say(advice, "Its node does not answer, so a commit may be waiting there already.");
     if (converted) {
         advise_converted(advice, converted);
     } else if (advice_copy_of(record, CHXA_TAIL_RESTORED)) {
@@ -735,6 +784,7 @@ static void advise_lost_owner(struct advice *advice)
     choice(advice);
     say(advice, "Only if that disk is lost for good, abandon the transaction (see chxa help "
                 "abandon). This gives up the rows on that disk.");
+    say_whom(advice, ADVICE_TO_OPERATE);
     if (*member_text(record, "parent")) {
         say(advice, "After that, see what the whole transaction needs:");
         command_for_parent(advice, "show");
@@ -812,9 +862,12 @@ static void advise_branch(struct advice *advice)
     explain_obstacle(advice);
     say(advice, "It is one node's part of a larger transaction, its root, and is committed or "
                 "rolled back with that one.");
-    if (advice_is(advice->record, "Prepared") && chxa_has_cause(advice->record, CAUSE_BEFORE_ROOT))
+    if (advice_is(advice->record, "Prepared") &&
+        chxa_has_cause(advice->record, CAUSE_BEFORE_ROOT)) {
         say(advice, "Restore the root too: chxa fsck lists its folder. If no node has that folder, "
                     "see cluster.md, \"After a restore of the store\".");
+        say_whom(advice, ADVICE_TO_OPERATE);
+    }
     say(advice, "See what the root needs:");
     command_for_parent(advice, "show");
 }
@@ -981,6 +1034,8 @@ static void advise(struct advice *advice, json_t *record, const json_t *sink)
         advise_decided(advice);
     else
         advise_open(advice);
+    if (member_true(record, "tables_unknown"))
+        explain(advice, "it may write to the table, because not all of its tables are known yet");
     json_object_set_new(record, "why", json_string(advice->why ? advice->why : ""));
     json_object_set_new(record, "next", json_string(advice->next ? advice->next : ""));
     free(advice->why);
@@ -1031,15 +1086,21 @@ char *advice_removal(const json_t *record)
     json_decref(phrases);
     if (text)
         return text;
-    bool deletes = member_true(record, "deletes");
-    size_t n_tables = json_array_size(json_object_get(record, "tables"));
-    add(&text, "", "%s in %s",
-        !deletes ? "whole partitions"
-        : member_true(record, "overwrites")
-            ? "whole partitions, and the rows that its DELETE matches,"
-            : "the rows that its DELETE matches",
-        n_tables == 1 ? member_at(json_object_get(record, "tables"), 0) : "its tables");
+    const json_t *tables = json_object_get(record, "tables");
+    add(&text, "", "%s in %s (%s)",
+        !member_true(record, "deletes")     ? "some or all partitions"
+        : member_true(record, "overwrites") ? "partitions, and the rows of a DELETE,"
+                                            : "the rows of a DELETE",
+        json_array_size(tables) == 1 ? member_at(tables, 0) : "one or more of its tables",
+        advice_finished(record) ? "its record no longer says which" : "chxa show says which");
     return text;
+}
+
+const char *advice_removal_verb(const json_t *record)
+{
+    return !advice_finished(record)            ? "removes"
+           : *member_text(record, "heuristic") ? "was to remove"
+                                               : "removed";
 }
 
 void advice_add(json_t *record, const json_t *live, const json_t *sink)
@@ -1072,7 +1133,7 @@ void advice_generalize(json_t *record, const char *xid, const char *sink)
 bool advice_node_idle(const json_t *waiting)
 {
     return member_number(waiting, "in_doubt") == member_number(waiting, "spared") &&
-           !member_true(waiting, "more_rows");
+           !member_true(waiting, "more_rows") && !member_true(waiting, "only_own");
 }
 
 char *advice_node_why(const json_t *node, const char *told)
@@ -1099,6 +1160,14 @@ char *advice_node_down(const json_t *waiting, bool answers)
     int64_t n = member_number(waiting, "in_doubt") - member_number(waiting, "spared");
     if (advice_node_idle(waiting))
         say(&advice, "Nothing in doubt waits for it, but writes that need its server fail.");
+    if (member_true(waiting, "only_own")) {
+        if (n > 0)
+            say(&advice, "%" PRId64 " of your transactions in doubt wait%s for it.", n,
+                n == 1 ? "s" : "");
+        say(&advice, "Transactions of other users may wait for it, so keep its disk. Ask an "
+                     "operator to bring it back.");
+        return advice.next;
+    }
     if (n <= 0) {
         say(&advice, "%s", cure);
         return advice.next;

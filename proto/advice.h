@@ -22,6 +22,9 @@ bool advice_in_doubt(const json_t *record);
 /* Committed or Aborted. */
 bool advice_finished(const json_t *record);
 
+/* True if it is known to have no rows of its own, and to remove some. */
+bool advice_only_removes(const json_t *record);
+
 /* True if an ALTER blocks the commit, so that chxa resolve --convert can rewrite the rows. */
 bool advice_converts(const json_t *record);
 /* True if its commit is blocked, and chxa resolve --discard can give up rows. */
@@ -32,8 +35,10 @@ bool advice_is_converting(const json_t *record);
 const char *advice_state_tail(const json_t *record);
 
 /* Says what its commit removes, such as "all rows of shop.orders". NULL if nothing; the caller frees it.
- * Without `writes`, which also lose that when it ends, it can only name all its tables. */
+ * Without `writes`, which also lose that when it ends, it can only name its tables. */
 char *advice_removal(const json_t *record);
+/* What goes before that: "removes", "removed", or after a heuristic end "was to remove". */
+const char *advice_removal_verb(const json_t *record);
 
 /* Says which rows a transaction with a heuristic outcome has failed to publish; else "". */
 const char *advice_shortfall(const json_t *record);
@@ -62,7 +67,8 @@ const char *advice_load_of(const char *sink);
  *   removes     advice_removal; missing if that is NULL
  *   why         the reason for its state, or ""
  *   next        what is safe to do, or "". Lines that begin with "chxa " are commands. A line that
- *               begins with "1. " starts a choice, which lasts until the next one
+ *               begins with "1. " starts a choice, which lasts until the next one. What the record's
+ *               reader may not do (advice_offers.h) is no command, but says whom to ask
  * live: an object keyed by the running nodes' names; NULL: unknown. sink: its SinkState, or NULL.
  */
 void advice_add(json_t *record, const json_t *live, const json_t *sink);
@@ -78,9 +84,10 @@ char *advice_node_why(const json_t *node, const char *told);
  * their "rows", "more_rows" (some rows or transactions are not counted), and "longest_ms", the
  * longest time that any has been in its state. "spared" of them can end without the node
  * (advice_copies_spare_owner); the other members leave those out.
+ * "only_own" is true if the reader sees no other user's transactions.
  * answers: its chxad runs, and has given up its lock until it can be ready. */
 char *advice_node_down(const json_t *waiting, bool answers);
-/* True if no in-doubt transaction waits for the node. */
+/* True if it is known that no in-doubt transaction waits for the node. */
 bool advice_node_idle(const json_t *waiting);
 
 /* Says how many rows an operator gave up in these records, where they are, and how to publish them

@@ -145,21 +145,31 @@ static json_t *likeness(json_t *record)
         return NULL;
     json_t *job = job_of(record);
     json_t *key = json_sprintf(
-        "%s %s %s %s %d %s %s %s %d %s %d %s %s", json_string_value(job),
-        member_text(record, "removes"), member_text(advice_line_missing(record), "node"),
-        advice_state(record), advice_copies_at_hand(record), member_text(record, "owner"),
-        advice_copies_node(record), member_text(record, "picked"), member_true(record, "passed"),
-        advice_state_tail(record), member_true(record, "discarding"),
-        member_text(record, "heuristic"), member_text(record, "reason"));
+        "%s %s\n%d %d %s %s %s %d %s %s %s %d %s %d %s %s", json_string_value(job),
+        member_text(record, "user"), advice_only_removes(record),
+        member_true(record, "tables_unknown"), member_text(record, "removes"),
+        member_text(advice_line_missing(record), "node"), advice_state(record),
+        advice_copies_at_hand(record), member_text(record, "owner"), advice_copies_node(record),
+        member_text(record, "picked"), member_true(record, "passed"), advice_state_tail(record),
+        member_true(record, "discarding"), member_text(record, "heuristic"),
+        member_text(record, "reason"));
     json_decref(job);
     return key;
 }
 
-static json_t *make_group(json_t *members)
+static json_t *make_group(const json_t *alike)
 {
+    json_t *members = advice_commit_order(alike), *sinks = json_array(), *member;
     json_t *group = sum_up(members), *why = common_why(members);
-    json_object_set_new(group, "sink", job_of(group));
-    json_object_set(group, "members", members);
+    size_t i;
+    json_array_foreach (members, i, member)
+        if (i == 0 || strcmp(member_text(member, "sink"),
+                             member_text(json_array_get(members, i - 1), "sink")) != 0)
+            json_array_append(sinks, json_object_get(member, "sink"));
+    if (json_array_size(sinks) > 1)
+        json_object_set_new(group, "sink", job_of(group));
+    json_object_set_new(group, "sinks", sinks);
+    json_object_set_new(group, "members", members);
     const char *job = member_text(group, "sink");
     advice_generalize(group, "XID", job);
     if (why)
@@ -231,8 +241,9 @@ static json_t *section_key(json_t *entry)
     if (*member_text(entry, "next") == '\0')
         return NULL;
     json_t *next = general_advice(entry, "XID");
-    json_t *key = json_sprintf("%d %s %s %s", (int)urgency_of(entry), advice_state(entry),
-                               member_text(entry, "removes"), json_string_value(next));
+    json_t *key = json_sprintf("%d %s %s\n%s %s", (int)urgency_of(entry), advice_state(entry),
+                               member_text(entry, "user"), member_text(entry, "removes"),
+                               json_string_value(next));
     json_decref(next);
     return key;
 }
@@ -276,7 +287,7 @@ static void advise_section(json_t *section, const json_t *alike, size_t n)
     json_t *ids = ids_of(alike, &n_named);
     json_t *next = general_advice(json_array_get(alike, 0), json_string_value(ids));
     const char *text = json_string_value(next);
-    if (n_named == n || strstr(text, "\nchxa ") == NULL)
+    if (n_named == n || (!strstr(text, "\nchxa ") && !strstr(text, "run: chxa ")))
         json_object_set(section, "next", next);
     else if (n_named == 1)
         json_object_set_new(section, "next",

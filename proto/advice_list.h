@@ -11,6 +11,7 @@
 
 #define ADVICE_GROUP_MIN 4U  /* this many similar transactions or findings form a group */
 #define ADVICE_IDS_MAX   20U /* in one command */
+#define ADVICE_SINKS_MAX 4U  /* a group names so many of its sinks, and counts the others */
 
 /* Returns a new array of arrays, each with the records that have one key, in their order. key_of
  * returns a new string, or NULL for a record that stays alone. */
@@ -27,14 +28,14 @@ const char *advice_comes_first(const json_t *record, const json_t *open);
 
 /*
  * Merges records that look alike, such as 64 dead subtasks of a job, and keeps the order. A group
- * has the summed rows and bytes, the longest times, "64 of job.*" as xid, the job as sink, its own
- * advice, and `members`. "more_rows" means that some rows are not counted. The caller frees the
- * result.
+ * has one user. It has the summed rows and bytes, the longest times, "64 of job.*" as xid, its one sink
+ * or else the job as sink, the names of its `sinks`, its own advice, and `members` in the order of
+ * their commits. "more_rows" means that some rows are not counted. The caller frees the result.
  */
 json_t *advice_group(const json_t *records);
 
 /*
- * Puts entries with the same advice into one section, and returns the sections. Those that need an
+ * Puts entries with the same user and advice into one section, and returns the sections. Those that need an
  * operator come first, beginning with blocked commits. Otherwise the order is kept. A section has
  *   entries       one or more. They lack the `why` and `next` that the section has for them
  *   why           what all its entries have as `why`, or ""

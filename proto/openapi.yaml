@@ -52,8 +52,8 @@ paths:
         - name: table
           in: query
           description: >-
-            Only transactions with a write into this table (`table` or `database.table`). They are found from the prepare on.
-            One with 100 tables or more matches every name.
+            Only transactions with a write into this table (`table` or `database.table`). The node asks the owners of unfinished
+            ones. A transaction that it cannot rule out is listed too, with `tables_unknown`.
           schema: {type: string, minLength: 1}
         - name: in_doubt
           in: query
@@ -1190,6 +1190,7 @@ paths:
           in: query
           description: Adds lost_folders and read_only_tables, for all running nodes or only for this one.
           schema: {type: string, enum: [all, own]}
+        - {name: caller, in: query, description: "Adds `caller`, which may cost queries to ClickHouse.", schema: {type: integer, enum: [1]}}
       responses:
         "200":
           description: The nodes.
@@ -1653,7 +1654,7 @@ components:
           nullable: true
           description: >-
             If it has written to a Distributed table: one entry for each node that holds rows of it, the owner included.
-            Until the prepare only the owner knows them, and lists show none.
+            Until the prepare only the owner knows them, and lists may show none.
           items:
             type: object
             required: [xid, node, shards, rows, bytes, parts]
@@ -1677,8 +1678,14 @@ components:
         parts: {$ref: "#/components/schemas/Count"}
         tables:
           type: array
-          description: The tables written to, as `database.table`; the first 100. In lists from the prepare on, like the counts.
+          description: The tables written to, as `database.table`; the first 100. Before the prepare, lists may lack it, and the counts.
           items: {type: string}
+        tables_unknown:
+          type: boolean
+          description: In a list by `table`. It may write to that table, because a write is running or its owner does not answer. Missing if false.
+        owner_silent:
+          type: boolean
+          description: In a list by `table`. Its owner was asked, and has not answered. Missing if false.
         compact:
           type: boolean
           description: As in Begin. A merged part is listed with the last write into its partition. Missing if false.
@@ -2221,6 +2228,13 @@ components:
       type: object
       required: [nodes]
       properties:
+        caller:
+          type: object
+          description: Who asks. While ClickHouse cannot confirm a higher role, it is `user`.
+          required: [user, role]
+          properties:
+            user: {type: string, nullable: true}
+            role: {type: string, enum: [user, watcher, operator]}
         relays:
           type: boolean
           description: This node has `forward`, and all running nodes know `relay_to`.

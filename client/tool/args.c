@@ -247,6 +247,7 @@ bool tool_args_parse(int argc, char *const *argv, struct tool_args *ret_args)
     for (; parser.at < argc; parser.at++) {
         const char *word = argv[parser.at];
         bool good = true;
+        ret_args->n_literal += options_ended && ret_args->command != TOOL_CMD_COUNT;
         if (options_ended || word[0] != '-' || word[1] == '\0')
             good = take_operand(&parser, word);
         else if (strcmp(word, "--") == 0)

@@ -45,6 +45,7 @@ struct tool_args {
     bool version;              /* --version */
     struct tool_options options;
     struct tool_list operands;
+    size_t n_literal;  /* the last so many operands follow "--" */
     char problem[400]; /* why parsing failed; may hold any byte of the command line */
 };
 

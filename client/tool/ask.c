@@ -275,6 +275,19 @@ json_t *ask_live_nodes(struct tool *tool)
     return live;
 }
 
+json_t *ask_reader(struct tool *tool)
+{
+    struct chxa_error error;
+    json_t *answer;
+    if (tool->reader == NULL) {
+        bool has_answer =
+            ask(tool, NULL, "GET", "/v1/nodes?caller=1", NULL, &answer, &error) == TOOL_OK;
+        json_t *caller = has_answer ? json_object_get(answer, "caller") : NULL;
+        tool->reader = caller ? json_incref(caller) : json_null();
+    }
+    return json_is_object(tool->reader) ? tool->reader : NULL;
+}
+
 /* ---- ids ---- */
 
 int ask_check_id(const char *id)
@@ -320,8 +333,9 @@ int ask_ids(struct tool *tool, struct tool_list *ret_list)
     int rc = TOOL_OK;
     *ret_list = (struct tool_list){0};
     for (size_t i = 0; i < tool->n_operands && rc == TOOL_OK; i++)
-        rc = strcmp(tool->operands[i], "-") == 0 ? read_ids(ret_list)
-                                                 : add_id(ret_list, tool->operands[i]);
+        rc = strcmp(tool->operands[i], "-") == 0 && i < tool->n_operands - tool->n_literal
+                 ? read_ids(ret_list)
+                 : add_id(ret_list, tool->operands[i]);
     return rc;
 }
 

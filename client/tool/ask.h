@@ -48,9 +48,13 @@ const char *ask_route(const struct tool *tool, const json_t *node, const char **
  * be read. */
 json_t *ask_live_nodes(struct tool *tool);
 
+/* Returns who runs the command, for proto/advice_offers.h. NULL if the node does not say. */
+json_t *ask_reader(struct tool *tool);
+
 /* Returns TOOL_OK, or reports an invalid id and returns TOOL_USAGE. */
 int ask_check_id(const char *id);
-/* Collects ids from the operands; "-" reads lines from standard input. Returns as ask_check_id. */
+/* Collects ids from the operands. "-" reads lines from standard input, unless it follows "--". Returns
+ * as ask_check_id. */
 int ask_ids(struct tool *tool, struct tool_list *ret_list);
 
 /* True when a person can be asked: standard input and standard error are terminals. */

@@ -7,6 +7,7 @@
 #include "cmd_list.h"
 #include "proto/advice.h"
 #include "proto/advice_copies.h"
+#include "proto/advice_offers.h"
 #include "table.h"
 #include "text.h"
 #include "view.h"
@@ -89,6 +90,12 @@ static const char *count_cell(const json_t *entry, const char *name)
 
 /* ---- nodes ---- */
 
+static const char *node_count_cell(const json_t *counts, const char *name)
+{
+    return tool_printf("%s%s", count_cell(counts, name),
+                       member_true(counts, "only_own") ? " of yours" : "");
+}
+
 /* Asks the node itself why it is not ready. Returns NULL if it is ready. */
 static const char *why_not_ready(struct tool *tool, const json_t *node)
 {
@@ -141,8 +148,8 @@ static void add_node(struct tool *tool, struct table *table, json_t *node, const
     row->cells[0] = text_safe(member_text(node, "node"));
     row->cells[1] = live ? "yes" : listed ? "DOWN" : "?";
     row->cells[2] = why ? "no" : "yes";
-    row->cells[3] = listed ? count_cell(counts, "in_doubt") : "?";
-    row->cells[4] = listed ? count_cell(counts, "blocked") : "?";
+    row->cells[3] = listed ? node_count_cell(counts, "in_doubt") : "?";
+    row->cells[4] = listed ? node_count_cell(counts, "blocked") : "?";
     row->cells[5] = text_safe(member_text(node, "url"));
     row->cells[6] = listed ? tool_printf("%" PRId64, member_number(node, "epoch")) : "?";
     if (why)
@@ -167,7 +174,7 @@ int tool_cmd_nodes(struct tool *tool)
 {
     struct chxa_error error;
     json_t *answer, *node;
-    int rc = ask(tool, NULL, "GET", "/v1/nodes", NULL, &answer, &error);
+    int rc = ask(tool, NULL, "GET", "/v1/nodes?caller=1", NULL, &answer, &error);
     struct table table;
     table_init(&table, node_columns, sizeof node_columns / sizeof node_columns[0]);
     if (tool->document)
@@ -180,6 +187,7 @@ int tool_cmd_nodes(struct tool *tool)
     }
     const json_t *nodes = json_object_get(answer, "nodes");
     tool->relays = member_true(answer, "relays");
+    tool->reader = json_incref(json_object_get(answer, "caller"));
     json_t *down = tool_keep_json(json_object());
     size_t i;
     json_array_foreach (nodes, i, node)
@@ -197,12 +205,14 @@ int tool_cmd_nodes(struct tool *tool)
     json_array_foreach (nodes, i, node) {
         json_t *count = json_object_get(read_only, member_text(node, "node"));
         json_object_set(node, "read_only_tables", count ? count : json_null());
-        const json_t *counts = json_object_get(tally.by_name, member_text(node, "node"));
-        if (counts == NULL && rc != TOOL_OK) /* the list is incomplete */
-            counts = tool_keep_json(json_pack("{s:b}", "more_rows", true));
+        json_t *counts = member_object(tally.by_name, member_text(node, "node"));
+        if (rc != TOOL_OK) /* the list is incomplete */
+            json_object_set_new(counts, "more_rows", json_true());
+        json_object_set_new(counts, "only_own", json_boolean(!advice_sees_all(ask_reader(tool))));
         add_node(tool, &table, node, counts);
     }
     table_flush(&table, stdout, tool->width, tool->colour);
+    view_put_scope(tool);
     return rc;
 }
 
@@ -306,6 +316,8 @@ static int many_sinks(struct tool *tool, const char *pattern)
                  ? "there is no sink"
                  : "no sink has an unfinished transaction (chxa sinks --all lists every sink)");
     table_flush(&table, stdout, tool->width, tool->colour);
+    if (rc == TOOL_OK)
+        view_put_scope(tool);
     return rc;
 }
 

@@ -8,6 +8,7 @@
 #include "proto/advice.h"
 #include "proto/advice_copies.h"
 #include "proto/advice_list.h"
+#include "proto/advice_offers.h"
 #include "proto/text.h"
 #include "text.h"
 #include "view.h"
@@ -97,10 +98,17 @@ static bool can_stand_in(const struct tool *tool, const json_t *record, const js
 }
 
 /* Predicts the exit code of an action that the state allows. *ret_but: why it would fail. */
-static int foretell(struct tool *tool, const json_t *record, const char **ret_but)
+static int foretell(struct tool *tool, json_t *record, const char **ret_but)
 {
     const char *owner = member_text(record, "owner");
     bool abandons = tool->command == TOOL_CMD_abandon;
+    advice_set_reader(record, ask_reader(tool));
+    char *whom = advice_whom_to_ask(
+        record, abandons || tool->command == TOOL_CMD_resolve ? ADVICE_TO_OPERATE : ADVICE_TO_END);
+    if (whom) {
+        *ret_but = tool_printf(", but only %s may do this", (char *)tool_keep(whom));
+        return ask_exit_of(&(struct chxa_error){.code = CHXA_ERR_ACCESS_DENIED});
+    }
     json_t *live = advice_finished(record) ? NULL : ask_live_nodes(tool);
     bool is_known = live, is_live = json_object_get(live, owner);
     bool is_stood_in = live && can_stand_in(tool, record, live);
@@ -285,7 +293,8 @@ static int end_one(struct tool *tool, const char *xid)
     if (checked)
         what = "it may have been committed, and its client will write its rows again";
     else if (tool->command == TOOL_CMD_rollback && advice_is(record, "Prepared"))
-        what = "its client relies on these rows";
+        what = advice_only_removes(record) ? "its client relies on that removal"
+                                           : "its client relies on these rows";
     else if (options->discard)
         what = "the rows that cannot be attached are given up";
     else if (tool->command == TOOL_CMD_abandon && *advice_copies_node(record))
@@ -395,8 +404,9 @@ static int each_id(struct tool *tool)
 {
     struct tool_list ids;
     const char *reason = tool->options->reason;
-    if (reason && !chxa_reason_valid(reason)) /* our message is clearer than the node's */
-        return tool_usage_error("--reason must be one line of 1 to %u bytes",
+    if (reason && !(chxa_reason_valid(reason) &&
+                    reason[strspn(reason, " ")])) /* our message is clearer than the node's */
+        return tool_usage_error("--reason must be one line of 1 to %u bytes, and not only spaces",
                                 CHXA_REASON_BYTES_MAX);
     int rc = ask_ids(tool, &ids);
     if (rc != TOOL_OK)

@@ -10,6 +10,7 @@
 #include "proto/advice.h"
 #include "proto/advice_copies.h"
 #include "proto/advice_list.h"
+#include "proto/advice_offers.h"
 #include "text.h"
 #include "view.h"
 
@@ -262,6 +263,7 @@ struct waiting {
     json_t *live;    /* the running nodes */
     json_t *roots;   /* the unfinished ones, as keys */
     json_t *records; /* the branches and copies */
+    bool has_table;  /* the list is about a table, which a branch may have, and its root not */
 };
 
 static bool keep_waiting(void *context, json_t *records)
@@ -274,7 +276,8 @@ static bool keep_waiting(void *context, json_t *records)
         json_object_set_new(record, "owner_live", json_boolean(node != NULL));
         if (*member_text(record, "parent") == '\0')
             json_object_set_new(waiting->roots, member_text(record, "xid"), json_true());
-        else if (advice_branch_awaits_person(record))
+        else if (advice_branch_awaits_person(record) ||
+                 (waiting->has_table && *member_text(record, "copy_of") == '\0'))
             json_array_append(waiting->records, record);
     }
     return true;
@@ -285,7 +288,7 @@ static int list_waiting(struct listing *listing, const char *query)
 {
     struct tool *tool = listing->tool;
     struct waiting waiting = {tool_keep_json(json_object()), tool_keep_json(json_object()),
-                              tool_keep_json(json_array())};
+                              tool_keep_json(json_array()), tool->options->table != NULL};
     json_t *answer, *node;
     size_t i;
     int rc = ask_get(tool, "list", "/v1/nodes", &answer);
@@ -323,18 +326,18 @@ json_t *list_node_counts(struct tool *tool, const char *name)
     return counts;
 }
 
-static void put_lost(json_t *lost)
+static void put_lost(struct tool *tool, json_t *lost)
 {
+    const char *way = advice_sees_all(ask_reader(tool)) ? "see chxa fsck" : "tell an operator";
     const char *node;
     json_t *count;
     json_object_foreach (lost, node, count) {
         json_int_t n = json_integer_value(count);
         if (json_is_null(count))
-            printf("node %s did not say whether it has rows in lost/: see chxa fsck\n",
-                   text_safe(node));
+            printf("node %s did not say whether it has rows in lost/: %s\n", text_safe(node), way);
         else if (n)
-            printf("node %s has %s folder%s in lost/: see chxa fsck\n", text_safe(node),
-                   text_count(n), n == 1 ? "" : "s");
+            printf("node %s has %s folder%s in lost/: %s\n", text_safe(node), text_count(n),
+                   n == 1 ? "" : "s", way);
     }
 }
 
@@ -375,6 +378,8 @@ int tool_cmd_list(struct tool *tool)
         const json_t *failure = json_object_get(tool->document, "error");
         const char *error = failure ? tool_json_text(failure, JSON_ENSURE_ASCII) : NULL;
         printf("\n  ],\n");
+        if (rc == TOOL_OK && !advice_sees_all(ask_reader(tool)))
+            printf("  \"only_own\": true,\n");
         if (lost)
             printf("  \"lost_folders\": %s,\n", tool_json_text(lost, JSON_ENSURE_ASCII));
         printf("  \"in_doubt\": %" PRIu64 ",\n  \"blocked\": %" PRIu64
@@ -393,7 +398,8 @@ int tool_cmd_list(struct tool *tool)
                    totals->blocked, is_red ? "\033[0m" : "");
         if (totals->has_copies && totals->in_doubt)
             printf("prepared rows with only one copy: %s\n", text_count(totals->single_rows));
-        put_lost(lost);
+        put_lost(tool, lost);
+        view_put_scope(tool);
     }
     view_clear(&listing.view);
     return rc;

@@ -208,7 +208,8 @@ static void put_record(const struct tool *tool, const json_t *record)
         put_field(tool, "quorum",
                   tool_printf("%" PRId64 " replica%s", quorum, quorum == 1 ? "" : "s"));
     put_sums(tool, record);
-    put_field(tool, "removes", member_text(record, "removes"));
+    put_field(tool, advice_finished(record) ? "removal" : "removes",
+              member_text(record, "removes"));
     if (!advice_is_converting(record))
         put_field(tool, "running", member_text(record, "progress"));
     put_who(tool, "ended by", member_text(record, "ended_by"), member_text(record, "ended_from"));

@@ -52,6 +52,7 @@ static int run(const struct tool_args *args)
         .options = &args->options,
         .operands = args->operands.items,
         .n_operands = args->operands.n,
+        .n_literal = args->n_literal,
         .colour = wants_colour(&args->options),
         .width = terminal_width(),
         .now_ms = tool_clock_ms(CLOCK_REALTIME),
@@ -68,6 +69,7 @@ static int run(const struct tool_args *args)
         /* ASCII only, so the output cannot control the terminal. */
         puts(tool_json_text(tool.document, JSON_INDENT(2) | JSON_ENSURE_ASCII));
     }
+    json_decref(tool.reader);
     chxa_client_close(tool.quick);
     chxa_client_close(tool.client);
     return rc;

@@ -23,7 +23,7 @@ struct table_column {
 struct table_row {
     const char *cells[TABLE_COLUMNS_MAX]; /* already escaped (text_safe); NULL is "" */
     const char *colour;                   /* an SGR number such as "31", or NULL */
-    const char *notes[4];                 /* lines below the row, "label: text"; or NULL */
+    const char *notes[5];                 /* lines below the row, "label: text"; or NULL */
 };
 
 struct table {

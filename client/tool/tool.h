@@ -36,11 +36,13 @@ struct tool {
     const struct tool_options *options;
     const char *const *operands; /* the arguments after the command */
     size_t n_operands;
+    size_t n_literal;                          /* the last so many of them follow "--" */
     struct chxa_client_options client_options; /* without the timeouts */
     unsigned deadline_ms;                      /* per step, including retries */
     struct chxa_client *client;
     struct chxa_client *quick; /* has a short deadline; opened on first use (ask_quick) */
     bool relays;               /* the given address leads to every node (ask_nodes) */
+    json_t *reader;            /* who runs the command (ask_reader); NULL: not asked yet */
     bool colour;               /* standard output supports colours */
     unsigned width;            /* columns of the terminal; 0: not a terminal, no limit */
     json_t *document;          /* with --json, printed at the end; else NULL */

@@ -9,6 +9,7 @@
 #include "proto/advice.h"
 #include "proto/advice_copies.h"
 #include "proto/advice_list.h"
+#include "proto/advice_offers.h"
 #include "proto/advice_shards.h"
 #include "text.h"
 
@@ -71,7 +72,7 @@ json_t *view_sink(struct view *view, const char *name)
 }
 
 /* Gets the full record from its owner, which knows most, or else from any node. NULL on failure. */
-static json_t *ask_owner(struct view *view, const json_t *record, bool is_live)
+static json_t *ask_owner(struct view *view, json_t *record, bool is_live)
 {
     struct chxa_error error;
     const char *url = member_text(record, "owner_url");
@@ -84,6 +85,8 @@ static json_t *ask_owner(struct view *view, const json_t *record, bool is_live)
             return whole;
         json_object_set_new(view->silent, url, json_true());
     }
+    if (json_object_get(view->silent, url))
+        json_object_set_new(record, "owner_silent", json_true());
     return ask(view->tool, NULL, "GET", path, NULL, &whole, &error) == TOOL_OK ? whole : NULL;
 }
 
@@ -137,11 +140,22 @@ void view_complete(struct view *view, json_t *record)
     bool is_asked = in_doubt || (!finished && json_object_get(record, "writes"));
     char *removal = advice_removal(is_asked ? look_up(view, record, is_live) : NULL);
     add_branches(view, record);
+    advice_set_reader(record, ask_reader(view->tool));
     advice_add(record, view->live, in_doubt ? view_sink(view, member_text(record, "sink")) : NULL);
     if (removal) /* a listed record lacks the writes */
         json_object_set_new(record, "removes", json_string(removal));
     free(removal);
     tool_release(mark);
+}
+
+void view_put_scope(struct tool *tool)
+{
+    if (advice_sees_all(ask_reader(tool)))
+        return;
+    if (tool->document)
+        json_object_set_new(tool->document, "only_own", json_true());
+    else
+        text_wrap(stdout, "", ADVICE_ONLY_OWN, tool->width);
 }
 
 /* ---- the row ---- */
@@ -183,11 +197,24 @@ static const char *owner_cell(const json_t *record)
                                                               : owner);
 }
 
-enum note { NOTE_MEMBERS, NOTE_REMOVES, NOTE_WHY, NOTE_NEXT };
+enum note { NOTE_WHOSE, NOTE_MEMBERS, NOTE_REMOVES, NOTE_WHY, NOTE_NEXT };
 
 static const char *note(const char *label, const char *text)
 {
     return *text ? tool_printf("%-6s%s", label, text) : NULL;
+}
+
+/* "user ann; sinks job.1, job.2", for a group. */
+static const char *whose(const json_t *group)
+{
+    const json_t *sinks = json_object_get(group, "sinks");
+    const char *user = member_text(group, "user");
+    size_t n = json_array_size(sinks);
+    const char *text = tool_printf("%s%s%ssink%s", *user ? "user " : "", user, *user ? "; " : "",
+                                   n > 1 ? "s" : "");
+    for (size_t i = 0; i < n && i < ADVICE_SINKS_MAX; i++)
+        text = tool_printf("%s%s %s", text, i ? "," : "", member_at(sinks, i));
+    return n > ADVICE_SINKS_MAX ? tool_printf("%s and %zu more", text, n - ADVICE_SINKS_MAX) : text;
 }
 
 static struct table_row *add_row(struct table *table, const json_t *record)
@@ -205,10 +232,12 @@ static struct table_row *add_row(struct table *table, const json_t *record)
     row->cells[6] = text_safe(member_text(record, "sink"));
     row->cells[7] = text_duration(member_number(record, "age_ms"));
     row->colour = colour_of(record);
-    if (json_object_get(record, "members"))
+    if (json_object_get(record, "members")) {
+        row->notes[NOTE_WHOSE] = note("of:", whose(record));
         row->notes[NOTE_MEMBERS] =
             tool_printf("each: chxa list %s--sink '%s'", advice_finished(record) ? "--all " : "",
                         member_text(record, "sink"));
+    }
     if (json_object_get(record, "removes"))
         row->notes[NOTE_REMOVES] = tool_printf("removes: %s", member_text(record, "removes"));
     row->notes[NOTE_WHY] = note("why:", member_text(record, "why"));

@@ -33,6 +33,9 @@ void view_complete(struct view *view, json_t *record);
 /* Returns a sink's state with its last commit. NULL if the name is empty or the lookup failed. */
 json_t *view_sink(struct view *view, const char *name);
 
+/* Ends a listing with a note, if the user sees only their own transactions. */
+void view_put_scope(struct tool *tool);
+
 void view_columns(struct table *table);
 /* Adds a row for each entry: a record after view_complete, or a group of advice_list.h. Those that
  * need an operator come first, and rows with the same advice have it once, below the last. */

@@ -49,23 +49,40 @@ void api_call_free(struct api_call *call)
     free(call);
 }
 
+static const struct http_field page_headers[] = {
+    {"Content-Type", "text/html; charset=utf-8"},
+    /* Allow only our own style and forms, even if something is injected into the page. */
+    {"Content-Security-Policy", "default-src 'none'; style-src 'self'; form-action 'self'; "
+                                "base-uri 'none'; frame-ancestors 'none'"},
+    {"X-Content-Type-Options", "nosniff"},
+    /* Not "no-referrer": a form would then have no Origin. */
+    {"Referrer-Policy", "same-origin"},
+    {"Cache-Control", "no-store"},
+    {"Vary", "Accept"},
+    {"X-Accel-Buffering", "no"}, /* nginx would hold back a page that grows */
+};
+constexpr size_t PAGE_HEADERS = sizeof page_headers / sizeof page_headers[0];
+
 void api_answer_page(struct api_call *call, int status, const struct http_field *more,
                      size_t n_more, const struct buf *text)
 {
-    struct http_field headers[8] = {
-        /* Allow only our own style and forms, even if something is injected into the page. */
-        {"Content-Security-Policy", "default-src 'none'; style-src 'self'; form-action 'self'; "
-                                    "base-uri 'none'; frame-ancestors 'none'"},
-        {"X-Content-Type-Options", "nosniff"},
-        /* Not "no-referrer": a form would then have no Origin. */
-        {"Referrer-Policy", "same-origin"},
-        {"Cache-Control", "no-store"},
-        {"Vary", "Accept"},
-    };
-    for (size_t i = 0; i < n_more; i++)
-        headers[5 + i] = more[i];
-    api_answer(call, status, headers, 5 + n_more, "text/html; charset=utf-8", buf_str(text),
-               text->len);
+    struct http_field headers[PAGE_HEADERS + 3];
+    for (size_t i = 0; i < PAGE_HEADERS + n_more; i++)
+        headers[i] = i < PAGE_HEADERS ? page_headers[i] : more[i - PAGE_HEADERS];
+    api_answer(call, status, headers + 1, PAGE_HEADERS - 1 + n_more, headers[0].value,
+               buf_str(text), text->len);
+}
+
+void api_start_page(struct api_call *call)
+{
+    http_reply_start(call->request, 200, page_headers, PAGE_HEADERS, -1, nullptr, nullptr);
+}
+
+void api_end_page(struct api_call *call)
+{
+    metrics_http(call->route->pattern, 200, clock_monotonic_us() - call->started_us);
+    http_reply_end(call->request, true);
+    api_call_free(call);
 }
 
 static void answer_json_with(struct api_call *call, int status, const struct http_field *headers,

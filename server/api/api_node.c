@@ -59,13 +59,24 @@ json_t *api_nodes_json(const struct store_result *result)
     return nodes;
 }
 
+json_t *api_caller_json(const struct api_call *call)
+{
+    const struct access_caller *caller = call->caller;
+    return json_pack("{s:s?,s:s}", "user", caller->user, "role",
+                     caller->is_operator       ? "operator"
+                     : access_sees_all(caller) ? "watcher"
+                                               : "user");
+}
+
 static void answer_nodes(void *arg)
 {
     struct api_call *call = arg;
     json_t *nodes = call->answer;
     call->answer = NULL;
     api_answer_json(call, 200,
-                    json_pack("{s:o,s:b}", "nodes", nodes, "relays", call->api->config->forward));
+                    json_pack("{s:o,s:b,s:o*}", "nodes", nodes, "relays",
+                              call->api->config->forward, "caller",
+                              call->is_watcher_asked ? api_caller_json(call) : nullptr));
 }
 
 static void nodes_listed(void *arg, const struct store_result *result)
@@ -84,9 +95,22 @@ static void nodes_listed(void *arg, const struct store_result *result)
         answer_nodes(call);
 }
 
+/* If ClickHouse cannot tell, the caller has only an ordinary user's rights for now. */
+static void watcher_told(void *arg, int, struct error *)
+{
+    struct api_call *call = arg;
+    if (coord_not_ready(call->api->coord))
+        api_answer_code(call, CHXA_E_NOT_READY);
+    else
+        store_nodes(coord_store(call->api->coord), nodes_listed, call);
+}
+
 void api_nodes(struct api_call *call)
 {
-    store_nodes(coord_store(call->api->coord), nodes_listed, call);
+    if (http_request_param(call->request, "caller"))
+        api_ask_watcher(call, watcher_told, call);
+    else
+        store_nodes(coord_store(call->api->coord), nodes_listed, call);
 }
 
 /* ---- retire ---- */

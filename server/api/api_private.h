@@ -81,6 +81,9 @@ void api_answer(struct api_call *call, int status, const struct http_field *head
 /* Adds the headers that every web page has, and at most 3 `more`. */
 void api_answer_page(struct api_call *call, int status, const struct http_field *more,
                      size_t n_more, const struct buf *text);
+/* A page that grows: call http_reply_data between these two. The second frees the call. */
+void api_start_page(struct api_call *call);
+void api_end_page(struct api_call *call);
 /* False, and the call is answered, if the parameter `prefix` cannot start a valid name. */
 bool api_param_prefix(struct api_call *call);
 /* Takes ownership of value; NULL is answered as INVALID_RECORD. */
@@ -106,11 +109,11 @@ coord_cb api_answered;
 /* A record as the caller may see it, with its age. */
 json_t *api_record_json(const struct api_call *call, const struct chxa_record *record,
                         enum chxa_shown shown);
-/* name: "table", or "database.table". A record with a full list may lack it, and so matches. */
-bool api_writes_to(const json_t *record, const char *name);
 /* How much this node can show of a record from coord_get. */
 enum chxa_shown api_shown(const struct api *api, const struct chxa_record *record);
 json_t *api_nodes_json(const struct store_result *result);
+/* {"user", "role"}. Call api_ask_watcher first. */
+json_t *api_caller_json(const struct api_call *call);
 
 /* {"sink", "epoch", "checkpoint"} */
 json_t *api_sink_json(const char *name, const struct store_sink *sink);

@@ -8,17 +8,19 @@
 
 #include "base/buf.h"
 #include "op/coord.h"
+#include "proto/advice_offers.h"
 
 #include <jansson.h>
+
+constexpr size_t PAGE_RECORDS_MAX = 4000; /* on a page, and in a form */
 
 /* A page's data. JSON values follow openapi.yaml, and are NULL if not requested or unreadable. */
 struct page {
     const char *node, *cluster;
-    const char *user;  /* who is signed in; NULL with access = none */
-    bool is_anonymous; /* the browser has named none */
-    bool is_operator;
-    bool relays;   /* the node sends a form on to another one */
-    bool sees_all; /* else the page has only that user's transactions and sinks */
+    json_t *reader;    /* who is signed in (proto/advice_offers.h) */
+    bool is_anonymous; /* the browser has named no user */
+    bool relays;       /* the node passes an action on to the owner */
+    bool sees_all;     /* else the page has only that user's transactions and sinks */
     int64_t now_ms;
     char *warning;            /* about the store's size, or NULL; owned */
     char *trouble;            /* why the node does not serve, or what could not be read; owned */
@@ -29,6 +31,10 @@ struct page {
     char *next;               /* page token, if there are more records; owned */
     bool is_later;            /* it is not the first page of its list */
     bool is_whole;            /* records has every in-doubt transaction */
+    bool cuts_sinks;          /* records may have only a part of a sink's backlog */
+    size_t n_left_out;        /* of a sink's transactions on its own page: the newest */
+    bool is_search;           /* xid is its text */
+    bool has_id;              /* … and also the id of a transaction */
     const char *show;         /* "doubt", "blocked", "open", "commits", "sinks", "loads" */
     const char *xid;          /* the transaction or sink that the page shows */
     struct coord_stats stats; /* for this node */
@@ -37,33 +43,31 @@ struct page {
 };
 void page_clear(struct page *page);
 
-/* What an operator may do. */
-enum page_action {
-    PAGE_COMMIT,
-    PAGE_ROLLBACK,
-    PAGE_RETRY,
-    PAGE_CONVERT,
-    PAGE_DISCARD,
-    PAGE_ABANDON,
-    PAGE_ACTIONS
-};
 /* "commit"…; the value of the form's field `action`. */
-const char *page_action_name(enum page_action action);
+const char *page_action_name(enum advice_action action);
 /* Returns what tells a transaction from an earlier one with its id, and from itself before its
  * prepare; malloc'd. A form sends it with the id. */
 char *page_mark(const json_t *record);
-/* True if this user can apply the action to that transaction, through this node. */
-bool page_allows(const struct page *page, const json_t *record, enum page_action action);
+/* advice_refusal, which also asks whether this node can reach the transaction. */
+char *page_refusal(const struct page *page, const json_t *record, enum advice_action action);
+/* True if an action goes to another node, the transaction's owner. */
+bool page_reaches_owner(const struct page *page, const json_t *record);
 
 /* Each appends a whole document. */
 void page_put_overview(struct buf *out, const struct page *page);
 void page_put_transaction(struct buf *out, const struct page *page);
-/* The results of the search field; page->xid is its text. */
+/* The results of the search field. */
 void page_put_found(struct buf *out, const struct page *page);
 void page_put_sink(struct buf *out, const struct page *page);
-/* Shows an action's results. Each record has `result` (a sentence) and `done` (false: failed). */
-void page_put_results(struct buf *out, const struct page *page, enum page_action action);
 void page_put_error(struct buf *out, const char *node, const char *code, const char *message);
+
+/* The results of an action come in pieces: the beginning, a line for each of the page's records, and
+ * the end. A record gets its "outcome" before its line. n_ended counts the lines, with this one. */
+enum page_outcome { PAGE_FAILED, PAGE_PENDING, PAGE_DONE };
+void page_put_results_begin(struct buf *out, const struct page *page, enum advice_action action);
+void page_put_result(struct buf *out, const struct page *page, const json_t *record,
+                     const char *result, size_t n_ended);
+void page_put_results_end(struct buf *out, const struct page *page);
 
 /* server/page/page.css */
 extern const char *const page_style;

@@ -91,7 +91,8 @@ static void put_commit(struct buf *out, const json_t *record)
     if (json_array_size(tables) > 1)
         html_put(out, " <small>and %s more</small>", COUNT(json_array_size(tables) - 1));
     if (json_object_get(record, "removes"))
-        html_put(out, "<br><small>removed %s</small>", member_text(record, "removes"));
+        html_put(out, "<br><small>%s %s</small>", advice_removal_verb(record),
+                 member_text(record, "removes"));
     html_put(out, "</td><td class=\"number\">%s</td><td>%s</td><td>",
              COUNT(member_number(record, "rows")), member_text(record, "owner"));
     if (*sink && !advice_load_of(sink))

@@ -962,7 +962,7 @@ json_t *chxa_record_to_json(const struct chxa_record *record, enum chxa_shown sh
     json_object_set_new(json, "meta", meta ? meta : json_null());
     json_object_set_new(json, "branches",
                         chxa_record_is_root(record) ? chxa_branches_of(record) : json_null());
-    if (shown != CHXA_SHOWN_LISTED || record->state != CHXA_INITIALIZED)
+    if (shown != CHXA_SHOWN_LISTED || record->state != CHXA_INITIALIZED || record->tables)
         put_totals(json, record);
     if (shown != CHXA_SHOWN_LISTED)
         put_discarded(json, record);

@@ -327,6 +327,17 @@ static void refuse_picked(struct waiter *waiter)
     json_decref(copy);
 }
 
+/* Wakes a blocked commit. If that is undecided, a request with a reason becomes the one that decides. */
+static void retry_blocked(struct waiter *waiter)
+{
+    struct txn *txn = waiter->txn;
+    if (waiter->given_reason && txn->record.state == CHXA_PREPARED && !txn->discard_asked) {
+        mem_replace(&txn->given_reason, waiter->given_reason);
+        txn_set_ender(txn, waiter->caller);
+    }
+    op_wake(txn->op);
+}
+
 /* Applies an operator's action to a decided or blocked commit. */
 static void answer_resolve(struct waiter *waiter)
 {
@@ -387,6 +398,8 @@ static void answer_resolve(struct waiter *waiter)
             txn->may_change_values = waiter->may_change_values;
         if (converts && txn->convert == NULL && !txn->coord->stopping)
             convert_start(txn, waiter->caller, waiter->given_reason, tries);
+        else if (txn->op && waiter->resolve == COORD_RESOLVE_RETRY)
+            retry_blocked(waiter);
         else if (txn->op)
             op_wake(txn->op);
     }
@@ -395,12 +408,11 @@ static void answer_resolve(struct waiter *waiter)
 /* Serves a waiter while an undecided commit is blocked. Returns true if it was handled. */
 static bool answer_beside_blocked(struct waiter *waiter)
 {
-    struct txn *txn = waiter->txn;
     if (waiter->resolve) {
         answer_resolve(waiter);
     } else if (waiter->event == TXN_COMMIT) {
         waiter->joined = true;
-        op_wake(txn->op);
+        retry_blocked(waiter);
     } else {
         return waiter->event == TXN_ROLLBACK; /* it waits until the commit has given way */
     }

@@ -330,6 +330,9 @@ void coord_tell_reason(struct coord *coord, struct chxa_record *record)
     mem_replace(&record->progress, txn->progress);
     record->tries = txn->record.tries;
     record->next_try_ms = txn->record.next_try_ms;
+    /* A running write may go to another table. */
+    if (record->state == CHXA_INITIALIZED && txn->writes_in_flight == 0)
+        chxa_record_sum(record, &txn->record);
 }
 
 /* ---- loading ---- */

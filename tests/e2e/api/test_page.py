@@ -192,6 +192,7 @@ def test_forms_that_no_page_sends(engine, client, node):
     prepared(client, "a", table)
     client.written("open", table, ROWS)
     for body in (form("a", action="rollback"), form("a", action="rollback", reason=""), form("a", action="rollback", reason="a\nb"),
+                 form("a", action="rollback", reason="  "),
                  form("a", action="rollback", reason="x" * 1025)):
         status, text = fetch(node, "POST", "/ui/end", body)
         assert status == 400 and "give a reason" in text
@@ -201,7 +202,7 @@ def test_forms_that_no_page_sends(engine, client, node):
     for body in ("", "x", form(action="rollback"), form("a"), form("a", action="drop"), form("a", action="rollback", force=1),
                  form("<b>", action="rollback"), "xid=a&action=%zz", "xid=a%00b&action=rollback", form("a b", action="rollback")):
         assert fetch(node, "POST", "/ui/end", "reason=x&" + body)[0] == 400, body
-    assert fetch(node, "POST", "/ui/end", "xid=" + 1100000 * "a")[0] == 413
+    assert fetch(node, "POST", "/ui/end", "xid=" + 4300000 * "a")[0] == 413
     assert client.get("a")["state"] == "Prepared" and client.get("open")["state"] == "Initialized"
     for path, status in (("/ui/transactions/none", 404), ("/ui/transactions/<b>", 400), ("/ui/?xid=%3Cb%3E", 200), ("/ui/?color=red", 400),
                          ("/ui/sinks/a%20b", 400)):

@@ -13,19 +13,12 @@ from certificates import Authority
 from real_balancers import HAProxy, start_balancer  # noqa: F401
 from rest import Client, until
 from tool import Terminal
-from web_page import browser, page, shoot  # noqa: F401
+from web_page import browser, page, press, shoot  # noqa: F401
 
 pytestmark = pytest.mark.usefixtures("only_26")
 
 COLUMNS, DEFINITION = "k UInt32, v Int32", "ENGINE = ReplacingMergeTree PARTITION BY k ORDER BY k"
 ADMIN = {"X-ClickHouse-User": "admin"}
-
-
-def press(browser, button, title):  # noqa: F811
-    browser.click(f"{button}…")
-    browser.fill("reason", "a test")
-    browser.click(title)
-    return browser.text()
 
 
 def prepare_values(client, table, values):
@@ -292,7 +285,7 @@ def test_rows_that_were_given_up(engine, node, client, table, page, browser):  #
         admin.commit(xid).fails("BLOCKED")
     assert "2 transactions blocked" in page("/ui/?show=blocked")
     page("/ui/transactions/removes")
-    browser.click("End without its rows")
+    browser.click("End without its removal")
     assert "Roll back…" in browser.text() and "Give up rows…" not in browser.text()
     page("/ui/transactions/x")
     browser.click("End without its rows")

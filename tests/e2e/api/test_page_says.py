@@ -9,7 +9,7 @@ import pytest
 from advised import Operator
 from machines import start_machines  # noqa: F401
 from rest import Client, until
-from web_page import browser, page, shoot  # noqa: F401
+from web_page import browser, page, press, shoot  # noqa: F401
 
 pytestmark = pytest.mark.usefixtures("only_26")
 
@@ -119,6 +119,70 @@ def test_a_long_id_on_a_phone(client, table, page, browser):  # noqa: F811
         assert browser.run("[...document.querySelectorAll('.wide')].every(e => e.scrollWidth <= e.clientWidth)"), path
         shoot(browser, f"long-{number}")
         browser.looks(360)
+
+
+def test_the_longest_id(engine, node, client, table, page, browser):  # noqa: F811
+    xid = "x" * 280
+    client.prepared(xid, table, b"1\t1\n")
+    engine.query(f"ALTER TABLE {table} MODIFY COLUMN v Int16")
+    client.commit(xid).fails("BLOCKED")
+    browser.looks(360)
+    page(f"/ui/transactions/{xid}")
+    browser.run("document.querySelectorAll('details').forEach(e => e.open = true)")
+    assert browser.run("document.documentElement.scrollWidth") == 360
+    assert "Try again now" in browser.text() and "onvert" not in browser.text() + Operator(node.url).shown(xid)["next"]
+    shoot(browser, "longest-id")
+
+
+def test_the_id_of_one_dash(node, client, table):
+    tool = Operator(node.url)
+    for xid in "-", "other":
+        client.prepared(xid, table, b"1\t1\n")
+    tool("commit", "--", "-", input=b"other\n")
+    assert tool("list", "-q").out == "other\n"
+    tool("commit", "-", input=b"other\n")
+
+
+def test_a_reason_that_fits_the_field_is_taken(node, client, table, page, browser):  # noqa: F811
+    client.prepared("x", table, b"1\t1\n")
+    assert "not only spaces" in Operator(node.url)("commit", "x", "--reason", "  ", exit=2).err
+    page("/ui/transactions/x")
+    browser.click("Commit…")
+    field = "document.querySelector('.end[open] [name=reason]')"
+    browser.fill("reason", "  ")
+    assert browser.run(f"{field}.checkValidity()") is False
+    reason = "語" * browser.run(f"{field}.maxLength")
+    browser.fill("reason", reason)
+    browser.click("Commit x")
+    assert client.get("x")["given_reason"] == reason
+
+
+def test_a_stale_rollback_says_that_it_is_committed(client, table, page, browser):  # noqa: F811
+    client.prepared("x", table, b"1\t1\n")
+    page("/ui/transactions/x")
+    client.commit("x").ok()
+    browser.click("End without its rows")
+    text = press(browser, "Roll back", "Roll back x")
+    assert "nothing was done: it is Committed" in text and "0 of 1 done" in text
+
+
+@pytest.mark.parametrize(
+    "statement, removed",
+    [("DELETE FROM {} WHERE k = 1", "the rows of a DELETE"), ("TRUNCATE TABLE {}", "some or all partitions")],
+)
+def test_a_removal_without_rows(engine, node, table, page, browser, statement, removed):  # noqa: F811
+    admin = Client(node.url, headers=ADMIN)
+    admin.begin("x").ok(201)
+    admin.write("x", statement.format(table)).ok()
+    admin.prepare("x").ok()
+    page("/ui/transactions/x")
+    browser.run("document.querySelectorAll('details').forEach(e => e.open = true)")
+    shoot(browser, "lone-removal")
+    assert "No rows are deleted" in browser.text() and "No rows are added" in browser.text()
+    for text in browser.text(), Operator(node.url).shown("x")["next"]:
+        assert "A rollback keeps the rows" in text and not re.search("These rows|publish|drops|rows survive", text)
+    admin.commit("x").ok()
+    assert f"removed {removed} in {engine.database}.t (its record no longer says which)" in page("/ui/transactions/x")
 
 
 def test_a_branch_has_a_whole_sentence(shards, browser):  # noqa: F811

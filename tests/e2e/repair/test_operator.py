@@ -582,7 +582,9 @@ def test_the_last_of_many_tables(engine, client, xid):
         table = engine.make(f"t{number}", "k UInt8", "ENGINE = MergeTree ORDER BY k")
         client.write(f"{xid}.wide", f"INSERT INTO {table} VALUES (1)").ok()
     client.prepare(f"{xid}.wide").ok()
-    assert listed(client, table="t100") == ["wide"]
+    assert listed(client, table="t100") == ["wide"] and listed(client, table="t101") == []
+    for name, is_found in ("t100", True), ("t101", False):
+        assert (f"{xid}.wide" in client.request("GET", f"/ui/?xid={name}").ok().body.decode()) == is_found
 
 
 @pytest.mark.parametrize("store_name", ["sqlite"])

@@ -4,6 +4,8 @@
  */
 #include "api/api_private.h"
 #include "api/checked.h"
+#include "api/list/owners.h"
+#include "api/list/table_search.h"
 #include "api/seen.h"
 #include "base/clock.h"
 #include "base/mem.h"
@@ -52,24 +54,26 @@ json_t *api_record_json(const struct api_call *call, const struct chxa_record *r
 
 /* ---- the answer ---- */
 
-bool api_writes_to(const json_t *record, const char *name)
-{
-    const json_t *table;
-    size_t i;
-    json_array_foreach (json_object_get(record, "tables"), i, table) {
-        const char *full = json_string_value(table);
-        size_t len = strlen(full), tail = strlen(name);
-        if (strcmp(full, name) == 0 ||
-            (len > tail && full[len - tail - 1] == '.' && strcmp(full + len - tail, name) == 0))
-            return true;
-    }
-    return i == CHXA_LISTED_TABLES_MAX;
-}
-
 static void copies_known(void *arg)
 {
     struct api_call *call = arg;
     api_answer_json(call, 200, call->answer);
+}
+
+static void tables_known(void *arg)
+{
+    struct api_call *call = arg;
+    if (coord_not_ready(call->api->coord)) /* the store may be gone */
+        api_answer_code(call, CHXA_E_NOT_READY);
+    else
+        checked_add_copies(call, json_object_get(call->answer, "transactions"), copies_known, call);
+}
+
+static void owners_told(void *arg)
+{
+    struct api_call *call = arg;
+    table_search(call, json_object_get(call->answer, "transactions"),
+                 http_request_param(call->request, "table"), tables_known, call);
 }
 
 static void answer_page(void *arg, const struct store_result *result)
@@ -82,18 +86,17 @@ static void answer_page(void *arg, const struct store_result *result)
         json_t *record = checked_json(call, &result->records[i], CHXA_SHOWN_LISTED);
         if (record == NULL)
             code = CHXA_E_INVALID_RECORD;
-        else if (table == NULL || api_writes_to(record, table))
+        else if (table == NULL || table_search_may_find(record, table))
             json_array_append(list, record);
         json_decref(record);
     }
-    json_t *answer = json_pack("{s:o, s:s?}", "transactions", list, "next", result->next);
-    if (code) {
-        json_decref(answer);
+    call->answer = json_pack("{s:o, s:s?}", "transactions", list, "next", result->next);
+    if (code)
         api_answer_code(call, code);
-    } else {
-        call->answer = answer;
+    else if (table)
+        owners_ask(call, list, owners_told, call);
+    else
         checked_add_copies(call, list, copies_known, call);
-    }
 }
 
 /* ---- the request ---- */
