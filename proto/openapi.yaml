@@ -65,7 +65,7 @@ paths:
           schema: {type: integer, enum: [0, 1], default: 0}
         - name: branches
           in: query
-          description: "1: also the branches of transactions over several shards."
+          description: "1: also the branches of transactions over several shards, and chxad's own records `part:HASH`. A `prefix` of `part:` lists those too."
           schema: {type: integer, enum: [0, 1], default: 0}
         - name: older_than_ms
           in: query

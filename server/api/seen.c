@@ -4,7 +4,9 @@
  */
 #include "api/seen.h"
 
+#include "base/hash.h"
 #include "base/mem.h"
+#include "proto/text.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -155,10 +157,22 @@ static void listing_start(struct listing wanted)
     list_on(listing);
 }
 
+static bool is_no_claim(const char *xid)
+{
+    size_t len = strlen(CHXA_CLAIM_PREFIX);
+    return !chxa_has_prefix(xid, CHXA_CLAIM_PREFIX) || strlen(xid + len) != HASH_HEX_BYTES ||
+           strspn(xid + len, "0123456789abcdef") != HASH_HEX_BYTES;
+}
+
 void seen_list(struct api_call *call, const struct store_filter *filter, store_result_cb *done,
                void *arg)
 {
-    listing_start((struct listing){.call = call, .filter = *filter, .done = done, .arg = arg});
+    struct listing listing = {.call = call, .filter = *filter, .done = done, .arg = arg};
+    bool names_claims = filter->prefix && chxa_has_prefix(filter->prefix, CHXA_CLAIM_PREFIX);
+    /* A client may choose such an id too, so a list of unfinished ones hides none. */
+    if (filter->skip_branches && !filter->unfinished && !names_claims)
+        listing.filter.wants = is_no_claim;
+    listing_start(listing);
 }
 
 void seen_sinks(struct api_call *call, const char *prefix, const char *after, size_t limit,

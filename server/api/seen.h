@@ -18,7 +18,8 @@ bool seen_is_withheld(struct api_call *call, const char *user, const char *kind,
                       api_handler *again);
 
 /* store_list and store_sinks, with only what the caller may see. That also goes for `next`. The
- * texts are borrowed until done, except `after`. */
+ * texts are borrowed until done, except `after`. A list that skips branches also skips claims, by their
+ * names, unless its prefix asks for them. */
 void seen_list(struct api_call *call, const struct store_filter *filter, store_result_cb *done,
                void *arg);
 void seen_sinks(struct api_call *call, const char *prefix, const char *after, size_t limit,

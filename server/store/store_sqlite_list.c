@@ -184,10 +184,11 @@ static int list_page(struct sqlite_lister *lister, struct store_op *op)
                                : mem_strdup(last);
             break;
         }
-        n_seen++;
+        bool is_wanted = store_filter_wants(&op->filter, xid);
+        n_seen += is_wanted || !op->filter.latest_first; /* which has no second page */
         mem_replace(&last, xid);
         last_ms = ms;
-        code = store_filter_wants(&op->filter, xid) ? row_take(op, stmt) : 0;
+        code = is_wanted ? row_take(op, stmt) : 0;
     }
     free(last);
     return page_end(lister, stmt, code, rc);

@@ -4,6 +4,7 @@ import re
 
 import pytest
 
+from tool import Tool
 from web_page import COLUMNS, DEFINITION, ROWS, browser, each, page, shoot  # noqa: F401
 
 SHOWN = 50
@@ -74,3 +75,21 @@ def test_named_loads_stand_apart(table, client, page, browser):  # noqa: F811
     assert first_cells() == ["more-198", "more-199"]
     assert f"Load {name}" in page("/ui/sinks/once:a_.0123") and "chxa retire once:a_.0123" in browser.text()
     shoot(browser, "load")
+
+
+@pytest.mark.parametrize("engine_name, store_name", [("25.8", "sqlite"), ("25.8", "zookeeper")])
+def test_claims_are_listed_only_on_request(engine, node, client):
+    definition = "ENGINE = MergeTree PARTITION BY k ORDER BY k SETTINGS non_replicated_deduplication_window = 1000"
+    table, tool = engine.make("t", "k UInt32", definition), Tool(node.url)
+    for job in range(3):
+        insert = f"INSERT INTO {table} VALUES " + ",".join(f"({30 * job + k})" for k in range(30))
+        for statement in "BEGIN TRANSACTION", insert, "COMMIT":
+            client.request("POST", "/?session_id=s", statement.encode()).ok()
+    client.begin("part:mine").ok(201)
+    client.commit("part:mine").ok()
+    ids = tool("list", "--all", "-q").out.split()
+    assert len(ids) == 4 and "part:mine" in ids
+    recent = client.request("GET", "/ui/?show=commits").ok().body.decode()
+    assert sorted(re.findall('href="/ui/transactions/([^"]+)"', recent)) == sorted(ids)
+    claims = {record["xid"] for record in client.list(prefix="part:", limit=1000).ok()["transactions"]} - {"part:mine"}
+    assert len(claims) >= 90 and set(tool("list", "--all", "--branches", "-q").out.split()) == {*claims, *ids}

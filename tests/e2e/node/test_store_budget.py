@@ -70,11 +70,11 @@ def test_only_ids_that_nobody_can_ask_for_go_early(engine, store_name, start_nod
     kept |= {prepared.xid, committed(node, insert(table, 5)).xid}  # the last commit
 
     pass_hours(node, 1)
-    until(lambda: set(listed(client)) == kept | {bound.xid}, client.list)
+    until(lambda: set(listed(client, branches=1)) == kept | {bound.xid}, client.list)
     plain.run("COMMIT")
     bound.run("ROLLBACK")
     pass_hours(node, 4)
-    until(lambda: set(listed(client)) == kept, client.list)
+    until(lambda: set(listed(client, branches=1)) == kept, client.list)
     node.stop()
     node.start()
     assert client.get("x").json["history_starts_ms"] == history
