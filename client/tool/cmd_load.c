@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * chxa load: files, or standard input, into a table through one transaction: begin, one write per
- * file, prepare, commit. load.h lists the other files of this command.
+ * file, prepare, commit. Without --txn and --prepare-only it commits in one phase, because nobody
+ * would know the id of a prepared load whose tool was killed. load.h lists the other files of this
+ * command.
  *
  * Ctrl-C or SIGTERM before the commit request ends any upload or wait, and rolls back. After that
  * request, the tool says that it is too late. A second Ctrl-C exits at once; the transaction then
@@ -172,10 +174,15 @@ static int stage(struct load *load)
         return rc;
     struct chxa_error error;
     (void)!chxa_end(load->txn, &error);
-    progress_say(&load->progress, "preparing");
-    int code = chxa_prepare(load->tool->client, load->xid, load->owner_url, NULL, 0, &error);
+    bool prepares = load->tool->options->txn || load->tool->options->prepare_only;
+    int code = CHXA_OK;
+    if (prepares) {
+        progress_say(&load->progress, "preparing");
+        code = chxa_prepare(load->tool->client, load->xid, load->owner_url, NULL, 0, &error);
+    }
     /* With copies, a load that removes rows cannot be prepared. The commit repeats any other refusal. */
-    load->is_unprepared = code == CHXA_ERR_TARGET_UNSUPPORTED && !load->tool->options->prepare_only;
+    load->is_unprepared =
+        !prepares || (code == CHXA_ERR_TARGET_UNSUPPORTED && !load->tool->options->prepare_only);
     if (code != CHXA_OK && !load->is_unprepared) {
         progress_end(&load->progress);
         load->is_over_limit = error.code == CHXA_ERR_TOO_MANY_PARTS;
@@ -206,9 +213,13 @@ static int publish(struct load *load)
         return TOOL_OK;
     }
     int rc = ask_failed(load->tool, load->xid, &error);
-    if (error.state == CHXA_STATE_ABORTING || error.state == CHXA_STATE_ABORTED)
+    load->is_over_limit = error.code == CHXA_ERR_TOO_MANY_PARTS;
+    if (atomic_load(&waiting_is_stopped)) /* see before_retry */
+        return roll_back(load) ? TOOL_INTERRUPTED : TOOL_UNKNOWN;
+    if (error.state == CHXA_STATE_ABORTING || error.state == CHXA_STATE_ABORTED) {
+        load->is_left = load_owner_has_left(load);
         tell_rolled_back(load);
-    else if (error.state == CHXA_STATE_INITIALIZED && error.code != CHXA_ERR_PENDING)
+    } else if (error.state == CHXA_STATE_INITIALIZED && error.code != CHXA_ERR_PENDING)
         end_failed(load, rc);
     else if (error.code != CHXA_ERR_HEURISTIC && error.code != CHXA_ERR_ROLLED_BACK)
         tool_complain("%s is %s, and its commit has begun. Do not load the files again: run the "

@@ -39,6 +39,9 @@ static void before_retry(const struct chxa_error *error, uint64_t waited_ms)
         committing->must_start_over = true;
         ask_failed(committing->tool, committing->xid, error);
         atomic_store(&waiting_is_stopped, true);
+    } else if (committing && committing->is_unprepared && load_interrupted &&
+               error->code == CHXA_ERR_BUSY) { /* nothing is decided, so the signal is in time */
+        atomic_store(&waiting_is_stopped, true);
     } else {
         tell_reason(error, waited_ms);
     }

@@ -86,3 +86,38 @@ def test_the_node_is_silent(engine, node, client, load, request_):
         assert process.wait() == (0 if is_commit else INTERRUPTED)
     assert client.get("day")["state"] == ("Committed" if is_commit else "Aborted")
     assert engine.count(engine.table("t")) == (2 if is_commit else 0)
+
+
+def test_a_killed_load_blocks_no_rerun(engine, node, client, home):
+    """The tool is killed just before its commit, which never arrives."""
+    kind = f"ENGINE = ReplicatedMergeTree('/killed/{engine.database}', 'r1') ORDER BY k"
+    table, file = engine.make("t", "k UInt64", kind), home / "day.csv"
+    file.write_text("1\n2\n")
+    words, started = ("load", "--table", table, file), []
+
+    def kill():
+        until(lambda: started)[0].kill()
+        node.stop()
+
+    proxy = Proxy(split_url(node.url)[1], b"/commit", kill)
+    node.stop()
+    node.options["advertise"] = proxy.url
+    node.start()
+    with contextlib.closing(proxy), running(proxy.url, *words) as process:
+        started.append(process)
+        assert process.wait(60) == -signal.SIGKILL
+        until(lambda: node.process is None or node.process.poll() is not None)
+    del node.options["advertise"]
+    node.start()
+    assert engine.count(table) == 0 and "committed, 2 rows" in Tool(node.url)(*words).out
+    assert "repeat" in Tool(node.url)(*words, exit=1).err and engine.count(table) == 2
+
+
+def test_a_signal_ends_the_wait_for_fewer_parts(engine, node, load):
+    table = engine.table("t")
+    engine.query(f"ALTER TABLE {table} MODIFY SETTING parts_to_throw_insert = 1")
+    engine.query(f"INSERT INTO {table} VALUES (0)")
+    with running(node.url, *load) as process:
+        assert "waiting: BUSY" in process.stderr.readline()
+        assert "is rolled back" in terminate(process)
+    assert engine.count(table) == 1
