@@ -53,6 +53,8 @@ void sql_session_close(struct coord *coord, const struct access_caller *caller,
     sql_turn_open(&turn, coord, caller, session_id);
     sql_turn_take(&turn);
     struct binding *binding = turn.has_lock ? turn.binding : NULL;
+    if (binding && binding->state == SQL_ENDING && binding->is_denied)
+        binding_set_state(coord, binding, SQL_FAILED);
     if (binding)
         binding_abort(coord, binding, "its connection was closed before the COMMIT");
     sql_turn_leave(&turn);

@@ -171,8 +171,8 @@ int sql_refuse_removal(struct error *error);
 void sql_session_lose(struct coord *coord, const struct access_caller *caller,
                       const char *session_id);
 /* Cleans up after the session's connection has closed: rolls back its transaction, unless that is
- * prepared or got its COMMIT, and frees the session, unless it is an orphan. No statement of it may
- * be running. */
+ * prepared or its COMMIT may succeed, and frees the session, unless it is an orphan. No statement of
+ * it may be running. */
 void sql_session_close(struct coord *coord, const struct access_caller *caller,
                        const char *session_id);
 /* Returns how many orphans there have been since the start. */

@@ -27,6 +27,7 @@ struct binding {
     bool has_moved;            /* since its BEGIN: see SQL_NEWS_MOVED */
     bool is_restored;          /* its transaction was begun by an earlier process */
     bool owes_overwrite;       /* its BEGIN had chxa_overwrite, and no INSERT so far */
+    bool is_denied;            /* its last COMMIT has failed, and has left the transaction open */
     char *token;    /* of its last BEGIN, until the other nodes are told that it is free */
     bool is_untold; /* a running node may not know of that BEGIN */
     /* As its last BEGIN has told, or its marker; each may be NULL */

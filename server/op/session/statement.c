@@ -822,6 +822,8 @@ static void statement_finished(struct op *op, int code)
     struct error error = {0};
     struct buf text = {0};
     (void)code; /* every step goes on */
+    if (state_of(statement->turn) == SQL_ENDING && txn_verb_controls(statement->facts.verb))
+        statement->turn->binding->is_denied = op->error.causes & CAUSE_STILL_OPEN;
     if (statement->facts.has_failed) {
         error_move(&error, &op->error); /* unchanged, because clients parse ClickHouse's */
     } else if (statement->heuristic.code && refusal == SQL_ACCEPTED) {
