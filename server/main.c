@@ -17,7 +17,6 @@
 #include "base/metrics.h"
 #include "ch/account_reload.h"
 #include "native/native.h"
-#include "op/doctor/doctor.h"
 #include "op/shards/peers.h"
 
 #include <jansson.h>
@@ -227,7 +226,6 @@ static void make_coord(struct daemon *daemon)
     daemon->coord =
         coord_new(&daemon->loop, config, daemon->url, &daemon->body_memory, daemon->client);
     coord_on_ready(daemon->coord, ready, outdated, daemon);
-    coord_set_readers_check(daemon->coord, doctor_check_readers);
     access_new(daemon->client, config, coord_caps(daemon->coord), &daemon->access);
     daemon->api = (struct api){
         .coord = daemon->coord,

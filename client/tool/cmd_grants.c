@@ -112,7 +112,7 @@ int tool_cmd_grants(struct tool *tool)
 
     /* Readers come first, because their REVOKE would undo a GRANT to the same user as a writer. */
     if (options->reader.n)
-        put_comment(tool, "Scratch tables have no row policies.");
+        put_comment(tool, "Only grants keep these users out of scratch tables.");
     for (size_t i = 0; i < options->reader.n; i++) {
         names.user = options->reader.items[i];
         put_statement(tool, grant_revoke("ALL", GRANT_ON_SCRATCH, &names));

@@ -70,10 +70,6 @@ char *coord_store_warning(const struct coord *coord);
  * while this one holds the staging areas, which is a deadlock. */
 void coord_on_ready(struct coord *coord, void (*ready)(void *arg), void (*outdated)(void *arg),
                     void *arg);
-/* Sets what writes ask where the scratch databases cannot be closed. Call it before the first write. */
-typedef void coord_readers_cb(void *arg, int code, struct error *error);
-typedef void coord_readers_check(struct coord *coord, coord_readers_cb *done, void *arg);
-void coord_set_readers_check(struct coord *coord, coord_readers_check *check);
 
 /*
  * In the functions below, `caller` is the sender of the request. NULL is the node itself, which may

@@ -9,6 +9,7 @@
 #include "proto/member.h"
 #include "proto/text.h"
 #include "scratch/outbox.h"
+#include "scratch/seal.h"
 #include "sql/insert_lexer.h"
 #include "sql/sql.h"
 #include "sql/table_text.h"
@@ -236,7 +237,8 @@ void inbox_put_create(const struct ch_table *table, const struct ch_caps *caps,
     put_columns(table, listed, &columns);
     sql_put(sql, "CREATE TABLE %t (", inbox->database, inbox->name);
     outbox_put_structure(buf_str(&columns), caps, sql);
-    buf_puts(sql, ") ENGINE = MergeTree ORDER BY tuple()");
+    buf_printf(sql, ") ENGINE = %s",
+               caps->lacks_access_control ? "MergeTree ORDER BY tuple()" : SEAL_UNSORTED);
     outbox_put_settings(caps, sql);
     buf_clear(&columns);
 }

@@ -2,7 +2,8 @@
  *
  * An inbox: a scratch table that a user fills with their own login. So the SELECT reads with their
  * rights, row policies and quotas, and never with the node's. Each user has a database for their
- * inboxes, and needs INSERT on it. An inbox serves one statement at a time (scratch.h).
+ * inboxes, and needs INSERT on it. An inbox is sealed (seal.h), and serves one statement at a time
+ * (scratch.h).
  *
  * There are two kinds:
  *

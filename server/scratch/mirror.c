@@ -19,6 +19,7 @@
 #include "proto/member.h"
 #include "scratch/mirror_compare.h"
 #include "scratch/outbox.h"
+#include "scratch/seal.h"
 #include "sql/sql.h"
 #include "sql/table_engine.h"
 #include "sql/view_text.h"
@@ -49,7 +50,7 @@ struct making {
     void *arg;
     struct statement *statements;
     size_t n_statements, at, n_sent;
-    size_t first_copy;    /* the statements before it create and close the databases */
+    bool skips_database;  /* it began behind the first statement, which creates one */
     struct error refusal; /* why ClickHouse refused a copy; the cause may be an ALTER */
     int refusal_number;
     char *difference;      /* between a copy and its original; the cause may be an ALTER, too */
@@ -209,19 +210,16 @@ static void add_fallback(const struct making *making, struct statement *statemen
     statement->fallback = buf_take(&sql);
 }
 
-static void add_table(struct making *making, size_t i)
+/* Adds the CREATE of a copy, at that place. */
+static void add_create(struct making *making, const struct ch_table *table,
+                       const struct scratch *copy)
 {
     struct buf sql = {0};
-    const struct view_graph *graph = making->params.graph;
-    const struct ch_table *table = original_of(graph, i);
-    struct scratch *copy = &making->copies[i];
     if (making->params.listed) {
         inbox_put_create(table, making->params.caps, making->params.listed, copy, &sql);
         add_statement(making, &sql, NULL)->database = table->database;
         return;
     }
-    copy->old_syntax = table->old_syntax;
-    copy->metadata_version = table->metadata_version;
     if (table->route)
         outbox_put_create(table, making->params.caps, copy, &sql);
     else
@@ -231,16 +229,69 @@ static void add_table(struct making *making, size_t i)
     if (table->n_disks && ch_table_scratch_definition(table, &sql))
         add_fallback(making, create, "TABLE", copy->database, copy->name, buf_str(&sql));
     buf_clear(&sql);
-    /* An old-syntax table cannot have the settings that disable merges. STOP MERGES lasts until
-     * ClickHouse restarts; a merge after that costs a retry of the write (scratch_list). */
-    if (table->old_syntax) {
-        sql_put(&sql, "SYSTEM STOP MERGES %t", copy->database, copy->name);
-        add_statement(making, &sql, NULL);
-    }
-    if (making->params.is_inbox && inbox_put_guard(table, making->params.caps, copy, &sql)) {
+}
+
+static enum seal seal_of_copy(const struct mirror_params *params)
+{
+    if (!params->is_inbox || params->caps->lacks_access_control)
+        return SEAL_NONE;
+    return params->listed ? SEAL_KEY : seal_of(&params->graph->tables[0], params->caps);
+}
+
+/* True for an inbox that is made in the node's database, and moved to its user when it is sealed. A
+ * trial's key is enough, because its user may mutate the original anyway. */
+static bool is_moved(const struct mirror_params *params)
+{
+    enum seal seal = seal_of_copy(params);
+    return seal == SEAL_COLUMN || (seal == SEAL_KEY && !params->is_trial);
+}
+
+static void add_inbox(struct making *making, const struct ch_table *table,
+                      const struct scratch *copy)
+{
+    const struct mirror_params *params = &making->params;
+    enum seal seal = seal_of_copy(params);
+    bool moves = is_moved(params);
+    struct scratch first = {.database = moves ? (char *)params->workshop : copy->database,
+                            .name = copy->name};
+    struct ch_table like = *table;
+    char *engine = seal == SEAL_KEY && !params->listed ? seal_engine(table->engine_full) : NULL;
+    like.engine_full = engine ? engine : table->engine_full;
+    add_create(making, &like, &first);
+    free(engine);
+    struct buf sql = {0};
+    if (!params->listed && !params->is_trial &&
+        inbox_put_guard(table, params->caps, &first, &sql)) {
         struct statement *guard = add_statement(making, &sql, NULL);
         guard->database = table->database;
         guard->is_optional = true;
+    }
+    if (!moves)
+        return;
+    for (size_t i = 0; seal_put(seal, first.database, first.name, i, &sql); i++)
+        add_statement(making, &sql, NULL)->database = table->database;
+    sql_put(&sql, "RENAME TABLE %t TO %t", first.database, first.name, copy->database, copy->name);
+    add_statement(making, &sql, NULL);
+}
+
+static void add_table(struct making *making, size_t i)
+{
+    const struct ch_table *table = original_of(making->params.graph, i);
+    struct scratch *copy = &making->copies[i];
+    if (!making->params.listed) {
+        copy->old_syntax = table->old_syntax;
+        copy->metadata_version = table->metadata_version;
+    }
+    if (making->params.is_inbox)
+        add_inbox(making, table, copy);
+    else
+        add_create(making, table, copy);
+    /* An old-syntax table cannot have the settings that disable merges. STOP MERGES lasts until
+     * ClickHouse restarts; a merge after that costs a retry of the write (scratch_list). */
+    if (copy->old_syntax && !making->params.is_trial) {
+        struct buf sql = {0};
+        sql_put(&sql, "SYSTEM STOP MERGES %t", copy->database, copy->name);
+        add_statement(making, &sql, NULL);
     }
 }
 
@@ -650,7 +701,8 @@ static struct mirror_copies copies_of(const struct making *making)
                                   making->copies,
                                   making->view_databases,
                                   graph->n_views ? making->copies[0].database : NULL,
-                                  making->params.listed};
+                                  making->params.listed,
+                                  seal_of_copy(&making->params) == SEAL_KEY};
 }
 
 static void compare_answered(void *arg, const struct ch_answer *answer)
@@ -727,7 +779,8 @@ static void answered(void *arg, const struct ch_answer *answer)
     if (making->n_sent == 1 &&
         (answer->code == CHXA_E_CLICKHOUSE_UNAVAILABLE || is_denied(answer->ch_code)))
         mem_replace(params->query_id, NULL);
-    if (no_database && making->at == 1 && making->n_sent == 1) {
+    if (no_database && making->skips_database) {
+        making->skips_database = false;
         making->at = 0; /* the scratch database was dropped: create it again */
         run_statement(making);
         return;
@@ -755,11 +808,10 @@ static void answered(void *arg, const struct ch_answer *answer)
         return;
     if (rejected)
         load_again(making);
-    else if (params->is_trial &&
-             making->at >= making->first_copy) /* its CREATE TABLE has succeeded */
-        making_end(making, 0, answer->error, NULL);
     else if (++making->at < making->n_statements)
         run_statement(making);
+    else if (params->is_trial)
+        making_end(making, 0, answer->error, NULL);
     else
         compare(making);
 }
@@ -790,20 +842,22 @@ void mirror_make(const struct mirror_params *params, struct scratch *ret_copies,
     size_t n_databases = mirror_databases(graph);
     struct making *making = mem_alloc(sizeof *making);
     *making = (struct making){.params = *params, .copies = ret_copies, .done = done, .arg = arg};
-    making->statements = mem_array(n_databases + PRIVACY_STATEMENTS_MAX +
+    making->statements = mem_array(n_databases + PRIVACY_STATEMENTS_MAX + SEAL_STATEMENTS_MAX + 3 +
                                        3 * (graph->n_tables + graph->n_views + graph->n_swaps),
                                    sizeof *making->statements);
+    struct buf sql = {0};
+    if (is_moved(params)) {
+        sql_put(&sql, "CREATE DATABASE IF NOT EXISTS %i", params->workshop);
+        add_statement(making, &sql, NULL);
+    }
     for (size_t i = 0; i < n_databases; i++) {
-        struct buf sql = {0};
         char *database = mirror_database(graph, params->database, params->name, i);
         sql_put(&sql, "CREATE DATABASE IF NOT EXISTS %i", database);
         add_statement(making, &sql, NULL);
         free(database);
     }
-    struct buf policy = {0};
-    for (size_t i = 0; params->privacy && privacy_put_close(params->privacy, i, &policy); i++)
-        add_statement(making, &policy, NULL);
-    making->first_copy = making->n_statements;
+    for (size_t i = 0; params->privacy && privacy_put_close(params->privacy, i, &sql); i++)
+        add_statement(making, &sql, NULL);
     name_copies(making);
     for (size_t i = 0; i < graph->n_tables + graph->n_swaps; i++)
         if (original_of(graph, i))
@@ -814,8 +868,10 @@ void mirror_make(const struct mirror_params *params, struct scratch *ret_copies,
     for (size_t i = 0; i < graph->n_views; i++)
         making->view_databases[i] = copy_of(making, graph->views[i].database);
     add_views(making);
-    add_grant_checks(making);
+    if (!params->is_trial)
+        add_grant_checks(making);
     /* Skip CREATE DATABASE for a lasting database that has been used before. */
-    making->at = graph->n_views == 0 && params->privacy == NULL;
+    making->skips_database = is_moved(params) || (graph->n_views == 0 && params->privacy == NULL);
+    making->at = making->skips_database;
     run_statement(making);
 }

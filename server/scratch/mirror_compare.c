@@ -9,6 +9,7 @@
 #include "proto/member.h"
 #include "proto/text.h"
 #include "scratch/outbox.h"
+#include "scratch/seal.h"
 #include "sql/sql.h"
 #include "sql/sql_same.h"
 #include "sql/table_engine.h"
@@ -196,11 +197,17 @@ static bool is_same_list(const json_t *rows, const struct pair *pair)
 
 /* Returns the clause without what a copy must change, and without empty parentheses after the name. */
 static char *engine_in_common(const char *engine_full, const struct ch_table *table,
-                              const struct ch_caps *caps)
+                              const struct mirror_copies *copies)
 {
+    const struct ch_caps *caps = copies->caps;
     char *plain = table_engine_plain(engine_full);
     if (plain == NULL)
         return mem_strdup(engine_full);
+    if (copies->has_sealed_key) {
+        char *sealed = seal_engine(plain);
+        free(plain);
+        plain = sealed;
+    }
     char *pinned = table->tiered ? table_engine_on_disk(plain, "") : NULL;
     char *changed = mem_printf("table_disk = 0, disk = 0, storage_policy = 0%s%s",
                                *caps->scratch_settings ? ", " : "", caps->scratch_settings);
@@ -216,14 +223,15 @@ static char *engine_in_common(const char *engine_full, const struct ch_table *ta
 
 /* True if both tables have the same engine clause, apart from what a copy must change. Disks are
  * not compared, because the parts' paths show where they are. */
-static bool is_same_engine(const json_t *rows, const struct pair *pair, const struct ch_caps *caps)
+static bool is_same_engine(const json_t *rows, const struct pair *pair,
+                           const struct mirror_copies *copies)
 {
     const struct ch_table *table = pair->table;
     struct sql_sameness rules = pair->rules;
     char *original =
-        engine_in_common(text_of(rows, table->database, table->table, TEXT_ENGINE), table, caps);
+        engine_in_common(text_of(rows, table->database, table->table, TEXT_ENGINE), table, copies);
     char *copy = engine_in_common(
-        text_of(rows, pair->copy->database, pair->copy->name, TEXT_ENGINE), table, caps);
+        text_of(rows, pair->copy->database, pair->copy->name, TEXT_ENGINE), table, copies);
     rules.may_add_settings = true;
     bool same = sql_same(original, copy, &rules);
     free(original);
@@ -240,7 +248,7 @@ static char *compare_table(const struct mirror_copies *copies, const json_t *row
         is_full ? compare_columns(rows, &pair) : compare_inbox(rows, &pair, copies->listed);
     if (what == NULL && is_full && !is_same_list(rows, &pair))
         what = mem_strdup("an index, a projection, a constraint or a column's TTL");
-    if (what == NULL && is_full && table->n_disks && !is_same_engine(rows, &pair, copies->caps))
+    if (what == NULL && is_full && table->n_disks && !is_same_engine(rows, &pair, copies))
         what = mem_strdup("its engine, a key, its TTL or a setting");
     char *why = what ? mem_printf("the scratch table for %s.%s differs from it in %s",
                                   table->database, table->table, what)

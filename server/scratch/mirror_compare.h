@@ -27,6 +27,7 @@ struct mirror_copies {
     char *const *view_databases;        /* of each view's copy */
     const char *mirror;                 /* how the names of the mirror's databases begin; or NULL */
     const struct inbox_columns *listed; /* the table is a plain inbox for these; or NULL */
+    bool has_sealed_key;                /* SEAL_KEY */
 };
 
 /* Appends the query. Its format is JSONCompact. */

@@ -3,8 +3,8 @@
  * See privacy.h. A database has two policies. One restricts everybody else. The other permits all
  * rows, because without users_without_row_policies_can_read_rows the first would leave the account none.
  *
- * ClickHouse exempts a user by an id, which changes if the user is created again. The account must then
- * get an error, because a view would take hidden rows for none, and store nothing.
+ * The first fails, and does not hide rows, because an audit that looks empty would pass its checks. That
+ * also guards the account: ClickHouse exempts it by an id, which changes if it is created again.
  */
 #include "scratch/privacy.h"
 
@@ -43,8 +43,9 @@ bool privacy_put_close(const struct privacy *privacy, size_t i, struct buf *sql)
         buf_puts(sql, " USING 1 TO ALL");
         return true;
     }
-    sql_put(sql, " AS RESTRICTIVE USING throwIf(currentUser() = %q, %q) TO ALL EXCEPT %i",
-            privacy->account, "the account of chxad was created again: restart chxad",
+    sql_put(sql, " AS RESTRICTIVE USING throwIf(1, %q) TO ALL EXCEPT %i",
+            "this is a table of chxad: only the user who asked for an audit may read it. "
+            "If you have created the account of chxad again, restart chxad",
             privacy->account);
     if (privacy->user)
         sql_put(sql, ", %i", privacy->user);

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The row policies that close a scratch database. A scratch table has the rows of another table, but
- * none of its grants, row policies and filters. So only the node's account may read them, and in a
- * user's own database also that user.
+ * The row policies that close a scratch database, as the second guard of seal.h. A SELECT there fails,
+ * but for the node's account, and in a user's own database also for that user.
  *
  * A database is closed before it gets a table, and a mirror's policies are dropped after its databases.
  * So a crash can only leave policies without a database, which the next start drops. Servers may

@@ -64,6 +64,7 @@ struct entry {
     uint64_t interval;           /* the most loans from one of its own to the next */
     bool has_successor;          /* its replacement has been started */
     bool was_used;               /* since its grants were last checked */
+    bool may_be_unmoved;         /* an inbox that has failed may still be in the node's database */
     bool promised;               /* in grow: reserved for a borrower, or unavailable */
     size_t n_dropped;            /* DROP statements completed */
     const void *asker;           /* of scratch_unbind, who waits for the DROP; only compared */
@@ -284,6 +285,11 @@ static void dropped(void *arg, const struct ch_answer *answer)
     bool gone = answer->code == 0 || answer->ch_code == CH_UNKNOWN_TABLE ||
                 answer->ch_code == CH_UNKNOWN_DATABASE;
     size_t n_databases = mirror_databases(entry->graph);
+    if (entry->may_be_unmoved && (gone || answer->ch_code == CH_ACCESS_DENIED)) {
+        entry->may_be_unmoved = false;
+        drop_statement(entry);
+        return;
+    }
     /* A policy that we may not drop must not keep its entry's place in the pool. */
     gone = gone || (entry->n_dropped == n_databases && answer->ch_code == CH_ACCESS_DENIED);
     if (gone && ++entry->n_dropped < n_databases + has_own_policies(entry)) {
@@ -318,8 +324,8 @@ static void drop_statement(struct entry *entry)
         drop_policies(entry);
         return;
     }
-    char *database = mirror_database(entry->graph, entry->home ? entry->home : pool->database,
-                                     entry->name, entry->n_dropped);
+    const char *home = entry->home && !entry->may_be_unmoved ? entry->home : pool->database;
+    char *database = mirror_database(entry->graph, home, entry->name, entry->n_dropped);
     entry->request = entry->graph->n_views
                          ? ch_run(pool->client, &pool->caps->drop_params, dropped, entry,
                                   "DROP DATABASE IF EXISTS %i", database)
@@ -428,6 +434,7 @@ static void entry_make(struct entry *entry, mirror_cb *done)
         .caps = pool->caps,
         .graph = entry->graph,
         .database = entry->home ? entry->home : pool->database,
+        .workshop = pool->database,
         .listed = entry->listed.n ? &entry->listed : NULL,
         .is_trial = entry->listed.is_trial,
         .is_inbox = entry->home != NULL,
@@ -487,6 +494,7 @@ static void inbox_made(void *arg, int code, struct error *error, struct view_gra
     entry->owner = NULL;
     if (code == 0 && pool->closing)
         code = error_set(error, CHXA_E_CANCELLED, "the node is stopping");
+    entry->may_be_unmoved = code || now;
     if (code) {
         give_error(owner, error);
         schedule(pool, owner);

@@ -28,7 +28,7 @@
 #define TURN_PAUSE_MS 50U
 
 static op_step_run audit_look, audit_turn, audit_database, audit_load, audit_carry, audit_count,
-    audit_clear, audit_rename;
+    audit_seal, audit_clear, audit_rename;
 
 static const struct op_step audit_steps[] = {
     /* read the record, and check its state and its user */
@@ -53,6 +53,8 @@ static const struct op_step audit_steps[] = {
     {"carry", audit_carry, STEP_LEADS, FOR_AUDIT},
     /* check that it has all rows */
     {"count", audit_count, STEP_READS, FOR_AUDIT},
+    /* seal it, with one statement at a time */
+    {"seal", audit_seal, STEP_SENDS, FOR_AUDIT},
     /* drop the table of an earlier audit */
     {"clear", audit_clear, STEP_SENDS, FOR_AUDIT},
     /* RENAME the carrier */
@@ -254,8 +256,13 @@ static void plan_carrier(struct audit *audit, const struct ch_table *table)
     struct ch_table like = *table;
     if (one->n_parts)
         like.hot_disk = carrier_disk(table, &one->target, one->parts);
+    audit->seal = seal_of(table, &coord->caps);
+    audit->n_sealing = 0;
+    char *engine = audit->seal == SEAL_KEY ? seal_engine(table->engine_full) : NULL;
+    like.engine_full = engine ? engine : table->engine_full;
     buf_clear(&audit->create);
     ch_table_scratch_ddl(&like, coord->config->database, name, &audit->create);
+    free(engine);
     free(name);
 }
 
@@ -317,7 +324,28 @@ static void audit_count(struct op *op)
     carrier_count(op->coord, ((struct audit *)op)->carrier->name, counted, op);
 }
 
-/* ---- clear, name ---- */
+/* ---- seal, clear, name ---- */
+
+static void sealed(void *arg, const struct ch_answer *answer)
+{
+    if (answer->code)
+        answered(arg, answer);
+    else if (prepared_or_end(arg))
+        op_goto(arg, audit_seal);
+}
+
+static void audit_seal(struct op *op)
+{
+    struct audit *audit = (struct audit *)op;
+    struct buf sql = {0};
+    if (seal_put(audit->seal, op->coord->config->database, audit->carrier->name, audit->n_sealing++,
+                 &sql)) {
+        ch_run(op->coord->client, NULL, sealed, audit, "%b", &sql);
+        op_sent(op);
+    } else {
+        op_next(op);
+    }
+}
 
 /* Drops a table with the same name that an earlier audit may have left. */
 static void audit_clear(struct op *op)

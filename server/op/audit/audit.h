@@ -7,6 +7,7 @@
  * Invariants
  *   - An audit changes nothing of its transaction, and no commit or rollback waits for it.
  *   - A user gets an audit table only if they may read every row and column of its target.
+ *   - It is sealed before they can reach it (scratch/seal.h).
  *   - It is dropped once the transaction is no longer Prepared, or at the node's next start.
  *
  * Threads: the loop's.

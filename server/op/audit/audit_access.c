@@ -14,8 +14,6 @@
 #include "sql/sql.h"
 #include "views/readers/view_rules.h"
 
-#include <string.h>
-
 #define POLICIES_VERSION "19.0" /* earlier servers have no row policies */
 
 /* Sends the statement with the caller's login, and clears it. */
@@ -112,24 +110,12 @@ void audit_grants(struct op *op)
 
 /* ---- filters ---- */
 
-/* True if a key of additional_table_filters may name the table. For a name that needs escaping, any
- * backslash counts. */
-static bool may_filter(const char *filters, const char *table)
-{
-    if (strpbrk(table, "'`\\\b\f\n\r\t"))
-        return strchr(filters, '\\') != NULL;
-    for (const char *at = strstr(filters, table); at; at = strstr(at + 1, table))
-        if (at > filters && strchr("'.`", at[-1]) && strchr("'`", at[strlen(table)]))
-            return true;
-    return false;
-}
-
 /* Leaves out each target that the caller's additional_table_filters may name. */
 static void filters_read(void *arg, const struct ch_answer *answer)
 {
     struct audit *audit = arg;
     for (size_t i = 0; answer->code == 0 && i < audit->n_targets; i++)
-        if (may_filter(ch_text(answer->rows, 0, 0), audit->targets[i].target.table))
+        if (view_filters_may_name(ch_text(answer->rows, 0, 0), audit->targets[i].target.table))
             mem_replace(&audit->targets[i].left_out,
                         "the user's additional_table_filters name it, and would not apply to an "
                         "audit table. Let an operator audit it");

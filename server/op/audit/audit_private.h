@@ -6,6 +6,7 @@
 #define CHXA_OP_AUDIT_AUDIT_PRIVATE_H
 
 #include "op/audit/audit_state.h"
+#include "scratch/seal.h"
 
 /* It owns copies, because the transaction may end and be freed during any step. */
 struct audit_target {
@@ -20,6 +21,7 @@ struct audit {
     struct op op; /* it has an xid, but no txn */
     struct access_caller *caller;
     char *database;            /* the caller's */
+    size_t n_sealing;          /* statements of seal_put that were sent for the carrier */
     size_t n_closing;          /* statements of privacy_put_close that were sent */
     struct chxa_record record; /* without its writes */
     struct auditor *auditor;   /* from "turn" on */
@@ -28,6 +30,7 @@ struct audit {
     json_t *sources;             /* [[database, table], …] whose views have yet to be followed */
     size_t at;                   /* the target that the step is about */
     struct audit_table *carrier; /* of that target */
+    enum seal seal;              /* of that carrier */
     struct buf create;           /* of that carrier */
     coord_cb *done;
     void *arg;

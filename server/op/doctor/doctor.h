@@ -27,9 +27,6 @@ struct doctor_request {
     void *arg;
 };
 
-/* Fails with ACCESS_DENIED while scratch tables would show a user rows that are hidden elsewhere. */
-coord_readers_check doctor_check_readers;
-
 /* Checks the node, also one that is not ready, and lists the tables to check. Changes nothing. */
 void doctor_node(const struct doctor_request *request);
 

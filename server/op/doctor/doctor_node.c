@@ -305,8 +305,7 @@ static void readers_checked(void *arg)
 /* Runs before check_inbox, because its REVOKEs would undo that GRANT. */
 static void check_readers(struct inspection *inspection)
 {
-    if (coord_trouble(inspection->coord) == NULL && !inspection->coord->caps.lacks_access_control &&
-        !scratch_pool_is_private(inspection->coord->pool))
+    if (coord_trouble(inspection->coord) == NULL && !inspection->coord->caps.lacks_access_control)
         doctor_readers(&inspection->request, add_finding(inspection, "readers"), readers_checked,
                        inspection);
     else

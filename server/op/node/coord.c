@@ -242,11 +242,6 @@ const char *coord_trouble(const struct coord *coord)
                                   : coord->node->clickhouse_down;
 }
 
-void coord_set_readers_check(struct coord *coord, coord_readers_check *check)
-{
-    coord->check_readers = check;
-}
-
 void coord_on_ready(struct coord *coord, void (*ready)(void *arg), void (*outdated)(void *arg),
                     void *arg)
 {

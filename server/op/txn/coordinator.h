@@ -26,8 +26,6 @@ struct coord {
     struct ch_client *client;
     struct peers *peers;
     struct scratch_pool *pool;
-    coord_readers_check *check_readers; /* for a pool that is not private */
-    uint64_t no_readers_until_ms;       /* how long its last answer holds; monotonic */
     struct table_cache *tables;
     struct caller_profiles *profiles;
     struct table_rooms *rooms; /* made by the first prepare, or by the doctor */

@@ -90,7 +90,7 @@ static const struct op_step write_steps[] = {
     {"note", write_note_reads, STEP_READS, FOR_SQL},
     /* an overwrite of a table that the job has read: check that no row policy hides rows there */
     {"blind", write_blind, STEP_READS, FOR_DELETE},
-    /* decide whether the statement needs an inbox */
+    /* check who can read scratch tables, and decide whether the statement needs an inbox */
     {"source", write_source, STEP_LEADS, FOR_ALL},
     /* inbox: check that the caller may fill one */
     {"grant", write_grant, STEP_READS, FOR_INBOX},

@@ -12,6 +12,7 @@
 #include "op/txn/kept_writes.h"
 #include "op/write/delete/write_delete.h"
 #include "op/write/write_state.h"
+#include "scratch/readers.h"
 #include "tables/hidden/account_grants.h"
 
 #include <stdlib.h>
@@ -497,23 +498,6 @@ static void sight_told(void *arg, int code, struct error *error)
         op_goto(&write->op, write_access);
 }
 
-/* The check takes five queries. Where it is needed, users come from files, and rarely change. */
-#define NO_READERS_MS 60000u
-
-static void readers_told(void *arg, int code, struct error *error)
-{
-    struct coord_write *write = arg;
-    if (code == 0)
-        write->op.coord->no_readers_until_ms = clock_monotonic_ms() + NO_READERS_MS;
-    sight_told(write, code, error);
-}
-
-static bool may_have_readers(const struct coord *coord)
-{
-    return !scratch_pool_is_private(coord->pool) && !coord->caps.lacks_access_control &&
-           clock_monotonic_ms() >= coord->no_readers_until_ms;
-}
-
 void write_access(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
@@ -522,10 +506,6 @@ void write_access(struct op *op)
         return;
     if (!op->coord->caps.sees_all_tables && !write->replaying && txn_has_new_rows(op->txn)) {
         account_grants_ask(op->coord->client, &op->coord->caps, sight_told, write);
-        return;
-    }
-    if (may_have_readers(op->coord) && !write->replaying && txn_has_new_rows(op->txn)) {
-        op->coord->check_readers(op->coord, readers_told, write);
         return;
     }
     if (write->verb == HEAD_DELETE) {
@@ -549,4 +529,51 @@ void write_access(struct op *op)
         access_granted(write);
     ch_params_clear(&settings);
     free(clauses);
+}
+
+/* ---- who can read the scratch tables (scratch/readers.h) ---- */
+
+/* Kept readers only let a write pass. A refusal asks anew, so that a REVOKE helps at once. */
+constexpr uint64_t READERS_KEPT_MS = 60000;
+
+static void readers_loaded(void *arg, int code, struct error *error, struct readers *readers)
+{
+    struct coord_write *write = arg;
+    struct op *op = &write->op;
+    if (readers) {
+        readers_free(op->coord->writes->readers);
+        op->coord->writes->readers = readers;
+        op->coord->writes->readers_ms = clock_monotonic_ms();
+    }
+    if (write_gave_up(write))
+        return;
+    char *exposed = readers ? readers_find_exposed(readers, write->graph) : nullptr;
+    if (code)
+        op_next_or_end(op, code, error);
+    else if (exposed)
+        op_fail(op, CHXA_E_ACCESS_DENIED,
+                "scratch tables would show rows of %s to a user who may not read all of it. For "
+                "the REVOKE that allows this write, run chxa doctor as an admin or operator",
+                exposed);
+    else
+        op_goto(op, write_source);
+    free(exposed);
+}
+
+bool write_readers_end_step(struct coord_write *write)
+{
+    const struct coord *coord = write->op.coord;
+    const struct coord_writes *writes = coord->writes;
+    if (coord->caps.lacks_access_control || write->replaying || !txn_has_new_rows(write->op.txn))
+        return false;
+    if (writes->readers && clock_monotonic_ms() < writes->readers_ms + READERS_KEPT_MS) {
+        char *exposed = readers_find_exposed(writes->readers, write->graph);
+        bool is_safe = exposed == nullptr;
+        free(exposed);
+        if (is_safe)
+            return false;
+    }
+    readers_load(coord->client, &coord->caps, coord->config->database,
+                 scratch_pool_is_private(coord->pool), readers_loaded, write);
+    return true;
 }

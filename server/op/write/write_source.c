@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "callers/inbox_grant.h"
 #include "proto/text.h"
+#include "scratch/seal.h"
 #include "sql/no_effect.h"
 
 #include <stdlib.h>
@@ -94,7 +95,7 @@ void write_source(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
     const struct access_caller *caller = write->caller;
-    if (write_gave_up(write) || unfit_table_ends_step(write))
+    if (write_gave_up(write) || unfit_table_ends_step(write) || write_readers_end_step(write))
         return;
     bool is_guest = caller && !caller->is_node;
     write->is_long = is_guest || write->own.filler || write->own.reads;
@@ -281,7 +282,7 @@ static void columns_told(void *arg, int code, struct error *error)
 /* Decides whether the inbox is full or plain. A full one needs a caller who may insert into all
  * columns, because its parts reach the target as they are. A table with views gets a plain one:
  * views in the inbox's database would run with the caller's rights, or lend out those of their
- * definer. */
+ * definer. So does one whose seal would change its parts. */
 void write_inbox_kind(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
@@ -296,7 +297,9 @@ void write_inbox_kind(struct op *op)
     const struct insert_head *head = &write->head;
     const char *clauses = write->query + head->target_end;
     bool has_list = memchr(clauses, '(', head->source_begin - head->target_end) != NULL;
-    if (write->graph->n_views || write->graph->tables[0].route || write_must_not_combine(write))
+    const struct ch_table *table = &write->graph->tables[0];
+    if (write->graph->n_views || table->route || write_must_not_combine(write) ||
+        seal_of(table, &op->coord->caps) == SEAL_COLUMN)
         use_kind(write, false);
     else if (!has_list || access_insert(write->caller, &all_columns, columns_told, write))
         use_kind(write, true);

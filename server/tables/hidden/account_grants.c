@@ -5,6 +5,9 @@
  * An older server has only EXISTS TABLE, which fails for a hidden name whether the table exists or
  * not. So we try a name on which nobody has a grant, and one for each REVOKE of the account and its
  * roles. Those servers show a definition without SHOW COLUMNS.
+ *
+ * SHOW CREATE tells which system tables have a policy, because one could also hide rows of
+ * system.row_policies. The plan of a query then tells whether a policy applies to the account.
  */
 #include "tables/hidden/account_grants.h"
 
@@ -24,10 +27,16 @@
 
 #define ANY_NAME "(any)"
 
+static const char *const system_tables[] = {
+#include "tables/hidden/system_tables.def"
+};
+
 struct question {
     struct ch_client *client;
     struct ch_caps *caps;
-    json_t *names; /* [[database, table], …] that are yet to be tried */
+    json_t *names;    /* [[database, table], …] that are yet to be tried */
+    size_t at;        /* in system_tables */
+    bool is_filtered; /* that one is, for the account */
     account_grants_cb *done;
     void *arg;
 };
@@ -63,7 +72,13 @@ static void conclude(struct question *question, bool is_yes, const struct ch_ans
         question->caps->sees_all_tables = is_yes;
         question->caps->sight_ms = clock_monotonic_ms();
     }
-    if (!is_yes && is_no) {
+    if (!is_yes && question->is_filtered) {
+        error_set(error, CHXA_E_ACCESS_DENIED,
+                  "a row policy on system.%s applies to chxad's account %s, so it could miss parts "
+                  "or views, and lose rows. Exempt the account: see SHOW CREATE ROW POLICIES ON "
+                  "system.*",
+                  system_tables[question->at], ch_client_user(question->client));
+    } else if (!is_yes && is_no) {
         refuse(question, error);
     } else if (!is_yes && (answer->code == 0 || answer->code == CHXA_E_CLICKHOUSE_REJECTED ||
                            answer->code == CHXA_E_CLICKHOUSE_UNKNOWN)) {
@@ -84,8 +99,6 @@ static void ask(struct question *question, struct buf *sql, struct ch_shape shap
     buf_clear(sql);
 }
 
-/* ---- without CHECK GRANT ---- */
-
 /* Returns the name at the walk's token, malloc'd, and moves behind it. A prefix stands for itself. */
 static char *take_name(struct walk *walk)
 {
@@ -97,11 +110,11 @@ static char *take_name(struct walk *walk)
     return name ? name : mem_strdup(ANY_NAME);
 }
 
-/* Adds a table for each "ON database.table" of a REVOKE. */
-static void add_revoked(json_t *names, const char *statement)
+/* Adds a table for each "ON database.table" of a statement that begins with that word. */
+static void add_named(json_t *names, const char *statement, const char *word)
 {
     struct walk walk = walk_of(statement);
-    if (!walk_next(&walk) || !walk_is_at(&walk, "REVOKE"))
+    if (!walk_next(&walk) || !walk_is_at(&walk, word))
         return;
     while (walk_next(&walk)) {
         if (!walk_is_behind(&walk, "ON"))
@@ -117,13 +130,87 @@ static void add_revoked(json_t *names, const char *statement)
     }
 }
 
+/* ---- policies on system tables ---- */
+
+static bool may_have_policy(const struct question *question, const char *table)
+{
+    for (size_t i = 0; i < json_array_size(question->names); i++) {
+        const char *name = member_at(json_array_get(question->names, i), 1);
+        if (strcmp(name, table) == 0 || strcmp(name, ANY_NAME) == 0)
+            return true;
+    }
+    return false;
+}
+
+static ch_answer_cb plan_shown;
+
+/* Asks for the plan of the next table that may have a policy. */
+static void explain_next(struct question *question)
+{
+    constexpr size_t n = sizeof system_tables / sizeof system_tables[0];
+    while (question->at < n && !may_have_policy(question, system_tables[question->at]))
+        question->at++;
+    if (question->at == n) {
+        conclude(question, true, &(struct ch_answer){.body = "", .error = &(struct error){}});
+        return;
+    }
+    struct buf sql = {};
+    sql_put(&sql, "EXPLAIN optimize = 0 SELECT 1 FROM system.%s", system_tables[question->at]);
+    ask(question, &sql, CH_UNREAD, plan_shown);
+}
+
+/* The query has no WHERE, so a filter is a policy's. A table that is missing or denied hides nothing
+ * silently. */
+static void plan_shown(void *arg, const struct ch_answer *answer)
+{
+    struct question *question = arg;
+    question->is_filtered = answer->code == 0 && strstr(answer->body, "Filter");
+    bool is_loud = answer->ch_code == CH_UNKNOWN_TABLE || answer->ch_code == CH_ACCESS_DENIED;
+    if (question->is_filtered || (answer->code && !is_loud)) {
+        conclude(question, false, answer);
+        return;
+    }
+    question->at++;
+    explain_next(question);
+}
+
+/* If the account may not see the policies, any table may have one. */
+static void policies_shown(void *arg, const struct ch_answer *answer)
+{
+    struct question *question = arg;
+    json_decref(question->names);
+    question->names = mem_made(json_array());
+    if (answer->ch_code == CH_ACCESS_DENIED)
+        json_array_append_new(question->names, json_pack("[s, s]", "system", ANY_NAME));
+    for (size_t i = 0; i < ch_row_count(answer->rows); i++)
+        add_named(question->names, ch_text(answer->rows, i, 0), "CREATE");
+    if (answer->code && answer->ch_code != CH_ACCESS_DENIED)
+        conclude(question, false, answer);
+    else
+        explain_next(question);
+}
+
+/* Goes on to the policies if the account has its grants. */
+static void grants_told(struct question *question, bool is_yes, const struct ch_answer *answer)
+{
+    if (!is_yes) {
+        conclude(question, false, answer);
+        return;
+    }
+    struct buf sql = {};
+    buf_puts(&sql, "SHOW CREATE ROW POLICIES ON system.*");
+    ask(question, &sql, CH_ROWS("t"), policies_shown);
+}
+
+/* ---- without CHECK GRANT ---- */
+
 static void try_name(void *arg, const struct ch_answer *answer)
 {
     struct question *question = arg;
     const json_t *name = json_array_get(question->names, 0);
     struct buf sql = {0};
     if (answer->code || name == NULL) {
-        conclude(question, answer->code == 0, answer);
+        grants_told(question, answer->code == 0, answer);
         return;
     }
     sql_put(&sql, "EXISTS TABLE %t", member_at(name, 0), member_at(name, 1));
@@ -136,7 +223,7 @@ static void grants_shown(void *arg, const struct ch_answer *answer)
     struct question *question = arg;
     question->names = mem_made(json_pack("[[s, s]]", ANY_NAME, ANY_NAME));
     for (size_t i = 0; i < ch_row_count(answer->rows); i++)
-        add_revoked(question->names, ch_text(answer->rows, i, 0));
+        add_named(question->names, ch_text(answer->rows, i, 0), "REVOKE");
     try_name(question, answer);
 }
 
@@ -157,7 +244,7 @@ static void roles_listed(void *arg, const struct ch_answer *answer)
 
 static void grant_checked(void *arg, const struct ch_answer *answer)
 {
-    conclude(arg, ch_grants(answer), answer);
+    grants_told(arg, ch_grants(answer), answer);
 }
 
 void account_grants_ask(struct ch_client *client, struct ch_caps *caps, account_grants_cb *done,

@@ -7,6 +7,9 @@
  * so writes and prepares demand these grants. They take a yes from the caps, which health.c renews
  * every access_cache_ms. After any other answer, each of them asks again.
  *
+ * A row policy on a system table empties answers just as silently. So one that applies to the account
+ * counts as a missing grant.
+ *
  * Without GRANT_SYSTEM, a query fails, so only its error needs the advice.
  *
  * Threads: the loop's. The callback comes exactly once, on a later turn.
@@ -21,9 +24,10 @@
     "GRANT SHOW ROW POLICIES, SHOW USERS, SHOW ROLES, SHOW SETTINGS PROFILES ON *.* TO "
 
 /*
- * Asks whether the account has those grants, and notes any answer in caps->sees_all_tables. It costs one
- * query; before 24.11 three, and one for each partial REVOKE. The server must have access control.
- * Errors: ACCESS_DENIED, with the grant to give. CLICKHOUSE_UNAVAILABLE if the answer is unknown.
+ * Asks whether the account has those grants, and notes any answer in caps->sees_all_tables. It costs two
+ * queries, and one for each system table with a policy; before 24.11 two more, and one for each partial
+ * REVOKE. The server must have access control.
+ * Errors: ACCESS_DENIED, with the grant to give or the table. CLICKHOUSE_UNAVAILABLE if the answer is unknown.
  * Others as in ch_http.h, but never CLICKHOUSE_REJECTED, which clients take for bad rows.
  */
 typedef void account_grants_cb(void *arg, int code, struct error *error);

@@ -92,6 +92,9 @@ static bool has_wildcard_after(const char *line, const char *name)
  * so this searches the holder's statements. If none has the name, it returns assumes_prefixes. */
 static bool is_wildcard_grant(const struct judging *judging, const json_t *row, const char *name)
 {
+    const json_t *told = json_array_get(row, VIEW_GRANTS_IS_WILDCARD);
+    if (told)
+        return json_is_true(told) || json_integer_value(told);
     const char *at = judging->grants->statements;
     bool is_told = false, is = false;
     while (at && *at && !is) {
@@ -213,4 +216,23 @@ const struct view_need *view_grants_lack(const struct view_grants *grants,
         }
     }
     return NULL;
+}
+
+bool view_grants_show_all(const struct view_grants *grants, const char *user, const char *database,
+                          const char *table)
+{
+    const struct view_need need = {.right = VIEW_SELECT, .database = database, .table = table};
+    struct judging judging = {grants, false, user, view_rules_granted_roles(grants->rules, user)};
+    bool shows = true;
+    for (int assumes_prefixes = 0; shows && assumes_prefixes <= 1; assumes_prefixes++) {
+        judging.assumes_prefixes = assumes_prefixes;
+        shows = has_right_on_column(&judging, &need, "");
+        for (size_t i = 0; shows && i < json_array_size(grants->rows); i++) {
+            const json_t *row = json_array_get(grants->rows, i);
+            if (revokes(row) && *member_at(row, COLUMN) && belongs_to_user(&judging, row))
+                shows = has_right_on_column(&judging, &need, member_at(row, COLUMN));
+        }
+    }
+    json_decref(judging.roles);
+    return shows;
 }

@@ -9,6 +9,9 @@
 
 #include "views/readers/view_needs.h"
 
+/* A row may be longer than those of view_grants_put_query, and have is_wildcard in this cell. */
+constexpr size_t VIEW_GRANTS_IS_WILDCARD = 9;
+
 struct view_grants {
     json_t *rows;  /* of view_grants_put_query */
     json_t *rules; /* only RULES_ROLES counts */
@@ -26,5 +29,9 @@ void view_grants_drop_namesakes(const json_t *rows, struct view_needs *needs);
  * on whether a granted name is a wildcard, which only the GRANT statements can show. */
 const struct view_need *view_grants_lack(const struct view_grants *grants,
                                          const struct view_needs *needs, bool *ret_is_sure);
+
+/* True if the user, with all roles that they can enable, surely may read each column of the table. */
+bool view_grants_show_all(const struct view_grants *grants, const char *user, const char *database,
+                          const char *table);
 
 #endif

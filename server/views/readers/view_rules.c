@@ -75,6 +75,16 @@ bool view_policy_covers(const json_t *policy, const char *database, const char *
            (table == NULL || *own == '\0' || strcmp(own, table) == 0);
 }
 
+bool view_filters_may_name(const char *filters, const char *table)
+{
+    if (strpbrk(table, "'`\\\b\f\n\r\t"))
+        return strchr(filters, '\\') != NULL;
+    for (const char *at = strstr(filters, table); at; at = strstr(at + 1, table))
+        if (at > filters && strchr("'.`", at[-1]) && strchr("'`", at[strlen(table)]))
+            return true;
+    return false;
+}
+
 json_t *view_rules_current_roles(const json_t *rules, const struct view_user *user)
 {
     json_t *roles = mem_made(json_object()), *grant;

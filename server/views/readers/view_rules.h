@@ -114,5 +114,8 @@ json_t *view_rules_granted_roles(const json_t *rules, const char *user);
 bool view_rule_applies(const json_t *rule, const char *user, const json_t *roles);
 /* True if the policy is on this table, or on its whole database. A NULL name stands for any. */
 bool view_policy_covers(const json_t *policy, const char *database, const char *table);
+/* True if a key of additional_table_filters may name the table. For a name that needs escaping, any
+ * backslash counts. */
+bool view_filters_may_name(const char *filters, const char *table);
 
 #endif

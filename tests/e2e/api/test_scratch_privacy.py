@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""SELECT ON *.* shows no rows of scratch tables. Where chxad cannot close them, see tool/test_doctor_readers.py."""
+"""The second guard: a SELECT from a scratch table fails. For the first, see test_no_leak.py."""
 
 from typing import Any
 
@@ -20,7 +20,11 @@ def readable(tenants: Tenants, user: str) -> set[str]:
     server, kinds = tenants.engine.server, set()
     for line in server.query(FILLED, settings=BOSS).splitlines():
         database, table = line.split("\t")
-        if int(server.query(f"SELECT count() FROM `{database}`.`{table}`", settings={"user": user})):
+        reply = insert("direct", tenants.engine, None, f"SELECT count() FROM `{database}`.`{table}`", user=user)
+        if reply.status != 200:
+            refused(reply, "this is a table of chxad")
+        else:
+            assert int(reply.body), "a table with rows never looks empty"
             kinds.add(database if database in ("chxa", "chxa_s_by_ann") else "mirror")
     return kinds
 
@@ -53,12 +57,13 @@ def test_only_the_account_and_the_owner_read_them(tenants: Tenants) -> None:
     tenants.run("CREATE USER OR REPLACE ann", "GRANT SELECT, INSERT ON *.* TO ann")
     client = Client(tenants.node.url, headers={"X-ClickHouse-User": "ann"})
     client.begin("x").ok(201)
-    client.write("x", f"INSERT INTO {plain} FORMAT TSV", "9\n").ok()
+    client.write("x", f"INSERT INTO {plain} FORMAT TSV", "9\n9\n").ok()
     client.prepare("x").ok()
     client.audit("x").ok()
-    audited = f"SELECT k FROM chxa_s_by_ann.x__{tenants.engine.database}__plain"
-    for user, keys in ("ann", ["9"]), ("dora", []):
-        assert tenants.engine.server.query(audited, settings={"user": user}).split() == keys
+    doubles = f"SELECT count() - uniqExact(k) FROM chxa_s_by_ann.x__{tenants.engine.database}__plain"
+    assert tenants.engine.server.query(doubles, settings={"user": "ann"}).split() == ["1"]
+    for user in "dora", "boss":
+        refused(insert("direct", tenants.engine, None, doubles, user=user), "only the user who asked for an audit")
     client.rollback("x").ok()
     assert policies(tenants)
     tenants.node.stop()
@@ -99,7 +104,7 @@ def test_an_account_that_was_created_again_loses_no_rows_of_a_view(tenants: Tena
 def test_an_account_that_may_not_close_the_mirrors(tenants: Tenants) -> None:
     tenants.node.stop()
     tenants.run(view(), "REVOKE CREATE ROW POLICY, DROP ROW POLICY ON chxa_s_*.* FROM staging")
-    tenants.run("GRANT SELECT ON *.* TO dora", "REVOKE SELECT ON {db}.* FROM dora")
+    tenants.run("GRANT SELECT ON *.* TO dora", "CREATE ROW POLICY p ON ev USING k = 1 TO dora")
     tenants.node.start()
     refused(tenants.write("writes"), "ACCESS_DENIED", "run chxa doctor")
     tenants.node.stop()

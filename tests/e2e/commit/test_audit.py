@@ -63,7 +63,7 @@ def test_it_shows_what_the_commit_adds(engine, ida, client):
     ida.rows(f"INSERT INTO {shown['t']} (day) VALUES (5)")
     assert audit(client, "load:7") == shown
     assert read(shown["t"]) == seen["t"]
-    engine.query(f"ALTER TABLE {shown['t']} UPDATE drawn = 0 WHERE 1 SETTINGS mutations_sync = 1")
+    engine.query(f"ALTER TABLE {shown['t']} UPDATE drawn = 0 WHERE 1")
     engine.query(f"TRUNCATE TABLE {shown['sums']}")
     client.commit("load:7").ok()
     assert {name: read(f"{engine.table(name)} WHERE day != 9") for name in shown} == seen

@@ -101,6 +101,7 @@ def test_as_directly(tenants, case):
 @pytest.mark.slow
 @pytest.mark.parametrize("tenants", ["", OLD_HABITS], ids=["usual", "old configuration"], indirect=True)
 def test_a_writer_who_may_only_insert(tenants):
+    tenants.run("GRANT SHOW USERS, SHOW ROLES ON *.* TO staging")  # to see who can read scratch tables
     tenants.run(view(), *ONLY_INSERTS)
     refused(tenants.write("direct"), "Code: 497")
     for way in "writes", "batch":

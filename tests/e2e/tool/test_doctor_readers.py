@@ -21,7 +21,7 @@ NAMED = {
     "member": (POLICY, ["GRANT analysts"]),
     "half_closed": (POLICY, [ALL, "REVOKE ALL ON chxa.*"]),
     "no_pay": ("", [ALL, "REVOKE SELECT(pay) ON hr.staff"]),
-    "auditor": ("", ["GRANT SELECT ON chxa_s_by_*.*"]),
+    "auditor": ("", ["GRANT SELECT ON chxa_s_by_*.*", "GRANT SELECT ON db.*"]),
     "sifted": ("<profile>derived</profile>", [ALL]),
 }
 OTHERS = {
@@ -54,12 +54,12 @@ def test_the_revokes_close_the_scratch_tables(engine_name, home, start_node):
         server.start()
         return start_node(server, "sqlite")
 
-    def write():
+    def write(name="t"):
         server.query("CREATE DATABASE IF NOT EXISTS db")
-        server.query("CREATE TABLE IF NOT EXISTS db.t (k UInt8) ENGINE = MergeTree ORDER BY k")
+        server.query(f"CREATE TABLE IF NOT EXISTS db.{name} (k UInt8) ENGINE = MergeTree ORDER BY k")
         client = Client(node.url)
-        client.begin("x")
-        return client.write("x", "INSERT INTO db.t FORMAT TSV", "2\n")
+        client.begin(name)
+        return client.write(name, f"INSERT INTO db.{name} FORMAT TSV", "2\n")
 
     def finding(user, status):
         [report] = Tool(node.url).json("doctor", "--user", user, exit=status)["nodes"]
@@ -74,12 +74,13 @@ def test_the_revokes_close_the_scratch_tables(engine_name, home, start_node):
     try:
         node = start([])
         assert readers() == {*NAMED, "unlimited"}
-        check, advised = finding("admin", 7)
-        assert (check["status"], set(re.findall(r"(\w+) \(limited", check["message"]))) == ("failed", {*NAMED}), check
-        check, shown = finding("narrow", 7)
-        assert (check["status"], "tenant" in check["message"], shown) == ("failed", False, [])
+        check, advised = finding("admin", 0)
+        assert (check["status"], set(re.findall(r"(\w+) \(limited", check["message"]))) == ("warning", {*NAMED}), check
+        check, shown = finding("narrow", 0)
+        assert (check["status"], "tenant" in check["message"], shown) == ("warning", False, [])
         message = write().fails("ACCESS_DENIED").error["message"]
         assert "chxa doctor" in message and "tenant" not in message
+        write("other").ok()
         node.stop()
         server.stop()
 

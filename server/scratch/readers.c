@@ -1,0 +1,500 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See readers.h. A user has what any *holder* has: the user, or a role that they can enable.
+ */
+#include "scratch/readers.h"
+
+#include "base/mem.h"
+#include "ch/ch_ask.h"
+#include "ch/ch_codes.h"
+#include "ch/ch_shared.h"
+#include "proto/member.h"
+#include "proto/text.h"
+#include "scratch/inbox.h"
+#include "sql/sql.h"
+#include "tables/cluster.h"
+#include "tables/hidden/account_grants.h"
+#include "views/readers/policy_files.h"
+#include "views/readers/view_grants.h"
+#include "views/readers/view_rules.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+/* The rows are those of view_grants.h. A holder's go from the general to the special. system.grants
+ * shows chxa_s_*.* without its first star, so a name counts as a prefix unless a database has it. */
+#define GRANTS_QUERY                                                                               \
+    "SELECT user_name, role_name, toString(access_type) AS what, database, table, column,"         \
+    " toUInt8(is_partial_revoke), '',"                                                             \
+    " ifNull(database, '') NOT IN (SELECT name FROM system.databases), COLUMNS('^is_wildcard$')"   \
+    " FROM system.grants WHERE what IN ('ALL', 'SELECT', 'INSERT')"
+enum { OF_USER, OF_ROLE, RIGHT, DATABASE, TABLE, COLUMN, REVOKES, SOURCE, IS_PREFIX };
+static_assert(IS_PREFIX + 1 == VIEW_GRANTS_IS_WILDCARD);
+
+/* For closed databases, the first is enough. */
+static const enum view_rules_part parts[] = {RULES_ROLES, RULES_POLICIES, RULES_PROFILES,
+                                             RULES_SETTINGS};
+
+struct readers {
+    const char *scratch; /* the node's database */
+    char *mirrors;       /* what the names of its other databases begin with */
+    char *account;
+    json_t *grants;     /* the rows of GRANTS_QUERY */
+    json_t *holders[2]; /* for OF_USER and OF_ROLE: those rows, by name */
+    json_t *rules;
+    struct policy_files files;
+    json_t *limited; /* see readers_limited */
+    json_t *open;    /* {holder: its rows} through which they reach scratch tables */
+};
+
+struct survey {
+    struct ch_client *client;
+    struct readers *readers;
+    char *server_path; /* ClickHouse's own folder */
+    size_t at;         /* in parts */
+    size_t n_parts;
+    uv_work_t work;
+    readers_cb *done;
+    void *arg;
+};
+
+/* ---- one holder's rows ---- */
+
+static bool is_set(const json_t *row, size_t cell)
+{
+    return json_integer_value(json_array_get(row, cell)) != 0;
+}
+
+static bool is_about(const json_t *row, const char *right)
+{
+    return strcmp(member_at(row, RIGHT), right) == 0 || strcmp(member_at(row, RIGHT), "ALL") == 0;
+}
+
+/* Returns the row that gives this right on a whole database, or NULL. */
+static const json_t *find_grant(const json_t *rows, const char *right, const char *database)
+{
+    const json_t *row, *last = nullptr;
+    size_t i;
+    json_array_foreach (rows, i, row) {
+        const char *name = member_at(row, DATABASE);
+        if (is_about(row, right) && *member_at(row, TABLE) == '\0' &&
+            (is_set(row, IS_PREFIX) ? chxa_has_prefix(database, name)
+                                    : strcmp(database, name) == 0))
+            last = row;
+    }
+    return is_set(last, REVOKES) ? nullptr : last;
+}
+
+/* True if the row lets its holder read the database of one user, who is not this one. */
+static bool opens_inbox(const struct readers *readers, const json_t *row, const char *user)
+{
+    const char *name = member_at(row, DATABASE);
+    char *own = inbox_database(readers->scratch, user);
+    bool opens = is_about(row, "SELECT") && !is_set(row, REVOKES) &&
+                 *member_at(row, TABLE) == '\0' && inbox_owns(readers->scratch, name) &&
+                 strcmp(name, own) != 0;
+    free(own);
+    return opens;
+}
+
+/* True if the holder can read the node's database, its mirrors, or the databases of all users. */
+static bool reads_ours(const struct readers *readers, const json_t *rows)
+{
+    char *inboxes = inbox_database(readers->scratch, "");
+    bool reads = find_grant(rows, "SELECT", readers->scratch) ||
+                 find_grant(rows, "SELECT", readers->mirrors) ||
+                 find_grant(rows, "SELECT", inboxes);
+    free(inboxes);
+    return reads;
+}
+
+/* True if the holder lets that user read scratch tables outside their own database. */
+static bool reads_scratch(const struct readers *readers, const json_t *rows, const char *user)
+{
+    bool reads = reads_ours(readers, rows);
+    for (size_t i = 0; !reads && i < json_array_size(rows); i++)
+        reads = opens_inbox(readers, json_array_get(rows, i), user);
+    return reads;
+}
+
+/* True if the holder has SELECT on *.*, and has lost it at most for ClickHouse's tables and ours. */
+static bool reads_everything(const struct readers *readers, const json_t *rows)
+{
+    const json_t *row;
+    size_t i;
+    json_array_foreach (rows, i, row) {
+        const char *name = member_at(row, DATABASE);
+        if (is_set(row, REVOKES) && is_about(row, "SELECT") &&
+            strcmp(name, readers->scratch) != 0 && !chxa_has_prefix(name, readers->mirrors) &&
+            chxa_choice(name, "system|information_schema|INFORMATION_SCHEMA") < 0)
+            return false;
+    }
+    return find_grant(rows, "SELECT", "") != nullptr;
+}
+
+/* ---- one user ---- */
+
+/* True for the node's account, and for a user who was given its grant on the mirrors by name, as
+ * another node's account is. */
+static bool is_account(const struct readers *readers, const char *user)
+{
+    const json_t *row =
+        find_grant(json_object_get(readers->holders[OF_USER], user), "INSERT", readers->mirrors);
+    return strcmp(user, readers->account) == 0 ||
+           strcmp(member_at(row, DATABASE), readers->mirrors) == 0;
+}
+
+static bool shows_all_rows(const json_t *policy)
+{
+    return chxa_choice(member_at(policy, POLICY_FILTER), "1|true|1 = 1") >= 0;
+}
+
+/* True if a policy of the user shows all rows of the table that `other` is on. */
+static bool is_exempt(const json_t *policies, const json_t *other, const char *user,
+                      const json_t *roles)
+{
+    const json_t *policy;
+    size_t i;
+    json_array_foreach (policies, i, policy)
+        if (shows_all_rows(policy) && !is_set(policy, POLICY_RESTRICTS) &&
+            view_rule_applies(policy, user, roles) &&
+            view_policy_covers(policy, member_at(other, POLICY_DATABASE),
+                               member_at(other, POLICY_TABLE)))
+            return true;
+    return false;
+}
+
+/* True if a row policy hides rows of that table from the user. On a strict server, anybody's policy
+ * does. NULL names stand for any table, here and below. */
+static bool has_policy(const struct readers *readers, const char *user, const json_t *roles,
+                       const char *database, const char *table)
+{
+    const json_t *policies = json_array_get(readers->rules, RULES_POLICIES);
+    for (size_t i = 0; i < json_array_size(policies); i++) {
+        const json_t *policy = json_array_get(policies, i);
+        if (!view_policy_covers(policy, database, table))
+            continue;
+        bool filters = view_rule_applies(policy, user, roles) && !shows_all_rows(policy);
+        if ((filters && is_set(policy, POLICY_RESTRICTS)) ||
+            ((filters || readers->files.are_strict) && !is_exempt(policies, policy, user, roles)))
+            return true;
+    }
+    return false;
+}
+
+/* True if the user, a role, or a profile at any depth has additional_table_filters for it. */
+static bool has_filter(const struct readers *readers, const char *user, const json_t *roles,
+                       const char *table)
+{
+    json_t *profiles = mem_made(json_pack("{s:b}", "default", true)), *row;
+    size_t i, before;
+    bool has = false;
+    json_array_foreach (json_array_get(readers->rules, RULES_PROFILES), i, row)
+        if (view_rule_applies(row, user, roles))
+            json_object_set_new(profiles, member_at(row, RULE_NAME), json_true());
+    do {
+        before = json_object_size(profiles);
+        json_array_foreach (json_array_get(readers->rules, RULES_SETTINGS), i, row) {
+            if (strcmp(member_at(row, SETTING_OF_USER), user) != 0 &&
+                !json_object_get(roles, member_at(row, SETTING_OF_ROLE)) &&
+                !json_object_get(profiles, member_at(row, SETTING_OF_PROFILE)))
+                continue;
+            if (*member_at(row, SETTING_INHERITS))
+                json_object_set_new(profiles, member_at(row, SETTING_INHERITS), json_true());
+            has |=
+                strcmp(member_at(row, SETTING_NAME), "additional_table_filters") == 0 &&
+                strlen(member_at(row, SETTING_VALUE)) > strlen("{}") &&
+                (table == nullptr || view_filters_may_name(member_at(row, SETTING_VALUE), table));
+        }
+    } while (json_object_size(profiles) > before);
+    json_decref(profiles);
+    return has;
+}
+
+/* Returns the user's holders, as a new array of [name, rows]. */
+static json_t *holders_of(const struct readers *readers, const char *user, json_t *roles)
+{
+    json_t *holders = mem_made(
+               json_pack("[[s, O?]]", user, json_object_get(readers->holders[OF_USER], user))),
+           *value;
+    const char *role;
+    json_object_foreach (roles, role, value)
+        json_array_append_new(
+            holders, json_pack("[s, O?]", role, json_object_get(readers->holders[OF_ROLE], role)));
+    return holders;
+}
+
+/* Notes the user if they are a limited reader, and the holders that make them one. */
+static void judge_user(struct readers *readers, const char *user)
+{
+    json_t *roles = view_rules_granted_roles(readers->rules, user);
+    json_t *holders = holders_of(readers, user, roles);
+    json_t *open = mem_made(json_object());
+    bool reads_all = false;
+    for (size_t i = 0; i < json_array_size(holders); i++) {
+        json_t *holder = json_array_get(holders, i);
+        json_t *rows = json_array_get(holder, 1);
+        reads_all |= reads_everything(readers, rows);
+        if (reads_scratch(readers, rows, user))
+            json_object_set(open, member_at(holder, 0), rows);
+    }
+    const char *limit = reads_all ? nullptr : "grants";
+    if (has_policy(readers, user, roles, nullptr, nullptr))
+        limit = "a row policy";
+    else if (has_filter(readers, user, roles, nullptr))
+        limit = "additional_table_filters";
+    if (limit && json_object_size(open)) {
+        json_object_set_new(readers->limited, user, json_string(limit));
+        json_object_update(readers->open, open);
+    }
+    json_decref(open);
+    json_decref(holders);
+    json_decref(roles);
+}
+
+json_t *readers_limited(const struct readers *readers)
+{
+    return readers->limited;
+}
+
+/* ---- one table ---- */
+
+static bool is_exposed(const struct readers *readers, const char *database, const char *table)
+{
+    const struct view_grants grants = {readers->grants, readers->rules, readers->files.grants};
+    bool is = false;
+    const char *user = nullptr;
+    const json_t *limit = nullptr;
+    json_object_foreach (readers->limited, user, limit) {
+        json_t *roles = view_rules_granted_roles(readers->rules, user);
+        is = is || !view_grants_show_all(&grants, user, database, table) ||
+             has_policy(readers, user, roles, database, table) ||
+             has_filter(readers, user, roles, table);
+        json_decref(roles);
+    }
+    return is;
+}
+
+char *readers_find_exposed(const struct readers *readers, const struct view_graph *graph)
+{
+    for (size_t i = 0; i < graph->n_tables; i++) {
+        const struct ch_table *table = &graph->tables[i];
+        const struct cluster_route *route = table->route;
+        if (is_exposed(readers, table->database, table->table) ||
+            (route && is_exposed(readers, route->database, route->table)))
+            return mem_printf("%s.%s", table->database, table->table);
+    }
+    return nullptr;
+}
+
+/* ---- the remedy ---- */
+
+static void add_statement(json_t *statements, char *statement)
+{
+    json_array_append_new(statements, json_string_nocheck(mem_made(statement)));
+    free(statement);
+}
+
+static void add_revokes(const struct readers *readers, const json_t *rows, struct grant_names names,
+                        json_t *statements)
+{
+    if (reads_ours(readers, rows)) {
+        add_statement(statements, grant_revoke("SELECT", GRANT_ON_SCRATCH, &names));
+        if (!names.lacks_wildcards)
+            add_statement(statements, grant_revoke("SELECT", GRANT_ON_MIRRORS, &names));
+        return;
+    }
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        names.inbox = member_at(json_array_get(rows, i), DATABASE);
+        if (opens_inbox(readers, json_array_get(rows, i), names.user))
+            add_statement(statements, grant_revoke("SELECT", GRANT_ON_INBOX, &names));
+    }
+}
+
+/* Adds the GRANTs that give a writer or an account back what the REVOKEs take. */
+static void add_regrants(const struct readers *readers, struct grant_names names,
+                         json_t *statements)
+{
+    json_t *roles = view_rules_granted_roles(readers->rules, names.user);
+    json_t *holders = holders_of(readers, names.user, roles);
+    char *inbox = inbox_database(readers->scratch, names.user);
+    bool loses = false;
+    bool writes = false;
+    for (size_t i = 0; i < json_array_size(holders); i++) {
+        const json_t *holder = json_array_get(holders, i);
+        loses |= json_object_get(readers->open, member_at(holder, 0)) != nullptr;
+        writes |= find_grant(json_array_get(holder, 1), "INSERT", inbox) != nullptr;
+    }
+    names.inbox = inbox;
+    if (loses && is_account(readers, names.user)) {
+        add_statement(statements, grant_statement(GRANT_SCRATCH, &names));
+        add_statement(statements, grant_statement(GRANT_MIRRORS, &names));
+    } else if (loses && writes) {
+        add_statement(statements, grant_statement(GRANT_INBOX, &names));
+    }
+    free(inbox);
+    json_decref(holders);
+    json_decref(roles);
+}
+
+json_t *readers_remedy(const struct readers *readers, bool lacks_wildcards)
+{
+    struct grant_names names = {.scratch = readers->scratch, .lacks_wildcards = lacks_wildcards};
+    json_t *statements = mem_made(json_array());
+    const json_t *rows = nullptr;
+    json_object_foreach (readers->open, names.user, rows)
+        add_revokes(readers, rows, names, statements);
+    json_object_foreach (readers->holders[OF_USER], names.user, rows)
+        add_regrants(readers, names, statements);
+    return statements;
+}
+
+/* ---- loading ---- */
+
+void readers_free(struct readers *readers)
+{
+    if (readers == nullptr)
+        return;
+    json_decref(readers->grants);
+    json_decref(readers->holders[OF_USER]);
+    json_decref(readers->holders[OF_ROLE]);
+    json_decref(readers->rules);
+    json_decref(readers->limited);
+    json_decref(readers->open);
+    policy_files_clear(&readers->files);
+    free(readers->mirrors);
+    free(readers->account);
+    free(readers);
+}
+
+static void survey_end(struct survey *survey, struct error *error)
+{
+    if (error->code)
+        readers_free(survey->readers);
+    survey->done(survey->arg, error->code, error, error->code ? nullptr : survey->readers);
+    free(survey->server_path);
+    free(survey);
+}
+
+/* Ends the survey, and returns true, if ClickHouse has not sent the rows. */
+static bool ends_unanswered(struct survey *survey, const struct ch_answer *answer)
+{
+    if (answer->code == 0)
+        return false;
+    if (answer->ch_code == CH_ACCESS_DENIED) {
+        struct buf grant = {};
+        sql_put(&grant, ACCOUNT_RULES_GRANT "%i", survey->readers->account);
+        if (account_grants_explain(survey->client, answer->code, answer->error) == answer->code) {
+            error_set(answer->error, CHXA_E_ACCESS_DENIED,
+                      "chxad's account may not see who can read scratch tables. ");
+            error_advise_grant(answer->error, buf_str(&grant));
+        }
+        buf_clear(&grant);
+    } else if (answer->code != CHXA_E_CANCELLED) {
+        error_set(answer->error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
+                  "cannot tell who can read scratch tables: %s", error_message(answer->error));
+    }
+    survey_end(survey, answer->error);
+    return true;
+}
+
+/* Returns the rows of the user or role in the first two cells of `row`, and adds it if it is new. */
+static json_t *note_holder(struct readers *readers, const json_t *row)
+{
+    size_t kind = *member_at(row, OF_USER) ? OF_USER : OF_ROLE;
+    if (json_object_get(readers->holders[kind], member_at(row, kind)) == nullptr)
+        json_object_set_new(readers->holders[kind], member_at(row, kind), json_array());
+    return json_object_get(readers->holders[kind], member_at(row, kind));
+}
+
+static void read_files(uv_work_t *work)
+{
+    struct survey *survey = work->data;
+    survey->readers->files = policy_files_read(survey->server_path, true);
+}
+
+static void files_read(uv_work_t *work, int status)
+{
+    struct survey *survey = work->data;
+    struct readers *readers = survey->readers;
+    struct error error = {};
+    const char *user = nullptr;
+    const json_t *rows = nullptr;
+    json_object_foreach (readers->holders[OF_USER], user, rows)
+        if (!is_account(readers, user))
+            judge_user(readers, user);
+    if (status != 0)
+        error_set(&error, CHXA_E_CANCELLED, "the node is stopping");
+    survey_end(survey, &error);
+    error_clear(&error);
+}
+
+static void part_loaded(void *arg, const struct ch_answer *answer)
+{
+    struct survey *survey = arg;
+    if (ends_unanswered(survey, answer))
+        return;
+    enum view_rules_part part = parts[survey->at++];
+    json_array_set(survey->readers->rules, part, answer->rows);
+    /* A user may have only roles. */
+    for (size_t i = 0; part == RULES_ROLES && i < json_array_size(answer->rows); i++)
+        note_holder(survey->readers, json_array_get(answer->rows, i));
+    if (survey->at < survey->n_parts)
+        view_rules_ask(survey->client, parts[survey->at], part_loaded, survey);
+    else
+        uv_queue_work(ch_client_loop(survey->client), &survey->work, read_files, files_read);
+}
+
+/* True if grants could make somebody a limited reader, whoever has which role. */
+static bool has_suspect(const struct readers *readers)
+{
+    const char *name = nullptr;
+    const json_t *rows = nullptr;
+    for (size_t kind = OF_USER; kind <= OF_ROLE; kind++)
+        json_object_foreach (readers->holders[kind], name, rows)
+            if (reads_scratch(readers, rows, kind == OF_USER ? name : "") &&
+                !reads_everything(readers, rows) && (kind == OF_ROLE || !is_account(readers, name)))
+                return true;
+    return false;
+}
+
+static void grants_loaded(void *arg, const struct ch_answer *answer)
+{
+    struct survey *survey = arg;
+    struct readers *readers = survey->readers;
+    if (ends_unanswered(survey, answer))
+        return;
+    readers->grants = json_incref(answer->rows);
+    for (size_t i = 0; i < json_array_size(answer->rows); i++) {
+        json_t *row = json_array_get(answer->rows, i);
+        json_array_append(note_holder(readers, row), row);
+    }
+    if (survey->n_parts > 1 || has_suspect(readers))
+        view_rules_ask(survey->client, parts[0], part_loaded, survey);
+    else
+        survey_end(survey, answer->error);
+}
+
+void readers_load(struct ch_client *client, const struct ch_caps *caps, const char *database,
+                  bool is_private, readers_cb *done, void *arg)
+{
+    struct readers *readers = mem_alloc(sizeof *readers);
+    *readers = (struct readers){.scratch = database,
+                                .mirrors = mem_printf("%s_s_", database),
+                                .account = mem_strdup(ch_client_user(client)),
+                                .holders = {mem_made(json_object()), mem_made(json_object())},
+                                .rules = mem_made(json_array()),
+                                .limited = mem_made(json_object()),
+                                .open = mem_made(json_object())};
+    while (json_array_size(readers->rules) < RULES_PARTS)
+        json_array_append_new(readers->rules, json_null());
+    struct survey *survey = mem_alloc(sizeof *survey);
+    *survey = (struct survey){.client = client,
+                              .readers = readers,
+                              .server_path = mem_strdup(caps->roots[0]),
+                              .n_parts = is_private ? 1 : sizeof parts / sizeof parts[0],
+                              .work.data = survey,
+                              .done = done,
+                              .arg = arg};
+    ch_select_shared(client, CH_JSON_ROWS(""), grants_loaded, survey, "%s", GRANTS_QUERY);
+}
