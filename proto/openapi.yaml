@@ -214,8 +214,14 @@ paths:
           in: query
           description: >-
             A condition, as behind WHERE. The commit deletes the table's rows that match it, and then adds the
-            transaction's own. The same without rows is the query `DELETE FROM table WHERE …`. The caller needs ALTER DELETE.
+            transaction's own. To only delete, send the query `DELETE FROM table WHERE …`. The caller needs ALTER DELETE.
           schema: {type: string, minLength: 1, example: "day = '2026-12-25'"}
+        - name: allow_empty
+          in: query
+          description: >-
+            For a write that removes rows. 0: the prepare fails with EMPTY_RELOAD if none take their place. That is the
+            default with `overwrite` or `delete`. 1: the table may lose rows, and get none.
+          schema: {type: integer, enum: [0, 1]}
         - {$ref: "#/components/parameters/OfSink"}
         - name: epoch
           in: query
@@ -497,9 +503,10 @@ paths:
       operationId: checkReload
       summary: Fails with EMPTY_RELOAD if the commit of an open transaction would only remove rows somewhere
       description: >-
-        Send it after the last write. It fails if a partition that an overwrite names has rows and gets none, or if an
-        overwrite of `all` would empty its table. TRUNCATE and DROP PARTITION always pass. While batched writes are not
-        staged yet, the response may be BUSY.
+        The prepare makes the same check, without the flags. Send it after the last write. It fails if a partition that
+        an overwrite names has rows and gets none, or if an overwrite of `all` would empty its table. A DELETE that matches
+        no row always passes, as does a table with `allow_empty`. It may also fail with TARGET_HAS_VIEWS, as the prepare would.
+        While batched writes are not staged yet, the response may be BUSY.
       requestBody:
         required: false
         content:

@@ -166,8 +166,6 @@ static int stage(struct load *load)
     int rc = send_writes(load);
     if (rc == TOOL_OK)
         rc = load_overwrite_show(load);
-    if (rc == TOOL_OK)
-        rc = load_condition_check_views(load);
     if (rc == TOOL_OK && load_interrupted)
         rc = TOOL_INTERRUPTED;
     if (rc != TOOL_OK)
@@ -186,7 +184,7 @@ static int stage(struct load *load)
     if (code != CHXA_OK && !load->is_unprepared) {
         progress_end(&load->progress);
         load->is_over_limit = error.code == CHXA_ERR_TOO_MANY_PARTS;
-        return ask_failed(load->tool, load->xid, &error);
+        return load_count_failed(load, &error);
     }
     progress_end(&load->progress);
     if (!load_interrupted)
@@ -212,7 +210,7 @@ static int publish(struct load *load)
             tool_complain("too late to stop: %s is committed", load->xid);
         return TOOL_OK;
     }
-    int rc = ask_failed(load->tool, load->xid, &error);
+    int rc = load_count_failed(load, &error);
     load->is_over_limit = error.code == CHXA_ERR_TOO_MANY_PARTS;
     if (atomic_load(&waiting_is_stopped)) /* see before_retry */
         return roll_back(load) ? TOOL_INTERRUPTED : TOOL_UNKNOWN;
@@ -345,6 +343,8 @@ static int try_overwrite(struct load *load)
     int rc = send_writes(load);
     if (rc == TOOL_OK)
         rc = load_overwrite_show(load);
+    if (rc == TOOL_OK)
+        rc = load_count_try(load);
     load_waits_resume();
     if (chxa_rollback(tool->client, load->xid, load->owner_url, "a dry run",
                       load_interrupted ? INTERRUPTED_MS : 0, &error) != CHXA_OK)

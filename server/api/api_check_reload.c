@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * /v1/transactions/{xid}/check-reload: refuses an open transaction whose commit would remove rows and
- * put none in their place (op/write/empty_reload.h).
+ * /v1/transactions/{xid}/check-reload: makes the prepare's check of a reload early, or more strictly
+ * (op/write/reload_check.h).
  */
 #include "api/api_private.h"
 
-#include "op/write/empty_reload.h"
+#include "op/write/reload_check.h"
 #include "proto/member.h"
 
 #include <string.h>
@@ -22,7 +22,7 @@ static void record_read(void *arg, const struct coord_reply *reply)
 {
     struct api_call *call = arg;
     const struct chxa_record *record = reply->record;
-    const struct empty_reload_question question = {
+    const struct reload_question question = {
         .inserts = member_true(call->body, "inserts"),
         .every_partition = member_true(call->body, "every_partition"),
         .every_table = member_true(call->body, "every_table"),
@@ -36,7 +36,7 @@ static void record_read(void *arg, const struct coord_reply *reply)
     else if (strcmp(record->owner, call->api->config->node) != 0)
         api_answered(call, &(struct coord_reply){.code = CHXA_E_NOT_OWNER, .record = record});
     else
-        empty_reload_check(call->api->coord, call->xid, question, checked, call);
+        reload_check(call->api->coord, call->xid, question, checked, call);
 }
 
 void api_check_reload(struct api_call *call)

@@ -98,8 +98,8 @@ static void session_known(void *arg, int code, struct error *error)
 void api_write(struct api_call *call)
 {
     static const char own[] =
-        "write_id views committed_reads overwrite delete sink epoch share_hop share_copies "
-        "share_types share_view share_user share_batched share_secret "
+        "write_id views committed_reads overwrite delete allow_empty sink epoch share_hop "
+        "share_copies share_types share_view share_user share_batched share_secret "
         "share_definers share_merges share_writer share_condition share_zone share_statement";
     struct http_request *request = call->request;
     const char *query = http_request_param(request, "query");

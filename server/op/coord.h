@@ -396,6 +396,15 @@ struct coord_overwrite {
     enum coord_statement by; /* only a share's or a conversion's is given */
 };
 
+/* What a client's options say about a reload. The node's own writes have none of it. */
+struct coord_reload {
+    bool by_option;    /* it has `overwrite` or `delete` */
+    bool allows_empty; /* allow_empty=1 */
+    bool needs_rows;   /* allow_empty=0 */
+    bool names_views;  /* it has `views` */
+    bool applies;      /* … and that is not skip */
+};
+
 struct coord_write_params {
     const char *xid;
     int64_t created_ms; /* of the transaction to which its session is bound; 0: it only names one */
@@ -410,6 +419,7 @@ struct coord_write_params {
     bool committed_reads;     /* views may miss staged rows that cannot be shown to them */
     struct txn_options needs; /* INVALID_REQUEST unless the transaction has them */
     struct coord_overwrite overwrite;
+    struct coord_reload reload;
     const char *condition;           /* of the rows that its table loses first; or NULL */
     uint64_t body_bytes;             /* as declared by the client; 0: unknown */
     const struct ch_param *settings; /* the client's settings */

@@ -4,10 +4,13 @@
  */
 #include "record/record_delete.h"
 
+#include "base/buf.h"
+#include "base/mem.h"
 #include "proto/member.h"
 #include "record/record_branch.h"
 #include "record/record_overwrite.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 size_t delete_bytes_of(const char *condition, bool is_replicated)
@@ -53,6 +56,28 @@ const struct chxa_write *delete_find(const struct chxa_record *record,
     return NULL;
 }
 
+static char *name_of(const struct chxa_target *table)
+{
+    return mem_printf("%s.%s", table->database, table->table);
+}
+
+void delete_add_table(json_t *set, const struct chxa_target *table)
+{
+    char *name = name_of(table);
+    json_object_set_new(set, name, json_true());
+    free(name);
+}
+
+bool delete_names_table(const json_t *set, const struct chxa_write *entry)
+{
+    char *name = name_of(&entry->target);
+    bool has = json_object_get(set, name) != nullptr;
+    for (size_t i = 0; !has && i < entry->sent.n; i++)
+        has = entry->sent.items[i].table && json_object_get(set, entry->sent.items[i].table);
+    free(name);
+    return has;
+}
+
 /* Adds a share's tables to two sets. One without rows of a client has those of a view. With a DELETE,
  * the prepare refuses a share that does not say where its rows are (op/shards/share_overwrite.h). */
 static void note_share(const struct chxa_record *root, const struct chxa_share *share,
@@ -60,7 +85,7 @@ static void note_share(const struct chxa_record *root, const struct chxa_share *
 {
     if (share->table == NULL || share->partitions == NULL)
         return;
-    if (share->deletes)
+    if (share->deletes || share->overwrites)
         json_object_set_new(deleted, share->table, json_true());
     if (strcmp(share->node, root->owner) == 0)
         return;
@@ -85,6 +110,84 @@ json_t *delete_missed_views(const struct chxa_record *root)
     json_decref(filled);
     json_decref(deleted);
     return missed;
+}
+
+/* Adds the entry's table to a set, and those of its shares. */
+static void add_tables(json_t *set, const struct chxa_write *entry)
+{
+    delete_add_table(set, &entry->target);
+    for (size_t i = 0; i < entry->sent.n; i++)
+        if (entry->sent.items[i].table)
+            json_object_set_new(set, entry->sent.items[i].table, json_true());
+}
+
+/* Returns the set of the tables that views fill for the write whose first entry this is. */
+static json_t *fed_by(const struct chxa_record *root, const struct chxa_write *first)
+{
+    json_t *fed = mem_made(json_object());
+    for (const struct chxa_write *entry = first + 1;
+         entry < root->writes + root->n_writes && strcmp(entry->write_id, first->write_id) == 0;
+         entry++)
+        if (entry->rows && entry->target.n_roots)
+            delete_add_table(fed, &entry->target);
+    for (const struct chxa_share *share = first->sent.items;
+         share < first->sent.items + first->sent.n; share++) {
+        json_object_update(fed, share->views);
+        if (share->rows == 0 && share->table && share->partitions && *share->partitions)
+            json_object_set_new(fed, share->table, json_true());
+    }
+    return fed;
+}
+
+static bool have_common_key(json_t *one, const json_t *other)
+{
+    for (void *at = json_object_iter(one); at; at = json_object_iter_next(one, at))
+        if (json_object_get(other, json_object_iter_key(at)))
+            return true;
+    return false;
+}
+
+int delete_check_views(const struct chxa_record *root, struct error *error)
+{
+    json_t *asking = mem_made(json_object()), *losing = mem_made(json_object());
+    json_t *fed = mem_made(json_object()), *far = delete_missed_views(root);
+    const struct chxa_write *end = root->writes + root->n_writes;
+    for (const struct chxa_write *entry = root->writes; entry < end; entry++) {
+        if (!entry->dropped && (entry->condition || entry->overwrite))
+            add_tables(losing, entry);
+        if (entry->condition && entry->asks_views)
+            add_tables(asking, entry);
+    }
+    for (const struct chxa_write *entry = root->writes; json_object_size(asking) && entry < end;
+         entry++) {
+        if (entry->dropped || entry->view || chxa_is_share(root, entry->write_id))
+            continue;
+        json_t *its = fed_by(root, entry);
+        if (delete_names_table(losing, entry) ? delete_names_table(asking, entry)
+                                              : have_common_key(its, asking))
+            json_object_update(fed, its);
+        json_decref(its);
+    }
+    for (size_t i = 0; i < json_array_size(far); i++) /* a DELETE here does not reach them */
+        json_object_del(losing, member_at(far, i));
+    struct buf names = {0};
+    for (void *at = json_object_iter(fed); at; at = json_object_iter_next(fed, at))
+        if (json_object_get(losing, json_object_iter_key(at)) == nullptr)
+            buf_printf(&names, "%s%s", names.len ? ", " : "", json_object_iter_key(at));
+    int code = 0;
+    if (names.len)
+        code =
+            error_set(error, CHXA_E_TARGET_HAS_VIEWS,
+                      "the reload would leave the old rows in the tables of materialized views: "
+                      "%s. Delete from them too, on shards with ON CLUSTER. To only add rows "
+                      "there, give the delete views=apply; in SQL, SETTINGS chxa_views = 'apply'",
+                      buf_str(&names));
+    buf_clear(&names);
+    json_decref(asking);
+    json_decref(losing);
+    json_decref(fed);
+    json_decref(far);
+    return code;
 }
 
 int delete_refuse_size(const struct chxa_target *table, struct error *error)

@@ -39,8 +39,16 @@ bool delete_is_for(const struct chxa_write *entry, const struct chxa_target *tab
 const struct chxa_write *delete_find(const struct chxa_record *record,
                                      const struct chxa_target *table);
 
+/* Adds "database.table" to a set, which is the keys of an object. */
+void delete_add_table(json_t *set, const struct chxa_target *table);
+/* True if such a set has the entry's table, or that of one of its shares. */
+bool delete_names_table(const json_t *set, const struct chxa_write *entry);
+
+/* Refuses a reload whose rows reach a view's table that loses none: TARGET_HAS_VIEWS. That concerns each
+ * INSERT into a table with `asks_views`, or into one that loses no rows but feeds such a table. */
+int delete_check_views(const struct chxa_record *root, struct error *error);
 /* Returns a new array with "database.table" of the tables that views fill at other nodes, and that no
- * share deletes from. */
+ * share removes rows from. */
 json_t *delete_missed_views(const struct chxa_record *root);
 
 /* Checks an entry that the record is about to get. Its condition may be still unknown, if it has its

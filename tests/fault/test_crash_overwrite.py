@@ -69,7 +69,8 @@ def story_overwrite(world, fault):
     def write(xid):
         for number, value in enumerate(("202401,202402,202403,202404", "all")):
             statement, rows = f"INSERT INTO {world.tables[number]} FORMAT CSV", rows_of(first, 20)
-            world.life.call(operator.methodcaller("write", xid, statement, rows, f"w{number}", overwrite=value)).ok()
+            options = {"overwrite": value, "allow_empty": 1}
+            world.life.call(operator.methodcaller("write", xid, statement, rows, f"w{number}", **options)).ok()
 
     world.life.arm(fault)
     until_promised(world.life.call, write, f"overwrite:{first}", ("prepare", "commit"))
@@ -212,7 +213,7 @@ def cut_at(machine, replicated, place, names_first):  # noqa: F811
     answered, client = [], days.deleter(life.server.url)
     with contextlib.suppress(OSError, http.client.HTTPException):
         client.begin(xid).ok(201)
-        client.write(xid, days.insert(table), days.rows(1, 1), overwrite="1,2").ok()
+        client.write(xid, days.insert(table), days.rows(1, 1), overwrite="1,2", allow_empty=1).ok()
         for verb in ("prepare", "commit")[: 1 if place == "prepare" else 2]:
             getattr(client, verb)(xid).ok()
             answered.append(verb)

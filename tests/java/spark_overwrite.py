@@ -78,7 +78,10 @@ def test_modes(spark, days, new):
             assert days.rows() == result, (name, mode)
 
 
-def test_no_partition_is_emptied_by_mistake(days, new):
+def test_no_partition_is_emptied_by_mistake(spark, days, new):
+    spark.conf.set(MODE, "static")
+    with fails("EMPTY_RELOAD", "allow-empty=true"):
+        spark.sql(f"INSERT OVERWRITE {days.in_catalog(spark)} SELECT 1, '' WHERE false")
     for rows, ids in ((new.where("false"), "1"), (new, "1,2"), (new.where("false"), "all")):
         with fails("EMPTY_RELOAD", "allow-empty=true"):
             days.save(rows, "overwrite", overwrite=ids)

@@ -412,7 +412,8 @@ CHXA_API CHXA_MUST_CHECK int chxa_write_from(struct chxa_txn *txn, const char *q
  * views: what happens to the tables of its materialized views: "overwrite", "apply" or "skip". NULL
  * only for a table without views. With "skip", give views_skip to the writes too.
  * It is a write without rows, with the write_id and the errors of chxa_write. From now on a write, a
- * prepare or a commit may also fail with OUTSIDE_OVERWRITE.
+ * prepare or a commit may also fail with OUTSIDE_OVERWRITE. The latter two fail with EMPTY_RELOAD if a
+ * named partition has rows and gets none, unless chxa_txn_set_settings gave this call "allow_empty=1".
  */
 CHXA_API CHXA_MUST_CHECK int chxa_overwrite(struct chxa_txn *txn, const char *table,
                                             const char *partitions, const char *views,

@@ -19,7 +19,7 @@ from ._names import as_id
 from ._node import Json, Node, as_node, log
 from ._sink import take_over
 from ._transaction import Phase, Transaction, is_blocked_for_good
-from ._writer import Settings
+from ._writer import AllowEmpty, Settings, allowed_tables
 
 if TYPE_CHECKING:
     from clickhouse_connect.driver.client import Client
@@ -144,7 +144,7 @@ def transaction(
     *,
     compare: bool = True,
     accept_deleted: bool = False,
-    allow_empty: bool = False,
+    allow_empty: AllowEmpty = False,
     quorum: int = 0,
     copies: int = 0,
     copies_min: int = 0,
@@ -158,16 +158,16 @@ def transaction(
     The end of the block then raises WriteIdReused if this run's rows differ, unless `compare` is false.
     It also does if committed rows may have been deleted since, unless `accept_deleted` is true.
 
-    Unless `allow_empty` is true, the end raises EmptyReload if an overwrite would empty a partition that it names, or
-    its whole table, or if the inserts after a delete have no rows.
+    The end raises EmptyReload if an overwrite would empty a partition that it names, or its whole table, or if a delete
+    matches rows and the inserts have none. `allow_empty` lists the tables for which that is meant; True is all.
 
     Without a name, each run commits its rows, unless a table would drop them as a repeat: that raises
     TargetUnsupported. None is refused, because it may be a name that went missing.
     """
-    node = as_node(client)
+    node, allowed = as_node(client), allowed_tables(allow_empty)
     if isinstance(name, EllipsisType):
         unnamed = _Unnamed(node, quorum)
-        unnamed._allow_empty = allow_empty
+        unnamed._allow_empty = allowed
         unnamed._begin(None, batch, compact, timeout_seconds, (copies, copies_min), {})
         return unnamed
     xid = as_id("the name", name, NAME_LENGTH_MAX)
@@ -185,6 +185,6 @@ def transaction(
     if first and first["sink"] != sink and first["state"] != "Aborted":
         raise errors.WrongState(f"another client has a transaction {xid}, which is {first['state']}: use another name")
     txn = _Attempt(node, f"{xid}:{epoch}" if first else xid, sink, epoch, quorum, name)
-    txn._allow_empty = allow_empty
+    txn._allow_empty = allowed
     txn._begin(None, batch, compact, timeout_seconds, (copies, copies_min), {})
     return txn

@@ -7,6 +7,7 @@ import datetime
 import decimal
 import hashlib
 import io
+import re
 import tempfile
 import uuid
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -20,6 +21,7 @@ if TYPE_CHECKING:
 Block = str | bytes | bytearray | memoryview | IO[bytes] | Iterable[bytes]
 Parameters = Mapping[str, object] | Sequence[object] | None
 _CHUNK_BYTES = 1 << 20
+_NAME_PART = re.compile(r'`((?:\\.|[^`\\])*)`|"((?:\\.|[^"\\])*)"|([^.\s]+)')
 
 
 @dataclasses.dataclass
@@ -36,6 +38,7 @@ class Rows:
     failure: Exception | None = None  # why they could not be read
     maybe_staged: bool = False  # the answer to an attempt was lost
     is_removal: bool = False  # its statement deletes
+    options: dict[str, object] = dataclasses.field(default_factory=dict)  # of its removal; they change no row
     is_query: bool = False  # ClickHouse computes the rows, and may keep the user's session busy for hours
 
     def without_rows(self) -> Rows:
@@ -74,6 +77,12 @@ def _quoted(name: str) -> str:
 
 def full_name(database: str, table: str) -> str:
     return f"{_quoted(database)}.{_quoted(table)}"
+
+
+def split_name(table: str, database: str | None) -> tuple[str | None, str]:
+    """Returns the database and the table of a name as in a statement, without quotes."""
+    *others, last = ["".join(part) for part in _NAME_PART.findall(table)] or [""]
+    return others[-1] if others else database, last
 
 
 def _into(table: str, column_names: Sequence[str] | None) -> str:

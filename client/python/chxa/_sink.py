@@ -13,6 +13,7 @@ from ._error import Error
 from ._names import as_id
 from ._node import Json, Node, as_node, log
 from ._transaction import Phase, Transaction, commit_record
+from ._writer import AllowEmpty, allowed_tables
 
 if TYPE_CHECKING:
     from clickhouse_connect.driver.client import Client
@@ -64,7 +65,7 @@ class SinkTransaction(Transaction):
             raise errors.Misuse(f"the offsets of {self.xid} were changed after the prepare")
         return self._sent
 
-    def _means_to_insert(self) -> bool:
+    def _may_lack_rows(self) -> bool:
         """A batch of changes may well have only deletes."""
         return False
 
@@ -108,7 +109,7 @@ class Sink:
         self,
         offsets: Any = None,
         *,
-        allow_empty: bool = False,
+        allow_empty: AllowEmpty = False,
         batch: bool = False,
         compact: bool = False,
         timeout_seconds: float | None = None,
@@ -123,7 +124,7 @@ class Sink:
             f"{self.name}:{self.epoch}:{next(self._numbers)}",
             copy.deepcopy(self.offsets) if offsets is None else offsets,
         )
-        txn._allow_empty = allow_empty
+        txn._allow_empty = allowed_tables(allow_empty)
         # Its record may go early: the checkpoint tells whether it was committed.
         txn._begin(txn.offsets, batch, compact, timeout_seconds, self._copies, {"X-Chxa-Retention": "checkpoint"})
         self._last = txn

@@ -21,7 +21,7 @@ from ._keep_alive import KeepAlive
 from ._node import Json, Node, log
 from ._receipts import Receipts
 from ._worker import WRITE_ID_PREFIX, Worker, make_ticket
-from ._writer import GIVEN_ID_PREFIX, Settings, Writer
+from ._writer import EVERY_TABLE, GIVEN_ID_PREFIX, Settings, Writer
 
 _CLEANUP_SECONDS = 3  # an unprepared transaction times out anyway
 _forks = 0  # of this process; each child may be a worker
@@ -89,7 +89,6 @@ class Transaction(Writer):
         self._sink, self._quorum = sink, quorum
         self._phase = Phase.OPEN
         self._prepared = self._entered = False
-        self._allow_empty = False  # the commit may remove rows, and put none in their place
         self._write_ids = itertools.count(1)
         self._writes: set[tuple[str, str]] = set()  # id and digest of each insert that has returned
         self._begun: tuple[Json, Mapping[str, str]] | None = None  # body and headers; a replay has none
@@ -286,28 +285,20 @@ class Transaction(Writer):
             )
         if self._phase is Phase.OPEN and self._may_have_workers():
             self._collect_from_workers()
-        if self._phase is Phase.OPEN and not self.replay and not self._allow_empty:
-            self._check_reload()
+        if self._phase is Phase.OPEN and not self.replay and self._may_lack_rows():
+            # The prepare or the commit says what has become of a transaction that is not open.
+            with contextlib.suppress(errors.WrongState, errors.TxnNotFound):
+                self._node.post(f"transactions/{self.xid}/check-reload", {"every_table": True})
         return {"meta": json.loads(json.dumps(self._meta(), allow_nan=False))}
 
-    def _means_to_insert(self) -> bool:
-        """A worker's insert without rows leaves no trace."""
-        return bool(self._inserted) or self._may_have_workers()
+    def _may_lack_rows(self) -> bool:
+        """Whether an insert after a `delete` may have been empty. The node gets no such insert, so it must be told.
 
-    def _check_reload(self) -> None:
-        if not self._removes and not self._may_have_workers():
-            return
-        way_out = "If the source is meant to have no such rows, begin the transaction with allow_empty=True"
-        inserts = self._means_to_insert()
-        # If each insert has brought rows, a table that only loses some is meant to, as when a job moves them.
-        every_table = inserts and (not self._inserted <= self._filled or self._may_have_workers())
-        try:
-            self._node.post(f"transactions/{self.xid}/check-reload", {"inserts": inserts, "every_table": every_table})
-        except (errors.WrongState, errors.TxnNotFound):
-            pass  # the prepare or the commit says what has become of it
-        except errors.EmptyReload as error:
-            error.args = (f"{error.args[0]}. {way_out}",)
-            raise
+        If each insert has brought rows, a table that only loses some is meant to, as when a job moves them.
+        """
+        if EVERY_TABLE in self._allow_empty:
+            return False
+        return self._may_have_workers() or (self._deletes and not self._inserted <= self._filled)
 
     def _expect(self, verb: str, *phases: Phase) -> None:
         if self._phase not in phases:

@@ -18,13 +18,14 @@ if TYPE_CHECKING:
     from clickhouse_connect.driver.client import Client
 
 WRITE_ID_PREFIX = "worker."
+_ALLOW_EMPTY = "chxa_allow_empty"  # in a ticket, beside what the session holds
 _TICKET = re.compile(r"chxa1/(write|batch|compare|skip)/([\w.:-]+)/(\d+)/([\w.]+)(?:/(\S+))?", re.ASCII)
 
 
 def make_ticket(writer: Writer, receipts: Receipts, batch: bool) -> str:
     mode = ("compare" if writer._compare else "skip") if writer.replay else ("batch" if batch else "write")
-    held = f"/{urllib.parse.urlencode(writer._held, doseq=True)}" if writer._held else ""
-    return f"chxa1/{mode}/{writer.xid}/{writer._epoch}/{receipts.xid}{held}"
+    more = urllib.parse.urlencode({**writer._held, _ALLOW_EMPTY: writer._allow_empty}, doseq=True)
+    return f"chxa1/{mode}/{writer.xid}/{writer._epoch}/{receipts.xid}{more and '/'}{more}"
 
 
 class Worker(Writer):
@@ -36,8 +37,10 @@ class Worker(Writer):
             raise errors.Misuse(f"{ticket!r} is not the `ticket` of a transaction")
         mode, xid, epoch, receipts_xid, encoded = found.groups("")
         held = urllib.parse.parse_qs(encoded, keep_blank_values=True)
+        allowed = held.pop(_ALLOW_EMPTY, [])
         node = node.carrying(held)
         super().__init__(node, xid, int(epoch), held)
+        self._allow_empty = allowed
         self.ticket = ticket
         self.replay, self._compare, self._batch = mode in ("compare", "skip"), mode != "skip", mode == "batch"
         self._receipts = Receipts(node, xid, receipts_xid)

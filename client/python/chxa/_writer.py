@@ -4,7 +4,7 @@
 import contextlib
 import threading
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Literal
 
 from . import _rows, _session, errors
 from ._error import Error
@@ -15,6 +15,8 @@ if TYPE_CHECKING:
     from clickhouse_connect.driver.httpclient import HttpClient
 
 Settings = Mapping[str, object] | None
+AllowEmpty = bool | str | Iterable[str]
+EVERY_TABLE = "*"
 GIVEN_ID_PREFIX = "id."
 _WRITE_ID_LENGTH_MAX = 200  # leaves room for a digest in a receipt
 
@@ -26,6 +28,17 @@ class RowCount(int):
     def written_rows(self) -> int:
         """The same, under its name in the result of clickhouse-connect's inserts."""
         return int(self)
+
+
+def allowed_tables(allow_empty: AllowEmpty) -> list[str]:
+    if isinstance(allow_empty, str):
+        return [allow_empty]
+    if not isinstance(allow_empty, Iterable):
+        return [EVERY_TABLE] if allow_empty else []
+    tables = list(allow_empty)
+    if not all(isinstance(table, str) for table in tables):
+        raise errors.Misuse(f"allow_empty takes True or a list of tables, and not {tables!r}")
+    return tables
 
 
 def _overwrite_value(partitions: str | Iterable[str | int]) -> str:
@@ -69,7 +82,8 @@ class Writer:
         self._lock = threading.Lock()
         self._inserted: set[str] = set()  # the tables of its inserts, even without rows
         self._filled: set[str] = set()  # those that are known to get rows
-        self._removes = False  # it has tried to
+        self._deletes = False  # it has tried to, with `delete`
+        self._allow_empty: list[str] = []  # the tables that may lose rows, and get none
         self._running = 0  # inserts
         self._unsettled: set[str] = set()  # ids of the writes that have raised, and whose rows may be staged
 
@@ -200,16 +214,23 @@ class Writer:
         settings: Settings = None,
         *,
         cluster: str | None = None,
+        views: Literal["apply"] | None = None,
     ) -> None:
         """Makes the commit delete the table's old rows that match `where`. `parameters` are as for client.command.
 
         Call it before any insert into the table. A replay compares the condition, and deletes nothing.
         For shards, name the Distributed table, or their own table with the `cluster` of an ON CLUSTER.
+        If the inserts feed materialized views, delete from their tables too, or pass views="apply" to only add rows.
         """
         if not isinstance(where, str) or not where.strip():
             raise errors.Misuse(f"delete takes a condition in SQL, as after WHERE, and not {where!r}")
+        if views not in (None, "apply"):
+            raise errors.Misuse('delete takes views="apply". To skip them, give chxa_views = "skip" to each insert')
         condition, values = _rows.bind(self._node.connect(), where, parameters)
         rows = _rows.deleting(table, condition, cluster)
+        if views:
+            rows.options["chxa_views"] = views
+        self._deletes = True
         self._write(rows, {**(settings or {}), **values, "chxa_views": "skip"}, None)
 
     def overwrite(self, table: str, partitions: str | Iterable[str | int], *, views: str | None = None) -> None:
@@ -233,10 +254,11 @@ class Writer:
         given_id = None if name is None else GIVEN_ID_PREFIX + as_id("the write_id", name, _WRITE_ID_LENGTH_MAX)
         # The same bytes are other rows in another database, or under other settings.
         client = self._node.connect()
-        database = self._held["database"][0] if "database" in self._held else client and client.database
+        default = client.database if client else None
+        database = self._held["database"][0] if "database" in self._held else default
         rows.context = repr((database, sorted((k, str(v)) for k, v in (settings or {}).items())))
         if rows.is_removal or _removes_rows(client, settings):
-            self._removes = True
+            rows.options |= self._empty_option(rows, settings, database)
         with self._counted():
             write_id = self._admit(given_id)
             try:
@@ -250,6 +272,13 @@ class Writer:
             self._unsettled.discard(write_id)
             if rows.count:
                 self._filled.add(rows.table)
+
+    def _empty_option(self, rows: _rows.Rows, settings: Settings, database: str | None) -> dict[str, object]:
+        """A node that does not check reloads refuses the option, so no overwrite goes unchecked."""
+        allowed = {_rows.split_name(table, database) for table in self._allow_empty}
+        if EVERY_TABLE in self._allow_empty or _rows.split_name(rows.table, database) in allowed:
+            return {"chxa_allow_empty": 1}
+        return {} if rows.is_removal or "chxa_allow_empty" in (settings or {}) else {"chxa_allow_empty": 0}
 
     def _spoil(self) -> None:
         """No repeated write can settle this."""
@@ -269,7 +298,7 @@ class Writer:
         if not self.replay:
             ours = {"chxa_write_id": write_id, "chxa_txn": self.xid}
             fence = {"chxa_epoch": self._epoch} if self._epoch else {}
-            self._node.write(rows, {**(settings or {}), **ours, **fence})
+            self._node.write(rows, {**(settings or {}), **rows.options, **ours, **fence})
         elif self._compare:
             for _ in rows.read():
                 pass

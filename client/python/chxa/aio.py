@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, Self
 
 from . import _once, _sink, _transaction, _worker
 from ._node import Node
-from ._writer import Writer
+from ._writer import AllowEmpty, Writer
 
 if TYPE_CHECKING:
     from clickhouse_connect.driver.client import Client
@@ -177,7 +177,7 @@ class Sink:
         self,
         offsets: Any = None,
         *,
-        allow_empty: bool = False,
+        allow_empty: AllowEmpty = False,
         batch: bool = False,
         compact: bool = False,
         timeout_seconds: float | None = None,
@@ -202,7 +202,7 @@ def transaction(
     *,
     compare: bool = True,
     accept_deleted: bool = False,
-    allow_empty: bool = False,
+    allow_empty: AllowEmpty = False,
     quorum: int = 0,
     copies: int = 0,
     copies_min: int = 0,

@@ -105,10 +105,14 @@ int load_select(struct load *load);
 
 int load_preview(struct load *load);
 
-/* Once all rows are read: refuses fewer than --min-rows, or none for a --delete. */
+/* Once all rows are read: refuses fewer than --min-rows. */
 int load_count_check(struct load *load);
-/* For an open overwrite that gives a partition no rows: refuses it if that has any now. */
-int load_count_check_emptied(struct load *load);
+/* Returns the setting for the write that removes rows. It tells the node that this is a reload. */
+const char *load_count_setting(const struct load *load);
+/* Reports the error of a prepare or a commit. After a refused reload, the load must start over. */
+int load_count_failed(struct load *load, const struct chxa_error *error);
+/* For a dry run: asks whether the node would refuse the staged reload. */
+int load_count_try(struct load *load);
 
 /* No file has this write id. */
 #define LOAD_OVERWRITE_ID "overwrite:table"
@@ -123,8 +127,6 @@ int load_overwrite_show(struct load *load);
 #define LOAD_DELETE_ID "delete:table:where"
 const char *load_condition_check(const struct tool_options *options, const struct load_plan *plan);
 int load_condition_write(struct load *load);
-/* Refuses a staged load if a view fills a table that no option covers. */
-int load_condition_check_views(struct load *load);
 /* Returns NULL, or says which DELETEs only one of this run and the record's has. */
 const char *load_condition_differs(const struct load *load, const json_t *record);
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * chxa load --delete and --delete-from: the writes with the DELETEs, and the check of views' tables.
+ * chxa load --delete and --delete-from: the writes with the DELETEs.
  *
  * These writes come first, and have fixed ids. So a resumed load is compared with them, and the replay
  * of a committed load deletes nothing.
@@ -30,7 +30,7 @@ const char *load_condition_check(const struct tool_options *options, const struc
 }
 
 /* Gives the write the settings that say which rows are meant. Others may change when a load is resumed. */
-static int choose_settings(struct load *load, struct chxa_error *error)
+static int choose_settings(struct load *load, bool is_own, struct chxa_error *error)
 {
     const struct tool_list *given = &load->tool->options->setting;
     struct tool_list chosen = {0};
@@ -40,6 +40,8 @@ static int choose_settings(struct load *load, struct chxa_error *error)
             chxa_has_prefix(setting, "param_") || chxa_has_prefix(setting, "session_timezone="))
             tool_list_add(&chosen, setting);
     }
+    if (is_own)
+        tool_list_add(&chosen, load_count_setting(load));
     return chxa_txn_set_settings(load->txn, chosen.items, chosen.n, error);
 }
 
@@ -49,9 +51,12 @@ static int send_delete(struct load *load, const char *table, const char *conditi
 {
     struct chxa_error error;
     const char *statement = tool_printf("DELETE FROM %s WHERE %s", table, condition);
-    int code = choose_settings(load, &error);
+    bool is_own = strcmp(write_id, LOAD_DELETE_ID) == 0;
+    /* A DELETE feeds no view. So any choice for them just says that their tables may keep their rows. */
+    bool names_views = is_own && load->tool->options->views_apply;
+    int code = choose_settings(load, is_own, &error);
     if (code == CHXA_OK)
-        code = chxa_write(load->txn, statement, NULL, 0, write_id, false, NULL, &error);
+        code = chxa_write(load->txn, statement, NULL, 0, write_id, names_views, NULL, &error);
     if (code == CHXA_ERR_WRITE_ID_REUSED)
         return load_resume_refuse(
             load,
@@ -96,66 +101,4 @@ const char *load_condition_differs(const struct load *load, const json_t *record
     if (n_others > options->delete_from.n || (has_last && n_others < options->delete_from.n))
         return "was begun with other --delete-from options";
     return NULL;
-}
-
-/* Returns a write's table in the form that --delete-from takes. */
-static const char *table_of(const json_t *write)
-{
-    const char *database = member_text(write, "database"), *table = member_text(write, "table");
-    const char *name = tool_printf("%s.%s", database, table);
-    if (strchr(database, '.') == NULL && strpbrk(name, " \t\r\n`\"") == NULL)
-        return name;
-    return tool_printf("%s.%s", load_quote(database, strlen(database), '`'),
-                       load_quote(table, strlen(table), '`'));
-}
-
-/* Returns {table: view} for the tables that views fill, and that have no DELETE. */
-static json_t *find_appended(const json_t *record)
-{
-    const json_t *writes = json_object_get(record, "writes");
-    const json_t *far = json_object_get(record, "appended_on_shards");
-    json_t *tables = tool_keep_json(json_object());
-    const json_t *write = NULL;
-    size_t i = 0;
-    for (i = 0; i < json_array_size(far); i++)
-        json_object_set_new(tables, member_at(far, i), json_string("on a shard"));
-    json_array_foreach (writes, i, write)
-        if (*member_text(write, "view"))
-            json_object_set(tables, table_of(write), json_object_get(write, "view"));
-    json_array_foreach (writes, i, write)
-        if (member_true(write, "deletes"))
-            json_object_del(tables, table_of(write));
-    return tables;
-}
-
-int load_condition_check_views(struct load *load)
-{
-    struct tool *tool = load->tool;
-    struct chxa_error error;
-    json_t *record = NULL, *view = NULL;
-    if (tool->options->delete_where == NULL || tool->options->views_apply)
-        return TOOL_OK;
-    if (ask(tool, load->owner_url, "GET", ask_txn_path(load->xid, ""), NULL, &record, &error) !=
-        TOOL_OK)
-        return ask_failed(tool, load->xid, &error);
-    json_t *tables = find_appended(record);
-    if (json_object_size(tables) == 0)
-        return TOOL_OK;
-    const char *table = NULL, *names = "";
-    json_object_foreach (tables, table, view)
-        names = tool_printf("%s%s%s (view %s)", names, *names ? ", " : "", table,
-                            json_string_value(view));
-    const char *why = tool_printf(
-        "--delete would leave the old rows in the tables of materialized views: %s", names);
-    error = (struct chxa_error){.code = CHXA_ERR_TARGET_HAS_VIEWS};
-    snprintf(error.message, sizeof error.message, "%s", why);
-    if (tool->document)
-        json_object_set_new(tool->document, "error", ask_error_json(&error));
-    tool_complain("%s", why);
-    tool_complain(
-        "for each table, give --delete-from DB.TABLE, or --delete-from 'DB.TABLE WHERE condition'. "
-        "On shards, write 'DB.TABLE ON CLUSTER name'. "
-        "Or give --views-apply to only add rows there, or --views-skip to bypass all views");
-    load->must_start_over = true;
-    return TOOL_FAILED;
 }

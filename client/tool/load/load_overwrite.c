@@ -63,6 +63,7 @@ static int choose_settings(struct load *load, struct chxa_error *error)
             chxa_has_prefix(setting, "committed_reads="))
             tool_list_add(&chosen, setting);
     }
+    tool_list_add(&chosen, load_count_setting(load));
     return chxa_txn_set_settings(load->txn, chosen.items, chosen.n, error);
 }
 
@@ -331,20 +332,6 @@ static int report(struct survey *survey)
     return TOOL_OK;
 }
 
-/* True if a partition that the user has named gets no rows. For all: if none gets any. */
-static bool may_empty(const struct survey *survey)
-{
-    json_t *source = json_object_iter_value(json_object_iter(survey->tables)), *counts = NULL;
-    const char *id = NULL;
-    bool has_filled = false, has_empty = false;
-    json_object_foreach (source, id, counts) {
-        bool is_filled = json_integer_value(json_array_get(counts, NEW_ROWS)) > 0;
-        has_filled = has_filled || is_filled;
-        has_empty = has_empty || !is_filled;
-    }
-    return survey->ids ? has_empty : !has_filled;
-}
-
 int load_overwrite_show(struct load *load)
 {
     if (load->tool->options->overwrite == NULL)
@@ -366,6 +353,5 @@ int load_overwrite_show(struct load *load)
     each_write(&survey, count_new);
     choose_ids(&survey);
     each_write(&survey, count_old);
-    rc = report(&survey);
-    return rc == TOOL_OK && may_empty(&survey) ? load_count_check_emptied(load) : rc;
+    return report(&survey);
 }

@@ -257,5 +257,8 @@ int load_preview(struct load *load)
     if (rc == TOOL_OK && !is_counted && load->tool->options->min_rows.value > 0)
         tool_complain(
             "--min-rows was not checked: only a real load counts the rows of this format");
+    if (is_counted && load->rows_read == 0 && load->tool->options->delete_where &&
+        !load->tool->options->min_rows.given)
+        tool_complain("there are no rows, so a real load is refused if --delete matches any");
     return is_counted ? load_count_check(load) : rc;
 }

@@ -36,6 +36,7 @@
 #include "op/txn/txn_writes.h"
 #include "op/txn/upward.h"
 #include "op/write/batch.h"
+#include "op/write/reload_check.h"
 #include "op/write/write.h"
 
 #include "base/clock.h"
@@ -65,6 +66,7 @@ struct prepare {
     unsigned failed_merges, failed_syncs;
     bool needs_sight;         /* "check" has yet to ask for the account's grant: account_grants.h */
     bool needs_other_sources; /* "check" has yet to look for other sources: views/other_sources.h */
+    bool needs_reload_check;  /* "check" has yet to ask op/write/reload_check.h */
     bool merges;              /* it is in the first pass */
     struct ch_table table;    /* the current target */
     struct chxa_part *parts;  /* the current target's parts; shallow copies */
@@ -192,6 +194,8 @@ static void start_targets(struct prepare *prepare)
                            !op->coord->caps.lacks_access_control &&
                            (!op->coord->caps.sees_all_tables || removal_in(&op->txn->record));
     prepare->needs_other_sources = !prepare->again && other_sources_matter(&op->txn->record);
+    prepare->needs_reload_check =
+        !prepare->again && !op->txn->record.parent && removal_in(&op->txn->record);
     prepare->fresh = table_cache_now(op->coord->tables);
     prepare->targets = txn_targets(op->txn, &prepare->n_targets);
     find_merge(prepare);
@@ -471,6 +475,16 @@ static void sight_told(void *arg, int code, struct error *error)
     }
 }
 
+static void reload_checked(void *arg, int code, struct error *error)
+{
+    struct prepare *prepare = arg;
+    prepare->needs_reload_check = code != 0;
+    if (code)
+        prepare_failed(&prepare->op, error_copy(&prepare->op.error, error));
+    else
+        op_goto(&prepare->op, prepare_check);
+}
+
 static void prepare_check(struct op *op)
 {
     struct prepare *prepare = (struct prepare *)op;
@@ -481,6 +495,10 @@ static void prepare_check(struct op *op)
     }
     if (prepare->needs_other_sources) {
         cluster_other_sources_check(op->coord, &op->txn->record, other_sources_checked, op);
+        return;
+    }
+    if (prepare->needs_reload_check) {
+        reload_check(op->coord, op->xid, (struct reload_question){0}, reload_checked, op);
         return;
     }
     target_done(prepare); /* clean up after a failed attempt */

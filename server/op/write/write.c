@@ -181,6 +181,13 @@ void coord_write_take_options(struct coord_write_params *params, const struct op
     if (views)
         params->overwrite.views =
             strcmp(views, "overwrite") == 0 ? COORD_VIEWS_OVERWRITE : COORD_VIEWS_KEEP;
+    params->reload = (struct coord_reload){
+        .by_option = options_remove_rows(options),
+        .allows_empty = options->allow_empty && strcmp(options->allow_empty, "1") == 0,
+        .needs_rows = options->allow_empty && strcmp(options->allow_empty, "0") == 0,
+        .names_views = views != nullptr,
+        .applies = views && !params->skip_views,
+    };
     params->needs = options->begin;
 }
 
@@ -210,6 +217,7 @@ struct coord_write *coord_write_start(struct coord *coord, const struct coord_wr
     write->overwrite.by = params->overwrite.by;
     if (params->overwrite.value)
         write->overwrite.value = mem_made(overwrite_parse(params->overwrite.value));
+    write->reload = params->reload;
     write->condition = mem_strdup(params->condition);
     write->caller = access_hold(params->caller);
     write->batches = params->batches;

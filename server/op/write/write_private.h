@@ -82,7 +82,8 @@ struct coord_write {
     bool skip_views, committed_reads, is_trial, only_plans;
     bool asks_committed; /* committed_reads is its own option, so its query may read old rows too */
     struct coord_overwrite overwrite; /* its value is owned, and as overwrite_parse returns it */
-    struct ch_params settings;        /* after "profile", also those of the caller's profile */
+    struct coord_reload reload;
+    struct ch_params settings; /* after "profile", also those of the caller's profile */
     struct {
         struct ch_params params;
         bool reads;

@@ -475,6 +475,7 @@ void write_record(struct op *op)
     if (!write->skip_views && !is_described(txn, own, true, views))
         own->target.views = mem_strdup(views);
     own->replay = write_replay_describe(write);
+    write_note_reload(write);
     for (size_t i = 0; i < n_filled(write); i++) {
         struct filled filled = filled_at(write, i);
         struct chxa_write *entry = filled.entry;

@@ -29,7 +29,8 @@ ENTRANCES = [
     ("native", "clause"),
 ]
 BEFORE_THE_STATEMENT = ("txn", "txn_required", "write_id")
-OF_WRITES = ("write_id", "views", "committed_reads", "overwrite", "delete", "epoch")  # the parameters of /writes
+# The parameters of /writes.
+OF_WRITES = ("write_id", "views", "committed_reads", "overwrite", "delete", "allow_empty", "epoch")
 
 pytestmark = pytest.mark.parametrize("engine_name", ["25.8"])
 _numbers = itertools.count(1)
@@ -139,6 +140,16 @@ def delete(at):
     assert keys(at.engine, table) == [1, 8]
 
 
+def allow_empty(at):
+    table, emptying = at.engine.table("t"), "INSERT INTO t {} SELECT 1 WHERE 0"
+    at.engine.query(f"INSERT INTO {table} VALUES (7)")
+    for value, status in (0, 422), (1, 200):
+        xid = at.begun()
+        assert at.send(emptying, {"overwrite": "all", "allow_empty": value}, txn=xid) == ""
+        assert at.client.commit(xid).status == status
+    assert keys(at.engine, table) == []
+
+
 def epoch(at):
     xid = at.begun(sink="job", epoch=2)
     assert "newer epoch" in at.insert("void", {"epoch": 1}, txn=xid)
@@ -147,7 +158,7 @@ def epoch(at):
 
 EFFECTS = {
     effect.__name__: effect
-    for effect in (txn, txn_required, write_id, views, committed_reads, overwrite, delete, epoch)
+    for effect in (txn, txn_required, write_id, views, committed_reads, overwrite, delete, allow_empty, epoch)
 }
 
 

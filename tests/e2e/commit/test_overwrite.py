@@ -39,7 +39,7 @@ def test_the_three_values(engine, client, kind):
     table = make(engine, "t", kind, days=(1, 2, 3, 4))
     xid = begin(client)
     client.write(xid, insert(table), rows(1, 1)).ok()  # it applies to earlier and later writes too
-    assert client.write(xid, insert(table), overwrite="9,2,1,2").ok()["overwrite"] == "1,2,9"
+    assert client.write(xid, insert(table), overwrite="9,2,1,2", allow_empty=1).ok()["overwrite"] == "1,2,9"
     client.write(xid, insert(table), rows(1, 1, first=3)).ok()
     assert client.prepare(xid).ok()["overwrites"] is True
     assert held(engine, table) == old(1, 2, 3, 4)
@@ -214,7 +214,8 @@ def test_a_session_names_it_in_sql(engine, node):
     assert session.begin().send(statement("chxa_overwrite = '1'", 1), chxa_overwrite="2").status >= 400
     session.run("ROLLBACK")
     assert held(engine, table) == old(1, 2, 3)
-    session.begin().run(statement("chxa_views = 'skip', max_threads = 1, chxa_overwrite = '1,2'", 1), "COMMIT")
+    settings = "chxa_views = 'skip', max_threads = 1, chxa_overwrite = '1,2', chxa_allow_empty = 1"
+    session.begin().run(statement(settings, 1), "COMMIT")
     assert held(engine, table) == {(1, 1): 1, **old(3)}
     session.begin().send(f"INSERT INTO {table} VALUES (3, 1, 0)", chxa_overwrite="written").ok()
     session.run("COMMIT")
@@ -342,7 +343,7 @@ def test_a_quorum_has_lost_the_old_rows(engine, client):
     for day, body, is_late in ((1, b"", False), (2, rows(1, 2), False), (3, b"", True)):
         engine.query(f"SYSTEM STOP REPLICATION QUEUES {there}")
         xid = begin(client, quorum=0 if is_late else 2)
-        client.write(xid, insert(here), body, overwrite=day).ok()
+        client.write(xid, insert(here), body, overwrite=day, allow_empty=1).ok()
         if is_late:
             client.commit(xid).ok()
 

@@ -93,7 +93,7 @@ def test_an_id_must_be_one_that_the_key_can_give(engine, client, key):
     for wrong in NO_IDS[key]:
         answer = client.write(xid, insert(table), overwrite=wrong).fails("OUTSIDE_OVERWRITE")
         assert f"never gives the id {wrong}." in answer.error["message"]
-    client.write(xid, insert(table), overwrite=ids).ok()
+    client.write(xid, insert(table), overwrite=ids, allow_empty=1).ok()
     engine.query(fill(table))
     client.commit(xid).ok()
     assert engine.count(table) == 0
@@ -117,7 +117,7 @@ def test_a_date_passes_beside_the_right_id_of_a_month(engine, client):
     answer = client.write(xid, insert(table), overwrite="1-20261202,1-20261203").fails("OUTSIDE_OVERWRITE")
     query = re.search(r"To list the ids: (.*?')\. ", answer.error["message"])[1]
     assert december in [row[1] for row in engine.rows(query)]
-    client.write(xid, insert(table), overwrite=f"1-20261201,{december}").ok()
+    client.write(xid, insert(table), overwrite=f"1-20261201,{december}", allow_empty=1).ok()
     client.commit(xid).ok()
     assert engine.value(f"SELECT groupArray(toMonth(at)) FROM {table}") == "[11]"
 

@@ -64,9 +64,8 @@ def test_that_of_a_write_lasts_until_the_commit(engine, store_name, start_node, 
     engine.query(f"CREATE MATERIALIZED VIEW {engine.table('v')} TO {behind} AS SELECT * FROM {table}")
     client.commit(staged(client, table, "1", rows(1, 1), views="overwrite", **{LIMIT: 5000})).ok()
     in_url, in_clause = staged(client, table, "2", views="overwrite", **{LIMIT: 5000}), begin(client)
-    client.write(
-        in_clause, f"INSERT INTO {table} SETTINGS {LIMIT} = '5Ki' FORMAT TSV", overwrite="2", views="overwrite"
-    ).ok()
+    statement = f"INSERT INTO {table} SETTINGS {LIMIT} = '5Ki' FORMAT TSV"
+    client.write(in_clause, statement, overwrite="2", views="overwrite", allow_empty=1).ok()
     session = Session(node, user="admin")
     session.run(f"SET {LIMIT} = 6000")
     in_session = staged(client, table, "2", views="overwrite", session_id=session.parameters["session_id"])

@@ -57,7 +57,7 @@ def test_a_table_corrects_itself(pair):
     commit("0", overwrite="written")
     assert both() == old(1, 2, 3)
     commit("day = 1 AND k > 0", overwrite="written")
-    commit("0", overwrite="3")
+    commit("0", overwrite="3", allow_empty=1)
     Session(pair.nodes[0], user="eve").begin().run(again("day = 2") + " SETTINGS chxa_overwrite = '2'", "COMMIT")
     assert both() == {(1, 1): 2, (2, 1): 3}
 

@@ -117,7 +117,7 @@ def test_views_get_the_insert_but_not_the_delete(engine, client):
         engine.query(f"CREATE MATERIALIZED VIEW {engine.table(f'v{number}')} TO {behind} AS SELECT * FROM {table}")
     xid = days.begin(client, batch=True, compact=True)
     client.write(xid, f"DELETE FROM {cleared} WHERE day = 1").ok()
-    client.write(xid, days.insert(table), days.rows(1, 1, n=1), delete="day = 1").ok()
+    client.write(xid, days.insert(table), days.rows(1, 1, n=1), delete="day = 1", views="apply").ok()
     client.write(xid, days.insert(table), days.rows(1, 1, n=2, first=1)).ok()
     client.write(xid, f"DELETE FROM {kept} WHERE day = 1").fails("INVALID_REQUEST")
     client.commit(xid).ok()

@@ -160,3 +160,23 @@ def test_an_overwrite_that_has_read_through_a_policy(engine, ida, owner):
     owner.run("BEGIN", "SELECT * FROM inbox")
     owner.fails("INSERT INTO inbox SETTINGS chxa_overwrite = 'all' FORMAT CSV\n1,1", "row policy own")
     assert left(engine, engine.table("inbox")) == "[11,22]"
+
+
+@pytest.mark.parametrize("engine_name", ["25.8"])
+def test_an_empty_reload_of_rows_that_a_policy_hides_from_the_node(engine, client, table, ida):
+    def commit(day):
+        xid = days.begin(client)
+        client.write(xid, days.insert(table), delete=f"day = {day}").ok()
+        return xid, client.commit(xid)
+
+    before = left(engine, table)
+    try:
+        ida.manage(f"CREATE ROW POLICY hiding ON {table} USING day != 1 TO tess")
+        commit(9)[1].ok()
+        ida.manage(f"ALTER ROW POLICY hiding ON {table} TO ALL")
+        xid, answer = commit(1)
+        answer.fails("EMPTY_RELOAD")
+        client.rollback(xid).ok()
+    finally:
+        ida.manage(f"DROP ROW POLICY IF EXISTS hiding ON {table}")
+    assert left(engine, table) == before

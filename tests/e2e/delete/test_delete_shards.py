@@ -286,7 +286,7 @@ def test_chxa_load(shards):
     shards.query_all("CREATE MATERIALIZED VIEW {db}.v TO {db}.copy_local AS SELECT * FROM {db}.t_local")
     tool, copy = Tool(shards.nodes[0].url), f"{shards.database}.copy"
     load = ("load", "--user", "admin", "-t", f"{shards.database}.t", "--format", "TSV", "--delete", "day = 1", "-")
-    assert "copy_local (view" in tool(*load, input=rows(1, 1, n=1, first=1), exit=1).err
+    assert "copy_local. Delete" in tool(*load, input=rows(1, 1, n=1, first=1), exit=1).err
     for run, named in enumerate((copy, f"{copy}_local ON CLUSTER '{{cluster}}' WHERE day < 2"), 1):
         tool(*load, "--delete-from", named, input=rows(run, 1))
         assert held_by(shards, "t") == held_by(shards, "copy") == reloaded(run)

@@ -17,7 +17,7 @@ def test_a_script_replaces_days(engine, node, home):
     script = """
         BEGIN TRANSACTION; INSERT INTO t SETTINGS chxa_overwrite = 'all' VALUES (1, 9, 0); ROLLBACK;
         BEGIN TRANSACTION;
-        INSERT INTO t SETTINGS chxa_overwrite = '1,5' VALUES (1, 1, 0);
+        INSERT INTO t SETTINGS chxa_overwrite = '1,5', chxa_allow_empty = 1 VALUES (1, 1, 0);
         INSERT INTO log VALUES (1, 1, 0);
         SELECT count() FROM t SETTINGS chxa_committed_reads = 1;
         COMMIT;
@@ -61,7 +61,7 @@ def test_views_and_empty_writes(engine, start_native):
     table, behind = days.make(engine, "t"), days.make(engine, "behind")
     engine.query(f"CREATE MATERIALIZED VIEW {engine.table('view')} TO {behind} AS SELECT * FROM {table}")
     session = driver(port_of(node), engine, user="admin")
-    insert = "INSERT INTO t SETTINGS chxa_overwrite = '{}', chxa_views = '{}' VALUES"
+    insert = "INSERT INTO t SETTINGS chxa_overwrite = '{}', chxa_views = '{}', chxa_allow_empty = 1 VALUES"
     session.execute(insert.format(1, "overwrite"), [(1, 1, 0)])
     session.execute("INSERT INTO t VALUES", [(2, 1, 0)], settings={"chxa_overwrite": "2", "chxa_views": "apply"})
     session.execute(insert.format(3, "skip"), [])

@@ -6,7 +6,7 @@ import pickle
 import pytest
 
 from days import COLUMNS, LAYOUT, deleter, held, make, old, rows, staged
-from python_package import chxa, connect, engine_name, library, store_name  # noqa: F401
+from python_package import chxa, connect, engine_name, library, store_name, tap  # noqa: F401
 from tool import Tool
 
 errors = chxa.errors
@@ -64,7 +64,7 @@ def test_python(engine, node, batch):
         lambda: delete(lambda txn: txn.raw_insert("t", None, "day,run,k\n", fmt="CSVWithNames")),
         lambda: delete(lambda txn: pickle.loads(pickle.dumps(txn)).insert_df("t", empty)),
     ):
-        with pytest.raises(errors.EmptyReload, match="allow_empty=True"):
+        with pytest.raises(errors.EmptyReload, match="allow_empty"):
             attempt()
     assert held(engine, table) == old(1, 2, 3)
     reload(node, table, [1, 9], rows(1, 1), batch=batch, name="day")
@@ -95,13 +95,86 @@ def test_one_of_two_tables_gets_no_rows(engine, node, batch):
         lambda txn: txn.raw_insert(other, None, b"", fmt="TSV"),
         lambda txn: pickle.loads(pickle.dumps(txn)).insert_df("other", empty),
     ):
-        with pytest.raises(errors.EmptyReload, match=r"\.other, which gets no rows.*allow_empty=True"):
+        with pytest.raises(errors.EmptyReload, match=r"\.other, which gets no rows.*allow_empty"):
             delete(1, insert)
     assert held(engine, full) == held(engine, other) == old(1, 2, 3)
     delete(1, lambda txn: txn.insert_df("other", empty), allow_empty=True)
     delete(2, lambda txn: None)  # as a job that moves rows does
     delete(3, lambda txn: (txn.insert_df("other", empty), txn.raw_insert(other, None, rows(1, 3, n=1), fmt="TSV")))
     assert [held(engine, full), held(engine, other)] == [{(day, 1): 1 for day in (1, 2, 3)}, {(3, 1): 1}]
+
+
+@pytest.mark.both_pairs
+def test_a_day_without_refunds(engine, node):
+    orders, refunds = make(engine, "orders", "ReplicatedMergeTree"), make(engine, "refunds", days=(2,))
+    client = connect(node.url, engine, username="admin")
+
+    def reload_day(day, n_orders, **options):
+        with chxa.transaction(client, **options) as txn:
+            for table in "orders", refunds:
+                txn.delete(table, f"day = {day}")
+            txn.insert("orders", [(day, 1, k) for k in range(n_orders)], ["day", "run", "k"])
+            txn.insert("refunds", [], ["day", "run", "k"])
+
+    reload_day(1, 2)
+    reload_day(9, 0)  # a holiday
+    load(node, orders, "--delete", "day = 9")
+    with pytest.raises(errors.EmptyReload, match="refunds, which gets no rows"):
+        reload_day(2, 2, allow_empty=["orders"])
+    with pytest.raises(errors.EmptyReload, match="orders, which gets no rows"):
+        reload_day(2, 0, allow_empty=["refunds"])
+    assert [held(engine, orders), held(engine, refunds)] == [{(1, 1): 2} | old(2, 3), old(2)]
+    reload_day(2, 2, allow_empty=["refunds"])
+    assert [held(engine, orders), held(engine, refunds)] == [{(1, 1): 2, (2, 1): 2} | old(3), {}]
+    with pytest.raises(errors.Misuse, match="list of tables"):
+        chxa.transaction(client, allow_empty=[1])
+
+
+def test_a_worker_knows_what_may_be_empty(engine, node):
+    table, client = make(engine, "t"), chxa.Node(node.url, user="admin")
+    with pytest.raises(errors.EmptyReload), chxa.transaction(client, allow_empty=["other"]) as txn:
+        chxa.join(client, txn.ticket).overwrite(table, [1])
+    with chxa.transaction(client, allow_empty=[table]) as txn:
+        chxa.join(client, txn.ticket).overwrite(table, [1])
+    assert held(engine, table) == old(2, 3)
+
+
+def test_a_delete_asks_about_views(engine, node):
+    table, daily, client = make(engine, "t"), make(engine, "daily"), chxa.Node(node.url, user="admin")
+    engine.query(f"CREATE MATERIALIZED VIEW {engine.table('v')} TO {daily} AS SELECT * FROM {table}")
+
+    def reload_day(run, *tables, views=None, settings=None):
+        with chxa.transaction(client) as txn:
+            for each in tables:
+                txn.delete(each, "day = 1", views=views)
+            txn.raw_insert(table, None, rows(run, 1), settings, "TSV")
+
+    with pytest.raises(errors.TargetHasViews, match=r"\.daily\. Delete from them too"):
+        reload_day(1, table)
+    assert held(engine, table) == held(engine, daily) == old(1, 2, 3)
+    for run in 1, 2:
+        reload_day(run, table, daily)
+    reload_day(3, table, settings={"chxa_views": "skip"})
+    reload_day(4, table, views="apply")
+    assert held(engine, daily) == {(1, 2): 3, (1, 4): 3} | old(2, 3)
+    with pytest.raises(errors.Blocked, match="rows were added"), chxa.transaction(client) as txn:
+        txn.delete(table, "day = 1", views="apply")  # it is still a DELETE, which takes no later row
+        txn.raw_insert(table, None, rows(5, 1), fmt="TSV")
+        engine.query(f"INSERT INTO {table} VALUES (1, 6, 0)")
+    with chxa.transaction(client) as txn:  # without an insert, it just deletes
+        txn.delete(table, "day = 1")
+    assert held(engine, table) == old(2, 3)
+
+
+def test_a_reload_with_rows_sends_no_further_request(engine, node, tap):
+    table, client = make(engine, "t"), chxa.Node(tap.url, user="admin")
+    with chxa.Sink(client, "days").transaction(1) as txn:
+        txn.overwrite(table, [1])
+        txn.raw_insert(table, None, rows(1, 1), fmt="TSV")
+    with chxa.transaction(client) as txn:
+        txn.delete(table, "day = 2")
+        txn.raw_insert(table, None, rows(1, 2), fmt="TSV")
+    assert tap.sent.count(b"/commit") == 2 and b"check-reload" not in tap.sent
 
 
 def test_the_tables_of_views(engine, node):
@@ -128,7 +201,7 @@ def test_a_replica_that_lacks_the_day(engine, node):
 
 def test_the_request(engine, node):
     admin = deleter(node.url)
-    xid = staged(admin, make(engine, "t"), "all", rows(1, 1, 2))
+    xid = staged(admin, make(engine, "t"), "all", rows(1, 1, 2), allow_empty=None)
 
     def check(body=None):
         return admin.request("POST", admin.path(xid, "check-reload"), body)
@@ -160,6 +233,7 @@ def test_two_tables_on_shards(start_shards):
     shards = start_shards()
     table, copy, other = (shards.make(name, COLUMNS, LAYOUT, key="k") for name in ("t", "copy", "other"))
     shards.query_all("CREATE MATERIALIZED VIEW {db}.v TO {db}.copy_local AS SELECT * FROM {db}.t_local")
+    load(shards.nodes[0], other, data=rows(0, 1, n=1, first=1))
 
     def delete(*tables):
         with chxa.transaction(chxa.Node(shards.nodes[0].url, user="admin")) as txn:
@@ -168,7 +242,7 @@ def test_two_tables_on_shards(start_shards):
             txn.raw_insert(table, None, rows(1, 1, n=1, first=1), fmt="TSV")
             txn.raw_insert(other, None, b"", fmt="TSV")
 
-    with pytest.raises(errors.EmptyReload, match="other_local, which gets no rows"):
+    with pytest.raises(errors.EmptyReload, match="other, which gets no rows"):
         delete(table, copy, other)
     delete(table, copy)
     assert held(shards.engines[0], copy) == {(1, 1): 1}

@@ -68,7 +68,7 @@ class Mix:
         if kind:
             value = ",".join(sorted(replaces)) if kind == "ids" else kind
             views = choose(["overwrite", "overwrite", "apply", "skip"])
-            answer = self.client.write(xid, insert(self.table), overwrite=value, views=views)
+            answer = self.client.write(xid, insert(self.table), overwrite=value, views=views, allow_empty=1)
             if views == "overwrite" and value != "all" and not self.is_alike:
                 answer.fails("OUTSIDE_OVERWRITE")
                 return Job(xid, [], set(), views)

@@ -83,10 +83,10 @@ def test_each_table_of_a_view_needs_an_option(engine, ida, node, load, cents, tm
     db = engine.database
     one = ("--delete-from", f"{db}.daily")
     refusal = load([10], *DAY, "--txn", "day", exit=1).err
-    for words in (f"{db}.daily (", f"{db}.sales (", "--delete-from", "--views-apply", "--views-skip"):
+    for words in (f"{db}.daily", f"{db}.sales", "--delete-from", "--views-apply", "--views-skip"):
         assert words in refusal
     refusal = load([10], *DAY, *one, "--txn", "day", "--prepare-only", exit=1).err
-    assert f"{db}.sales (" in refusal and f"{db}.daily (" not in refusal
+    assert f"{db}.sales" in refusal and f"{db}.daily" not in refusal
     assert "TARGET_HAS_VIEWS" in load([10], *DAY, "--json", exit=1).out
     assert f"--delete-from {db}.sales" in load([10], *DAY, "--delete-from", f"{db}.sales", exit=1).err
     assert (cents(), daily(), sales()) == (OLD, 0, 0)
@@ -126,7 +126,7 @@ def test_an_inner_table_behind_a_null_table(engine, load, cents):
     orders = engine.table("orders")
     engine.query(f"CREATE MATERIALIZED VIEW {engine.table('relay_mv')} TO {relay} AS SELECT * FROM {orders}")
     engine.query(f"CREATE MATERIALIZED VIEW {view} ENGINE = MergeTree ORDER BY day AS SELECT * FROM {relay}")
-    (inner,) = re.findall(r"(\S+) \(view ", load([10], *DAY, exit=1).err)
+    (inner,) = re.findall(r"views: (\S+)\. ", load([10], *DAY, exit=1).err)
     assert ".inner" in inner
     load([10], *DAY, "--delete-from", view, exit=1)
     for _ in range(2):

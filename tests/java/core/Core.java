@@ -53,6 +53,11 @@ public final class Core {
             rows.write("1,new\n".getBytes(StandardCharsets.UTF_8));
             rows.finish();
         }
+        expectError(ErrorCode.EMPTY_RELOAD, txn::commit);
+        Map<String, String> allowing = Map.of("overwrite", "1,2", "allow_empty", "1");
+        try (RowStream nothing = txn.write("INSERT INTO " + table + " FORMAT CSV", allowing, null)) {
+            nothing.finish();
+        }
         expect(true, txn.commit().flag("overwrites"));
     }
 

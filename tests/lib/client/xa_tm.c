@@ -143,7 +143,9 @@ static void overwrite(const char *table, const char *partitions, FILE *out)
         fprintf(out, "%s", code_name(code));
         return;
     }
-    code = chxa_overwrite(txn, table, partitions, NULL, NULL, &error);
+    code = chxa_txn_set_settings(txn, (const char *[]){"allow_empty=1"}, 1, &error);
+    if (code == 0)
+        code = chxa_overwrite(txn, table, partitions, NULL, NULL, &error);
     fprintf(out, "%s", code ? chxa_error_name(code) : "OK");
 }
 

@@ -65,7 +65,7 @@ bool write_is_delete(const struct coord_write *write)
     if (write->condition == nullptr || write->share.hop)
         return write->condition && write->share.types == 0;
     return write->verb == HEAD_DELETE ||
-           (write->skip_views && write->write.body_bytes == 0 && write->head.format &&
+           (write->reload.names_views && write->write.body_bytes == 0 && write->head.format &&
             !write->head.reads && write->own.filler == nullptr);
 }
 
@@ -223,6 +223,21 @@ int write_check_deletes(struct coord_write *write)
     if (code || check_entries(write, error) || write_check_reach(write, error))
         return error->code;
     return 0;
+}
+
+void write_note_reload(struct coord_write *write)
+{
+    const struct coord_reload *said = &write->reload;
+    struct chxa_write *entry = &write->write;
+    if (!write_removes(write) || write->share.hop)
+        return;
+    /* Only the client of such a DELETE knows whether rows were to follow, unless it speaks of their views. */
+    bool spells_delete = said->by_option && write_is_delete(write) && !said->applies;
+    bool is_reload = said->by_option || said->allows_empty || said->needs_rows;
+    entry->allow_empty = said->allows_empty;
+    entry->needs_rows =
+        said->needs_rows || (said->by_option && !said->allows_empty && !spells_delete);
+    entry->asks_views = write->condition && is_reload && (spells_delete || !said->names_views);
 }
 
 void write_plan_removal(struct coord_write *write)

@@ -26,12 +26,16 @@ int write_take_removal(struct coord_write *write);
  * or the earlier writes. Call it when the tables are known, and again before the write is recorded. */
 int write_check_deletes(struct coord_write *write);
 
+/* Tells the complete write's entry whether its removal is part of a reload (op/write/reload_check.h).
+ * That of an option is. That of a statement works as in ClickHouse, unless it has allow_empty. */
+void write_note_reload(struct coord_write *write);
+
 /* Ends the step that has loaded the tables of any write. */
 void write_plan_removal(struct coord_write *write);
 
 /* True for a DELETE, a TRUNCATE, a DROP PARTITION or an overwrite. */
 bool write_removes(const struct coord_write *write);
-/* True for a DELETE. An INSERT with chxa_delete spells one if it has no rows and skips the views, as for
+/* True for a DELETE. An INSERT with chxa_delete spells one if it has no rows and has chxa_views, as for
  * Python's txn.delete. The body must have ended. */
 bool write_is_delete(const struct coord_write *write);
 /* Gives a write that removes rows the settings like mutations_sync that the direct statement would have. Its shares

@@ -82,7 +82,8 @@ public final class Transaction {
 
     /**
      * Makes the commit replace partitions of a table by all the transaction's rows for it, written before or after this call. It is a
-     * write without rows. The user needs {@code ALTER DELETE}.
+     * write without rows. The user needs {@code ALTER DELETE}. The prepare or commit throws {@code EMPTY_RELOAD} if a named partition
+     * has rows and gets none. To allow that, give a write the parameters {@code overwrite} and {@code allow_empty=1} instead.
      *
      * @param table as in a statement, such as {@code shop.orders}
      * @param partitions their ids with commas between them, {@code written} for those that get rows, or {@code all}
@@ -178,7 +179,7 @@ public final class Transaction {
 
     /**
      * Throws {@code EMPTY_RELOAD} if an {@link #overwrite} would empty a partition that it names, or its whole table, as after a
-     * failed export. Call it after the last write. It changes nothing.
+     * failed export. The prepare or commit checks that too. Call it after the last write. It changes nothing.
      *
      * @param everyPartition whether {@code all} counts as naming each partition
      */

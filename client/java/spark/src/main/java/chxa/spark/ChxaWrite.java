@@ -103,10 +103,8 @@ final class ChxaWrite implements SupportsOverwrite, SupportsDynamicOverwrite {
         if (options.allowsEmpty) {
             return Job.Guard.NONE;
         }
-        if (options.has("overwrite")) {
-            return Job.Guard.NAMED;
-        }
-        return table.isInCatalog() && Execution.isSql(write) ? Job.Guard.NONE : Job.Guard.EVERY;
+        boolean isMeant = options.has("overwrite") || table.isInCatalog() && Execution.isSql(write);
+        return isMeant ? Job.Guard.NAMED : Job.Guard.EVERY;
     }
 
     /** Null: nothing. */

@@ -160,6 +160,7 @@ final class Job implements BatchWrite, StreamingWrite {
         if (overwrite != null) {
             Map<String, String> all = new HashMap<>(parameters);
             all.put("overwrite", overwrite);
+            all.put("allow_empty", guard == Guard.NONE ? "1" : "0");
             if (options.has("views")) {
                 all.put("views", options.get("views"));
             }
@@ -233,13 +234,17 @@ final class Job implements BatchWrite, StreamingWrite {
             rollBack();
             return;
         }
-        checkReload();
         Transaction ending = transaction;
         LOG.info("preparing {} with {} writes into {}", ending.id(), writes.size(), options.tableName());
         String meta = sink == null ? meta() : sink.meta(batch, overwrite, rows, checksum);
         try {
+            checkEveryPartition();
             untilDone(() -> NamedWrites.prepare(client, ending, writes, meta));
         } catch (ChxaException e) {
+            if (e.code() == ErrorCode.EMPTY_RELOAD) {
+                throw new UncheckedIOException(
+                    "cannot overwrite " + options.tableName() + ": " + e.getMessage() + wayOutOfEmpty(), e);
+            }
             throw failure(e); // Spark calls abort
         }
         if (sink != null) {
@@ -260,21 +265,16 @@ final class Job implements BatchWrite, StreamingWrite {
         LOG.info("committed {}", ending.id());
     }
 
-    private void checkReload() {
-        if (guard == Guard.NONE || overwrite == null || overwrite.equals("written")) {
-            return;
+    /** The prepare checks the partitions that an overwrite names. Only we know that `all` was not the user's word. */
+    private void checkEveryPartition() throws ChxaException {
+        if (guard == Guard.EVERY && "all".equals(overwrite)) {
+            transaction.checkReload(true);
         }
-        try {
-            transaction.checkReload(guard == Guard.EVERY);
-        } catch (ChxaException e) {
-            if (e.code() != ErrorCode.EMPTY_RELOAD) {
-                throw failure(e);
-            }
-            String all = guard == Guard.EVERY ? ". Name the partitions in the option overwrite, or give overwrite=all"
-                : "";
-            throw new UncheckedIOException("cannot overwrite " + options.tableName() + ": " + e.getMessage() + all
-                + ". If the source is meant to have no such rows, give the option allow-empty=true", e);
-        }
+    }
+
+    private String wayOutOfEmpty() {
+        return (guard == Guard.EVERY ? ". In Spark, name the partitions in the option overwrite, give overwrite=all, or"
+            : ". In Spark,") + " give the option allow-empty=true";
     }
 
     /** @throws IllegalStateException if an operator has given up rows of it */

@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Refuses a reload that would lose rows because its source has failed, or leave old rows in a view's
+ * table. Each prepare and one-phase commit of a client asks, and a client may ask earlier.
+ *
+ * The entries say which removals belong to a reload (write_note_reload in delete/write_delete.h). An
+ * entry with `needs_rows` fails if
+ *
+ *   - a partition that its overwrite names has rows, and gets none;
+ *   - its overwrite is of all partitions, and the table has rows and gets none; or
+ *   - it has a DELETE, its table gets no row, and a DELETE matches rows of any table that gets none.
+ *
+ * An entry with `allow_empty` exempts its table. A partition gets rows if the INSERT's table or that of
+ * one of its views does, on any shard. It takes no query if everything gets rows, and otherwise one.
+ *
+ * Threads: the loop's.
+ */
+#ifndef CHXA_OP_WRITE_RELOAD_CHECK_H
+#define CHXA_OP_WRITE_RELOAD_CHECK_H
+
+#include "op/coord.h"
+
+/* What only a client knows. Each flag makes the check stricter. */
+struct reload_question {
+    bool inserts;         /* it meant to: the DELETEs need rows if no write has any */
+    bool every_partition; /* an overwrite of all partitions counts as naming each */
+    bool every_table;     /* each DELETE needs rows */
+};
+
+/* The transaction must be this node's. done may be called at once. Errors: EMPTY_RELOAD,
+ * TARGET_HAS_VIEWS, BUSY until its batches are staged, PARTS_LOST, and those of a query. */
+void reload_check(struct coord *coord, const char *xid, struct reload_question question,
+                  access_cb *done, void *arg);
+
+#endif

@@ -1,0 +1,128 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The node checks each reload: it may not empty what it names, or leave a view's old rows, unless it says so."""
+
+import pytest
+
+from days import COLUMNS, LAYOUT, begin, deleter, held, insert, make, old, rows, staged
+from sql_session import Session
+
+NO_ROWS = "SELECT 1, 1, 1 WHERE 0"
+
+
+def refusal(session, *statements):
+    """Runs the statements in a transaction whose COMMIT must fail, and returns the error."""
+    session.run("BEGIN", *statements)
+    reply = session.send("COMMIT")
+    session.send("ROLLBACK")
+    assert reply.status != 200, statements
+    return f"{reply.headers['X-Chxa-Error']}: {reply.body.decode()}"
+
+
+def add_view(engine, source, name="daily"):
+    table = make(engine, name, days=(1,))
+    engine.query(f"CREATE MATERIALIZED VIEW {engine.table(name + '_view')} TO {table} AS SELECT * FROM {source}")
+    return table
+
+
+@pytest.mark.both_pairs
+@pytest.mark.parametrize("removal", ["chxa_overwrite = '1'", "chxa_delete = 'day = 1'"])
+def test_an_empty_source_in_sql(engine, node, removal):
+    table, session = make(engine, "t", "ReplicatedMergeTree"), Session(node, user="admin")
+    reload = f"INSERT INTO {table} {NO_ROWS} SETTINGS {removal}"
+    assert "chxa_allow_empty = 1" in refusal(session, reload)
+    assert "chxa_allow_empty = 1" in refusal(session, f"{reload}, chxa_views = 'skip'")
+    assert b"chxa_allow_empty = 1" in session.send(reload).body  # without BEGIN
+    assert held(engine, table) == old(1, 2, 3)
+    session.run("BEGIN", reload, f"INSERT INTO {table} VALUES (1, 1, 1)", "COMMIT")
+    assert held(engine, table) == {(1, 1): 1} | old(2, 3)
+    session.run(f"{reload}, chxa_allow_empty = 1")
+    assert held(engine, table) == old(2, 3)
+    session.run(reload.replace("1'", "9'"))  # it removes nothing
+    assert held(engine, table) == old(2, 3)
+
+
+def test_statements_work_as_in_clickhouse_unless_they_ask(engine, node):
+    table, session = make(engine, "t"), Session(node, user="admin")
+    daily = add_view(engine, table)
+    removals = f"DELETE FROM {table} WHERE day = 1", f"ALTER TABLE {table} DROP PARTITION 2", f"TRUNCATE {table}"
+    for removal, left in zip(removals, (old(2, 3), old(3), {})):
+        empty = f"INSERT INTO {table} {NO_ROWS}"
+        assert "EMPTY_RELOAD" in refusal(session, f"{removal} SETTINGS chxa_allow_empty = 0", empty)
+        session.run("BEGIN", removal, empty, "COMMIT")
+        assert held(engine, table) == left
+    session.run("BEGIN", removals[0], f"INSERT INTO {table} VALUES (1, 1, 1)", "COMMIT")
+    assert held(engine, daily) == old(1) | {(1, 1): 1}
+
+
+def test_rest_and_a_restart(engine, node):
+    table, other, admin = make(engine, "t"), make(engine, "other"), deleter(node.url)
+    xid = staged(admin, table, "1,2", rows(1, 1), allow_empty=None)
+    admin.write(xid, insert(other), b"", delete="day = 1").ok()  # as from an empty file
+    node.stop()
+    admin = deleter(node.start().url)
+    for end in admin.prepare, admin.commit:
+        end(xid).fails("EMPTY_RELOAD")
+    admin.write(xid, insert(table), b"", overwrite="1,2", allow_empty=1).ok()
+    assert b"other, which gets no rows" in admin.commit(xid).body
+    assert held(engine, table) == held(engine, other) == old(1, 2, 3)
+    admin.write(xid, insert(other), rows(1, 1)).ok()
+    admin.commit(xid).ok()
+    assert [held(engine, table), held(engine, other)] == [{(1, 1): 3} | old(3), {(1, 1): 3} | old(2, 3)]
+
+
+def test_a_replica_that_lacks_the_matching_rows(engine, node):
+    path = f"ENGINE = ReplicatedMergeTree('/reload/{engine.name}/{engine.database}', '{{}}') {LAYOUT}"
+    here, there = (engine.make(name, COLUMNS, path.format(name)) for name in ("here", "there"))
+    engine.query(f"SYSTEM STOP FETCHES {here}")
+    engine.query(f"INSERT INTO {there} VALUES (1, 0, 0)")
+    engine.query(f"SYSTEM SYNC REPLICA {here} PULL")
+    admin = deleter(node.url)
+    xid = begin(admin)
+    admin.write(xid, insert(here), b"", delete="day = 1").ok()
+    admin.prepare(xid).fails("EMPTY_RELOAD")
+    admin.rollback(xid).ok()
+
+
+def test_the_old_rows_of_a_view_alone_count(engine, node):
+    """The day has left the table, but not its sums."""
+    table, session = make(engine, "t", days=(2,)), Session(node, user="admin")
+    daily = add_view(engine, table)
+    reload = f"DELETE FROM {daily} WHERE day = 1", f"INSERT INTO {table} {NO_ROWS} SETTINGS chxa_delete = 'day = 1'"
+    assert "daily, which gets no rows" in refusal(session, *reload)
+    assert held(engine, daily) == old(1)
+
+
+@pytest.mark.parametrize("begin_with", ["BEGIN", "BEGIN TRANSACTION SETTINGS chxa_batch = 1"])
+def test_views(engine, node, begin_with):
+    table, log, session = make(engine, "t"), make(engine, "log"), Session(node, user="admin")
+    daily, _ = add_view(engine, table), add_view(engine, log, "of_log")
+    reload = f"INSERT INTO {table} SETTINGS chxa_delete = 'day = 1'{{}} VALUES (1, {{}}, 1)".format
+    assert f"materialized views: {engine.database}.daily." in refusal(session, reload("", 1))
+    assert [held(engine, table), held(engine, daily)] == [old(1, 2, 3), old(1)]
+    for run in 1, 2:  # the view of a table that only gets rows needs no word
+        deleting, logging = f"DELETE FROM {daily} WHERE day = 1", f"INSERT INTO {log} VALUES (1, {run}, 1)"
+        session.run(begin_with, deleting, reload("", run), logging, "COMMIT")
+        assert held(engine, daily) == {(1, run): 1}
+    session.run(begin_with, reload(", chxa_views = 'skip'", 3), "COMMIT")
+    session.run(begin_with, reload(", chxa_views = 'apply'", 4), "COMMIT")
+    assert [held(engine, table), held(engine, daily)] == [{(1, 4): 1} | old(2, 3), {(1, 2): 1, (1, 4): 1}]
+
+
+@pytest.mark.parametrize("engine_name", ["25.8"])
+def test_on_shards(start_shards):
+    """Only the other shard has rows, and only there does the view get any."""
+    shards = start_shards()
+    table, daily = (shards.make(name, COLUMNS, LAYOUT, key="k") for name in ("t", "daily"))
+    shards.query_all("CREATE MATERIALIZED VIEW {db}.v TO {db}.daily_local AS SELECT * FROM {db}.t_local")
+    engine, session = shards.engines[0], Session(shards.nodes[0], user="admin")
+    session.run("BEGIN", f"INSERT INTO {table} VALUES (1, 0, 1), (2, 0, 1)", "COMMIT")
+    empty = f"INSERT INTO {table} {NO_ROWS} SETTINGS chxa_views = 'skip', "
+    for removal in "chxa_overwrite = '1'", "chxa_delete = 'day = 1'":
+        assert "EMPTY_RELOAD" in refusal(session, empty + removal)
+        session.run(empty + removal.replace("1", "9"))
+    reload = f"INSERT INTO {table} SETTINGS chxa_delete = 'day = 1' VALUES (1, 1, 1)"
+    assert "daily_local" in refusal(session, reload)
+    assert held(engine, table) == held(engine, daily) == {(1, 0): 1, (2, 0): 1}
+    session.run("BEGIN", f"DELETE FROM {daily} WHERE day = 1", reload, "COMMIT")
+    session.run(empty + "chxa_overwrite = '2', chxa_allow_empty = 1")
+    assert [held(engine, table), held(engine, daily)] == [{(1, 1): 1}, {(1, 1): 1, (2, 0): 1}]
