@@ -215,11 +215,12 @@ def test_results_come_one_by_one(start, visit, browser):  # noqa: F811
     for number in range(2):
         client.prepared(f"s-{number}", table, b"1\t1\n", sink="s", epoch=1)
     admin = Client(shards.nodes[0].url, headers=login("admin"))
+    slow = shards.engines[0].make("slow", COLUMNS, "ENGINE = MergeTree ORDER BY k")
+    shards.engines[0].query(f"INSERT INTO {slow} VALUES (7, 7)")
     admin.begin("s-2", sink="late", epoch=1).ok(201)
-    admin.write("s-2", f"ALTER TABLE {table} DELETE WHERE k = 7").ok()
+    admin.write("s-2", f"ALTER TABLE {slow} DELETE WHERE k = 7").ok()
     admin.prepare("s-2").ok()
-    shards.engines[0].query(f"INSERT INTO {table} VALUES (7, 7)")
-    shards.engines[0].query(f"SYSTEM STOP MERGES {table}")
+    shards.engines[0].query(f"SYSTEM STOP MERGES {slow}")
     visit("default", f"{shards.nodes[0].url}/ui/transactions/s-0")
     browser.click("Commit…")
     browser.fill("reason", "a test")
@@ -230,7 +231,7 @@ def test_results_come_one_by_one(start, visit, browser):  # noqa: F811
     assert " done" not in browser.text()
     shoot(browser, "so-far")
     browser.open("about:blank")  # the work goes on
-    shards.engines[0].query(f"SYSTEM START MERGES {table}")
+    shards.engines[0].query(f"SYSTEM START MERGES {slow}")
     until(lambda: client.get("s-2")["state"] == "Committed")
 
 
