@@ -231,9 +231,9 @@ def test_only_grants_close_the_scratch_databases(serve, start_node):
         reply.ok()
     assert finding(node, "admin")[0]["status"] == "ok"
     filled = engine.rows("SELECT DISTINCT database, table FROM system.parts WHERE database LIKE 'chxa%'")
-    assert filled
-    for database, table in filled:
-        assert "ACCESS_DENIED" in attempt(engine, "bob", f"SELECT * FROM mergeTreeIndex({database}, {table})")
+    answers = [attempt(engine, "bob", f"SELECT * FROM mergeTreeIndex({one[0]}, {one[1]})") for one in filled]
+    there = [answer for answer in answers if not re.search("UNKNOWN_(TABLE|DATABASE)", answer)]  # idle ones go
+    assert there and all("ACCESS_DENIED" in answer for answer in there), answers
 
 
 # ---- policies on system tables ----
