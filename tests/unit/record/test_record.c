@@ -537,6 +537,7 @@ START_TEST(api_json_of_a_record)
 {
     struct chxa_record record = fixture_record();
     set(&record.meta, "{\"offset\": 9223372036854775807}");
+    set(&record.tables, NULL);
     record.state = CHXA_INITIALIZED;
     json_t *top = chxa_record_to_json(&record, CHXA_SHOWN_LISTED);
     ck_assert_ptr_nonnull(top);
