@@ -669,6 +669,12 @@ static void advise_blocked(struct advice *advice)
         say(advice, "If the new run is refused for its id, free that with chxa forget.");
         return;
     }
+    if (!is_unsure && chxa_has_cause(record, CAUSE_ROWS_CHANGED)) {
+        say(advice, "Others have changed the rows that it would remove. Roll it back, and then run "
+                    "the job again:");
+        command(advice, "rollback", "");
+        return;
+    }
     if (advice_converts(record)) {
         offer_conversion(advice);
     } else {

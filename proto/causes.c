@@ -41,7 +41,8 @@ enum causes chxa_causes_of(const json_t *object)
 
 enum causes chxa_causes_inherited(enum causes causes)
 {
-    return (causes & (CAUSE_TABLE_ALTERED | CAUSE_QUORUM_AWAITED | CAUSE_MUTATION_AWAITED)) |
+    return (causes & (CAUSE_TABLE_ALTERED | CAUSE_QUORUM_AWAITED | CAUSE_MUTATION_AWAITED |
+                      CAUSE_ROWS_CHANGED)) |
            (causes & CAUSE_TABLE_ALTERED ? causes & (CAUSE_TABLE_RECREATED | CAUSE_COLUMN_RENAMED)
                                          : 0) |
            (causes & CAUSES_HAZARD ? CAUSE_ATTACH_UNKNOWN : 0);

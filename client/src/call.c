@@ -155,6 +155,10 @@ static void judge_answer(struct round *round, const struct cx_answer *answer)
     } else if (!fine && json_is_object(detail) && cx_json_text(detail, "code")) {
         judge_error(detail, error);
         round->causes = chxa_causes_of(detail);
+        if (round->causes & CAUSE_ROWS_CHANGED && round->causes & CAUSE_STILL_OPEN) {
+            error->retryable = false; /* only a rollback is left */
+            error->outcome = CHXA_OUTCOME_KNOWN;
+        }
     } else {
         judge_foreign(round, answer);
     }

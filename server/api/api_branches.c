@@ -178,7 +178,7 @@ void api_branch_overlap(struct api_call *call)
 static void added_checked(void *arg, int code, struct error *error)
 {
     if (code)
-        api_answer_error(arg, code, "%s", error_message(error));
+        api_answer_failure(arg, error);
     else
         api_answer_json(arg, 200, json_object());
 }

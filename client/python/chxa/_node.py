@@ -380,7 +380,9 @@ class Node:
             try:
                 return self._json("POST", url, f"/v1/{path}", {**parameters, "wait_ms": wait_ms}, body, headers)
             except errors.Blocked as error:
-                if is_final and "table_altered" in error.causes and is_final():
+                if "rows_changed" in error.causes:  # it is undecided, and only a rollback is left
+                    error.retryable, error.outcome_known = False, "still_open" in error.causes
+                elif is_final and "table_altered" in error.causes and is_final():
                     error.retryable = False
                     error.args = (f"{error.args[0]}. Run the job again: it then starts over",)
                 raise

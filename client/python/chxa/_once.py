@@ -177,7 +177,7 @@ def transaction(
         return _Replay(node, sink, entry["checkpoint"], quorum, compare, accept_deleted)
     epoch, prepared = take_over(node, sink, entry["epoch"], quorum)
     if prepared and is_blocked_for_good(prepared[0]):
-        reason = {"reason": "a table was altered, and a newer run starts over"}
+        reason = {"reason": "its commit is blocked for good, and a newer run starts over"}
         node.operate(f"transactions/{prepared.pop(0)['xid']}/rollback", reason, decided=True)
     if earlier := prepared[0] if prepared else node.get(f"sinks/{sink}")["checkpoint"]:
         return _Replay(node, sink, earlier, quorum, compare, accept_deleted)

@@ -46,10 +46,11 @@ class Phase(enum.Enum):
 
 
 def is_blocked_for_good(record: Json) -> bool:
-    """After an ALTER, nothing can convert an undecided transaction that removes rows."""
+    """Nothing can help an undecided transaction that removes rows, after an ALTER or a change of those rows."""
     removes = record.get("deletes") or record.get("overwrites")
     causes = set(record.get("causes") or ()) - {"table_recreated", "column_renamed"}
-    return bool(removes and record["state"] == "Prepared" and record["blocked"] and causes == {"table_altered"})
+    is_blocked = record["state"] == "Prepared" and record["blocked"] if removes else False
+    return bool(is_blocked and causes in ({"table_altered"}, {"rows_changed"}))
 
 
 def commit_record(node: Node, xid: str, sink: str, body: Json, quorum: int, writes: int | None = None) -> Json | None:

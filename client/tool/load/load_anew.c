@@ -23,7 +23,7 @@ static bool is_blocked_for_good(const json_t *record)
 {
     return advice_is(record, "Prepared") && member_true(record, "blocked") &&
            (member_true(record, "deletes") || member_true(record, "overwrites")) &&
-           chxa_has_cause(record, CAUSE_TABLE_ALTERED);
+           chxa_has_cause(record, CAUSE_TABLE_ALTERED | CAUSE_ROWS_CHANGED);
 }
 
 /* True if a node or this tool has rolled it back. Anybody else may have meant to stop the load. */

@@ -157,13 +157,15 @@ def test_a_delete_asks_about_views(engine, node):
     reload_day(3, table, settings={"chxa_views": "skip"})
     reload_day(4, table, views="apply")
     assert held(engine, daily) == {(1, 2): 3, (1, 4): 3} | old(2, 3)
-    impatient = chxa.Node(node.url, user="admin", wait_seconds=5)
-    with pytest.raises(errors.Blocked, match="rows were added"), chxa.transaction(impatient) as txn:
+    with pytest.raises(errors.Blocked, match="rows were added"), chxa.transaction(client) as txn:
         txn.delete(table, "day = 1", views="apply")  # it is still a DELETE, which takes no later row
         txn.raw_insert(table, None, rows(5, 1), fmt="TSV")
         engine.query(f"INSERT INTO {table} VALUES (1, 6, 0)")
-    txn.rollback()
-    with chxa.transaction(client) as txn:  # without an insert, it just deletes
+    assert txn._node.find(txn.xid)["state"].startswith("Abort")
+    with pytest.raises(errors.Blocked, match="rows were added"), chxa.transaction(client, "again") as txn:
+        txn.delete(table, "day = 1")
+        engine.query(f"INSERT INTO {table} VALUES (1, 7, 0)")
+    with chxa.transaction(client, "again") as txn:  # without an insert, it just deletes
         txn.delete(table, "day = 1")
     assert held(engine, table) == old(2, 3)
 

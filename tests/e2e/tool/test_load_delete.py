@@ -25,6 +25,15 @@ def load(engine, ida, node):
     return run
 
 
+def test_a_named_load_starts_over_if_others_have_changed_its_day(engine, load, cents):
+    load([10], *DAY, "--txn", "first", "--prepare-only")
+    engine.query(f"INSERT INTO {engine.table('orders')} VALUES (7, '2026-12-25', 5)")
+    assert "the same command starts over" in load([10], *DAY, "--txn", "first", exit=5).err
+    assert cents() == [*OLD, 5]
+    load([10], *DAY, "--txn", "first")
+    assert cents() == [1, 2, 10]
+
+
 def test_a_named_load_deletes_once(load, cents):
     def others_are_refused():
         for other in ((), ("--delete", "1")):

@@ -287,7 +287,8 @@ static void added_rows_branches(struct op *op)
     }
     char *whom = code ? branch_round_explain(check->round) : NULL;
     if (code)
-        op_fail(op, code, "%s", whom);
+        op_end(op,
+               error_set_caused(&op->error, code, branch_round_causes(check->round), "%s", whom));
     else
         op_next(op);
     free(whom);

@@ -92,13 +92,21 @@ static const char *moment(const struct check *check)
     return check->read_marks ? "this transaction had read it" : "the removal was sent";
 }
 
+/* Before the decision, clients then stop waiting, and roll back. */
+static enum causes cause(const struct check *check)
+{
+    return check->removal.is_decided ? 0 : CAUSE_ROWS_CHANGED;
+}
+
 static void refuse(struct check *check)
 {
-    op_fail(&check->op, CHXA_E_BLOCKED,
-            "rows were added to %s.%s, or changed or removed there, after %s, and the removal "
-            "matches them. %s. To replace whatever is there, use chxa_delete or an overwrite, and "
-            "do not read the table in the transaction",
-            check->target->database, check->target->table, moment(check), way_out(check));
+    error_set_caused(
+        &check->op.error, CHXA_E_BLOCKED, cause(check),
+        "rows were added to %s.%s, or changed or removed there, after %s, and the removal "
+        "matches them. %s. To replace whatever is there, use chxa_delete or an overwrite, and "
+        "do not read the table in the transaction",
+        check->target->database, check->target->table, moment(check), way_out(check));
+    op_end(&check->op, CHXA_E_BLOCKED);
 }
 
 /* ---- condition, table ---- */
@@ -219,10 +227,13 @@ static void old_rows_compared(void *arg, int code, struct error *error, enum old
     else if (verdict == OLD_ROWS_DIFFER)
         refuse(check);
     else
-        op_fail(&check->op, CHXA_E_BLOCKED,
+        op_end(
+            &check->op,
+            error_set_caused(
+                &check->op.error, CHXA_E_BLOCKED, cause(check),
                 "rows were added to %s.%s, or changed or removed there, after %s. The removal may "
                 "match them, and ClickHouse no longer has the old parts to tell. %s",
-                check->target->database, check->target->table, moment(check), way_out(check));
+                check->target->database, check->target->table, moment(check), way_out(check)));
 }
 
 static void compare_old_rows(struct check *check, const json_t *marks, const json_t *digests)
@@ -350,11 +361,14 @@ static void rules_loaded(void *arg, int code, struct error *error, json_t *rules
     const char *policy = code ? nullptr : view_policies_differ(&sight);
     char *user = sql_text("%i", account.name);
     if (policy)
-        op_fail(&check->op, CHXA_E_BLOCKED,
+        op_end(
+            &check->op,
+            error_set_caused(
+                &check->op.error, CHXA_E_BLOCKED, cause(check),
                 "rows were added to %s.%s, or changed or removed there, after %s. The row policy "
                 "%s keeps chxad from seeing whether the removal matches them. %s. Beside a steady "
                 "writer, let the policies show all rows to %s",
-                read.database, read.table, moment(check), policy, way_out(check), user);
+                read.database, read.table, moment(check), policy, way_out(check), user));
     else
         op_next_or_end(&check->op, code, error);
     free(user);
