@@ -599,8 +599,9 @@ static void advise_superseded(struct advice *advice)
     command(advice, "rollback", "");
     choice(advice);
     if (chxa_has_cause(advice->record, CAUSE_OVERTAKEN)) {
-        say(advice, "Otherwise roll it back, and run its job again. Or an operator can commit it. "
-                    "Where the two overlap, that removes the later commit's rows:");
+        say(advice, "Otherwise roll it back, and run its job again. An operator can also commit an "
+                    "overwrite or a chxa_delete, but no DELETE or TRUNCATE. Where the two overlap, "
+                    "that removes the later commit's rows:");
         command(advice, "resolve", "--replace-later --reason TEXT");
         return;
     }
@@ -679,12 +680,13 @@ static void advise_blocked(struct advice *advice)
         offer_conversion(advice);
     } else {
         choice(advice);
-        say(advice,
-            "Fix what the reason says. The commit then continues by itself. To try at once:");
+        say(advice, "%s. The commit then continues by itself. To try at once:",
+            can_run_again ? "Fix what the reason says, unless it says to roll back"
+                          : "Fix what the reason says");
         command(advice, "commit", "");
     }
     choice(advice);
-    say(advice, "Only if the cause cannot be fixed,");
+    say(advice, "Only if %sthe cause cannot be fixed,", can_run_again ? "it says so, or " : "");
     if (can_run_again) {
         say(advice, "roll it back. That drops all its rows, so you must run the job again:");
         command(advice, "rollback", is_unsure ? "--reason TEXT" : "");
@@ -1208,7 +1210,8 @@ char *advice_given_up(const json_t *records)
         bool abandoned = *member_text(record, "abandoned_by");
         int64_t lost = member_number(
             record, abandoned && advice_is(record, "Aborted") ? "rows" : "discarded_rows");
-        if (lost == 0 || *member_text(record, "converted_to"))
+        bool was_spare = *member_text(record, "copy_of") && advice_is(record, "Aborted");
+        if (lost == 0 || was_spare || *member_text(record, "converted_to"))
             continue;
         n++;
         rows += lost;

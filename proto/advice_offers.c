@@ -128,6 +128,9 @@ const char *advice_effect(const json_t *record, enum advice_action action)
         return "What can be committed is committed. All other rows are given up, at most these. "
                "Afterwards, the transaction's page says which rows to load again.";
     default:
+        if (*member_text(record, "copy_of"))
+            return "Do this only if the disk of that node is lost for good. Only this second copy "
+                   "is given up. See its transaction before you load rows again, or they double.";
         return only_removes
                    ? "Do this only if the disk of that node is lost for good. Then run the job "
                      "again, because its tables may keep the rows that it was to remove."

@@ -71,6 +71,12 @@ static void put_end(struct buf *out, const struct page *page, const json_t *reco
         html_put(out, "neither a commit nor a rollback is decided</li>\n");
         return;
     }
+    /* A later run blocks it, although nobody may have asked for its commit. */
+    if (advice_is(record, "Prepared") && chxa_has_cause(record, CAUSE_OVERTAKEN)) {
+        put_event(out, "now", 0, "Overtaken");
+        html_put(out, "by a later run, so it does not commit by itself</li>\n");
+        return;
+    }
     if (advice_is(record, "Prepared"))
         put_event(out, "done", 0, "Commit asked for");
     else

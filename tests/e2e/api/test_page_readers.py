@@ -117,6 +117,41 @@ def test_a_retry_names_who_pressed_it(start, visit, browser):  # noqa: F811
     assert (ann.get("x")["ended_by"], ann.get("x")["given_reason"]) == ("default", "a test")
 
 
+def test_an_old_run_that_nobody_has_asked_for(start, visit):
+    shards, table = start()
+    node = shards.nodes[0]
+    admin = Client(node.url, headers=login("admin"))
+    for xid, end in ("old", admin.prepare), ("later", admin.commit):
+        admin.begin(xid).ok(201)
+        admin.write(xid, f"TRUNCATE TABLE {table}").ok()
+        admin.write(xid, f"INSERT INTO {table} FORMAT TSV", b"1\t%d\n" % len(xid)).ok()
+        end(xid).ok()
+    text = visit("default", f"{node.url}/ui/transactions/old")
+    assert "Overtaken by a later run" in text and not re.search("Commit asked for|Next try", text)
+    assert "but no DELETE or TRUNCATE" in text
+    Tool(node.url)("resolve", "old", "--replace-later", "--reason", "a test", exit=3)
+    text = visit("default", f"{node.url}/ui/transactions/old")
+    assert "Roll back, and run the job again" in text and "unless it says to roll back" in text
+    admin.rollback("old").ok()
+    assert shards.engines[0].rows(f"SELECT v FROM {table}") == [["5"]]
+
+
+def test_a_copy_that_is_given_up_costs_no_rows(start, visit, browser):  # noqa: F811
+    shards, _ = start()
+    (one, two), table = shards.nodes, shards.table("r")
+    engine = f"ReplicatedMergeTree('/readers/{shards.home.name}/r', '{{replica}}')"
+    shards.query_all(f"CREATE TABLE {table} ({COLUMNS}) ENGINE = {engine} ORDER BY k")
+    copy = shards.client.prepared("x", table, b"1\t1\n", copies=2)["copy"]["id"]
+    two.stop()
+    shards.client.commit("x").ok()
+    until(lambda: "node down" in visit("default", f"{one.url}/ui/transactions/{copy}"))
+    assert "Only this second copy is given up" in browser.run("document.querySelector('.end').textContent")
+    browser.click("End without its rows")
+    text = press(browser, "Give up for lost node", f"Give up {copy}")
+    assert "1 of 1 done" in text and not re.search("will not appear|Load them again", text)
+    assert shards.engines[0].count(table) == 1
+
+
 def test_a_group_has_one_user(start, visit, browser):  # noqa: F811
     shards, table = start()
     node = shards.nodes[0]
