@@ -52,6 +52,8 @@ def take_over(node: Node, sink: str, last_epoch: int, quorum: int) -> tuple[int,
 class SinkTransaction(Transaction):
     """Set `offsets` before the prepare or the commit, if the begin did not have the final ones."""
 
+    _may_only_delete = True  # a batch of changes may well have only deletes
+
     def __init__(self, sink: Sink, xid: str, offsets: Any) -> None:
         super().__init__(sink.node, xid, sink.name, sink.epoch, sink.quorum)
         self.offsets = offsets
@@ -64,10 +66,6 @@ class SinkTransaction(Transaction):
         elif json.loads(json.dumps(self.offsets)) != self._sent:
             raise errors.Misuse(f"the offsets of {self.xid} were changed after the prepare")
         return self._sent
-
-    def _may_lack_rows(self) -> bool:
-        """A batch of changes may well have only deletes."""
-        return False
 
     def _committed(self) -> None:
         super()._committed()

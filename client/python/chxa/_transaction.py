@@ -297,7 +297,7 @@ class Transaction(Writer):
 
         If each insert has brought rows, a table that only loses some is meant to, as when a job moves them.
         """
-        if EVERY_TABLE in self._allow_empty:
+        if self._may_only_delete or EVERY_TABLE in self._allow_empty:
             return False
         return self._may_have_workers() or (self._deletes and not self._inserted <= self._filled)
 

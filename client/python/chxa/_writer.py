@@ -73,6 +73,8 @@ class Writer:
     insert at the same time.
     """
 
+    _may_only_delete = False
+
     def __init__(self, node: Node, xid: str, epoch: int, held: _session.Held) -> None:
         self.xid = xid
         self.replay = False  # an earlier run has written these rows; the inserts send nothing
@@ -230,6 +232,8 @@ class Writer:
         rows = _rows.deleting(table, condition, cluster)
         if views:
             rows.options["chxa_views"] = views
+            if self._may_only_delete:  # the node takes a word about views for the promise of rows
+                rows.options["chxa_allow_empty"] = 1
         self._deletes = True
         self._write(rows, {**(settings or {}), **values, "chxa_views": "skip"}, None)
 

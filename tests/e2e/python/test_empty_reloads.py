@@ -168,6 +168,9 @@ def test_a_delete_asks_about_views(engine, node):
     with chxa.transaction(client, "again") as txn:  # without an insert, it just deletes
         txn.delete(table, "day = 1")
     assert held(engine, table) == old(2, 3)
+    with chxa.Sink(client, "changes").transaction(1) as txn:  # a sink's batch may have only deletes
+        txn.delete(table, "day = 2", views="apply")
+    assert held(engine, table) == old(3)
 
 
 def test_a_reload_with_rows_sends_no_further_request(engine, node, tap):
