@@ -32,6 +32,8 @@ def test_an_empty_source_in_sql(engine, node, removal):
     assert "chxa_allow_empty = 1" in refusal(session, reload)
     assert "chxa_allow_empty = 1" in refusal(session, f"{reload}, chxa_views = 'skip'")
     assert b"chxa_allow_empty = 1" in session.send(reload).body  # without BEGIN
+    empty_file = f"INSERT INTO {table} SETTINGS {removal}, chxa_views = 'skip' FORMAT CSV\n"
+    assert "chxa_allow_empty = 1" in refusal(session, empty_file)
     assert held(engine, table) == old(1, 2, 3)
     session.run("BEGIN", reload, f"INSERT INTO {table} VALUES (1, 1, 1)", "COMMIT")
     assert held(engine, table) == {(1, 1): 1} | old(2, 3)

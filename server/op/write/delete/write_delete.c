@@ -66,7 +66,8 @@ bool write_is_delete(const struct coord_write *write)
         return write->condition && write->share.types == 0;
     return write->verb == HEAD_DELETE ||
            (write->reload.names_views && write->write.body_bytes == 0 && write->head.format &&
-            !write->head.reads && write->own.filler == nullptr);
+            strcmp(write->head.format, "TabSeparated") == 0 && !write->head.reads &&
+            write->own.filler == nullptr);
 }
 
 bool write_awaits_replicas(const struct coord_write *write)

@@ -35,7 +35,7 @@ void write_plan_removal(struct coord_write *write);
 
 /* True for a DELETE, a TRUNCATE, a DROP PARTITION or an overwrite. */
 bool write_removes(const struct coord_write *write);
-/* True for a DELETE. An INSERT with chxa_delete spells one if it has no rows and has chxa_views, as for
+/* True for a DELETE. An INSERT with chxa_delete spells one if it has chxa_views, and no rows in TabSeparated, as for
  * Python's txn.delete. The body must have ended. */
 bool write_is_delete(const struct coord_write *write);
 /* Gives a write that removes rows the settings like mutations_sync that the direct statement would have. Its shares
