@@ -9,6 +9,7 @@
 #include "op/write/write_private.h"
 #include "proto/member.h"
 #include "scratch/outbox.h"
+#include "sql/walk.h"
 #include "tables/schema/table_convert.h"
 #include "tables/schema/table_schema.h"
 #include "views/readers/view_definer.h"
@@ -17,28 +18,63 @@
 #include <string.h>
 
 /* Each transaction stores one for each view, and only a few are ever compared. */
-constexpr size_t DIGEST_BYTES = 12;
+constexpr int DIGEST_BYTES = 12;
 
-/* A view that is created again, with the same text and into the same table, makes the same rows. */
-static void digest_view(const struct view_graph *graph, const struct view *view,
+/* True for a token of the view's COMMENT, or of the parentheses that ClickHouse then puts around the SELECT. */
+static bool is_of_comment(const struct walk *walk, const struct view *view)
+{
+    struct insert_lexer ahead = walk->lexer;
+    if (walk_is_at(walk, ")"))
+        return walk->depth == 1 && walk->token.begin > view->select &&
+               walk_is_before(walk, "COMMENT");
+    return walk->depth == 0 &&
+           ((walk->token.kind == TOKEN_STRING && walk_is_behind(walk, "COMMENT")) ||
+            (walk_is_at(walk, "COMMENT") && insert_lexer_next(&ahead).kind == TOKEN_STRING) ||
+            (walk_is_at(walk, "(") && walk->token.begin == view->select));
+}
+
+/* A view with the same text and the same table makes the same rows, whatever its name and its comment. */
+static void digest_text(const struct view_graph *graph, const struct view *view,
                         char ret_hex[HASH_HEX_BYTES + 1])
 {
+    constexpr size_t name_tokens = 6; /* CREATE MATERIALIZED VIEW database.name */
     char *uuid = table_schema_uuid(graph->tables[view->target].schema);
     struct hash *hash = hash_new();
-    hash_text(hash, view->definition);
+    struct walk walk = walk_of(view->definition);
+    for (size_t i = 0; walk_next(&walk); i++)
+        if ((i >= name_tokens || view->is_alias) && !is_of_comment(&walk, view)) {
+            char *token =
+                mem_strndup(view->definition + walk.token.begin, walk.token.end - walk.token.begin);
+            hash_text(hash, token);
+            free(token);
+        }
+    hash_text(hash, walk.token.kind == TOKEN_END ? "" : view->definition);
     hash_text(hash, *uuid ? uuid : view->identity);
     hash_final(hash, ret_hex);
-    ret_hex[DIGEST_BYTES] = '\0';
     free(uuid);
+}
+
+/* Returns the view's digest, malloc'd. Equal views are numbered, because each of them adds its rows. */
+static char *digest_view(const struct view_graph *graph, const struct view *view)
+{
+    char own[HASH_HEX_BYTES + 1], other[HASH_HEX_BYTES + 1];
+    size_t number = 0;
+    digest_text(graph, view, own);
+    for (const struct view *earlier = graph->views; earlier < view; earlier++)
+        if (earlier->target == view->target) {
+            digest_text(graph, earlier, other);
+            number += strcmp(own, other) == 0;
+        }
+    return mem_printf("%.*s%zu", DIGEST_BYTES, own, number);
 }
 
 static void add_views(json_t *replay, const struct view_graph *graph)
 {
     json_t *digests = member_object(replay, "views");
-    char digest[HASH_HEX_BYTES + 1];
     for (size_t i = 0; i < graph->n_views; i++) {
-        digest_view(graph, &graph->views[i], digest);
+        char *digest = digest_view(graph, &graph->views[i]);
         json_object_set_new(digests, digest, json_true());
+        free(digest);
     }
 }
 
@@ -59,9 +95,10 @@ json_t *write_replay_views(const struct chxa_record *record, const struct chxa_t
 bool write_replay_has_view(const json_t *views, const struct view_graph *graph,
                            const struct view *view)
 {
-    char digest[HASH_HEX_BYTES + 1];
-    digest_view(graph, view, digest);
-    return json_object_get(views, digest) != nullptr;
+    char *digest = digest_view(graph, view);
+    bool has = json_object_get(views, digest) != nullptr;
+    free(digest);
+    return has;
 }
 
 /* Adds a setting of the writer, if it matters. False if it cannot be repeated: a filter may be one that

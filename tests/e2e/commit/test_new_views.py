@@ -116,16 +116,22 @@ STATES = b"1\tnew\n1\tpaid\n1\tdelivered\n"  # their table sorts them the other 
 COUNTER = "CREATE MATERIALIZED VIEW {db}.counter ENGINE = MergeTree ORDER BY () AS SELECT count() AS v FROM {db}"
 FILL = "CREATE MATERIALIZED VIEW {db}.fill TO {db}.latest AS SELECT * FROM {db}"
 LATEST = "SELECT state FROM {}.latest FINAL"
+HARMLESS = {
+    "new": f"{COUNTER}.events",
+    "same again": f"DROP VIEW {{db}}.fill; {FILL}.events",
+    "renamed": "RENAME TABLE {db}.fill TO {db}.renamed",
+    "commented": "ALTER TABLE {db}.fill MODIFY COMMENT 'the last state'",
+}
 
 
-@pytest.mark.parametrize("kind,change", [("", "new"), ("Replicated", "new"), ("", "same again")])
+@pytest.mark.parametrize("kind,change", [("Replicated", "new"), *(("", change) for change in HARMLESS)])
 def test_an_unchanged_view_keeps_the_order_of_its_rows(engine, client, xid, kind, change):
     place = f"('/new/{engine.name}/{{database}}/{{table}}', 'r')" if kind else ""
     table = engine.make("events", "id UInt32, state String", f"ENGINE = {kind}MergeTree{place} ORDER BY (state, id)")
     engine.make("latest", "id UInt32, state String", f"ENGINE = {kind}ReplacingMergeTree{place} ORDER BY id")
     run(engine, f"{FILL}.events")
     client.prepared(xid, table, STATES)
-    run(engine, f"{COUNTER}.events" if change == "new" else f"DROP VIEW {{db}}.fill; {FILL}.events")
+    run(engine, HARMLESS[change])
     assert client.commit(xid).ok()["heuristic"] is None
     assert engine.query(LATEST.format(engine.database)).split() == ["delivered"]
     assert change != "new" or values(engine, "counter") == [3]
@@ -169,9 +175,10 @@ def test_the_views_behind_a_summing_table_and_behind_an_altered_view(engine, cli
     assert {name: values(engine, name) for name in expected} == expected
 
 
-def test_a_table_of_a_new_view_and_an_unchanged_one(engine, client, xid):
+@pytest.mark.parametrize("select", [TIMES_TEN, "SELECT k, v FROM {db}.t"], ids=["other", "twin"])
+def test_a_table_of_a_new_view_and_an_unchanged_one(engine, client, xid, select):
     client.prepared(xid, make(engine), b"3\t3\n")
-    run(engine, f"CREATE MATERIALIZED VIEW {{db}}.more TO {{db}}.d AS {TIMES_TEN}")
+    run(engine, f"CREATE MATERIALIZED VIEW {{db}}.more TO {{db}}.d AS {select}")
     assert "also gets rows from another view" in blocked(client, xid)
     assert post(client, xid, "resolve", CONVERT).ok()["heuristic"] is None
     assert [values(engine, name) for name in ("t", "d")] == [[1, 3], [1, 3]]
