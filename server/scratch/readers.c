@@ -44,6 +44,7 @@ struct readers {
     json_t *rules;
     struct policy_files files;
     json_t *limited; /* see readers_limited */
+    json_t *shown;   /* as keys, the tables that all of these are known to read in full */
     json_t *open;    /* {holder: its rows} through which they reach scratch tables */
 };
 
@@ -262,16 +263,22 @@ json_t *readers_limited(const struct readers *readers)
 static bool is_exposed(const struct readers *readers, const char *database, const char *table)
 {
     const struct view_grants grants = {readers->grants, readers->rules, readers->files.grants};
+    char *key = sql_text("%t", database, table);
     bool is = false;
     const char *user = nullptr;
     const json_t *limit = nullptr;
     json_object_foreach (readers->limited, user, limit) {
+        if (is || json_object_get(readers->shown, key))
+            break;
         json_t *roles = view_rules_granted_roles(readers->rules, user);
-        is = is || !view_grants_show_all(&grants, user, database, table) ||
+        is = !view_grants_show_all(&grants, user, database, table) ||
              has_policy(readers, user, roles, database, table) ||
              has_filter(readers, user, roles, table);
         json_decref(roles);
     }
+    if (!is)
+        json_object_set_new_nocheck(readers->shown, key, json_true());
+    free(key);
     return is;
 }
 
@@ -360,6 +367,7 @@ void readers_free(struct readers *readers)
     json_decref(readers->holders[OF_ROLE]);
     json_decref(readers->rules);
     json_decref(readers->limited);
+    json_decref(readers->shown);
     json_decref(readers->open);
     policy_files_clear(&readers->files);
     free(readers->mirrors);
@@ -413,6 +421,25 @@ static void read_files(uv_work_t *work)
     survey->readers->files = policy_files_read(survey->server_path, true);
 }
 
+/* Corrects IS_PREFIX for a row such as that of chxa*.*, whose name a database has too. Other surveys
+ * share the rows, so the holder gets a copy. */
+static void mark_prefixes(const struct readers *readers, json_t *holders)
+{
+    const struct view_grants grants = {.statements = readers->files.grants};
+    const char *holder = nullptr;
+    json_t *rows = nullptr;
+    json_object_foreach (holders, holder, rows)
+        for (size_t i = 0; i < json_array_size(rows); i++) {
+            const json_t *row = json_array_get(rows, i);
+            if (is_set(row, IS_PREFIX) || *member_at(row, TABLE) ||
+                !chxa_has_prefix(readers->mirrors, member_at(row, DATABASE)) ||
+                !view_grants_has_wildcard(&grants, row))
+                continue;
+            json_array_set_new(rows, i, json_deep_copy(row));
+            json_array_set_new(json_array_get(rows, i), IS_PREFIX, json_integer(1));
+        }
+}
+
 static void files_read(uv_work_t *work, int status)
 {
     struct survey *survey = work->data;
@@ -420,6 +447,8 @@ static void files_read(uv_work_t *work, int status)
     struct error error = {};
     const char *user = nullptr;
     const json_t *rows = nullptr;
+    mark_prefixes(readers, readers->holders[OF_USER]);
+    mark_prefixes(readers, readers->holders[OF_ROLE]);
     json_object_foreach (readers->holders[OF_USER], user, rows)
         if (!is_account(readers, user))
             judge_user(readers, user);
@@ -485,6 +514,7 @@ void readers_load(struct ch_client *client, const struct ch_caps *caps, const ch
                                 .holders = {mem_made(json_object()), mem_made(json_object())},
                                 .rules = mem_made(json_array()),
                                 .limited = mem_made(json_object()),
+                                .shown = mem_made(json_object()),
                                 .open = mem_made(json_object())};
     while (json_array_size(readers->rules) < RULES_PARTS)
         json_array_append_new(readers->rules, json_null());

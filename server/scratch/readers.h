@@ -30,7 +30,7 @@ void readers_free(struct readers *readers); /* NULL is fine */
 json_t *readers_limited(const struct readers *readers);
 
 /* Returns the name of a table of the graph that a limited reader may not read in full, malloc'd; or
- * NULL. */
+ * NULL. A table that has passed is not judged again. */
 char *readers_find_exposed(const struct readers *readers, const struct view_graph *graph);
 
 /* Returns a new array of the REVOKEs that leave no limited reader, and then of the GRANTs that give

@@ -236,3 +236,8 @@ bool view_grants_show_all(const struct view_grants *grants, const char *user, co
     json_decref(judging.roles);
     return shows;
 }
+
+bool view_grants_has_wildcard(const struct view_grants *grants, const json_t *row)
+{
+    return is_wildcard_grant(&(struct judging){.grants = grants}, row, member_at(row, DATABASE));
+}

@@ -129,3 +129,17 @@ def test_a_database_with_a_table_of_users_stays_open(tenants: Tenants) -> None:
         refused(tenants.write("writes"), "ACCESS_DENIED", "run chxa doctor")
     finally:
         tenants.run("DROP TABLE chxa.notes SYNC")
+
+
+def test_one_revoke_with_a_wildcard_closes_all_databases(tenants: Tenants) -> None:
+    tenants.run("GRANT SELECT ON *.* TO staff", "REVOKE SELECT ON cust FROM staff", "GRANT staff TO dora")
+    tenants.run("REVOKE SELECT ON cust FROM dora")
+    hidden = f"INSERT INTO {tenants.engine.table('cust')} FORMAT TSV"
+    try:
+        for _ in range(2):  # the verdict on one table is not that on another
+            send(tenants, tenants.insert, b"1\n").ok()
+            refused(send(tenants, hidden, b"3\tx\n"), "REVOKE")
+        tenants.run("REVOKE ALL ON chxa*.* FROM staff")
+        send(tenants, hidden, b"3\tx\n").ok()
+    finally:
+        tenants.run("DROP ROLE staff")
