@@ -780,6 +780,7 @@ static void advise_lost_owner(struct advice *advice)
         say_stake(advice);
         say(advice, "Start node %s or node %s again. Each of them has the rows on its disk.", owner,
             keeper);
+        say_whom(advice, ADVICE_TO_OPERATE);
         return;
     }
     bool is_decided = advice_is(record, "Committing");
@@ -789,6 +790,7 @@ static void advise_lost_owner(struct advice *advice)
     choice(advice);
     say(advice, "Start node %s again, with its ClickHouse. This loses no rows%s.", owner,
         is_decided ? ", and the commit then continues by itself" : "");
+    say_whom(advice, ADVICE_TO_OPERATE);
     choice(advice);
     say(advice, "Only if that disk is lost for good, abandon the transaction (see chxa help "
                 "abandon). This gives up the rows on that disk.");
@@ -904,6 +906,7 @@ static void advise_second_copy(struct advice *advice)
         return;
     choice(advice);
     say(advice, "Start node %s again. This loses no rows.", owner);
+    say_whom(advice, ADVICE_TO_OPERATE);
     choice(advice);
     say(advice, "Only if that node is gone for good, retire it. This gives up its copies:");
     command_for(advice, "retire --node", "", owner);
@@ -967,6 +970,7 @@ static void advise_copied(struct advice *advice, const json_t *sink)
             owner);
         choice(advice);
         say(advice, "Start node %s again. The commit then continues by itself.", owner);
+        say_whom(advice, ADVICE_TO_OPERATE);
         choice(advice);
         say(advice,
             "Only if its machine is gone for good, switch it off, and drop its replica with "
@@ -999,6 +1003,7 @@ static void advise_lost_member(struct advice *advice, const json_t *line)
     choice(advice);
     say(advice, "Start node %s again. This loses no rows%s.", node,
         is_asked ? ", and the commit then continues by itself" : "");
+    say_whom(advice, ADVICE_TO_OPERATE);
     choice(advice);
     say(advice, "Only if that disk is lost for good, see how to give up the rows on it:");
     command_for(advice, "show", member_text(line, "xid"), "");

@@ -71,7 +71,9 @@ static const char *against_repair(const json_t *record, enum advice_action actio
     if (!member_true(record, "blocked") || member_true(record, "discarding"))
         return "its commit is not blocked";
     if (action == ADVICE_RETRY)
-        return chxa_has_cause(record, CAUSE_SUPERSEDED) ? "it could undo a later commit" : nullptr;
+        return chxa_has_cause(record, CAUSE_SUPERSEDED)     ? "it could undo a later commit"
+               : chxa_has_cause(record, CAUSE_ROWS_CHANGED) ? "its job must run again"
+                                                            : nullptr;
     if (action == ADVICE_CONVERT)
         return advice_converts(record) ? nullptr : "its rows cannot be converted";
     return advice_discards(record) ? nullptr : "it removes rows, so it cannot commit in part";

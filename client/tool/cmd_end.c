@@ -118,7 +118,9 @@ static int foretell(struct tool *tool, json_t *record, const char **ret_but)
         return is_live ? TOOL_REFUSED : TOOL_UNREACHABLE;
     }
     if (tool->command == TOOL_CMD_commit && member_true(record, "blocked")) {
-        *ret_but = tool_printf(", but at the last try %s", member_text(record, "reason"));
+        *ret_but = tool_printf(chxa_has_cause(record, CAUSE_OVERTAKEN) ? ", but %s"
+                                                                       : ", but at the last try %s",
+                               member_text(record, "reason"));
         return TOOL_UNKNOWN;
     }
     *ret_but = "";

@@ -373,7 +373,7 @@ static void put_list(struct buf *out, const struct page *page)
 /* Sums up this page's records that wait for the node. See advice_node_down. */
 static json_t *waiting_for(const struct page *page, const char *node)
 {
-    int64_t n = 0, spared = 0, rows = 0, longest_ms = 0;
+    int64_t n = 0, branches = 0, spared = 0, rows = 0, longest_ms = 0;
     const json_t *record;
     size_t i;
     json_array_foreach (page->records, i, record) {
@@ -381,6 +381,7 @@ static json_t *waiting_for(const struct page *page, const char *node)
             continue;
         int64_t in_state_ms = member_number(record, "in_state_ms");
         n++;
+        branches += *member_text(record, "parent") != '\0';
         if (advice_copies_spare_owner(record)) {
             spared++;
             continue;
@@ -388,9 +389,9 @@ static json_t *waiting_for(const struct page *page, const char *node)
         rows += member_number(record, "rows");
         longest_ms = in_state_ms > longest_ms ? in_state_ms : longest_ms;
     }
-    return json_pack("{s:I, s:I, s:I, s:I, s:b, s:b}", "in_doubt", (json_int_t)n, "spared",
-                     (json_int_t)spared, "rows", (json_int_t)rows, "longest_ms",
-                     (json_int_t)longest_ms, "more_rows", !page->is_whole, "only_own",
+    return json_pack("{s:I, s:I, s:I, s:I, s:I, s:b, s:b}", "in_doubt", (json_int_t)n, "branches",
+                     (json_int_t)branches, "spared", (json_int_t)spared, "rows", (json_int_t)rows,
+                     "longest_ms", (json_int_t)longest_ms, "more_rows", !page->is_whole, "only_own",
                      !page->sees_all);
 }
 
@@ -416,6 +417,8 @@ static void put_node(struct buf *out, const struct page *page, const json_t *nod
     if (page->is_whole || member_number(waiting, "in_doubt"))
         html_put(out, " · %s%s%s in doubt", COUNT(member_number(waiting, "in_doubt")),
                  page->is_whole ? "" : " or more", page->sees_all ? "" : " of yours");
+    if (member_number(waiting, "branches"))
+        html_put(out, ", counting branches and copies");
     html_put(out, "</p>\n");
     if (why && !(is_this && told)) /* this node's trouble is at the top of the page */
         html_put(out, "<p><b>Why:</b> %s</p>\n", why);

@@ -104,6 +104,10 @@ static void put_action(struct buf *out, const json_t *records, enum advice_actio
              "<form method=\"post\" action=\"/ui/end\">\n<p>%s</p>\n",
              actions[action].loses ? "loses" : "keeps", actions[action].button,
              advice_effect(sample_of(records), action));
+    if (action == ADVICE_COMMIT && json_array_size(records) == 1 &&
+        *member_text(sample_of(records), "sink"))
+        html_put(out,
+                 "<p>If its sink has an earlier prepared transaction, that must end first.</p>\n");
     if (action != ADVICE_ROLLBACK && action != ADVICE_ABANDON)
         put_removals(out, records);
     html_put(out, "<input type=\"hidden\" name=\"xid\" value=\"");
