@@ -8,6 +8,7 @@
 #include "ch/ch_ask.h"
 #include "proto/member.h"
 #include "proto/text.h"
+#include "sql/select_text.h"
 #include "sql/sql.h"
 
 #include <stdlib.h>
@@ -99,17 +100,31 @@ struct digesting {
     void *arg;
 };
 
+/* FINAL hides a cancel row or a tombstone whose other row is missing, although merges keep it. */
+static bool final_hides_rows(const struct ch_table *table)
+{
+    json_t *schema = json_loads(table->schema, 0, nullptr);
+    size_t n = 0;
+    char **arguments = select_split(member_text(schema, "arguments"), &n);
+    mem_free_texts(arguments, n);
+    json_decref(schema);
+    return strcmp(table->engine, "CollapsingMergeTree") == 0 ||
+           (strcmp(table->engine, "ReplacingMergeTree") == 0 && n > 1);
+}
+
 static void put_query(const struct digest_question *question, struct digesting *digesting)
 {
     const struct ch_table *table = question->table;
     struct buf *sql = &digesting->sql;
     struct buf hash = {};
+    bool is_final = strcmp(table->engine, "MergeTree") != 0 &&
+                    !(question->condition && final_hides_rows(table));
     digesting->has_hashes = put_hash(question, &hash);
     sql_put(sql, "SELECT count(), _partition_id%s FROM %t%s WHERE 1 AND (%s)",
             digesting->has_hashes ? buf_str(&hash) : "",
             question->name ? question->database : table->database,
-            question->name ? question->name : table->table,
-            strcmp(table->engine, "MergeTree") == 0 ? "" : " FINAL", question->condition);
+            question->name ? question->name : table->table, is_final ? " FINAL" : "",
+            question->condition ? question->condition : "1");
     if (question->partitions) {
         buf_puts(sql, " AND _partition_id IN (''");
         for (void *at = json_object_iter(question->partitions); at;

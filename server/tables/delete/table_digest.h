@@ -5,7 +5,8 @@
  *     {partition id: [rows, hash]}
  *
  * for the partitions that have such rows. Merges do not change them: the hash ignores the order of the
- * rows, and an engine that combines rows is read with FINAL.
+ * rows, and an engine that combines rows is read with FINAL. But where that would hide a new row from a
+ * condition, as in a CollapsingMergeTree, it is not. There, a merge that combines matching rows is a change.
  *
  * Threads: the loop's.
  */
@@ -21,8 +22,8 @@ json_t *table_digest_columns(const struct ch_table *table);
 struct digest_question {
     const struct ch_table *table;
     const char *database, *name; /* of a carrier that is read in its place; or NULL */
-    const char *condition;       /* frozen: see sql/delete/condition.h */
-    json_t *partitions;          /* their ids as keys; NULL: all */
+    const char *condition; /* frozen (sql/delete/condition.h); NULL: all rows, where none is new */
+    json_t *partitions;    /* their ids as keys; NULL: all */
     /* From table_digest_columns, perhaps before an ALTER. If the table has lost one, there are no hashes. */
     json_t *columns;
     bool is_mutating; /* so it takes a second query */

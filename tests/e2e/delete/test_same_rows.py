@@ -319,3 +319,26 @@ def test_an_alter_that_keeps_the_rows(inbox: Inbox) -> None:
         inbox.directly(f"ALTER TABLE t {alter}", "INSERT INTO t (day) VALUES (2)")
         inbox.job.run("COMMIT")
     assert inbox.engine.value(f"SELECT groupArray(day) FROM {inbox.engine.table('t')}") == "[2,2]"
+
+
+@pytest.mark.both_pairs
+@pytest.mark.parametrize(
+    "kind, sign, kept, cancels",
+    [
+        ("CollapsingMergeTree(s)", "Int8", 1, -1),
+        ("VersionedCollapsingMergeTree(s, v)", "Int8", 1, -1),
+        ("ReplacingMergeTree(v, s)", "UInt8", 0, 1),
+    ],
+    ids=["collapsing", "versioned", "tombstone"],
+)
+def test_a_later_row_that_final_hides(inbox: Inbox, kind: str, sign: str, kept: int, cancels: int) -> None:
+    """It cancels a row that an earlier run has moved."""
+    table = inbox.engine.make("events", f"k UInt8, v UInt8, s {sign}", f"ENGINE = {kind} ORDER BY k")
+    inbox.directly(f"INSERT INTO events VALUES (1, 1, {kept})")
+    move = "BEGIN", "INSERT INTO archive SELECT 1, k FROM events WHERE k < 9", "DELETE FROM events WHERE k < 9"
+    inbox.job.run(*move)
+    inbox.directly(f"INSERT INTO events VALUES (2, 1, {cancels})")
+    inbox.job.fails("COMMIT", *ADDED).run(*move)
+    inbox.directly(f"INSERT INTO events VALUES (9, 1, {kept})", "OPTIMIZE TABLE events FINAL")
+    inbox.job.run("COMMIT")
+    assert (inbox.keys()[1], inbox.engine.value(f"SELECT groupArray(k) FROM {table}")) == (["1", "2"], "[9]")

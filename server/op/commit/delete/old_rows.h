@@ -18,7 +18,7 @@
 struct old_rows_question {
     const struct chxa_target *target;
     const struct ch_table *table;
-    const char *condition;
+    const char *condition; /* or NULL, as in table_digest.h */
     json_t *columns;
     const json_t *marks;   /* of the earlier moment */
     json_t *changes;       /* from table_marks_add_changes, until the later moment */

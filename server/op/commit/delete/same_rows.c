@@ -27,7 +27,7 @@ struct check {
     struct removal removal;
     const struct chxa_target *target;
     struct ch_table table;
-    struct joined_delete joined; /* its one condition, or "1" */
+    struct joined_delete joined; /* its one condition, if any */
     json_t *scope;               /* the partitions that it can reach, as keys; NULL: all */
     json_t *columns;             /* that are hashed */
     json_t *read_marks;          /* borrowed; or NULL */
@@ -170,7 +170,6 @@ static void table_loaded(void *arg, int code, struct error *error, struct ch_tab
         check->is_rebuilt = removal->is_decided && removal->sight &&
                             strcmp(uuid, member_text(removal->sight, "uuid")) != 0;
         check->removal.own = check->is_rebuilt ? nullptr : removal->own;
-        buf_puts(&check->joined.condition, "1");
         free(uuid);
     }
     if (check->read_marks == nullptr && member_true(removal->read, "is_spread"))
@@ -240,7 +239,7 @@ static void compare_old_rows(struct check *check, const json_t *marks, const jso
 {
     const struct old_rows_question question = {.target = check->target,
                                                .table = &check->table,
-                                               .condition = buf_str(&check->joined.condition),
+                                               .condition = check->joined.condition.data,
                                                .columns = check->columns,
                                                .marks = marks,
                                                .changes = check->changes,
@@ -438,7 +437,7 @@ static void same_rows_digest(struct op *op)
 {
     const struct check *check = (struct check *)op;
     const struct digest_question question = {.table = &check->table,
-                                             .condition = buf_str(&check->joined.condition),
+                                             .condition = check->joined.condition.data,
                                              .partitions = suspects(check),
                                              .columns = check->columns,
                                              .is_mutating = check->backlog.is_mutating};
