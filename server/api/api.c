@@ -120,6 +120,8 @@ static int read_fields(struct api_call *call, json_t *body, struct error *error)
 #define META_DEPTH_MAX 90u
 /* Besides meta: a recover's two lists of 10 000 ids, with room to report a list that is longer. */
 #define BODY_VALUES_MAX 30000u
+/* The notes of a read list each part of each shard, with about this many bytes for a value. */
+constexpr size_t NOTE_VALUE_BYTES = 16;
 /* Of a prepare that lists no writes, besides its meta. */
 #define UNLISTED_BYTES_MAX 4096u
 
@@ -143,6 +145,8 @@ static int parse_body(struct api_call *call, const char *text, size_t len, struc
     bool may_list = chxa_has_word(call->route->fields, "writes", strncmp);
     if (may_list)
         values_max += call->api->config->writes_per_transaction_max;
+    if (call->route->handler == api_branch_added)
+        values_max += call->route->body_bytes / NOTE_VALUE_BYTES;
     json_error_t where = {0};
     if (shape.depth > 1 + META_DEPTH_MAX)
         return error_set(error, CHXA_E_INVALID_REQUEST,

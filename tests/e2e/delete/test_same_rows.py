@@ -3,6 +3,7 @@
 added, changed or removed such rows, the commit fails. No other row counts."""
 
 import contextlib
+import json
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -342,3 +343,11 @@ def test_a_later_row_that_final_hides(inbox: Inbox, kind: str, sign: str, kept: 
     inbox.directly(f"INSERT INTO events VALUES (9, 1, {kept})", "OPTIMIZE TABLE events FINAL")
     inbox.job.run("COMMIT")
     assert (inbox.keys()[1], inbox.engine.value(f"SELECT groupArray(k) FROM {table}")) == (["1", "2"], "[9]")
+
+
+def test_a_branch_takes_the_notes_of_many_parts(start_shards) -> None:
+    """They list the parts of all shards."""
+    client = days.deleter(start_shards().nodes[0].url)
+    parts = [[f"1_{n}_{n}_0", "0" * 32] for n in range(20_000)]
+    notes = {"d.t": {"nodes": {"n1": {"partitions": {"1": [len(parts), len(parts), parts]}}}}}
+    client.request("POST", "/v1/branches/x/added", json.dumps({"tables": notes}).encode()).fails("TXN_NOT_FOUND")
