@@ -301,6 +301,7 @@ static void link_work(struct op *op)
 
 void write_go_to_record(struct coord_write *write)
 {
+    write->write.is_delete = write_is_delete(write);
     if (write_lacks_sight(write))
         op_goto(&write->op, write_sight);
     else

@@ -351,6 +351,19 @@ def test_a_prepared_run_does_not_replace_a_later_one(engine, start_node, removal
         assert held(engine, table) == {(1, 2): 3}
 
 
+def test_an_old_run_whose_chxa_delete_came_without_rows(engine, node):
+    client, table = days.deleter(node.url), month(engine, kind="MergeTree")
+    old = days.begin(client)
+    client.write(old, days.insert(table), b"", delete="day >= 0").ok()
+    client.write(old, days.insert(table), days.rows(1, 1)).ok()
+    client.prepare(old).ok()
+    later = run_of(client, table, "chxa_delete", 3)
+    client.commit(later).ok()
+    is_overtaken(client, old, later)
+    client.rollback(old).ok()
+    assert held(engine, table) == {(1, 3): 3}
+
+
 def test_runs_that_overtake_nobody(engine, node):
     """They overlap, commit in their order, or replace other rows."""
     client, table, other = days.deleter(node.url), days.make(engine, "t"), month(engine, "u", "MergeTree")

@@ -185,7 +185,7 @@ json_t *footprint_replaced_blindly(const struct chxa_record *record)
     rest.writes = mem_array(record->n_writes, sizeof *rest.writes);
     rest.n_writes = 0;
     for (size_t i = 0; i < record->n_writes; i++)
-        if (record->writes[i].condition == nullptr || record->writes[i].rows)
+        if (!record->writes[i].is_delete)
             rest.writes[rest.n_writes++] = record->writes[i];
     json_t *replaced = footprint_replaced(&rest);
     free(rest.writes);

@@ -6,7 +6,6 @@
 
 #include "base/mem.h"
 #include "ch/ch_ask.h"
-#include "op/write/delete/write_delete.h"
 #include "op/write/job/noted_reads.h"
 #include "tables/delete/table_backlog.h"
 #include "tables/delete/table_digest.h"
@@ -43,7 +42,7 @@ bool write_lacks_sight(const struct coord_write *write)
         return false;
     if (write->condition == nullptr)
         return write->write.truncates;
-    return write_is_delete(write) ||
+    return write->write.is_delete ||
            noted_reads_have(write->op.txn, target->database, target->table);
 }
 
