@@ -130,6 +130,26 @@ def replacing(life, table, run, **option):
     return client, xid
 
 
+def test_only_a_removal_from_its_table_repeats_a_check(start):
+    """Another node takes the serial between the check and the decision."""
+    shards, table, (slow, quick) = start(1)
+    shards.make("u", COLUMNS, LAYOUT, engine="ReplicatedMergeTree")
+
+    def commit_beside(theirs, run):
+        other, first = prepared(quick, theirs, 9, 1)
+        client, second = reloading(slow, DELETE.format(table), table, run)
+        slow.arm(f"commit.added:after:delay={4000 + run}")  # the same text would not fire again
+        client.commit(second, wait_ms=0).ok(202)
+        until(slow.fired)
+        other.commit(first).ok()
+        return client.commit(second)
+
+    commit_beside(shards.table("u_local"), 1).ok()
+    undecided = slow.trace.read_text().rpartition("commit.decide:before")[0]
+    assert (undecided.count("commit.rivals:before"), undecided.count("added_rows.notes:before")) == (2, 1)
+    assert "Roll back" in commit_beside(table, 2).fails("BLOCKED").error["message"]
+
+
 def die_together(owner, member, client, xid, member_dies="before"):
     """The root is decided, and the branch has changed no row."""
     owner.arm("commit.decide:after")

@@ -21,7 +21,7 @@ static void add(const char *table, const char *partition, int64_t asked_ms)
 {
     json_t *footprint = replaced(table, partition);
     char *before = text;
-    text = removals_add(before, footprint, asked_ms, asked_ms - 5, partition);
+    text = removals_add(before, footprint, asked_ms, asked_ms - 5, partition, asked_ms);
     free(before);
     json_decref(footprint);
 }
@@ -74,6 +74,31 @@ START_TEST(names_a_run_that_began_later)
     ck_assert_str_eq(later("d.u", nullptr, 0), "");
 }
 
+/* `add` gives each commit its time as its serial. */
+static bool any_since(const char *table, int64_t serial)
+{
+    json_t *footprint = replaced(table, nullptr);
+    bool is_any = removals_any_since(text, footprint, serial);
+    json_decref(footprint);
+    return is_any;
+}
+
+START_TEST(knows_what_was_replaced_since_a_serial)
+{
+    mem_replace(&text, "");
+    ck_assert(any_since("d.t", 1));
+    mem_replace(
+        &text,
+        "{\"format\":1,\"forgotten_ms\":0,\"commits\":[[10,{\"d.old\":{\"replaces\":true}}]]}");
+    ck_assert(any_since("d.old", 99));
+    add("d.t", "1", 20);
+    add("d.u", "1", 21);
+    ck_assert(any_since("d.t", 20));
+    ck_assert(!any_since("d.t", 21));
+    ck_assert(!any_since("d.other", 1));
+    ck_assert(!any_since("d.old", 21));
+}
+
 START_TEST(what_it_drops_counts_for_all_tables)
 {
     for (int i = 1; i <= 200; i++) {
@@ -86,10 +111,14 @@ START_TEST(what_it_drops_counts_for_all_tables)
     ck_assert_int_lt(latest("d.other", NULL), 160);
     ck_assert_str_eq(later("d.other", nullptr, 100), "?");
     ck_assert_str_eq(later("d.other", nullptr, 160), "");
+    ck_assert(any_since("d.other", 100));
+    ck_assert(!any_since("d.other", 190));
 }
 
 int main(void)
 {
     return suite_main(0, NULL, NULL, {knows_the_latest_request_for_each_partition, 1},
-                      {names_a_run_that_began_later, 1}, {what_it_drops_counts_for_all_tables, 1});
+                      {names_a_run_that_began_later, 1},
+                      {knows_what_was_replaced_since_a_serial, 1},
+                      {what_it_drops_counts_for_all_tables, 1});
 }

@@ -21,6 +21,7 @@
 #include "op/commit/order/commit_runs.h"
 #include "op/commit/order/footprint.h"
 #include "op/commit/order/overtaken.h"
+#include "op/commit/order/removals.h"
 #include "op/txn/promise.h"
 #include "op/txn/waiters.h"
 #include "proto/member.h"
@@ -175,12 +176,22 @@ static void list_unfinished(struct search *search, const char *after)
     store_list(search->commit->op.coord->store, &filter, listed, search);
 }
 
+/* Has "added" run again if a rival may have come and gone since the last list. Other removals must not
+ * cause that, or a long check would lose each serial to them. */
+static void outdate_check(struct commit *commit, const char *removals)
+{
+    json_t *replaced = footprint_replaced(&commit->op.txn->record);
+    commit->checked_added &= !removals_any_since(removals, replaced, commit->serial);
+    json_decref(replaced);
+}
+
 /* Notes the page's transactions. Then asks for the next page or, after the last, for the records. */
 static void listed(void *arg, const struct store_result *result)
 {
     struct search *search = arg;
     const struct coord *coord = search->commit->op.coord;
     if (result->version) {
+        outdate_check(search->commit, result->removals);
         search->commit->serial = result->version;
         runs_take_removals(search->commit, result->removals);
         overtaken_take_removals(search->commit->op.txn, result->removals);
@@ -215,7 +226,6 @@ void commit_rivals(struct op *op)
         return;
     struct search *search = mem_alloc(sizeof *search);
     search->commit = (struct commit *)op;
-    search->commit->checked_added = false; /* a rival may have come and gone */
     search->roots = mem_made(json_object());
     search->branches = mem_made(json_object());
     list_unfinished(search, NULL);

@@ -81,8 +81,8 @@ void runs_take_removals(struct commit *commit, const char *removals)
     json_t *replaced = footprint_replaced(&txn->record);
     supersede(txn, removals_latest_ms(removals, replaced));
     free(commit->removals);
-    commit->removals =
-        removals_add(removals, replaced, txn->asked_ms, txn->record.created_ms, txn_xid(txn));
+    commit->removals = removals_add(removals, replaced, txn->asked_ms, txn->record.created_ms,
+                                    txn_xid(txn), commit->serial);
     json_decref(replaced);
 }
 

@@ -63,8 +63,14 @@ static const char *xid_at(const struct removals *removals, size_t i)
     return json_string_value(json_array_get(json_array_get(removals->commits, i), 3));
 }
 
+/* 0: it is not known. */
+static int64_t serial_at(const struct removals *removals, size_t i)
+{
+    return json_integer_value(json_array_get(json_array_get(removals->commits, i), 4));
+}
+
 char *removals_add(const char *text, json_t *replaced, int64_t asked_ms, int64_t began_ms,
-                   const char *xid)
+                   const char *xid, int64_t serial)
 {
     struct removals removals = decode(text);
     size_t n = json_array_size(removals.commits);
@@ -77,8 +83,9 @@ char *removals_add(const char *text, json_t *replaced, int64_t asked_ms, int64_t
         began_ms = began_at(&removals, same);
         xid = xid_at(&removals, same);
     }
-    json_array_append_new(removals.commits, json_pack("[I,O,I,s?]", (json_int_t)asked_ms, replaced,
-                                                      (json_int_t)began_ms, xid));
+    json_array_append_new(removals.commits,
+                          json_pack("[I,O,I,s?,I]", (json_int_t)asked_ms, replaced,
+                                    (json_int_t)began_ms, xid, (json_int_t)serial));
     if (same < n)
         json_array_remove(removals.commits, same);
     char *longer = encode(&removals);
@@ -92,6 +99,22 @@ char *removals_add(const char *text, json_t *replaced, int64_t asked_ms, int64_t
     }
     json_decref(removals.commits);
     return longer;
+}
+
+/* Goes back to the first commit that is known to be earlier. Without one, some may have been dropped. */
+bool removals_any_since(const char *text, json_t *replaced, int64_t serial)
+{
+    struct removals removals = decode(text);
+    bool is_any = removals.forgotten_ms || json_array_size(removals.commits) == 0;
+    for (size_t i = json_array_size(removals.commits); i-- > 0;) {
+        bool is_earlier = serial_at(&removals, i) && serial_at(&removals, i) < serial;
+        if (is_earlier || footprints_both_replace(replaced, footprint_at(&removals, i))) {
+            is_any = !is_earlier;
+            break;
+        }
+    }
+    json_decref(removals.commits);
+    return is_any;
 }
 
 int64_t removals_latest_ms(const char *text, json_t *replaced)

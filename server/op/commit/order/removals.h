@@ -4,11 +4,11 @@
  * The store keeps this text with the serial, so "rivals" reads it, and the decision changes it, at no
  * further request.
  *
- *   {"format": 1, "forgotten_ms": 0, "commits": [[asked_ms, footprint, began_ms, xid], …]}
+ *   {"format": 1, "forgotten_ms": 0, "commits": [[asked_ms, footprint, began_ms, xid, serial], …]}
  *
  * The text is bounded. forgotten_ms is the latest time of the commits that it had to drop. Any other text
  * counts as empty, such as the "" that a decision of 0.5.0 leaves. Releases up to 0.9.0 ignore a commit's
- * last two members, and write none.
+ * last three members, and write none.
  *
  * Pure. `text` may be NULL, and `replaced` is from footprint_replaced.
  */
@@ -22,7 +22,9 @@
 
 /* Returns the text with one more commit, malloc'd. */
 char *removals_add(const char *text, json_t *replaced, int64_t asked_ms, int64_t began_ms,
-                   const char *xid);
+                   const char *xid, int64_t serial);
+/* True if a commit that took this serial, or a later one, may have replaced one of these partitions. */
+bool removals_any_since(const char *text, json_t *replaced, int64_t serial);
 /* Returns the latest time of a commit that may have replaced one of these partitions, or 0. */
 int64_t removals_latest_ms(const char *text, json_t *replaced);
 
