@@ -24,6 +24,18 @@ def test_delete(engine, ida, node, cents, jdbc, batch):
 
 
 @pytest.mark.parametrize("engine_name", ["25.8"])
+def test_a_query_before_the_first_write_protects_later_rows(engine, ida, node, jdbc):
+    removal = "INSERT INTO inbox SETTINGS chxa_overwrite = 'all' VALUES (0)"
+    inbox = engine.make("inbox", "n UInt8", "ENGINE = MergeTree ORDER BY n")
+    ida.grant(f"ALTER DELETE ON {inbox}", f"ALTER DELETE ON {ida.database}.*")
+    url = f"jdbc:chxa:{node.url}/{engine.database}?user={ida.name}"
+    reload, move = run([*JVM, "-cp", jdbc, "Moves", url, removal]).splitlines()
+    assert reload == "committed" and "after this transaction had read it" in move
+    assert move.startswith("40000 ") and Client(node.url).list(unfinished=1).ok()["transactions"] == []
+    assert engine.rows(f"SELECT n FROM {inbox} WHERE n > 0") == [["2"]]
+
+
+@pytest.mark.parametrize("engine_name", ["25.8"])
 def test_a_row_that_arrives_after_the_delete_stays(engine, ida, node, jdbc):
     inbox = engine.make("inbox", "n UInt8", "ENGINE = MergeTree ORDER BY n")
     ida.grant(f"ALTER DELETE ON {inbox}", f"ALTER DELETE ON {ida.database}.*")

@@ -78,6 +78,7 @@ final class Router {
                 }
             }
         }
+        work.queriedUnseen();
         return readCommitted(sql, settings, official);
     }
 
@@ -87,6 +88,25 @@ final class Router {
         boolean hasSetting = Effect.mentions(sql, "chxa_committed_reads");
         settings.setOption(Links.TRANSACTION, hasSetting ? "never-begun-" + UUID.randomUUID() : null);
         return connection.atHome(Repeat.ALWAYS, () -> official.send(settings));
+    }
+
+    /**
+     * A query that the owner has not seen may have read the table. So we read it once more, and the commit then
+     * removes no row that arrives after this statement.
+     */
+    private void readBeforeRemoval(Work work, Client client, String sql) throws SQLException {
+        String table = work.hasUnseenQuery() ? Deletes.tableOf(sql) : null;
+        if (table == null) {
+            return;
+        }
+        try {
+            String query = "SELECT 1 FROM " + table + " LIMIT 1 SETTINGS chxa_committed_reads = 1";
+            Deletes.send(client, query, QuerySettings.merge(connection.getDefaultQuerySettings(), new QuerySettings()));
+        } catch (SQLException e) {
+            if (!Failures.lacksGrant(e)) {
+                throw e;
+            }
+        }
     }
 
     /** The node has not counted the rows of a batched write yet. 0: they do not stand in VALUES. */
@@ -146,6 +166,7 @@ final class Router {
     private <T> T insert(Work work, String sql, QuerySettings settings, Sender<T> official, LongFunction<T> ofRows)
         throws SQLException {
         Client client = connection.clientOf(work);
+        readBeforeRemoval(work, client, sql);
         ValuesInsert values = evaluatedTargets.isEmpty() ? null : ValuesInsert.parse(sql);
         if (values != null && evaluatedTargets.contains(values.target)) {
             connection.withoutSending(() -> official.send(settings));

@@ -37,6 +37,7 @@ final class Work {
     private KeepAlive keepAlive; // null: neither begun nor joined here
     private boolean isPrepared;
     private long writes;
+    private boolean hasUnseenQuery;
     private final Set<String> writesInDoubt = new HashSet<>();
     private final List<String> irreversible = new ArrayList<>();
     private long irreversibleCount;
@@ -113,6 +114,15 @@ final class Work {
 
     synchronized void wrote() {
         writes++;
+    }
+
+    /** A query has run that the owner knows nothing of, as before the first write. */
+    synchronized void queriedUnseen() {
+        hasUnseenQuery = true;
+    }
+
+    synchronized boolean hasUnseenQuery() {
+        return hasUnseenQuery;
     }
 
     synchronized boolean hasWrites() {
