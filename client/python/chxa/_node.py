@@ -380,7 +380,7 @@ class Node:
             try:
                 return self._json("POST", url, f"/v1/{path}", {**parameters, "wait_ms": wait_ms}, body, headers)
             except errors.Blocked as error:
-                if "rows_changed" in error.causes:  # it is undecided, and only a rollback is left
+                if {"rows_changed", "overtaken"} & set(error.causes):  # it is undecided, and only a rollback is left
                     error.retryable, error.outcome_known = False, "still_open" in error.causes
                 elif is_final and "table_altered" in error.causes and is_final():
                     error.retryable = False

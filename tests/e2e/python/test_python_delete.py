@@ -55,6 +55,17 @@ def test_a_condition_means_what_it_does_directly(engine, ida, client, cents):
 
 
 @pytest.mark.slow
+def test_a_later_row_fails_the_commit(client, cents):
+    hasty = chxa.Node(client, wait_seconds=20)
+    with pytest.raises(errors.Blocked, match="run the job again") as raised, chxa.transaction(hasty, "late") as txn:
+        txn.delete("orders", "tenant = 7 AND day = '2026-12-25'")
+        add(txn, 10)
+        with chxa.transaction(client, "other") as other:
+            add(other, 20)
+    assert not raised.value.retryable
+    assert (hasty.find(txn.xid)["state"], cents()) == ("Aborted", [*OLD, 20])
+
+
 def test_a_refused_delete_leaves_the_transaction_open(client, cents):
     with chxa.transaction(client, "refused") as txn:
         for wrong in ("", " ", None, True):
