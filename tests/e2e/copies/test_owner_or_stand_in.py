@@ -25,7 +25,8 @@ NO_STORY = {
     "a restored transaction has no copy, so nobody stands in": "restoring restored before_root",
     "only an error has it, and no record": "clickhouse_away table_read_only table_unshown replicas_lacking "
     "still_open",
-    "a transaction with a DELETE has no copy": "mutation_awaited mutation_gone superseded overtaken rows_changed",
+    "a transaction with a DELETE has no copy": "mutation_awaited mutation_gone superseded overtaken rows_changed "
+    "replace_later",
     "it changes nothing": "show",
     "each of its actions has a story": "resolve",
 }
