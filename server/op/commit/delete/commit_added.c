@@ -71,9 +71,12 @@ static void rechecked(void *arg, int code, struct error *error)
  * of jobs that a writer has just missed. */
 void commit_recheck(struct op *op)
 {
-    const struct commit *commit = (struct commit *)op;
+    struct commit *commit = (struct commit *)op;
+    const struct commit_delete *deletion = commit_table(commit)->deletion;
     uint64_t checked_ms = op->txn->unadded_ms;
-    if (checked_ms && clock_monotonic_ms() - checked_ms < PROMPT_MS)
+    if (deletion && deletion->change) /* the check would blame others for the ALTER's effect */
+        commit_refuse_change(commit);
+    else if (checked_ms && clock_monotonic_ms() - checked_ms < PROMPT_MS)
         rechecked(op, 0, NULL);
     else
         added_rows_check_table(op->txn, commit_table(commit)->target, commit_parts_sent(commit),

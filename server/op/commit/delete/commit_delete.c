@@ -161,8 +161,7 @@ static void refuse_without_journal(struct commit *commit)
     fail(commit, &commit->op.error);
 }
 
-/* Fails the step because of `change`. */
-static void refuse_change(struct commit *commit)
+void commit_refuse_change(struct commit *commit)
 {
     const struct commit_table *table = commit_table(commit);
     const char *advice = !commit_is_decided(commit) ? ", or roll back and run the job again"
@@ -244,7 +243,7 @@ void commit_try(struct op *op)
     if (!deletion->note.linked)
         refuse_without_journal(commit);
     else if (deletion->change)
-        refuse_change(commit);
+        commit_refuse_change(commit);
     else if (deletion->tried && strcmp(deletion->tried, table->now.shape) == 0 && !commit->blocks)
         ask_database(commit, database_tried);
     else if (was_just_tried && commit->one_phase)
@@ -453,7 +452,7 @@ static void armed(struct op *op)
     else if (commit_table(commit)->altered)
         op_goto(op, commit_check);
     else if (deletion_of(op)->change)
-        refuse_change(commit);
+        commit_refuse_change(commit);
     else
         op_goto(op, commit_fence);
 }

@@ -35,6 +35,8 @@ op_step_run commit_try, commit_bar, commit_hush, commit_find, commit_arm, commit
 
 /* Reads the journal for the current table, as a part of "look". Worker thread. */
 int commit_delete_look(struct commit *commit, struct error *error);
+/* Fails the step because of the current table's `change`. */
+void commit_refuse_change(struct commit *commit);
 /* True if the table must get its mutation before any of its parts. */
 bool commit_owes_delete(const struct commit_table *table);
 /* Makes a table current whose mutation may be running. False: there is none. */
