@@ -131,7 +131,8 @@ def test_an_old_run_that_nobody_has_asked_for(start, visit):
     assert "but no DELETE or TRUNCATE" in text
     Tool(node.url)("resolve", "old", "--replace-later", "--reason", "a test", exit=3)
     text = visit("default", f"{node.url}/ui/transactions/old")
-    assert "Roll back, and run the job again" in text and "unless it says to roll back" in text
+    assert "Roll back, and run the job again" in text and "Others have changed the rows" in text
+    assert "Try again now" not in text
     admin.rollback("old").ok()
     assert shards.engines[0].rows(f"SELECT v FROM {table}") == [["5"]]
 
