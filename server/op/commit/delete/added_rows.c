@@ -298,7 +298,8 @@ static void added_rows_finished(struct op *op, int code)
 {
     struct added_rows *check = (struct added_rows *)op;
     struct txn *txn = txn_find(op->coord, op->xid);
-    if (txn && code == 0 && check->only == NULL)
+    /* Converted rows have no notes of their own, so this has checked nothing for them. */
+    if (txn && code == 0 && check->only == NULL && !commit_origin_of(op->coord, op->xid))
         txn->unadded_ms = check->started_ms;
     check->done(check->arg, code, &op->error);
 }
