@@ -114,8 +114,8 @@ def test_or_until_the_time_out_also_after_a_restart(engine, node, table, ending)
 
 def test_a_refused_commit_is_rolled_back_when_the_driver_disconnects(engine, node, table):
     session = driver(port_of(node), engine, user="admin")
-    for statement in ("BEGIN", "SELECT count() FROM t", "TRUNCATE t"):
-        session.execute(statement)
+    for statement in ("BEGIN", "TRUNCATE t"):
+        session.execute(statement, settings=REQUIRED)
     engine.query(f"INSERT INTO {table} VALUES (1)")
     assert "Nothing is committed" in refusal(session, "COMMIT").message
     until(lambda: not Client(node.url).list(unfinished=1).ok()["transactions"], seconds=30)
