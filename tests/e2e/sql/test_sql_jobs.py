@@ -240,11 +240,11 @@ def test_drop_partition_drops_what_clickhouse_does(shop):
 
 def test_several_drops_survive_a_kill(shop):
     table = shop.engine.table("orders")
-    for xid, days in ("open", "12"), ("prepared", "13"):
+    for xid, days in ("open", "12"), ("prepared", "34"):
         shop.client.begin(xid).ok(201)
         for day in days:
             shop.client.write(xid, f"ALTER TABLE {table} DROP PARTITION {day}", b"", day).ok()
-    shop.client.write("prepared", f"INSERT INTO {table} VALUES (1, 5), (4, 6)", b"").ok()
+    shop.client.write("prepared", f"INSERT INTO {table} VALUES (3, 5), (5, 6)", b"").ok()
     shop.client.prepare("prepared").ok()
     shop.node.kill()
     client = Client(shop.node.start().url, headers=TWIN)
