@@ -85,6 +85,29 @@ enum view_rows view_rows_of(const char *select)
     return most;
 }
 
+bool view_rows_follow_order(const char *select)
+{
+    static const char commutative[] = "avg BIT_ corr count covar groupBit max median min quantile "
+                                      "std sum uniq var";
+    struct insert_lexer lexer = {.text = select, .len = strlen(select)};
+    bool follows = view_rows_sees_block(select);
+    while (!follows) {
+        struct token token = insert_lexer_next(&lexer);
+        if (token.kind == TOKEN_END || token.kind == TOKEN_ERROR)
+            return token.kind == TOKEN_ERROR;
+        if (token.kind != TOKEN_WORD)
+            continue;
+        char *word = mem_strndup(select + token.begin, token.end - token.begin);
+        if (select[token.end] == '(')
+            follows = strstr(word, "ArgM") ||
+                      (begins_with_any(word, aggregates) && !begins_with_any(word, commutative));
+        else
+            follows = chxa_has_word("LIMIT OFFSET OVER PASTE APPLY", word, strncmp);
+        free(word);
+    }
+    return true;
+}
+
 /* True if the text names the type JSON. Such a value is parsed as one of the types that earlier
  * rows had at its path, if it can be. */
 static bool names_json_type(const char *text)

@@ -16,6 +16,9 @@ enum view_rows {
 };
 enum view_rows view_rows_of(const char *select);
 
+/* True if the result may depend on the order of the block's rows, as that of anyLast or LIMIT BY does. */
+bool view_rows_follow_order(const char *select);
+
 /* True if a SELECT or a table's schema has something that sees other rows of its block: a function
  * such as neighbor, or the type JSON, whose values are parsed by the types of earlier rows. */
 bool view_rows_sees_block(const char *text);

@@ -138,6 +138,51 @@ def test_an_unchanged_view_keeps_the_order_of_its_rows(engine, client, xid, kind
     until(lambda: not engine.staged(), engine.staged)
 
 
+LAST = "SELECT id, anyLast(state) AS state"
+ORDERED = {  # the engine of `latest`, and the query of its view before and after the migration
+    "by the engine": ("ReplacingMergeTree", "SELECT * FROM {db}.events", "SELECT * FROM {db}.events"),
+    "by the query": (
+        "MergeTree",
+        f"{LAST} FROM {{db}}.events GROUP BY id",
+        f"{LAST}, max(note) AS note FROM {{db}}.events GROUP BY id",
+    ),
+}
+
+
+@pytest.mark.parametrize(
+    "order,way_out", [("by the engine", "convert"), ("by the engine", "write again"), ("by the query", "convert")]
+)
+def test_an_altered_view_keeps_the_order_of_its_rows(engine, client, xid, order, way_out):
+    kind, before, after = ORDERED[order]
+    place = f"('/new/{engine.name}/{{database}}/{{table}}', 'r')"
+    columns = "id UInt32, state String"
+    table = engine.make("events", columns, f"ENGINE = ReplicatedMergeTree{place} ORDER BY (state, id)")
+    latest = engine.make("latest", columns, f"ENGINE = Replicated{kind}{place} ORDER BY id")
+    run(engine, f"CREATE MATERIALIZED VIEW {{db}}.fill TO {latest} AS {before}")
+    client.prepared(xid, table, STATES)
+    run(engine, f"ALTER TABLE {table} ADD COLUMN note String; ALTER TABLE {latest} ADD COLUMN note String")
+    run(engine, f"ALTER TABLE {{db}}.fill MODIFY QUERY {after}")
+    assert "depend on the order" in blocked(client, xid)
+    if way_out == "convert":
+        assert post(client, xid, "resolve", CONVERT).ok()["heuristic"] is None
+    else:
+        client.rollback(xid).ok()
+        client.prepared("again", table, STATES.replace(b"\n", b"\t\n"))
+        client.commit("again").ok()
+    assert (engine.count(table), engine.query(f"SELECT state FROM {latest}").split()) == (3, ["delivered"])
+
+
+def test_an_altered_view_of_sums_and_a_new_one_of_last_values(engine, client, xid):
+    table, sums = make(engine), "SELECT k, sum(t.v) * {} AS v FROM {{db}}.t AS t GROUP BY k".format
+    engine.make("sums", "k UInt8, v Int32", "ENGINE = SummingMergeTree ORDER BY k")
+    run(engine, f"CREATE MATERIALIZED VIEW {{db}}.sum TO {{db}}.sums AS {sums(1)}")
+    client.prepared(xid, table, b"3\t3\n3\t4\n")
+    run(engine, f"ALTER TABLE {{db}}.sum MODIFY QUERY {sums(10)}")
+    run(engine, f"{NEW}.t LIMIT 5 BY k".replace("MergeTree", "ReplacingMergeTree"))
+    client.commit(xid).ok()
+    assert [values(engine, name) for name in ("sums", "new")] == [[70], [101, 104]]
+
+
 def test_an_unchanged_view_keeps_its_rows_on_shards(shards):
     table = shards.make("t", "k UInt8, v Int32")
     for engine in shards.engines:

@@ -12,9 +12,11 @@
 #include "record/record_delete.h"
 #include "scratch/inbox.h"
 #include "scratch/mirror.h"
+#include "sql/batch/view_rows.h"
 #include "sql/sql.h"
 #include "staging/part_files.h"
 #include "tables/schema/table_convert.h"
+#include "tables/table_order.h"
 #include "views/view_files.h"
 
 #include <stdlib.h>
@@ -30,7 +32,9 @@ struct search {
     struct buf scratch; /* the name of the scratch database's folder */
     const struct chxa_target **sources;
     size_t n_sources, at;
-    json_t *files;        /* of the new and altered views, as keys */
+    json_t *files; /* of the new and altered views, as keys */
+    json_t *
+        ordered; /* "database.name" of those that a replay runs and that heed the rows' order, and of their tables */
     bool is_complete;     /* there are no others */
     bool was_sent;        /* ClickHouse may have got a part */
     char *change;         /* the first one that was found */
@@ -105,6 +109,25 @@ bool replay_replaces_table(const struct changed_views *views, const struct chxa_
     return views->can_replay && all_have_role(views, record, table, REPLAY_REPLACES);
 }
 
+/* True if a replay would leave out staged rows that depend on the order in which their rows were sent. */
+static bool loses_order(const struct search *search)
+{
+    const struct chxa_record *record = &search->op->txn->record;
+    const struct chxa_write *end = record->writes + record->n_writes;
+    for (const struct chxa_write *first = record->writes; first < end; first++) {
+        const struct chxa_target *table = &first->target;
+        if (table->schema == nullptr ||
+            (!find_name(search->ordered, table->database, table->table) &&
+             !table_order_matters(table->schema)))
+            continue;
+        for (const struct chxa_write *entry = first; entry < end; entry++)
+            if (entry->n_parts && target_equal(&entry->target, table) &&
+                replay_role_of(search->views, record, entry) == REPLAY_REPLACES)
+                return true;
+    }
+    return false;
+}
+
 /* Returns why the INSERTs cannot be replayed, or NULL. */
 static const char *find_obstacle(const struct search *search)
 {
@@ -128,6 +151,9 @@ static const char *find_obstacle(const struct search *search)
         if (!all_have_role(search->views, record, unmixed, role))
             return "compact has merged their rows with those of other INSERTs";
     }
+    if (search->obstacle == nullptr && loses_order(search))
+        return "their staged rows depend on the order of each INSERT's rows, which its parts do "
+               "not keep";
     return search->obstacle;
 }
 
@@ -159,6 +185,7 @@ static void search_end(struct search *search, int code)
         tell_change(search);
     search->done(search->op, code);
     json_decref(search->files);
+    json_decref(search->ordered);
     buf_clear(&search->scratch);
     free(search->server_path);
     free(search->sources);
@@ -188,8 +215,8 @@ static const struct ch_table *find_feeder(const struct view_graph *now, const st
 
 /* Adds a view and its table to an entry of changed_views.sources. False if the table has another feeder
  * already: its parts do not tell which view has made a row. */
-static bool add_view(json_t *source, const struct view_graph *now, const struct view *view,
-                     bool has_changed)
+static bool add_view(struct search *search, json_t *source, const struct view_graph *now,
+                     const struct view *view, bool has_changed)
 {
     json_t *feeders = member_object(source, "feeders");
     const json_t *inherited = find_name(feeders, view->from_database, view->from_table);
@@ -206,6 +233,12 @@ static bool add_view(json_t *source, const struct view_graph *now, const struct 
         json_object_set_new_nocheck(
             member_object(member_object(source, "fills"), json_string_value(feeder)), table,
             json_true());
+    if (json_string_length(feeder) &&
+        (find_name(search->ordered, view->from_database, view->from_table) ||
+         view_rows_follow_order(view->definition + view->select))) {
+        json_object_set_new_nocheck(search->ordered, name, json_true());
+        json_object_set_new_nocheck(search->ordered, table, json_true());
+    }
     json_object_set_nocheck(feeders, name, feeder);
     json_object_set_new_nocheck(feeders, table, feeder);
     free(table);
@@ -220,7 +253,7 @@ static json_t *describe(struct search *search, const struct view_graph *now, con
     if (before == nullptr)
         search->obstacle = "the staged parts are not enough to repeat the INSERTs";
     for (const struct view *view = now->views; before && view < now->views + now->n_views; view++)
-        if (!add_view(source, now, view, !write_replay_has_view(before, now, view)))
+        if (!add_view(search, source, now, view, !write_replay_has_view(before, now, view)))
             search->obstacle = "its table, or one behind that, also gets rows from another view";
     for (size_t i = 1; i < now->n_tables; i++)
         if (now->tables[i].route)
@@ -396,7 +429,8 @@ void changed_views_find(struct op *op, struct changed_views *views, changed_view
                               .fault_step = fault_step_take(),
                               .server_path = mem_strdup(op->coord->caps.roots[0]),
                               .sources = txn_targets(op->txn, &n_targets),
-                              .files = mem_made(json_object())};
+                              .files = mem_made(json_object()),
+                              .ordered = mem_made(json_object())};
     for (size_t i = 0; i < n_targets; i++)
         if (record->copy_of || !record_views_hold(record, search->sources[i], NULL))
             search->sources[search->n_sources++] = search->sources[i];

@@ -11,7 +11,8 @@
  * A view that has not changed keeps its staged rows, because a replay could give it others: parts are sorted,
  * and what it looks up may have changed. So a replay fills only the tables of changed views, and those
  * behind them. A changed view's *feeder* is the table whose staged rows it gets: the one that it reads, if
- * that keeps rows as they were sent, and else the source.
+ * that keeps rows as they were sent, and else the source. No replay replaces staged rows that depend on that order,
+ * by their table's engine or by a view's query.
  *
  * A copy has no stamps, and lacks a source that keeps no rows. For it, the new file is enough.
  *
