@@ -381,6 +381,21 @@ def test_runs_that_overtake_nobody(engine, node):
     assert held(engine, table) == {(1, 2): 3, (2, 1): 3, (3, 1): 3}
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("engine_name,store_name", [("25.8", "zookeeper")])
+def test_more_prepared_days_than_the_store_names(engine, node):
+    """Long ids let 70 days fill the removals."""
+    client, table = days.deleter(node.url), days.make(engine, "t", "ReplicatedMergeTree")
+    runs = {day: f"{day:0>250}" for day in range(1, 71)}
+    for day, xid in runs.items():
+        client.begin(xid).ok(201)
+        client.write(xid, days.insert(table), days.rows(1, day), overwrite=day).ok()
+        client.prepare(xid).ok()
+    for xid in reversed(runs.values()):
+        client.commit(xid).ok()
+    assert held(engine, table) == {(day, 1): 3 for day in runs}
+
+
 @pytest.mark.parametrize("is_asked", [False, True])
 def test_the_later_run_is_at_another_node(replicas, is_asked):
     (first, second), table = replicas.clients, replicas.table

@@ -6,6 +6,7 @@
 #include "lib/suite.h"
 #include "op/commit/order/removals.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 static char *text;
@@ -105,14 +106,54 @@ START_TEST(what_it_drops_counts_for_all_tables)
         char *table = mem_printf("d.%0200d", i);
         add(table, NULL, i);
         free(table);
-        ck_assert_uint_le(strlen(text), REMOVALS_BYTES_MAX);
+        ck_assert_uint_le(strlen(text), 2 * REMOVALS_BYTES_MAX + 100);
     }
     ck_assert_int_gt(latest("d.other", NULL), 100);
     ck_assert_int_lt(latest("d.other", NULL), 160);
-    ck_assert_str_eq(later("d.other", nullptr, 100), "?");
-    ck_assert_str_eq(later("d.other", nullptr, 160), "");
+    ck_assert_str_eq(later("d.other", nullptr, 30), "?");
+    ck_assert_str_eq(later("d.other", nullptr, 100), "");
     ck_assert(any_since("d.other", 100));
     ck_assert(!any_since("d.other", 190));
+}
+
+constexpr int64_t NOW_MS = 1'800'000'000'000;
+
+static const char *day(int number)
+{
+    static char id[16];
+    snprintf(id, sizeof id, "%d", 20270000 + number);
+    return id;
+}
+
+/* All days are prepared, and then committed from the last to the first. */
+START_TEST(what_it_drops_overtakes_only_its_own_partition)
+{
+    for (int i = 500; i > 0; i--) {
+        ck_assert_str_eq(later("shop.orders", day(i), NOW_MS + 10 * i), "");
+        add("shop.orders", day(i), NOW_MS + 10 * i);
+    }
+    ck_assert_str_eq(later("shop.orders", day(500), NOW_MS), "?");
+    ck_assert_str_eq(later("shop.orders", nullptr, NOW_MS + 4990), "?");
+    ck_assert_str_eq(later("shop.orders", nullptr, NOW_MS + 5000), "");
+}
+
+START_TEST(very_many_partitions_count_for_their_table)
+{
+    for (int i = 1; i <= 900; i++)
+        add("shop.orders", day(i), NOW_MS + 10 * i);
+    ck_assert_uint_le(strlen(text), 2 * REMOVALS_BYTES_MAX + 100);
+    for (int i = 1; i <= 900; i += 29)
+        ck_assert_str_ne(later("shop.orders", day(i), NOW_MS + 10 * i - 6), "");
+    ck_assert_str_eq(later("shop.orders", day(0), NOW_MS + 5000), "");
+    ck_assert_str_eq(later("shop.other", nullptr, 1), "");
+}
+
+START_TEST(what_an_older_release_has_dropped_counts_for_all_tables)
+{
+    mem_replace(&text, "{\"format\":1,\"forgotten_ms\":50,\"commits\":[]}");
+    add("d.t", "1", 60);
+    ck_assert_str_eq(later("d.u", "1", 49), "?");
+    ck_assert_str_eq(later("d.u", "1", 50), "");
 }
 
 int main(void)
@@ -120,5 +161,8 @@ int main(void)
     return suite_main(0, NULL, NULL, {knows_the_latest_request_for_each_partition, 1},
                       {names_a_run_that_began_later, 1},
                       {knows_what_was_replaced_since_a_serial, 1},
-                      {what_it_drops_counts_for_all_tables, 1});
+                      {what_it_drops_counts_for_all_tables, 1},
+                      {what_it_drops_overtakes_only_its_own_partition, 1},
+                      {very_many_partitions_count_for_their_table, 1},
+                      {what_an_older_release_has_dropped_counts_for_all_tables, 1});
 }

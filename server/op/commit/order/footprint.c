@@ -155,6 +155,12 @@ bool footprint_replaces(const json_t *footprint, const char *table)
     return has_any(set_of(footprint, table, REPLACES));
 }
 
+json_t *footprint_replaced_ids(const json_t *footprint, const char *table)
+{
+    json_t *set = set_of(footprint, table, REPLACES);
+    return json_is_object(set) ? set : nullptr;
+}
+
 /* Adds what `footprint` replaces to `replaced`, and releases it. */
 static void take_replaced(json_t *replaced, json_t *footprint)
 {

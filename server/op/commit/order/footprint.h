@@ -28,6 +28,8 @@ bool footprints_clash(const json_t *a, const json_t *b, const char *table);
 /* The first table in which both replace the same partition, or NULL. It points into `a`. */
 const char *footprints_both_replace(json_t *a, const json_t *b);
 bool footprint_replaces(const json_t *footprint, const char *table);
+/* Returns the ids of the partitions that it replaces there, as keys; NULL: all. */
+json_t *footprint_replaced_ids(const json_t *footprint, const char *table);
 /* Returns a table in which both commits replace the same partition, malloc'd; or NULL. */
 char *footprint_contested(const struct chxa_record *a, const struct chxa_record *b);
 

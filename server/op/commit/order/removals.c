@@ -6,16 +6,19 @@
 
 #include "base/mem.h"
 #include "op/commit/order/footprint.h"
+#include "proto/member.h"
 
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
 #define FORMAT 1
+#define ANY    "" /* in `began`: each table, or each partition of one */
 
 struct removals {
     json_int_t forgotten_ms;
     json_t *commits; /* in the order of their decisions */
+    json_t *began;
 };
 
 static struct removals decode(const char *text)
@@ -29,14 +32,30 @@ static struct removals decode(const char *text)
         json_incref(removals.commits);
     else
         removals = (struct removals){.commits = mem_made(json_array())};
+    json_t *began = json_object_get(json, "began");
+    removals.began = format == FORMAT && json_is_object(began)
+                         ? json_incref(began)
+                         : mem_made(json_pack("{s:I}", ANY, removals.forgotten_ms));
     json_decref(json);
     return removals;
 }
 
+static void clear(struct removals *removals)
+{
+    json_decref(removals->commits);
+    json_decref(removals->began);
+}
+
+static size_t bytes_of(const json_t *json)
+{
+    return json_dumpb(json, nullptr, 0, JSON_COMPACT);
+}
+
 static char *encode(const struct removals *removals)
 {
-    json_t *json = mem_made(json_pack("{s:i,s:I,s:O}", "format", FORMAT, "forgotten_ms",
-                                      removals->forgotten_ms, "commits", removals->commits));
+    json_t *json = mem_made(json_pack("{s:i,s:I,s:O,s:O}", "format", FORMAT, "forgotten_ms",
+                                      removals->forgotten_ms, "commits", removals->commits, "began",
+                                      removals->began));
     char *text = mem_made(json_dumps(json, JSON_COMPACT));
     json_decref(json);
     return text;
@@ -47,7 +66,7 @@ static int64_t time_at(const struct removals *removals, size_t i)
     return json_integer_value(json_array_get(json_array_get(removals->commits, i), 0));
 }
 
-static const json_t *footprint_at(const struct removals *removals, size_t i)
+static json_t *footprint_at(const struct removals *removals, size_t i)
 {
     return json_array_get(json_array_get(removals->commits, i), 1);
 }
@@ -69,6 +88,78 @@ static int64_t serial_at(const struct removals *removals, size_t i)
     return json_integer_value(json_array_get(json_array_get(removals->commits, i), 4));
 }
 
+/* ---- the commits that were dropped ---- */
+
+/* Returns the latest time in a member of `began`, at any depth. */
+static int64_t latest_in(json_t *times)
+{
+    int64_t latest_ms = json_integer_value(times);
+    for (void *at = json_object_iter(times); at; at = json_object_iter_next(times, at)) {
+        int64_t ms = latest_in(json_object_iter_value(at));
+        latest_ms = MAX(latest_ms, ms);
+    }
+    return latest_ms;
+}
+
+static void raise_time(json_t *times, const char *name, int64_t ms)
+{
+    if (ms > member_number(times, name))
+        json_object_set_new(times, name, json_integer(ms));
+}
+
+static void drop_first(struct removals *removals)
+{
+    json_t *footprint = footprint_at(removals, 0);
+    int64_t began_ms = began_at(removals, 0);
+    for (void *at = json_object_iter(footprint); at; at = json_object_iter_next(footprint, at)) {
+        const char *table = json_object_iter_key(at);
+        json_t *times = member_object(removals->began, table);
+        json_t *ids = footprint_replaced_ids(footprint, table);
+        if (ids == nullptr)
+            raise_time(times, ANY, began_ms);
+        for (void *id = json_object_iter(ids); id; id = json_object_iter_next(ids, id))
+            raise_time(times, json_object_iter_key(id), began_ms);
+    }
+    removals->forgotten_ms = MAX(removals->forgotten_ms, time_at(removals, 0));
+    json_array_remove(removals->commits, 0);
+}
+
+/* Lets ANY stand for the oldest members, in the table that has most of them, or else among the tables. */
+static void blur(json_t *began)
+{
+    json_t *times = began, *member = nullptr;
+    const char *name = nullptr;
+    void *next = nullptr;
+    json_object_foreach (began, name, member)
+        if (json_object_size(member) > json_object_size(times))
+            times = member;
+    int64_t until_ms = INT64_MAX;
+    json_object_foreach (times, name, member)
+        if (*name && latest_in(member) < until_ms)
+            until_ms = latest_in(member);
+    until_ms += (latest_in(times) - until_ms) / 4;
+    json_object_foreach_safe(times, next, name, member) if (*name && latest_in(member) <= until_ms)
+        json_object_del(times, name);
+    raise_time(times, ANY, until_ms);
+}
+
+/* Returns the latest time at which a dropped commit may have begun that has replaced one of these partitions. */
+static int64_t dropped_began_ms(const struct removals *removals, json_t *replaced)
+{
+    int64_t latest_ms = 0;
+    for (void *at = json_object_iter(replaced); at; at = json_object_iter_next(replaced, at)) {
+        json_t *times = json_object_get(removals->began, json_object_iter_key(at));
+        json_t *ids = footprint_replaced_ids(replaced, json_object_iter_key(at));
+        int64_t ms = ids ? member_number(times, ANY) : latest_in(times);
+        for (void *id = json_object_iter(ids); id; id = json_object_iter_next(ids, id))
+            ms = MAX(ms, member_number(times, json_object_iter_key(id)));
+        latest_ms = MAX(latest_ms, MAX(ms, member_number(removals->began, ANY)));
+    }
+    return latest_ms;
+}
+
+/* ---- changing and asking ---- */
+
 char *removals_add(const char *text, json_t *replaced, int64_t asked_ms, int64_t began_ms,
                    const char *xid, int64_t serial)
 {
@@ -88,16 +179,13 @@ char *removals_add(const char *text, json_t *replaced, int64_t asked_ms, int64_t
                                     (json_int_t)began_ms, xid, (json_int_t)serial));
     if (same < n)
         json_array_remove(removals.commits, same);
+    while (bytes_of(removals.commits) > REMOVALS_BYTES_MAX)
+        for (n = json_array_size(removals.commits) / 4 + 1; n > 0; n--)
+            drop_first(&removals);
+    while (bytes_of(removals.began) > REMOVALS_BYTES_MAX)
+        blur(removals.began);
     char *longer = encode(&removals);
-    while (strlen(longer) > REMOVALS_BYTES_MAX) {
-        for (n = json_array_size(removals.commits) / 4 + 1; n > 0; n--) {
-            removals.forgotten_ms = MAX(removals.forgotten_ms, time_at(&removals, 0));
-            json_array_remove(removals.commits, 0);
-        }
-        free(longer);
-        longer = encode(&removals);
-    }
-    json_decref(removals.commits);
+    clear(&removals);
     return longer;
 }
 
@@ -113,7 +201,7 @@ bool removals_any_since(const char *text, json_t *replaced, int64_t serial)
             break;
         }
     }
-    json_decref(removals.commits);
+    clear(&removals);
     return is_any;
 }
 
@@ -124,7 +212,7 @@ int64_t removals_latest_ms(const char *text, json_t *replaced)
     for (size_t i = 0; i < json_array_size(removals.commits); i++)
         if (footprints_both_replace(replaced, footprint_at(&removals, i)))
             latest_ms = MAX(latest_ms, time_at(&removals, i));
-    json_decref(removals.commits);
+    clear(&removals);
     return latest_ms;
 }
 
@@ -139,6 +227,7 @@ bool removals_find_later(const char *text, json_t *replaced, int64_t after_ms,
         if (table)
             *ret_run = (struct later_run){mem_strdup(xid_at(&removals, i)), table};
     }
-    json_decref(removals.commits);
-    return table || (removals.forgotten_ms > after_ms && json_object_size(replaced));
+    bool is_any = table || dropped_began_ms(&removals, replaced) > after_ms;
+    clear(&removals);
+    return is_any;
 }

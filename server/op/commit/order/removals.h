@@ -4,11 +4,15 @@
  * The store keeps this text with the serial, so "rivals" reads it, and the decision changes it, at no
  * further request.
  *
- *   {"format": 1, "forgotten_ms": 0, "commits": [[asked_ms, footprint, began_ms, xid, serial], …]}
+ *   {"format": 1, "forgotten_ms": 0, "commits": [[asked_ms, footprint, began_ms, xid, serial], …],
+ *    "began": {"": began_ms, table: {"": began_ms, partition: began_ms, …}, …}}
  *
- * The text is bounded. forgotten_ms is the latest time of the commits that it had to drop. Any other text
- * counts as empty, such as the "" that a decision of 0.5.0 leaves. Releases up to 0.9.0 ignore a commit's
- * last three members, and write none.
+ * `commits` and `began` are bounded. Of the commits that were dropped, forgotten_ms is the latest request, and
+ * `began` has the latest begin for each partition. Beyond some 600 of these, the oldest count for "", which is
+ * any partition of their table, or any table.
+ *
+ * Any other text counts as empty, such as the "" that a decision of 0.5.0 leaves. Releases up to 0.9.0 ignore a
+ * commit's last three members, and write none. They drop `began`, and forgotten_ms then stands for it.
  *
  * Pure. `text` may be NULL, and `replaced` is from footprint_replaced.
  */
