@@ -14,6 +14,7 @@
 #include "record/record_overwrite.h"
 #include "sql/sql.h"
 #include "staging/delete/staging_delete.h"
+#include "tables/delete/table_backlog.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -29,6 +30,12 @@ struct check {
     /* Copies of the DELETEs that must match no row, because the transaction may change meanwhile. */
     struct chxa_record deletes;
     json_t *tables; /* for each of these, [database, table] in which to look */
+    size_t at;      /* the one whose replica is to catch up */
+    struct ch_table table;
+    struct table_backlog backlog;
+    unsigned pauses;
+    uv_timer_t timer;
+    char *lagging; /* a table whose replica has not; or NULL */
     struct error error;
     access_cb *done;
     void *arg;
@@ -184,19 +191,16 @@ static void add_deletes(struct check *check, const struct chxa_record *record,
     json_decref(filled);
 }
 
-/* Appends SELECTs that have a row if the node's account may not see all rows of the table: a replica
- * still lacks parts, or a row policy applies. One for other users can hide the whole table. */
+/* Appends a SELECT that has a row if a policy may hide rows of the table from the node's account. One for
+ * other users can hide the whole table. */
 static void put_unseen(struct buf *sql, const struct chxa_target *table)
 {
     sql_put(sql,
-            " UNION ALL SELECT 1 FROM system.replication_queue WHERE database = %q AND table = %q"
-            " AND type IN ('GET_PART', 'ATTACH_PART')"
             " UNION ALL WITH arrayPushBack(enabledRoles(), currentUser()) AS us"
             " SELECT 1 FROM system.row_policies WHERE database = %q AND table IN (%q, '')"
             " AND (hasAny(apply_to_list, us) OR (apply_to_all AND NOT hasAny(apply_to_except, us))"
             " OR (SELECT count() FROM (SELECT 1 FROM %t LIMIT 1)) = 0)",
-            table->database, table->table, table->database, table->table, table->database,
-            table->table);
+            table->database, table->table, table->database, table->table);
 }
 
 /* Appends a SELECT for each DELETE, which has a row if that may match any. Worker thread. */
@@ -223,14 +227,22 @@ static void put_deletes(uv_work_t *work)
 
 /* ---- the check ---- */
 
-static void finish(struct check *check)
+static void release(uv_handle_t *timer)
 {
-    check->done(check->arg, check->error.code, &check->error);
+    struct check *check = timer->data;
+    ch_table_clear(&check->table);
+    free(check->lagging);
     buf_clear(&check->sql);
     chxa_record_clear(&check->deletes);
     json_decref(check->tables);
     error_clear(&check->error);
     free(check);
+}
+
+static void finish(struct check *check)
+{
+    check->done(check->arg, check->error.code, &check->error);
+    uv_close((uv_handle_t *)&check->timer, release);
 }
 
 static void answered(void *arg, const struct ch_answer *answer)
@@ -259,6 +271,11 @@ static void answered(void *arg, const struct ch_answer *answer)
         error_set(error, CHXA_E_EMPTY_RELOAD,
                   "the commit would only delete from %s, which gets no rows. " WAY_OUT,
                   ch_text(answer->rows, 0, 0));
+    } else if (check->lagging) {
+        error_set(error, CHXA_E_BUSY,
+                  "%s gets no rows, and its replica here has not fetched all that the DELETE may "
+                  "match: see system.replication_queue, and try again. " WAY_OUT,
+                  check->lagging);
     }
     finish(check);
 }
@@ -277,6 +294,67 @@ static void ask(uv_work_t *work, int)
     ch_query(check->coord->client, &statement, answered, check);
     free(sql);
 }
+
+/* ---- a replica first fetches the rows that a DELETE may match ---- */
+
+static void catch_up(struct check *check);
+static void ask_backlog(uv_timer_t *timer);
+
+static void backlog_known(void *arg, const struct ch_answer *answer)
+{
+    struct check *check = arg;
+    if (answer->code) {
+        answered(check, answer);
+        return;
+    }
+    table_backlog_take(&check->backlog, answer->rows);
+    if (check->backlog.lags && ++check->pauses < BACKLOG_TRIES_MAX && !check->coord->stopping) {
+        uv_timer_start(&check->timer, ask_backlog, BACKLOG_PAUSE_MS, 0);
+        return;
+    }
+    if (check->backlog.lags)
+        check->lagging = mem_printf("%s.%s", check->table.database, check->table.table);
+    catch_up(check);
+}
+
+static void ask_backlog(uv_timer_t *timer)
+{
+    struct check *check = timer->data;
+    table_backlog_ask(check->coord->client, &check->coord->caps, &check->table, &check->backlog,
+                      backlog_known, check);
+}
+
+static void table_loaded(void *arg, int code, struct error *error, struct ch_table *table)
+{
+    struct check *check = arg;
+    if (code) {
+        error_move(&check->error, error);
+        finish(check);
+    } else if (table->replicated) {
+        ch_table_clear(&check->table);
+        ch_table_copy(table, &check->table);
+        check->backlog = (struct table_backlog){.is_rough = true};
+        ask_backlog(&check->timer);
+    } else {
+        catch_up(check);
+    }
+}
+
+static void catch_up(struct check *check)
+{
+    struct coord *coord = check->coord;
+    while (check->at < check->deletes.n_writes && check->lagging == nullptr) {
+        const struct chxa_target *table = &check->deletes.writes[check->at++].target;
+        if (table->n_roots) {
+            table_cache_load(coord->tables, &coord->caps, TABLE_KNOWN, table->database,
+                             table->table, nullptr, table_loaded, check);
+            return;
+        }
+    }
+    uv_queue_work(coord->loop, &check->work, put_deletes, ask);
+}
+
+/* ---- the start ---- */
 
 static void plan(struct check *check, struct txn *txn, struct reload_question question)
 {
@@ -307,13 +385,15 @@ void reload_check(struct coord *coord, const char *xid, struct reload_question q
                             .tables = mem_made(json_array()),
                             .done = done,
                             .arg = arg};
+    uv_timer_init(coord->loop, &check->timer);
+    check->timer.data = check;
     if (txn)
         plan(check, txn, question);
     else
         error_set(&check->error, CHXA_E_NOT_READY, "the node has not taken up %s yet: try again",
                   xid);
     if (check->error.code == 0 && check->deletes.n_writes)
-        uv_queue_work(coord->loop, &check->work, put_deletes, ask);
+        catch_up(check);
     else
         ask(&check->work, 0);
 }

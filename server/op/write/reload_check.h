@@ -11,7 +11,8 @@
  *   - it has a DELETE, its table gets no row, and a DELETE matches rows of any table that gets none.
  *
  * An entry with `allow_empty` exempts its table. A partition gets rows if the INSERT's table or that of
- * one of its views does, on any shard. It takes no query if everything gets rows, and otherwise one.
+ * one of its views does, on any shard. It takes no query if everything gets rows. Before it tests a DELETE,
+ * it lets the table's replica catch up (tables/delete/table_backlog.h).
  *
  * Threads: the loop's.
  */
@@ -28,7 +29,7 @@ struct reload_question {
 };
 
 /* The transaction must be this node's. done may be called at once. Errors: EMPTY_RELOAD,
- * TARGET_HAS_VIEWS, BUSY until its batches are staged, PARTS_LOST, and those of a query. */
+ * TARGET_HAS_VIEWS, BUSY until its batches are staged or while a replica lags, PARTS_LOST, and those of a query. */
 void reload_check(struct coord *coord, const char *xid, struct reload_question question,
                   access_cb *done, void *arg);
 
