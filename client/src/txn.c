@@ -223,7 +223,9 @@ static int put_setting(struct cx_buf *params, const char *setting, struct chxa_e
         return cx_fail(error, CHXA_ERR_INVALID_REQUEST, "the setting \"%.200s\" is not name=value",
                        setting ? setting : "");
     snprintf(name, sizeof name, "%.*s", (int)len, setting);
-    if (chxa_has_word("write_id views overwrite sink epoch query user password", name, strncasecmp))
+    if (chxa_has_word("write_id views overwrite sink epoch query user password", name,
+                      strncasecmp) &&
+        strcmp(setting, "views=apply") != 0)
         return cx_fail(error, CHXA_ERR_INVALID_REQUEST, "%s is not a setting of ClickHouse", name);
     cx_buf_printf(params, "&%s=", name);
     cx_buf_uri(params, setting + len + 1);

@@ -335,7 +335,7 @@ CHXA_API const char *chxa_txn_owner_url(const struct chxa_txn *txn);
 /*
  * Gives ClickHouse settings to the later writes and streams of this handle, each as "name=value".
  * They replace the earlier ones; n 0 removes them. Sends nothing: a write fails with SETTING_REFUSED
- * or CLICKHOUSE_REJECTED if one is not allowed.
+ * or CLICKHOUSE_REJECTED if one is not allowed. "views=apply" lets a reload only add rows to the tables of views.
  * Errors: INVALID_REQUEST, which changes nothing; MISUSE (the handle was ended, or has open streams).
  */
 CHXA_API CHXA_MUST_CHECK int chxa_txn_set_settings(struct chxa_txn *txn,

@@ -74,7 +74,7 @@ class _Replay(Transaction):
 
     def _stage(self, write_id: str, rows: _rows.Rows, settings: Settings) -> None:
         if repeat := self._deleted and self._deleted.destination():
-            self._node.write(rows, {**(settings or {}), "chxa_write_id": write_id, "chxa_txn": repeat})
+            self._node.write(rows, {**(settings or {}), **rows.options, "chxa_write_id": write_id, "chxa_txn": repeat})
         else:
             super()._stage(write_id, rows, settings)
 

@@ -21,6 +21,7 @@ if TYPE_CHECKING:
 Block = str | bytes | bytearray | memoryview | IO[bytes] | Iterable[bytes]
 Parameters = Mapping[str, object] | Sequence[object] | None
 _CHUNK_BYTES = 1 << 20
+_CLAUSE = re.compile(rb"\s*(ON\s+CLUSTER|IN\s+PARTITION)\b", re.IGNORECASE)
 _NAME_PART = re.compile(r'`((?:\\.|[^`\\])*)`|"((?:\\.|[^"\\])*)"|([^.\s]+)')
 
 
@@ -38,6 +39,7 @@ class Rows:
     failure: Exception | None = None  # why they could not be read
     maybe_staged: bool = False  # the answer to an attempt was lost
     is_removal: bool = False  # its statement deletes
+    compared: bytes | None = None  # what the digest has in the place of the chunks
     options: dict[str, object] = dataclasses.field(default_factory=dict)  # of its removal; they change no row
     is_query: bool = False  # ClickHouse computes the rows, and may keep the user's session busy for hours
 
@@ -48,10 +50,11 @@ class Rows:
         )
 
     def read(self) -> Iterator[bytes]:
-        digest = hashlib.sha256(f"{self.context}\n{self.query}\n".encode())
+        digest = hashlib.sha256(f"{self.context}\n{self.query}\n".encode() + (self.compared or b""))
         try:
             for chunk in self.chunks():
-                digest.update(chunk)
+                if self.compared is None:
+                    digest.update(chunk)
                 yield chunk
         except Exception as error:
             self.failure = error  # an HTTP library would take an OSError for one of the network
@@ -103,13 +106,19 @@ def _literal(text: bytes) -> bytes:
     return b"'%b'" % text.replace(b"\\", b"\\\\").replace(b"'", b"\\'")
 
 
-def deleting(table: str, condition: str | bytes, cluster: str | None = None) -> Rows:
-    """An INSERT without rows that deletes. A DELETE would run at once, although its request names a transaction."""
+def deleting(table: str, condition: str | bytes, cluster: str | None, views: str) -> Rows:
+    """A DELETE. ClickHouse does not know its setting, so it cannot run outside the transaction."""
     encoded = condition.encode() if isinstance(condition, str) else condition
     if cluster is not None:
         encoded = b"ON CLUSTER %b WHERE %b" % (_literal(cluster.encode()), encoded)
-    text = b"INSERT INTO %b SETTINGS chxa_delete = %b FORMAT TabSeparated\n" % (table.encode(), _literal(encoded))
-    return Rows(table, None, None, lambda: iter((text,)), is_removal=True, is_query=True)
+    clauses = encoded if _CLAUSE.match(encoded) else b"WHERE " + encoded
+    text = b"DELETE FROM %b %b\nSETTINGS chxa_views = %b" % (table.encode(), clauses, _literal(views.encode()))
+    # The stored digests of named loads have this spelling.
+    compared = b"INSERT INTO %b SETTINGS chxa_delete = %b FORMAT TabSeparated\n" % (table.encode(), _literal(encoded))
+    options: dict[str, object] = {"chxa_views": views}
+    return Rows(
+        table, None, None, lambda: iter((text,)), is_removal=True, compared=compared, options=options, is_query=True
+    )
 
 
 def bind(client: HttpClient | None, sql: str, parameters: Parameters) -> tuple[str | bytes, dict[str, str]]:

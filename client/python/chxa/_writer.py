@@ -229,11 +229,7 @@ class Writer:
         if views not in (None, "apply"):
             raise errors.Misuse('delete takes views="apply". To skip them, give chxa_views = "skip" to each insert')
         condition, values = _rows.bind(self._node.connect(), where, parameters)
-        rows = _rows.deleting(table, condition, cluster)
-        if views:
-            rows.options["chxa_views"] = views
-            if self._may_only_delete:  # the node takes a word about views for the promise of rows
-                rows.options["chxa_allow_empty"] = 1
+        rows = _rows.deleting(table, condition, cluster, views or "skip")
         self._deletes = True
         self._write(rows, {**(settings or {}), **values, "chxa_views": "skip"}, None)
 

@@ -42,6 +42,8 @@ static int choose_settings(struct load *load, bool is_own, struct chxa_error *er
     }
     if (is_own)
         tool_list_add(&chosen, load_count_setting(load));
+    if (is_own && load->tool->options->views_apply)
+        tool_list_add(&chosen, "views=apply");
     return chxa_txn_set_settings(load->txn, chosen.items, chosen.n, error);
 }
 
@@ -51,12 +53,9 @@ static int send_delete(struct load *load, const char *table, const char *conditi
 {
     struct chxa_error error;
     const char *statement = tool_printf("DELETE FROM %s WHERE %s", table, condition);
-    bool is_own = strcmp(write_id, LOAD_DELETE_ID) == 0;
-    /* A DELETE feeds no view. So any choice for them just says that their tables may keep their rows. */
-    bool names_views = is_own && load->tool->options->views_apply;
-    int code = choose_settings(load, is_own, &error);
+    int code = choose_settings(load, strcmp(write_id, LOAD_DELETE_ID) == 0, &error);
     if (code == CHXA_OK)
-        code = chxa_write(load->txn, statement, NULL, 0, write_id, names_views, NULL, &error);
+        code = chxa_write(load->txn, statement, NULL, 0, write_id, false, NULL, &error);
     if (code == CHXA_ERR_WRITE_ID_REUSED)
         return load_resume_refuse(
             load,

@@ -32,8 +32,9 @@ def test_an_empty_source_in_sql(engine, node, removal):
     assert "chxa_allow_empty = 1" in refusal(session, reload)
     assert "chxa_allow_empty = 1" in refusal(session, f"{reload}, chxa_views = 'skip'")
     assert b"chxa_allow_empty = 1" in session.send(reload).body  # without BEGIN
-    empty_file = f"INSERT INTO {table} SETTINGS {removal}, chxa_views = 'skip' FORMAT CSV\n"
-    assert "chxa_allow_empty = 1" in refusal(session, empty_file)
+    for kind in "CSV", "TabSeparated":
+        empty_file = f"INSERT INTO {table} SETTINGS {removal}, chxa_views = 'skip' FORMAT {kind}\n"
+        assert "chxa_allow_empty = 1" in refusal(session, empty_file)
     assert held(engine, table) == old(1, 2, 3)
     session.run("BEGIN", reload, f"INSERT INTO {table} VALUES (1, 1, 1)", "COMMIT")
     assert held(engine, table) == {(1, 1): 1} | old(2, 3)
@@ -72,17 +73,36 @@ def test_rest_and_a_restart(engine, node):
     assert [held(engine, table), held(engine, other)] == [{(1, 1): 3} | old(3), {(1, 1): 3} | old(2, 3)]
 
 
-def test_a_replica_that_lacks_the_matching_rows(engine, node):
+def lagging(engine, admin, condition):
+    """Returns a replica that has yet to fetch a row of day 1, and a reload of it without rows."""
     path = f"ENGINE = ReplicatedMergeTree('/reload/{engine.name}/{engine.database}', '{{}}') {LAYOUT}"
     here, there = (engine.make(name, COLUMNS, path.format(name)) for name in ("here", "there"))
     engine.query(f"SYSTEM STOP FETCHES {here}")
     engine.query(f"INSERT INTO {there} VALUES (1, 0, 0)")
     engine.query(f"SYSTEM SYNC REPLICA {here} PULL")
-    admin = deleter(node.url)
     xid = begin(admin)
-    admin.write(xid, insert(here), b"", delete="day = 1").ok()
+    admin.write(xid, insert(here), b"", delete=condition).ok()
+    return here, xid
+
+
+def test_a_replica_that_lacks_the_matching_rows(engine, node):
+    admin = deleter(node.url)
+    here, xid = lagging(engine, admin, "day = 1")
+    assert "has not fetched" in admin.prepare(xid).fails("BUSY").error["message"]
+    engine.query(f"SYSTEM START FETCHES {here}")
+    engine.query(f"SYSTEM SYNC REPLICA {here}")
     admin.prepare(xid).fails("EMPTY_RELOAD")
     admin.rollback(xid).ok()
+
+
+@pytest.mark.both_pairs
+def test_a_replica_that_lacks_other_rows(engine, node):
+    admin = deleter(node.url)
+    here, xid = lagging(engine, admin, "day = 5")
+    admin.commit(xid, wait_ms=300).ok(202)
+    engine.query(f"SYSTEM START FETCHES {here}")
+    admin.commit(xid).ok()
+    assert held(engine, here) == {(1, 0): 1}
 
 
 def test_the_old_rows_of_a_view_alone_count(engine, node):
@@ -128,3 +148,9 @@ def test_on_shards(start_shards):
     session.run("BEGIN", f"DELETE FROM {daily} WHERE day = 1", reload, "COMMIT")
     session.run(empty + "chxa_overwrite = '2', chxa_allow_empty = 1")
     assert [held(engine, table), held(engine, daily)] == [{(1, 1): 1}, {(1, 1): 1, (2, 0): 1}]
+    admin = deleter(shards.nodes[0].url)
+    xid = begin(admin)
+    admin.write(xid, f"{insert(table)}\n1\t2\t1", delete="day = 1", views="skip").ok()  # rows, but no body
+    engine.query(f"INSERT INTO {shards.table('t_local')} VALUES (1, 3, 0)")
+    admin.commit(xid).ok()
+    assert held(engine, table) == {(1, 2): 1}

@@ -53,11 +53,11 @@ def test_a_read_that_chxad_overlooks(inbox: Inbox) -> None:
     assert inbox.keys() == [["1", "2"], []]
 
 
-def test_the_delete_of_a_client_library(inbox: Inbox) -> None:
+def test_the_delete_of_an_older_client(inbox: Inbox) -> None:
     client = days.deleter(inbox.node.url)
     client.begin("x").ok(201)
     spelled = f"INSERT INTO {inbox.table} SETTINGS chxa_delete = 'day = 1' FORMAT TabSeparated\n"
-    client.request("POST", "/?chxa_txn=x&chxa_views=skip", spelled.encode()).ok()
+    client.request("POST", "/?chxa_txn=x&chxa_views=skip&chxa_allow_empty=1", spelled.encode()).ok()
     inbox.add(1, 2)
     assert ADDED[0] in client.commit("x").fails("BLOCKED").error["message"]
     client.rollback("x").ok()
@@ -295,7 +295,8 @@ def test_on_shards(start_shards) -> None:
         shards.make(name, COLUMNS, LAYOUT)
     shards.query_all("INSERT INTO {db}.inbox_local VALUES (1, 0)")
     job, local = Job(shards.nodes[0], "http", shards.database, "admin"), shards.table("inbox_local")
-    spelled = "INSERT INTO inbox SETTINGS chxa_delete = 'day = 1', chxa_views = 'skip' FORMAT TabSeparated"
+    spelled = "INSERT INTO inbox SETTINGS chxa_delete = 'day = 1', chxa_views = 'skip'"
+    spelled += ", chxa_allow_empty = 1 FORMAT TabSeparated"
     for removal in DELETE, spelled, "ALTER TABLE inbox_local ON CLUSTER 'all' DROP PARTITION 0":
         for engine in shards.engines:
             job.run("BEGIN", removal)

@@ -3,6 +3,7 @@
 
 import asyncio
 import datetime
+import hashlib
 import zoneinfo
 from concurrent.futures import ThreadPoolExecutor
 
@@ -38,6 +39,16 @@ def test_a_replay_deletes_nothing(client, cents):
     with pytest.raises(errors.WriteIdReused):
         load("first", 10, tenant=8)
     assert cents() == [1, 2, 20]
+
+
+def test_a_named_load_keeps_the_digest_of_older_releases(engine, node, cents):
+    admin, table = chxa.Node(node.url, user="admin"), engine.table("orders")
+    with chxa.transaction(admin, "old") as txn:
+        txn.delete(table, "cents = 4")
+    context = "(None, [('chxa_views', 'skip')])\nNone\n"
+    write = f"{context}INSERT INTO {table} SETTINGS chxa_delete = 'cents = 4' FORMAT TabSeparated\n"
+    digest = hashlib.sha256(hashlib.sha256(write.encode()).hexdigest().encode()).hexdigest()
+    assert (admin.find("old")["meta"]["sha256"], cents()) == (digest, [1, 2, 3])
 
 
 @pytest.mark.slow

@@ -65,8 +65,8 @@ bool write_is_delete(const struct coord_write *write)
     if (write->condition == nullptr || write->share.hop)
         return write->condition && write->share.types == 0;
     return write->verb == HEAD_DELETE ||
-           (write->reload.names_views && write->write.body_bytes == 0 && write->head.format &&
-            strcmp(write->head.format, "TabSeparated") == 0 && !write->head.reads &&
+           (write->skip_views && write->write.body_bytes == 0 && write->head.format &&
+            strcmp(write->head.format, "TabSeparated") == 0 && coord_write_needs_body(write) &&
             write->own.filler == nullptr);
 }
 
@@ -232,13 +232,11 @@ void write_note_reload(struct coord_write *write)
     struct chxa_write *entry = &write->write;
     if (!write_removes(write) || write->share.hop)
         return;
-    /* Only the client of such a DELETE knows whether rows were to follow, unless it speaks of their views. */
-    bool spells_delete = said->by_option && write_is_delete(write) && !said->applies;
     bool is_reload = said->by_option || said->allows_empty || said->needs_rows;
     entry->allow_empty = said->allows_empty;
     entry->needs_rows =
-        said->needs_rows || (said->by_option && !said->allows_empty && !spells_delete);
-    entry->asks_views = write->condition && is_reload && (spells_delete || !said->names_views);
+        said->needs_rows || (said->by_option && !said->allows_empty && write->verb != HEAD_DELETE);
+    entry->asks_views = write->condition && (is_reload || said->names_views) && !said->applies;
 }
 
 void write_plan_removal(struct coord_write *write)

@@ -27,7 +27,8 @@ int write_take_removal(struct coord_write *write);
 int write_check_deletes(struct coord_write *write);
 
 /* Tells the complete write's entry whether its removal is part of a reload (op/write/reload_check.h).
- * That of an option is. That of a statement works as in ClickHouse, unless it has allow_empty. */
+ * That of an option is. That of a statement works as in ClickHouse, unless it has allow_empty. A DELETE with
+ * views=skip only forbids that later INSERTs add to the old rows of views. */
 void write_note_reload(struct coord_write *write);
 
 /* Ends the step that has loaded the tables of any write. */
@@ -35,8 +36,9 @@ void write_plan_removal(struct coord_write *write);
 
 /* True for a DELETE, a TRUNCATE, a DROP PARTITION or an overwrite. */
 bool write_removes(const struct coord_write *write);
-/* True for a DELETE. An INSERT with chxa_delete spells one if it has chxa_views, and no rows in TabSeparated, as for
- * Python's txn.delete. The body must have ended. */
+/* True if the write's condition may take no later row, as that of a DELETE. That also holds for a chxa_delete that
+ * skips the views and has no rows in TabSeparated, because Python and JDBC up to 0.9.0 send that for a DELETE. Such a write is
+ * exempt from no check of a reload. The body must have ended. */
 bool write_is_delete(const struct coord_write *write);
 /* Gives a write that removes rows the settings like mutations_sync that the direct statement would have. Its shares
  * get them too. profile: or NULL. */
