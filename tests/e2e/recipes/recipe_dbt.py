@@ -11,7 +11,7 @@ pytestmark = pytest.mark.only_in("tools")
 PROJECT = "{name: shop, profile: shop, flags: {send_anonymous_usage_stats: false}}"
 
 
-def dbt():
+def dbt_program():
     return virtual_environment("dbt", "/usr/bin/python3") / "bin" / "dbt"
 
 
@@ -31,7 +31,7 @@ def test_a_model_that_fails_in_mid_load(start_kitchen, tmp_path, driver):
         profile = kitchen.recipe("dbt", "yaml", port or getattr(kitchen, driver))
         tmp_path.joinpath("profiles.yml").write_text(profile.replace("driver: http", f"driver: {driver}"))
         tmp_path.joinpath("models", "orders.sql").write_text(model)
-        said = run([dbt(), "run"], tmp_path, succeeds=not has_bad_row)
+        said = run([dbt_program(), "run"], tmp_path, succeeds=not has_bad_row)
         assert ("'much'" in said) == has_bad_row, said
 
     def sums(table="orders"):
@@ -83,7 +83,7 @@ def test_delete_and_insert_with_the_macro(start_kitchen, tmp_path, driver, is_im
         engine.query(f"TRUNCATE TABLE {source}")
         rows = f"SELECT 1, number, if({has_bad_row} AND number = 1400, -1, 2) FROM numbers(500, 1000)"
         engine.query(f"INSERT INTO {source} {rows}")
-        said = run([dbt(), "run"], tmp_path, succeeds=not has_bad_row)
+        said = run([dbt_program(), "run"], tmp_path, succeeds=not has_bad_row)
         assert ("`paid`" in said) == has_bad_row, said
         return dict(engine.rows(f"SELECT cents, count() FROM {orders} GROUP BY cents"))
 
