@@ -76,6 +76,8 @@ static char *object_of(enum grant_scope scope, const struct grant_names *names, 
         return format_sql(is_check ? "%s_s_0_0.*" : "%s_s_*.*", names->scratch);
     case GRANT_ON_INBOX:
         return format_sql("%i.*", names->inbox);
+    case GRANT_ON_DRY_RUNS:
+        return format_sql("%i." DRY_RUN_PREFIX "%s", names->inbox, is_check ? "s_0_0" : "*");
     case GRANT_ON_SYSTEM:
         return format_sql("system.*");
     case GRANT_ON_ENGINES:

@@ -10,6 +10,8 @@
 
 /* A user's own database, which has their inboxes, is <scratch>_s_by_<user>. */
 #define INBOX_INFIX "_s_by"
+/* What the name of a table there begins with if it serves the dry run of a DELETE. */
+#define DRY_RUN_PREFIX "chxad_dry_"
 
 enum grant_id {
 #define GRANT(name, holder, scope, rights, checked) GRANT_##name,
@@ -25,6 +27,7 @@ enum grant_scope {
     GRANT_ON_SCRATCH,  /* chxa.* */
     GRANT_ON_MIRRORS,  /* chxa_s_*.* */
     GRANT_ON_INBOX,    /* chxa_s_by_ann.* */
+    GRANT_ON_DRY_RUNS, /* chxa_s_by_ann.chxad_dry_* */
     GRANT_ON_SYSTEM,   /* system.* */
     GRANT_ON_ENGINES,  /* * */
 };

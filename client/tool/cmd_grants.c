@@ -77,6 +77,8 @@ static void put_grants(const struct tool *tool, enum grant_holder holder, struct
 {
     const struct tool_list *databases = &tool->options->database;
     for (enum grant_id id = 0; id < GRANT_COUNT; id++) {
+        if (id == GRANT_DRY_RUN && names.lacks_wildcards)
+            continue; /* such a server has no CHECK GRANT, so it takes no DELETE from a writer */
         size_t n = grant_rows[id].scope == GRANT_ON_DATABASE ? databases->n : 1;
         for (size_t i = 0; grant_rows[id].holder == holder && i < n; i++) {
             names.database = strcmp(databases->items[i], "*") == 0 ? NULL : databases->items[i];

@@ -62,7 +62,8 @@ data:
           <profile>default</profile>
           <grants>
             <query>GRANT ALL ON default.*</query>
-            <query>GRANT SELECT, INSERT, ALTER DELETE ON chxa_s_by_loader.*</query>
+            <query>GRANT SELECT, INSERT ON chxa_s_by_loader.*</query>
+            <query>GRANT ALTER DELETE ON chxa_s_by_loader.chxad_dry_*</query>
             <query>GRANT CREATE TEMPORARY TABLE ON *.*</query>
           </grants>
         </loader>

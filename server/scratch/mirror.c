@@ -238,12 +238,10 @@ static enum seal seal_of_copy(const struct mirror_params *params)
     return params->listed ? SEAL_KEY : seal_of(&params->graph->tables[0], params->caps);
 }
 
-/* True for an inbox that is made in the node's database, and moved to its user when it is sealed. A
- * trial's key is enough, because its user may mutate the original anyway. */
+/* True for an inbox that is made in the node's database, and moved to its user when it is sealed. */
 static bool is_moved(const struct mirror_params *params)
 {
-    enum seal seal = seal_of_copy(params);
-    return seal == SEAL_COLUMN || (seal == SEAL_KEY && !params->is_trial);
+    return seal_of_copy(params) == SEAL_COLUMN;
 }
 
 static void add_inbox(struct making *making, const struct ch_table *table,
@@ -255,7 +253,11 @@ static void add_inbox(struct making *making, const struct ch_table *table,
     struct scratch first = {.database = moves ? (char *)params->workshop : copy->database,
                             .name = copy->name};
     struct ch_table like = *table;
-    char *engine = seal == SEAL_KEY && !params->listed ? seal_engine(table->engine_full) : NULL;
+    char *engine = nullptr;
+    if (seal != SEAL_NONE && params->is_trial)
+        engine = seal_dry_engine(seal, table->engine_full);
+    else if (seal == SEAL_KEY && !params->listed)
+        engine = seal_engine(table->engine_full);
     like.engine_full = engine ? engine : table->engine_full;
     add_create(making, &like, &first);
     free(engine);
@@ -268,8 +270,8 @@ static void add_inbox(struct making *making, const struct ch_table *table,
     }
     if (!moves)
         return;
-    for (size_t i = 0; seal_put(seal, first.database, first.name, i, &sql); i++)
-        add_statement(making, &sql, NULL)->database = table->database;
+    seal_put_column(first.database, first.name, params->is_trial, &sql);
+    add_statement(making, &sql, NULL)->database = table->database;
     sql_put(&sql, "RENAME TABLE %t TO %t", first.database, first.name, copy->database, copy->name);
     add_statement(making, &sql, NULL);
 }
@@ -842,7 +844,7 @@ void mirror_make(const struct mirror_params *params, struct scratch *ret_copies,
     size_t n_databases = mirror_databases(graph);
     struct making *making = mem_alloc(sizeof *making);
     *making = (struct making){.params = *params, .copies = ret_copies, .done = done, .arg = arg};
-    making->statements = mem_array(n_databases + PRIVACY_STATEMENTS_MAX + SEAL_STATEMENTS_MAX + 3 +
+    making->statements = mem_array(n_databases + PRIVACY_STATEMENTS_MAX + 4 +
                                        3 * (graph->n_tables + graph->n_views + graph->n_swaps),
                                    sizeof *making->statements);
     struct buf sql = {0};

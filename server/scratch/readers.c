@@ -8,6 +8,7 @@
 #include "ch/ch_ask.h"
 #include "ch/ch_codes.h"
 #include "ch/ch_shared.h"
+#include "ch/ch_version.h"
 #include "proto/member.h"
 #include "proto/text.h"
 #include "scratch/inbox.h"
@@ -21,13 +22,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The rows are those of view_grants.h. A holder's go from the general to the special. system.grants
- * shows chxa_s_*.* without its first star, so a name counts as a prefix unless a database has it. */
+/* The rows are those of view_grants.h. A holder's go from the general to the special. IS_PREFIX says
+ * that the name has a wildcard; mark_prefixes sets it for the names that matter. */
 #define GRANTS_QUERY                                                                               \
     "SELECT user_name, role_name, toString(access_type) AS what, database, table, column,"         \
-    " toUInt8(is_partial_revoke), '',"                                                             \
-    " ifNull(database, '') NOT IN (SELECT name FROM system.databases), COLUMNS('^is_wildcard$')"   \
-    " FROM system.grants WHERE what IN ('ALL', 'SELECT', 'INSERT')"
+    " toUInt8(is_partial_revoke), '', isNull(database), COLUMNS('^is_wildcard$')"                  \
+    " FROM system.grants WHERE what IN ('ALL', 'SELECT', 'INSERT') OR match(what, '^ALTER( "       \
+    "TABLE| DELETE| UPDATE)?$')"
 enum { OF_USER, OF_ROLE, RIGHT, DATABASE, TABLE, COLUMN, REVOKES, SOURCE, IS_PREFIX };
 static_assert(IS_PREFIX + 1 == VIEW_GRANTS_IS_WILDCARD);
 
@@ -38,21 +39,26 @@ static const enum view_rules_part parts[] = {RULES_ROLES, RULES_POLICIES, RULES_
 struct readers {
     const char *scratch; /* the node's database */
     char *mirrors;       /* what the names of its other databases begin with */
+    char *inboxes;       /* and those of its users' databases */
     char *account;
+    bool lacks_wildcards;
     json_t *grants;     /* the rows of GRANTS_QUERY */
     json_t *holders[2]; /* for OF_USER and OF_ROLE: those rows, by name */
     json_t *rules;
     struct policy_files files;
-    json_t *limited; /* see readers_limited */
-    json_t *shown;   /* as keys, the tables that all of these are known to read in full */
-    json_t *open;    /* {holder: its rows} through which they reach scratch tables */
+    json_t *limited;  /* see readers_limited */
+    json_t *shown;    /* as keys, the tables that all of these are known to read in full */
+    json_t *open;     /* {holder: its rows} through which they reach scratch tables */
+    json_t *mutators; /* the same, for those who may mutate them */
+    json_t *doubts;   /* as keys, the holders of a name that may or may not have a wildcard */
 };
 
 struct survey {
     struct ch_client *client;
     struct readers *readers;
     char *server_path; /* ClickHouse's own folder */
-    size_t at;         /* in parts */
+    bool has_asked_statements;
+    size_t at; /* in parts */
     size_t n_parts;
     uv_work_t work;
     readers_cb *done;
@@ -68,7 +74,9 @@ static bool is_set(const json_t *row, size_t cell)
 
 static bool is_about(const json_t *row, const char *right)
 {
-    return strcmp(member_at(row, RIGHT), right) == 0 || strcmp(member_at(row, RIGHT), "ALL") == 0;
+    const char *wider = chxa_has_prefix(right, "ALTER ") ? "ALL|ALTER|ALTER TABLE" : "ALL";
+    return strcmp(member_at(row, RIGHT), right) == 0 ||
+           chxa_choice(member_at(row, RIGHT), wider) >= 0;
 }
 
 /* Returns the row that gives this right on a whole database, or NULL. */
@@ -86,6 +94,11 @@ static const json_t *find_grant(const json_t *rows, const char *right, const cha
     return is_set(last, REVOKES) ? nullptr : last;
 }
 
+static bool is_ours(const struct readers *readers, const char *database)
+{
+    return strcmp(database, readers->scratch) == 0 || chxa_has_prefix(database, readers->mirrors);
+}
+
 /* True if the row lets its holder read the database of one user, who is not this one. */
 static bool opens_inbox(const struct readers *readers, const json_t *row, const char *user)
 {
@@ -98,14 +111,16 @@ static bool opens_inbox(const struct readers *readers, const json_t *row, const 
     return opens;
 }
 
-/* True if the holder can read the node's database, its mirrors, or the databases of all users. */
+/* True if the holder can read the node's database, or a family of its others. */
 static bool reads_ours(const struct readers *readers, const json_t *rows)
 {
-    char *inboxes = inbox_database(readers->scratch, "");
     bool reads = find_grant(rows, "SELECT", readers->scratch) ||
-                 find_grant(rows, "SELECT", readers->mirrors) ||
-                 find_grant(rows, "SELECT", inboxes);
-    free(inboxes);
+                 find_grant(rows, "SELECT", readers->mirrors);
+    for (size_t i = 0; !reads && i < json_array_size(rows); i++) {
+        const json_t *row = json_array_get(rows, i);
+        reads = is_set(row, IS_PREFIX) && is_about(row, "SELECT") && !is_set(row, REVOKES) &&
+                chxa_has_prefix(member_at(row, DATABASE), readers->mirrors);
+    }
     return reads;
 }
 
@@ -125,12 +140,29 @@ static bool reads_everything(const struct readers *readers, const json_t *rows)
     size_t i;
     json_array_foreach (rows, i, row) {
         const char *name = member_at(row, DATABASE);
-        if (is_set(row, REVOKES) && is_about(row, "SELECT") &&
-            strcmp(name, readers->scratch) != 0 && !chxa_has_prefix(name, readers->mirrors) &&
+        if (is_set(row, REVOKES) && is_about(row, "SELECT") && !is_ours(readers, name) &&
             chxa_choice(name, "system|information_schema|INFORMATION_SCHEMA") < 0)
             return false;
     }
     return find_grant(rows, "SELECT", "") != nullptr;
+}
+
+/* True if the holder may mutate some table: one of ours, or with !ours any other. */
+static bool mutates(const struct readers *readers, const json_t *rows, bool ours)
+{
+    const json_t *row = nullptr;
+    size_t i = 0;
+    json_array_foreach (rows, i, row)
+        if ((is_about(row, "ALTER DELETE") || is_about(row, "ALTER UPDATE")) &&
+            !is_set(row, REVOKES) && is_ours(readers, member_at(row, DATABASE)) == ours &&
+            !(ours && *member_at(row, TABLE)))
+            return true;
+    return false;
+}
+
+static bool mutates_in(const json_t *rows, const char *database)
+{
+    return find_grant(rows, "ALTER DELETE", database) || find_grant(rows, "ALTER UPDATE", database);
 }
 
 /* ---- one user ---- */
@@ -225,20 +257,28 @@ static json_t *holders_of(const struct readers *readers, const char *user, json_
     return holders;
 }
 
-/* Notes the user if they are a limited reader, and the holders that make them one. */
+/* Notes the user if they are a limited reader, and the holders that make them that or a mutator. */
 static void judge_user(struct readers *readers, const char *user)
 {
     json_t *roles = view_rules_granted_roles(readers->rules, user);
     json_t *holders = holders_of(readers, user, roles);
     json_t *open = mem_made(json_object());
+    json_t *mutators = mem_made(json_object());
     bool reads_all = false;
+    bool mutates_others = false;
     for (size_t i = 0; i < json_array_size(holders); i++) {
         json_t *holder = json_array_get(holders, i);
         json_t *rows = json_array_get(holder, 1);
         reads_all |= reads_everything(readers, rows);
         if (reads_scratch(readers, rows, user))
             json_object_set(open, member_at(holder, 0), rows);
+        mutates_others |= mutates(readers, rows, false);
+        if (mutates(readers, rows, true))
+            json_object_set(mutators, member_at(holder, 0), rows);
     }
+    if (!mutates_others)
+        json_object_update(readers->mutators, mutators);
+    json_decref(mutators);
     const char *limit = reads_all ? nullptr : "grants";
     if (has_policy(readers, user, roles, nullptr, nullptr))
         limit = "a row policy";
@@ -344,15 +384,74 @@ static void add_regrants(const struct readers *readers, struct grant_names names
     json_decref(roles);
 }
 
-json_t *readers_remedy(const struct readers *readers, bool lacks_wildcards)
+/* Adds the statements that leave the mutators of a user's database only its dry runs. */
+static void add_narrowings(const struct readers *readers, const char *database, json_t *statements)
 {
-    struct grant_names names = {.scratch = readers->scratch, .lacks_wildcards = lacks_wildcards};
+    struct grant_names names = {.inbox = database};
+    const json_t *rows = nullptr;
+    json_object_foreach (readers->mutators, names.user, rows) {
+        if (!mutates_in(rows, database))
+            continue;
+        add_statement(statements,
+                      grant_revoke("ALTER DELETE, ALTER UPDATE", GRANT_ON_INBOX, &names));
+        if (!readers->lacks_wildcards)
+            add_statement(statements, grant_statement(GRANT_DRY_RUN, &names));
+    }
+}
+
+int readers_check_mutators(const struct readers *readers, const char *database, struct error *error)
+{
+    json_t *statements = mem_made(json_array());
+    add_narrowings(readers, database, statements);
+    struct buf sql = {};
+    for (size_t i = 0; i < json_array_size(statements); i++)
+        buf_printf(&sql, "%s%s", i ? "; " : "", member_at(statements, i));
+    int code = 0;
+    if (sql.len)
+        code = error_set(error, CHXA_E_ACCESS_DENIED,
+                         "chxad makes no table in %s, because a mutation there could read hidden "
+                         "rows for a user who may mutate nowhere else. To allow it: %s",
+                         database, buf_str(&sql));
+    buf_clear(&sql);
+    json_decref(statements);
+    return code;
+}
+
+json_t *readers_find_mutable(const struct readers *readers)
+{
+    json_t *users = mem_made(json_array());
+    const char *user = nullptr;
+    const json_t *rows = nullptr;
+    json_object_foreach (readers->holders[OF_USER], user, rows) {
+        char *database = inbox_database(readers->scratch, user);
+        struct error error = {};
+        if (readers_check_mutators(readers, database, &error))
+            json_array_append_new(users, json_string(user));
+        error_clear(&error);
+        free(database);
+    }
+    return users;
+}
+
+json_t *readers_remedy(const struct readers *readers)
+{
+    struct grant_names names = {.scratch = readers->scratch,
+                                .lacks_wildcards = readers->lacks_wildcards};
     json_t *statements = mem_made(json_array());
     const json_t *rows = nullptr;
-    json_object_foreach (readers->open, names.user, rows)
+    bool has_doubt = false;
+    json_object_foreach (readers->open, names.user, rows) {
         add_revokes(readers, rows, names, statements);
-    json_object_foreach (readers->holders[OF_USER], names.user, rows)
+        has_doubt |= json_object_get(readers->doubts, names.user) != nullptr;
+    }
+    if (has_doubt)
+        add_statement(statements, sql_text(ACCOUNT_RULES_GRANT "%i", readers->account));
+    json_object_foreach (readers->holders[OF_USER], names.user, rows) {
+        char *database = inbox_database(readers->scratch, names.user);
         add_regrants(readers, names, statements);
+        add_narrowings(readers, database, statements);
+        free(database);
+    }
     return statements;
 }
 
@@ -369,8 +468,11 @@ void readers_free(struct readers *readers)
     json_decref(readers->limited);
     json_decref(readers->shown);
     json_decref(readers->open);
+    json_decref(readers->mutators);
+    json_decref(readers->doubts);
     policy_files_clear(&readers->files);
     free(readers->mirrors);
+    free(readers->inboxes);
     free(readers->account);
     free(readers);
 }
@@ -415,47 +517,51 @@ static json_t *note_holder(struct readers *readers, const json_t *row)
     return json_object_get(readers->holders[kind], member_at(row, kind));
 }
 
-static void read_files(uv_work_t *work)
-{
-    struct survey *survey = work->data;
-    survey->readers->files = policy_files_read(survey->server_path, true);
-}
-
-/* Corrects IS_PREFIX for a row such as that of chxa*.*, whose name a database has too. Other surveys
- * share the rows, so the holder gets a copy. */
-static void mark_prefixes(const struct readers *readers, json_t *holders)
+/* Sets IS_PREFIX in the rows that may be about our databases. Older servers show ch*.* like ch.*, so
+ * their statements must tell. Without those, a shorter name than ours counts as what opens more.
+ * Other surveys share the rows, so the holder gets a copy. */
+static void mark_prefixes(const struct readers *readers, const char *holder, json_t *rows)
 {
     const struct view_grants grants = {.statements = readers->files.grants};
-    const char *holder = nullptr;
-    json_t *rows = nullptr;
-    json_object_foreach (holders, holder, rows)
-        for (size_t i = 0; i < json_array_size(rows); i++) {
-            const json_t *row = json_array_get(rows, i);
-            if (is_set(row, IS_PREFIX) || *member_at(row, TABLE) ||
-                !chxa_has_prefix(readers->mirrors, member_at(row, DATABASE)) ||
-                !view_grants_has_wildcard(&grants, row))
-                continue;
-            json_array_set_new(rows, i, json_deep_copy(row));
-            json_array_set_new(json_array_get(rows, i), IS_PREFIX, json_integer(1));
-        }
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        const json_t *row = json_array_get(rows, i);
+        const char *name = member_at(row, DATABASE);
+        bool is_shorter = !chxa_has_prefix(name, readers->mirrors);
+        if (*name == '\0' || *member_at(row, TABLE) ||
+            (is_shorter && !chxa_has_prefix(readers->mirrors, name)))
+            continue;
+        bool if_unknown =
+            is_shorter ? !is_set(row, REVOKES) : chxa_has_prefix(readers->inboxes, name);
+        bool is_prefix = view_grants_has_wildcard(&grants, row, if_unknown);
+        if (is_shorter && is_about(row, "SELECT") &&
+            is_prefix != view_grants_has_wildcard(&grants, row, !if_unknown))
+            json_object_set_new(readers->doubts, holder, json_true());
+        json_array_set_new(rows, i, json_deep_copy(row));
+        json_array_set_new(json_array_get(rows, i), IS_PREFIX, json_integer(is_prefix));
+    }
 }
 
-static void files_read(uv_work_t *work, int status)
+static void read_names(uv_work_t *work)
 {
-    struct survey *survey = work->data;
+    const struct survey *survey = work->data;
     struct readers *readers = survey->readers;
-    struct error error = {};
+    if (!survey->has_asked_statements)
+        readers->files = policy_files_read(survey->server_path, true);
+    json_object_clear(readers->doubts);
+    const char *holder = nullptr;
+    json_t *rows = nullptr;
+    for (size_t kind = OF_USER; kind <= OF_ROLE && !readers->lacks_wildcards; kind++)
+        json_object_foreach (readers->holders[kind], holder, rows)
+            mark_prefixes(readers, holder, rows);
+}
+
+static void judge_users(struct readers *readers)
+{
     const char *user = nullptr;
     const json_t *rows = nullptr;
-    mark_prefixes(readers, readers->holders[OF_USER]);
-    mark_prefixes(readers, readers->holders[OF_ROLE]);
     json_object_foreach (readers->holders[OF_USER], user, rows)
         if (!is_account(readers, user))
             judge_user(readers, user);
-    if (status != 0)
-        error_set(&error, CHXA_E_CANCELLED, "the node is stopping");
-    survey_end(survey, &error);
-    error_clear(&error);
 }
 
 static void part_loaded(void *arg, const struct ch_answer *answer)
@@ -468,23 +574,62 @@ static void part_loaded(void *arg, const struct ch_answer *answer)
     /* A user may have only roles. */
     for (size_t i = 0; part == RULES_ROLES && i < json_array_size(answer->rows); i++)
         note_holder(survey->readers, json_array_get(answer->rows, i));
-    if (survey->at < survey->n_parts)
+    if (survey->at < survey->n_parts) {
         view_rules_ask(survey->client, parts[survey->at], part_loaded, survey);
-    else
-        uv_queue_work(ch_client_loop(survey->client), &survey->work, read_files, files_read);
+        return;
+    }
+    judge_users(survey->readers);
+    survey_end(survey, answer->error);
 }
 
-/* True if grants could make somebody a limited reader, whoever has which role. */
+/* True if grants could make somebody a limited reader or a mutator, whoever has which role. */
 static bool has_suspect(const struct readers *readers)
 {
     const char *name = nullptr;
     const json_t *rows = nullptr;
     for (size_t kind = OF_USER; kind <= OF_ROLE; kind++)
-        json_object_foreach (readers->holders[kind], name, rows)
-            if (reads_scratch(readers, rows, kind == OF_USER ? name : "") &&
-                !reads_everything(readers, rows) && (kind == OF_ROLE || !is_account(readers, name)))
+        json_object_foreach (readers->holders[kind], name, rows) {
+            bool is_limited = reads_scratch(readers, rows, kind == OF_USER ? name : "") &&
+                              !reads_everything(readers, rows);
+            bool is_mutator = mutates(readers, rows, true) && !mutates(readers, rows, false);
+            if ((is_limited || is_mutator) && (kind == OF_ROLE || !is_account(readers, name)))
                 return true;
+        }
     return false;
+}
+
+static void names_read(uv_work_t *work, int status);
+
+/* ClickHouse leaves out the statements that the account may not see. */
+static void statements_shown(void *arg, const struct ch_answer *answer)
+{
+    struct survey *survey = arg;
+    if (answer->ch_code != CH_ACCESS_DENIED && ends_unanswered(survey, answer))
+        return;
+    char **known = &survey->readers->files.grants;
+    struct buf all = {};
+    for (size_t i = 0; i < ch_row_count(answer->rows); i++)
+        buf_printf(&all, "%s\n", ch_text(answer->rows, i, 0));
+    buf_puts(&all, *known ? *known : "");
+    free(*known);
+    *known = buf_take(&all);
+    survey->has_asked_statements = true;
+    uv_queue_work(ch_client_loop(survey->client), &survey->work, read_names, names_read);
+}
+
+static void names_read(uv_work_t *work, int status)
+{
+    struct survey *survey = work->data;
+    struct error error = {};
+    if (status != 0)
+        error_set(&error, CHXA_E_CANCELLED, "the node is stopping");
+    if (error.code || (survey->n_parts == 1 && !has_suspect(survey->readers)))
+        survey_end(survey, &error);
+    else if (json_object_size(survey->readers->doubts) && !survey->has_asked_statements)
+        ch_select(survey->client, CH_ROWS("t"), statements_shown, survey, "SHOW GRANTS FOR ALL");
+    else
+        view_rules_ask(survey->client, parts[0], part_loaded, survey);
+    error_clear(&error);
 }
 
 static void grants_loaded(void *arg, const struct ch_answer *answer)
@@ -498,10 +643,7 @@ static void grants_loaded(void *arg, const struct ch_answer *answer)
         json_t *row = json_array_get(answer->rows, i);
         json_array_append(note_holder(readers, row), row);
     }
-    if (survey->n_parts > 1 || has_suspect(readers))
-        view_rules_ask(survey->client, parts[0], part_loaded, survey);
-    else
-        survey_end(survey, answer->error);
+    uv_queue_work(ch_client_loop(survey->client), &survey->work, read_names, names_read);
 }
 
 void readers_load(struct ch_client *client, const struct ch_caps *caps, const char *database,
@@ -510,12 +652,16 @@ void readers_load(struct ch_client *client, const struct ch_caps *caps, const ch
     struct readers *readers = mem_alloc(sizeof *readers);
     *readers = (struct readers){.scratch = database,
                                 .mirrors = mem_printf("%s_s_", database),
+                                .inboxes = inbox_database(database, ""),
+                                .lacks_wildcards = ch_version_compare(caps->version, "24.10") < 0,
                                 .account = mem_strdup(ch_client_user(client)),
                                 .holders = {mem_made(json_object()), mem_made(json_object())},
                                 .rules = mem_made(json_array()),
                                 .limited = mem_made(json_object()),
                                 .shown = mem_made(json_object()),
-                                .open = mem_made(json_object())};
+                                .open = mem_made(json_object()),
+                                .mutators = mem_made(json_object()),
+                                .doubts = mem_made(json_object())};
     while (json_array_size(readers->rules) < RULES_PARTS)
         json_array_append_new(readers->rules, json_null());
     struct survey *survey = mem_alloc(sizeof *survey);

@@ -480,6 +480,11 @@ static void inbox_create(struct scratch_pool *pool, const char *user, struct bor
 {
     struct entry *entry = entry_new(pool, owner->graph);
     inbox_columns_copy(owner->listed, &entry->listed);
+    if (entry->listed.is_trial) {
+        char *name = mem_printf(DRY_RUN_PREFIX "%s", entry->name);
+        free(entry->name);
+        entry->name = name;
+    }
     entry->home = inbox_database(pool->database, user);
     entry->user = mem_strdup(user);
     entry->owner = owner;
@@ -1143,7 +1148,8 @@ static void close_database(void *arg, const struct ch_answer *answer)
         pool->starting.request = ch_select(
             pool->client, CH_ROWS("tt"), leftovers_listed, pool,
             "SELECT name AS a, '' AS b FROM system.tables WHERE database = %q AND "
-            "substring(name, 1, 2) = 's_' UNION ALL SELECT name, '' FROM system.databases "
+            "match(name, '^(" DRY_RUN_PREFIX
+            ")?s_') UNION ALL SELECT name, '' FROM system.databases "
             "WHERE position(name, '%s_s_') = 1 AND position(name, '%s" INBOX_INFIX "') != 1 "
             "UNION ALL SELECT database, name FROM system.tables "
             "WHERE position(database, '%s" INBOX_INFIX "') = 1",

@@ -20,8 +20,8 @@
  *                    copy was made. For a replicated target, the copy's structure matches its
  *                    metadata_version (mirror.c).
  *
- * Scratch tables hold nothing of value. Their names begin with "s_", and all are dropped at
- * startup. All transactions share the pool; the key is the graph's shape. Lending an idle table
+ * Scratch tables hold nothing of value. All are dropped at startup, by their names
+ * (scratch_owns). All transactions share the pool; the key is the graph's shape. Lending an idle table
  * needs no query. A table with more than parts_max parts is dropped; its replacement is created in
  * advance. With tables_max tables, an acquire waits up to timeout_ms for a release, then gets BUSY.
  * An idle table is dropped after idle_ms, or (longest idle first) when another target needs room.

@@ -14,9 +14,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define CONSTANT "materialize(0)" /* ClickHouse refuses a plain one in a key */
-#define PRIMARY  " PRIMARY KEY "
-#define ORDER    " ORDER BY "
+#define CONSTANT     "materialize(0)" /* ClickHouse refuses a plain one in a key */
+#define DRY_CONSTANT "materialize(1)"
+#define PRIMARY      " PRIMARY KEY "
+#define ORDER        " ORDER BY "
 
 /* Returns the first of these words at the top level, or `end`. */
 static const char *find(const char *at, const char *end, const char *words)
@@ -78,35 +79,39 @@ enum seal seal_of(const struct ch_table *table, const struct ch_caps *caps)
     return takes_key ? SEAL_KEY : SEAL_COLUMN;
 }
 
-static bool ends_with_constant(const char *order)
-{
-    size_t len = strlen(order);
-    return len >= strlen(CONSTANT) && strcmp(order + len - strlen(CONSTANT), CONSTANT) == 0;
-}
-
-char *seal_engine(const char *engine)
+static char *with_constant(const char *engine, const char *constant)
 {
     struct keys keys = keys_of(engine);
     if (keys.order == nullptr)
         return mem_strdup(engine);
-    const char *more = *keys.order ? ", " CONSTANT : CONSTANT;
-    char *sealed = mem_printf("%.*s" PRIMARY "tuple(%s)" ORDER "tuple(%s%s)%s",
+    size_t len = strlen(keys.order);
+    bool has =
+        len >= strlen(constant) && strcmp(keys.order + len - strlen(constant), constant) == 0;
+    char *sealed = mem_printf("%.*s" PRIMARY "tuple(%s)" ORDER "tuple(%s%s%s)%s",
                               (int)(keys.begin - engine), engine, keys.primary, keys.order,
-                              ends_with_constant(keys.order) ? "" : more, keys.end);
+                              has || len == 0 ? "" : ", ", has ? "" : constant, keys.end);
     free(keys.primary);
     free(keys.order);
     return sealed;
 }
 
-bool seal_put(enum seal seal, const char *database, const char *name, size_t i, struct buf *sql)
+char *seal_engine(const char *engine)
 {
-    size_t stop = seal == SEAL_COLUMN ? 1 : 0;
-    if (seal == SEAL_NONE || i > stop)
-        return false;
+    return with_constant(engine, CONSTANT);
+}
+
+char *seal_dry_engine(enum seal seal, const char *engine)
+{
+    char *keyed = seal == SEAL_KEY ? with_constant(engine, DRY_CONSTANT) : mem_strdup(engine);
+    /* Unlike the other limits on parts, this one cannot be lifted by a query. */
+    char *closed = table_engine_with_settings(keyed, "max_parts_in_total = 0", "");
+    free(keyed);
+    return closed;
+}
+
+void seal_put_column(const char *database, const char *name, bool is_dry, struct buf *sql)
+{
     /* A SummingMergeTree would add up a number, and drop the rows in which that is 0. */
-    sql_put(sql,
-            i == stop ? "SYSTEM STOP MERGES %t"
-                      : "ALTER TABLE %t ADD COLUMN IF NOT EXISTS chxad_seal String MATERIALIZED ''",
-            database, name);
-    return true;
+    sql_put(sql, "ALTER TABLE %t ADD COLUMN IF NOT EXISTS %s String MATERIALIZED ''", database,
+            name, is_dry ? "chxad_dry_seal" : "chxad_seal");
 }

@@ -2,24 +2,26 @@
  *
  * The rule against leaks: no table of ours lets a user read more than they could without it.
  *
- *   1. In a user's own database, where that user has grants, every table is *sealed* before it
- *      arrives, and gets only rows that the user may read. This file seals it.
+ *   1. In a user's own database, where that user has grants, a table gets only rows that the user
+ *      may read, and those grants must not reach from it to other tables. See below.
  *   2. Every other table is closed by grants. A write is refused while somebody may read our
  *      databases, but not all of a table that it fills (readers.h).
  *
  * Row policies (privacy.h) are only a second guard, because some statements ignore them.
  *
- * A seal stops the two ways in which grants on one table reach the hidden rows of another:
+ * Grants on one table reach the hidden rows of another in two ways:
  *
  *   parts      ATTACH, REPLACE and MOVE PARTITION ignore row policies, but need two tables of one
- *              shape. So a sealed table has a shape that no table of a user has. Its sorting key
- *              ends with a constant, which changes no byte of a part. Where that cannot be, it has
- *              one more column, and so its parts cannot be staged.
- *   mutations  Their subqueries ignore row policies. So a sealed table runs none, until ClickHouse
- *              restarts or gets SYSTEM START MERGES.
+ *              shape. So this file *seals* each table, with a shape that no table of a user has. Its
+ *              sorting key ends with a constant, which changes no byte of a part. Where that cannot
+ *              be, it has one more column, and so its parts cannot be staged.
+ *   mutations  Their subqueries ignore row policies, and no table setting keeps them from running.
+ *              So a writer may mutate only the tables for dry runs. Those stay empty, and exist only
+ *              for a user who may delete from the original. No other table is made where somebody
+ *              could mutate it who may mutate no real table (readers.h).
  *
- * To make one: create it in the node's database, run the statements of seal_put, and RENAME it. A
- * table that takes partitions from its original must get those first, and then the column.
+ * A table that gets the column is created in the node's database, and renamed once it is sealed. If
+ * it takes partitions from its original, it must get those first.
  *
  * Pure; any thread.
  */
@@ -31,10 +33,8 @@
 enum seal {
     SEAL_NONE,   /* the table has no parts, or the server has no access rules */
     SEAL_KEY,    /* its CREATE has the clause of seal_engine */
-    SEAL_COLUMN, /* seal_put adds it */
+    SEAL_COLUMN, /* seal_put_column adds it */
 };
-
-constexpr size_t SEAL_STATEMENTS_MAX = 2;
 
 /* The sealed clause of a table that keeps its rows in the order of their arrival. */
 #define SEAL_UNSORTED "MergeTree PRIMARY KEY tuple() ORDER BY materialize(0)"
@@ -46,7 +46,11 @@ enum seal seal_of(const struct ch_table *table, const struct ch_caps *caps);
  * so that two can be compared. */
 char *seal_engine(const char *engine);
 
-/* Appends the i-th statement that seals a table after its CREATE. False: there are no more. */
-bool seal_put(enum seal seal, const char *database, const char *name, size_t i, struct buf *sql);
+/* Returns the engine clause for a dry run, malloc'd. Its table takes no INSERT, unless it has the old
+ * syntax. Its seal is another one, so it takes no parts from an inbox or audit table either. */
+char *seal_dry_engine(enum seal seal, const char *engine);
+
+/* Appends the ALTER for SEAL_COLUMN. */
+void seal_put_column(const char *database, const char *name, bool is_dry, struct buf *sql);
 
 #endif

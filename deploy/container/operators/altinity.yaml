@@ -37,7 +37,8 @@ spec:
       loader/networks/ip: "::/0"
       loader/grants/query:
         - GRANT ALL ON default.*
-        - GRANT SELECT, INSERT, ALTER DELETE ON chxa_s_by_loader.*
+        - GRANT SELECT, INSERT ON chxa_s_by_loader.*
+        - GRANT ALTER DELETE ON chxa_s_by_loader.chxad_dry_*
         - GRANT CREATE TEMPORARY TABLE ON *.*
   defaults:
     templates:

@@ -45,7 +45,8 @@ spec:
           grants:
             query:
               - GRANT ALL ON default.*
-              - GRANT SELECT, INSERT, ALTER DELETE ON chxa_s_by_loader.*
+              - GRANT SELECT, INSERT ON chxa_s_by_loader.*
+              - GRANT ALTER DELETE ON chxa_s_by_loader.chxad_dry_*
               - GRANT CREATE TEMPORARY TABLE ON *.*
   containerTemplate:
     env:

@@ -18,6 +18,7 @@
 #include "ch/ch_ask.h"
 #include "op/commit/carrier.h"
 #include "op/txn/txn_writes.h"
+#include "proto/text.h"
 #include "record/record_branch.h"
 #include "scratch/audit_name.h"
 #include "scratch/privacy.h"
@@ -39,6 +40,8 @@ static const struct op_step audit_steps[] = {
     {"views", audit_views, STEP_READS, FOR_AUDIT},
     /* check that the caller may read their own database */
     {"allow", audit_allow, STEP_READS, FOR_AUDIT},
+    /* and that nobody gains by mutating a table there */
+    {"mutators", audit_mutators, STEP_READS, FOR_AUDIT},
     /* leave out the targets on which they lack SELECT, */
     {"grants", audit_grants, STEP_READS, FOR_AUDIT},
     /* those that their profile filters, */
@@ -53,7 +56,7 @@ static const struct op_step audit_steps[] = {
     {"carry", audit_carry, STEP_LEADS, FOR_AUDIT},
     /* check that it has all rows */
     {"count", audit_count, STEP_READS, FOR_AUDIT},
-    /* seal it, with one statement at a time */
+    /* give it the column that seals it, unless its key does */
     {"seal", audit_seal, STEP_SENDS, FOR_AUDIT},
     /* drop the table of an earlier audit */
     {"clear", audit_clear, STEP_SENDS, FOR_AUDIT},
@@ -181,7 +184,7 @@ static bool seek_target(struct audit *audit, size_t at)
     return at < audit->n_targets;
 }
 
-/* Refuses an audit table's name if it is too long, or is taken by another transaction or target. */
+/* Refuses an audit table's name if it is too long, reserved, or taken by another transaction or target. */
 static int check_name(const struct audit *audit, const struct audit_target *one,
                       struct error *error)
 {
@@ -192,6 +195,10 @@ static int check_name(const struct audit *audit, const struct audit_target *one,
                          "the name of the audit table %s is too long for ClickHouse: use a "
                          "transaction id that is shorter by %zu",
                          one->name, excess);
+    if (chxa_has_prefix(one->name, DRY_RUN_PREFIX))
+        return error_set(error, CHXA_E_INVALID_REQUEST,
+                         "the name of an audit table cannot begin with " DRY_RUN_PREFIX
+                         ": use another transaction id");
     if (taken && audit_table_is_needed(audit->op.coord, taken))
         return error_set(error, CHXA_E_INVALID_REQUEST,
                          "the audit table %s belongs to transaction %s: end that one first",
@@ -257,7 +264,6 @@ static void plan_carrier(struct audit *audit, const struct ch_table *table)
     if (one->n_parts)
         like.hot_disk = carrier_disk(table, &one->target, one->parts);
     audit->seal = seal_of(table, &coord->caps);
-    audit->n_sealing = 0;
     char *engine = audit->seal == SEAL_KEY ? seal_engine(table->engine_full) : NULL;
     like.engine_full = engine ? engine : table->engine_full;
     buf_clear(&audit->create);
@@ -303,7 +309,7 @@ static void audit_carry(struct op *op)
     carrier_make(op, &plan, next_or_end, audit);
 }
 
-/* Fails the audit if the carrier lacks any of the staged rows. */
+/* Fails the audit if the carrier lacks any of the staged rows. Skips "seal" if its key is the seal. */
 static void counted(void *arg, const struct ch_answer *answer)
 {
     struct audit *audit = arg;
@@ -315,6 +321,8 @@ static void counted(void *arg, const struct ch_answer *answer)
         op_fail(&audit->op, CHXA_E_CLICKHOUSE_REJECTED,
                 "the audit table of %s.%s lacks some of the prepared rows: see ClickHouse's log",
                 one->target.database, one->target.table);
+    else if (answer->code == 0 && audit->seal != SEAL_COLUMN)
+        op_goto(&audit->op, audit_clear);
     else
         answered(audit, answer);
 }
@@ -326,25 +334,13 @@ static void audit_count(struct op *op)
 
 /* ---- seal, clear, name ---- */
 
-static void sealed(void *arg, const struct ch_answer *answer)
-{
-    if (answer->code)
-        answered(arg, answer);
-    else if (prepared_or_end(arg))
-        op_goto(arg, audit_seal);
-}
-
 static void audit_seal(struct op *op)
 {
-    struct audit *audit = (struct audit *)op;
-    struct buf sql = {0};
-    if (seal_put(audit->seal, op->coord->config->database, audit->carrier->name, audit->n_sealing++,
-                 &sql)) {
-        ch_run(op->coord->client, NULL, sealed, audit, "%b", &sql);
-        op_sent(op);
-    } else {
-        op_next(op);
-    }
+    const struct audit *audit = (struct audit *)op;
+    struct buf sql = {};
+    seal_put_column(op->coord->config->database, audit->carrier->name, false, &sql);
+    ch_run(op->coord->client, nullptr, answered, op, "%b", &sql);
+    op_sent(op);
 }
 
 /* Drops a table with the same name that an earlier audit may have left. */

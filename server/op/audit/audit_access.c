@@ -11,6 +11,7 @@
 #include "ch/ch_ask.h"
 #include "ch/ch_codes.h"
 #include "ch/ch_version.h"
+#include "scratch/readers.h"
 #include "sql/sql.h"
 #include "views/readers/view_rules.h"
 
@@ -72,6 +73,23 @@ void audit_allow(struct op *op)
     struct buf sql = {0};
     sql_put(&sql, "CHECK GRANT SELECT ON %i.*", audit->database);
     ask_as_caller(audit, &sql, CH_UNREAD, database_checked);
+}
+
+/* ---- mutators ---- */
+
+static void readers_loaded(void *arg, int code, struct error *error, struct readers *readers)
+{
+    struct audit *audit = arg;
+    if (code == 0)
+        code = readers_check_mutators(readers, audit->database, error);
+    readers_free(readers);
+    op_next_or_end(&audit->op, code, error);
+}
+
+void audit_mutators(struct op *op)
+{
+    const struct coord *coord = op->coord;
+    readers_load(coord->client, &coord->caps, coord->config->database, true, readers_loaded, op);
 }
 
 /* ---- grants ---- */

@@ -21,7 +21,6 @@ struct audit {
     struct op op; /* it has an xid, but no txn */
     struct access_caller *caller;
     char *database;            /* the caller's */
-    size_t n_sealing;          /* statements of seal_put that were sent for the carrier */
     size_t n_closing;          /* statements of privacy_put_close that were sent */
     struct chxa_record record; /* without its writes */
     struct auditor *auditor;   /* from "turn" on */
@@ -39,6 +38,6 @@ struct audit {
 /* Fills `targets` and `sources` from the writes. */
 void audit_list_targets(struct audit *audit, const struct txn *txn);
 
-op_step_run audit_views, audit_allow, audit_grants, audit_filters, audit_policies;
+op_step_run audit_views, audit_allow, audit_mutators, audit_grants, audit_filters, audit_policies;
 
 #endif

@@ -314,19 +314,36 @@ static void check_readers(struct inspection *inspection)
 
 /* ---- the caller's inbox ---- */
 
-static void whole_inbox_told(void *arg, const struct ch_answer *answer)
+static void advise_writer(struct inspection *inspection)
+{
+    const struct coord *coord = inspection->coord;
+    finding_grant_listed(inspection->finding, &inspection->request, GRANT_INBOX, NULL);
+    if (!doctor_account_names(coord, coord->caps.version).lacks_wildcards)
+        finding_grant_listed(inspection->finding, &inspection->request, GRANT_DRY_RUN, NULL);
+}
+
+static void last_grant_told(void *arg, const struct ch_answer *answer)
 {
     struct inspection *inspection = arg;
     if (ch_denies(answer)) {
         finding_set(inspection->finding, DOCTOR_WARNING,
                     "%s may stage INSERT … SELECT, but an audit or a DELETE needs a grant",
                     doctor_user(&inspection->request));
-        finding_grant_listed(inspection->finding, &inspection->request, GRANT_INBOX, NULL);
+        advise_writer(inspection);
     } else if (answer->code && answer->ch_code != CH_SYNTAX_ERROR) {
         finding_set(inspection->finding, DOCTOR_WARNING, "not all grants were checked: %s",
                     error_message(answer->error));
     }
     inspection_next(inspection);
+}
+
+static void whole_inbox_told(void *arg, const struct ch_answer *answer)
+{
+    struct inspection *inspection = arg;
+    if (ch_grants(answer) && !inspection->coord->halted)
+        doctor_check_grant(&inspection->request, GRANT_DRY_RUN, NULL, last_grant_told, inspection);
+    else
+        last_grant_told(inspection, answer);
 }
 
 static void inbox_told(void *arg, bool is_granted)
@@ -340,7 +357,7 @@ static void inbox_told(void *arg, bool is_granted)
     } else if (!inspection->coord->caps.lacks_access_control) {
         finding_set(inspection->finding, DOCTOR_WARNING,
                     "%s may send rows, but no INSERT … SELECT, and no expressions in VALUES", user);
-        finding_grant_listed(inspection->finding, &inspection->request, GRANT_INBOX, NULL);
+        advise_writer(inspection);
     } else {
         finding_set(inspection->finding, DOCTOR_WARNING,
                     "for INSERT … SELECT, add %s to the allow_databases of %s", own, user);

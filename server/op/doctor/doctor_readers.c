@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reports the limited readers of scratch tables (scratch/readers.h), with the REVOKEs for them.
+ * Reports the limited readers and the mutators of scratch tables (scratch/readers.h), with the REVOKEs for them.
  *
  * Only an operator is told the names, because ClickHouse does not show everybody its users and their
  * rights. It is a warning, because only some tables are refused: the checks of those fail.
@@ -14,6 +14,7 @@
 #include <stdlib.h>
 
 #define REFUSED "writes are refused into each table that is hidden, in whole or in part, from "
+#define MUTABLE "too wide an ALTER DELETE stops the audits, INSERT … SELECT and native writes of "
 
 struct inquiry {
     const struct coord *coord;
@@ -23,40 +24,50 @@ struct inquiry {
     void *arg;
 };
 
-static void name_readers(const struct inquiry *inquiry, const struct readers *readers)
+static void name_users(const struct inquiry *inquiry, const struct readers *readers,
+                       const json_t *mutable)
 {
     const struct coord *coord = inquiry->coord;
     bool lacks_wildcards = doctor_account_names(coord, coord->caps.version).lacks_wildcards;
-    struct buf users = {};
+    struct buf text = {};
     const char *user = nullptr;
     const json_t *limit = nullptr;
     json_object_foreach (readers_limited(readers), user, limit)
-        buf_printf(&users, "%s%s (limited by %s)", users.len ? ", " : "", user,
+        buf_printf(&text, "%s%s (limited by %s)", text.len ? ", " : REFUSED, user,
                    json_string_value(limit));
-    finding_set(inquiry->finding, DOCTOR_WARNING, REFUSED "%s, who can read scratch tables%s",
-                buf_str(&users),
-                lacks_wildcards ? ". Grant them single databases instead of *.*" : "");
-    json_t *remedy = readers_remedy(readers, lacks_wildcards);
+    if (text.len)
+        buf_printf(&text, ", who can read scratch tables%s",
+                   lacks_wildcards ? ". Grant them single databases instead of *.*" : "");
+    if (json_array_size(mutable))
+        buf_printf(&text, "%s" MUTABLE, text.len ? "; " : "");
+    for (size_t i = 0; i < json_array_size(mutable); i++)
+        buf_printf(&text, "%s%s", i ? ", " : "", member_at(mutable, i));
+    finding_set(inquiry->finding, DOCTOR_WARNING, "%s", buf_str(&text));
+    json_t *remedy = readers_remedy(readers);
     for (size_t i = 0; i < json_array_size(remedy); i++)
         finding_take_grant(inquiry->finding, mem_strdup(member_at(remedy, i)));
     json_decref(remedy);
-    buf_clear(&users);
+    buf_clear(&text);
 }
 
 static void loaded(void *arg, int code, struct error *error, struct readers *readers)
 {
     struct inquiry *inquiry = arg;
+    json_t *mutable = code ? nullptr : readers_find_mutable(readers);
+    bool has_limited = code == 0 && json_object_size(readers_limited(readers));
     if (code)
         finding_fail(inquiry->finding, inquiry->coord, error);
-    else if (json_object_size(readers_limited(readers)) == 0)
+    else if (!has_limited && json_array_size(mutable) == 0)
         finding_set(inquiry->finding, DOCTOR_OK,
                     "no user with limited access can read scratch tables");
     else if (inquiry->is_operator)
-        name_readers(inquiry, readers);
+        name_users(inquiry, readers, mutable);
     else
         finding_set(inquiry->finding, DOCTOR_WARNING,
-                    REFUSED "some users who can read scratch tables. For their names and the "
-                            "REVOKE, run chxa doctor as an admin or operator");
+                    "%s. For their names and the REVOKE, run chxa doctor as an admin or operator",
+                    has_limited ? REFUSED "some users who can read scratch tables"
+                                : MUTABLE "some users");
+    json_decref(mutable);
     readers_free(readers);
     inquiry->done(inquiry->arg);
     free(inquiry);

@@ -91,6 +91,7 @@ static void sweep(uv_timer_t *timer)
     resign_sweep(coord);
     if (coord->stopping)
         return;
+    write_sweep(coord, now_ms);
     audits_sweep(coord);
     commits_sweep(coord);
     /* While the store is down, nothing can be recorded and no client is served. Recovery resets the

@@ -19,6 +19,8 @@ void write_cancel_unlisted(struct txn *txn);
 void write_fence_all(struct txn *txn);
 
 void write_open(struct coord *coord);
+/* Renews what writes know about the readers of scratch tables, if that is due. */
+void write_sweep(struct coord *coord, uint64_t now_ms);
 void write_txn_new(struct txn *txn);
 void write_txn_free(struct txn *txn);
 

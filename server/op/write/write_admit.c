@@ -12,7 +12,6 @@
 #include "op/txn/kept_writes.h"
 #include "op/write/delete/write_delete.h"
 #include "op/write/write_state.h"
-#include "scratch/readers.h"
 #include "tables/hidden/account_grants.h"
 
 #include <stdlib.h>
@@ -529,51 +528,4 @@ void write_access(struct op *op)
         access_granted(write);
     ch_params_clear(&settings);
     free(clauses);
-}
-
-/* ---- who can read the scratch tables (scratch/readers.h) ---- */
-
-/* Kept readers only let a write pass. A refusal asks anew, so that a REVOKE helps at once. */
-constexpr uint64_t READERS_KEPT_MS = 60000;
-
-static void readers_loaded(void *arg, int code, struct error *error, struct readers *readers)
-{
-    struct coord_write *write = arg;
-    struct op *op = &write->op;
-    if (readers) {
-        readers_free(op->coord->writes->readers);
-        op->coord->writes->readers = readers;
-        op->coord->writes->readers_ms = clock_monotonic_ms();
-    }
-    if (write_gave_up(write))
-        return;
-    char *exposed = readers ? readers_find_exposed(readers, write->graph) : nullptr;
-    if (code)
-        op_next_or_end(op, code, error);
-    else if (exposed)
-        op_fail(op, CHXA_E_ACCESS_DENIED,
-                "scratch tables would show rows of %s to a user who may not read all of it. For "
-                "the REVOKE that allows this write, run chxa doctor as an admin or operator",
-                exposed);
-    else
-        op_goto(op, write_source);
-    free(exposed);
-}
-
-bool write_readers_end_step(struct coord_write *write)
-{
-    const struct coord *coord = write->op.coord;
-    const struct coord_writes *writes = coord->writes;
-    if (coord->caps.lacks_access_control || write->replaying || !txn_has_new_rows(write->op.txn))
-        return false;
-    if (writes->readers && clock_monotonic_ms() < writes->readers_ms + READERS_KEPT_MS) {
-        char *exposed = readers_find_exposed(writes->readers, write->graph);
-        bool is_safe = exposed == nullptr;
-        free(exposed);
-        if (is_safe)
-            return false;
-    }
-    readers_load(coord->client, &coord->caps, coord->config->database,
-                 scratch_pool_is_private(coord->pool), readers_loaded, write);
-    return true;
 }

@@ -100,7 +100,7 @@ void write_inbox(struct op *op)
         go_to_scratch(write);
         return;
     }
-    if (write_gave_up(write))
+    if (write_gave_up(write) || write_mutators_end_step(write))
         return;
     struct ch_table table;
     ch_table_copy(&write->graph->tables[0], &table);

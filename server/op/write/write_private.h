@@ -258,10 +258,15 @@ bool write_finds_unfit(struct coord_write *write, const char *database, const ch
 /* ---- write_admit.c ---- */
 
 op_step_run write_fence, write_admit, write_compare, write_access;
-/* Returns true, and ends the step "source", unless the write is known to show nobody too much. */
-bool write_readers_end_step(struct coord_write *write);
 /* Finds the INSERT's own entry, not its views'. */
 const struct chxa_write *write_find(const struct txn *txn, const char *write_id);
+
+/* ---- write_readers.c ---- */
+
+/* Each returns true, and ends the step "source" or "inbox", unless the write is known to show nobody
+ * too much. */
+bool write_readers_end_step(struct coord_write *write);
+bool write_mutators_end_step(struct coord_write *write);
 
 /* ---- write_plan.c ---- */
 

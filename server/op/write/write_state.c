@@ -13,6 +13,7 @@
 void write_open(struct coord *coord)
 {
     coord->writes = mem_alloc(sizeof *coord->writes);
+    coord->writes->inboxes = mem_made(json_object());
     TAILQ_INIT(&coord->writes->batches);
 }
 

@@ -237,7 +237,8 @@ bool view_grants_show_all(const struct view_grants *grants, const char *user, co
     return shows;
 }
 
-bool view_grants_has_wildcard(const struct view_grants *grants, const json_t *row)
+bool view_grants_has_wildcard(const struct view_grants *grants, const json_t *row, bool if_unknown)
 {
-    return is_wildcard_grant(&(struct judging){.grants = grants}, row, member_at(row, DATABASE));
+    const struct judging judging = {.grants = grants, .assumes_prefixes = if_unknown};
+    return is_wildcard_grant(&judging, row, member_at(row, DATABASE));
 }

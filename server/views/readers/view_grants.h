@@ -34,7 +34,7 @@ const struct view_need *view_grants_lack(const struct view_grants *grants,
 bool view_grants_show_all(const struct view_grants *grants, const char *user, const char *database,
                           const char *table);
 
-/* True if the row is known to have a wildcard behind its database. */
-bool view_grants_has_wildcard(const struct view_grants *grants, const json_t *row);
+/* True if the row has a wildcard behind its database. if_unknown is the result if nothing tells. */
+bool view_grants_has_wildcard(const struct view_grants *grants, const json_t *row, bool if_unknown);
 
 #endif

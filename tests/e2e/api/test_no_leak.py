@@ -3,24 +3,35 @@
 
 import re
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from types import SimpleNamespace
 
 import pytest
 
 import servers
 import versions
 from callers import insert, refused, user
+from recorder import Recorder
 from rest import Client, until
+from skipping import Skipping
 from tables import Engine
 from tool import Tool
 
 pytestmark = pytest.mark.both_pairs
 
-OWN = "SELECT, INSERT, ALTER DELETE ON chxa_s_by_{}.*"
 EVEN = "<databases><dbleak><guarded><filter>k % 2 = 0</filter></guarded></dbleak></databases>"
-# ben has the documented grants, and may move partitions. tom may delete from `twin`, but not insert there.
-BEN = user("ben", ["SELECT, INSERT, ALTER MOVE PARTITION ON dbleak.*", OWN.format("ben")], EVEN)
-BEN += user("tom", ["SELECT ON dbleak.*", "ALTER DELETE ON dbleak.twin", OWN.format("tom")], EVEN)
-ANN = user("ann", ["SELECT, INSERT, ALTER DELETE ON db*.*", OWN.format("ann")])
+
+
+def writer(name, *grants, more=""):
+    """A user with the documented grants."""
+    own = f"SELECT, INSERT ON chxa_s_by_{name}.*", f"ALTER DELETE ON chxa_s_by_{name}.chxad_dry_*"
+    return user(name, [*grants, *own], more)
+
+
+# ben may move partitions. tom may delete from `twin`, but not insert there.
+BEN = writer("ben", "SELECT, INSERT, ALTER MOVE PARTITION ON dbleak.*", more=EVEN)
+BEN += writer("tom", "SELECT ON dbleak.*", "ALTER DELETE ON dbleak.twin", more=EVEN)
+ANN = writer("ann", "SELECT, INSERT, ALTER DELETE ON db*.*")
 COLUMNS = "k UInt32, s String"
 SHAPES = {
     "keyed": "MergeTree ORDER BY k",
@@ -89,7 +100,7 @@ def guarded_shop(serve, shape):
     return engine
 
 
-def assert_takes_no_parts(run, table):
+def assert_takes_no_parts(run, table, why="Tables have different"):
     for statement in (
         f"ALTER TABLE {table} ATTACH PARTITION tuple() FROM dbleak.guarded",
         f"ALTER TABLE {table} REPLACE PARTITION tuple() FROM dbleak.guarded",
@@ -97,7 +108,7 @@ def assert_takes_no_parts(run, table):
     ):
         answer = run(statement)
         assert "hidden" not in run(f"SELECT s FROM {table}"), statement
-        assert re.search("Tables have different|Not enough privileges", answer), answer
+        assert re.search(f"{why}|Not enough privileges", answer), answer
 
 
 @pytest.mark.parametrize("shape", SHAPES.values(), ids=SHAPES)
@@ -113,15 +124,60 @@ def test_a_table_in_the_own_database_lends_nothing(serve, start_node, shape):
     for table in tables:
         assert_takes_no_parts(lambda statement: attempt(engine, "ben", statement), table)
 
-    # A mutation's subquery ignores row policies, so the row that goes would tell what is hidden.
-    probe = "DELETE WHERE s IN (SELECT s FROM dbleak.guarded)"
-    for name, table in *(("ben", table) for table in tables), ("tom", "dbleak.twin"):
-        assert attempt(engine, "ben", f"INSERT INTO {table} (k, s) VALUES (0, 'hidden')") == ""
-        assert attempt(engine, name, f"ALTER TABLE {table} {probe}") == ""
-    until(lambda: engine.value("SELECT count() FROM dbleak.twin") == "0", "mutations run in a real table")
-    for table in tables:
-        assert attempt(engine, "ben", f"SELECT count() FROM {table} WHERE s = 'hidden'") == "1\n", table
+        # A mutation's subquery ignores row policies, so the row that goes would tell what is hidden.
+        for mutation in f"ALTER TABLE {table} DELETE", f"DELETE FROM {table}":
+            assert "ACCESS_DENIED" in attempt(engine, "ben", f"{mutation} WHERE s IN (SELECT s FROM dbleak.guarded)")
     client.rollback("x").ok()
+
+    client.begin("chxad_dry").ok(201)
+    client.write("chxad_dry", "INSERT INTO dbleak.twin FORMAT TSV", "4\town\n").ok()
+    client.prepare("chxad_dry").ok()
+    client.audit("chxad_dry").fails("INVALID_REQUEST")
+    client.rollback("chxad_dry").ok()
+
+
+WIDE = {
+    "del": ["GRANT ALTER DELETE ON chxa_s_by_del.*"],
+    "alt": ["GRANT ALTER ON chxa_s_by_alt.*"],
+    "fam": ["GRANT ALTER UPDATE ON chxa_s_by_fa*.*"],
+    "real": ["GRANT ALTER DELETE ON chxa_s_by_real.*", "GRANT ALTER DELETE ON dbleak.twin"],  # gains nothing
+}
+
+
+def test_no_table_for_a_user_who_could_mutate_only_there(serve, start_node):
+    def outcomes(server, advised):
+        own = "GRANT SELECT, INSERT ON dbleak.*", "GRANT SELECT, INSERT ON chxa_s_by_{}.*"
+        users = {name: [one.format(name) for one in own] + grants for name, grants in WIDE.items()}
+        engine = serve(server, readers_xml(users, advised))
+        engine.make("twin", COLUMNS, "ENGINE = MergeTree ORDER BY k")
+        node = start_node(engine, "sqlite")
+        replies = {}
+        for name in WIDE:
+            client = Client(node.url, headers={"X-ClickHouse-User": name})
+            xid = f"{server}-{name}"
+            client.begin(xid).ok(201)
+            client.write(xid, "INSERT INTO dbleak.twin FORMAT TSV", "4\town\n").ok()
+            filled = client.write(xid, "INSERT INTO dbleak.twin SELECT 4, 'own'")
+            client.prepare(xid).ok()
+            replies[name] = filled, client.audit(xid)
+            client.rollback(xid).ok()
+        found = finding(node, "dbleak.twin")
+        node.stop()
+        return replies, *found
+
+    replies, check, advised = outcomes("wide", ())
+    for reply in replies.pop("real"):
+        reply.ok()
+    for name, (filled, audited) in replies.items():
+        revoke = f"REVOKE ALTER DELETE, ALTER UPDATE ON `chxa_s_by_{name}`.* FROM `{name}`"
+        assert all(revoke in reply.fails("ACCESS_DENIED").error["message"] for reply in (filled, audited))
+        assert f"{revoke};" in advised and name in check["message"]
+
+    replies, check, _ = outcomes("narrowed", advised)
+    assert check["status"] == "ok", check
+    for filled, audited in replies.values():
+        filled.ok()
+        audited.ok()
 
 
 class SlowAtDryRuns(servers.Chxad):
@@ -129,17 +185,28 @@ class SlowAtDryRuns(servers.Chxad):
         return {**super().environment(), "CHXA_FAULT": "freeze.rehearse:after:delay=3000"}
 
 
-def test_the_dry_run_of_a_delete_takes_no_parts(serve, start_node):
-    engine = guarded_shop(serve, SHAPES["keyed"])
+@pytest.mark.parametrize("shape", ["keyed", "descending"])
+def test_the_dry_run_of_a_delete_stays_empty(serve, start_node, shape):
+    engine = guarded_shop(serve, SHAPES[shape])
     node = start_node(engine, "sqlite", kind=SlowAtDryRuns)
-    client = Client(node.url, headers={"X-ClickHouse-User": "tom"})
+    client = Client(node.url, headers={"X-ClickHouse-User": "ann"})
+    client.begin("y").ok(201)
+    client.write("y", "INSERT INTO dbleak.twin FORMAT TSV", "4\town\n").ok()
+    client.prepare("y").ok()
+    client.audit("y").ok()
     client.begin("x").ok(201)
     with ThreadPoolExecutor() as pool:
         deletion = pool.submit(client.write, "x", "DELETE FROM dbleak.twin WHERE k = 1")
-        listed = "SELECT name FROM system.tables WHERE database = 'chxa_s_by_tom'"
-        name = until(lambda: engine.query(listed).strip(), node.log_tail)
-        assert_takes_no_parts(lambda statement: attempt(engine, "tom", statement), f"chxa_s_by_tom.{name}")
+        listed = "SELECT name FROM system.tables WHERE database = 'chxa_s_by_ann' AND name LIKE 'chxad_dry_%'"
+        table = "chxa_s_by_ann." + until(lambda: engine.query(listed).strip(), node.log_tail)
+        assert_takes_no_parts(partial(attempt, engine, "ann"), table, "Tables have different|TOO_MANY_PARTS")
+        attach = f"ALTER TABLE {table} ATTACH PARTITION tuple() FROM chxa_s_by_ann.y__dbleak__twin"
+        assert "Tables have different" in attempt(engine, "ann", attach)
+        move = f"ALTER TABLE chxa_s_by_ann.y__dbleak__twin MOVE PARTITION tuple() TO TABLE {table}"
+        assert "ACCESS_DENIED" in attempt(engine, "ann", move)
+        assert "TOO_MANY_PARTS" in attempt(engine, "ann", f"INSERT INTO {table} (k) SELECT 1")
         deletion.result().ok()
+    client.rollback("y").ok()
     client.rollback("x").ok()
 
 
@@ -193,11 +260,17 @@ READERS = {
 }
 
 
-def readers_xml(advised=()):
+def readers_xml(users, advised=()):
     def own(name):
         return [found[1] for one in advised if (found := re.fullmatch(f"(.*) (TO|FROM) `{name}`;", one))]
 
-    return ANN + "".join(reader(name, *grants, *own(name)) for name, grants in READERS.items())
+    return ANN + "".join(reader(name, *grants, *own(name)) for name, grants in users.items())
+
+
+def finding(node, table):
+    """Returns the doctor's check of the readers, and all statements that it advises."""
+    [report] = Tool(node.url).json("doctor", "--user", "admin", table)["nodes"]
+    return next(check for check in report["checks"] if check["name"] == "readers"), report["grants"]
 
 
 def test_only_grants_close_the_scratch_databases(serve, start_node):
@@ -211,29 +284,92 @@ def test_only_grants_close_the_scratch_databases(serve, start_node):
         statements = {name: f"INSERT INTO dbleak.{name} VALUES (1, 'x')" for name in closed + others}
         return node, {name: insert("writes", engine, node, text, user="ann") for name, text in statements.items()}
 
-    def finding(node, name):
-        [report] = Tool(node.url).json("doctor", "--user", name, "dbleak.orders")["nodes"]
-        return next(check for check in report["checks"] if check["name"] == "readers"), report["grants"]
-
-    engine = serve("readers", readers_xml())
+    engine = serve("readers", readers_xml(READERS))
     node, replies = writes(engine)
     for name in closed:
         assert b"bob" not in refused(replies[name], "ACCESS_DENIED", "REVOKE", "chxa doctor").body
     for name in others:
         replies[name].ok()
-    check, advised = finding(node, "admin")
+    check, advised = finding(node, "dbleak.orders")
     assert (check["status"], set(re.findall(r"(\w+) \(limited", check["message"]))) == ("warning", {*READERS}), check
     node.stop()
 
-    engine = serve("revoked", readers_xml(advised))
+    engine = serve("revoked", readers_xml(READERS, advised))
     node, replies = writes(engine)
     for reply in replies.values():
         reply.ok()
-    assert finding(node, "admin")[0]["status"] == "ok"
+    assert finding(node, "dbleak.orders")[0]["status"] == "ok"
     filled = engine.rows("SELECT DISTINCT database, table FROM system.parts WHERE database LIKE 'chxa%'")
     answers = [attempt(engine, "bob", f"SELECT * FROM mergeTreeIndex({one[0]}, {one[1]})") for one in filled]
     there = [answer for answer in answers if not re.search("UNKNOWN_(TABLE|DATABASE)", answer)]  # idle ones go
     assert there and all("ACCESS_DENIED" in answer for answer in there), answers
+
+
+# Each name begins one of ours.
+ALIKE = {
+    "star": ["GRANT SELECT ON ch*.*"],
+    "most": [EVERYTHING, "REVOKE SELECT ON chx.*", "REVOKE SELECT ON dbleak.t"],  # no such database exists
+    "an": ["GRANT SELECT ON chxa_s_by_an*.*"],
+    "exact": ["GRANT SELECT ON ch.*"],
+}
+
+
+def limited(node):
+    check, advised = finding(node, "dbleak")
+    return set(re.findall(r"(\w+) \(limited", check["message"])), advised
+
+
+@pytest.mark.parametrize("name", ALIKE)
+def test_a_wildcard_is_told_from_a_name(serve, start_node, name):
+    engine = serve(f"alike-{name}", readers_xml({name: ALIKE[name]}))
+    for database in "ch", "chxa_s_by_an":
+        engine.query(f"CREATE DATABASE IF NOT EXISTS {database}")
+    engine.make("t", COLUMNS, "ENGINE = MergeTree ORDER BY k")
+    reply = insert("writes", engine, start_node(engine, "sqlite"), "INSERT INTO dbleak.t VALUES (1, 'x')", user="ann")
+    if name == "exact":
+        reply.ok()
+    else:
+        refused(reply, "ACCESS_DENIED", "REVOKE")
+
+
+@pytest.mark.parametrize("engine_name", ["25.8"])
+def test_without_the_files_of_users_a_wildcard_is_assumed_or_asked_for(serve, start_node):
+    account = reader("seeing", *servers.documented_grants(), "GRANT SHOW USERS, SHOW ROLES ON *.*")
+    engine = serve("no files", readers_xml({name: ALIKE[name] for name in ("star", "exact")}) + account)
+    engine.query("CREATE DATABASE IF NOT EXISTS ch")
+    (engine.server.folder / "data/preprocessed_configs/users.xml").unlink()
+    node = start_node(engine, "sqlite")
+    users, advised = limited(node)
+    assert users == {"star", "exact"} and any("SHOW USERS" in one for one in advised), advised
+    node.stop()
+    assert limited(start_node(engine, "sqlite", clickhouse_user="seeing"))[0] == {"star"}
+
+
+@pytest.mark.parametrize("engine_name", ["25.8"])
+def test_the_clock_looks_for_new_readers_and_no_write_does(serve, start_node):
+    engine = serve("clock", ANN + reader("boss", "GRANT ALL ON *.* WITH GRANT OPTION"))
+    table = engine.make("t", COLUMNS, "ENGINE = MergeTree ORDER BY k")
+    recorder = Recorder(engine.server.http_port)
+    node = start_node(SimpleNamespace(url=recorder.url, account=engine.server.account), "sqlite", kind=Skipping)
+
+    def write():
+        return insert("writes", engine, node, f"INSERT INTO {table} FORMAT TSV", b"1\tx\n", user="ann")
+
+    def surveys():
+        return sum(b"is_partial_revoke" in request for request in recorder.requests)
+
+    write().ok()
+    for n in 2, 3:
+        node.idle(50)
+        until(lambda n=n: surveys() == n, node.log_tail)
+        write().ok()
+        assert surveys() == n
+    for statement in "CREATE USER new", "GRANT SELECT ON chxa.* TO new":
+        assert attempt(engine, "boss", statement) == ""
+    node.idle(61)
+    refused(write(), "ACCESS_DENIED", "REVOKE")
+    node.stop()
+    recorder.close()
 
 
 # ---- policies on system tables ----

@@ -56,7 +56,7 @@ def test_the_callers_rights_decide(engine, ida, node):
     xid, condition = days.begin(client), "day IN (SELECT day FROM chosen)"
     statement = f"DELETE FROM {table} WHERE {condition}"
     refused(client, xid, f"TRUNCATE TABLE {table}", "ACCESS_DENIED", "GRANT ALTER DELETE")
-    for right in f"ALTER DELETE ON {table}", f"ALTER DELETE ON `{ida.database}`.*":
+    for right in f"ALTER DELETE ON {table}", f"ALTER DELETE ON `{ida.database}`.chxad_dry_*":
         refused(client, xid, statement, "ACCESS_DENIED", right)
         refused(client, xid, days.insert(table), "ACCESS_DENIED", right, delete=condition)
         ida.grant(right)

@@ -22,6 +22,13 @@ COLUMNS = "k UInt32, s String"
 PLAIN = "ENGINE = MergeTree ORDER BY k"
 
 
+def grants_of_writer(name):
+    grants = [f"GRANT SELECT, INSERT ON `chxa_s_by_{name}`.* TO `{name}`;"]
+    if versions.has_wildcards(versions.CHOSEN):
+        grants.append(f"GRANT ALTER DELETE ON `chxa_s_by_{name}`.chxad_dry_* TO `{name}`;")
+    return grants
+
+
 def by_name(checks):
     return {check["name"]: check for check in checks}
 
@@ -54,8 +61,7 @@ def test_the_verdict_is_that_of_a_write(engine, node, client, xid):
     is_newer = versions.numbers(engine.server.version) > versions.numbers(versions.USUAL)  # only a binary can be
     warned = {check["name"]: check["status"] for check in checks if check["status"] != "ok"}
     assert checks and warned == ({"clickhouse": "warning"} if is_newer else {})
-    grants = set(report["grants"]) - {"GRANT SELECT, INSERT, ALTER DELETE ON `chxa_s_by_default`.* TO `default`;"}
-    assert not grants
+    assert set(report["grants"]) <= set(grants_of_writer("default"))
     of_a_user = {"inbox"} if engine.server.is_ordinary else set()
     of_a_user |= set() if engine.is_old or versions.is_whole(engine.server.version) else {"readers"}
     always = {"node", "clickhouse", "grants", "profile", "store", "disk"}
@@ -301,7 +307,7 @@ def test_grants_on_the_shards(start_shards, home):
     report = examine(cluster.nodes[0], "db_guest.t", "--user", "etl", "--password-file", home / "password", exit=7)
     cluster.query_all("DROP DATABASE db_guest")
     on_shards = [f"GRANT INSERT ON `db_guest`.`rows` TO `etl`; -- on shard {n}" for n in (1, 2)]
-    assert report["grants"] == ["GRANT SELECT, INSERT, ALTER DELETE ON `chxa_s_by_etl`.* TO `etl`;", *on_shards]
+    assert report["grants"] == [*grants_of_writer("etl"), *on_shards]
 
 
 # ---- grants ----

@@ -37,8 +37,8 @@ def test_the_manual_has_what_it_prints():
 def test_other_names_and_old_servers():
     found = statements("--database", "a", "--database", "*", "--account", "n", "--scratch-database", "x", "--writer=w")
     assert {"GRANT ALTER DELETE ON `a`.* TO `n`", "GRANT ALTER DELETE ON *.* TO `n`"} < set(found)
-    assert "GRANT ALL ON x_s_*.* TO `n`" in found and "`x_s_by_w`.* TO `w`" in found[-2]
-    assert "_s_*" not in "".join(statements("--database", "a", "--no-wildcards"))
+    assert "GRANT ALL ON x_s_*.* TO `n`" in found and "`x_s_by_w`.chxad_dry_* TO `w`" in found[-2]
+    assert "_*" not in "".join(statements("--database", "a", "--writer=w", "--no-wildcards"))
 
 
 def test_bad_options_print_no_sql(tmp_path):
@@ -83,7 +83,7 @@ def test_after_a_clean_doctor_a_user_can_do_what_she_can_do_directly(engine, ida
             ida.manage(grant)
         return report["tables"][0]["status"], {re.sub("GRANT |ON .* TO |[`;]", "", one) for one in report["grants"]}
 
-    first = {f"SELECT, INSERT, ALTER DELETE {ida.name}", f"OPTIMIZE, SYSTEM MERGES {account}"}
+    first = {f"SELECT, INSERT {ida.name}", f"ALTER DELETE {ida.name}", f"OPTIMIZE, SYSTEM MERGES {account}"}
     assert obey_the_doctor() == ("warning", first)
     ida.grant(f"{right} ON {table}")
     # The account's CREATE TABLE implies CREATE TEMPORARY TABLE.

@@ -75,9 +75,10 @@ def test_the_self_test_finds_a_database_with_the_documented_grants(home, start_n
     server = servers.ClickHouse26(home / "clickhouse")
     versions.skip_unless_users(server.version)
     engines = "GRANT TABLE ENGINE ON MergeTree", "GRANT TABLE ENGINE ON ReplicatedMergeTree"
+    dry_runs = "GRANT ALTER DELETE ON chxa_s_by_loader.chxad_dry_*"
     server.users = (
         account("node", *documented, "GRANT SHOW TABLES ON *.*", "GRANT SELECT, INSERT ON web.*")
-        + account("loader", "GRANT INSERT ON shop.*", "GRANT ALL ON chxa_s_by_loader.*", *engines)
+        + account("loader", "GRANT INSERT ON shop.*", "GRANT SELECT, INSERT ON chxa_s_by_loader.*", dry_runs, *engines)
         + account("owner", "GRANT ALL ON web.*", "GRANT ALL ON chxa_s_by_owner.*", *engines)
     )
     (home / "password").write_text("secret\n")

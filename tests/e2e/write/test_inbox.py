@@ -312,7 +312,7 @@ def test_without_the_grant(engine, start_node):
     advice = (
         "chxa_s_by_bob to the user's allow_databases"
         if engine.is_old
-        else "GRANT SELECT, INSERT, ALTER DELETE ON `chxa_s_by_bob`.* TO `bob`"
+        else "GRANT SELECT, INSERT ON `chxa_s_by_bob`.* TO `bob`"
     )
     refused(insert("writes", engine, node, f"INSERT INTO {table} SELECT 1", user="bob"), "ACCESS_DENIED", advice)
     values, long, asks = (
@@ -337,7 +337,7 @@ def test_without_the_grant(engine, start_node):
 @pytest.mark.parametrize("engine_name", ["25.8"])
 @pytest.mark.slow
 def test_any_user_name(engine, start_node, engine_name):
-    """The refusal's GRANT is all that each needs."""
+    """The refusal's GRANT is all that each needs to write."""
     node = start_node(engine, "sqlite", scratch_rows_idle_ms=5000)
     table, _ = with_view(engine, "t", "k UInt32")
     names = ["all", "Ann", "a.b@example.com", "o'`\\ *{x}", "9", "é" * 40, "é" * 41]
@@ -350,10 +350,12 @@ def test_any_user_name(engine, start_node, engine_name):
         message = client.write(xid, statement).fails("ACCESS_DENIED").error["message"]
         grant = message.split("To allow it: ")[1]
         finding = next(one for one in client.request("GET", "/v1/doctor").ok()["checks"] if one["name"] == "inbox")
-        assert (finding["status"], finding["grants"]) == ("warning", [grant])
+        _, for_deletes = finding["grants"]
+        assert (finding["status"], finding["grants"]) == ("warning", [grant, for_deletes])
         engine.query(grant, settings=KEEPER)
         client.write(xid, statement).ok()
         client.commit(xid).ok()
+        engine.query(for_deletes, settings=KEEPER)
         checks = client.request("GET", "/v1/doctor").ok()["checks"]
         assert [one["status"] for one in checks if one["name"] == "inbox"] == ["ok"]
     assert engine.count(table) == len(names)

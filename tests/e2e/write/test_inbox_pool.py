@@ -91,7 +91,7 @@ def test_a_remembered_grant_gives_no_right(engine, table, write):
         engine.query("CREATE USER OR REPLACE una", settings=KEEPER)
         engine.query(f"GRANT INSERT ON {table} TO una", settings=KEEPER)
 
-    grant = "GRANT SELECT, INSERT, ALTER DELETE ON `chxa_s_by_una`.* TO `una`"
+    grant = "GRANT SELECT, INSERT ON `chxa_s_by_una`.* TO `una`"
     make_user()
     for withdraw in (lambda: engine.query("REVOKE INSERT ON chxa_s_by_una.* FROM una", settings=KEEPER), make_user):
         engine.query(grant, settings=KEEPER)

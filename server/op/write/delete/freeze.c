@@ -373,7 +373,10 @@ static void refuse_access(struct freeze *freeze, const struct ch_answer *answer)
 {
     const char *user = user_of(freeze->write);
     struct buf grants = {0};
-    sql_put(&grants, "GRANT ALTER DELETE ON %i.* TO %i", freeze->database, user);
+    char *dry_run = mem_made(grant_statement(
+        GRANT_DRY_RUN, &(struct grant_names){.user = user, .inbox = freeze->database}));
+    buf_puts(&grants, dry_run);
+    free(dry_run);
     if (freeze->kept.len)
         sql_put(&grants, "; GRANT CREATE TEMPORARY TABLE ON *.* TO %i, %i", user,
                 freeze->op.coord->config->clickhouse_user);
