@@ -19,6 +19,11 @@ PARTS_OF_AN_ALTER = 4  # of three for a write: a second one needs another ALTER
 serial = itertools.count(1)
 
 
+def skip_on_18(engine):
+    if engine.is_old:
+        pytest.skip("on 18.16, only an operator's conversion follows an ALTER or a RENAME")
+
+
 def rows_of(first, n):
     return "".join(f"2024-0{1 + i % 3}-01,{first + i},x\n" for i in range(n)).encode()
 
@@ -331,6 +336,7 @@ def story_half(world, fault):
 def story_blocked(world, fault):
     """chxad died with parts in detached/, ClickHouse with them half attached, and the table is another one for a
     while."""
+    skip_on_18(world.engine)
     run, life, engine = next(serial), world.life, world.engine
     xid, name, table = f"blocked:{run}", *min(zip(world.names, world.tables))
     world.begin(xid)
@@ -355,6 +361,7 @@ def story_blocked(world, fault):
 
 def story_undecided(world, fault):
     """One of the tables is another one when the commit is asked for: nothing is visible until it is put right."""
+    skip_on_18(world.engine)
     run, life, engine = next(serial), world.life, world.engine
     (name, table), (_, other) = min_and_max(world)
     xid = f"undecided:{run}"
@@ -446,6 +453,7 @@ def story_convert(world, fault):
 
 def story_new_view(world, fault):
     """One of two views is replaced while the transaction is prepared. Its commit feeds the views of now, once."""
+    skip_on_18(world.engine)
     run, life, engine = next(serial), world.life, world.engine
     xid, source, views = f"new-view:{run}", min(world.tables), {}
     targets = {name: engine.make(f"{name}{run}", "a UInt64", "ENGINE = MergeTree ORDER BY a") for name in VIEW_ROWS}
@@ -476,21 +484,21 @@ def story_new_view(world, fault):
 
 def story_lossless(world, fault):
     """The same after ALTERs that lose no value, so nobody acts."""
+    skip_on_18(world.engine)
     run, life, engine = next(serial), world.life, world.engine
     xid, table = f"lossless:{run}", min(world.tables)
-    add, drop = ("", "") if engine.is_old else (f", {ADD_SPARE}", ", DROP COLUMN spare")  # 18.16 lists no DROP
-    engine.query(f"ALTER TABLE {table} MODIFY COLUMN s String{add}")
+    engine.query(f"ALTER TABLE {table} MODIFY COLUMN s String, {ADD_SPARE}")
     world.begin(xid)
     first = world.write(xid)
     world.end(xid, first, "prepare")
-    engine.query(f"ALTER TABLE {table} MODIFY COLUMN s String DEFAULT '{run}'{drop}")
+    engine.query(f"ALTER TABLE {table} MODIFY COLUMN s String DEFAULT '{run}', DROP COLUMN spare")
     life.arm(fault)
     answer = life.call(lambda c: c.commit(xid)).ok()
     assert (answer["converted_to"], answer["heuristic"]) == (f"{xid}:converted", None), answer
     world.expect(first)
-    if drop:  # they have the only copy of its values
-        until(lambda: {path.split("/")[0] for path in engine.staged()} == {"lost"}, world.log)
-        three_are_lost(engine, xid, len(world.tables))
+    # They have the only copy of its values.
+    until(lambda: {path.split("/")[0] for path in engine.staged()} == {"lost"}, world.log)
+    three_are_lost(engine, xid, len(world.tables))
     until(lambda: not engine.staged(), world.log)
     assert not [path for root in engine.roots() for path in (root / "chxa" / "lost").glob("*")], world.log()
 
@@ -498,6 +506,7 @@ def story_lossless(world, fault):
 def given_up(world, rows_back=True):
     """An operator gave up what was for a renamed table; the table is back. The transaction, and how to bring the rows
     back."""
+    skip_on_18(world.engine)
     run, life, engine = next(serial), world.life, world.engine
     (name, table), _ = min_and_max(world)
     xid = f"back:{run}"

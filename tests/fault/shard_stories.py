@@ -10,6 +10,7 @@ import threading
 
 import pytest
 
+from crash_stories import skip_on_18
 from life import Life
 from rest import until
 from shards import ClickHouses, Shards
@@ -219,6 +220,7 @@ def story_sink(pair, fault):
 
 def story_discard(pair, fault):
     """The member's table is gone for a while. An operator discards its rows at the root, and later restores them."""
+    skip_on_18(pair.shards.engines[0])
     run, shards = next(_numbers), pair.shards
     xid, name = f"given-up:{run}", f"plain{run}"
     local, away = shards.table(f"{name}_local"), shards.table(f"away{run}")
@@ -260,6 +262,7 @@ def story_convert(pair, fault):
 
 def story_lossless(pair, fault):
     """Both tables got a wider type after the prepare, so each node converts its rows by itself."""
+    skip_on_18(pair.shards.engines[0])
     run, shards = next(_numbers), pair.shards
     xid, name = f"lossless:{run}", f"lossless{run}"
     pair.write(xid, shards.make(name, COLUMNS))

@@ -67,6 +67,7 @@ def test_deleted_from_detached_while_nobody_runs(half):
     "fault",  # "block" ends in waiting: it has no after
     ["retreat:before", "retreat:sent", "retreat:after", "block:before", "block:sent"],
 )
+@pytest.mark.usefixtures("only_26")
 def test_kill_while_blocked(half, fault):
     """A type changed under the staged parts; killed while the parts are moved back and the reason is recorded."""
     half.engine.query(f"ALTER TABLE {half.table} MODIFY COLUMN s FixedString(3)")
@@ -95,6 +96,7 @@ def test_altered_right_before_the_attach(half):
 
 
 @pytest.mark.parametrize("engine_name,store_name", PAIRS)
+@pytest.mark.usefixtures("only_26")
 def test_the_reason_after_a_lost_answer(engine, store, home):
     """ClickHouse was away for a moment: then the reason is again what has to be mended, not ClickHouse."""
     life = Life(home, store, engine)

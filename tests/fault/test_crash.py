@@ -27,7 +27,7 @@ from crash_stories import SAMPLE, STORIES, dies, given_up, nothing_is_lost, seco
 # ---- the matrix ----
 
 
-@pytest.mark.parametrize("engine_name,store_name", [*PAIRS[:2], pytest.param(*PAIRS[2], marks=pytest.mark.slow)])
+@pytest.mark.parametrize("engine_name,store_name", [PAIRS[1], pytest.param(*PAIRS[2], marks=pytest.mark.slow)])
 def test_every_step_of_the_tables_is_visited(world, engine_name, store_name):
     visits = collections.Counter()
     for story in STORIES:

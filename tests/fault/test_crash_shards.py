@@ -47,7 +47,7 @@ def test_sample(pair, engine_name, role):
 
 @pytest.mark.big
 @pytest.mark.parametrize(
-    "engine_name,kind", [*(("18.16", kind) for kind in KINDS), ("25.8", "crash"), ("26.12", "crash")]
+    "engine_name,kind", [*(("25.8", kind) for kind in KINDS), ("18.16", "crash"), ("26.12", "crash")]
 )
 @pytest.mark.parametrize("role", ROLES)
 @pytest.mark.parametrize("story", STORIES)

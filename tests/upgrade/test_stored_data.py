@@ -102,6 +102,7 @@ def test_killed_before_a_commit(revision, step, engine, node_of):
 
 
 @each_release
+@pytest.mark.usefixtures("only_26")
 def test_a_blocked_commit_and_rows_that_were_given_up(revision, engine, node_of):
     old_data.make_tables(engine)
     node = node_of(engine)
@@ -132,6 +133,7 @@ def test_a_blocked_commit_and_rows_that_were_given_up(revision, engine, node_of)
 
 
 @each_release
+@pytest.mark.usefixtures("only_26")
 def test_a_table_that_was_altered(revision, engine, node_of):
     """The structure that the old release recorded still protects the table, and still serves to convert the rows."""
     old_data.make_tables(engine)

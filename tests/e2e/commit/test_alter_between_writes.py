@@ -24,6 +24,7 @@ def write(client, xid, table, row):
 @pytest.mark.parametrize("kind", ["MergeTree", REPLICATED], ids=["plain", "replicated"])
 @pytest.mark.parametrize("pause", [0, SETTLED_SECONDS], ids=["at once", "later"])
 @pytest.mark.sample(2)
+@pytest.mark.usefixtures("only_26")
 def test_an_added_column_gets_its_values(engine, client, xid, batch, kind, pause):
     table = engine.make("t", "a UInt8", f"ENGINE = {kind.replace('DATABASE', engine.database)} ORDER BY a")
     time.sleep(pause)
@@ -66,6 +67,7 @@ def test_a_new_constraint_holds(only_26, engine, client, xid):
     assert client.commit(xid).ok()["rows"] == 1
 
 
+@pytest.mark.usefixtures("only_26")
 def test_rows_from_before_and_after_are_converted_together(engine, client, xid):
     table = engine.make("t", "a UInt8, b UInt8", PLAIN)
     client.begin(xid).ok(201)

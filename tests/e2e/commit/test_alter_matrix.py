@@ -42,7 +42,7 @@ class Twins:
         self.shards, self.servers, self.case = shards, servers, case
         self.server, self.client = servers[0], shards.client
         self.converted = False
-        self.by_itself = name in LOSSLESS and not (shards.is_old and name == "drop column")  # 18.16 lists no DROP
+        self.by_itself = name in LOSSLESS and not shards.is_old  # 18.16 lists no DROP
         self.xid = f"alter-{number}"
         self.staged, self.direct = self.both = [f"{shards.database}.{name}{number}" for name in ("staged", "direct")]
         self.features = {} if shards.is_old else FEATURES
@@ -209,6 +209,8 @@ def cases_for(shards):
     for name, case in cases.items():
         if case.harmless_since and versions.numbers(case.harmless_since) <= version:
             cases[name] = dataclasses.replace(case, blocks="")
+        if shards.is_old and name != "drop column" and case.alter.startswith(("ADD", "MODIFY", "DROP COLUMN")):
+            cases[name] = dataclasses.replace(case, blocks="written anew")
     return {
         name: case
         for name, case in cases.items()

@@ -52,7 +52,7 @@ ALTERS = {
         "RENAME COLUMN b TO x", "RENAME COLUMN c TO b", "RENAME COLUMN x TO c", reason="b was renamed to c"
     ),
     "drop": Alter("DROP COLUMN b", reason="column b is gone", columns="a c"),
-    "drop and add": new(*DROP_ADD, reason=ADDED_AGAIN, converts=True),
+    "drop and add": Alter(*DROP_ADD, reason=ADDED_AGAIN, converts=True),
     "drop and add, unfinished": new(STOP, *DROP_ADD, reason=ADDED_AGAIN, converts=True, waits=True),
     "drop and add another type": Alter("DROP COLUMN b", "ADD COLUMN b String AFTER a", reason="b was UInt32 and is String"),
     "clear": Alter("CLEAR COLUMN b IN PARTITION tuple()"),
@@ -84,6 +84,9 @@ ALTERS = {
     "projection": new("ADD PROJECTION p (SELECT b, sum(c) GROUP BY b)"),
     "drop partition": Alter("DROP PARTITION tuple()"),
 }  # fmt: skip
+
+# 18.16 lists no DROP COLUMN, and these could hide one.
+UNPROVEN = ("drop and add", "type", "type and back", "default", "materialized", "add", "longer sorting key")
 
 ASYNC = {"alter_sync": 0, "mutations_sync": 0, "lightweight_deletes_sync": 0}
 SYNC = {name: 1 for name in ASYNC}
@@ -199,6 +202,7 @@ def test_alter(place, name):
         pytest.skip(f"{place.engine.name} has no such ALTER")
     if name == "drop and add, unfinished" and not place.engine.is_old and place.kind == "ReplicatedMergeTree":
         pytest.skip("a replica reads the second ALTER when it is through with the first")
+    reason = "written anew" if place.engine.is_old and name in UNPROVEN else alter.reason
     number = next(_numbers)
     both = table, direct = [place.make(f"{kind}{number}", alter) for kind in ("t", "direct")]
     committed, prepared, written = (Write(place, i, table, direct, ["a", "b", "c"]) for i in (1, 2, 3))
@@ -207,10 +211,10 @@ def test_alter(place, name):
     prepared.prepare()
     for each in both:
         place.alter(alter, each)
-    if written.prepare(alter.reason):
+    if written.prepare(reason):
         written.commit()
-    prepared.commit(alter.reason)
-    if alter.converts:
+    prepared.commit(reason)
+    if alter.converts or (reason and not alter.reason):
         prepared.convert()
     begun = Write(place, 4, table, direct, alter.columns)
     begun.prepare()

@@ -64,11 +64,16 @@ def test_nothing_is_visible_when_one_table_cannot(engine, node, client, xid, tro
         client.commit(xid).fails("BLOCKED")
         assert counts(engine, others) == [0] * len(others)
         assert client.prepare(xid).ok()["replay"] is True
-    assert post(client, xid, "resolve", {"action": "retry"}).ok()["state"] == "Committed"
+    if engine.is_old and trouble is renamed:  # there, the RENAME may hide a DROP COLUMN
+        assert post(client, xid, "resolve", {"action": "convert"}).ok()["state"] == "Committed"
+        engine.clean_staged()
+    else:
+        assert post(client, xid, "resolve", {"action": "retry"}).ok()["state"] == "Committed"
     assert counts(engine, TABLES) == [2, 2, 2] and engine.staged() == []
 
 
 @pytest.mark.versions
+@pytest.mark.usefixtures("only_26")
 def test_it_goes_on_by_itself(engine, store_name, start_node, xid):
     node = start_node(engine, store_name, commit_retry_ms=100)
     client = Client(node.url)
@@ -94,6 +99,7 @@ def test_a_rollback_comes_first(engine, client, xid):
     assert counts(engine, TABLES) == [0, 0, 0] and engine.staged() == []
 
 
+@pytest.mark.usefixtures("only_26")
 def test_one_phase_is_refused(engine, client, xid):
     engine.make("a", COLUMNS, DEFINITION)
     client.written(xid, engine.table("a"), ROWS)
@@ -291,6 +297,7 @@ def test_two_questions_are_lost(engine, start_node, xid):
     behind.close()
 
 
+@pytest.mark.usefixtures("only_26")
 def test_another_table_gets_the_name_within_the_attach(engine, start_node, xid):
     """Whether ClickHouse has attached the parts is not known, and in the new table nothing tells."""
     engine.make("a", COLUMNS, DEFINITION)

@@ -207,6 +207,7 @@ def test_many_parts_and_batches(engine, store_name, start_node):
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("only_26")
 def test_after_a_prepare_that_failed_behind_the_merge(engine, store_name, start_node):
     """The transaction goes on, also after a restart. But a merged write can no longer be left out."""
     node = start_node(engine, store_name)

@@ -132,6 +132,7 @@ def test_a_list_keeps_exactly_its_writes(engine, table, node, client, xid):
     assert client.request("GET", "/v1/fsck").ok()["findings"] == []
 
 
+@pytest.mark.usefixtures("only_26")
 def test_after_a_failed_prepare_with_a_list_only_that_list_will_do(engine, table, node, client, xid):
     client.begin(xid).ok(201)
     write(client, xid, table, 1, 2)

@@ -126,6 +126,7 @@ def restore(client, xid):
 
 
 @pytest.mark.parametrize("store_name", ["sqlite"])
+@pytest.mark.usefixtures("only_26")
 def test_an_old_backup(engine, table, make_node, store_name):
     """The store is set back to a copy from before the prepares, without a restart in between. No promised row is lost."""
     node = make_node()
@@ -221,6 +222,7 @@ def given_up(engine, client, table, xid, alter):
     client.request("POST", f"/v1/transactions/{xid}/resolve?reason=gone", b'{"action": "discard"}').ok()
 
 
+@pytest.mark.usefixtures("only_26")
 def test_restored_rows_do_not_suit_their_table(engine, make_node):
     """Also if the write that has the table's structure brought no rows."""
     table = engine.make("w", "day Date, key UInt32", "ENGINE = MergeTree ORDER BY day")

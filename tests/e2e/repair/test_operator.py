@@ -83,6 +83,7 @@ def clear_lost(engine):
     engine.clean_staged()
 
 
+@pytest.mark.usefixtures("only_26")
 def test_retry(engine, client, blocked):
     post(client, blocked, "resolve", {"action": "retry"}).fails("BLOCKED")
     engine.query(f"RENAME TABLE {engine.table('away')} TO {engine.table('gone')}")

@@ -154,6 +154,7 @@ def test_only_operators_may_speak_for_a_root(start_shards):
     shards.client.commit("x").ok()
 
 
+@pytest.mark.usefixtures("only_26")
 def test_every_shard_is_checked_before_the_decision(shards):
     owner = shards.client
     owner.prepared("x", shards.table("t"), BOTH)

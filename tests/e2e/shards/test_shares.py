@@ -158,6 +158,7 @@ def test_the_last_write_of_a_key_wins(shards, xid, batch):
 
 @pytest.mark.parametrize("batch", [False, True])
 @pytest.mark.sample(1)
+@pytest.mark.usefixtures("only_26")
 def test_a_column_is_added_between_two_writes(shards, xid, batch):
     table = shards.make("t", COLUMNS)
     shards.client.begin(xid, batch=batch).ok(201)

@@ -343,6 +343,7 @@ def test_name_in_double_quotes(engine, client, xid):
 
 
 @pytest.mark.versions
+@pytest.mark.usefixtures("only_26")
 def test_table_altered_between_write_and_prepare(engine, client, xid):
     """Harmless: a column more. Not harmless: a column of another type."""
     table = engine.make("t", "a UInt32, b UInt32", "ENGINE = MergeTree ORDER BY a PARTITION BY tuple()")

@@ -301,6 +301,7 @@ def test_views_change_after_prepare(engine, client, xid):
     assert [engine.value(f"SELECT sum(n) FROM {table}") for table in (later, sums)] == ["300", "300"]
 
 
+@pytest.mark.usefixtures("only_26")
 def test_harmless_alters(engine, client, xid):
     """Columns are added to the source and to the target between two writes."""
     source = engine.make("src", SOURCE, PARTED)

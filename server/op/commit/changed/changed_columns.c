@@ -16,6 +16,8 @@
 #include <fcntl.h>
 #include <stdlib.h>
 
+constexpr int64_t TICK_MS = 10; /* the margin of table_stamp_precedes */
+
 /* A table that has parts, or a DELETE. */
 struct suspect {
     const struct chxa_target *target;
@@ -33,6 +35,12 @@ struct search {
     struct ch_table now; /* the current one */
     struct error error;
 };
+
+/* True for 18.16. A DROP COLUMN became a mutation before tables got UUIDs. */
+static bool hides_drops(const struct search *search)
+{
+    return !search->op->coord->caps.has_uuid;
+}
 
 /* Ends with search->error. */
 static void search_end(struct search *search)
@@ -108,6 +116,12 @@ static void table_loaded(void *arg, int code, struct error *error, struct ch_tab
     struct buf sql = {0};
     ch_table_clear(&search->now);
     ch_table_copy(table, &search->now);
+    if (hides_drops(search)) {
+        tell_change(search, "its definition was written anew, and this ClickHouse does not show "
+                            "whether a column was dropped and added again");
+        search_end(search);
+        return;
+    }
     table_drops_put_query(&coord->caps, table, suspect->since_ms, &sql);
     ch_select_tables(coord->client, TABLE_DROPS_SHAPE, mutations_listed, search, "%b", &sql);
 }
@@ -124,16 +138,18 @@ static void ask_next(struct search *search)
                      target->schema, table_loaded, search);
 }
 
-/* Keeps the suspects whose files may have changed. */
+/* Keeps the suspects whose files may have changed. Where the file alone blocks a commit, one from just before
+ * the write must not count. */
 static void look(uv_work_t *work)
 {
     struct search *search = (struct search *)work;
+    int64_t later_ms = hides_drops(search) ? TICK_MS : 0;
     size_t n = 0;
     for (size_t i = 0; i < search->n_suspects; i++) {
         const struct suspect *suspect = &search->suspects[i];
         char *path = table_definition_path(search->server_path, suspect->target->database,
                                            suspect->target->table);
-        if (!table_stamp_precedes(AT_FDCWD, path, suspect->since_ms))
+        if (!table_stamp_precedes(AT_FDCWD, path, suspect->since_ms + later_ms))
             search->suspects[n++] = *suspect;
         free(path);
     }

@@ -5,6 +5,7 @@
  *
  * Both replace the table's definition file. So system.mutations is read only for a table whose file is
  * newer than its first write. A list that may lack a mutation proves nothing, and counts as a change.
+ * 18.16 lists no DROP COLUMN at all, so there each newer file does, even that of a RENAME or an ATTACH.
  *
  * Threads: the loop's. The callback comes exactly once, on a later turn.
  */
