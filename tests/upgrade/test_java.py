@@ -3,6 +3,7 @@
 
 import importlib.util
 import os
+import re
 
 import pytest
 
@@ -52,7 +53,9 @@ def test_savepoint_with_pending_transactions(revision, engine, store_name, start
     node = start_node(engine, store_name, kind=released.kind(revision), listen=address)
     savepoint = job(old, "save", tmp_path.as_uri()).split()[-1]
     pending = Client(node.url).list(state="Prepared").ok()["transactions"]
-    assert {record["sink"] for record in pending} == {"stream.0", "stream.1", "sql.0", "sql.1"}
+    # From 0.9.0 on, the sinks of an SQL job with a bounded source have its lineage in their names.
+    sinks = {re.sub(r"\.once-\w+", "", record["sink"]) for record in pending}
+    assert sinks == {"stream.0", "stream.1", "sql.0", "sql.1"}
     assert [engine.count(table) for table in tables] == [0, 0]
     assert node.stop() == 0
 
