@@ -42,10 +42,14 @@ serial = itertools.count(1)
 
 
 def beside_a_read(engine, xid):
-    """Requests that overwrite a table after reading it, and read another one after its DELETE, which then grows."""
-    kept, read = engine.table("kept"), engine.table("read_later")
-    for table in kept, read:
-        engine.query(f"CREATE OR REPLACE TABLE {table} ENGINE = MergeTree ORDER BY k AS SELECT 1 AS k")
+    """Requests that overwrite a table after reading it, and read another one after its DELETE, which then grows.
+    So does a third, whose DELETE is large enough to keep its parts."""
+    kept, read, large = map(engine.table, ("kept", "read_later", "large"))
+    for table, n_rows in (kept, 1), (read, 1), (large, 40_000):
+        rows = f"SELECT 1 AS k FROM numbers({n_rows})"
+        engine.query(f"CREATE OR REPLACE TABLE {table} ENGINE = MergeTree ORDER BY k AS {rows}")
+    yield lambda c: c.write(xid, f"DELETE FROM {large} WHERE k = 1", b"", "w5")
+    engine.query(f"INSERT INTO {large} SELECT 2")
     yield lambda c: c.write(xid, f"INSERT INTO {read} FORMAT CSV", b"3", "w3", delete="k = 1")
     yield lambda c: c.request(
         "POST", f"/?chxa_txn={xid}", f"SELECT 1 FROM {kept}, {read} SETTINGS chxa_committed_reads = 1".encode()
@@ -78,6 +82,7 @@ def story_delete(world, fault, alters=False):
     assert world.life.call(lambda c: c.commit(xid)).ok()["heuristic"] is None
     assert world.engine.value(f"SELECT count() FROM {plain} WHERE a = 0") == "1"
     assert alters or world.engine.value(f"SELECT min(k), max(k) FROM {world.engine.table('read_later')}") == "2\t3"
+    assert alters or world.engine.count(world.engine.table("large")) == 1
     world.engine.query(f"ALTER TABLE {plain} DROP PARTITION 203001")
     world.expected = []
     world.expect(first)
@@ -100,7 +105,7 @@ def test_sample(world):
     visits = visited_by(world, "delete", ())
     assert_visited(visits, set(STEPS) - set(steps_in_code("STEP_CACHED")))
     faults = ["commit.queue:sent:crash:1", "commit.queue:after:lost:2", "commit.attach:after:crash:1"]
-    faults += ["save_reads.file:after:crash:1"]
+    faults += ["save_reads.file:after:crash:1", "sight.keep:after:crash:3"]
     faults += sample_of(visits, ("commit.recheck", "commit.enter", "commit.place", "same_rows.digest", "old_rows.drop"))
     tell_all(world, "delete", faults)
 

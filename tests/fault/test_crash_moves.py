@@ -123,6 +123,23 @@ def test_a_table_that_was_empty(life, engine, place, added, left):  # noqa: F811
 
 
 @one_node
+@pytest.mark.parametrize("place,added", [("commit.mark:after", [3, 4]), ("commit.replace:after", [])])
+def test_merged_parts_in_a_new_partition(life, engine, place, added):  # noqa: F811
+    table = engine.make("t", "k UInt32", "ENGINE = MergeTree ORDER BY k")
+    prepare(life.client, f"TRUNCATE TABLE {table}", *(f"INSERT INTO {table} VALUES ({key})" for key in (1, 2)))
+    life.dies_in(place, lambda client: client.commit("x"))
+    for key in added:
+        engine.query(f"INSERT INTO {table} VALUES ({key})")
+    engine.query(f"OPTIMIZE TABLE {table} FINAL")
+    life.start()
+    if added:
+        give_up_when_blocked(life.client, "x")
+    else:
+        assert life.call(lambda client: client.commit("x")).ok()["heuristic"] is None
+    assert keys(engine, table) == (added or [1, 2])
+
+
+@one_node
 def test_rows_that_are_converted_first(life, engine):  # noqa: F811
     table = engine.make("t", "k UInt32, v UInt32 DEFAULT 1", "ENGINE = MergeTree ORDER BY k")
     engine.query(f"INSERT INTO {table} (k) VALUES (1)")

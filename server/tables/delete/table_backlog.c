@@ -15,18 +15,37 @@
 enum { IS_MUTATING, IS_CUT_OFF, LOG_LAST, LOG_NEXT, N_QUEUED, QUEUE_FIRST, QUEUE_LAST };
 #define SHAPE CH_ROW("nnnnnnn")
 
+/* Appends a FROM for the children of the table's znode. Returns false if system.zookeeper lacks it. */
+static bool put_from_znode(const struct ch_table *table, struct buf *sql)
+{
+    if (table->zookeeper_path == nullptr || table->is_hidden)
+        return false;
+    bool is_auxiliary = table->zookeeper_name && strcmp(table->zookeeper_name, "default") != 0;
+    replica_put_from(is_auxiliary ? table->zookeeper_name : nullptr, table->zookeeper_path, sql);
+    return true;
+}
+
+/* Each change begins as a new child of one of these two. */
+bool table_backlog_put_log(const struct ch_table *table, struct buf *sql)
+{
+    bool has_log = table->replicated && put_from_znode(table, sql);
+    if (has_log)
+        buf_puts(sql, " AND name IN ('log', 'mutations')");
+    return has_log;
+}
+
 /* Appends a test for a mutation that ZooKeeper has, and the replica has not loaded. A list of them would
  * fetch all their texts. But their folder's counters tell how many there are, and how many there have been. */
 static void put_lacks_mutation(const struct ch_table *table, struct buf *sql)
 {
-    if (table->zookeeper_path == nullptr || table->is_hidden) {
+    struct buf from = {};
+    if (put_from_znode(table, &from))
+        sql_put(sql,
+                "((SELECT (max(numChildren), max(intDiv(cversion + numChildren, 2)))%b"
+                " AND name = 'mutations') AS z).1 != m.2 AND z.2 > m.3",
+                &from);
+    else
         buf_puts(sql, "0");
-        return;
-    }
-    bool is_auxiliary = table->zookeeper_name && strcmp(table->zookeeper_name, "default") != 0;
-    buf_puts(sql, "((SELECT (max(numChildren), max(intDiv(cversion + numChildren, 2)))");
-    replica_put_from(is_auxiliary ? table->zookeeper_name : nullptr, table->zookeeper_path, sql);
-    buf_puts(sql, " AND name = 'mutations') AS z).1 != m.2 AND z.2 > m.3");
 }
 
 /* The first query is cheaper, and only tells whether the replica lacks anything. In the later ones, ClickHouse
@@ -58,7 +77,7 @@ void table_backlog_ask(struct ch_client *client, const struct ch_caps *caps,
                 " toUInt64OrZero(extract(node_name, '[0-9]+')) AS entry"
                 " SELECT m.1, r.1 OR (%s), r.2, r.3, count(), min(entry), max(entry)"
                 " FROM system.replication_queue %s"
-                " AND type NOT IN ('MERGE_PARTS', 'MUTATE_PART', 'ALTER_METADATA')",
+                " AND " TABLE_QUEUE_CHANGES_ROWS,
                 mutations, where, where, buf_str(&lacks), where);
     ch_caps_put_cheaper(caps, &sql);
     ch_select_tables(client, SHAPE, done, arg, "%b", &sql);

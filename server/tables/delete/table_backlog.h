@@ -31,4 +31,12 @@ void table_backlog_ask(struct ch_client *client, const struct ch_caps *caps,
 /* Reads the rows of a successful answer. */
 void table_backlog_take(struct table_backlog *backlog, const json_t *rows);
 
+/* Appends the end of a SELECT whose TABLE_LOG_SIGN changes whenever anybody changes a replicated table.
+ * Returns false, and appends nothing, if there is none. */
+#define TABLE_LOG_SIGN "toUInt64(sum(pzxid))"
+bool table_backlog_put_log(const struct ch_table *table, struct buf *sql);
+
+/* The entries of system.replication_queue that bring or remove rows. */
+#define TABLE_QUEUE_CHANGES_ROWS "type NOT IN ('MERGE_PARTS', 'MUTATE_PART', 'ALTER_METADATA')"
+
 #endif

@@ -10,34 +10,154 @@
 #include "proto/text.h"
 #include "sql/select_text.h"
 #include "sql/sql.h"
+#include "sql/walk.h"
+#include "tables/delete/table_defaults.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-enum { DIGEST_ROWS, DIGEST_HASH };
+#define CHEAP_ROWS 32768U
+#define LONG_MS    (6U * 3600 * 1000)
+
+enum { SUMS_ROWS, SUMS_HASH, SUMS_COLUMNS };
+
+/* What merges may do to the matching rows, if FINAL gives the same ones. */
+enum merges {
+    MERGES_KEEP,    /* nothing: a row that they have combined cannot be told from a changed one */
+    MERGES_REPLACE, /* drop all older versions */
+    MERGES_COMBINE, /* anything, because all rows of a key match, or none does */
+};
+
+enum { COLUMN_TYPE, COLUMN_IS_COMPUTED };
 
 json_t *table_digest_columns(const struct ch_table *table)
 {
-    enum { TYPE, IS_STORED };
+    enum { TYPE, IS_STORED, RULE };
     json_t *schema = json_loads(table->schema, 0, nullptr);
     json_t *stored = mem_made(json_object());
     for (size_t i = 0; i < table->n_columns; i++) {
         json_t *column = json_object_get(json_object_get(schema, "columns"), table->columns[i]);
         if (json_is_true(json_array_get(column, IS_STORED)))
-            json_object_set(stored, table->columns[i], json_array_get(column, TYPE));
+            json_object_set_new(stored, table->columns[i],
+                                json_pack("[O, b]", json_array_get(column, TYPE),
+                                          table_default_is_computed(member_at(column, RULE))));
     }
     json_decref(schema);
     return stored;
 }
 
-bool table_digests_agree(const json_t *one, const json_t *other, const char *id)
+/* ---- comparing ---- */
+
+static json_int_t rows_of(const json_t *sums)
 {
-    const json_t *a = json_object_get(one, id), *b = json_object_get(other, id);
-    if (a == nullptr || b == nullptr)
-        return a == b;
-    bool has_hashes = json_array_get(a, DIGEST_HASH) && json_array_get(b, DIGEST_HASH);
-    return has_hashes ? json_equal(a, b)
-                      : json_equal(json_array_get(a, DIGEST_ROWS), json_array_get(b, DIGEST_ROWS));
+    return json_integer_value(json_array_get(sums, SUMS_ROWS));
+}
+
+static bool sums_agree(const json_t *a, const json_t *b, json_t *columns)
+{
+    if (json_array_get(a, SUMS_HASH) == nullptr || json_array_get(b, SUMS_HASH) == nullptr)
+        return rows_of(a) == rows_of(b);
+    json_t *own = json_array_get(a, SUMS_COLUMNS);
+    const char *name = nullptr;
+    const json_t *hash = nullptr;
+    json_object_foreach (own, name, hash)
+        if (!json_equal(hash, json_object_get(json_array_get(b, SUMS_COLUMNS), name)))
+            json_object_set_new(columns, name, json_true());
+    return rows_of(a) == rows_of(b) &&
+           json_equal(json_array_get(a, SUMS_HASH), json_array_get(b, SUMS_HASH));
+}
+
+bool table_digests_agree(const json_t *then, const json_t *now, const char *id, json_t *columns)
+{
+    const json_t *a = json_object_get(then, id), *b = json_object_get(now, id);
+    const json_t *stored = json_object_get(b, "stored"), *final = json_object_get(b, "final");
+    if (!sums_agree(json_object_get(a, "final"), final, columns))
+        return false;
+    if (rows_of(stored) >= rows_of(json_object_get(a, "stored")))
+        return sums_agree(json_object_get(a, "stored"), stored, columns);
+    /* If no newest version matches, another removal may have taken the older ones. */
+    return member_number(a, "merges") == MERGES_COMBINE ||
+           (member_number(a, "merges") == MERGES_REPLACE && final &&
+            sums_agree(stored, final, columns));
+}
+
+static bool all_agree(json_t *then, json_t *now)
+{
+    json_t *columns = mem_made(json_object());
+    json_t *ids = mem_made(json_copy(then));
+    bool agree = true;
+    json_object_update(ids, now);
+    for (void *at = json_object_iter(ids); at; at = json_object_iter_next(ids, at))
+        agree &= table_digests_agree(then, now, json_object_iter_key(at), columns);
+    agree &= json_object_size(columns) == 0;
+    json_decref(ids);
+    json_decref(columns);
+    return agree;
+}
+
+/* ---- engines that combine rows ---- */
+
+static bool is_engine(const struct ch_table *table, const char *name)
+{
+    return strcmp(table->engine, name) == 0;
+}
+
+/* FINAL hides a cancel row or a tombstone whose other row is missing, although merges keep it. */
+static bool final_hides_rows(const struct ch_table *table, const json_t *schema)
+{
+    size_t n = 0;
+    char **arguments = select_split(member_text(schema, "arguments"), &n);
+    mem_free_texts(arguments, n);
+    return is_engine(table, "CollapsingMergeTree") ||
+           (is_engine(table, "ReplacingMergeTree") && n > 1);
+}
+
+/* Adds the key's plain columns. Rows with the same value of an expression may differ in its columns. */
+static void add_key_columns(const char *key, json_t *columns)
+{
+    size_t n = 0;
+    char **elements = select_split(key, &n);
+    for (size_t i = 0; i < n; i++) {
+        struct walk walk = walk_of(elements[i]);
+        struct insert_lexer lexer = walk.lexer;
+        char *name = walk_next(&walk) ? token_name(&lexer, &walk.token) : nullptr;
+        if (name && !walk_next(&walk))
+            json_object_set_new(columns, name, json_true());
+        free(name);
+    }
+    mem_free_texts(elements, n);
+}
+
+static bool reads_only_keys(const char *condition, const struct ch_table *table,
+                            const json_t *schema)
+{
+    json_t *keys = mem_made(json_object());
+    add_key_columns(member_text(schema, "sorting_key"), keys);
+    add_key_columns(member_text(schema, "partition_key"), keys);
+    bool reads_other = false;
+    for (struct walk walk = walk_of(condition); !reads_other && walk_next(&walk);) {
+        struct insert_lexer lexer = walk.lexer;
+        char *name = walk_is_before(&walk, "(") ? nullptr : token_name(&lexer, &walk.token);
+        if (name && !json_object_get(keys, name))
+            reads_other = strchr(name, '.') || walk_is_before(&walk, ".") ||
+                          table_schema_may_name(table->schema, name, strlen(name));
+        reads_other |= walk_is_at(&walk, "COLUMNS") ||
+                       (walk_is_at(&walk, "*") && walk_is_behind(&walk, "( , .")) ||
+                       (name == nullptr && walk.token.kind == TOKEN_QUOTED);
+        free(name);
+    }
+    json_decref(keys);
+    return !reads_other;
+}
+
+/* A GraphiteMergeTree rounds the time in its key. */
+static enum merges merges_of(const struct digest_question *question, const json_t *schema)
+{
+    const struct ch_table *table = question->table;
+    if (!is_engine(table, "GraphiteMergeTree") &&
+        reads_only_keys(question->condition, table, schema))
+        return MERGES_COMBINE;
+    return is_engine(table, "ReplacingMergeTree") ? MERGES_REPLACE : MERGES_KEEP;
 }
 
 /* ---- the query ---- */
@@ -73,57 +193,52 @@ static void put_value(const char *name, const char *type, const char *type_now, 
         sql_put(sql, ", toString(tuple(%b))", &value);
 }
 
-/* Returns false if the table has lost a column. */
-static bool put_hash(const struct digest_question *question, struct buf *sql)
-{
-    json_t *now = table_digest_columns(question->table);
-    bool has_all = true;
-    const char *name = nullptr;
-    const json_t *type = nullptr;
-    buf_puts(sql, ", toInt64(sum(cityHash64(0");
-    json_object_foreach (question->columns, name, type) {
-        has_all &= json_object_get(now, name) != nullptr;
-        put_value(name, member_text(question->columns, name), member_text(now, name), sql);
-    }
-    buf_puts(sql, ")))");
-    json_decref(now);
-    return has_all;
-}
-
 struct digesting {
     struct ch_client *client;
     struct buf sql;
+    struct buf shape;
     struct ch_params params;
+    enum digest_effort effort;
+    enum merges merges;
     bool has_hashes, is_mutating;
+    json_t *apart; /* the columns with hashes of their own, as keys */
     json_t *plain; /* the first answer */
     table_digest_cb *done;
     void *arg;
 };
 
-/* FINAL hides a cancel row or a tombstone whose other row is missing, although merges keep it. */
-static bool final_hides_rows(const struct ch_table *table)
+/* Returns false if the table has lost a column. */
+static bool put_hashes(const struct digest_question *question, json_t *apart, struct buf *sql)
 {
-    json_t *schema = json_loads(table->schema, 0, nullptr);
-    size_t n = 0;
-    char **arguments = select_split(member_text(schema, "arguments"), &n);
-    mem_free_texts(arguments, n);
-    json_decref(schema);
-    return strcmp(table->engine, "CollapsingMergeTree") == 0 ||
-           (strcmp(table->engine, "ReplacingMergeTree") == 0 && n > 1);
+    json_t *now = table_digest_columns(question->table);
+    struct buf own = {};
+    bool has_all = true;
+    const char *name = nullptr;
+    const json_t *type = nullptr;
+    buf_puts(sql, ", toInt64(sum(cityHash64(0");
+    json_object_foreach (question->columns, name, type) {
+        bool is_apart = json_is_true(json_array_get(type, COLUMN_IS_COMPUTED));
+        has_all &= json_object_get(now, name) != nullptr;
+        if (is_apart) {
+            json_object_set_new(apart, name, json_true());
+            buf_puts(&own, ", toInt64(sum(cityHash64(`chxa row`");
+        }
+        put_value(name, member_at(type, COLUMN_TYPE),
+                  member_at(json_object_get(now, name), COLUMN_TYPE), is_apart ? &own : sql);
+        buf_puts(&own, is_apart ? ")))" : "");
+    }
+    sql_put(sql, ") AS `chxa row`))%b", &own);
+    json_decref(now);
+    return has_all;
 }
 
-static void put_query(const struct digest_question *question, struct digesting *digesting)
+static void put_select(const struct digest_question *question, const char *slot, const char *hashes,
+                       const char *final, struct buf *sql)
 {
     const struct ch_table *table = question->table;
-    struct buf *sql = &digesting->sql;
-    struct buf hash = {};
-    bool is_final = strcmp(table->engine, "MergeTree") != 0 &&
-                    !(question->condition && final_hides_rows(table));
-    digesting->has_hashes = put_hash(question, &hash);
-    sql_put(sql, "SELECT count(), _partition_id%s FROM %t%s WHERE 1 AND (%s)",
-            digesting->has_hashes ? buf_str(&hash) : "",
+    sql_put(sql, "SELECT %q, _partition_id, count()%s FROM %t%s WHERE 1 AND (%s)", slot, hashes,
             question->name ? question->database : table->database,
-            question->name ? question->name : table->table, is_final ? " FINAL" : "",
+            question->name ? question->name : table->table, final,
             question->condition ? question->condition : "1");
     if (question->partitions) {
         buf_puts(sql, " AND _partition_id IN (''");
@@ -133,7 +248,32 @@ static void put_query(const struct digest_question *question, struct digesting *
         buf_puts(sql, ")");
     }
     buf_puts(sql, " GROUP BY _partition_id");
-    buf_clear(&hash);
+}
+
+/* Without a condition no row is new, so FINAL alone will do. */
+static void put_query(const struct digest_question *question, struct digesting *digesting)
+{
+    const struct ch_table *table = question->table;
+    json_t *schema = json_loads(table->schema, 0, nullptr);
+    struct buf *sql = &digesting->sql;
+    struct buf hashes = {};
+    bool only_counts = question->effort == DIGEST_COUNT;
+    bool combines = !is_engine(table, "MergeTree") && !only_counts;
+    digesting->has_hashes = !only_counts && put_hashes(question, digesting->apart, &hashes);
+    if (!digesting->has_hashes)
+        buf_clear(&hashes);
+    put_select(question, "stored", buf_str(&hashes),
+               combines && !question->condition ? " FINAL" : "", sql);
+    if (combines && question->condition && !final_hides_rows(table, schema)) {
+        digesting->merges = merges_of(question, schema);
+        buf_puts(sql, " UNION ALL ");
+        put_select(question, "final", buf_str(&hashes), " FINAL", sql);
+    }
+    buf_puts(&digesting->shape, "ttn");
+    for (size_t i = 0; digesting->has_hashes && i <= json_object_size(digesting->apart); i++)
+        buf_puts(&digesting->shape, "i");
+    buf_clear(&hashes);
+    json_decref(schema);
 }
 
 /* ---- asking ---- */
@@ -143,19 +283,37 @@ static void ask(struct digesting *digesting, ch_answer_cb *answered)
     const struct ch_statement statement = {.sql = buf_str(&digesting->sql),
                                            .params = digesting->params.items,
                                            .n_params = digesting->params.n,
-                                           .shape = CH_ROWS(digesting->has_hashes ? "nti" : "nt")};
+                                           .timeout_ms =
+                                               digesting->effort == DIGEST_LONG ? LONG_MS : 0,
+                                           .shape = CH_ROWS(buf_str(&digesting->shape))};
     ch_query(digesting->client, &statement, answered, digesting);
+}
+
+enum { ANSWER_SLOT, ANSWER_PARTITION, ANSWER_ROWS, ANSWER_HASH };
+
+static json_t *sums_of(const struct digesting *digesting, const json_t *rows, size_t row)
+{
+    json_int_t n_rows = (json_int_t)ch_number(rows, row, ANSWER_ROWS);
+    if (!digesting->has_hashes)
+        return json_pack("[I]", n_rows);
+    json_t *own = mem_made(json_object());
+    size_t column = ANSWER_HASH;
+    for (void *at = json_object_iter(digesting->apart); at;
+         at = json_object_iter_next(digesting->apart, at))
+        json_object_set_new(own, json_object_iter_key(at),
+                            json_integer((json_int_t)ch_number(rows, row, ++column)));
+    return json_pack("[I, I, o]", n_rows, (json_int_t)ch_number(rows, row, ANSWER_HASH), own);
 }
 
 static json_t *digests_of(const struct digesting *digesting, const json_t *rows)
 {
-    enum { ROWS, PARTITION, HASH };
     json_t *digests = mem_made(json_object());
     for (size_t i = 0; i < ch_row_count(rows); i++) {
-        json_t *digest = json_pack("[I]", (json_int_t)ch_number(rows, i, ROWS));
-        if (digesting->has_hashes)
-            json_array_append_new(digest, json_integer((json_int_t)ch_number(rows, i, HASH)));
-        json_object_set_new(digests, ch_text(rows, i, PARTITION), digest);
+        const char *id = ch_text(rows, i, ANSWER_PARTITION);
+        if (json_object_get(digests, id) == nullptr)
+            json_object_set_new(digests, id, json_pack("{s:i}", "merges", digesting->merges));
+        json_object_set_new(json_object_get(digests, id), ch_text(rows, i, ANSWER_SLOT),
+                            sums_of(digesting, rows, i));
     }
     return digests;
 }
@@ -165,19 +323,34 @@ static void end(struct digesting *digesting, const struct ch_answer *last,
 {
     digesting->done(digesting->arg, last, answer);
     json_decref(digesting->plain);
+    json_decref(digesting->apart);
+    buf_clear(&digesting->shape);
     ch_params_clear(&digesting->params);
     buf_clear(&digesting->sql);
     free(digesting);
+}
+
+/* Only the summary tells whether ClickHouse has stopped early. */
+static bool is_whole(const struct digesting *digesting, const struct ch_answer *answer)
+{
+    uint64_t n_read = 0;
+    uint64_t n_chosen = 0;
+    return digesting->effort != DIGEST_IF_CHEAP ||
+           (answer->code == 0 && ch_answer_count(answer, "read_rows", &n_read) &&
+            ch_answer_count(answer, "total_rows_to_read", &n_chosen) && n_read < CHEAP_ROWS &&
+            n_chosen < CHEAP_ROWS);
 }
 
 static void mutated_known(void *arg, const struct ch_answer *last)
 {
     struct digesting *digesting = arg;
     json_t *mutated = digests_of(digesting, last->rows);
-    bool is_same = json_equal(mutated, digesting->plain);
+    bool is_same = all_agree(digesting->plain, mutated);
     if (last->code == CHXA_E_CLICKHOUSE_REJECTED)
         end(digesting, &(struct ch_answer){},
             &(struct digest_answer){digesting->plain, MUTATIONS_UNKNOWN});
+    else if (!is_whole(digesting, last))
+        end(digesting, last, &(struct digest_answer){});
     else
         end(digesting, last,
             &(struct digest_answer){mutated, is_same ? MUTATIONS_MISS : MUTATIONS_HIT});
@@ -187,8 +360,9 @@ static void mutated_known(void *arg, const struct ch_answer *last)
 static void plain_known(void *arg, const struct ch_answer *last)
 {
     struct digesting *digesting = arg;
-    digesting->plain = digests_of(digesting, last->rows);
-    if (last->code || !digesting->is_mutating) {
+    if (is_whole(digesting, last))
+        digesting->plain = digests_of(digesting, last->rows);
+    if (last->code || !digesting->plain || !digesting->is_mutating) {
         end(digesting, last, &(struct digest_answer){digesting->plain, MUTATIONS_MISS});
         return;
     }
@@ -202,10 +376,22 @@ void table_digest_take(struct ch_client *client, const struct ch_caps *caps,
                        const struct digest_question *question, table_digest_cb *done, void *arg)
 {
     struct digesting *digesting = mem_alloc(sizeof *digesting);
-    *digesting = (struct digesting){
-        .client = client, .is_mutating = question->is_mutating, .done = done, .arg = arg};
+    *digesting = (struct digesting){.client = client,
+                                    .effort = question->effort,
+                                    .is_mutating = question->is_mutating,
+                                    .apart = mem_made(json_object()),
+                                    .done = done,
+                                    .arg = arg};
     put_query(question, digesting);
     ch_params_append(&digesting->params, &caps->delete_params);
     ch_params_add(&digesting->params, "do_not_merge_across_partitions_select_final", "1");
+    if (question->effort == DIGEST_IF_CHEAP) {
+        char *limit = mem_printf("%u", CHEAP_ROWS);
+        ch_params_add(&digesting->params, "max_rows_to_read", limit);
+        ch_params_add(&digesting->params, "read_overflow_mode", "break");
+        ch_params_add(&digesting->params, "max_block_size", "8192");
+        ch_params_add(&digesting->params, "max_threads", "1");
+        free(limit);
+    }
     ask(digesting, plain_known);
 }

@@ -9,6 +9,7 @@
 #include "proto/member.h"
 #include "proto/text.h"
 #include "sql/sql.h"
+#include "tables/delete/table_backlog.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -49,30 +50,47 @@ static json_int_t mark_of(const json_t *partitions, const char *id, enum mark wh
     return number ? json_integer_value(number) : BELOW_ALL;
 }
 
+/* A row of the answer is a part, or tells something else in `text` or `rows`. */
+enum {
+    CELL_KIND,
+    CELL_DATABASE,
+    CELL_TABLE,
+    CELL_TEXT,
+    CELL_BLOCK,
+    CELL_ROWS,
+    CELL_NAME,
+    CELL_HASH
+};
+enum { KIND_PATH, KIND_PART, KIND_BACKLOG };
+
 static json_t *marks_of(const json_t *rows, const char *database, const char *table)
 {
-    enum { IS_PART, DATABASE, TABLE, TEXT, BLOCK, ROWS, NAME, HASH };
     json_t *partitions = mem_made(json_object());
-    const char *path = "";
+    json_t *marks = mem_made(json_pack("{s:s, s:o}", "path", "", "partitions", partitions));
     for (size_t i = 0; i < ch_row_count(rows); i++) {
-        const char *text = ch_text(rows, i, TEXT);
-        if (strcmp(ch_text(rows, i, TABLE), table) != 0 ||
-            strcmp(ch_text(rows, i, DATABASE), database) != 0)
+        const char *text = ch_text(rows, i, CELL_TEXT);
+        json_int_t n_rows = (json_int_t)ch_number(rows, i, CELL_ROWS);
+        if (ch_number(rows, i, CELL_KIND) == KIND_BACKLOG)
+            json_object_set_new(marks, text, json_integer(n_rows));
+        if (strcmp(ch_text(rows, i, CELL_TABLE), table) != 0 ||
+            strcmp(ch_text(rows, i, CELL_DATABASE), database) != 0)
             continue;
-        if (!ch_number(rows, i, IS_PART)) {
-            path = text;
+        if (ch_number(rows, i, CELL_KIND) == KIND_PATH) {
+            json_object_set_new(marks, "path", json_string(text));
             continue;
         }
         if (json_object_get(partitions, text) == nullptr)
             json_object_set_new(partitions, text, json_pack("[i, i, []]", 0, 0));
         json_t *mark = json_object_get(partitions, text);
-        json_integer_set(json_array_get(mark, MARK_BLOCK), (json_int_t)ch_number(rows, i, BLOCK));
-        json_integer_set(json_array_get(mark, MARK_ROWS), mark_of(partitions, text, MARK_ROWS) +
-                                                              (json_int_t)ch_number(rows, i, ROWS));
-        json_array_append_new(json_array_get(mark, MARK_PARTS),
-                              json_pack("[s, s]", ch_text(rows, i, NAME), ch_text(rows, i, HASH)));
+        json_integer_set(json_array_get(mark, MARK_BLOCK),
+                         (json_int_t)ch_number(rows, i, CELL_BLOCK));
+        json_integer_set(json_array_get(mark, MARK_ROWS),
+                         mark_of(partitions, text, MARK_ROWS) + n_rows);
+        json_array_append_new(
+            json_array_get(mark, MARK_PARTS),
+            json_pack("[s, s]", ch_text(rows, i, CELL_NAME), ch_text(rows, i, CELL_HASH)));
     }
-    return json_pack("{s:s, s:o}", "path", path, "partitions", partitions);
+    return marks;
 }
 
 static void marks_listed(void *arg, const struct ch_answer *answer)
@@ -122,15 +140,41 @@ void table_marks_load(struct ch_client *client, const struct ch_caps *caps, json
     buf_clear(&which);
 }
 
+static void put_backlog_row(const char *key, const char *number, const char *from, struct buf *sql)
+{
+    sql_put(sql, "SELECT 2, '', '-', %q, toInt64(0), %s, '+', '*'%s UNION ALL ", key, number, from);
+}
+
+/* ClickHouse runs a scalar subquery first. So a mutation that ends meanwhile shows there, or in the parts. */
+static void put_backlog(const struct ch_table *table, const char *where, struct buf *sql)
+{
+    char *text = sql_text(
+        "ifNull((SELECT count() FROM system.mutations WHERE %s AND NOT is_done), 1)", where);
+    struct buf from = {};
+    put_backlog_row("is_mutating", text, "", sql);
+    free(text);
+    if (table_backlog_put_log(table, &from))
+        put_backlog_row("log", TABLE_LOG_SIGN, buf_str(&from), sql);
+    buf_clear(&from);
+    sql_put(&from, " FROM system.replication_queue WHERE %s AND " TABLE_QUEUE_CHANGES_ROWS, where);
+    if (table->replicated)
+        put_backlog_row("is_fetching", "toUInt64(1)", buf_str(&from), sql);
+    buf_clear(&from);
+}
+
 void table_marks_load_one(struct ch_client *client, const struct ch_caps *caps,
-                          const struct ch_table *table, table_marks_cb *done, void *arg)
+                          const struct ch_table *table, bool with_backlog, table_marks_cb *done,
+                          void *arg)
 {
     json_t *name = json_pack("[s, s]", table->database, table->table);
-    struct buf settings = {};
-    ch_caps_put_cheaper(caps, &settings);
-    ch_select_tables(client, MARKS_SHAPE, one_listed, question_new(name, done, arg),
-                     PARTS_QUERY "database = %q AND table = %q ORDER BY max_block_number%b",
-                     "hash_of_all_files", table->database, table->table, &settings);
+    char *where = sql_text("database = %q AND table = %q", table->database, table->table);
+    struct buf sql = {};
+    if (with_backlog)
+        put_backlog(table, where, &sql);
+    sql_put(&sql, PARTS_QUERY "%s ORDER BY max_block_number", "hash_of_all_files", where);
+    ch_caps_put_cheaper(caps, &sql);
+    ch_select_tables(client, MARKS_SHAPE, one_listed, question_new(name, done, arg), "%b", &sql);
+    free(where);
     json_decref(name);
 }
 
@@ -263,7 +307,7 @@ bool table_marks_add_parts(const json_t *marks, const char *id, json_t *parts)
 
 /* ---- comparing them after a REPLACE ---- */
 
-enum column { BLOCK, ROWS, PARTITION, FIRST_BLOCK, IS_REWRITTEN, IS_OF_SOURCE };
+enum column { BLOCK, ROWS, PARTITION, FIRST_BLOCK, IS_REWRITTEN, IS_OF_SOURCE, IS_ACTIVE };
 
 /* What the parts of one partition show. */
 struct growth {
@@ -273,6 +317,8 @@ struct growth {
     bool has_other,
         has_merged; /* … that are not in the source of a REPLACE: as inserted, and merged or mutated */
     json_int_t first_block, last_block; /* of the later parts */
+    json_int_t own_block,
+        n_own; /* the last consecutive blocks that had the source's parts, active or not */
 };
 
 static struct growth growth_of(const json_t *rows, size_t first, json_int_t mark)
@@ -281,13 +327,20 @@ static struct growth growth_of(const json_t *rows, size_t first, json_int_t mark
     const char *id = ch_text(rows, first, PARTITION);
     for (size_t i = first; i < ch_row_count(rows) && strcmp(ch_text(rows, i, PARTITION), id) == 0;
          i = ++growth.end) {
-        if ((json_int_t)ch_number(rows, i, BLOCK) <= mark) {
+        json_int_t block = (json_int_t)ch_number(rows, i, BLOCK);
+        if (ch_number(rows, i, IS_OF_SOURCE) && !ch_number(rows, i, IS_REWRITTEN)) {
+            growth.n_own = block == growth.own_block + 1 ? growth.n_own + 1 : 1;
+            growth.own_block = block;
+        }
+        if (!ch_number(rows, i, IS_ACTIVE))
+            continue;
+        if (block <= mark) {
             growth.old_rows += (json_int_t)ch_number(rows, i, ROWS);
             continue;
         }
         if (!growth.has_new)
             growth.first_block = (json_int_t)ch_number(rows, i, FIRST_BLOCK);
-        growth.last_block = (json_int_t)ch_number(rows, i, BLOCK);
+        growth.last_block = block;
         bool is_other = !ch_number(rows, i, IS_OF_SOURCE);
         *(ch_number(rows, i, IS_REWRITTEN) ? &growth.has_merged : &growth.has_other) |= is_other;
         growth.has_new = true;
@@ -296,10 +349,11 @@ static struct growth growth_of(const json_t *rows, size_t first, json_int_t mark
 }
 
 /* A REPLACE gives its parts consecutive blocks. A merge or mutation may have changed them since, but then the
- * absence of the old rows must show that it has run. */
+ * absence of the old rows must show that it has run, or its parts, which stay listed for some minutes. */
 static bool is_replaced(const struct growth *growth, json_int_t mark, json_int_t n_parts)
 {
-    bool has_run = mark != BELOW_ALL && growth->old_rows == 0 && growth->first_block > mark;
+    bool has_run = (mark != BELOW_ALL && growth->old_rows == 0 && growth->first_block > mark) ||
+                   (growth->own_block == growth->last_block && growth->n_own >= n_parts);
     return growth->last_block - growth->first_block + 1 == n_parts && !growth->has_other &&
            (has_run || !growth->has_merged);
 }
@@ -327,13 +381,14 @@ void table_marks_compare(struct ch_client *client, const char *database, const c
 {
     json_t *about = mem_made(json_copy(marks));
     json_object_set(about, "own", own);
-    ch_select_tables(client, CH_ROWS("intinn"), parts_listed, question_new(about, done, arg),
-                     "SELECT max_block_number, rows, partition_id, min_block_number,"
-                     " level > 0 OR data_version != min_block_number,"
-                     " hash_of_all_files IN (SELECT hash_of_all_files FROM system.parts"
-                     " WHERE database = %q AND table = %q)"
-                     " FROM system.parts WHERE active AND rows > 0 AND database = %q AND table = %q"
-                     " ORDER BY partition_id, max_block_number",
-                     member_text(own, "database"), member_text(own, "table"), database, table);
+    ch_select_tables(
+        client, CH_ROWS("intinnn"), parts_listed, question_new(about, done, arg),
+        "SELECT max_block_number, rows, partition_id, min_block_number,"
+        " level > 0 OR data_version != min_block_number,"
+        " hash_of_all_files IN (SELECT hash_of_all_files FROM system.parts"
+        " WHERE database = %q AND table = %q) AS is_of_source, active FROM system.parts"
+        " WHERE (active OR is_of_source) AND rows > 0 AND database = %q AND table = %q"
+        " ORDER BY partition_id, max_block_number",
+        member_text(own, "database"), member_text(own, "table"), database, table);
     json_decref(about);
 }

@@ -25,9 +25,15 @@ typedef void table_marks_cb(void *arg, int code, struct error *error, json_t *re
  * hidden has no partitions, so all its rows will count as added. */
 void table_marks_load(struct ch_client *client, const struct ch_caps *caps, json_t *tables,
                       table_marks_cb *done, void *arg);
-/* The same for one table, whose marks are the result. They have no path. */
+/* The same for one table, whose marks are the result. They have no path. with_backlog adds what is cheap to
+ * know of table_backlog.h:
+ *
+ *   is_mutating  a mutation was unfinished just before the parts were listed
+ *   is_fetching  the replica's queue has rows for it
+ *   log          the replica's TABLE_LOG_SIGN, if it has one */
 void table_marks_load_one(struct ch_client *client, const struct ch_caps *caps,
-                          const struct ch_table *table, table_marks_cb *done, void *arg);
+                          const struct ch_table *table, bool with_backlog, table_marks_cb *done,
+                          void *arg);
 
 /* What may have happened to a partition. A merge that keeps all rows is none of it. */
 enum partition_change { PARTITION_GROWN = 1, PARTITION_SHRUNK = 2, PARTITION_MUTATED = 4 };

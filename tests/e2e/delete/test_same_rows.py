@@ -21,6 +21,8 @@ MERGE = "OPTIMIZE TABLE inbox FINAL"
 COUNT = "SELECT count() FROM inbox WHERE day = 1"
 TRUNCATE, DROP = "TRUNCATE inbox", "ALTER TABLE inbox DROP PARTITION 0"
 PATCHES = "SETTINGS enable_block_number_column = 1, enable_block_offset_column = 1"
+UNMERGED = "SETTINGS max_bytes_to_merge_at_max_space_in_pool = 1"
+LARGE = 40_000  # a DELETE keeps the parts of so many rows, and does not hash them
 on_25_8 = pytest.mark.parametrize("engine_name", ["25.8"])
 
 
@@ -102,7 +104,11 @@ def test_the_old_parts_may_go_after_the_delete(inbox: Inbox) -> None:
 
 def forget_old_parts(inbox: Inbox) -> None:
     inbox.directly("ALTER TABLE inbox MODIFY SETTING old_parts_lifetime = 0", MERGE)
-    where = f"database = '{inbox.engine.database}' AND table = 'inbox' AND NOT active"
+    # 26.12 would look for them only after half a minute.
+    inbox.directly("ALTER TABLE inbox MODIFY SETTING cleanup_delay_period = 1, max_cleanup_delay_period = 1")
+    inbox.directly("ALTER TABLE inbox MODIFY SETTING cleanup_delay_period_random_add = 0")
+    inbox.directly("DETACH TABLE inbox SYNC", "ATTACH TABLE inbox", "SYSTEM WAIT LOADING PARTS inbox")
+    where = f"database = '{inbox.engine.database}' AND table = 'inbox' AND NOT active AND rows > 0"
     until(lambda: inbox.engine.count(f"system.parts WHERE {where}") == 0)
 
 
@@ -121,6 +127,120 @@ def test_rows_that_merges_have_combined(engine, start_native) -> None:
     inbox.directly("INSERT INTO sums VALUES (1, 1)")
     inbox.job.run("BEGIN", "DELETE FROM sums WHERE k = 1")
     inbox.directly("INSERT INTO sums VALUES (1, 1)", "OPTIMIZE TABLE sums FINAL")
+    inbox.job.fails("COMMIT", *ADDED)
+
+
+@pytest.mark.both_pairs
+@pytest.mark.parametrize(
+    "kind, condition, later",
+    [
+        ("SummingMergeTree", "n < 0", "(1, -5)"),
+        ("SummingMergeTree", "n < 0", "(2, 1)"),
+        ("ReplacingMergeTree(n)", "n < 0", "(1, -5)"),
+        ("ReplacingMergeTree(n)", "k = 1", "(1, -5)"),
+        ("AggregatingMergeTree", "n < 0", "(1, -5)"),
+    ],
+)
+def test_a_later_row_that_is_not_merged_yet(inbox: Inbox, kind: str, condition: str, later: str) -> None:
+    """A DELETE tests the stored rows, and a merge may come before it."""
+    columns = "k UInt8, n SimpleAggregateFunction(sum, Int64)"
+    table = inbox.engine.make("sums", columns, f"ENGINE = {kind} ORDER BY k {UNMERGED}")
+    inbox.directly("INSERT INTO sums VALUES (1, 100), (2, -3)")
+    inbox.job.run("BEGIN", f"DELETE FROM sums WHERE {condition}")
+    inbox.directly(f"INSERT INTO sums VALUES {later}")
+    inbox.job.fails("COMMIT", *ADDED)
+    assert inbox.engine.count(table) == 3
+
+
+@pytest.mark.both_pairs
+@pytest.mark.parametrize("n_rows", [1, LARGE])
+@pytest.mark.parametrize("kind", ["SummingMergeTree", "ReplacingMergeTree"])
+def test_a_reload_by_its_key_beside_merges_of_its_rows(inbox: Inbox, kind: str, n_rows: int) -> None:
+    """The merge leaves two rows of each key."""
+    layout = f"ORDER BY (day, k) {UNMERGED}"
+    table = inbox.engine.make("sums", "day UInt8, k UInt32, n UInt64", f"ENGINE = {kind} {layout}")
+    inbox.directly(*[f"INSERT INTO sums SELECT 1, number, 1 FROM numbers({n_rows})"] * 3)
+    inbox.job.run("BEGIN", "DELETE FROM sums WHERE day IN (1, 3) AND k >= 0", "INSERT INTO sums VALUES (1, 0, 9)")
+    inbox.directly("ALTER TABLE sums DETACH PART 'all_3_3_1'", "OPTIMIZE TABLE sums FINAL")
+    inbox.directly("ALTER TABLE sums ATTACH PART 'all_3_3_1'", "INSERT INTO sums VALUES (2, 0, 5)")
+    assert inbox.engine.count(table) == 2 * n_rows + 1
+    inbox.job.run("COMMIT")
+    assert inbox.engine.value(f"SELECT arraySort(groupArray(n)) FROM {table}") == "[5,9]"
+
+
+@pytest.mark.both_pairs
+@pytest.mark.parametrize("kind", [PLAIN, REPLICATED])
+def test_a_large_reload_that_outlasts_the_old_parts(engine, start_native, kind: str) -> None:
+    inbox = Inbox(engine, start_native(), kind)
+    inbox.directly(f"INSERT INTO inbox SELECT 1, number % 7 FROM numbers({LARGE})")
+    inbox.add(2, 2)
+    inbox.add(11, 3)
+    client = days.deleter(inbox.node.url)
+    client.begin("x").ok(201)
+    for statement in MOVE, DELETE, "INSERT INTO inbox SELECT 1, 9":
+        client.write("x", statement, database=engine.database).ok()
+    client.prepare("x").ok()
+    inbox.node.bury()
+    inbox.add(5, 4)
+    inbox.directly("DELETE FROM inbox WHERE day = 2", "ALTER TABLE inbox DROP PARTITION 1")
+    if kind == PLAIN:
+        forget_old_parts(inbox)
+    days.deleter(inbox.node.start().url).commit("x").ok()
+    assert rows(inbox) == "[(1,9),(5,4)]"
+    until(lambda: not engine.staged(), engine.staged)
+
+
+@pytest.mark.both_pairs
+def test_a_large_delete_notices_any_change_of_its_rows(inbox: Inbox) -> None:
+    """The last one finds a patch, so it must hash at once."""
+    inbox.engine.make("tasks", "id UInt32, state String, note UInt8", f"ENGINE = MergeTree ORDER BY id {PATCHES}")
+    many = f"INSERT INTO tasks SELECT number + 1, if(number = 1, 'open', 'done'), 0 FROM numbers({LARGE})"
+    delete = "DELETE FROM tasks WHERE state = 'done'"
+    swap = "DELETE FROM tasks WHERE id = 1", "INSERT INTO tasks VALUES (1, 'done', 1)", "OPTIMIZE TABLE tasks FINAL"
+    for changes in swap, *zip(CHANGES.values()):
+        inbox.directly("TRUNCATE tasks", many)
+        inbox.job.run("BEGIN", delete)
+        inbox.directly(*changes)
+        inbox.job.fails("COMMIT", *ADDED, "the removal matches them")
+    inbox.directly(many, CHANGES["patch into"])
+    inbox.job.run("BEGIN", delete)
+    inbox.directly("INSERT INTO tasks VALUES (0, 'open', 0)")
+    inbox.job.run("COMMIT")
+    assert inbox.engine.count(inbox.engine.table("tasks")) == 1
+
+
+@pytest.mark.both_pairs
+@pytest.mark.parametrize("n_rows", [1, LARGE])
+def test_a_default_that_differs_at_each_read(inbox: Inbox, n_rows: int) -> None:
+    def begin() -> None:
+        inbox.directly(
+            f"CREATE OR REPLACE TABLE t (day UInt8) ENGINE = MergeTree ORDER BY day {UNMERGED}",
+            f"INSERT INTO t SELECT 1 FROM numbers({n_rows})",
+            "ALTER TABLE t ADD COLUMN at DateTime64(6) DEFAULT now64(6), ADD COLUMN copy DateTime64(6) DEFAULT at",
+        )
+        inbox.job.run("BEGIN")
+        for statement in "SELECT count() FROM t", "DELETE FROM t WHERE day = 1":
+            inbox.job.run(statement)
+            inbox.directly("INSERT INTO t (day) VALUES (2)")
+
+    for others in (), ("DELETE FROM t WHERE day = 2", "OPTIMIZE TABLE t FINAL"):
+        begin()
+        inbox.directly(*others)
+        inbox.job.run("COMMIT")
+        assert inbox.engine.count(inbox.engine.table("t") + " WHERE day = 1") == 0
+    begin()
+    inbox.directly("ALTER TABLE t UPDATE at = 0 WHERE day = 1")
+    inbox.job.fails("COMMIT", *ADDED)
+
+
+@pytest.mark.both_pairs
+@pytest.mark.parametrize("columns, added", [("k UInt8", "DEFAULT k + 1"), ("k UInt8, n UInt32 DEFAULT rand()", "")])
+def test_any_other_default_counts(inbox: Inbox, columns: str, added: str) -> None:
+    """The first is the same at each read, and the second is stored."""
+    inbox.engine.make("t", columns, "ENGINE = ReplacingMergeTree ORDER BY k")
+    inbox.directly("INSERT INTO t (k) VALUES (1)", f"ALTER TABLE t ADD COLUMN IF NOT EXISTS n UInt32 {added}")
+    inbox.job.run("BEGIN", "DELETE FROM t WHERE k = 1")
+    inbox.directly("INSERT INTO t VALUES (1, 7)", "OPTIMIZE TABLE t FINAL")
     inbox.job.fails("COMMIT", *ADDED)
 
 
@@ -313,10 +433,11 @@ def test_on_shards(start_shards) -> None:
     assert (sum(shards.counts("archive_local")), sum(shards.counts("inbox_local"))) == (8, 5)
 
 
-def test_an_alter_that_keeps_the_rows(inbox: Inbox) -> None:
+@pytest.mark.parametrize("n_rows", [1, LARGE])
+def test_an_alter_that_keeps_the_rows(inbox: Inbox, n_rows: int) -> None:
     inbox.engine.make("t", "day UInt8, a UInt8", "ENGINE = MergeTree ORDER BY day")
     for alter in "ADD COLUMN c UInt8 DEFAULT rand()", "ADD INDEX i a TYPE minmax":
-        inbox.directly("INSERT INTO t (day, a) VALUES (1, 1)")
+        inbox.directly(f"INSERT INTO t (day, a) SELECT 1, 1 FROM numbers({n_rows})")
         inbox.job.run("BEGIN", "DELETE FROM t WHERE day = 1")
         inbox.directly(f"ALTER TABLE t {alter}", "INSERT INTO t (day) VALUES (2)")
         inbox.job.run("COMMIT")

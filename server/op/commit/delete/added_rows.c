@@ -141,8 +141,8 @@ static void add_removal(struct added_rows *check, const struct chxa_write *entry
     if (sight == nullptr && read == nullptr)
         return;
     check->removals = mem_grow(check->removals, check->n_removals, sizeof *check->removals);
-    check->removals[check->n_removals++] =
-        (struct removal){check->record, entry, sight, read, check->only != nullptr, check->own};
+    check->removals[check->n_removals++] = (struct removal){
+        check->record, check->reader, entry, sight, read, check->only != nullptr, check->own};
 }
 
 /* A DELETE has its own sight. For whole partitions, each statement's sight is checked, and so is the read. */

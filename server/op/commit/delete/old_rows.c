@@ -15,59 +15,56 @@
 
 #include <stdlib.h>
 
-struct comparison {
+struct reading {
     struct op op; /* its error waits for the end of "drop" */
     struct old_rows_question question;
-    json_t *partitions; /* those that are compared, as keys */
-    json_t *marked;     /* their parts, as in the marks */
+    json_t *marked; /* the parts, as in the marks */
     struct chxa_part *parts;
-    char **paths; /* the table's folders */
+    char **paths; /* the folders that have them */
     char *carrier;
-    enum old_rows verdict;
+    json_t *digests;
     old_rows_cb *done;
     void *arg;
 };
 
-static op_step_run old_rows_carry, old_rows_count, old_rows_digest, old_rows_drop;
+static op_step_run old_rows_carry, old_rows_count, old_rows_hash, old_rows_drop;
 
 static const struct op_step old_rows_steps[] = {
-    /* put the old parts of the changed partitions into a carrier */
+    /* put the old parts into a carrier */
     {"carry", old_rows_carry, STEP_LEADS, FOR_DELETE},
     /* check by their hashes that it has all of them */
     {"count", old_rows_count, STEP_READS, FOR_DELETE},
     /* count and hash its matching rows */
-    {"digest", old_rows_digest, STEP_READS, FOR_DELETE},
+    {"digest", old_rows_hash, STEP_READS, FOR_DELETE},
     /* drop it, also after an error */
     {"drop", old_rows_drop, STEP_SENDS, FOR_DELETE},
 };
 OP_KIND(old_rows);
 
-void old_rows_compare(const struct op *user, const struct old_rows_question *question,
-                      old_rows_cb *done, void *arg)
+void old_rows_digest(const struct op *user, const struct old_rows_question *question,
+                     old_rows_cb *done, void *arg)
 {
-    struct comparison *comparison = mem_alloc(sizeof *comparison);
-    *comparison = (struct comparison){.op.xid = mem_strdup(user->xid),
-                                      .question = *question,
-                                      .partitions = mem_made(json_object()),
-                                      .marked = mem_made(json_array()),
-                                      .verdict = OLD_ROWS_GONE,
-                                      .done = done,
-                                      .arg = arg};
-    op_start(&comparison->op, &old_rows_kind, user->coord, nullptr, nullptr);
+    struct reading *reading = mem_alloc(sizeof *reading);
+    *reading = (struct reading){.op.xid = mem_strdup(user->xid),
+                                .question = *question,
+                                .marked = mem_made(json_array()),
+                                .done = done,
+                                .arg = arg};
+    op_start(&reading->op, &old_rows_kind, user->coord, nullptr, nullptr);
 }
 
-/* Goes on to drop the carrier. An error that may pass is reported, and any other leaves the verdict. */
-static void give_up(struct comparison *comparison, int code, int ch_code, struct error *error)
+/* Goes on to drop the carrier. An error that may pass is reported, and after any other the parts count as gone. */
+static void give_up(struct reading *reading, int code, int ch_code, struct error *error)
 {
     bool is_lasting =
         code == CHXA_E_BLOCKED || (code == CHXA_E_CLICKHOUSE_REJECTED &&
                                    !commit_refusal_passes(ch_code, error_message(error)));
     if (!is_lasting)
-        error_set(&comparison->op.error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
-                  "cannot read the earlier parts of %s.%s: %s",
-                  comparison->question.target->database, comparison->question.target->table,
+        error_set(&reading->op.error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
+                  "cannot read the earlier parts of %s.%s: %s", reading->question.target->database,
+                  reading->question.target->table,
                   ch_code ? "ClickHouse is busy" : error_message(error));
-    op_goto(&comparison->op, old_rows_drop);
+    op_goto(&reading->op, old_rows_drop);
 }
 
 static void carried(void *arg, int code, struct error *error)
@@ -78,35 +75,24 @@ static void carried(void *arg, int code, struct error *error)
         op_next(arg);
 }
 
-/* Lists the parts to compare. Returns false if the marks settle the verdict. A partition that has only
- * grown had no matching rows if it has none now. */
-static bool list_parts(struct comparison *comparison)
+/* Returns false if the marks settle the answer. */
+static bool list_parts(struct reading *reading)
 {
-    const struct old_rows_question *question = &comparison->question;
-    bool are_known = true;
-    const char *id = nullptr;
-    const json_t *change = nullptr;
-    json_object_foreach (question->changes, id, change) {
-        bool matches = json_object_get(question->digests, id) != nullptr;
-        if (!matches && json_integer_value(change) == PARTITION_GROWN)
-            continue;
-        if (matches && !json_object_get(json_object_get(question->marks, "partitions"), id)) {
-            comparison->verdict = OLD_ROWS_DIFFER;
+    const struct old_rows_question *question = &reading->question;
+    for (void *at = json_object_iter(question->partitions); at;
+         at = json_object_iter_next(question->partitions, at))
+        if (!table_marks_add_parts(question->marks, json_object_iter_key(at), reading->marked))
             return false;
-        }
-        json_object_set_new(comparison->partitions, id, json_true());
-        are_known &= table_marks_add_parts(question->marks, id, comparison->marked);
-    }
-    if (are_known && json_array_size(comparison->marked) == 0)
-        comparison->verdict = OLD_ROWS_SAME;
-    return are_known && json_array_size(comparison->marked);
+    if (json_array_size(reading->marked) == 0)
+        reading->digests = mem_made(json_object());
+    return reading->digests == nullptr;
 }
 
 static void old_rows_carry(struct op *op)
 {
-    struct comparison *comparison = (struct comparison *)op;
-    const struct old_rows_question *question = &comparison->question;
-    if (!list_parts(comparison)) {
+    struct reading *reading = (struct reading *)op;
+    const struct old_rows_question *question = &reading->question;
+    if (!list_parts(reading)) {
         op_end(op, 0);
         return;
     }
@@ -114,74 +100,71 @@ static void old_rows_carry(struct op *op)
         op_fail(op, CHXA_E_CLICKHOUSE_UNAVAILABLE, "the node is stopping");
         return;
     }
-    size_t n_parts = json_array_size(comparison->marked);
-    comparison->parts = mem_array(n_parts, sizeof *comparison->parts);
+    size_t n_parts = json_array_size(reading->marked);
+    reading->parts = mem_array(n_parts, sizeof *reading->parts);
     for (size_t i = 0; i < n_parts; i++)
-        comparison->parts[i].name =
-            mem_strdup(member_at(json_array_get(comparison->marked, i), MARKED_NAME));
-    comparison->paths = table_paths_by_root(question->table, question->target);
-    comparison->carrier = scratch_pool_name(op->coord->pool);
+        reading->parts[i].name =
+            mem_strdup(member_at(json_array_get(reading->marked, i), MARKED_NAME));
+    reading->paths = table_paths_by_root(question->table, question->target);
+    if (question->folder)
+        mem_replace(&reading->paths[0], question->folder);
+    reading->carrier = scratch_pool_name(op->coord->pool);
     struct buf create = {};
-    ch_table_scratch_ddl(question->table, op->coord->config->database, comparison->carrier,
-                         &create);
-    const struct carrier_plan plan = {.name = comparison->carrier,
+    ch_table_scratch_ddl(question->table, op->coord->config->database, reading->carrier, &create);
+    const struct carrier_plan plan = {.name = reading->carrier,
                                       .create = buf_str(&create),
                                       .target = question->target,
-                                      .parts = comparison->parts,
+                                      .parts = reading->parts,
                                       .n_parts = n_parts,
-                                      .table_paths = comparison->paths};
+                                      .table_paths = reading->paths};
     carrier_make(op, &plan, carried, op);
     buf_clear(&create);
 }
 
 static void counted(void *arg, const struct ch_answer *answer)
 {
-    struct comparison *comparison = arg;
+    struct reading *reading = arg;
     if (answer->code)
-        give_up(comparison, answer->code, answer->ch_code, answer->error);
-    else if (ch_number(answer->rows, 0, 0) == json_array_size(comparison->marked))
-        op_next(&comparison->op);
+        give_up(reading, answer->code, answer->ch_code, answer->error);
+    else if (ch_number(answer->rows, 0, 0) == json_array_size(reading->marked))
+        op_next(&reading->op);
     else
-        op_goto(&comparison->op, old_rows_drop);
+        op_goto(&reading->op, old_rows_drop);
 }
 
 /* Another part may have got the name of one that is gone. */
 static void old_rows_count(struct op *op)
 {
-    const struct comparison *comparison = (struct comparison *)op;
+    const struct reading *reading = (struct reading *)op;
     struct buf hashes = {};
-    for (size_t i = 0; i < json_array_size(comparison->marked); i++)
-        sql_put(&hashes, ", %q", member_at(json_array_get(comparison->marked, i), MARKED_HASH));
+    for (size_t i = 0; i < json_array_size(reading->marked); i++)
+        sql_put(&hashes, ", %q", member_at(json_array_get(reading->marked, i), MARKED_HASH));
     ch_select_tables(op->coord->client, CH_ROW("n"), counted, op,
                      "SELECT count() FROM system.parts WHERE active AND database = %q"
                      " AND table = %q AND hash_of_all_files IN (''%b)",
-                     op->coord->config->database, comparison->carrier, &hashes);
+                     op->coord->config->database, reading->carrier, &hashes);
 }
 
 static void digested(void *arg, const struct ch_answer *last, const struct digest_answer *answer)
 {
-    struct comparison *comparison = arg;
+    struct reading *reading = arg;
     if (last->code) {
-        give_up(comparison, last->code, last->ch_code, last->error);
+        give_up(reading, last->code, last->ch_code, last->error);
         return;
     }
-    comparison->verdict = OLD_ROWS_SAME;
-    for (void *at = json_object_iter(comparison->partitions); at;
-         at = json_object_iter_next(comparison->partitions, at))
-        if (!table_digests_agree(answer->digests, comparison->question.digests,
-                                 json_object_iter_key(at)))
-            comparison->verdict = OLD_ROWS_DIFFER;
-    op_next(&comparison->op);
+    reading->digests = json_incref(answer->digests);
+    op_next(&reading->op);
 }
 
-static void old_rows_digest(struct op *op)
+static void old_rows_hash(struct op *op)
 {
-    const struct comparison *comparison = (struct comparison *)op;
-    const struct digest_question question = {.table = comparison->question.table,
+    const struct reading *reading = (struct reading *)op;
+    const struct digest_question question = {.table = reading->question.table,
                                              .database = op->coord->config->database,
-                                             .name = comparison->carrier,
-                                             .condition = comparison->question.condition,
-                                             .columns = comparison->question.columns};
+                                             .name = reading->carrier,
+                                             .condition = reading->question.condition,
+                                             .columns = reading->question.columns,
+                                             .effort = reading->question.effort};
     table_digest_take(op->coord->client, &op->coord->caps, &question, digested, op);
 }
 
@@ -200,26 +183,26 @@ static void dropped(void *arg, const struct ch_answer *answer)
 
 static void old_rows_drop(struct op *op)
 {
-    carrier_drop(op->coord, ((struct comparison *)op)->carrier, dropped, op);
+    carrier_drop(op->coord, ((struct reading *)op)->carrier, dropped, op);
     op_sent(op);
 }
 
 static void old_rows_finished(struct op *op, int code)
 {
-    struct comparison *comparison = (struct comparison *)op;
-    if (comparison->paths)
-        mem_free_texts(comparison->paths, comparison->question.target->n_roots);
-    comparison->done(comparison->arg, code, &op->error, comparison->verdict);
+    struct reading *reading = (struct reading *)op;
+    if (reading->paths)
+        mem_free_texts(reading->paths, reading->question.target->n_roots);
+    reading->done(reading->arg, code, &op->error, reading->digests);
 }
 
 static void old_rows_release(struct op *op)
 {
-    struct comparison *comparison = (struct comparison *)op;
-    for (size_t i = 0; comparison->parts && i < json_array_size(comparison->marked); i++)
-        free(comparison->parts[i].name);
-    free(comparison->parts);
-    free(comparison->carrier);
-    json_decref(comparison->partitions);
-    json_decref(comparison->marked);
-    free(comparison);
+    struct reading *reading = (struct reading *)op;
+    for (size_t i = 0; reading->parts && i < json_array_size(reading->marked); i++)
+        free(reading->parts[i].name);
+    free(reading->parts);
+    free(reading->carrier);
+    json_decref(reading->digests);
+    json_decref(reading->marked);
+    free(reading);
 }

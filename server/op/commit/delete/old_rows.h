@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Finds out whether a condition matched the same rows at an earlier moment, when it was not known yet.
+ * Counts and hashes the rows that a condition matched at an earlier moment.
  *
  * ClickHouse keeps a part on disk for old_parts_lifetime after a merge or mutation has replaced it. So a
  * carrier (op/commit/carrier.h) can get links of the parts that the table had then. If a crash or an
@@ -20,16 +20,17 @@ struct old_rows_question {
     const struct ch_table *table;
     const char *condition; /* or NULL, as in table_digest.h */
     json_t *columns;
-    const json_t *marks;   /* of the earlier moment */
-    json_t *changes;       /* from table_marks_add_changes, until the later moment */
-    const json_t *digests; /* of the later moment */
+    enum digest_effort effort;
+    const json_t *marks; /* of the earlier moment */
+    json_t *partitions;  /* their ids as keys */
+    const char
+        *folder; /* that has those parts (staging/delete/staging_kept.h); NULL: the table's */
 };
 
-enum old_rows { OLD_ROWS_SAME, OLD_ROWS_DIFFER, OLD_ROWS_GONE };
-
-/* The only error is CLICKHOUSE_UNAVAILABLE. The callback comes on a later turn. */
-typedef void old_rows_cb(void *arg, int code, struct error *error, enum old_rows verdict);
-void old_rows_compare(const struct op *user, const struct old_rows_question *question,
-                      old_rows_cb *done, void *arg);
+/* `digests` is NULL if the parts are gone, and valid during the call. The only error is
+ * CLICKHOUSE_UNAVAILABLE. The callback comes on a later turn. */
+typedef void old_rows_cb(void *arg, int code, struct error *error, json_t *digests);
+void old_rows_digest(const struct op *user, const struct old_rows_question *question,
+                     old_rows_cb *done, void *arg);
 
 #endif

@@ -14,7 +14,9 @@
 #include "record/record_overwrite.h"
 #include "sql/sql.h"
 #include "staging/delete/staging_delete.h"
+#include "staging/delete/staging_kept.h"
 #include "tables/delete/table_backlog.h"
+#include "tables/delete/table_defaults.h"
 #include "tables/delete/table_marks.h"
 #include "tables/schema/table_schema.h"
 #include "views/readers/view_policies.h"
@@ -31,26 +33,33 @@ struct check {
     json_t *scope;               /* the partitions that it can reach, as keys; NULL: all */
     json_t *columns;             /* that are hashed */
     json_t *read_marks;          /* borrowed; or NULL */
-    json_t *sent_digests;        /* borrowed from the sight; or NULL */
-    bool is_rebuilt;             /* an operator has converted the commit for another table */
+    json_t *sent_digests;        /* the sight's; or NULL */
+    char *kept;                  /* the folder of its parts, while those digests lack hashes */
+    enum digest_effort effort;
+    bool owes_read; /* its rows must yet be compared with the sight's */
+    bool has_asked_log;
+    bool is_rebuilt; /* an operator has converted the commit for another table */
     struct table_backlog backlog;
-    json_t *changes; /* see table_marks_add_changes */
-    json_t *digests; /* of the present */
+    json_t *changes;  /* see table_marks_add_changes */
+    json_t *digests;  /* of the present */
+    json_t *compared; /* the partitions whose old parts are being read, as keys */
     added_rows_cb *done;
     void *arg;
 };
 
-static op_step_run same_rows_condition, same_rows_table, same_rows_read, same_rows_backlog,
-    same_rows_parts, same_rows_policies, same_rows_digest, same_rows_old;
+static op_step_run same_rows_condition, same_rows_table, same_rows_kept, same_rows_read,
+    same_rows_backlog, same_rows_parts, same_rows_policies, same_rows_digest, same_rows_old;
 
 static const struct op_step same_rows_steps[] = {
     /* a DELETE: read its condition */
     {"condition", same_rows_condition, STEP_READS, FOR_DELETE},
     /* load the table's definition */
     {"table", same_rows_table, STEP_READS | STEP_CACHED, FOR_DELETE},
+    /* a large DELETE, once its partitions may have changed: hash the parts that it has kept */
+    {"kept", same_rows_kept, STEP_LEADS, FOR_DELETE},
     /* a DELETE with digests, after a read: compare the rows of those two moments */
     {"read", same_rows_read, STEP_LEADS, FOR_DELETE},
-    /* wait until a replica has the rows of the others, and look for unfinished mutations */
+    /* a replica: end if its log has nothing new; else wait for the others' rows, and look for mutations */
     {"backlog", same_rows_backlog, STEP_READS, FOR_DELETE},
     /* find the partitions that may have changed; without any, end */
     {"parts", same_rows_parts, STEP_READS, FOR_DELETE},
@@ -70,21 +79,29 @@ void same_rows_check(const struct op *user, const struct removal *removal, added
     *check = (struct check){.op.xid = mem_strdup(user->xid),
                             .removal = *removal,
                             .target = &removal->entry->target,
-                            .sent_digests = json_object_get(removal->sight, "digests"),
+                            .sent_digests = json_incref(json_object_get(removal->sight, "digests")),
+                            .effort = member_true(removal->sight, "is_large") ? DIGEST_LONG
+                                                                              : DIGEST_USUAL,
                             .changes = mem_made(json_object()),
                             .done = done,
                             .arg = arg};
+    if (member_true(removal->sight, "is_kept"))
+        check->kept = staged_kept_path(&(struct kept_parts){
+            check->target->roots[0], removal->reader, removal->entry->condition_number});
     op_start(&check->op, &same_rows_kind, user->coord, nullptr,
              removal->entry->condition ? same_rows_condition : same_rows_table);
 }
 
 static const char *way_out(const struct check *check)
 {
-    return check->removal.is_decided
-               ? "It is decided, so use chxa resolve --discard, which leaves this table as it is. "
-                 "Then delete the rows that the job has copied from it, or its next run copies "
-                 "them again"
-               : "Roll back, and run the job again";
+    if (!check->removal.is_decided)
+        return "Roll back, and run the job again";
+    if (check->removal.own)
+        return "It is decided, and may have replaced those rows already, so look at the table. "
+               "Use chxa resolve --discard, which leaves it as it is. If it still has rows that "
+               "the job has copied from it, delete them, or its next run copies them again";
+    return "It is decided, so use chxa resolve --discard, which leaves this table as it is. Then "
+           "delete the rows that the job has copied from it, or its next run copies them again";
 }
 
 static const char *moment(const struct check *check)
@@ -107,6 +124,33 @@ static void refuse(struct check *check)
         "do not read the table in the transaction",
         check->target->database, check->target->table, moment(check), way_out(check));
     op_end(&check->op, CHXA_E_BLOCKED);
+}
+
+static bool is_in(const json_t *partitions, const char *id)
+{
+    return partitions == nullptr || json_object_get(partitions, id);
+}
+
+static json_t *sent_marks(const struct check *check)
+{
+    return json_object_get(check->removal.sight, "marks");
+}
+
+/* Forgets the changes that cannot matter. */
+static void sift_changes(struct check *check)
+{
+    json_int_t counted = PARTITION_GROWN;
+    if (!check->removal.is_decided)
+        counted |= PARTITION_SHRUNK | PARTITION_MUTATED;
+    else if (check->removal.entry->condition || check->read_marks)
+        counted |= PARTITION_MUTATED;
+    const char *id = nullptr;
+    const json_t *change = nullptr;
+    void *next = nullptr;
+    json_object_foreach_safe(check->changes, next, id,
+                             change) if (!is_in(check->scope, id) ||
+                                         (json_integer_value(change) & counted) == 0)
+        json_object_del(check->changes, id);
 }
 
 /* ---- condition, table ---- */
@@ -172,6 +216,11 @@ static void table_loaded(void *arg, int code, struct error *error, struct ch_tab
         check->removal.own = check->is_rebuilt ? nullptr : removal->own;
         free(uuid);
     }
+    /* These changes stay listed, because one may have come between the sight's digests and its marks. */
+    check->owes_read = check->read_marks && check->sent_digests && !removal->is_decided;
+    if (check->owes_read)
+        table_marks_add_changes(check->read_marks, sent_marks(check), check->changes);
+    sift_changes(check);
     if (check->read_marks == nullptr && member_true(removal->read, "is_spread"))
         op_fail(op, CHXA_E_BLOCKED,
                 "this node did not answer when the transaction read %s.%s, so the commit may "
@@ -179,10 +228,8 @@ static void table_loaded(void *arg, int code, struct error *error, struct ch_tab
                 table->database, table->table, way_out(check));
     else if (check->read_marks == nullptr && removal->sight == nullptr)
         op_end(op, 0); /* it has read another shard */
-    else if (check->read_marks && check->sent_digests && !removal->is_decided)
-        op_next(op);
     else
-        op_goto(op, same_rows_backlog);
+        op_next(op);
 }
 
 /* The commit has just checked the table, so this needs no query. */
@@ -194,38 +241,70 @@ static void same_rows_table(struct op *op)
                         &(struct table_request){.ask = TABLE_KNOWN}, &wanted, 1, table_loaded);
 }
 
-/* ---- read, old ---- */
+/* ---- comparing digests ---- */
 
-static bool is_in(const json_t *partitions, const char *id)
-{
-    return partitions == nullptr || json_object_get(partitions, id);
-}
-
-/* Forgets the changes that cannot matter. */
-static void sift_changes(struct check *check)
-{
-    json_int_t counted = PARTITION_GROWN;
-    if (!check->removal.is_decided)
-        counted |= PARTITION_SHRUNK | PARTITION_MUTATED;
-    else if (check->removal.entry->condition || check->read_marks)
-        counted |= PARTITION_MUTATED;
-    const char *id = nullptr;
-    const json_t *change = nullptr;
-    void *next = nullptr;
-    json_object_foreach_safe(check->changes, next, id,
-                             change) if (!is_in(check->scope, id) ||
-                                         (json_integer_value(change) & counted) == 0)
-        json_object_del(check->changes, id);
-}
-
-static void old_rows_compared(void *arg, int code, struct error *error, enum old_rows verdict)
+static void defaults_known(void *arg, int code, struct error *error, bool vary)
 {
     struct check *check = arg;
-    if (code || verdict == OLD_ROWS_SAME)
+    if (code || vary)
         op_next_or_end(&check->op, code, error);
-    else if (verdict == OLD_ROWS_DIFFER)
-        refuse(check);
     else
+        refuse(check);
+}
+
+/* Ends the step, and goes on if these partitions (NULL: all) have the same rows. marks: those of `then`. */
+static void compare(struct check *check, const json_t *marks, json_t *then, json_t *now,
+                    const json_t *partitions)
+{
+    json_t *ids = mem_made(json_copy(now));
+    json_t *parts = mem_made(json_array());
+    struct defaults_question question = {&check->table, mem_made(json_object()), parts,
+                                         check->backlog.is_mutating};
+    bool agree = true;
+    if (!check->removal.is_decided)
+        json_object_update(ids, then);
+    for (void *at = json_object_iter(ids); agree && at; at = json_object_iter_next(ids, at)) {
+        const char *id = json_object_iter_key(at);
+        if (!is_in(partitions, id))
+            continue;
+        agree = table_digests_agree(then, now, id, question.columns);
+        table_marks_add_parts(marks, id, parts);
+        question.is_mutated |= (member_number(check->changes, id) & PARTITION_MUTATED) != 0;
+    }
+    if (!agree)
+        refuse(check);
+    else if (json_object_size(question.columns))
+        table_defaults_ask(check->op.coord->client, &check->op.coord->caps, &question,
+                           defaults_known, check);
+    else
+        op_next(&check->op);
+    json_decref(question.columns);
+    json_decref(parts);
+    json_decref(ids);
+}
+
+/* ---- kept, read, old ---- */
+
+static void read_old_rows(struct check *check, const json_t *marks, json_t *partitions,
+                          const char *folder, old_rows_cb *done)
+{
+    const struct old_rows_question question = {.target = check->target,
+                                               .table = &check->table,
+                                               .condition = check->joined.condition.data,
+                                               .columns = check->columns,
+                                               .effort = check->effort,
+                                               .marks = marks,
+                                               .partitions = partitions,
+                                               .folder = folder};
+    old_rows_digest(&check->op, &question, done, check);
+}
+
+[[nodiscard]] static bool loss_ends_step(struct check *check, int code, struct error *error,
+                                         const json_t *digests)
+{
+    if (code)
+        op_next_or_end(&check->op, code, error);
+    else if (digests == nullptr)
         op_end(
             &check->op,
             error_set_caused(
@@ -233,48 +312,113 @@ static void old_rows_compared(void *arg, int code, struct error *error, enum old
                 "rows were added to %s.%s, or changed or removed there, after %s. The removal may "
                 "match them, and ClickHouse no longer has the old parts to tell. %s",
                 check->target->database, check->target->table, moment(check), way_out(check)));
+    return code || digests == nullptr;
 }
 
-static void compare_old_rows(struct check *check, const json_t *marks, const json_t *digests)
+/* An unfinished mutation may reach any partition. */
+static json_t *suspects(const struct check *check)
 {
-    const struct old_rows_question question = {.target = check->target,
-                                               .table = &check->table,
-                                               .condition = check->joined.condition.data,
-                                               .columns = check->columns,
-                                               .marks = marks,
-                                               .changes = check->changes,
-                                               .digests = digests};
-    old_rows_compare(&check->op, &question, old_rows_compared, check);
+    return check->backlog.is_mutating ? check->scope : check->changes;
 }
 
-/* These changes stay listed, because one may have come between the sight's digests and its marks. */
+static bool needs_kept(const struct check *check)
+{
+    json_t *counts = check->kept ? check->sent_digests : nullptr;
+    for (void *at = json_object_iter(counts); at; at = json_object_iter_next(counts, at))
+        if (is_in(suspects(check), json_object_iter_key(at)))
+            return true;
+    return false;
+}
+
+static void kept_digested(void *arg, int code, struct error *error, json_t *digests)
+{
+    struct check *check = arg;
+    if (loss_ends_step(check, code, error, digests))
+        return;
+    mem_replace(&check->kept, nullptr);
+    json_decref(check->sent_digests);
+    check->sent_digests = json_incref(digests);
+    op_next(&check->op);
+}
+
+static void same_rows_kept(struct op *op)
+{
+    struct check *check = (struct check *)op;
+    if (needs_kept(check))
+        read_old_rows(check, sent_marks(check), check->sent_digests, check->kept, kept_digested);
+    else
+        op_next(op);
+}
+
+/* The old parts are compared with the sight if that has digests, and else with the present. */
+static json_t *later_digests(const struct check *check)
+{
+    return check->sent_digests ? check->sent_digests : check->digests;
+}
+
+static json_t *old_marks(const struct check *check)
+{
+    return check->read_marks ? check->read_marks : sent_marks(check);
+}
+
+static void old_digested(void *arg, int code, struct error *error, json_t *digests)
+{
+    struct check *check = arg;
+    if (!loss_ends_step(check, code, error, digests))
+        compare(check, old_marks(check), digests, later_digests(check), check->compared);
+}
+
+/* A partition that has only grown had no matching rows if it has none later, unless merges make new values. */
+static void compare_old_rows(struct check *check)
+{
+    bool keeps_values = strcmp(check->table.engine, "MergeTree") == 0 ||
+                        strcmp(check->table.engine, "ReplacingMergeTree") == 0;
+    const char *id = nullptr;
+    json_t *change = nullptr;
+    check->compared = mem_made(json_object());
+    json_object_foreach (check->changes, id, change)
+        if (json_object_get(later_digests(check), id) ||
+            (!check->removal.is_decided &&
+             (!keeps_values || json_integer_value(change) != PARTITION_GROWN)))
+            json_object_set(check->compared, id, change);
+    read_old_rows(check, old_marks(check), check->compared, nullptr, old_digested);
+}
+
 static void same_rows_read(struct op *op)
 {
     struct check *check = (struct check *)op;
-    const json_t *sight = check->removal.sight;
-    table_marks_add_changes(check->read_marks, json_object_get(sight, "marks"), check->changes);
-    sift_changes(check);
-    if (member_true(sight, "is_unsettled"))
+    bool is_owed = check->owes_read;
+    check->owes_read = false;
+    if (!is_owed)
+        op_next(op);
+    else if (member_true(check->removal.sight, "is_unsettled"))
         refuse(check);
     else
-        compare_old_rows(check, check->read_marks, check->sent_digests);
-}
-
-/* Returns the marks of the moment with which the present is compared. */
-static json_t *earlier_marks(const struct check *check)
-{
-    return check->read_marks && check->sent_digests == nullptr
-               ? check->read_marks
-               : json_object_get(check->removal.sight, "marks");
+        compare_old_rows(check);
 }
 
 static void same_rows_old(struct op *op)
 {
     struct check *check = (struct check *)op;
-    compare_old_rows(check, earlier_marks(check), check->digests);
+    if (check->sent_digests)
+        op_next(op);
+    else
+        compare_old_rows(check);
 }
 
 /* ---- backlog, parts ---- */
+
+/* Returns the marks of the moment with which the present is compared. */
+static json_t *earlier_marks(const struct check *check)
+{
+    return check->sent_digests ? sent_marks(check) : old_marks(check);
+}
+
+/* For a table that is not replicated, "parts" can tell all. */
+static bool asks_backlog(const struct check *check)
+{
+    return check->table.replicated || check->removal.own;
+}
 
 static void backlog_known(void *arg, const struct ch_answer *answer)
 {
@@ -282,8 +426,6 @@ static void backlog_known(void *arg, const struct ch_answer *answer)
     struct op *op = &check->op;
     if (answer->code == 0)
         table_backlog_take(&check->backlog, answer->rows);
-    /* What a mutation does to rows that go anyway matters only if the job has seen them. */
-    check->backlog.is_mutating &= check->removal.entry->condition || check->read_marks;
     if (answer->code || !check->backlog.lags)
         op_next_or_end(op, answer->code, answer->error);
     else if (op->tries < BACKLOG_TRIES_MAX)
@@ -295,11 +437,34 @@ static void backlog_known(void *arg, const struct ch_answer *answer)
                 check->target->database, check->target->table, moment(check));
 }
 
+/* This only saves queries, and so ignores an error. */
+static void log_known(void *arg, const struct ch_answer *answer)
+{
+    struct check *check = arg;
+    if (answer->code == 0 &&
+        (json_int_t)ch_number(answer->rows, 0, 0) == member_number(sent_marks(check), "log"))
+        op_end(&check->op, 0);
+    else
+        op_goto(&check->op, same_rows_backlog);
+}
+
+/* The log tells only what has happened since the sight, which will not do after a read. */
 static void same_rows_backlog(struct op *op)
 {
-    const struct check *check = (struct check *)op;
-    table_backlog_ask(op->coord->client, &op->coord->caps, &check->table, &check->backlog,
-                      backlog_known, op);
+    struct check *check = (struct check *)op;
+    struct buf log = {};
+    if (!check->has_asked_log && !check->read_marks && member_number(sent_marks(check), "log") &&
+        table_backlog_put_log(&check->table, &log)) {
+        check->has_asked_log = true;
+        ch_caps_put_cheaper(&op->coord->caps, &log);
+        ch_select(op->coord->client, CH_ROW("n"), log_known, op, "SELECT " TABLE_LOG_SIGN "%b",
+                  &log);
+    } else if (asks_backlog(check)) {
+        table_backlog_ask(op->coord->client, &op->coord->caps, &check->table, &check->backlog,
+                          backlog_known, op);
+    } else {
+        op_next(op);
+    }
 }
 
 static bool has_grown(const struct check *check)
@@ -320,6 +485,10 @@ static void parts_listed(void *arg, int code, struct error *error, json_t *resul
         op_next_or_end(&check->op, code, error);
         return;
     }
+    if (!asks_backlog(check))
+        check->backlog.is_mutating = member_number(result, "is_mutating") > 0;
+    /* What a mutation does to rows that go anyway matters only if the job has seen them. */
+    check->backlog.is_mutating &= check->removal.entry->condition || check->read_marks;
     if (check->removal.own)
         json_object_update(check->changes, result);
     else if (check->is_rebuilt)
@@ -329,6 +498,8 @@ static void parts_listed(void *arg, int code, struct error *error, json_t *resul
     sift_changes(check);
     if (!check->removal.entry->condition && has_grown(check))
         refuse(check);
+    else if (needs_kept(check))
+        op_goto(&check->op, same_rows_kept);
     else if (json_object_size(check->changes) ||
              (check->backlog.is_mutating && !check->removal.own))
         op_next(&check->op);
@@ -343,8 +514,8 @@ static void same_rows_parts(struct op *op)
         table_marks_compare(op->coord->client, check->target->database, check->target->table,
                             earlier_marks(check), check->removal.own, parts_listed, check);
     else
-        table_marks_load_one(op->coord->client, &op->coord->caps, &check->table, parts_listed,
-                             check);
+        table_marks_load_one(op->coord->client, &op->coord->caps, &check->table,
+                             !asks_backlog(check), parts_listed, check);
 }
 
 /* ---- policies, digest ---- */
@@ -384,22 +555,6 @@ static void same_rows_policies(struct op *op)
     view_graph_release(alone);
 }
 
-/* An unfinished mutation may reach any partition. */
-static json_t *suspects(const struct check *check)
-{
-    return check->backlog.is_mutating ? check->scope : check->changes;
-}
-
-/* True if one of the suspects in `listed` has other rows than when the DELETE was sent. */
-static bool any_differs(const struct check *check, json_t *listed)
-{
-    for (void *at = json_object_iter(listed); at; at = json_object_iter_next(listed, at))
-        if (is_in(suspects(check), json_object_iter_key(at)) &&
-            !table_digests_agree(check->sent_digests, check->digests, json_object_iter_key(at)))
-            return true;
-    return false;
-}
-
 /* ClickHouse's message may quote the condition, and every user can read a transaction's reason. */
 static void digested(void *arg, const struct ch_answer *last, const struct digest_answer *answer)
 {
@@ -424,13 +579,12 @@ static void digested(void *arg, const struct ch_answer *last, const struct diges
                 "an unfinished mutation of %s.%s may change the rows that are to go. See "
                 "system.mutations",
                 target->database, target->table);
-    else if (check->sent_digests == nullptr && answer->mutations == MUTATIONS_MISS)
+    else if (check->sent_digests)
+        compare(check, sent_marks(check), check->sent_digests, check->digests, suspects(check));
+    else if (answer->mutations == MUTATIONS_MISS)
         op_next(op);
-    else if (check->sent_digests == nullptr || any_differs(check, check->digests) ||
-             (!check->removal.is_decided && any_differs(check, check->sent_digests)))
-        refuse(check);
     else
-        op_end(op, 0);
+        refuse(check);
 }
 
 static void same_rows_digest(struct op *op)
@@ -440,6 +594,7 @@ static void same_rows_digest(struct op *op)
                                              .condition = check->joined.condition.data,
                                              .partitions = suspects(check),
                                              .columns = check->columns,
+                                             .effort = check->effort,
                                              .is_mutating = check->backlog.is_mutating};
     table_digest_take(op->coord->client, &op->coord->caps, &question, digested, op);
 }
@@ -461,5 +616,8 @@ static void same_rows_release(struct op *op)
     json_decref(check->columns);
     json_decref(check->changes);
     json_decref(check->digests);
+    json_decref(check->sent_digests);
+    json_decref(check->compared);
+    free(check->kept);
     free(check);
 }

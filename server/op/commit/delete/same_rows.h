@@ -5,8 +5,8 @@
  *
  * The table's parts show which partitions may have changed (tables/delete/table_marks.h), and usually none
  * has. In the others, ClickHouse counts and hashes the matching rows (tables/delete/table_digest.h).
- * A DELETE has done that when it was sent (op/write/delete/sight.h). For any other moment, the rows come
- * from the parts of that time (old_rows.h).
+ * A small DELETE has done that when it was sent (op/write/delete/sight.h). For a large one, and for any other
+ * moment, the rows come from the parts of that time (old_rows.h).
  *
  * After the decision, nobody can run the job again, so only rows that would be lost count.
  *
@@ -20,6 +20,7 @@
 /* All that it points to must live until the callback. It has a sight, a read, or both. */
 struct removal {
     const struct chxa_record *record;
+    const char *reader;             /* the xid whose folder has the sight */
     const struct chxa_write *entry; /* a DELETE, or one that overwrites the table */
     json_t *sight;                  /* or NULL */
     json_t *read;                   /* the table's note in op/write/job/noted_reads.h; or NULL */

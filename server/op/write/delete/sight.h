@@ -4,6 +4,9 @@
  * is sent. The commit checks that they are still the same (op/commit/delete/added_rows.h). Private to the
  * files with a write's steps.
  *
+ * A hash reads all columns, and is needed only if somebody changes those partitions before the commit. So
+ * unless it is cheap, a DELETE only counts its rows, and keeps links of the partitions' parts.
+ *
  * The *sight* is saved before the write is recorded. On shards, each share has its own. It has
  *
  *   table         "database.table"
@@ -13,6 +16,8 @@
  *   number        a DELETE's `condition_number`
  *   digests       of the rows that it matches (tables/delete/table_digest.h), unless ClickHouse refuses that
  *   columns       … which they cover
+ *   is_large      a hash of them is not cheap
+ *   is_kept       the digests lack it, and staging/delete/staging_kept.h has the parts
  *   is_unsettled  an unfinished mutation changes those rows, so a SELECT still shows others
  *
  * After a crash, recovery may find a sight whose write is missing. The commit ignores that of a DELETE, and
