@@ -6,6 +6,7 @@
 
 #include "base/mem.h"
 #include "ch/ch_ask.h"
+#include "ch/ch_codes.h"
 #include "proto/member.h"
 #include "proto/text.h"
 #include "sql/sql.h"
@@ -17,6 +18,15 @@
 
 #define BELOW_ALL  (-1) /* a replica's first block is 0 */
 #define PATCH_HEAD "patch-"
+
+/* Fails a query if a row policy has come to hide what the check of a removal reads. These queries have no
+ * WHERE, so a filter is a policy's. */
+#define AND_NO_POLICY                                                                              \
+    " AND (SELECT throwIf(countIf(position(explain, 'Filter') > 0) > 0) FROM (EXPLAIN optimize = " \
+    "0"                                                                                            \
+    " SELECT 1 FROM system.parts UNION ALL SELECT 1 FROM system.mutations"                         \
+    " UNION ALL SELECT 1 FROM system.replicas UNION ALL SELECT 1 FROM system.replication_queue"    \
+    " UNION ALL SELECT 1 FROM system.row_policies)) = 0"
 
 enum mark { MARK_BLOCK, MARK_ROWS, MARK_PARTS };
 
@@ -36,7 +46,14 @@ static struct question *question_new(json_t *about, table_marks_cb *done, void *
 /* Takes the result. */
 static void question_end(struct question *question, const struct ch_answer *answer, json_t *result)
 {
-    question->done(question->arg, answer->code, answer->error, answer->code ? NULL : result);
+    int code = answer->code;
+    if (answer->ch_code == CH_FUNCTION_THROW_IF_VALUE_IS_NON_ZERO)
+        code = error_set(
+            answer->error, CHXA_E_BLOCKED,
+            "a row policy on a system table applies to chxad's account, so the commit could "
+            "remove rows that it does not see. Exempt the account: see SHOW CREATE ROW POLICIES ON "
+            "system.*");
+    question->done(question->arg, code, answer->error, code ? NULL : result);
     json_decref(result);
     json_decref(question->about);
     free(question);
@@ -163,15 +180,16 @@ static void put_backlog(const struct ch_table *table, const char *where, struct 
 }
 
 void table_marks_load_one(struct ch_client *client, const struct ch_caps *caps,
-                          const struct ch_table *table, bool with_backlog, table_marks_cb *done,
-                          void *arg)
+                          const struct ch_table *table, bool with_backlog, bool is_check,
+                          table_marks_cb *done, void *arg)
 {
     json_t *name = json_pack("[s, s]", table->database, table->table);
     char *where = sql_text("database = %q AND table = %q", table->database, table->table);
     struct buf sql = {};
     if (with_backlog)
         put_backlog(table, where, &sql);
-    sql_put(&sql, PARTS_QUERY "%s ORDER BY max_block_number", "hash_of_all_files", where);
+    sql_put(&sql, PARTS_QUERY "%s%s ORDER BY max_block_number", "hash_of_all_files", where,
+            is_check ? AND_NO_POLICY : "");
     ch_caps_put_cheaper(caps, &sql);
     ch_select_tables(client, MARKS_SHAPE, one_listed, question_new(name, done, arg), "%b", &sql);
     free(where);
@@ -387,8 +405,8 @@ void table_marks_compare(struct ch_client *client, const char *database, const c
         " level > 0 OR data_version != min_block_number,"
         " hash_of_all_files IN (SELECT hash_of_all_files FROM system.parts"
         " WHERE database = %q AND table = %q) AS is_of_source, active FROM system.parts"
-        " WHERE (active OR is_of_source) AND rows > 0 AND database = %q AND table = %q"
-        " ORDER BY partition_id, max_block_number",
+        " WHERE (active OR is_of_source) AND rows > 0 AND database = %q AND table = "
+        "%q" AND_NO_POLICY " ORDER BY partition_id, max_block_number",
         member_text(own, "database"), member_text(own, "table"), database, table);
     json_decref(about);
 }

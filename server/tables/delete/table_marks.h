@@ -30,10 +30,13 @@ void table_marks_load(struct ch_client *client, const struct ch_caps *caps, json
  *
  *   is_mutating  a mutation was unfinished just before the parts were listed
  *   is_fetching  the replica's queue has rows for it
- *   log          the replica's TABLE_LOG_SIGN, if it has one */
+ *   log          the replica's TABLE_LOG_SIGN, if it has one
+ *
+ * is_check: they are compared with earlier marks, so a row policy on a system table makes this BLOCKED,
+ * as it does table_marks_compare. */
 void table_marks_load_one(struct ch_client *client, const struct ch_caps *caps,
-                          const struct ch_table *table, bool with_backlog, table_marks_cb *done,
-                          void *arg);
+                          const struct ch_table *table, bool with_backlog, bool is_check,
+                          table_marks_cb *done, void *arg);
 
 /* What may have happened to a partition. A merge that keeps all rows is none of it. */
 enum partition_change { PARTITION_GROWN = 1, PARTITION_SHRUNK = 2, PARTITION_MUTATED = 4 };

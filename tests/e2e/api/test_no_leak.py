@@ -2,6 +2,7 @@
 """No table that chxad makes lets a user read what is hidden from them, and no policy blinds chxad."""
 
 import re
+import uuid
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from types import SimpleNamespace
@@ -42,6 +43,9 @@ SHAPES = {
 
 def reader(name, *statements):
     return user(name, more=servers.grants_xml(statements))
+
+
+BOSS = reader("boss", "GRANT ALL ON *.* WITH GRANT OPTION")
 
 
 @pytest.fixture
@@ -347,7 +351,7 @@ def test_without_the_files_of_users_a_wildcard_is_assumed_or_asked_for(serve, st
 
 @pytest.mark.parametrize("engine_name", ["25.8"])
 def test_the_clock_looks_for_new_readers_and_no_write_does(serve, start_node):
-    engine = serve("clock", ANN + reader("boss", "GRANT ALL ON *.* WITH GRANT OPTION"))
+    engine = serve("clock", ANN + BOSS)
     table = engine.make("t", COLUMNS, "ENGINE = MergeTree ORDER BY k")
     recorder = Recorder(engine.server.http_port)
     node = start_node(SimpleNamespace(url=recorder.url, account=engine.server.account), "sqlite", kind=Skipping)
@@ -398,6 +402,28 @@ def test_a_policy_on_a_system_table_refuses_writes(serve, start_node):
             refused(reply, "ACCESS_DENIED", f"system.{account.removeprefix('no_')}", "row policy")
         node.stop()
     assert engine.value("SELECT count() FROM dbleak.t") == str(len(HARMLESS))
+
+
+@pytest.mark.parametrize("engine_name", ["25.8"])
+@pytest.mark.parametrize("kind", ["MergeTree", "ReplicatedMergeTree('/blinded/{uuid}', 'r')"])
+@pytest.mark.parametrize("removal", ["TRUNCATE TABLE dbleak.t", "DELETE FROM dbleak.t WHERE k > 0"])
+def test_a_policy_that_comes_after_the_prepare_stops_a_removal(serve, start_node, kind, removal):
+    engine = serve("late policy", ANN + BOSS)
+    engine.make("t", COLUMNS, f"ENGINE = {kind.format(uuid=uuid.uuid4())} ORDER BY k")
+    client = Client(start_node(engine, "sqlite").url, headers={"X-ClickHouse-User": "ann"})
+    client.begin("x").ok(201)
+    client.write("x", removal).ok()
+    client.prepare("x").ok()
+    engine.query("INSERT INTO dbleak.t VALUES (1, 'later')")
+    assert attempt(engine, "boss", "CREATE ROW POLICY blind ON system.parts USING database != 'dbleak' TO chxa") == ""
+    try:
+        reply = client.commit("x")
+    finally:
+        assert attempt(engine, "boss", "DROP ROW POLICY blind ON system.parts") == ""
+    assert engine.value("SELECT s FROM dbleak.t") == "later"
+    assert "row policy on a system table" in reply.fails("BLOCKED").error["message"]
+    assert "rows were added" in client.commit("x").fails("BLOCKED").error["message"]
+    client.rollback("x").ok()
 
 
 def test_every_system_table_that_chxad_reads_is_watched():

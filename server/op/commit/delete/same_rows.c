@@ -515,7 +515,7 @@ static void same_rows_parts(struct op *op)
                             earlier_marks(check), check->removal.own, parts_listed, check);
     else
         table_marks_load_one(op->coord->client, &op->coord->caps, &check->table,
-                             !asks_backlog(check), parts_listed, check);
+                             !asks_backlog(check), true, parts_listed, check);
 }
 
 /* ---- policies, digest ---- */

@@ -161,8 +161,8 @@ static void sight_marks(struct op *op)
         table_backlog_ask(op->coord->client, &op->coord->caps, sight->table, &sight->backlog,
                           backlog_known, op);
     else
-        table_marks_load_one(op->coord->client, &op->coord->caps, sight->table, true, marks_loaded,
-                             op);
+        table_marks_load_one(op->coord->client, &op->coord->caps, sight->table, true, false,
+                             marks_loaded, op);
 }
 
 static void keep_work(struct op *op)
