@@ -174,6 +174,7 @@ void commit_await(struct op *op)
                 target->database, target->table);
     else
         sql_string(&old_part, "");
+    ch_caps_put_cheaper(&op->coord->caps, &old_part); /* it ends the query */
     ch_select_tables(op->coord->client, CH_ROW("ntittt"), progress_known, op,
                      "WITH (SELECT argMax((is_done, mutation_id, parts_to_do, parts_to_do_names[1],"
                      " if(latest_fail_reason = '', '', errorCodeToName(toInt32OrZero("
