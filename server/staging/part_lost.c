@@ -10,6 +10,7 @@
 #include "staging/part_files.h"
 
 #include "base/mem.h"
+#include "staging/delete/staging_kept.h"
 #include "staging/part_dirs.h"
 #include "staging/staging_format.h"
 #include "staging/staging_journal.h"
@@ -28,6 +29,7 @@ static int set_aside(int area, const char *name)
     int lost = dirs_make_at(area, STAGING_LOST);
     if (lost < 0)
         return lost;
+    staged_kept_drop(area, name); /* or rows that were deleted would live on there */
     int number = dirs_rename(area, name, lost, name);
     for (unsigned i = 2; number == -EEXIST; i++) {
         char *later = mem_printf("%s@%u", name, i);

@@ -6,6 +6,7 @@
 
 #include "base/mem.h"
 #include "proto/member.h"
+#include "proto/text.h"
 #include "staging/part_dirs.h"
 #include "staging/part_files.h"
 
@@ -13,7 +14,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#define KEPT_NAME "kept-%" PRIu64
+#define KEPT_PREFIX "kept-"
+#define KEPT_NAME   KEPT_PREFIX "%" PRIu64
 
 /* ClickHouse renames a part before it removes its files. So the links are complete if it is still there. */
 static bool keep_part(const char *table_path, const char *name, int folder, bool durable)
@@ -48,6 +50,19 @@ bool staged_keep(const struct kept_parts *kept, const char *table_path, const js
     dirs_close(&staged);
     free(name);
     return is_kept;
+}
+
+static int drop_if_kept(void *, int folder, const struct dirent64 *entry)
+{
+    return chxa_has_prefix(entry->d_name, KEPT_PREFIX) ? dirs_remove_tree(folder, entry->d_name)
+                                                       : 0;
+}
+
+void staged_kept_drop(int area, const char *name)
+{
+    int folder = dirs_open_at(area, name);
+    if (folder >= 0)
+        dirs_each(folder, drop_if_kept, nullptr);
 }
 
 char *staged_kept_path(const struct kept_parts *kept)

@@ -22,6 +22,8 @@ struct kept_parts {
  * cannot be linked. Blocks. */
 bool staged_keep(const struct kept_parts *kept, const char *table_path, const json_t *parts,
                  bool durable);
+/* Removes all that the folder `name` of a staging area has kept, as far as it can. Blocks. */
+void staged_kept_drop(int area, const char *name);
 /* Returns their folder; malloc'd. Pure. */
 char *staged_kept_path(const struct kept_parts *kept);
 

@@ -229,7 +229,10 @@ START_TEST(set_aside_keeps_what_it_moves)
     close(fd);
     ck_assert_int_eq(staged_set_aside(root, "t-none", &error), 0);
     make_folder("t-x");
+    make_folder("t-x/kept-1");
+    make_folder("t-x/1");
     ck_assert_int_eq(staged_set_aside(root, "t-x", &error), 0);
+    ck_assert(exists("lost/t-x/1") && !exists("lost/t-x/kept-1"));
     ck_assert(!exists("t-x") && exists("lost/t-x"));
     make_folder("t-x");
     ck_assert_int_eq(staged_set_aside(root, "t-x", &error), 0); /* beside the first */
