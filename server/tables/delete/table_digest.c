@@ -67,13 +67,14 @@ static bool sums_agree(const json_t *a, const json_t *b, json_t *columns)
            json_equal(json_array_get(a, SUMS_HASH), json_array_get(b, SUMS_HASH));
 }
 
-bool table_digests_agree(const json_t *then, const json_t *now, const char *id, json_t *columns)
+bool table_digests_agree(const json_t *then, const json_t *now, const char *id, bool allows_merges,
+                         json_t *columns)
 {
     const json_t *a = json_object_get(then, id), *b = json_object_get(now, id);
     const json_t *stored = json_object_get(b, "stored"), *final = json_object_get(b, "final");
     if (!sums_agree(json_object_get(a, "final"), final, columns))
         return false;
-    if (rows_of(stored) >= rows_of(json_object_get(a, "stored")))
+    if (!allows_merges || rows_of(stored) >= rows_of(json_object_get(a, "stored")))
         return sums_agree(json_object_get(a, "stored"), stored, columns);
     /* If no newest version matches, another removal may have taken the older ones. */
     return member_number(a, "merges") == MERGES_COMBINE ||
@@ -88,7 +89,7 @@ static bool all_agree(json_t *then, json_t *now)
     bool agree = true;
     json_object_update(ids, now);
     for (void *at = json_object_iter(ids); at; at = json_object_iter_next(ids, at))
-        agree &= table_digests_agree(then, now, json_object_iter_key(at), columns);
+        agree &= table_digests_agree(then, now, json_object_iter_key(at), false, columns);
     agree &= json_object_size(columns) == 0;
     json_decref(ids);
     json_decref(columns);
@@ -155,7 +156,7 @@ static enum merges merges_of(const struct digest_question *question, const json_
 {
     const struct ch_table *table = question->table;
     if (!is_engine(table, "GraphiteMergeTree") &&
-        reads_only_keys(question->condition, table, schema))
+        (!question->condition || reads_only_keys(question->condition, table, schema)))
         return MERGES_COMBINE;
     return is_engine(table, "ReplacingMergeTree") ? MERGES_REPLACE : MERGES_KEEP;
 }
@@ -250,7 +251,7 @@ static void put_select(const struct digest_question *question, const char *slot,
     buf_puts(sql, " GROUP BY _partition_id");
 }
 
-/* Without a condition no row is new, so FINAL alone will do. */
+/* Without a condition no row is new, so FINAL alone must do where merges cannot be recognized. */
 static void put_query(const struct digest_question *question, struct digesting *digesting)
 {
     const struct ch_table *table = question->table;
@@ -262,10 +263,11 @@ static void put_query(const struct digest_question *question, struct digesting *
     digesting->has_hashes = !only_counts && put_hashes(question, digesting->apart, &hashes);
     if (!digesting->has_hashes)
         buf_clear(&hashes);
-    put_select(question, "stored", buf_str(&hashes),
-               combines && !question->condition ? " FINAL" : "", sql);
-    if (combines && question->condition && !final_hides_rows(table, schema)) {
-        digesting->merges = merges_of(question, schema);
+    bool has_final = combines && !final_hides_rows(table, schema);
+    digesting->merges = has_final ? merges_of(question, schema) : MERGES_KEEP;
+    bool only_final = combines && !question->condition && digesting->merges == MERGES_KEEP;
+    put_select(question, "stored", buf_str(&hashes), only_final ? " FINAL" : "", sql);
+    if (has_final && !only_final) {
         buf_puts(sql, " UNION ALL ");
         put_select(question, "final", buf_str(&hashes), " FINAL", sql);
     }

@@ -56,7 +56,8 @@ void table_digest_take(struct ch_client *client, const struct ch_caps *caps,
                        const struct digest_question *question, table_digest_cb *done, void *arg);
 
 /* True if the partition has the same rows at both moments, but for the columns with hashes of their own.
- * Those that differ are added to `columns`, as keys. Pure. */
-bool table_digests_agree(const json_t *then, const json_t *now, const char *id, json_t *columns);
+ * Those that differ are added to `columns`, as keys. Without allows_merges, no stored row may be missing. Pure. */
+bool table_digests_agree(const json_t *then, const json_t *now, const char *id, bool allows_merges,
+                         json_t *columns);
 
 #endif

@@ -311,6 +311,22 @@ def test_two_runs_of_a_move(inbox: Inbox, removal: str) -> None:
     assert inbox.keys() == [[], ["1"]]
 
 
+@pytest.mark.parametrize("removal", ["TRUNCATE t", "DELETE FROM t WHERE k = 1", "DELETE FROM t WHERE n > 0"])
+def test_another_move_takes_an_older_version(inbox: Inbox, removal: str) -> None:
+    """FINAL gives the same rows, as after a merge."""
+    inbox.engine.make("t", "k UInt8, n UInt8", f"ENGINE = ReplacingMergeTree ORDER BY k {UNMERGED}")
+    inbox.directly("INSERT INTO t VALUES (1, 1)", "INSERT INTO t VALUES (1, 2)")
+    move = "BEGIN", "INSERT INTO archive SELECT * FROM t", removal
+    inbox.job.run(*move)
+    inbox.session().run("BEGIN", f"{move[1]} WHERE n = 1", "DELETE FROM t WHERE n = 1", "COMMIT")
+    inbox.job.fails("COMMIT", *ADDED).run(*move, "COMMIT")
+    assert rows(inbox, "archive") == "[(1,1),(1,2)]"
+    inbox.directly("INSERT INTO t VALUES (1, 3)", "INSERT INTO t VALUES (1, 4)")
+    inbox.job.run(*move)
+    inbox.directly("OPTIMIZE TABLE t FINAL")
+    inbox.job.run("COMMIT")
+
+
 @pytest.mark.parametrize("removal", [DROP, DELETE], ids=["drop", "delete"])
 def test_moves_of_other_rows_both_commit(inbox: Inbox, removal: str) -> None:
     inbox.add(11, 2)

@@ -267,9 +267,13 @@ static void compare(struct check *check, const json_t *marks, json_t *then, json
         const char *id = json_object_iter_key(at);
         if (!is_in(partitions, id))
             continue;
-        agree = table_digests_agree(then, now, id, question.columns);
+        bool is_mutated = (member_number(check->changes, id) & PARTITION_MUTATED) != 0;
+        /* A DELETE of an older version looks like a merge, but both jobs may have copied that row. */
+        bool may_double = check->read_marks && !check->removal.is_decided &&
+                          (is_mutated || check->backlog.is_mutating);
+        agree = table_digests_agree(then, now, id, !may_double, question.columns);
         table_marks_add_parts(marks, id, parts);
-        question.is_mutated |= (member_number(check->changes, id) & PARTITION_MUTATED) != 0;
+        question.is_mutated |= is_mutated;
     }
     if (!agree)
         refuse(check);
