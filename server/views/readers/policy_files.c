@@ -54,10 +54,19 @@ static void xml_facts_clear(struct xml_facts *facts)
     *facts = (struct xml_facts){};
 }
 
+/* A new Expat deprecates this call for one that Debian 12 lacks. Only files of over 2 GB need that. */
+static size_t offset_of(XML_Parser parser)
+{
+#pragma GCC diagnostic push
+#pragma GCC diagnostic ignored "-Wdeprecated-declarations"
+    return (size_t)XML_GetCurrentByteIndex(parser);
+#pragma GCC diagnostic pop
+}
+
 static void element_began(void *arg, const char *name, const char **)
 {
     struct xml_walk *walk = arg;
-    const char *as_written = walk->xml + XML_GetCurrentByteIndex(walk->parser) + strlen("<");
+    const char *as_written = walk->xml + offset_of(walk->parser) + strlen("<");
     buf_printf(&walk->path, "/%.*s", (int)strlen(name), as_written);
     buf_clear(&walk->text);
 }
@@ -122,7 +131,7 @@ static bool parse_xml(const char *xml, struct xml_facts *ret_facts)
         XML_SetElementHandler(walk.parser, element_began, element_ended);
         XML_SetCharacterDataHandler(walk.parser, text_found);
         is_parsed = XML_Parse(walk.parser, copy, (int)strlen(copy), true) == XML_STATUS_OK;
-        XML_Index at = XML_GetCurrentByteIndex(walk.parser);
+        size_t at = offset_of(walk.parser);
         is_mended =
             XML_GetErrorCode(walk.parser) == XML_ERROR_INVALID_TOKEN && !strchr("<>_", copy[at]);
         if (is_mended)
