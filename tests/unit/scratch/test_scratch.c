@@ -553,7 +553,7 @@ START_TEST(test_start_fails)
     rule("CREATE DATABASE", CUT, 0, "");
     ck_assert_int_eq(start().code, CHXA_E_CLICKHOUSE_UNKNOWN);
     n_rules = 0;
-    rule("substring(name", ANSWER, 0,
+    rule("match(name", ANSWER, 0,
          "s_1234567890ab_1\t\ns_other\t\ns_2234567890ab_2\t\ns_3234567890ab_3\t\ns_`x_1\t\n"
          "s_2024_01\t\nchxa_s_2024_01\t\n");
     rule("`s_2234567890ab_2`", REFUSE, 359, "too large");
@@ -605,7 +605,7 @@ START_TEST(test_nobody_there_for_a_mirror)
 START_TEST(test_close_in_the_middle)
 {
     static const char *const hanging[] = {"CREATE TABLE", "system.columns",  COPY,
-                                          "DROP TABLE",   "CREATE DATABASE", "substring(name"};
+                                          "DROP TABLE",   "CREATE DATABASE", "match(name"};
     const char *text = hanging[_i];
     if (_i < 4)
         ck_assert_int_eq(start().code, 0);
