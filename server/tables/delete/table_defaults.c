@@ -65,20 +65,6 @@ static void parts_known(void *arg, const struct ch_answer *answer)
         end(asking, answer, lack_them);
 }
 
-/* Appends a test that some old part lacks the column, and that no UPDATE has set it. */
-static void put_is_unstored(const struct defaults_question *question, const char *column,
-                            const char *where, struct buf *sql)
-{
-    sql_put(sql, " AND countIf(is_old AND column = %q) < uniqExactIf(name, is_old)", column);
-    if (question->is_mutated)
-        sql_put(sql,
-                " AND countIf(startsWith(name, 'patch-') AND column = %q) = 0"
-                " AND (SELECT count() FROM system.mutations %s AND multiSearchAny("
-                "replaceAll(command, '`', ''), [concat('UPDATE ', %q, ' = '),"
-                " concat(', ', %q, ' = ')])) = 0",
-                column, where, column, column);
-}
-
 static void put_any_call_varies(const char *expressions, struct buf *sql)
 {
     buf_puts(sql, " AND (SELECT count() FROM system.functions WHERE NOT ifNull(deterministic, 0)"
@@ -103,7 +89,6 @@ void table_defaults_ask(struct ch_client *client, const struct ch_caps *caps,
     struct asking *asking = mem_alloc(sizeof *asking);
     *asking = (struct asking){.client = client, .done = done, .arg = arg};
     json_t *schema = json_loads(table->schema, 0, nullptr);
-    char *where = sql_text("WHERE database = %q AND table = %q", table->database, table->table);
     struct buf tests = {};
     struct buf defaults = {};
     struct buf parts = {};
@@ -111,7 +96,7 @@ void table_defaults_ask(struct ch_client *client, const struct ch_caps *caps,
          at = json_object_iter_next(question->columns, at)) {
         const char *name = json_object_iter_key(at);
         const json_t *column = json_object_get(json_object_get(schema, "columns"), name);
-        put_is_unstored(question, name, where, &tests);
+        sql_put(&tests, " AND countIf(is_old AND column = %q) < uniqExactIf(name, is_old)", name);
         sql_put(&defaults, ", %s", expression_of(member_at(column, RULE)));
     }
     if (caps->has_deterministic)
@@ -122,9 +107,9 @@ void table_defaults_ask(struct ch_client *client, const struct ch_caps *caps,
     for (size_t i = 0; i < json_array_size(question->parts); i++)
         sql_put(&parts, ", %q", member_at(json_array_get(question->parts, i), MARKED_NAME));
     ch_select_tables(client, CH_ROW("n"), parts_known, asking,
-                     "WITH name IN (''%b) AS is_old SELECT 1%b FROM system.parts_columns %s",
-                     &parts, &tests, where);
+                     "WITH name IN (''%b) AS is_old SELECT 1%b FROM system.parts_columns"
+                     " WHERE database = %q AND table = %q",
+                     &parts, &tests, table->database, table->table);
     buf_clear(&defaults);
-    free(where);
     json_decref(schema);
 }

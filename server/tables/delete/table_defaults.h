@@ -19,7 +19,6 @@ struct defaults_question {
     const struct ch_table *table;
     json_t *columns;     /* their names as keys */
     const json_t *parts; /* that had the earlier values, from table_marks_add_parts */
-    bool is_mutated;     /* since then, so an UPDATE of the columns must be ruled out */
 };
 
 /* The only error is CLICKHOUSE_UNAVAILABLE. `vary` is false if ClickHouse has forgotten those parts. */

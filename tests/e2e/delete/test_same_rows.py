@@ -223,14 +223,26 @@ def test_a_default_that_differs_at_each_read(inbox: Inbox, n_rows: int) -> None:
             inbox.job.run(statement)
             inbox.directly("INSERT INTO t (day) VALUES (2)")
 
-    for others in (), ("DELETE FROM t WHERE day = 2", "OPTIMIZE TABLE t FINAL"):
+    for others in (), ("OPTIMIZE TABLE t FINAL",):
         begin()
         inbox.directly(*others)
         inbox.job.run("COMMIT")
         assert inbox.engine.count(inbox.engine.table("t") + " WHERE day = 1") == 0
     begin()
     inbox.directly("ALTER TABLE t UPDATE at = 0 WHERE day = 1")
-    inbox.job.fails("COMMIT", *ADDED)
+    inbox.job.fails("COMMIT", ADDED[0])
+
+
+def test_a_row_is_replaced_but_for_such_a_default(inbox: Inbox) -> None:
+    inbox.engine.make("t", "k UInt8", "ENGINE = ReplacingMergeTree ORDER BY k")
+    inbox.directly("INSERT INTO t VALUES (1)", "ALTER TABLE t ADD COLUMN at DateTime64(6) DEFAULT now64(6)")
+    inbox.job.run("BEGIN", "DELETE FROM t WHERE k = 1")
+    inbox.directly("INSERT INTO t VALUES (1, 7)", "OPTIMIZE TABLE t FINAL")
+    inbox.job.fails("COMMIT", "MATERIALIZE COLUMN", *ADDED)
+    inbox.directly("ALTER TABLE t MATERIALIZE COLUMN at")
+    inbox.job.run("BEGIN", "DELETE FROM t WHERE k = 1")
+    inbox.directly("INSERT INTO t (k) VALUES (2)", "OPTIMIZE TABLE t FINAL")
+    inbox.job.run("COMMIT")
 
 
 @pytest.mark.both_pairs

@@ -38,6 +38,8 @@ struct check {
     enum digest_effort effort;
     bool owes_read; /* its rows must yet be compared with the sight's */
     bool has_asked_log;
+    bool
+        has_only_grown; /* no compared row can have been replaced by one that is equal but for a default */
     bool is_rebuilt; /* an operator has converted the commit for another table */
     struct table_backlog backlog;
     json_t *changes;  /* see table_marks_add_changes */
@@ -246,10 +248,19 @@ static void same_rows_table(struct op *op)
 static void defaults_known(void *arg, int code, struct error *error, bool vary)
 {
     struct check *check = arg;
-    if (code || vary)
+    if (code || (vary && check->has_only_grown))
         op_next_or_end(&check->op, code, error);
-    else
+    else if (!vary)
         refuse(check);
+    else
+        op_end(
+            &check->op,
+            error_set_caused(
+                &check->op.error, CHXA_E_BLOCKED, cause(check),
+                "rows were added to %s.%s, or changed or removed there, after %s. The removal may "
+                "match them: old parts lack a column whose default differs at each read, so chxad "
+                "cannot tell. Store it with ALTER TABLE … MATERIALIZE COLUMN. %s",
+                check->target->database, check->target->table, moment(check), way_out(check)));
 }
 
 /* Ends the step, and goes on if these partitions (NULL: all) have the same rows. marks: those of `then`. */
@@ -258,9 +269,10 @@ static void compare(struct check *check, const json_t *marks, json_t *then, json
 {
     json_t *ids = mem_made(json_copy(now));
     json_t *parts = mem_made(json_array());
-    struct defaults_question question = {&check->table, mem_made(json_object()), parts,
-                                         check->backlog.is_mutating};
+    struct defaults_question question = {&check->table, mem_made(json_object()), parts};
     bool agree = true;
+    check->has_only_grown =
+        strcmp(check->table.engine, "MergeTree") == 0 && !check->backlog.is_mutating;
     if (!check->removal.is_decided)
         json_object_update(ids, then);
     for (void *at = json_object_iter(ids); agree && at; at = json_object_iter_next(ids, at)) {
@@ -273,7 +285,7 @@ static void compare(struct check *check, const json_t *marks, json_t *then, json
                           (is_mutated || check->backlog.is_mutating);
         agree = table_digests_agree(then, now, id, !may_double, question.columns);
         table_marks_add_parts(marks, id, parts);
-        question.is_mutated |= is_mutated;
+        check->has_only_grown &= (member_number(check->changes, id) & ~PARTITION_GROWN) == 0;
     }
     if (!agree)
         refuse(check);
