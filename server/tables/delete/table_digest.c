@@ -161,6 +161,14 @@ static enum merges merges_of(const struct digest_question *question, const json_
     return is_engine(table, "ReplacingMergeTree") ? MERGES_REPLACE : MERGES_KEEP;
 }
 
+bool table_digest_is_only_final(const struct ch_table *table)
+{
+    json_t *schema = json_loads(table->schema, 0, nullptr);
+    bool is = final_hides_rows(table, schema) || is_engine(table, "GraphiteMergeTree");
+    json_decref(schema);
+    return is;
+}
+
 /* ---- the query ---- */
 
 /* True for the common types that cityHash64 takes as they are. Any other is hashed as text. */
@@ -265,7 +273,7 @@ static void put_query(const struct digest_question *question, struct digesting *
         buf_clear(&hashes);
     bool has_final = combines && !final_hides_rows(table, schema);
     digesting->merges = has_final ? merges_of(question, schema) : MERGES_KEEP;
-    bool only_final = combines && !question->condition && digesting->merges == MERGES_KEEP;
+    bool only_final = combines && !question->condition && table_digest_is_only_final(table);
     put_select(question, "stored", buf_str(&hashes), only_final ? " FINAL" : "", sql);
     if (has_final && !only_final) {
         buf_puts(sql, " UNION ALL ");

@@ -55,6 +55,9 @@ typedef void table_digest_cb(void *arg, const struct ch_answer *last,
 void table_digest_take(struct ch_client *client, const struct ch_caps *caps,
                        const struct digest_question *question, table_digest_cb *done, void *arg);
 
+/* True if digests without a condition have only the rows that FINAL shows. Pure. */
+bool table_digest_is_only_final(const struct ch_table *table);
+
 /* True if the partition has the same rows at both moments, but for the columns with hashes of their own.
  * Those that differ are added to `columns`, as keys. Without allows_merges, no stored row may be missing. Pure. */
 bool table_digests_agree(const json_t *then, const json_t *now, const char *id, bool allows_merges,

@@ -339,6 +339,16 @@ def test_another_move_takes_an_older_version(inbox: Inbox, removal: str) -> None
     inbox.job.run("COMMIT")
 
 
+def test_another_move_takes_a_row_that_final_hides(inbox: Inbox) -> None:
+    inbox.engine.make("t", "k UInt8, sign Int8", f"ENGINE = CollapsingMergeTree(sign) ORDER BY k {UNMERGED}")
+    inbox.directly("INSERT INTO t VALUES (1, 1), (2, -1)")
+    copy = "INSERT INTO archive SELECT 1, k FROM t"
+    inbox.job.run("BEGIN", copy, "TRUNCATE t")
+    inbox.session().run("BEGIN", f"{copy} WHERE k = 2", "DELETE FROM t WHERE k = 2", "COMMIT")
+    inbox.job.fails("COMMIT", *ADDED).run("BEGIN", copy, "TRUNCATE t", "COMMIT")
+    assert rows(inbox, "archive") == "[(1,1),(1,2)]"
+
+
 @pytest.mark.parametrize("removal", [DROP, DELETE], ids=["drop", "delete"])
 def test_moves_of_other_rows_both_commit(inbox: Inbox, removal: str) -> None:
     inbox.add(11, 2)

@@ -483,14 +483,22 @@ static void same_rows_backlog(struct op *op)
     }
 }
 
-static bool has_grown(const struct check *check)
+static bool has_changed(const struct check *check, enum partition_change kind)
 {
     const char *id = nullptr;
     const json_t *change = nullptr;
     json_object_foreach (check->changes, id, change)
-        if (json_integer_value(change) & PARTITION_GROWN)
+        if (json_integer_value(change) & kind)
             return true;
     return false;
+}
+
+/* True if another job may have moved an older version, which the digests would not show. */
+static bool may_miss_a_move(const struct check *check)
+{
+    return check->read_marks && !check->removal.is_decided &&
+           (has_changed(check, PARTITION_MUTATED) || check->backlog.is_mutating) &&
+           table_digest_is_only_final(&check->table);
 }
 
 /* result: the marks; or with `own`, the changes. */
@@ -512,7 +520,8 @@ static void parts_listed(void *arg, int code, struct error *error, json_t *resul
     else
         table_marks_add_changes(earlier_marks(check), result, check->changes);
     sift_changes(check);
-    if (!check->removal.entry->condition && has_grown(check))
+    if (!check->removal.entry->condition &&
+        (has_changed(check, PARTITION_GROWN) || may_miss_a_move(check)))
         refuse(check);
     else if (needs_kept(check))
         op_goto(&check->op, same_rows_kept);
