@@ -18,7 +18,7 @@ from skipping import Skipping
 from tables import Engine
 from tool import Tool
 
-pytestmark = pytest.mark.both_pairs
+pytestmark = [pytest.mark.both_pairs, pytest.mark.usefixtures("only_26")]
 
 EVEN = "<databases><dbleak><guarded><filter>k % 2 = 0</filter></guarded></dbleak></databases>"
 
