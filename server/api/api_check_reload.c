@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * /v1/transactions/{xid}/check-reload: makes the prepare's check of a reload early, or more strictly
- * (op/write/reload_check.h).
+ * (op/write/delete/reload_check.h).
  */
 #include "api/api_private.h"
 
-#include "op/write/reload_check.h"
+#include "op/write/delete/reload_check.h"
 #include "proto/member.h"
 
 #include <string.h>

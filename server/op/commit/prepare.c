@@ -36,7 +36,7 @@
 #include "op/txn/txn_writes.h"
 #include "op/txn/upward.h"
 #include "op/write/batch.h"
-#include "op/write/reload_check.h"
+#include "op/write/delete/reload_check.h"
 #include "op/write/write.h"
 
 #include "base/clock.h"
@@ -66,7 +66,7 @@ struct prepare {
     unsigned failed_merges, failed_syncs;
     bool needs_sight;         /* "check" has yet to ask for the account's grant: account_grants.h */
     bool needs_other_sources; /* "check" has yet to look for other sources: views/other_sources.h */
-    bool needs_reload_check;  /* "check" has yet to ask op/write/reload_check.h */
+    bool needs_reload_check;  /* "check" has yet to ask op/write/delete/reload_check.h */
     bool merges;              /* it is in the first pass */
     struct ch_table table;    /* the current target */
     struct chxa_part *parts;  /* the current target's parts; shallow copies */

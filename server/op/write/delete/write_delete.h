@@ -26,7 +26,7 @@ int write_take_removal(struct coord_write *write);
  * or the earlier writes. Call it when the tables are known, and again before the write is recorded. */
 int write_check_deletes(struct coord_write *write);
 
-/* Tells the complete write's entry whether its removal is part of a reload (op/write/reload_check.h).
+/* Tells the complete write's entry whether its removal is part of a reload (op/write/delete/reload_check.h).
  * That of an option is. That of a statement works as in ClickHouse, unless it has allow_empty. A DELETE with
  * views=skip only forbids that later INSERTs add to the old rows of views. */
 void write_note_reload(struct coord_write *write);

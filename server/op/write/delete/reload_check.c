@@ -2,7 +2,7 @@
  *
  * See reload_check.h.
  */
-#include "op/write/reload_check.h"
+#include "op/write/delete/reload_check.h"
 
 #include "base/log.h"
 #include "base/mem.h"
