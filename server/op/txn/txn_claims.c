@@ -80,6 +80,16 @@ static bool is_replaced(const struct chxa_record *record, const struct chxa_writ
     return covers;
 }
 
+void txn_claims_collect(const struct chxa_record *record, struct claims *claims)
+{
+    size_t i = txn_claims_are_needed(record, false) ? record->n_writes : 0;
+    while (i-- > 0 && claims->n < CLAIMS_MAX) {
+        const struct chxa_write *write = &record->writes[i];
+        if (write->claim && !write->dropped && !is_replaced(record, write))
+            claims_of_entry(write, claims);
+    }
+}
+
 /* Whole INSERTs come first, because only their claims can show an exact repeat. Otherwise two runs
  * must have the same order, or each could take a claim that the other needs. */
 static int compare_claims(const void *a, const void *b)

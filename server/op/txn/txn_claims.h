@@ -14,6 +14,7 @@
 #ifndef CHXA_OP_TXN_CLAIMS_H
 #define CHXA_OP_TXN_CLAIMS_H
 
+#include "op/txn/claim.h"
 #include "op/txn/txn.h"
 
 /* Of the id for a BEGIN that has none, and for an implicit transaction. */
@@ -31,6 +32,10 @@
 bool txn_claims_are_needed(const struct chxa_record *record, bool has_write_id);
 /* True for a branch whose root may have claims. */
 bool txn_claims_may_name_root(const struct chxa_record *branch);
+
+/* Appends the claims of the record's last writes. Those of a write follow each other, and two writes may
+ * have the same name. A table that loses rows in the transaction gets none. */
+void txn_claims_collect(const struct chxa_record *record, struct claims *claims);
 
 /* Returns {claim's xid: an element of a write's `claim`}, with these members:
  *
