@@ -760,7 +760,7 @@ paths:
                 only: {type: object, description: "The `table` and `partitions` that matter, unless `with_views` is set and a view has made rows. With `has_same_data`, only defaults can make the rows of `repeat` differ."}
       responses:
         "200":
-          description: Nothing has changed. server/op/dedup/reused_id.h explains the verdicts.
+          description: Nothing has changed. server/op/dedup/kept_rows.h explains the verdicts.
           content:
             application/json:
               schema:

@@ -5,8 +5,8 @@
  */
 #include "api/api_private.h"
 #include "api/clickhouse/implicit_reused_id.h"
+#include "op/dedup/kept_rows.h"
 #include "op/dedup/partial_repeat.h"
-#include "op/dedup/reused_id.h"
 #include "op/shards/views/cluster_other_sources.h"
 #include "op/shards/views/cluster_tell.h"
 #include "proto/member.h"
@@ -118,18 +118,18 @@ void api_branch_look(struct api_call *call)
     free(token);
 }
 
-static void rows_judged(void *arg, int code, struct error *error, enum reused_id_verdict verdict)
+static void rows_judged(void *arg, int code, struct error *error, enum kept_rows_verdict verdict)
 {
     if (code)
         api_answer_error(arg, code, "%s", error_message(error));
     else
-        api_answer_json(arg, 200, json_pack("{s:s}", "verdict", reused_id_verdict_name(verdict)));
+        api_answer_json(arg, 200, json_pack("{s:s}", "verdict", kept_rows_verdict_name(verdict)));
 }
 
 static void judged_read(void *arg, const struct coord_reply *reply)
 {
     struct api_call *call = arg;
-    const struct reused_id_question question = {
+    const struct kept_rows_question question = {
         .record = reply->record,
         .note = json_object_get(call->body, "note"),
         .only = json_object_get(call->body, "only"),
@@ -141,7 +141,7 @@ static void judged_read(void *arg, const struct coord_reply *reply)
         api_answer_error(call, CHXA_E_WRONG_STATE,
                          "%s is not a committed transaction with this created_ms", call->xid);
     else
-        reused_id_check_run(call->api->coord, reused_id_check_new(call->api->coord, &question),
+        kept_rows_check_run(call->api->coord, kept_rows_check_new(call->api->coord, &question),
                             rows_judged, call);
 }
 

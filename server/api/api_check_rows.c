@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * /v1/transactions/{xid}/check-rows: tells the replay of a named load whether the load's rows are
- * gone (op/dedup/reused_id.h). It changes nothing.
+ * gone (op/dedup/kept_rows.h). It changes nothing.
  *
  * With `repeats`, the path names the open transaction that has staged the same rows again. So the
  * request reaches the node that has them.
@@ -10,15 +10,15 @@
 
 #include "api/seen.h"
 #include "base/mem.h"
-#include "op/dedup/reused_id.h"
+#include "op/dedup/kept_rows.h"
 #include "proto/member.h"
 #include "sql/sql.h"
 
 #include <string.h>
 
-static const char *const answers[REUSED_N_VERDICTS] = {
-    [REUSED_RETRY] = "kept",        [REUSED_NEW] = "gone",      [REUSED_SPLIT] = "unsure",
-    [REUSED_UNSTAGED] = "unstaged", [REUSED_UNSEEN] = "unsure",
+static const char *const answers[KEPT_N_VERDICTS] = {
+    [KEPT_ALL] = "kept",          [KEPT_NONE] = "gone",     [KEPT_SOME] = "unsure",
+    [KEPT_UNSTAGED] = "unstaged", [KEPT_UNSEEN] = "unsure",
 };
 
 /* Returns the id of the earlier load that the request names in `repeats`, or NULL. */
@@ -33,7 +33,7 @@ static bool is_withheld(struct api_call *call, const struct coord_reply *reply)
                                                 reply->record->xid, api_check_rows);
 }
 
-static void judged(void *arg, int code, struct error *error, enum reused_id_verdict verdict)
+static void judged(void *arg, int code, struct error *error, enum kept_rows_verdict verdict)
 {
     if (code)
         api_answer_error(arg, code, "%s", error_message(error));
@@ -47,7 +47,7 @@ static void load_read(void *arg, const struct coord_reply *reply)
 {
     struct api_call *call = arg;
     const struct chxa_record *record = reply->record;
-    const struct reused_id_question question = {
+    const struct kept_rows_question question = {
         .record = record,
         .repeat = repeated_xid(call) ? call->xid : NULL,
         .has_same_bytes = repeated_xid(call) && member_true(call->body, "same_bytes"),
@@ -59,11 +59,11 @@ static void load_read(void *arg, const struct coord_reply *reply)
     else if (record->state != CHXA_COMMITTED)
         api_answer_error(call, CHXA_E_WRONG_STATE, "%s is not committed", record->xid);
     else if (record->attached == NULL || record->deletes)
-        judged(call, 0, NULL, REUSED_RETRY);
+        judged(call, 0, NULL, KEPT_ALL);
     else if (question.repeat && !access_is_owner(call->caller, record->user))
-        judged(call, 0, NULL, REUSED_SPLIT);
+        judged(call, 0, NULL, KEPT_SOME);
     else
-        reused_id_judge(call->api->coord, &question, judged, call);
+        kept_rows_judge(call->api->coord, &question, judged, call);
 }
 
 static void access_told(void *arg, int code, struct error *error)

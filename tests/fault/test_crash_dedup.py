@@ -25,9 +25,9 @@ pytestmark = pytest.mark.parametrize("engine_name", ["25.8"])
 STEPS = steps_in_code("FOR_DEDUP")
 SHARD_STEPS = {
     "partial_repeat_nodes.branch",
-    "reused_id_nodes.owner",
-    "reused_id_nodes.nodes",
-    "reused_id_nodes.other",
+    "kept_rows_nodes.owner",
+    "kept_rows_nodes.nodes",
+    "kept_rows_nodes.other",
 }
 OPTIONS = {"implicit_transactions": "true"}
 PLAIN = "ENGINE = MergeTree ORDER BY k"

@@ -136,6 +136,7 @@ enum chxa_error_code {
     /* rows are outside the partitions that the transaction overwrites */
     CHXA_ERR_OUTSIDE_OVERWRITE = -46,
     CHXA_ERR_EMPTY_RELOAD = -47,
+    CHXA_ERR_REPEATED = -48,
 
     /* no connection to any node that could serve this; nothing was sent */
     CHXA_ERR_UNREACHABLE = -100,

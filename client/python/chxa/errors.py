@@ -285,6 +285,12 @@ class EmptyReload(Error):
     code, retryable, outcome_known = "EMPTY_RELOAD", False, True
 
 
+class Repeated(Error):
+    """The rows look like a repeat of earlier ones, and chxad can neither store nor drop them."""
+
+    code, retryable, outcome_known = "REPEATED", False, True
+
+
 class Unreachable(Error):
     """No node that could serve this can be reached."""
 

@@ -6,7 +6,7 @@
 
 #include "base/mem.h"
 #include "op/dedup/implicit_token.h"
-#include "op/dedup/reused_id.h"
+#include "op/dedup/kept_rows.h"
 #include "proto/member.h"
 #include "record/record_branch.h"
 
@@ -26,7 +26,7 @@ const char *implicit_reused_id_branch_meta(const char *root)
     bool is_implicit = chxa_has_prefix(root, IMPLICIT_PREFIX) ||
                        chxa_has_prefix(root, RERUN_PREFIX) ||
                        chxa_has_prefix(root, IMPLICIT_TOKEN_PREFIX);
-    return is_implicit ? reused_id_meta : NULL;
+    return is_implicit ? kept_rows_meta : NULL;
 }
 
 static struct coord *coord_of(const struct implicit_reused_id *rerun)
@@ -59,7 +59,7 @@ static void end_refused(struct implicit_reused_id *rerun, int code, const struct
     if (code)
         error_set(&error, code, "%s", error_message(cause));
     else
-        reused_id_refuse(rerun->earlier.xid, &error);
+        kept_rows_refuse_id(rerun->earlier.xid, &error);
     call_back(rerun, &error);
 }
 
@@ -154,14 +154,14 @@ static void end_with_other_rows(struct implicit_reused_id *rerun)
 
 /* Acts on the verdict for the staged rows: a new run gets its pointer, a retry is answered as a
  * replay, and anything else is refused. */
-static void judged_again(void *arg, int code, struct error *error, enum reused_id_verdict verdict)
+static void judged_again(void *arg, int code, struct error *error, enum kept_rows_verdict verdict)
 {
     struct implicit_reused_id *rerun = arg;
-    if (code == 0 && verdict == REUSED_NEW)
+    if (code == 0 && verdict == KEPT_NONE)
         coord_get(coord_of(rerun), rerun->named, named_read, rerun);
-    else if (code == 0 && verdict == REUSED_RETRY && rerun->may_differ)
+    else if (code == 0 && verdict == KEPT_ALL && rerun->may_differ)
         end_with_other_rows(rerun);
-    else if (code == 0 && verdict == REUSED_RETRY)
+    else if (code == 0 && verdict == KEPT_ALL)
         rerun->done(rerun->arg, &(struct coord_reply){.record = &rerun->earlier, .replay = true});
     else
         end_refused(rerun, code, error);
@@ -171,9 +171,9 @@ static void judged_again(void *arg, int code, struct error *error, enum reused_i
 static void earlier_read_again(void *arg, const struct coord_reply *reply)
 {
     struct implicit_reused_id *rerun = arg;
-    const struct reused_id_question question = {.record = reply->record, .repeat = rerun->xid};
+    const struct kept_rows_question question = {.record = reply->record, .repeat = rerun->xid};
     if (reply->code == 0 && is_earlier(rerun, reply->record))
-        reused_id_judge(coord_of(rerun), &question, judged_again, rerun);
+        kept_rows_judge(coord_of(rerun), &question, judged_again, rerun);
     else
         end_busy(rerun, reply->code ? reply->error : NULL);
 }
@@ -203,7 +203,7 @@ bool implicit_reused_id_staged(struct implicit_reused_id *rerun, const struct ch
     rerun->in->compared = NULL;
     if (insert && strcmp(insert->query_hash, rerun->query_hash) == 0 &&
         strcmp(body_hash, rerun->body_hash) == 0) {
-        rerun->may_differ = rerun->needs_equal_rows && !reused_id_has_rows(&rerun->earlier, staged);
+        rerun->may_differ = rerun->needs_equal_rows && !kept_rows_has_rows(&rerun->earlier, staged);
         coord_get(coord_of(rerun), rerun->earlier.xid, earlier_read_again, rerun);
         return true;
     }
@@ -232,14 +232,14 @@ static void name_new_run(struct implicit_reused_id *rerun)
 
 /* Acts on the verdict before the write: refuses the INSERT, treats it as a retry, or stages it
  * as a new run. */
-static void judged(void *arg, int code, struct error *error, enum reused_id_verdict verdict)
+static void judged(void *arg, int code, struct error *error, enum kept_rows_verdict verdict)
 {
     struct implicit_reused_id *rerun = arg;
-    if (code || verdict == REUSED_SPLIT) {
+    if (code || verdict == KEPT_SOME) {
         end_refused(rerun, code, error);
         return;
     }
-    if (verdict != REUSED_RETRY || rerun->needs_equal_rows)
+    if (verdict != KEPT_ALL || rerun->needs_equal_rows)
         name_new_run(rerun);
     call_back(rerun, &(struct error){0});
 }
@@ -263,7 +263,7 @@ static void earlier_read(void *arg, const struct coord_reply *reply)
     chxa_record_copy(reply->record, &rerun->earlier);
     memcpy(rerun->query_hash, insert->query_hash, sizeof rerun->query_hash);
     memcpy(rerun->body_hash, insert->body_hash, sizeof rerun->body_hash);
-    reused_id_judge(coord_of(rerun), &(struct reused_id_question){.record = reply->record}, judged,
+    kept_rows_judge(coord_of(rerun), &(struct kept_rows_question){.record = reply->record}, judged,
                     rerun);
 }
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * A query id that comes again in an implicit transaction, after its rows are gone
- * (op/dedup/reused_id.h).
+ * (op/dedup/kept_rows.h).
  *
  * The new run is staged in "rerun:<hash of the earlier transaction>", and compared with the earlier
  * one. Before its commit, the transaction that the query id names is replaced by a *pointer*: an

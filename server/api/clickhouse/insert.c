@@ -14,8 +14,8 @@
 
 #include "api/relay/relay.h"
 #include "base/mem.h"
+#include "op/dedup/kept_rows.h"
 #include "op/dedup/retried_batch.h"
-#include "op/dedup/reused_id.h"
 #include "op/session/outcome.h"
 #include "sql/job/temporary.h"
 
@@ -325,7 +325,7 @@ static void begin_implicit(struct proxy *proxy)
     proxy->is_trying = true;
     const char *meta = *proxy->token.xid ? proxy->token.meta : NULL;
     const struct coord_begin params = {.caller = proxy->call->caller,
-                                       .meta = is_named(proxy) ? reused_id_meta : meta,
+                                       .meta = is_named(proxy) ? kept_rows_meta : meta,
                                        .options = proxy->in.options.begin};
     coord_begin(proxy->api->coord, proxy->xid, &params, begun, proxy);
 }

@@ -5,7 +5,7 @@
  * store all of the rows or none. For an implicit INSERT:
  *
  *   Does it have the query id of a committed INSERT?
- *     │   └─yes─> Are those rows still there? ──────────yes────> drop      reused_id.h
+ *     │   └─yes─> Are those rows still there? ──────────yes────> drop      kept_rows.h
  *     │ no          │ no                      ──────────some───> refuse
  *     ├<────────────┘
  *   Do its settings and tables deduplicate? ────────────no─────> store     dedup_scope.c

@@ -6,7 +6,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
-#include "op/dedup/reused_id.h"
+#include "op/dedup/kept_rows.h"
 #include "op/txn/coordinator.h"
 #include "proto/member.h"
 #include "record/record_branch.h"
@@ -193,7 +193,7 @@ static void act_on_verdict(struct search *search, enum dedup_verdict verdict)
 
 /* Acts on this node's verdict, unless only some of the earlier rows are left on the shards. If it has
  * none, the absence of all rows decides. */
-static void shards_judged(void *arg, int code, struct error *cause, enum reused_id_verdict verdict)
+static void shards_judged(void *arg, int code, struct error *cause, enum kept_rows_verdict verdict)
 {
     struct search *search = arg;
     bool may_be_other_shard =
@@ -201,20 +201,20 @@ static void shards_judged(void *arg, int code, struct error *cause, enum reused_
     if (code)
         search_end(search, code, cause);
     else if (search->verdict == DEDUP_UNKNOWN || may_be_other_shard)
-        act_on_verdict(search, verdict == REUSED_NEW ? DEDUP_STORES : DEDUP_UNKNOWN);
+        act_on_verdict(search, verdict == KEPT_NONE ? DEDUP_STORES : DEDUP_UNKNOWN);
     else
-        act_on_verdict(search, verdict == REUSED_SPLIT ? DEDUP_UNKNOWN : search->verdict);
+        act_on_verdict(search, verdict == KEPT_SOME ? DEDUP_UNKNOWN : search->verdict);
 }
 
 /* Asks whether the earlier INSERT's rows are still on all its shards. */
 static void root_read(void *arg, const struct coord_reply *reply)
 {
     struct search *search = arg;
-    const struct reused_id_question question = {.record = reply->record, .note = search->note};
+    const struct kept_rows_question question = {.record = reply->record, .note = search->note};
     if (reply->code || reply->record->created_ms != search->record.created_ms)
         forgotten(search, reply);
     else
-        reused_id_judge(search->coord, &question, shards_judged, search);
+        kept_rows_judge(search->coord, &question, shards_judged, search);
 }
 
 /* Takes the verdict for this node's tables, and checks the shards too if the earlier INSERT had
@@ -241,14 +241,14 @@ static void judged(void *arg, int code, struct error *cause, enum dedup_verdict 
 
 /* Handles an INSERT with the same token and query id as the earlier one. Frees the token's id if
  * the rows were dropped, and refuses if only some were. */
-static void retry_judged(void *arg, int code, struct error *cause, enum reused_id_verdict verdict)
+static void retry_judged(void *arg, int code, struct error *cause, enum kept_rows_verdict verdict)
 {
     struct search *search = arg;
     struct error error = {0};
-    if (code == 0 && verdict == REUSED_NEW)
+    if (code == 0 && verdict == KEPT_NONE)
         coord_get(search->coord, search->token->xid, read_again, search);
-    else if (code == 0 && verdict == REUSED_SPLIT)
-        search_end(search, reused_id_refuse(search->record.xid, &error), &error);
+    else if (code == 0 && verdict == KEPT_SOME)
+        search_end(search, kept_rows_refuse_id(search->record.xid, &error), &error);
     else /* after a DELETE, ClickHouse still knows the token */
         search_end(search, code, cause);
     error_clear(&error);
@@ -261,11 +261,11 @@ static void writes_read(void *arg, const struct coord_reply *reply)
     struct search *search = arg;
     const struct dedup_question question = {
         .record = reply->record, .note = search->note, .scope = search->scope};
-    const struct reused_id_question retry = {.record = reply->record, .note = search->note};
+    const struct kept_rows_question retry = {.record = reply->record, .note = search->note};
     if (reply->code || reply->record->created_ms != search->record.created_ms)
         forgotten(search, reply);
     else if (search->is_retry)
-        reused_id_judge(search->coord, &retry, retry_judged, search);
+        kept_rows_judge(search->coord, &retry, retry_judged, search);
     else
         dedup_judge(search->coord, &question, judged, search);
 }

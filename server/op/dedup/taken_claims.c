@@ -16,7 +16,7 @@
 #include "op/commit/commit_note.h"
 #include "op/dedup/dedup_step.h"
 #include "op/dedup/filled_tables.h"
-#include "op/dedup/reused_id.h"
+#include "op/dedup/kept_rows.h"
 #include "op/session/outcome.h"
 #include "op/txn/txn_claims.h"
 #include "op/txn/txn_writes.h"
@@ -349,20 +349,20 @@ static void table_judged(void *arg, int code, struct error *error, enum dedup_ve
 }
 
 /* We cannot see the windows of shards, so the earlier rows count until all of them are gone. */
-static void shards_judged(void *arg, int code, struct error *error, enum reused_id_verdict verdict)
+static void shards_judged(void *arg, int code, struct error *error, enum kept_rows_verdict verdict)
 {
     struct taken_claims *taken = arg;
     if (code)
         end_busy(taken, error_message(error));
-    else if (verdict == REUSED_NEW && asks_all(taken))
+    else if (verdict == KEPT_NONE && asks_all(taken))
         replace_all(taken);
-    else if (verdict == REUSED_NEW)
+    else if (verdict == KEPT_NONE)
         replace_claim(taken);
     else if (asks_all(taken))
         ask_about_own(taken);
     else if (is_partial(taken))
         refuse(taken, what_is_equal(taken));
-    else if (verdict == REUSED_RETRY && chxa_has_prefix(taken->op.xid, INSERT_XID_PREFIX))
+    else if (verdict == KEPT_ALL && chxa_has_prefix(taken->op.xid, INSERT_XID_PREFIX))
         refuse(taken, THROUGH_SHARDS ". If this is a retry, the first attempt has succeeded");
     else
         refuse(taken, THROUGH_SHARDS);
@@ -480,9 +480,9 @@ static void judge_shards(struct taken_claims *taken, const struct chxa_record *r
         only =
             json_pack("{s:s, s:s, s:b, s:b}", "table", member_text(about, "table"), "partitions",
                       partitions, "with_views", asks_views(taken), "has_same_data", has_same_data);
-    const struct reused_id_question question = {
+    const struct kept_rows_question question = {
         .record = &own, .note = note, .repeat = taken->op.xid, .only = only};
-    reused_id_judge(taken->op.coord, &question, shards_judged, taken);
+    kept_rows_judge(taken->op.coord, &question, shards_judged, taken);
     free(partitions);
     json_decref(only);
     json_decref(about);

@@ -57,6 +57,7 @@ public enum ErrorCode {
     OWNER_UNAVAILABLE(XAException.XAER_RMFAIL, true, false),
     OUTSIDE_OVERWRITE(XAException.XAER_RMERR, false, true),
     EMPTY_RELOAD(XAException.XAER_RMERR, false, true),
+    REPEATED(XAException.XAER_RMERR, false, true),
 
     /** No node that could serve this can be reached. */
     UNREACHABLE(XAException.XAER_RMFAIL, true, true),

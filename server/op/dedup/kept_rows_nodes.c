@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See reused_id.h. This file goes through the root and its branches, and has each judged by the
+ * See kept_rows.h. This file goes through the root and its branches, and has each judged by the
  * first node whose server has its tables. Any step that gets a verdict goes on at "branch".
  */
-#include "op/dedup/reused_id.h"
+#include "op/dedup/kept_rows.h"
 
 #include "base/mem.h"
 #include "op/dedup/dedup_step.h"
@@ -16,12 +16,12 @@
 #include <string.h>
 
 /* The verdicts as nodes send them. */
-static const char *const verdict_names[REUSED_N_VERDICTS] = {
-    [REUSED_RETRY] = "retry",       [REUSED_NEW] = "new",       [REUSED_SPLIT] = "split",
-    [REUSED_UNSTAGED] = "unstaged", [REUSED_UNSEEN] = "unseen",
+static const char *const verdict_names[KEPT_N_VERDICTS] = {
+    [KEPT_ALL] = "retry",         [KEPT_NONE] = "new",      [KEPT_SOME] = "split",
+    [KEPT_UNSTAGED] = "unstaged", [KEPT_UNSEEN] = "unseen",
 };
 
-const char *reused_id_verdict_name(enum reused_id_verdict verdict)
+const char *kept_rows_verdict_name(enum kept_rows_verdict verdict)
 {
     return verdict_names[verdict];
 }
@@ -31,21 +31,21 @@ struct round {
     const char *repeat;
     json_t *only;
     json_t *branches; /* those that are not judged yet */
-    bool seen[REUSED_N_VERDICTS];
+    bool seen[KEPT_N_VERDICTS];
     bool has_parts, overwrites, deletes, is_load, has_same_bytes;
     /* About the current root or branch */
     struct chxa_record record; /* without its writes */
     json_t *note;
-    struct reused_id_check *check; /* until "here" runs it; NULL: there is nothing to judge */
+    struct kept_rows_check *check; /* until "here" runs it; NULL: there is nothing to judge */
     json_t *others;                /* the nodes that are left to ask */
     struct error owner_error;
-    reused_id_cb *done;
+    kept_rows_cb *done;
     void *arg;
 };
 
 static op_step_run judge_here, ask_owner, list_nodes, ask_other, next_branch;
 
-static const struct op_step reused_id_nodes_steps[] = {
+static const struct op_step kept_rows_nodes_steps[] = {
     /* judge the root or branch on this node's server */
     {"here", judge_here, STEP_LEADS, FOR_DEDUP},
     /* if that lacks its tables: ask its owner */
@@ -58,13 +58,13 @@ static const struct op_step reused_id_nodes_steps[] = {
     {"branch", next_branch, STEP_LEADS, FOR_DEDUP},
 };
 
-OP_KIND(reused_id_nodes);
+OP_KIND(kept_rows_nodes);
 
 /* Makes this root or branch the current one, and copies what the steps need of its record. */
 static void set_current(struct coord *coord, struct round *round, const struct chxa_record *record,
                         json_t *note)
 {
-    const struct reused_id_question question = {record, note, round->repeat, round->has_same_bytes,
+    const struct kept_rows_question question = {record, note, round->repeat, round->has_same_bytes,
                                                 round->only};
     round->overwrites |= chxa_record_removes(record);
     round->deletes |= record->deletes;
@@ -72,7 +72,7 @@ static void set_current(struct coord *coord, struct round *round, const struct c
     chxa_record_copy(record, &round->record);
     round->note = json_incref(note);
     if (record->total_parts || record->heuristic || record->converted_to)
-        round->check = reused_id_check_new(coord, &question);
+        round->check = kept_rows_check_new(coord, &question);
 }
 
 static void clear_current(struct round *round)
@@ -84,8 +84,8 @@ static void clear_current(struct round *round)
     error_clear(&round->owner_error);
 }
 
-void reused_id_judge(struct coord *coord, const struct reused_id_question *question,
-                     reused_id_cb *done, void *arg)
+void kept_rows_judge(struct coord *coord, const struct kept_rows_question *question,
+                     kept_rows_cb *done, void *arg)
 {
     const struct chxa_record *root = question->record;
     struct round *round = mem_alloc(sizeof *round);
@@ -100,10 +100,10 @@ void reused_id_judge(struct coord *coord, const struct reused_id_question *quest
         .arg = arg,
     };
     set_current(coord, round, root, question->note);
-    op_start(&round->op, &reused_id_nodes_kind, coord, NULL, NULL);
+    op_start(&round->op, &kept_rows_nodes_kind, coord, NULL, NULL);
 }
 
-static void judged(struct round *round, enum reused_id_verdict verdict)
+static void judged(struct round *round, enum kept_rows_verdict verdict)
 {
     round->seen[verdict] = true;
     op_goto(&round->op, next_branch);
@@ -112,18 +112,18 @@ static void judged(struct round *round, enum reused_id_verdict verdict)
 /* Ends with BUSY, which tells the client to try again. */
 static void end_busy(struct round *round, const char *cause)
 {
-    op_end(&round->op, reused_id_wait(cause, &round->op.error));
+    op_end(&round->op, kept_rows_wait(cause, &round->op.error));
 }
 
 /* ---- this node ---- */
 
-static void judged_here(void *arg, int code, struct error *error, enum reused_id_verdict verdict)
+static void judged_here(void *arg, int code, struct error *error, enum kept_rows_verdict verdict)
 {
     struct round *round = arg;
     bool is_owner = strcmp(round->record.owner, round->op.coord->config->node) == 0;
     if (dedup_failure_ends_step(&round->op, code, error))
         return;
-    if (verdict != REUSED_UNSEEN)
+    if (verdict != KEPT_UNSEEN)
         judged(round, verdict);
     else
         op_goto(&round->op, is_owner ? list_nodes : ask_owner);
@@ -132,10 +132,10 @@ static void judged_here(void *arg, int code, struct error *error, enum reused_id
 static void judge_here(struct op *op)
 {
     struct round *round = (struct round *)op;
-    struct reused_id_check *check = round->check;
+    struct kept_rows_check *check = round->check;
     round->check = NULL;
     if (check)
-        reused_id_check_run(op->coord, check, judged_here, round);
+        kept_rows_check_run(op->coord, check, judged_here, round);
     else
         op_goto(op, next_branch);
 }
@@ -164,21 +164,21 @@ static void ask(struct round *round, const char *node, peer_answer_cb *answered)
     free(branch);
 }
 
-/* Returns the verdict in a node's response, or REUSED_UNSEEN if there is none. */
-static enum reused_id_verdict verdict_in(const struct peer_answer *answer)
+/* Returns the verdict in a node's response, or KEPT_UNSEEN if there is none. */
+static enum kept_rows_verdict verdict_in(const struct peer_answer *answer)
 {
-    for (int i = 0; answer->code == 0 && i < REUSED_N_VERDICTS; i++)
+    for (int i = 0; answer->code == 0 && i < KEPT_N_VERDICTS; i++)
         if (strcmp(member_text(answer->body, "verdict"), verdict_names[i]) == 0)
-            return (enum reused_id_verdict)i;
-    return REUSED_UNSEEN;
+            return (enum kept_rows_verdict)i;
+    return KEPT_UNSEEN;
 }
 
 /* Takes the owner's verdict, or keeps its error. */
 static void owner_answered(void *arg, const struct peer_answer *answer)
 {
     struct round *round = arg;
-    enum reused_id_verdict verdict = verdict_in(answer);
-    if (verdict != REUSED_UNSEEN) {
+    enum kept_rows_verdict verdict = verdict_in(answer);
+    if (verdict != KEPT_UNSEEN) {
         judged(round, verdict);
     } else {
         if (answer->code)
@@ -214,9 +214,9 @@ static void list_nodes(struct op *op)
 static void other_answered(void *arg, const struct peer_answer *answer)
 {
     struct round *round = arg;
-    enum reused_id_verdict verdict = verdict_in(answer);
+    enum kept_rows_verdict verdict = verdict_in(answer);
     json_array_remove(round->others, 0);
-    if (verdict != REUSED_UNSEEN)
+    if (verdict != KEPT_UNSEEN)
         judged(round, verdict);
     else
         op_goto(&round->op, ask_other);
@@ -232,7 +232,7 @@ static void ask_other(struct op *op)
     else if (error->code == CHXA_E_BUSY) /* the owner has said what to wait for */
         op_end(op, error_copy(&op->error, error));
     else if (round->is_load)
-        judged(round, REUSED_RETRY);
+        judged(round, KEPT_ALL);
     else
         end_busy(round, error->code ? error_message(error)
                                     : "No running node has a replica of their tables");
@@ -249,7 +249,7 @@ static void branch_read(void *arg, const struct coord_reply *reply)
     if (reply->code && reply->code != CHXA_E_TXN_NOT_FOUND) {
         end_busy(round, error_message(reply->error));
     } else if (reply->code || reply->record->state != CHXA_COMMITTED) {
-        judged(round, REUSED_RETRY);
+        judged(round, KEPT_ALL);
     } else {
         set_current(round->op.coord, round, reply->record, NULL);
         op_goto(&round->op, judge_here);
@@ -269,15 +269,15 @@ static void next_branch(struct op *op)
 
 /* Reports the verdict on all rows. An INSERT that only removed rows is never a new run, and neither
  * is a load that has a DELETE or stored none. */
-static void reused_id_nodes_finished(struct op *op, int code)
+static void kept_rows_nodes_finished(struct op *op, int code)
 {
     struct round *round = (struct round *)op;
-    round->seen[REUSED_RETRY] |= round->is_load ? round->deletes || !round->has_parts
-                                                : round->overwrites && !round->has_parts;
-    round->done(round->arg, code, &op->error, reused_id_sum(round->seen));
+    round->seen[KEPT_ALL] |= round->is_load ? round->deletes || !round->has_parts
+                                            : round->overwrites && !round->has_parts;
+    round->done(round->arg, code, &op->error, kept_rows_sum(round->seen));
 }
 
-static void reused_id_nodes_release(struct op *op)
+static void kept_rows_nodes_release(struct op *op)
 {
     struct round *round = (struct round *)op;
     clear_current(round);

@@ -4,7 +4,7 @@
  * run if the earlier rows are gone. Unlike in dedup_judge, the table need not deduplicate.
  *
  * Only proof makes it a new run: the trace of a drop, or a scan that finds none of the rows.
- * Rows that this node's server cannot see are judged by a node that sees them (reused_id_nodes.c).
+ * Rows that this node's server cannot see are judged by a node that sees them (kept_rows_nodes.c).
  *
  * The replay of a named load, whose record has `attached`, gets the same check. A new run then
  * fails and stores nothing, and its user is told to load again. So some things differ:
@@ -17,24 +17,24 @@
  *
  * Threads: the loop's.
  */
-#ifndef CHXA_OP_DEDUP_REUSED_ID_H
-#define CHXA_OP_DEDUP_REUSED_ID_H
+#ifndef CHXA_OP_DEDUP_KEPT_ROWS_H
+#define CHXA_OP_DEDUP_KEPT_ROWS_H
 
 #include "op/coord.h"
 
 /* The meta for the begin of a transaction that may be judged later. */
-extern const char reused_id_meta[];
+extern const char kept_rows_meta[];
 
-enum reused_id_verdict {
-    REUSED_RETRY, /* the earlier rows count as kept */
-    REUSED_NEW,   /* all of them are gone */
-    REUSED_SPLIT, /* some of the rows are gone, or may be after a DELETE, and others may be left */
-    REUSED_UNSTAGED, /* after a DELETE, only the rows can tell: stage them, and ask again */
-    REUSED_UNSEEN,   /* only from reused_id_check_run: this server lacks one of the tables */
-    REUSED_N_VERDICTS
+enum kept_rows_verdict {
+    KEPT_ALL,      /* the earlier rows count as kept */
+    KEPT_NONE,     /* all of them are gone */
+    KEPT_SOME,     /* some of the rows are gone, or may be after a DELETE, and others may be left */
+    KEPT_UNSTAGED, /* after a DELETE, only the rows can tell: stage them, and ask again */
+    KEPT_UNSEEN,   /* only from kept_rows_check_run: this server lacks one of the tables */
+    KEPT_N_VERDICTS
 };
 
-struct reused_id_question {
+struct kept_rows_question {
     const struct chxa_record *record; /* committed, with its writes */
     json_t *note;                     /* of dedup_note; NULL: its meta may have one */
     const char *repeat;  /* or NULL: the open transaction of an equal INSERT; lives until done */
@@ -43,31 +43,31 @@ struct reused_id_question {
                           * Its has_same_data says that only defaults can make the repeat's rows differ */
 };
 /* After an error, a later try may succeed. */
-typedef void reused_id_cb(void *arg, int code, struct error *error, enum reused_id_verdict verdict);
+typedef void kept_rows_cb(void *arg, int code, struct error *error, enum kept_rows_verdict verdict);
 /* Judges a root and all its branches. The question is copied, except for `repeat`. */
-void reused_id_judge(struct coord *coord, const struct reused_id_question *question,
-                     reused_id_cb *done, void *arg);
+void kept_rows_judge(struct coord *coord, const struct kept_rows_question *question,
+                     kept_rows_cb *done, void *arg);
 
 /* Prepares to judge one root or branch, without asking other nodes. It copies what it needs of the
  * record, so the check can be run later. */
-struct reused_id_check *reused_id_check_new(struct coord *coord,
-                                            const struct reused_id_question *question);
+struct kept_rows_check *kept_rows_check_new(struct coord *coord,
+                                            const struct kept_rows_question *question);
 /* Runs the check, and frees it. */
-void reused_id_check_run(struct coord *coord, struct reused_id_check *check, reused_id_cb *done,
+void kept_rows_check_run(struct coord *coord, struct kept_rows_check *check, kept_rows_cb *done,
                          void *arg);
 
 /* True if the note of `committed` shows that `staged` has the same rows. Its views count only if its
  * own table keeps no rows. False for rows on other shards, which no note has. */
-bool reused_id_has_rows(const struct chxa_record *committed, const struct chxa_record *staged);
+bool kept_rows_has_rows(const struct chxa_record *committed, const struct chxa_record *staged);
 
 /* Returns the word with which nodes send a verdict. */
-const char *reused_id_verdict_name(enum reused_id_verdict verdict);
+const char *kept_rows_verdict_name(enum kept_rows_verdict verdict);
 /* Combines the verdicts on several tables or branches into one. */
-enum reused_id_verdict reused_id_sum(const bool seen[REUSED_N_VERDICTS]);
+enum kept_rows_verdict kept_rows_sum(const bool seen[KEPT_N_VERDICTS]);
 
 /* Sets and returns BUSY, with a message that there is no verdict yet. */
-int reused_id_wait(const char *cause, struct error *error);
-/* Sets and returns WRITE_ID_REUSED, the error for REUSED_SPLIT. xid: the earlier transaction. */
-int reused_id_refuse(const char *xid, struct error *error);
+int kept_rows_wait(const char *cause, struct error *error);
+/* Sets and returns WRITE_ID_REUSED, the error for KEPT_SOME. xid: the earlier transaction. */
+int kept_rows_refuse_id(const char *xid, struct error *error);
 
 #endif

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See reused_id.h. This file judges the tables of one root or branch, on this node's server. Any
+ * See kept_rows.h. This file judges the tables of one root or branch, on this node's server. Any
  * step that reaches a verdict on the current table goes back to "next".
  */
-#include "op/dedup/reused_id.h"
+#include "op/dedup/kept_rows.h"
 
 #include "base/clock.h"
 #include "base/log.h"
@@ -24,7 +24,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-const char reused_id_meta[] = COMMIT_NOTE_WANTED;
+const char kept_rows_meta[] = COMMIT_NOTE_WANTED;
 
 /* Which parts may have some of the earlier rows. */
 enum reach {
@@ -34,7 +34,7 @@ enum reach {
     REACH_TABLE,     /* all: another table may have other partitions */
 };
 
-struct reused_id_check {
+struct kept_rows_check {
     struct op op;
     struct filled_tables tables;
     const char *repeat;
@@ -42,7 +42,7 @@ struct reused_id_check {
     bool is_load;
     bool is_ours;  /* this node has attached the earlier parts */
     bool has_copy; /* this node had the copy, so it has replicas, even if no note says so */
-    bool seen[REUSED_N_VERDICTS]; /* the verdicts on the tables so far */
+    bool seen[KEPT_N_VERDICTS]; /* the verdicts on the tables so far */
     /* About the current table */
     char *path;    /* as in struct table_window */
     json_t *parts; /* the earlier ones, as in part_fate.h */
@@ -55,14 +55,14 @@ struct reused_id_check {
     bool fetches;      /* this replica may yet fetch the parts */
     uint64_t rows_now; /* within reach, if a DELETE is running; else 0 */
     bool loses_rows;   /* that DELETE takes some of them */
-    reused_id_cb *done;
+    kept_rows_cb *done;
     void *arg;
 };
 
 static op_step_run next_table, check_ttl, read_window, read_tasks, find_fate, count_rows,
     compare_rows;
 
-static const struct op_step reused_id_steps[] = {
+static const struct op_step kept_rows_steps[] = {
     /* go to the next table, or end */
     {"next", next_table, STEP_LEADS, FOR_DEDUP},
     /* a load: count its rows as kept if a TTL may have removed them */
@@ -79,14 +79,14 @@ static const struct op_step reused_id_steps[] = {
     {"rows", compare_rows, STEP_LEADS, FOR_DEDUP},
 };
 
-OP_KIND(reused_id);
+OP_KIND(kept_rows);
 
-static const struct filled *current(const struct reused_id_check *check)
+static const struct filled *current(const struct kept_rows_check *check)
 {
     return &check->tables.filled[check->tables.at];
 }
 
-static bool is_load(const struct reused_id_check *check)
+static bool is_load(const struct kept_rows_check *check)
 {
     return check->is_load;
 }
@@ -100,7 +100,7 @@ static bool was_repaired(const struct chxa_record *record)
 /* True if the repeat has staged the same data as the earlier load. Equal bytes are not enough: a
  * query may make other values of them, a shard may get other rows, and some of the writes may not
  * have been staged again. */
-static bool has_same_data(struct coord *coord, const struct reused_id_question *question)
+static bool has_same_data(struct coord *coord, const struct kept_rows_question *question)
 {
     const struct txn *txn = question->has_same_bytes ? txn_find(coord, question->repeat) : NULL;
     uint64_t rows = 0, earlier_rows = 0;
@@ -115,15 +115,15 @@ static bool has_same_data(struct coord *coord, const struct reused_id_question *
     return txn && rows == earlier_rows;
 }
 
-struct reused_id_check *reused_id_check_new(struct coord *coord,
-                                            const struct reused_id_question *question)
+struct kept_rows_check *kept_rows_check_new(struct coord *coord,
+                                            const struct kept_rows_question *question)
 {
     const struct chxa_record *record = question->record;
     json_t *copy = chxa_copy_read(record);
     json_t *note = question->note && record->attached == NULL ? json_incref(question->note)
                                                               : commit_note_read(record);
-    struct reused_id_check *check = mem_alloc(sizeof *check);
-    *check = (struct reused_id_check){
+    struct kept_rows_check *check = mem_alloc(sizeof *check);
+    *check = (struct kept_rows_check){
         .op.xid = mem_strdup(record->xid),
         .tables.note = note,
         .repeat = question->repeat,
@@ -135,30 +135,30 @@ struct reused_id_check *reused_id_check_new(struct coord *coord,
     };
     filled_tables_list(&check->tables, record);
     filled_tables_merge(&check->tables, !is_load(check));
-    check->seen[REUSED_RETRY] = was_repaired(record) || check->tables.n_filled == 0;
+    check->seen[KEPT_ALL] = was_repaired(record) || check->tables.n_filled == 0;
     if (question->only)
         filled_tables_narrow(&check->tables, question->only);
     json_decref(copy);
     return check;
 }
 
-void reused_id_check_run(struct coord *coord, struct reused_id_check *check, reused_id_cb *done,
+void kept_rows_check_run(struct coord *coord, struct kept_rows_check *check, kept_rows_cb *done,
                          void *arg)
 {
     check->done = done;
     check->arg = arg;
-    op_start(&check->op, &reused_id_kind, coord, NULL, NULL);
+    op_start(&check->op, &kept_rows_kind, coord, NULL, NULL);
 }
 
 /* Ends with BUSY, which tells the client to try again. */
-static void end_busy(struct reused_id_check *check, const char *cause)
+static void end_busy(struct kept_rows_check *check, const char *cause)
 {
-    op_end(&check->op, reused_id_wait(cause, &check->op.error));
+    op_end(&check->op, kept_rows_wait(cause, &check->op.error));
 }
 
-static void table_judged(struct reused_id_check *check, enum reused_id_verdict verdict)
+static void table_judged(struct kept_rows_check *check, enum kept_rows_verdict verdict)
 {
-    check->seen[check->is_unproven && verdict == REUSED_SPLIT ? REUSED_RETRY : verdict] = true;
+    check->seen[check->is_unproven && verdict == KEPT_SOME ? KEPT_ALL : verdict] = true;
     check->is_unproven = false;
     check->tables.at++;
     op_goto(&check->op, next_table);
@@ -167,9 +167,9 @@ static void table_judged(struct reused_id_check *check, enum reused_id_verdict v
 /* True if a query has failed; the step is then over. If ClickHouse has rejected it because it is
  * too old, or for a load, the table gets the verdict `otherwise`. Any other error ends with
  * BUSY. */
-[[nodiscard]] static bool failure_ends_step(struct reused_id_check *check, int code,
+[[nodiscard]] static bool failure_ends_step(struct kept_rows_check *check, int code,
                                             const struct error *error,
-                                            enum reused_id_verdict otherwise)
+                                            enum kept_rows_verdict otherwise)
 {
     if (code == CHXA_E_CLICKHOUSE_REJECTED && (!check->op.coord->caps.has_uuid || is_load(check))) {
         log_warn("cannot look for the rows of an earlier INSERT", "xid=%s error=\"%s\"",
@@ -181,7 +181,7 @@ static void table_judged(struct reused_id_check *check, enum reused_id_verdict v
     return code != 0;
 }
 
-static void goto_count(struct reused_id_check *check, enum reach reach)
+static void goto_count(struct kept_rows_check *check, enum reach reach)
 {
     check->reach = reach;
     check->rows_now = 0;
@@ -193,8 +193,8 @@ static void goto_count(struct reused_id_check *check, enum reach reach)
 
 static void next_table(struct op *op)
 {
-    const struct reused_id_check *check = (struct reused_id_check *)op;
-    if (check->tables.at == check->tables.n_filled || check->seen[REUSED_UNSEEN] ||
+    const struct kept_rows_check *check = (struct kept_rows_check *)op;
+    if (check->tables.at == check->tables.n_filled || check->seen[KEPT_UNSEEN] ||
         was_repaired(&check->tables.record))
         op_end(op, 0);
     else
@@ -212,14 +212,14 @@ static bool may_have_expired(const json_t *noted, const json_t *schema)
 
 static void table_loaded(void *arg, int code, struct error *error, struct ch_table *table)
 {
-    struct reused_id_check *check = arg;
+    struct kept_rows_check *check = arg;
     const json_t *noted = filled_tables_noted(&check->tables);
     json_t *schema = code ? NULL : json_loads(table->schema, 0, NULL);
     check->is_altered = member_number(noted, "columns") != commit_note_columns(schema);
     if (code && chxa_error_retryable(code))
         end_busy(check, error_message(error));
     else if (code == 0 && may_have_expired(noted, schema))
-        table_judged(check, REUSED_RETRY);
+        table_judged(check, KEPT_ALL);
     else
         op_next(&check->op);
     json_decref(schema);
@@ -227,14 +227,14 @@ static void table_loaded(void *arg, int code, struct error *error, struct ch_tab
 
 static void check_ttl(struct op *op)
 {
-    struct reused_id_check *check = (struct reused_id_check *)op;
+    struct kept_rows_check *check = (struct kept_rows_check *)op;
     table_cache_load(op->coord->tables, &op->coord->caps, TABLE_KNOWN, current(check)->database,
                      current(check)->table, NULL, table_loaded, check);
 }
 
 /* Prepares the question about the earlier parts, and goes on to ask it. If the note does not list
  * them, any part of their partitions may have the rows. */
-static void ask_about_parts(struct reused_id_check *check, const struct table_window *window)
+static void ask_about_parts(struct kept_rows_check *check, const struct table_window *window)
 {
     const struct filled *filled = current(check);
     const json_t *noted = filled_tables_noted(&check->tables);
@@ -264,8 +264,8 @@ static void ask_about_parts(struct reused_id_check *check, const struct table_wi
  * again, and at another node it may belong to another shard. */
 static void window_read(void *arg, int code, struct error *error, const struct table_window *window)
 {
-    struct reused_id_check *check = arg;
-    if (failure_ends_step(check, code, error, REUSED_RETRY))
+    struct kept_rows_check *check = arg;
+    if (failure_ends_step(check, code, error, KEPT_ALL))
         return;
     const json_t *noted = filled_tables_noted(&check->tables);
     const char *identity = member_text(noted, "identity");
@@ -275,20 +275,20 @@ static void window_read(void *arg, int code, struct error *error, const struct t
     check->is_another = check->is_ours && check->op.coord->caps.has_uuid && *identity &&
                         window->identity && strcmp(identity, window->identity) != 0;
     if (!check->is_ours && !is_replica)
-        table_judged(check, REUSED_UNSEEN);
+        table_judged(check, KEPT_UNSEEN);
     else if (window->engine && check->is_another && !is_replica && is_load(check))
         goto_count(check, REACH_TABLE);
     else if (window->engine == NULL || (check->is_another && !is_replica))
-        table_judged(check, REUSED_NEW);
+        table_judged(check, KEPT_NONE);
     else if (window->is_unlisted)
-        table_judged(check, REUSED_RETRY);
+        table_judged(check, KEPT_ALL);
     else
         ask_about_parts(check, window);
 }
 
 static void read_window(struct op *op)
 {
-    struct reused_id_check *check = (struct reused_id_check *)op;
+    struct kept_rows_check *check = (struct kept_rows_check *)op;
     filled_tables_load(op->coord, &check->tables, window_read, check);
 }
 
@@ -296,7 +296,7 @@ static void read_window(struct op *op)
 
 /* Appends the condition that a part may have some of the rows. `partition` and `name` are SQL
  * expressions for its partition id and its name. */
-static void put_reach(const struct reused_id_check *check, enum reach reach, const char *partition,
+static void put_reach(const struct kept_rows_check *check, enum reach reach, const char *partition,
                       const char *name, struct buf *sql)
 {
     buf_puts(sql, reach == REACH_TABLE ? "(1" : "(0");
@@ -317,9 +317,9 @@ static void put_reach(const struct reused_id_check *check, enum reach reach, con
 static void tasks_read(void *arg, const struct ch_answer *answer)
 {
     enum { UNREAD, UNREAD_DROPS, FETCHES, DROPS };
-    struct reused_id_check *check = arg;
+    struct kept_rows_check *check = arg;
     const json_t *rows = answer->rows;
-    if (failure_ends_step(check, answer->code, answer->error, REUSED_RETRY))
+    if (failure_ends_step(check, answer->code, answer->error, KEPT_ALL))
         return;
     check->is_behind = !check->is_ours && ch_number(rows, 0, UNREAD);
     check->fetches = ch_number(rows, 0, FETCHES) != 0;
@@ -334,7 +334,7 @@ static void tasks_read(void *arg, const struct ch_answer *answer)
  * because system.zookeeper may not show the log of an auxiliary ZooKeeper. */
 static void read_tasks(struct op *op)
 {
-    struct reused_id_check *check = (struct reused_id_check *)op;
+    struct kept_rows_check *check = (struct kept_rows_check *)op;
     const struct filled *filled = current(check);
     struct buf sql = {0};
     sql_put(&sql,
@@ -356,7 +356,7 @@ static void read_tasks(struct op *op)
 
 /* A merge hides a DROP PART. True if missing rows would prove one. A name or a token says by itself that
  * this is a repeat, so it is not worth a scan. */
-static bool may_find_drop(const struct reused_id_check *check)
+static bool may_find_drop(const struct kept_rows_check *check)
 {
     const struct chxa_record *record = &check->tables.record;
     return !is_load(check) && !check->question.may_cancel && !check->fetches && !check->is_behind &&
@@ -365,14 +365,14 @@ static bool may_find_drop(const struct reused_id_check *check)
 
 static void fate_found(void *arg, int code, struct error *error, enum part_fate fate)
 {
-    struct reused_id_check *check = arg;
-    if (failure_ends_step(check, code, error, REUSED_RETRY))
+    struct kept_rows_check *check = arg;
+    if (failure_ends_step(check, code, error, KEPT_ALL))
         return;
     bool lacks_parts = fate == FATE_DROPPED || fate == FATE_SPLIT;
     check->is_unproven = fate == FATE_UNKNOWN && !check->is_another;
     if (fate == FATE_KEPT || (lacks_parts && check->fetches) ||
         (check->is_unproven && !may_find_drop(check)))
-        table_judged(check, REUSED_RETRY);
+        table_judged(check, KEPT_ALL);
     else if (check->is_behind)
         end_busy(check, "This replica may not have them yet");
     else if (is_load(check) && check->is_another)
@@ -380,20 +380,20 @@ static void fate_found(void *arg, int code, struct error *error, enum part_fate 
     else if (is_load(check))
         goto_count(check, lacks_parts ? REACH_PARTITION : REACH_LATER);
     else if (lacks_parts)
-        table_judged(check, fate == FATE_DROPPED ? REUSED_NEW : REUSED_SPLIT);
+        table_judged(check, fate == FATE_DROPPED ? KEPT_NONE : KEPT_SOME);
     else
         goto_count(check, REACH_COVERS);
 }
 
 static void find_fate(struct op *op)
 {
-    struct reused_id_check *check = (struct reused_id_check *)op;
+    struct kept_rows_check *check = (struct kept_rows_check *)op;
     part_fate_find(op->coord->client, &check->question, fate_found, check);
 }
 
 /* ---- the rows ---- */
 
-static void wait_for_delete(struct reused_id_check *check)
+static void wait_for_delete(struct kept_rows_check *check)
 {
     char *cause =
         mem_printf("A DELETE is running in %s.%s, and may take them: see system.mutations",
@@ -402,21 +402,21 @@ static void wait_for_delete(struct reused_id_check *check)
     free(cause);
 }
 
-static void goto_compare(struct reused_id_check *check)
+static void goto_compare(struct kept_rows_check *check)
 {
     if (check->repeat)
         op_next(&check->op);
     else
-        table_judged(check, REUSED_UNSTAGED);
+        table_judged(check, KEPT_UNSTAGED);
 }
 
 static void rows_counted(void *arg, const struct ch_answer *answer)
 {
-    struct reused_id_check *check = arg;
-    if (failure_ends_step(check, answer->code, answer->error, REUSED_SPLIT))
+    struct kept_rows_check *check = arg;
+    if (failure_ends_step(check, answer->code, answer->error, KEPT_SOME))
         return;
     if (ch_number(answer->rows, 0, 0) == 0) {
-        table_judged(check, REUSED_NEW);
+        table_judged(check, KEPT_NONE);
     } else if (ch_number(answer->rows, 0, 1) == 0) {
         goto_compare(check);
     } else if (ch_version_compare(check->op.coord->caps.version, ROWS_AHEAD_SINCE) < 0) {
@@ -430,7 +430,7 @@ static void rows_counted(void *arg, const struct ch_answer *answer)
 /* Waits if the DELETE leaves no row, or if ClickHouse cannot tell, as for one with a subquery. */
 static void rows_counted_ahead(void *arg, const struct ch_answer *answer)
 {
-    struct reused_id_check *check = arg;
+    struct kept_rows_check *check = arg;
     uint64_t rows = answer->code ? 0 : ch_number(answer->rows, 0, 0);
     check->loses_rows = rows != check->rows_now;
     if (rows == 0)
@@ -443,7 +443,7 @@ static void rows_counted_ahead(void *arg, const struct ch_answer *answer)
  * may hide some from us. If a DELETE is running, a second run counts the rows that it will leave. */
 static void count_rows(struct op *op)
 {
-    struct reused_id_check *check = (struct reused_id_check *)op;
+    struct kept_rows_check *check = (struct kept_rows_check *)op;
     const struct filled *filled = current(check);
     struct buf rows = {0};
     sql_put(&rows, "%t WHERE ", filled->database, filled->table);
@@ -463,20 +463,20 @@ static void count_rows(struct op *op)
 /* Rows that a running DELETE would take are not gone yet, because it may still be killed. */
 static void rows_found(void *arg, int code, struct error *error, enum rows_left left)
 {
-    struct reused_id_check *check = arg;
+    struct kept_rows_check *check = arg;
     if (code)
         end_busy(check, error_message(error));
     else if (left == LEFT_ALL)
-        table_judged(check, REUSED_RETRY);
+        table_judged(check, KEPT_ALL);
     else if (check->loses_rows)
         wait_for_delete(check);
     else
-        table_judged(check, left == LEFT_SOME ? REUSED_SPLIT : REUSED_NEW);
+        table_judged(check, left == LEFT_SOME ? KEPT_SOME : KEPT_NONE);
 }
 
 /* True if the repeat has staged exactly the earlier rows. With now() or a SELECT, an equal INSERT
  * may make other rows, whose absence from the table proves nothing. */
-static bool has_same_rows(const struct reused_id_check *check)
+static bool has_same_rows(const struct kept_rows_check *check)
 {
     const struct txn *txn = txn_find(check->op.coord, check->repeat);
     const struct chxa_target target = {.database = current(check)->database,
@@ -488,7 +488,7 @@ static bool has_same_rows(const struct reused_id_check *check)
 
 static void compare_rows(struct op *op)
 {
-    struct reused_id_check *check = (struct reused_id_check *)op;
+    struct kept_rows_check *check = (struct kept_rows_check *)op;
     const struct filled *filled = current(check);
     const struct rows_leeway leeway = {
         .is_remade = is_load(check) && (check->is_another || check->is_altered),
@@ -504,7 +504,7 @@ static void compare_rows(struct op *op)
                             &leeway, rows_found, check);
 }
 
-bool reused_id_has_rows(const struct chxa_record *committed, const struct chxa_record *staged)
+bool kept_rows_has_rows(const struct chxa_record *committed, const struct chxa_record *staged)
 {
     json_t *tables = commit_note_read(committed);
     const struct chxa_write *end = staged->writes + staged->n_writes;
@@ -529,42 +529,42 @@ bool reused_id_has_rows(const struct chxa_record *committed, const struct chxa_r
 
 /* ---- the verdict ---- */
 
-enum reused_id_verdict reused_id_sum(const bool seen[REUSED_N_VERDICTS])
+enum kept_rows_verdict kept_rows_sum(const bool seen[KEPT_N_VERDICTS])
 {
-    if (seen[REUSED_UNSEEN])
-        return REUSED_UNSEEN;
-    if (seen[REUSED_SPLIT] || (seen[REUSED_NEW] && seen[REUSED_RETRY]))
-        return REUSED_SPLIT;
-    if (seen[REUSED_UNSTAGED])
-        return REUSED_UNSTAGED;
-    return seen[REUSED_RETRY] ? REUSED_RETRY : REUSED_NEW;
+    if (seen[KEPT_UNSEEN])
+        return KEPT_UNSEEN;
+    if (seen[KEPT_SOME] || (seen[KEPT_NONE] && seen[KEPT_ALL]))
+        return KEPT_SOME;
+    if (seen[KEPT_UNSTAGED])
+        return KEPT_UNSTAGED;
+    return seen[KEPT_ALL] ? KEPT_ALL : KEPT_NONE;
 }
 
 /* Combines the verdicts on the tables. For a load, one table that has lost the rows decides. */
-static enum reused_id_verdict verdict_on_tables(const struct reused_id_check *check)
+static enum kept_rows_verdict verdict_on_tables(const struct kept_rows_check *check)
 {
     const bool *seen = check->seen;
-    if (!is_load(check) || seen[REUSED_UNSEEN] || !(seen[REUSED_NEW] || seen[REUSED_UNSTAGED]))
-        return reused_id_sum(seen);
-    return seen[REUSED_NEW] ? REUSED_NEW : REUSED_UNSTAGED;
+    if (!is_load(check) || seen[KEPT_UNSEEN] || !(seen[KEPT_NONE] || seen[KEPT_UNSTAGED]))
+        return kept_rows_sum(seen);
+    return seen[KEPT_NONE] ? KEPT_NONE : KEPT_UNSTAGED;
 }
 
-static void reused_id_finished(struct op *op, int code)
+static void kept_rows_finished(struct op *op, int code)
 {
-    struct reused_id_check *check = (struct reused_id_check *)op;
+    struct kept_rows_check *check = (struct kept_rows_check *)op;
     check->done(check->arg, code, &op->error, verdict_on_tables(check));
 }
 
-static void reused_id_release(struct op *op)
+static void kept_rows_release(struct op *op)
 {
-    struct reused_id_check *check = (struct reused_id_check *)op;
+    struct kept_rows_check *check = (struct kept_rows_check *)op;
     filled_tables_clear(&check->tables);
     json_decref(check->parts);
     free(check->path);
     free(check);
 }
 
-int reused_id_refuse(const char *xid, struct error *error)
+int kept_rows_refuse_id(const char *xid, struct error *error)
 {
     return error_set(
         error, CHXA_E_WRITE_ID_REUSED,
@@ -575,7 +575,7 @@ int reused_id_refuse(const char *xid, struct error *error)
         xid);
 }
 
-int reused_id_wait(const char *cause, struct error *error)
+int kept_rows_wait(const char *cause, struct error *error)
 {
     return error_set(error, CHXA_E_BUSY,
                      "rows with this name, query id or token were committed before, and chxad "
