@@ -757,7 +757,7 @@ paths:
                 created_ms: {type: integer, description: That of the transaction.}
                 note: {type: object, description: "Where its parts went, if its meta does not say so."}
                 repeat: {type: string, description: An open transaction at this node that has staged the same INSERT.}
-                only: {type: object, description: "The `table` and `partitions` that matter, unless `with_views` is set and a view has made rows. With `has_same_data`, only defaults can make the rows of `repeat` differ."}
+                only: {type: object, description: "For a claim: the rows that matter. server/op/dedup/kept_rows.h lists its members."}
       responses:
         "200":
           description: Nothing has changed. server/op/dedup/kept_rows.h explains the verdicts.
@@ -767,7 +767,7 @@ paths:
                 type: object
                 required: [verdict]
                 properties:
-                  verdict: {type: string, enum: [retry, new, split, unstaged, unseen]}
+                  verdict: {type: string, enum: [retry, new, split, unstaged, unseen, absent]}
         default: {$ref: "#/components/responses/Failed"}
 
   /v1/branches/{xid}/overlap:
@@ -1749,6 +1749,22 @@ components:
           description: Its rows are attached, and other commits go on while it waits for mutations or replicas. Missing if false.
         discarded_parts: {$ref: "#/components/schemas/Count"}
         discarded_rows: {$ref: "#/components/schemas/Count"}
+        repeats:
+          type: object
+          description: Only if the prepare or commit has dropped writes as repeats. They stay in `writes`, without rows.
+          required: [count, writes]
+          properties:
+            count: {$ref: "#/components/schemas/Count"}
+            writes:
+              type: array
+              description: The first 100.
+              items:
+                type: object
+                required: [write_id, table, earlier]
+                properties:
+                  write_id: {type: string}
+                  table: {type: string}
+                  earlier: {type: string, description: The transaction that has its rows.}
         writes:
           type: array
           description: >-

@@ -264,6 +264,39 @@ static json_t *tables_of(const struct chxa_record *record)
     return tables;
 }
 
+/* Returns {"count": …, "writes": [the first ones]} of the dropped repeats, malloc'd; NULL if there are none. */
+static char *repeats_of(const struct chxa_record *record)
+{
+    json_t *listed = json_array();
+    json_int_t count = 0;
+    for (const struct chxa_write *it = record->writes; it < record->writes + record->n_writes; it++)
+        if (it->repeats && !it->view && !it->dropped && count++ < CHXA_LISTED_REPEATS_MAX)
+            json_array_append_new(
+                listed, json_pack("{s:s, s:o, s:s}", "write_id", it->write_id, "table",
+                                  json_sprintf("%s.%s", it->target.database, it->target.table),
+                                  "earlier", it->repeats));
+    json_t *repeats = json_pack("{s:I, s:o}", "count", count, "writes", listed);
+    char *text = count ? json_dumps(repeats, JSON_COMPACT) : NULL;
+    json_decref(repeats);
+    return text;
+}
+
+bool chxa_record_has_repeats(const struct chxa_record *record)
+{
+    for (size_t i = 0; i < record->n_writes; i++)
+        if (record->writes[i].repeats)
+            return true;
+    return false;
+}
+
+uint64_t chxa_record_count_repeats(const struct chxa_record *record)
+{
+    json_t *repeats = record->repeats ? json_loads(record->repeats, 0, NULL) : NULL;
+    uint64_t count = (uint64_t)member_number(repeats, "count");
+    json_decref(repeats);
+    return count;
+}
+
 bool chxa_record_is_claim(const struct chxa_record *record)
 {
     return record->user == NULL && record->address == NULL &&
@@ -277,6 +310,8 @@ void chxa_record_sum(struct chxa_record *record, const struct chxa_record *whole
     record->tables = json_dumps(tables, JSON_COMPACT);
     json_decref(tables);
     struct chxa_totals sum = chxa_record_totals(whole);
+    free(record->repeats);
+    record->repeats = repeats_of(whole);
     record->stopped_entries = 0;
     record->overwrites = record->deletes = record->awaits_active = record->by_statement = false;
     for (size_t i = 0; i < whole->n_writes; i++) {
@@ -958,6 +993,8 @@ json_t *chxa_record_to_json(const struct chxa_record *record, enum chxa_shown sh
         json_object_set_new(json, "placed", json_true());
     if (record->compact)
         json_object_set_new(json, "compact", json_true());
+    if (record->repeats)
+        json_object_set_new(json, "repeats", json_loads(record->repeats, 0, NULL));
     put_copies(json, record);
     json_object_set_new(json, "meta", meta ? meta : json_null());
     json_object_set_new(json, "branches",

@@ -72,9 +72,10 @@ struct chxa_write {
     uint64_t parts_dropped;  /* in a summary (record_summary.h): how many parts it had */
 };
 
-#define CHXA_LISTED_TABLES_MAX 100u         /* in the field `tables` */
-#define CHXA_DISCARDED_MAX     10000u       /* ranges */
-#define CHXA_WRITES_TEXT_MAX   (512u << 20) /* split over entries by the stores */
+#define CHXA_LISTED_TABLES_MAX  100u         /* in the field `tables` */
+#define CHXA_LISTED_REPEATS_MAX 100          /* in the field `repeats` */
+#define CHXA_DISCARDED_MAX      10000u       /* ranges */
+#define CHXA_WRITES_TEXT_MAX    (512u << 20) /* split over entries by the stores */
 
 /* An inclusive range of part numbers. */
 struct chxa_range {
@@ -156,7 +157,12 @@ bool chxa_record_discards(const struct chxa_record *record, uint64_t number);
 void chxa_record_set_discarded(struct chxa_record *record, const struct chxa_record *whole,
                                const uint64_t *numbers, size_t n_numbers);
 
-/* Fills total_… and tables. whole: as above. */
+/* True if a prepare has dropped one of its writes as a repeat. The record must have its writes. */
+bool chxa_record_has_repeats(const struct chxa_record *record);
+/* Returns their number, once the transaction is prepared or decided. */
+uint64_t chxa_record_count_repeats(const struct chxa_record *record);
+
+/* Fills total_…, tables and repeats. whole: as above. */
 void chxa_record_sum(struct chxa_record *record, const struct chxa_record *whole);
 /* inserts and rows exclude the output of materialized views; bytes and parts include it. */
 struct chxa_totals {

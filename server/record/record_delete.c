@@ -147,6 +147,32 @@ static bool have_common_key(json_t *one, const json_t *other)
     return false;
 }
 
+bool delete_needs_write(const struct chxa_record *root, const struct chxa_write *first)
+{
+    const struct chxa_write *end = root->writes + root->n_writes;
+    json_t *losing = mem_made(json_object());
+    for (const struct chxa_write *entry = root->writes; entry < end; entry++)
+        if (!entry->dropped && (entry->condition || entry->overwrite))
+            add_tables(losing, entry);
+    json_t *unfilled = mem_made(json_copy(losing));
+    bool needs = json_object_size(losing) && first->reads;
+    for (const struct chxa_write *entry = root->writes; json_object_size(losing) && entry < end;
+         entry++) {
+        if (!entry->rows || entry->dropped || entry->view || chxa_is_share(root, entry->write_id))
+            continue;
+        json_t *filled = fed_by(root, entry);
+        add_tables(filled, entry);
+        needs |= entry == first && have_common_key(filled, losing);
+        for (void *at = json_object_iter(filled); at; at = json_object_iter_next(filled, at))
+            json_object_del(unfilled, json_object_iter_key(at));
+        json_decref(filled);
+    }
+    needs |= json_object_size(unfilled) != 0;
+    json_decref(unfilled);
+    json_decref(losing);
+    return needs;
+}
+
 int delete_check_views(const struct chxa_record *root, struct error *error)
 {
     json_t *asking = mem_made(json_object()), *losing = mem_made(json_object());

@@ -47,6 +47,9 @@ bool delete_names_table(const json_t *set, const struct chxa_write *entry);
 /* Refuses a reload whose rows reach a view's table that loses none: TARGET_HAS_VIEWS. That concerns each
  * INSERT into a table with `asks_views`, or into one that loses no rows but feeds such a table. */
 int delete_check_views(const struct chxa_record *root, struct error *error);
+/* True if the transaction may remove rows that this write is to keep or to replace. That is so unless each table
+ * that loses rows gets new ones, and the write neither reads a table nor fills one of those. */
+bool delete_needs_write(const struct chxa_record *root, const struct chxa_write *first);
 /* Returns a new array with "database.table" of the tables that views fill at other nodes, and that no
  * share removes rows from. */
 json_t *delete_missed_views(const struct chxa_record *root);

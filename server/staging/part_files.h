@@ -240,7 +240,7 @@ int staged_remove_set_aside(const char *root, const char *name, bool *ret_was_th
                             struct error *error);
 
 /* Saves a copy of the store's record in each folder of the transaction, in case the store is lost.
- * Without `durable`, a later staged_sync makes it durable. */
+ * Without `durable`, a later staged_sync makes it durable. text NULL: removes the copy. */
 int staged_note_record(const char *xid, char *const *roots, size_t n_roots, const char *text,
                        bool durable, struct error *error);
 /* Reads that copy from the folder `name` in <root>/chxa or its lost/; the caller frees it. NULL if

@@ -57,6 +57,8 @@ int staged_set_aside(const char *root, const char *name, struct error *error)
 /* Always writes a new file, because a write error on the old one would not be reported again. */
 static int write_record(int folder, const char *text, bool durable)
 {
+    if (text == NULL)
+        return unlinkat(folder, RECORD_FILE, 0) == 0 || errno == ENOENT ? 0 : -errno;
     return dirs_put_file(folder, RECORD_FILE, text, strlen(text), 0600, durable);
 }
 

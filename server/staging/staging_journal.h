@@ -11,7 +11,7 @@
  *   link 1000 ;                a write is about to stage this part; on the part's own disk
  *   begin 1766073600000 ;      start time; earlier lines belong to an older use of the same id
  *   write [{"write_id":…}] ;   an INSERT, with all its entries (record/record.def). Or entries
- *                              with `merged`, which replace the earlier ones of their seq
+ *                              with `merged` or `repeats`, which replace the earlier ones of their seq
  *
  * The prepare moves the writes into the store. Later lines are about the commit, and are synced. If
  * they pile up, the file is replaced by a shorter one with the same meaning.

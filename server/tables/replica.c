@@ -262,16 +262,19 @@ void replica_lists_load(struct ch_client *client, const struct replica *replica,
         ch_select_shared(client, CH_ROWS("tiiiiit"), lists_known, question, "%b", &sql);
 }
 
-void replica_oldest_blocks_load(struct ch_client *client, const struct replica *replica,
-                                ch_answer_cb *done, void *arg)
+void replica_id_blocks_load(struct ch_client *client, const struct replica *replica,
+                            ch_answer_cb *done, void *arg)
 {
     struct buf ids = {0};
     for (size_t i = 0; i < REPLICA_ID_FOLDERS; i++) {
-        buf_printf(&ids, "%sSELECT splitByChar('_', value) AS part", i ? " UNION ALL " : "");
+        buf_printf(&ids, "%sSELECT name, value, ctime", i ? " UNION ALL " : "");
         from_zookeeper(replica, replica->path, id_folders[i], &ids);
     }
-    ch_select(client, CH_ROWS("tn"), done, arg,
-              "SELECT part[1] AS id, min(toUInt64OrZero(part[2])) FROM (%b) GROUP BY id", &ids);
+    ch_select(client, CH_ROWS("tnn"), done, arg,
+              "SELECT splitByChar('_', name)[1] AS id, toUInt64OrZero(splitByChar('_', value)[2]) "
+              "AS block,"
+              " toUInt32(min(ctime)) FROM (%b) GROUP BY id, block ORDER BY block",
+              &ids);
 }
 
 static void several_lists_known(void *arg, const struct ch_answer *answer)

@@ -72,10 +72,10 @@ void replica_lists_load_several(struct ch_client *client, const struct replica *
 bool replica_lists_whole(const struct replica_lists *now, const struct replica_counts *then,
                          bool early, uint64_t ids_max);
 
-/* Gives a row for each partition that has deduplication ids: its id, and the lowest block number of their
- * parts. Reads all ids. The replica need not outlive the call. */
-void replica_oldest_blocks_load(struct ch_client *client, const struct replica *replica,
-                                ch_answer_cb *done, void *arg);
+/* Gives a row for each part that has a deduplication id: its partition's id, its block number, and when the
+ * id was made, in Unix seconds. Reads all ids. The replica need not outlive the call. */
+void replica_id_blocks_load(struct ch_client *client, const struct replica *replica,
+                            ch_answer_cb *done, void *arg);
 
 /* ---- marked parts, by their unique hash (staging/part_mark.h) ---- */
 

@@ -104,8 +104,10 @@ static void put_table(struct buf *sql, const struct ch_caps *caps, const char *d
 static void put_parts(struct buf *sql, const char *database, const char *table,
                       const char *const *partitions, size_t n_partitions)
 {
-    buf_puts(sql, " UNION ALL SELECT 'parts', if(partition_id IN (''");
-    for (size_t i = 0; i < n_partitions; i++)
+    bool wants_all = n_partitions == TABLE_ALL_PARTITIONS;
+    buf_printf(sql, " UNION ALL SELECT 'parts', if(partition_id %s (''",
+               wants_all ? "NOT IN" : "IN");
+    for (size_t i = 0; !wants_all && i < n_partitions; i++)
         sql_put(sql, ", %q", partitions[i]);
     sql_put(sql,
             "), partition_id, '') AS id, '', '', toUInt64(min(min_block_number)),"

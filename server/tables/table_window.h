@@ -46,6 +46,7 @@ bool table_window_has_passed(const struct table_window *window,
 /* The window is valid during the call. Errors as in ch_ask.h. */
 typedef void table_window_cb(void *arg, int code, struct error *error,
                              const struct table_window *window);
+#define TABLE_ALL_PARTITIONS SIZE_MAX /* as n_partitions */
 /* Asks ClickHouse for the table's window, and for the blocks of the partitions with these ids. The
  * arguments are copied, but caps must live until done. */
 void table_window_load(struct ch_client *client, const struct ch_caps *caps, const char *database,

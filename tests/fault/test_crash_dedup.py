@@ -6,18 +6,21 @@ test_retried_crash.py has the crashes in the begins and commits that these steps
 
 import collections
 import concurrent.futures
+import functools
 import http.client
+import random
+import secrets
 
 import pytest
 
 from callers import new_name
 from clickhouse_http import ask
 from crash_matrix import KINDS, assert_visited, faults_of
-from fixtures import renew_time_limit
+from fixtures import renew_time_limit, store_uri
 from life import Chxad, Life
 from native_clients import driver, port_of
-from rest import until
-from sql_session import keys
+from rest import Client, until
+from sql_session import Session, insert, keys
 from steps import steps_in_code
 
 pytestmark = pytest.mark.parametrize("engine_name", ["25.8"])
@@ -134,7 +137,20 @@ def story_load(life, engine):
     life.call(lambda c: c.request("POST", c.path(xid, "check-rows"))).ok()
 
 
-STORIES = (story_batch, story_token, story_renamed, story_views, story_truncated, story_query_id, story_load)
+def story_job(life, engine):
+    """A load has a file that is stored already, a new one, and a copy of that."""
+    table = engine.make(new_name(), "k UInt32", REPLICATED)
+    for rows in [b"1\n"], [b"1\n", b"2\n", b"2\n"]:
+        xid = f"load:files:{secrets.token_hex(8)}"
+        life.call(lambda c, xid=xid: c.begin(xid))
+        for place, body in enumerate(rows):
+            life.call(functools.partial(Client.write, xid=xid, statement=f"INSERT INTO {table} FORMAT TSV", body=body,
+                                        write_id=str(place))).ok()
+        answer = life.call(lambda c, xid=xid: c.commit(xid)).ok()
+    assert (answer["repeats"]["count"], keys(engine, table)) == (2, [1, 2])
+
+
+STORIES = (story_job, story_batch, story_token, story_renamed, story_views, story_truncated, story_query_id, story_load)
 
 
 def assert_reached(visits, steps):
@@ -150,6 +166,46 @@ def test_every_step_of_one_node_is_visited(life, engine):
         story(life, engine)
     assert life.deaths == 1
     assert_reached(life.visits(), set(STEPS) - SHARD_STEPS)
+
+
+def test_a_drop_survives_a_kill(life, engine):
+    """The first drop is that of the copy, and the second follows the store's refusal."""
+    places = [f"{step}:{place}" for step in ("note", "clear") for place in ("before", "sent", "after")]
+    for fault in [*(f"{place}:crash:2" for place in places), "note:after:crash:1", "note:after:lost:2",
+                  "clear:before:error:2"]:
+        life.arm(f"drop_repeats.{fault}")
+        story_job(life, engine)
+        assert life.fired(), fault
+
+
+def test_racing_retries_beside_kills_are_stored_once(engine, lab, home):
+    """Three clients send each job until it succeeds. It has a mark that all jobs share, and a view."""
+    life = Life(home, store_uri("zookeeper", lab, home), engine, **OPTIONS)
+    facts, marks = (engine.make(name, "k UInt32", REPLICATED) for name in ("facts", "marks"))
+    seen = engine.make("seen", "k UInt32", PLAIN)
+    engine.query(f"CREATE MATERIALIZED VIEW {engine.table('view')} TO {seen} AS SELECT k FROM {facts}")
+    faults = [f"{step}:{place}" for step in ("commit.decide", "commit.attach", "drop_repeats.note", "commit.record")
+              for place in ("sent", "after")]
+    random.shuffle(faults)
+
+    def succeeds(key, is_implicit):
+        statements = [insert(facts, key)] if is_implicit else ["BEGIN", insert(facts, key), insert(marks, 0), "COMMIT"]
+        session = Session(life.server)
+        try:
+            return all(session.send(statement).status == 200 for statement in statements)
+        except (OSError, http.client.HTTPException):
+            return False
+
+    try:
+        for key, fault in enumerate(faults):
+            life.arm(fault)
+            with concurrent.futures.ThreadPoolExecutor(3) as pool:
+                clients = [pool.submit(until, functools.partial(succeeds, key, place == 0)) for place in range(3)]
+                life.buried()
+            assert [client.exception() for client in clients] == [None] * 3, fault
+        assert [keys(engine, table) for table in (facts, seen, marks)] == [list(range(len(faults)))] * 2 + [[0]]
+    finally:
+        life.server.kill()
 
 
 @pytest.mark.parametrize("story", [story_token, story_query_id])

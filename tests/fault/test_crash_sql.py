@@ -141,7 +141,7 @@ def test_sample_of_a_claim(life, engine):
     table = engine.make("t", COLUMNS, f"{DEFINITION} SETTINGS non_replicated_deduplication_window = 9")
     job = "BEGIN", insert(table, 1), "COMMIT"
     Session(life.server).run(*job)
-    for fault in "write.repeat:after", "commit.decide:before", "taken_claims.judge:after", "commit.decide:sent:crash:2":
+    for fault in "write.repeat:after", "commit.decide:before", "taken_claims.memory:after", "commit.decide:sent:crash:2":
         engine.query(f"TRUNCATE TABLE {table}")
         life.arm(fault)
         with pytest.raises((OSError, http.client.HTTPException)):
@@ -150,10 +150,7 @@ def test_sample_of_a_claim(life, engine):
         life.settle()
         if not keys(engine, table):
             Session(life.server).run(*job)
-        repeat = Session(life.server)
-        repeat.run(*job[:2])
-        repeat.fails("COMMIT", "looks like a repeat", number=48)
-        repeat.run("ROLLBACK")
+        Session(life.server).run(*job)
         assert keys(engine, table) == [1], fault
 
 
@@ -175,10 +172,7 @@ def test_sample_of_many_claims(engine, lab, home, fault):
         until(lambda: not life.client.list(unfinished=1).ok()["transactions"])
         if not keys(engine, table):
             Session(life.server).run(*job)
-        for key in 0, 119:
-            repeat = Session(life.server)
-            repeat.run("BEGIN", insert(table, key))
-            repeat.fails("COMMIT", "looks like a repeat", number=48)
+        Session(life.server).run(*job)
         assert keys(engine, table) == list(range(120))
     finally:
         life.server.kill()

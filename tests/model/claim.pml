@@ -6,7 +6,11 @@
  * however old that is, and may die between any two steps. A run with many claims makes some before its change, and does not
  * look at those again. Anybody may truncate the table.
  *
- * What is checked: the table never has the rows twice. And a prepared run can always be committed.
+ * A run that finds the rows in the table drops its write: it notes that in its journal, deletes its parts, and commits the rest
+ * of its job without a claim.
+ *
+ * What is checked: the table never has the rows twice. A prepared run can always be committed. A run that commits has its parts,
+ * or has dropped them while the table had the rows.
  *
  * Left out: the steps of the commit (commit.pml); rows that leave the table's window, which ClickHouse stores again too;
  * and the expiry of a claim.
@@ -17,6 +21,9 @@
  *   BLIND_REPLACE    a stale claim is replaced whatever its version
  *   TAKES_OPEN       the claim of an open transaction counts as stale
  *   TRUST_ABSENCE    the rows of a claimant that has not ended count as gone
+ *   DROP_UNDECIDED   a write is dropped for a claimant that is only prepared
+ *   DROP_UNSEEN      … or for a committed one, without a look at its rows
+ *   CLEAR_FIRST      the parts are deleted before the journal has the drop
  */
 #define RUNS 3
 
@@ -41,6 +48,23 @@ byte claimant; /* a run, from 1 */
 #define IS_GONE(other) (state[other] == ABORTED || (state[other] == COMMITTED && !in_table[other]))
 #endif
 
+#ifdef DROP_UNDECIDED
+#define IS_KEPT(other) (state[other] == PREPARED || in_table[other])
+#elif defined(DROP_UNSEEN)
+#define IS_KEPT(other) (state[other] == COMMITTED)
+#else
+#define IS_KEPT(other) (state[other] == COMMITTED && in_table[other])
+#endif
+
+#ifdef CLEAR_FIRST
+#define MAY_CLEAR (is_repeat || is_noted)
+#else
+#define MAY_CLEAR is_noted
+#endif
+
+/* It still has its write, and is not about to drop it. */
+#define WRITES (state[me] == OPEN && !is_repeat && !is_noted)
+
 inline take()
 {
     version++;
@@ -52,32 +76,44 @@ proctype Run(byte me)
     byte seen, named; /* the claim as it was read */
     byte stale;       /* the version that its next try replaces; 0: it creates the claim */
     bool has_claim;   /* it has made the claim before its change */
+    bool is_repeat;   /* it has found the rows */
+    bool is_noted, is_cleared; /* on its disk */
+    bool were_there;  /* only for the check: the table had the rows when it was judged */
 end:
     do
-    :: d_step { state[me] == OPEN -> seen = version; named = claimant }
-    :: d_step { state[me] == OPEN && seen > 0 && IS_GONE(named - 1) -> stale = seen }
-    :: d_step { seen = 0; named = 0; stale = 0; has_claim = false } /* it dies */
-    :: d_step { state[me] == OPEN && !has_claim && MAY_CLAIM && claimant != me + 1 -> take(); has_claim = true }
-    :: d_step { state[me] == OPEN && seen > 0 && named == me + 1 -> has_claim = true }
-    :: d_step { state[me] == OPEN && has_claim -> state[me] = COMMITTING }
-    :: d_step { state[me] == OPEN && has_claim -> state[me] = PREPARED }
+    :: d_step { WRITES -> seen = version; named = claimant }
+    :: d_step { WRITES && seen > 0 && IS_GONE(named - 1) -> stale = seen }
+    :: d_step { seen = 0; named = 0; stale = 0; has_claim = false; is_repeat = false } /* it dies */
+    :: d_step {
+            WRITES && !has_claim && seen > 0 && IS_KEPT(named - 1) ->
+            is_repeat = true;
+            were_there = in_table[0] || in_table[1] || in_table[2]
+        }
+    :: d_step { state[me] == OPEN && is_repeat -> is_noted = true; is_repeat = false; seen = 0; named = 0; stale = 0 }
+    :: d_step { state[me] == OPEN && MAY_CLEAR -> is_cleared = true }
+    :: d_step { state[me] == OPEN && is_noted -> assert(were_there); state[me] = COMMITTED }
+    :: d_step { WRITES && !has_claim && MAY_CLAIM && claimant != me + 1 -> take(); has_claim = true }
+    :: d_step { WRITES && seen > 0 && named == me + 1 -> has_claim = true }
+    :: d_step { WRITES && has_claim -> state[me] = COMMITTING }
+    :: d_step { WRITES && has_claim -> state[me] = PREPARED }
 #ifdef CLAIM_LATER
-    :: d_step { state[me] == OPEN && MAY_CLAIM -> state[me] = COMMITTING }
+    :: d_step { WRITES && MAY_CLAIM -> state[me] = COMMITTING }
     :: d_step { state[me] == COMMITTING && MAY_CLAIM -> take() }
 #else
-    :: d_step { state[me] == OPEN && MAY_CLAIM -> take(); state[me] = COMMITTING }
+    :: d_step { WRITES && MAY_CLAIM -> take(); state[me] = COMMITTING }
 #endif
 #ifdef CLAIM_AT_COMMIT
-    :: d_step { state[me] == OPEN -> state[me] = PREPARED }
+    :: d_step { WRITES -> state[me] = PREPARED }
     :: d_step { state[me] == PREPARED -> assert(MAY_CLAIM); take(); state[me] = COMMITTING }
 #else
-    :: d_step { state[me] == OPEN && MAY_CLAIM -> take(); state[me] = PREPARED }
+    :: d_step { WRITES && MAY_CLAIM -> take(); state[me] = PREPARED }
     :: d_step { state[me] == PREPARED -> state[me] = COMMITTING }
 #endif
     :: d_step { state[me] == OPEN || state[me] == PREPARED -> state[me] = ABORTED }
     :: d_step {
             state[me] == COMMITTING ->
             assert(!in_table[0] && !in_table[1] && !in_table[2]);
+            assert(!is_cleared);
             in_table[me] = true;
             state[me] = COMMITTED
         }

@@ -56,6 +56,13 @@ static bool ends_another_way(struct proxy *proxy, const struct sql_reply *reply)
     return true;
 }
 
+static void answer_repeats(struct proxy *proxy, const struct sql_reply *reply)
+{
+    char count[sizeof "18446744073709551615"];
+    snprintf(count, sizeof count, "%llu", (unsigned long long)reply->n_repeats);
+    proxy_answer_written(proxy, reply->replay, "X-Chxa-Repeats", count);
+}
+
 void proxy_ruled(void *arg, const struct sql_reply *reply)
 {
     struct proxy *proxy = arg;
@@ -69,6 +76,8 @@ void proxy_ruled(void *arg, const struct sql_reply *reply)
             session_begin(proxy->call->caller);
         if (reply->action == SQL_STAGE)
             proxy_start_insert(proxy);
+        else if (reply->n_repeats)
+            answer_repeats(proxy, reply);
         else
             proxy_answer_rows(proxy, reply->replay, 0, 0);
     } else if (!ends_another_way(proxy, reply)) {

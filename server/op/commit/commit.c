@@ -870,9 +870,13 @@ static void not_decided(struct commit *commit, int code)
     commit_wait(commit, NULL);
 }
 
-static void claims_judged(void *arg, int code, struct error *error)
+static void claims_judged(void *arg, int code, struct error *error, bool has_dropped)
 {
     struct commit *commit = arg;
+    if (has_dropped) { /* see commit_finished */
+        op_end(&commit->op, 0);
+        return;
+    }
     if (code == 0) {
         commit_restart(commit); /* that may have taken long */
         return;
@@ -897,7 +901,7 @@ static void commit_decided(struct op *op, int code)
     } else if (code == CHXA_E_BUSY) {
         op_goto(op, commit_rivals);
     } else if (code == CHXA_E_WRITE_ID_REUSED) {
-        taken_claims_judge(op->txn, claims_judged, commit);
+        taken_claims_judge(op->txn, CLAIMS_REFUSED, claims_judged, commit);
     } else {
         not_decided(commit, code);
     }
@@ -1360,6 +1364,11 @@ static void commit_finished(struct op *op, int code)
     struct commit *commit = (struct commit *)op;
     branch_round_free(commit->round);
     commit_drop_carriers(commit);
+    if (code == 0 && commit->one_phase && op->txn->record.state == CHXA_INITIALIZED &&
+        chxa_record_has_repeats(&op->txn->record)) { /* it has just dropped some */
+        prepare_start(op->txn, true);
+        return;
+    }
     txn_op_finished(op->txn, op, commit->checks ? TXN_PREPARE : TXN_COMMIT, code);
     if (code && op->error.causes & CAUSE_SUPERSEDED && op->txn->record.state == CHXA_INITIALIZED)
         rollback_start(op->txn, (struct chxa_reason){RUNS_SUPERSEDED, CAUSE_SUPERSEDED});

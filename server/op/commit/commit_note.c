@@ -20,8 +20,9 @@
 #define ATTACHED_FORMAT 1
 #define CLAIMS_KEY      "claims"
 #define COLUMNS_DIGITS  12U
-#define PARTS_MAX       500U /* they must fit into a meta */
-#define NOTE_BYTES_MAX  (128U << 10U)
+#define PARTS_MAX       500U  /* they must fit into a meta */
+#define CLAIMED_MAX     2000U /* the same with claims, which need each part's block number */
+#define NOTE_BYTES_MAX  (250U << 10U)
 
 json_int_t commit_note_content(const struct chxa_record *record, const struct chxa_target *target)
 {
@@ -113,9 +114,9 @@ static bool is_named_load(const struct chxa_record *record)
            !chxa_has_prefix(xid, "insert:") && !chxa_has_prefix(xid, "token:");
 }
 
-/* Returns the entries of all tables, by name. Once the parts exceed PARTS_MAX, tables do not list
+/* Returns the entries of all tables, by name. Once the parts exceed parts_max, tables do not list
  * theirs. */
-static json_t *note_tables(const struct commit *commit)
+static json_t *note_tables(const struct commit *commit, size_t parts_max)
 {
     json_t *tables = json_object();
     size_t n_parts = 0;
@@ -124,7 +125,7 @@ static json_t *note_tables(const struct commit *commit)
         struct buf key = {0};
         n_parts += table->n_parts;
         sql_table(&key, table->target->database, table->target->table);
-        json_object_set_new(tables, buf_str(&key), note_table(commit, table, n_parts <= PARTS_MAX));
+        json_object_set_new(tables, buf_str(&key), note_table(commit, table, n_parts <= parts_max));
         buf_clear(&key);
     }
     return tables;
@@ -133,12 +134,14 @@ static json_t *note_tables(const struct commit *commit)
 void commit_note_outcome(const struct commit *commit, struct chxa_record *record)
 {
     bool is_wanted = record->meta && strcmp(record->meta, COMMIT_NOTE_WANTED) == 0;
-    json_t *claims = txn_claims_list(&commit->op.txn->record);
-    bool has_claims = json_object_size(claims) != 0 || txn_claims_may_name_root(record);
-    json_decref(claims);
+    struct claims claims = {};
+    txn_claims_collect(&commit->op.txn->record, &claims);
+    bool has_claims = claims.n || txn_claims_may_name_root(record);
+    claims_clear(&claims);
     if (!is_wanted && !has_claims && !is_named_load(record))
         return;
-    json_t *note = json_pack("{s:o, s:o*}", COMMIT_NOTE_KEY, note_tables(commit), CLAIMS_KEY,
+    json_t *note = json_pack("{s:o, s:o*}", COMMIT_NOTE_KEY,
+                             note_tables(commit, has_claims ? CLAIMED_MAX : PARTS_MAX), CLAIMS_KEY,
                              has_claims ? json_true() : NULL);
     if (!is_wanted)
         json_object_set_new(note, "format", json_integer(ATTACHED_FORMAT));

@@ -33,6 +33,7 @@
 #include "op/txn/expected_writes.h"
 #include "op/txn/saved.h"
 #include "op/txn/txn.h"
+#include "op/txn/txn_claims.h"
 #include "op/txn/txn_writes.h"
 #include "op/txn/upward.h"
 #include "op/write/batch.h"
@@ -78,16 +79,19 @@ struct prepare {
     json_t *copied; /* with `copies`: the tables that have parts, until they are copied */
     enum { COUNT_LATER, COUNT_RUNS, COUNT_FIRST } counting; /* the target's views: see "recount" */
     bool awaits_count;                                      /* "sync" has ended before that */
-    bool noted; /* the record and its writes are saved beside the staged rows */
+    bool starts_over; /* it has dropped a repeat, so its checks and its copy are outdated */
+    bool noted;       /* the record and its writes are saved beside the staged rows */
 };
 
-static op_step_run prepare_drain, prepare_keep, prepare_branches, prepare_columns, prepare_check,
-    prepare_compact, prepare_try, prepare_limits, prepare_recount, prepare_sync, prepare_copy,
-    prepare_record;
+static op_step_run prepare_drain, prepare_repeats, prepare_keep, prepare_branches, prepare_columns,
+    prepare_check, prepare_compact, prepare_try, prepare_limits, prepare_recount, prepare_sync,
+    prepare_copy, prepare_record;
 
 static const struct op_step prepare_steps[] = {
     /* refuse new writes, end batches, wait (bounded) for the rest */
     {"drain", prepare_drain, STEP_LEADS, FOR_ALL},
+    /* with claims: drop the repeats now, if shards or a merge would keep "record" from doing so */
+    {"repeats", prepare_repeats, STEP_LEADS, FOR_DEDUP},
     /* drop writes that do not count; a root asks its branches */
     {"keep", prepare_keep, STEP_SENDS, FOR_SHARDS},
     /* look for columns that only seem to be the staged ones */
@@ -202,16 +206,39 @@ static void start_targets(struct prepare *prepare)
     op_goto(op, prepare->n_targets ? prepare_columns : prepare_record);
 }
 
+static void keep_or_check(struct prepare *prepare)
+{
+    struct op *op = &prepare->op;
+    if (op->txn->named || shares_matter(op->txn))
+        op_goto(op, prepare_keep);
+    else
+        start_targets(prepare);
+}
+
+/* True if the prepare will merge parts, or have them prepared at other nodes. */
+static bool binds_writes(const struct txn *txn)
+{
+    size_t n_targets = 0;
+    const struct chxa_target **targets = txn_targets(txn, &n_targets);
+    bool binds = shares_matter(txn);
+    for (size_t i = 0; !binds && i < n_targets; i++)
+        binds = compact_is_due(txn, targets[i]);
+    free(targets);
+    return binds;
+}
+
 static void drained(struct prepare *prepare)
 {
     struct op *op = &prepare->op;
+    const struct chxa_record *record = &op->txn->record;
     if (unbind_ends_step(op))
         return;
     mem_replace(&op->txn->encoded, NULL); /* left by a failed prepare; may be outdated */
-    if (op->txn->named || shares_matter(op->txn))
+    if (!prepare->again && txn_claims_are_needed(record, false) &&
+        (txn_claims_may_have_twins(record) || binds_writes(op->txn)))
         op_next(op);
     else
-        start_targets(prepare);
+        keep_or_check(prepare);
 }
 
 static void prepare_drain(struct op *op)
@@ -231,6 +258,27 @@ static void prepare_drain(struct op *op)
                 txn->writes_in_flight);
     else
         op_retry(op, NULL, DRAIN_POLL_MS);
+}
+
+static void repeats_judged(void *arg, int code, struct error *error, bool)
+{
+    struct op *op = arg;
+    if (code)
+        prepare_failed(op, error_copy(&op->error, error));
+    else
+        keep_or_check(arg);
+}
+
+static void prepare_repeats(struct op *op)
+{
+    struct txn *txn = op->txn;
+    if (txn->give_way) {
+        txn_give_way(op);
+        return;
+    }
+    if (txn->named)
+        expected_writes_drop_others(txn, txn->named);
+    taken_claims_judge(txn, binds_writes(txn) ? CLAIMS_AHEAD : CLAIMS_OWN, repeats_judged, op);
 }
 
 static void keep_work(struct op *op)
@@ -888,10 +936,13 @@ static void prepare_branches(struct op *op)
     }
 }
 
-static void claims_judged(void *arg, int code, struct error *error)
+static void claims_judged(void *arg, int code, struct error *error, bool has_dropped)
 {
     struct op *op = arg;
-    if (op->txn->give_way) {
+    if (has_dropped) {
+        ((struct prepare *)op)->starts_over = true;
+        op_end(op, 0);
+    } else if (op->txn->give_way) {
         txn_give_way(op);
     } else if (code) {
         error_move(&op->error, error);
@@ -909,7 +960,7 @@ static void prepare_recorded(struct op *op, int code)
     else if (code == CHXA_E_STORE_CONFLICT) /* an earlier change, whose answer was lost */
         op_retry(op, NULL, 0);
     else if (code == CHXA_E_WRITE_ID_REUSED)
-        taken_claims_judge(op->txn, claims_judged, op);
+        taken_claims_judge(op->txn, CLAIMS_REFUSED, claims_judged, op);
     else
         prepare_failed(op, code);
 }
@@ -928,7 +979,9 @@ static void prepare_finished(struct op *op, int code)
     branch_round_free(prepare->round);
     op->txn->drain = NULL;
     code = account_grants_explain(op->coord->client, code, &op->error);
-    if (code == 0 && prepare->one_phase)
+    if (prepare->starts_over)
+        prepare_start(op->txn, prepare->one_phase);
+    else if (code == 0 && prepare->one_phase)
         commit_start_checked(op->txn, &prepare->fresh);
     else
         txn_op_finished(op->txn, op, prepare->one_phase ? TXN_COMMIT : TXN_PREPARE, code);

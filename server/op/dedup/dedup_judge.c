@@ -293,7 +293,7 @@ static void read_window(struct op *op)
         op_end(op, 0);
 }
 
-/* True if the window, as replica_oldest_blocks_load gives it, has moved past that block. ClickHouse
+/* True if the window, as replica_id_blocks_load gives it, has moved past that block. ClickHouse
  * keeps the newest id, so an empty window proves nothing. */
 static bool has_left(const json_t *rows, const char *id, const json_t *noted)
 {
@@ -323,7 +323,7 @@ static void replica_loaded(void *arg, int code, struct error *error, struct repl
 {
     struct judging *judging = arg;
     if (!dedup_failure_ends_step(&judging->op, code, error))
-        replica_oldest_blocks_load(judging->op.coord->client, replica, ids_read, judging);
+        replica_id_blocks_load(judging->op.coord->client, replica, ids_read, judging);
     replica_free(replica);
 }
 

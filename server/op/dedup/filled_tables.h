@@ -1,8 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Goes through the tables that a committed transaction has filled, and loads the window of each.
+ * Lists the tables that a committed transaction has filled, with the parts that its note names.
  *
- * Threads: the loop's.
+ * A question about claims concerns only some of them. Nodes send it to each other, so it is JSON:
+ *
+ *   table        the name of the table that would know the rows; missing: each one that an INSERT has named
+ *   database     its database; missing: any
+ *   partitions   a set of that table's partitions; missing: all
+ *   writes       a set of write ids; missing: all
+ *   with_views   add the other tables that those writes have filled
+ *   now          [database, table]: the name that it has now
+ *
+ * Pure.
  */
 #ifndef CHXA_OP_DEDUP_FILLED_TABLES_H
 #define CHXA_OP_DEDUP_FILLED_TABLES_H
@@ -10,13 +19,29 @@
 #include "op/coord.h"
 #include "tables/table_window.h"
 
+/* Whether a table still remembers some parts, so that it would drop their repeat. */
+enum memory {
+    MEMORY_UNSURE,
+    MEMORY_NONE,
+    MEMORY_SOME,
+    MEMORY_ALL,
+    MEMORY_PROVEN, /* it has their very ids, which a DROP PART would have taken */
+};
+
 struct filled {
     char *database, *table;
     char *key;           /* the table's name in the note */
-    bool has_other_name; /* it is judged under another name than that */
     bool by_view;        /* it got its rows from a view */
+    bool has_other_name; /* GOES WITH dedup_judge */
     char **partitions;   /* their ids; none if the record does not list them */
     size_t n_partitions;
+    /* Before filled_tables_select */
+    char *write_id;
+    size_t first_part, n_parts; /* among those of its table */
+    /* After it */
+    json_t *parts;      /* as in part_fate.h */
+    bool is_asked;      /* the question is about this table, and not just about its views */
+    enum memory memory; /* see remembered.h */
 };
 
 struct filled_tables {
@@ -25,27 +50,25 @@ struct filled_tables {
     size_t n_filled;
     size_t at; /* the index of the current table */
     json_t *note;
+    json_t *n_parts; /* by key */
 };
 
-/* Returns the key of the write's table in a note, malloc'd. */
-char *filled_tables_key(const struct chxa_write *write);
 /* Adds an entry for each write that has parts. The record must have its writes. */
 void filled_tables_list(struct filled_tables *tables, const struct chxa_record *record);
-/* Merges the entries of each table. Those of views stay if with_views, or if there are no others. */
+/* Gives each table of such a list that the question concerns one entry. If only views have got rows, they
+ * stand for the INSERT's table. The result must be zeroed, and gets only the record's owner and times. */
+void filled_tables_select(const struct filled_tables *all, const json_t *only,
+                          struct filled_tables *ret_tables);
+/* Returns what the note says of a table, or NULL. */
+const json_t *filled_noted(const struct filled_tables *tables, const struct filled *filled);
+void filled_tables_clear(struct filled_tables *tables);
+
+/* GOES WITH dedup_judge */
 void filled_tables_merge(struct filled_tables *tables, bool with_views);
-/* Gives the first table only this partition. */
 void filled_tables_keep(struct filled_tables *tables, const char *partition);
-/* Keeps only the entries whose table has the name `table`, and their `partitions`, if it lists any.
- * Does nothing if `with_views` is set and a view has filled a table. */
-void filled_tables_narrow(struct filled_tables *tables, const json_t *only);
-/* True if the table has got rows for this partition, or the record does not say. */
 bool filled_may_have(const struct filled *filled, const char *id);
-/* Starts to load the current table's window. Returns false, without a callback, after the last
- * table. */
 bool filled_tables_load(const struct coord *coord, const struct filled_tables *tables,
                         table_window_cb *done, void *arg);
-/* Returns what the note says of the current table, or NULL. */
 const json_t *filled_tables_noted(const struct filled_tables *tables);
-void filled_tables_clear(struct filled_tables *tables);
 
 #endif

@@ -26,6 +26,8 @@
 
 const char kept_rows_meta[] = COMMIT_NOTE_WANTED;
 
+constexpr size_t REACH_PARTS_MAX = 500; /* a condition for more would not fit into a query */
+
 /* Which parts may have some of the earlier rows. */
 enum reach {
     REACH_COVERS,    /* those that were merged or mutated from the earlier parts */
@@ -38,20 +40,25 @@ struct kept_rows_check {
     struct op op;
     struct filled_tables tables;
     const char *repeat;
+    json_t *only;
+    struct remembered *remembered, *own_remembered;
     bool has_same_data; /* only defaults can make the repeat's rows differ */
     bool is_load;
-    bool is_ours;  /* this node has attached the earlier parts */
+    bool is_token;                   /* a token has named the transaction */
+    bool is_repaired;                /* an operator has decided or converted the transaction */
+    bool forbids_new, is_remembered; /* with `only`: by one of the tables so far */
+    bool is_ours;                    /* this node has attached the earlier parts */
     bool has_copy; /* this node had the copy, so it has replicas, even if no note says so */
     bool seen[KEPT_N_VERDICTS]; /* the verdicts on the tables so far */
     /* About the current table */
-    char *path;    /* as in struct table_window */
-    json_t *parts; /* the earlier ones, as in part_fate.h */
+    char *path; /* as in struct table_window */
     struct fate_question question;
     enum reach reach;
     bool is_another;   /* it was created again, maybe with the same rows */
     bool is_altered;   /* a load's table has other columns now */
     bool is_behind;    /* this replica has not read all of its log */
     bool is_unproven;  /* no drop or DELETE has left a trace */
+    bool keeps_values; /* its merges change no row */
     bool fetches;      /* this replica may yet fetch the parts */
     uint64_t rows_now; /* within reach, if a DELETE is running; else 0 */
     bool loses_rows;   /* that DELETE takes some of them */
@@ -59,10 +66,12 @@ struct kept_rows_check {
     void *arg;
 };
 
-static op_step_run next_table, check_ttl, read_window, read_tasks, find_fate, count_rows,
-    compare_rows;
+static op_step_run ask_memory, next_table, check_ttl, read_window, read_tasks, find_fate,
+    count_rows, compare_rows;
 
 static const struct op_step kept_rows_steps[] = {
+    /* claims: ask the tables whether they remember the rows, and end if none does */
+    {"memory", ask_memory, STEP_LEADS, FOR_DEDUP},
     /* go to the next table, or end */
     {"next", next_table, STEP_LEADS, FOR_DEDUP},
     /* a load: count its rows as kept if a TTL may have removed them */
@@ -91,10 +100,9 @@ static bool is_load(const struct kept_rows_check *check)
     return check->is_load;
 }
 
-/* True if an operator has decided or converted the transaction. It then counts as kept. */
-static bool was_repaired(const struct chxa_record *record)
+static const json_t *noted_of(const struct kept_rows_check *check)
 {
-    return record->heuristic || record->converted_to;
+    return filled_noted(&check->tables, current(check));
 }
 
 /* True if the repeat has staged the same data as the earlier load. Equal bytes are not enough: a
@@ -120,24 +128,31 @@ struct kept_rows_check *kept_rows_check_new(struct coord *coord,
 {
     const struct chxa_record *record = question->record;
     json_t *copy = chxa_copy_read(record);
-    json_t *note = question->note && record->attached == NULL ? json_incref(question->note)
-                                                              : commit_note_read(record);
+    struct filled_tables all = {.note = question->note && record->attached == NULL
+                                            ? json_incref(question->note)
+                                            : commit_note_read(record)};
     struct kept_rows_check *check = mem_alloc(sizeof *check);
     *check = (struct kept_rows_check){
         .op.xid = mem_strdup(record->xid),
-        .tables.note = note,
         .repeat = question->repeat,
+        .only = json_incref(question->only),
+        .remembered = question->remembered,
         .has_same_data =
             has_same_data(coord, question) || member_true(question->only, "has_same_data"),
-        .is_load = record->attached && !commit_note_has_claims(record),
+        .is_load = record->attached && !commit_note_has_claims(record) && !question->only,
+        .is_repaired =
+            record->converted_to || (record->heuristic && !member_true(question->only, "is_local")),
+        .is_token =
+            chxa_has_prefix(record->parent ? record->parent : record->xid, IMPLICIT_TOKEN_PREFIX),
         .is_ours = strcmp(record->owner, coord->config->node) == 0 && record->picked == NULL,
         .has_copy = strcmp(member_text(copy, "node"), coord->config->node) == 0,
     };
-    filled_tables_list(&check->tables, record);
-    filled_tables_merge(&check->tables, !is_load(check));
-    check->seen[KEPT_ALL] = was_repaired(record) || check->tables.n_filled == 0;
-    if (question->only)
-        filled_tables_narrow(&check->tables, question->only);
+    json_t *whole = json_pack("{s:b}", "with_views", !is_load(check));
+    filled_tables_list(&all, record);
+    filled_tables_select(&all, check->only ? check->only : whole, &check->tables);
+    check->seen[KEPT_ALL] = check->is_repaired || all.n_filled == 0;
+    filled_tables_clear(&all);
+    json_decref(whole);
     json_decref(copy);
     return check;
 }
@@ -147,7 +162,7 @@ void kept_rows_check_run(struct coord *coord, struct kept_rows_check *check, kep
 {
     check->done = done;
     check->arg = arg;
-    op_start(&check->op, &kept_rows_kind, coord, NULL, NULL);
+    op_start(&check->op, &kept_rows_kind, coord, NULL, check->only ? ask_memory : next_table);
 }
 
 /* Ends with BUSY, which tells the client to try again. */
@@ -156,12 +171,37 @@ static void end_busy(struct kept_rows_check *check, const char *cause)
     op_end(&check->op, kept_rows_wait(cause, &check->op.error));
 }
 
+static bool has_same_rows(const struct kept_rows_check *check);
+
+/* True if rows that no query has found count as kept, because no drop or DELETE has left a trace. For a
+ * claim, ClickHouse must have their ids too, and an exact comparison must not have missed any. */
+static bool trusts_no_trace(const struct kept_rows_check *check)
+{
+    if (check->only == NULL || !current(check)->is_asked)
+        return true;
+    return current(check)->memory == MEMORY_PROVEN &&
+           !(check->keeps_values && has_same_rows(check));
+}
+
 static void table_judged(struct kept_rows_check *check, enum kept_rows_verdict verdict)
 {
-    check->seen[check->is_unproven && verdict == KEPT_SOME ? KEPT_ALL : verdict] = true;
+    const struct filled *filled = current(check);
+    bool is_one = member_true(check->only, "is_one");
+    if (check->is_unproven && verdict == KEPT_SOME && trusts_no_trace(check))
+        verdict = KEPT_ALL;
+    check->seen[verdict] = true;
+    check->forbids_new |= filled->memory != MEMORY_NONE && verdict != KEPT_NONE;
+    check->is_remembered |=
+        is_one ? filled->memory >= MEMORY_SOME : filled->memory >= MEMORY_ALL && filled->is_asked;
     check->is_unproven = false;
     check->tables.at++;
     op_goto(&check->op, next_table);
+}
+
+/* Ends a table about which nothing can be found out. */
+static void table_unknown(struct kept_rows_check *check)
+{
+    table_judged(check, check->only ? KEPT_SOME : KEPT_ALL);
 }
 
 /* True if a query has failed; the step is then over. If ClickHouse has rejected it because it is
@@ -173,8 +213,8 @@ static void table_judged(struct kept_rows_check *check, enum kept_rows_verdict v
 {
     if (code == CHXA_E_CLICKHOUSE_REJECTED && (!check->op.coord->caps.has_uuid || is_load(check))) {
         log_warn("cannot look for the rows of an earlier INSERT", "xid=%s error=\"%s\"",
-                 check->tables.record.xid, error_message(error));
-        table_judged(check, otherwise);
+                 check->op.xid, error_message(error));
+        table_judged(check, check->only ? KEPT_SOME : otherwise);
     } else if (code) {
         end_busy(check, error_message(error));
     }
@@ -191,11 +231,30 @@ static void goto_count(struct kept_rows_check *check, enum reach reach)
 
 /* ---- the table ---- */
 
+static void memory_known(void *arg, int code, struct error *error)
+{
+    struct kept_rows_check *check = arg;
+    if (code)
+        end_busy(check, error_message(error));
+    else if (remembered_by_none(&check->tables))
+        op_end(&check->op, 0);
+    else
+        op_next(&check->op);
+}
+
+static void ask_memory(struct op *op)
+{
+    struct kept_rows_check *check = (struct kept_rows_check *)op;
+    if (check->remembered == NULL)
+        check->remembered = check->own_remembered = remembered_new(op->coord);
+    remembered_ask(check->remembered, &check->tables, memory_known, check);
+}
+
 static void next_table(struct op *op)
 {
     const struct kept_rows_check *check = (struct kept_rows_check *)op;
     if (check->tables.at == check->tables.n_filled || check->seen[KEPT_UNSEEN] ||
-        was_repaired(&check->tables.record))
+        check->is_repaired)
         op_end(op, 0);
     else
         op_goto(op, is_load(check) ? check_ttl : read_window);
@@ -213,7 +272,7 @@ static bool may_have_expired(const json_t *noted, const json_t *schema)
 static void table_loaded(void *arg, int code, struct error *error, struct ch_table *table)
 {
     struct kept_rows_check *check = arg;
-    const json_t *noted = filled_tables_noted(&check->tables);
+    const json_t *noted = noted_of(check);
     json_t *schema = code ? NULL : json_loads(table->schema, 0, NULL);
     check->is_altered = member_number(noted, "columns") != commit_note_columns(schema);
     if (code && chxa_error_retryable(code))
@@ -232,30 +291,22 @@ static void check_ttl(struct op *op)
                      current(check)->table, NULL, table_loaded, check);
 }
 
-/* Prepares the question about the earlier parts, and goes on to ask it. If the note does not list
- * them, any part of their partitions may have the rows. */
+/* Prepares the question about the earlier parts, and goes on to ask it. */
 static void ask_about_parts(struct kept_rows_check *check, const struct table_window *window)
 {
     const struct filled *filled = current(check);
-    const json_t *noted = filled_tables_noted(&check->tables);
-    json_t *listed = json_object_get(noted, "parts");
-    json_decref(check->parts);
-    check->parts = json_array();
-    for (size_t i = 0; i < json_array_size(listed); i++)
-        if (filled_may_have(filled, member_at(json_array_get(listed, i), 0)))
-            json_array_append(check->parts, json_array_get(listed, i));
-    for (size_t i = 0; listed == NULL && i < filled->n_partitions; i++)
-        json_array_append_new(check->parts, json_pack("[s, s]", filled->partitions[i], ""));
+    const json_t *noted = noted_of(check), *listed = json_object_get(noted, "parts");
     check->question = (struct fate_question){
         .database = filled->database,
         .table = filled->table,
-        .parts = check->parts,
+        .parts = filled->parts,
         .blocks = json_object_get(noted, "blocks"),
         .since_s = listed ? (uint64_t)check->tables.record.created_ms / 1000 : 0,
         .has_marks = *window->path != '\0',
         .may_cancel = table_engine_cancels(window->engine),
     };
     check->is_behind = check->fetches = false;
+    check->keeps_values = chxa_has_word("MergeTree ReplicatedMergeTree", window->engine, strncmp);
     mem_replace(&check->path, window->path);
     op_goto(&check->op, *check->path ? read_tasks : find_fate);
 }
@@ -267,7 +318,7 @@ static void window_read(void *arg, int code, struct error *error, const struct t
     struct kept_rows_check *check = arg;
     if (failure_ends_step(check, code, error, KEPT_ALL))
         return;
-    const json_t *noted = filled_tables_noted(&check->tables);
+    const json_t *noted = noted_of(check);
     const char *identity = member_text(noted, "identity");
     bool is_replica =
         *window->path &&
@@ -280,16 +331,18 @@ static void window_read(void *arg, int code, struct error *error, const struct t
         goto_count(check, REACH_TABLE);
     else if (window->engine == NULL || (check->is_another && !is_replica))
         table_judged(check, KEPT_NONE);
-    else if (window->is_unlisted)
-        table_judged(check, KEPT_ALL);
+    else if (window->is_unlisted || json_array_size(current(check)->parts) == 0)
+        table_unknown(check);
     else
         ask_about_parts(check, window);
 }
 
 static void read_window(struct op *op)
 {
-    struct kept_rows_check *check = (struct kept_rows_check *)op;
-    filled_tables_load(op->coord, &check->tables, window_read, check);
+    const struct filled *filled = current((struct kept_rows_check *)op);
+    table_window_load(op->coord->client, &op->coord->caps, filled->database, filled->table,
+                      (const char *const *)filled->partitions, filled->n_partitions, window_read,
+                      op);
 }
 
 /* ---- the parts ---- */
@@ -299,9 +352,17 @@ static void read_window(struct op *op)
 static void put_reach(const struct kept_rows_check *check, enum reach reach, const char *partition,
                       const char *name, struct buf *sql)
 {
+    const json_t *parts = current(check)->parts;
+    if (reach != REACH_TABLE && json_array_size(parts) > REACH_PARTS_MAX) {
+        buf_printf(sql, "%s IN (''", partition);
+        for (size_t i = 0; i < current(check)->n_partitions; i++)
+            sql_put(sql, ", %q", current(check)->partitions[i]);
+        buf_puts(sql, ")");
+        return;
+    }
     buf_puts(sql, reach == REACH_TABLE ? "(1" : "(0");
-    for (size_t i = 0; reach != REACH_TABLE && i < json_array_size(check->parts); i++) {
-        const json_t *part = json_array_get(check->parts, i), *block = json_array_get(part, 2);
+    for (size_t i = 0; reach != REACH_TABLE && i < json_array_size(parts); i++) {
+        const json_t *part = json_array_get(parts, i), *block = json_array_get(part, 2);
         size_t from = strlen(member_at(part, 0)) + strlen("_") + 1;
         sql_put(sql, " OR %s = %q", partition, member_at(part, 0));
         if (json_is_integer(block) && reach != REACH_PARTITION)
@@ -321,7 +382,8 @@ static void tasks_read(void *arg, const struct ch_answer *answer)
     const json_t *rows = answer->rows;
     if (failure_ends_step(check, answer->code, answer->error, KEPT_ALL))
         return;
-    check->is_behind = !check->is_ours && ch_number(rows, 0, UNREAD);
+    /* One server may have several replicas of a table, each under its own name. */
+    check->is_behind = (!check->is_ours || check->is_another) && ch_number(rows, 0, UNREAD);
     check->fetches = ch_number(rows, 0, FETCHES) != 0;
     if (ch_number(rows, 0, UNREAD_DROPS) || ch_number(rows, 0, DROPS))
         end_busy(check, "This replica has yet to drop a partition");
@@ -358,9 +420,10 @@ static void read_tasks(struct op *op)
  * this is a repeat, so it is not worth a scan. */
 static bool may_find_drop(const struct kept_rows_check *check)
 {
-    const struct chxa_record *record = &check->tables.record;
-    return !is_load(check) && !check->question.may_cancel && !check->fetches && !check->is_behind &&
-           !chxa_has_prefix(record->parent ? record->parent : record->xid, IMPLICIT_TOKEN_PREFIX);
+    if (check->question.may_cancel || check->is_token)
+        return false;
+    return check->only ? current(check)->is_asked
+                       : !is_load(check) && !check->fetches && !check->is_behind;
 }
 
 static void fate_found(void *arg, int code, struct error *error, enum part_fate fate)
@@ -370,10 +433,11 @@ static void fate_found(void *arg, int code, struct error *error, enum part_fate 
         return;
     bool lacks_parts = fate == FATE_DROPPED || fate == FATE_SPLIT;
     check->is_unproven = fate == FATE_UNKNOWN && !check->is_another;
-    if (fate == FATE_KEPT || (lacks_parts && check->fetches) ||
-        (check->is_unproven && !may_find_drop(check)))
+    if (fate == FATE_KEPT || (lacks_parts && check->fetches && !check->only))
         table_judged(check, KEPT_ALL);
-    else if (check->is_behind)
+    else if (check->is_unproven && !may_find_drop(check))
+        table_judged(check, KEPT_SOME);
+    else if (check->is_behind || (check->only && check->fetches && fate != FATE_UNKNOWN))
         end_busy(check, "This replica may not have them yet");
     else if (is_load(check) && check->is_another)
         goto_count(check, REACH_TABLE);
@@ -460,6 +524,12 @@ static void count_rows(struct op *op)
             filled->database, filled->table, filled->database, filled->table, &rows);
 }
 
+/* True if the repeat's rows may be other ones, whose absence from the table proves nothing. */
+static bool may_differ(const struct kept_rows_check *check)
+{
+    return !has_same_rows(check) && (!check->has_same_data || current(check)->by_view);
+}
+
 /* Rows that a running DELETE would take are not gone yet, because it may still be killed. */
 static void rows_found(void *arg, int code, struct error *error, enum rows_left left)
 {
@@ -471,7 +541,7 @@ static void rows_found(void *arg, int code, struct error *error, enum rows_left 
     else if (check->loses_rows)
         wait_for_delete(check);
     else
-        table_judged(check, left == LEFT_SOME ? KEPT_SOME : KEPT_NONE);
+        table_judged(check, left == LEFT_SOME || may_differ(check) ? KEPT_SOME : KEPT_NONE);
 }
 
 /* True if the repeat has staged exactly the earlier rows. With now() or a SELECT, an equal INSERT
@@ -481,8 +551,7 @@ static bool has_same_rows(const struct kept_rows_check *check)
     const struct txn *txn = txn_find(check->op.coord, check->repeat);
     const struct chxa_target target = {.database = current(check)->database,
                                        .table = current(check)->table};
-    json_int_t content =
-        json_integer_value(json_object_get(filled_tables_noted(&check->tables), "content"));
+    json_int_t content = json_integer_value(json_object_get(noted_of(check), "content"));
     return txn && content && content == commit_note_content(&txn->record, &target);
 }
 
@@ -496,8 +565,9 @@ static void compare_rows(struct op *op)
         .looks_ahead = check->rows_now != 0,
         .partitions = filled->partitions,
         .n_partitions = filled->n_partitions,
+        .writes = json_object_get(check->only, "ours"),
     };
-    if (leeway.has_defaults && (!check->has_same_data || filled->by_view))
+    if (may_differ(check) && check->only == NULL)
         rows_found(check, 0, NULL, LEFT_SOME);
     else
         rows_left_find_like(check->op.coord, check->repeat, filled->database, filled->table,
@@ -540,10 +610,23 @@ enum kept_rows_verdict kept_rows_sum(const bool seen[KEPT_N_VERDICTS])
     return seen[KEPT_ALL] ? KEPT_ALL : KEPT_NONE;
 }
 
+static enum kept_rows_verdict verdict_on_claims(const struct kept_rows_check *check)
+{
+    if (check->is_repaired)
+        return KEPT_SOME;
+    if (check->tables.n_filled == 0)
+        return KEPT_ABSENT;
+    if (!check->forbids_new)
+        return KEPT_NONE;
+    return check->is_remembered && kept_rows_sum(check->seen) == KEPT_ALL ? KEPT_ALL : KEPT_SOME;
+}
+
 /* Combines the verdicts on the tables. For a load, one table that has lost the rows decides. */
 static enum kept_rows_verdict verdict_on_tables(const struct kept_rows_check *check)
 {
     const bool *seen = check->seen;
+    if (check->only && !seen[KEPT_UNSEEN])
+        return verdict_on_claims(check);
     if (!is_load(check) || seen[KEPT_UNSEEN] || !(seen[KEPT_NONE] || seen[KEPT_UNSTAGED]))
         return kept_rows_sum(seen);
     return seen[KEPT_NONE] ? KEPT_NONE : KEPT_UNSTAGED;
@@ -559,7 +642,8 @@ static void kept_rows_release(struct op *op)
 {
     struct kept_rows_check *check = (struct kept_rows_check *)op;
     filled_tables_clear(&check->tables);
-    json_decref(check->parts);
+    json_decref(check->only);
+    remembered_free(check->own_remembered);
     free(check->path);
     free(check);
 }
@@ -578,7 +662,7 @@ int kept_rows_refuse_id(const char *xid, struct error *error)
 int kept_rows_wait(const char *cause, struct error *error)
 {
     return error_set(error, CHXA_E_BUSY,
-                     "rows with this name, query id or token were committed before, and chxad "
-                     "cannot tell yet whether they are still there: try again. %s",
+                     "these rows, or others with their name, query id or token, were committed "
+                     "before. chxad cannot tell yet whether they are still there: try again. %s",
                      cause);
 }

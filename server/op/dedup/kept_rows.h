@@ -1,10 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tells whether an INSERT with the query id of a committed one is a retry or a new run. It is a new
- * run if the earlier rows are gone. Unlike in dedup_judge, the table need not deduplicate.
+ * Tells whether the rows of a committed transaction are still there. If they are gone, an INSERT with its
+ * query id, its name or its claims is a new run, and no repeat.
  *
- * Only proof makes it a new run: the trace of a drop, or a scan that finds none of the rows.
- * Rows that this node's server cannot see are judged by a node that sees them (kept_rows_nodes.c).
+ * Only proof makes them gone: the trace of a drop, or a scan that finds none of them. Rows that this
+ * node's server cannot see are judged by a node that sees them (kept_rows_nodes.c).
+ *
+ * A question about claims has `only`. Its INSERT is dropped without being told apart by a name, so:
+ *
+ *   - Rows do not count against a new run in a table that has forgotten them (remembered.h).
+ *   - They count as kept only on proof, and only if a table is known to remember them.
+ *   - A replica that lacks them is waited for.
  *
  * The replay of a named load, whose record has `attached`, gets the same check. A new run then
  * fails and stores nothing, and its user is told to load again. So some things differ:
@@ -20,7 +26,7 @@
 #ifndef CHXA_OP_DEDUP_KEPT_ROWS_H
 #define CHXA_OP_DEDUP_KEPT_ROWS_H
 
-#include "op/coord.h"
+#include "op/dedup/remembered.h"
 
 /* The meta for the begin of a transaction that may be judged later. */
 extern const char kept_rows_meta[];
@@ -31,16 +37,22 @@ enum kept_rows_verdict {
     KEPT_SOME,     /* some of the rows are gone, or may be after a DELETE, and others may be left */
     KEPT_UNSTAGED, /* after a DELETE, only the rows can tell: stage them, and ask again */
     KEPT_UNSEEN,   /* only from kept_rows_check_run: this server lacks one of the tables */
+    KEPT_ABSENT,   /* the same: the root or branch has none of the rows that `only` is about */
     KEPT_N_VERDICTS
 };
 
 struct kept_rows_question {
     const struct chxa_record *record; /* committed, with its writes */
-    json_t *note;                     /* of dedup_note; NULL: its meta may have one */
+    json_t *note;        /* of a token of an older release; NULL: the record may have one */
     const char *repeat;  /* or NULL: the open transaction of an equal INSERT; lives until done */
     bool has_same_bytes; /* with a load's repeat: its client has compared the writes */
-    json_t *only;        /* or NULL: the rows that matter, as filled_tables_narrow takes them.
-                          * Its has_same_data says that only defaults can make the repeat's rows differ */
+    /* Or NULL. A selection as in filled_tables.h, with these further members:
+     *   ours            a set: the writes and shares of `repeat` that have the equal rows; missing: all
+     *   has_same_data   only defaults can make those rows differ
+     *   is_one          it is one INSERT, so ClickHouse would drop a part of it if it remembers any
+     *   is_local        its rows went to no shard */
+    json_t *only;
+    struct remembered *remembered; /* or NULL; what is known already; lives until done */
 };
 /* After an error, a later try may succeed. */
 typedef void kept_rows_cb(void *arg, int code, struct error *error, enum kept_rows_verdict verdict);

@@ -18,7 +18,7 @@
 /* The verdicts as nodes send them. */
 static const char *const verdict_names[KEPT_N_VERDICTS] = {
     [KEPT_ALL] = "retry",         [KEPT_NONE] = "new",      [KEPT_SOME] = "split",
-    [KEPT_UNSTAGED] = "unstaged", [KEPT_UNSEEN] = "unseen",
+    [KEPT_UNSTAGED] = "unstaged", [KEPT_UNSEEN] = "unseen", [KEPT_ABSENT] = "absent",
 };
 
 const char *kept_rows_verdict_name(enum kept_rows_verdict verdict)
@@ -30,6 +30,7 @@ struct round {
     struct op op;
     const char *repeat;
     json_t *only;
+    struct remembered *remembered;
     json_t *branches; /* those that are not judged yet */
     bool seen[KEPT_N_VERDICTS];
     bool has_parts, overwrites, deletes, is_load, has_same_bytes;
@@ -64,8 +65,8 @@ OP_KIND(kept_rows_nodes);
 static void set_current(struct coord *coord, struct round *round, const struct chxa_record *record,
                         json_t *note)
 {
-    const struct kept_rows_question question = {record, note, round->repeat, round->has_same_bytes,
-                                                round->only};
+    const struct kept_rows_question question = {
+        record, note, round->repeat, round->has_same_bytes, round->only, round->remembered};
     round->overwrites |= chxa_record_removes(record);
     round->deletes |= record->deletes;
     round->has_parts |= record->total_parts != 0;
@@ -94,8 +95,11 @@ void kept_rows_judge(struct coord *coord, const struct kept_rows_question *quest
         .repeat = question->repeat,
         .has_same_bytes = question->has_same_bytes,
         .only = json_incref(question->only),
-        .is_load = root->attached != NULL,
-        .branches = root->heuristic ? json_array() : chxa_branches_elsewhere(root),
+        .remembered = question->remembered,
+        .is_load = root->attached && !question->only,
+        .branches = root->heuristic || member_true(question->only, "is_local")
+                        ? json_array()
+                        : chxa_branches_elsewhere(root),
         .done = done,
         .arg = arg,
     };
@@ -241,15 +245,18 @@ static void ask_other(struct op *op)
 /* ---- the next branch, and the end ---- */
 
 /* Goes on to judge the branch. If its record is gone, its rows count as kept: its node may just
- * have a shorter retention. So do those of a branch that has yet to follow its root's commit. */
+ * have a shorter retention. So do those of a branch that has yet to follow its root's commit. Neither is proof
+ * enough for a claim. */
 static void branch_read(void *arg, const struct coord_reply *reply)
 {
     struct round *round = arg;
     json_array_remove(round->branches, 0);
     if (reply->code && reply->code != CHXA_E_TXN_NOT_FOUND) {
         end_busy(round, error_message(reply->error));
+    } else if (round->only && !reply->code && reply->record->state != CHXA_COMMITTED) {
+        end_busy(round, "A branch has not ended");
     } else if (reply->code || reply->record->state != CHXA_COMMITTED) {
-        judged(round, KEPT_ALL);
+        judged(round, round->only ? KEPT_SOME : KEPT_ALL);
     } else {
         set_current(round->op.coord, round, reply->record, NULL);
         op_goto(&round->op, judge_here);
@@ -272,8 +279,11 @@ static void next_branch(struct op *op)
 static void kept_rows_nodes_finished(struct op *op, int code)
 {
     struct round *round = (struct round *)op;
-    round->seen[KEPT_ALL] |= round->is_load ? round->deletes || !round->has_parts
-                                            : round->overwrites && !round->has_parts;
+    if (round->only) /* if no node has found the table, that proves nothing */
+        round->seen[KEPT_SOME] |= !round->seen[KEPT_ALL] && !round->seen[KEPT_NONE];
+    else
+        round->seen[KEPT_ALL] |= round->is_load ? round->deletes || !round->has_parts
+                                                : round->overwrites && !round->has_parts;
     round->done(round->arg, code, &op->error, kept_rows_sum(round->seen));
 }
 

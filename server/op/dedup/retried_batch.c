@@ -150,7 +150,7 @@ static void committed(void *arg, const struct coord_reply *reply)
 {
     struct batch_check *check = arg;
     const struct txn *txn = txn_find(check->op.coord, check->op.xid);
-    if (reply->code == CHXA_E_TARGET_UNSUPPORTED && txn && txn->repeated) {
+    if (reply->code == CHXA_E_REPEATED && txn && txn->repeated) {
         mem_replace(&check->record.xid, txn->repeated);
         op_next(&check->op);
     } else {

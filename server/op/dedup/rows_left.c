@@ -217,11 +217,13 @@ static void copy_parts(struct search *search, const struct ch_table *table)
     for (size_t i = 0; i < target->n_roots; i++)
         search->target.roots[search->target.n_roots++] = mem_strdup(target->roots[i]);
     const char *write_id = search->leeway.write_id;
+    const json_t *writes = search->leeway.writes;
     struct chxa_record batch = txn->record;
     batch.writes = mem_array(batch.n_writes, sizeof *batch.writes);
     batch.n_writes = 0;
     for (size_t i = 0; i < txn->record.n_writes; i++)
-        if (write_id == NULL || strcmp(txn->record.writes[i].write_id, write_id) == 0)
+        if (writes ? json_object_get(writes, txn->record.writes[i].write_id) != NULL
+                   : write_id == NULL || strcmp(txn->record.writes[i].write_id, write_id) == 0)
             batch.writes[batch.n_writes++] = txn->record.writes[i];
     search->parts = record_parts(&batch, target, &search->n_parts);
     free(batch.writes);

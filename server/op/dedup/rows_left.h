@@ -36,6 +36,7 @@ struct rows_leeway {
     char *const *partitions;
     size_t n_partitions;
     const char *write_id; /* or NULL; only this INSERT is the batch */
+    const json_t *writes; /* or NULL; the same for a set of write ids */
 };
 /* Does the same, but lets the rows differ. What the leeway points to must live until the callback. */
 void rows_left_find_like(struct coord *coord, const char *xid, const char *database,

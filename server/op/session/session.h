@@ -75,6 +75,7 @@ struct sql_reply {
     const struct error *error; /* if it is refused; the metrics have counted it */
     const char *xid;           /* the transaction that the statement was about; "": none */
     bool replay;
+    uint64_t n_repeats; /* INSERTs that a COMMIT or PREPARE has dropped */
 };
 /* The reply is valid during the call. */
 typedef void sql_cb(void *arg, const struct sql_reply *reply);

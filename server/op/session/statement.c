@@ -47,6 +47,7 @@ struct statement {
     struct session_marker marker;
     bool binds; /* it makes a new binding, which "mark" must sync */
     bool replay;
+    uint64_t n_repeats;
     int64_t earlier_ms;     /* the created_ms of a rolled-back attempt with the BEGIN's id, or 0 */
     struct statement *next; /* in binding->waiting */
     sql_cb *done;
@@ -623,6 +624,8 @@ static void ended(void *arg, const struct coord_reply *reply)
     bool is_unsure =
         is_pending || (code && (chxa_error_retryable(code) || !chxa_error_outcome_known(code)));
     statement->replay = reply->replay;
+    statement->n_repeats =
+        record && record != CHXA_ABORTED ? chxa_record_count_repeats(reply->record) : 0;
     /* Its sender may have got the session from a pool, and know nothing of those INSERTs. */
     if (statement->ruling.refusal == SQL_NESTED && code == 0 && statement->turn->binding->n_writes)
         rollback_warn_unasked(reply->record, "its session got another BEGIN");
@@ -850,6 +853,7 @@ static void statement_finished(struct op *op, int code)
         .refusal = refusal,
         .error = refusal ? &error : NULL,
         .xid = statement->xid,
+        .n_repeats = statement->n_repeats,
         .replay = statement->replay ||
                   (statement->ruling.state == SQL_COMMITTED && statement->state_text == NULL),
     };

@@ -127,15 +127,25 @@ int expected_writes_check_seen(const struct txn *txn, const struct view_graph *g
     const struct chxa_target source = {.database = graph->tables[0].database,
                                        .table = graph->tables[0].table};
     const struct chxa_write *seen = NULL;
-    for (size_t i = 0; txn->has_dropped && i < record->n_writes; i++) {
+    for (size_t i = 0; i < record->n_writes; i++) {
         const struct chxa_write *write = &record->writes[i];
-        if (seen && is_answered(record, write) && target_equal(&write->target, &source))
+        bool has_seen = seen && is_answered(record, write) && !write->repeats &&
+                        target_equal(&write->target, &source);
+        if (has_seen && seen->repeats)
+            return error_set(
+                error, CHXA_E_REPEATED,
+                "write %s looks like a repeat of transaction %s. It cannot be dropped, "
+                "because the materialized views of write %s may have read its rows in "
+                "%s.%s twice: roll back, and leave it out",
+                seen->write_id, seen->repeats, write->write_id, seen->target.database,
+                seen->target.table);
+        if (has_seen)
             return error_set(error, CHXA_E_PARTS_LOST,
                              "the prepare does not list write %s, but the materialized views of "
                              "write %s may have read its rows in %s.%s: " WRITE_AGAIN,
                              seen->write_id, write->write_id, seen->target.database,
                              seen->target.table);
-        if (write->dropped && !chxa_is_share(record, write->write_id) &&
+        if ((write->dropped || write->repeats) && !chxa_is_share(record, write->write_id) &&
             view_graph_reads(graph, write->target.database, write->target.table))
             seen = write;
     }

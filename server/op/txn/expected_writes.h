@@ -24,7 +24,8 @@ int expected_writes_check(const struct waiter *waiter, struct error *error);
 /* Marks the client's writes that are not in `names` as dropped, and forgets their shares. */
 void expected_writes_drop_others(struct txn *txn, const json_t *names);
 
-/* PARTS_LOST if the views of that graph may have seen a dropped write, in a write that stays. */
+/* PARTS_LOST if the views of that graph may have seen a dropped write, in a write that stays.
+ * REPEATED if it was dropped as a repeat. */
 int expected_writes_check_seen(const struct txn *txn, const struct view_graph *graph,
                                struct error *error);
 

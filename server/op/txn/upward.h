@@ -53,9 +53,20 @@ void dedup_find_scope(struct coord *coord, const struct dedup_insert *insert, de
 
 /* ---- from commit/ to dedup/ ---- */
 
-/* For a prepare or a decision that the store has refused for a claim (txn_claims.h). Code 0: try it
- * again. TARGET_UNSUPPORTED: the transaction repeats another one. BUSY: that is not known yet. */
-typedef void claims_judged_cb(void *arg, int code, struct error *error);
-void taken_claims_judge(struct txn *txn, claims_judged_cb *done, void *arg);
+enum claims_occasion {
+    CLAIMS_REFUSED, /* the store has refused a prepare or a decision for a claim (txn_claims.h) */
+    CLAIMS_AHEAD,   /* the prepare is about to do what would keep a repeat from being dropped */
+    CLAIMS_OWN,     /* it begins: compare the writes only with each other */
+};
+/* Code 0: go on, or try again. If it has dropped writes, the prepare must start over. REPEATED: a write
+ * can be neither stored nor dropped. BUSY: that is not known yet. */
+typedef void claims_judged_cb(void *arg, int code, struct error *error, bool has_dropped);
+void taken_claims_judge(struct txn *txn, enum claims_occasion occasion, claims_judged_cb *done,
+                        void *arg);
+
+/* ---- from dedup/ to node/ ---- */
+
+/* True while the store is over store_bytes_max. */
+bool store_budget_is_full(const struct coord *coord);
 
 #endif

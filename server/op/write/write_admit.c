@@ -10,6 +10,7 @@
 #include "op/shards/share_take.h"
 #include "op/txn/answered_writes.h"
 #include "op/txn/kept_writes.h"
+#include "op/txn/txn_claims.h"
 #include "op/write/delete/write_delete.h"
 #include "op/write/write_state.h"
 #include "tables/hidden/account_grants.h"
@@ -263,7 +264,8 @@ static void admit(struct coord_write *write, struct txn *txn)
                 txn->op->kind->name, op->xid);
     } else if (lacking) {
         refuse_option(write, lacking);
-    } else if (txn->has_dropped) {
+    } else if (txn->has_dropped || (txn_claims_are_needed(&txn->record, false) &&
+                                    chxa_record_has_repeats(&txn->record))) {
         op_fail(op, CHXA_E_WRONG_STATE,
                 "transaction %s takes no more writes, because its prepare has begun: use a new "
                 "transaction",

@@ -470,6 +470,7 @@ void write_record(struct op *op)
     hash_final(write->hash, own->body_hash);
     write->hash = NULL;
     own->view = mem_strdup(write->share.view);
+    own->reads = write->head.reads;
     own->is_literal = write->head.format && !write->head.reads && own->view == NULL &&
                       strcasecmp(write->head.format, "Values") != 0;
     const char *views = write->graph->stamp;

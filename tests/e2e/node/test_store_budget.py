@@ -98,8 +98,8 @@ def test_a_record_outlasts_the_claim_of_its_job(engine, table, store_name, start
         until(lambda xid=other.xid: client.get(xid).status == 404)
     again = Session(node).begin()
     again.send(insert(table, 1), insert_deduplication_token="a").ok()
-    again.fails("COMMIT", job.xid, "looks like a repeat", number=48)
-    again.run("ROLLBACK")
+    again.run("COMMIT")
+    assert client.get(again.xid).ok()["repeats"]["writes"][0]["earlier"] == job.xid
 
 
 @pytest.mark.parametrize("token", [False, True])
@@ -130,6 +130,41 @@ def test_a_batch_is_remembered_while_it_is_in_the_window(engine, table, start_no
     until(lambda: kinds(client) == {"last": 1, **({"token": 2} if token else {"insert": 1})}, lambda: kinds(client))
     ship(2, query_id="mine")
     assert keys(engine, table) == list(range(1, 10))
+
+
+@both_stores
+def test_claims_go_with_their_ids_whatever_their_partitions(engine, store_name, start_node):
+    """No partition gets a window of later blocks, but the table does."""
+    eager = "cleanup_delay_period = 1, max_cleanup_delay_period = 1, cleanup_delay_period_random_add = 0"
+    family = f"ReplicatedMergeTree('/{engine.database}/t', 'a') PARTITION BY k ORDER BY k"
+    table = engine.make("t", "k UInt64", f"ENGINE = {family} SETTINGS replicated_deduplication_window = 6, {eager}")
+    node = start_node(engine, store_name, store_bytes_budget="10kB", sink_retention_ms=1000)
+    client = Client(node.url)
+    jobs = [f"INSERT INTO {table} VALUES ({key}), ({key + 1}), ({key + 2})" for key in range(0, 36, 3)]
+    for job in jobs:
+        committed(node, job)
+    ids = f"SELECT count() FROM system.zookeeper WHERE path = '/{engine.database}/t/blocks'"
+    until(lambda: engine.value(ids) == "6", seconds=60)
+    pass_hours(node, 1)
+    until(lambda: kinds(client)["sql"] == 2, lambda: kinds(client))
+    assert 6 <= kinds(client)["part"] <= 8
+    committed(node, *jobs[-2:])
+    assert keys(engine, table) == list(range(36))
+
+
+def test_a_full_store_takes_no_claims_that_it_could_not_remove(start_shards):
+    shards = start_shards(2, 1, store_bytes_max="200kB")
+    table, node = shards.make("t", "k UInt32", engine="ReplicatedMergeTree"), shards.nodes[0]
+    client, count = Client(node.url), 0
+    committed(node, insert(table, 1))
+    while client.begin(f"fill-{count}", meta="x" * 10_000).status == 201:
+        client.commit(f"fill-{count}").ok()
+        count += 1
+    full = Session(node).begin()
+    full.run(insert(table, 2))
+    assert b"store_bytes_max" in full.send("COMMIT").body
+    committed(node, insert(shards.table("t_local"), 4))
+    assert shards.counts("t_local") == [1, 1]
 
 
 @both_stores

@@ -97,10 +97,9 @@ def test_equal_values_that_give_other_rows(engine, node):  # noqa: F811
 def test_a_dropped_repeat_is_no_failure_in_the_log(engine, node):  # noqa: F811
     insert = f"INSERT INTO {engine.make('t', 'k UInt32', REPLICATED)} VALUES (1)"
     job = Job(node, "http", engine.database).run(insert, insert, implicit_transaction=1)
-    assert "not stored again" in node.log_path.read_text()
+    job.run("BEGIN", insert, "COMMIT")
+    assert node.log_path.read_text().count("not stored again") == 2
     assert "operation failed" not in node.log_path.read_text()
-    job.run("BEGIN", insert).fails("COMMIT", REPEAT)
-    assert "operation failed" in node.log_path.read_text()
 
 
 def test_the_rest_route(engine, node):  # noqa: F811
@@ -138,7 +137,7 @@ def test_other_rows_that_make_the_same_sum(engine, node):  # noqa: F811
 
 
 @ports
-def test_a_second_run_is_refused_while_the_rows_are_there(engine, node, port):  # noqa: F811
+def test_a_second_run_is_dropped_while_the_rows_are_there(engine, node, port):  # noqa: F811
     table, log = engine.make("t", "k UInt32", REPLICATED), engine.make("log", "k UInt32", PLAIN)
     job, inserts = Job(node, port, engine.database), [f"INSERT INTO {one} VALUES" for one in (log, table)]
 
@@ -147,13 +146,13 @@ def test_a_second_run_is_refused_while_the_rows_are_there(engine, node, port):  
 
     run().run("ROLLBACK")
     run().run("COMMIT")
-    run().fails("COMMIT", REPEAT, "insert_deduplicate = 0")
-    assert (keys(engine, table), keys(engine, log)) == ([1], [1])
+    run().run("COMMIT")
+    assert (keys(engine, table), keys(engine, log)) == ([1], [1, 1])
     for removal in f"TRUNCATE TABLE {table}", f"DELETE FROM {table} WHERE k = 1":
         engine.query(removal)
         run().run("COMMIT")
-        run().fails("COMMIT", REPEAT)
-    assert keys(engine, table) == [1]
+        run().run("COMMIT")
+        assert keys(engine, table) == [1]
     run(**way_out(engine)).run("COMMIT")
     run("BEGIN TRANSACTION 'run-2'").run("COMMIT")
     assert keys(engine, table) == [1, 1, 1]
@@ -169,13 +168,12 @@ def test_a_prepared_transaction_keeps_its_claim(engine, node):  # noqa: F811
     second, third = (stage(client, unnamed(), table, b"2\n", b"1\n") for _ in range(2))
     client.prepare(first).ok()
     for end in client.prepare, client.commit:
-        assert "chxa rollback" in end(second).fails("TARGET_UNSUPPORTED").error["message"]
+        assert "chxa rollback" in end(second).fails("REPEATED").error["message"]
     client.rollback(first).ok()
     client.prepare(second).ok()
-    client.commit(third).fails("TARGET_UNSUPPORTED")
+    client.commit(third).fails("REPEATED")
     client.commit(second).ok()
-    client.prepare(third).fails("TARGET_UNSUPPORTED")
-    client.rollback(third).ok()
+    assert client.commit(third).ok()["repeats"]["count"] == 2
     assert keys(engine, table) == [1, 2]
 
 
@@ -186,7 +184,7 @@ def test_of_runs_at_the_same_time_one_commits(engine, node):  # noqa: F811
         engine.query(f"TRUNCATE TABLE {table}")
         xids = [stage(client, f"{kind}{uuid.uuid4()}", table, b"1\n") for kind in ("chxa-unnamed:", "spark.", "jdbc-")]
         answers = at_once(3, lambda place, xids=xids: client.commit(xids[place]))
-        assert [answer.status == 200 for answer in answers].count(True) == 1
+        assert [answer.status == 200 and answer.json["rows"] for answer in answers].count(1) == 1
         assert keys(engine, table) == [1]
         for xid in xids:
             client.rollback(xid)
@@ -206,7 +204,7 @@ def test_other_partitions_move_the_window(engine, node):  # noqa: F811
 
     send_all()
     send_all()
-    job.run("BEGIN", f"{insert} (3)", "COMMIT", "BEGIN", f"{insert} (3)").fails("COMMIT", REPEAT)
+    job.run("BEGIN", f"{insert} (3)", "COMMIT", "BEGIN", f"{insert} (3)", "COMMIT")
     assert keys(engine, table) == [1, 2, 3]
     for key in 4, 5, 6:
         engine.query(f"{insert} ({key})", settings={"async_insert": 0})
@@ -223,28 +221,11 @@ def test_a_load_without_a_name(engine, node, home):  # noqa: F811
     (home / "day.csv").write_text("k\n1\n")
     load = "load", "-t", f"{engine.database}.t", str(home / "day.csv")
     tool(*load)
-    assert REPEAT in " ".join(tool(*load, exit=1).err.split())
+    assert "day.csv is skipped" in " ".join(tool(*load).err.split())
     assert keys(engine, table) == [1]
     tool(*load, "--txn", "again")
     assert keys(engine, table) == [1, 1]
     assert not Client(node.url).list(unfinished=1).ok()["transactions"]
-
-
-def test_a_load_that_has_one_of_the_earlier_files(engine, node, home):  # noqa: F811
-    table, tool = engine.make("t", "k UInt32", REPLICATED), Tool(node.url)
-    for key, name in enumerate("abc"):
-        (home / f"{name}.csv").write_text(f"k\n{key}\n")
-
-    def load(names, **expected):
-        return tool("load", "-t", f"{engine.database}.t", *(str(home / f"{name}.csv") for name in names), **expected)
-
-    load("a")
-    refusal = " ".join(load("ab", exit=1).err.split())
-    assert REPEAT in refusal
-    assert "a.csv" in refusal
-    load("bc")
-    assert REPEAT in " ".join(load("c", exit=1).err.split())
-    assert keys(engine, table) == [0, 1, 2]
 
 
 @pytest.mark.both_pairs
@@ -259,13 +240,13 @@ def test_each_insert_of_a_job_counts_by_itself(engine, node, definition, removal
 
     run(1, 2, 3).run("COMMIT")
     for values in (2,), (4, 3), (1, 2, 3, 4):
-        run(*values).fails("COMMIT", REPEAT)
-    job.fails(f"INSERT INTO {table} SETTINGS implicit_transaction = 1 VALUES (1)", REPEAT)
-    engine.query(removal.format(table))
-    run(1, 2, 3).fails("COMMIT", REPEAT)
-    run(2, 4).run("COMMIT")
-    run(2).fails("COMMIT", REPEAT)
+        run(*values).run("COMMIT")
+    job.run(f"INSERT INTO {table} SETTINGS implicit_transaction = 1 VALUES (1)")
     assert keys(engine, table) == [1, 2, 3, 4]
+    engine.query(removal.format(table))
+    for values in (1, 2, 3), (2, 4):
+        run(*values).run("COMMIT")
+        assert keys(engine, table) == [1, 2, 3, 4]
 
 
 @pytest.mark.both_pairs
@@ -275,10 +256,8 @@ def test_one_equal_insert_at_another_replica(engine, node):  # noqa: F811
     replicas.fetch()
     client.commit(stage(client, unnamed(), replicas.here, january, february)).ok()
     engine.query(f"SYSTEM SYNC REPLICA {replicas.there}")
-    second = stage(client, unnamed(), replicas.there, march, february)
-    assert REPEAT in client.commit(second).fails("TARGET_UNSUPPORTED").error["message"]
-    client.rollback(second).ok()
-    assert keys(engine, replicas.there) == [1, 2]
+    client.commit(stage(client, unnamed(), replicas.there, march, february)).ok()
+    assert keys(engine, replicas.there) == [1, 2, 3]
     engine.query(f"ALTER TABLE {replicas.there} DROP PARTITION 202402")
     client.commit(stage(client, unnamed(), replicas.there, march, february)).ok()
     assert keys(engine, replicas.there) == [1, 2, 3]
@@ -290,10 +269,8 @@ def test_after_a_delete_each_insert_is_compared_by_itself(engine, node):  # noqa
     client.commit(stage(client, unnamed(), table, b"1\n", b"2\n3\n")).ok()
     engine.query(f"DELETE FROM {table} WHERE k = 1")
     both = stage(client, unnamed(), table, b"1\n", b"2\n3\n")
-    assert "the write 1. ClickHouse would drop" in client.commit(both).fails("TARGET_UNSUPPORTED").error["message"]
-    client.rollback(both).ok()
-    client.commit(stage(client, unnamed(), table, b"1\n", b"3\n4\n")).ok()
-    assert keys(engine, table) == [1, 2, 3, 3, 4]
+    assert [one["write_id"] for one in client.commit(both).ok()["repeats"]["writes"]] == ["1"]
+    assert keys(engine, table) == [1, 2, 3]
 
 
 @pytest.mark.both_pairs
@@ -303,7 +280,8 @@ def test_a_day_that_was_dropped_from_the_table_and_its_sums(engine, node):  # no
     sums = engine.make("sums", "k UInt32, n UInt32", by_day.replace("Merge", "SummingMerge"))
     engine.query(f"CREATE MATERIALIZED VIEW {engine.table('view')} TO {sums} AS SELECT k, 1 AS n FROM {table}")
     job, inserts = Job(node, "http", engine.database), [f"INSERT INTO {table} VALUES ({key})" for key in (1, 2)]
-    job.run("BEGIN", *inserts, "COMMIT", "BEGIN", inserts[1]).fails("COMMIT", REPEAT)
+    job.run("BEGIN", *inserts, "COMMIT", "BEGIN", inserts[1], "COMMIT")
+    assert (keys(engine, table), keys(engine, sums)) == ([1, 2], [1, 2])
     for one in table, sums:
         engine.query(f"ALTER TABLE {one} DROP PARTITION 2")
     job.run("BEGIN", inserts[1], "COMMIT")
@@ -321,10 +299,8 @@ def test_a_day_that_was_dropped_after_a_compact_job(engine, node):  # noqa: F811
 
     run(10, 11, 20, 21).run("COMMIT")
     engine.query(f"ALTER TABLE {table} DROP PARTITION 2")
-    for values in (10,), (11,), (10, 20, 21):
-        run(*values).fails("COMMIT", REPEAT)
-    run(20, 21).run("COMMIT")
-    run(20).fails("COMMIT", REPEAT)
+    for values in (10,), (11,), (10, 20, 21), (20, 21), (20,):
+        run(*values).run("COMMIT")
     assert keys(engine, table) == [10, 11, 20, 21]
 
 
@@ -336,9 +312,8 @@ def test_a_job_with_more_claims_than_fit_into_one_change(engine, node):  # noqa:
     each = 2 if "deduplicate_insert" in way_out(engine) else 1  # newer servers: also one for the text
     assert len(Client(node.url).list(prefix="part:", limit=1000).ok()["transactions"]) == each * len(old)
     for batches in *([one] for one in old[::13]), [*new, old[-1]]:
-        second = stage(client, unnamed(), table, *batches)
-        assert REPEAT in client.commit(second).fails("TARGET_UNSUPPORTED").error["message"]
-        client.rollback(second).ok()
+        assert client.commit(stage(client, unnamed(), table, *batches)).ok()["repeats"]["count"] == 1
+    assert keys(engine, table) == [*range(130), *range(200, 330)]
     engine.query(f"TRUNCATE TABLE {table}")
     client.commit(stage(client, unnamed(), table, *new, *old)).ok()
     assert keys(engine, table) == [*range(130), *range(200, 330)]
@@ -513,8 +488,8 @@ def test_a_table_that_a_view_fills_too(engine, node):  # noqa: F811
     engine.query(f"CREATE MATERIALIZED VIEW {engine.table('view')} TO {table} AS SELECT k FROM {source}")
     inserts = [f"INSERT INTO {one} VALUES ({key})" for key, one in enumerate((source, table, table))]
     job = Job(node, "http", engine.database, deduplicate_blocks_in_dependent_materialized_views=0)
-    job.run("BEGIN", *inserts, "COMMIT", "BEGIN", *inserts).fails("COMMIT", REPEAT)
-    assert keys(engine, table) == [0, 1, 2]
+    job.run("BEGIN", *inserts, "COMMIT", "BEGIN", *inserts, "COMMIT")
+    assert keys(engine, table) == [0, 0, 1, 2]
 
 
 @pytest.mark.both_pairs
@@ -532,7 +507,7 @@ def test_a_large_insert_that_has_grown(engine, node, columns):  # noqa: F811
         grown.ok()
     else:
         assert engine.count(direct) < 4_000_000
-        assert REPEAT in grown.fails("TARGET_UNSUPPORTED").error["message"]
+        assert REPEAT in grown.fails("REPEATED").error["message"]
 
 
 @pytest.mark.both_pairs
@@ -557,8 +532,7 @@ def test_a_restart_keeps_the_claims(engine, node):  # noqa: F811
     client = Client(node.url, headers=TWIN)
     client.commit(first).ok()
     for xid in second, stage(client, unnamed(), table, b"1\n"):
-        assert REPEAT in client.commit(xid).fails("TARGET_UNSUPPORTED").error["message"]
-        client.rollback(xid).ok()
+        assert client.commit(xid).ok()["repeats"]["count"] == 1
     assert keys(engine, table) == [1]
 
 

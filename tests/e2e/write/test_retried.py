@@ -645,7 +645,7 @@ def test_a_repeat_at_a_busy_replica_of_a_truncated_target(start_shards, only_26)
     second.query(f"SYSTEM STOP FETCHES {seen}")
     first.query(f"INSERT INTO {seen} VALUES (2)")
     second.query(f"SYSTEM SYNC REPLICA {seen} PULL")
-    assert send_row(shards.nodes[1], table, **VIEWS_TOO).status == 503
+    assert send_row(shards.nodes[1], table, **VIEWS_TOO).status == 422
     send_row(shards.servers[1], table, **VIEWS_TOO).ok()
     assert second.count(seen) == 1
 

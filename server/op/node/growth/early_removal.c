@@ -6,7 +6,7 @@
  *   the record of            goes
  *   a BEGIN, an INSERT or    if it has no claims, or has left its tables' windows; but not while its
  *   an unnamed transaction   session is bound
- *   a claim                  if its transaction has left them, or stored nothing
+ *   a claim                  if its INSERT has left them, or was not stored
  *   a note, branch or copy   after the transaction that it belongs to
  *
  * The node's last commit stays, because recovery would take its absence for a restored store. So does
@@ -25,9 +25,10 @@
 #include "base/mem.h"
 #include "op/commit/commit_note.h"
 #include "op/dedup/implicit_token.h"
-#include "op/dedup/left_window.h"
+#include "op/dedup/remembered.h"
 #include "op/node/node_state.h"
 #include "op/session/session.h"
+#include "op/txn/claim.h"
 #include "proto/member.h"
 #include "record/record_summary.h"
 
@@ -42,7 +43,7 @@ struct early_removal {
     uint64_t age_ms; /* of the store, at the start */
     struct staging_commit last_commit;
     json_t *bound; /* from bindings_xids */
-    struct left_window *windows;
+    struct remembered *remembered;
     size_t n_removed;
     /* The range */
     uint64_t delay_ms, since_ms, before_ms;
@@ -56,6 +57,8 @@ struct early_removal {
     /* The transaction on which the current record depends; it may be that one itself */
     struct chxa_record subject; /* only xid and created_ms, which is 0 for a root */
     char *token_note;
+    json_t *claim;               /* the meta, if the current record is a claim */
+    struct filled_tables tables; /* those of the subject's that matter */
 };
 
 static op_step_run read_last_commit, choose_range, list_page, judge_record, read_note, read_subject,
@@ -90,7 +93,7 @@ void early_removal_start(struct coord *coord)
     struct early_removal *pass = mem_alloc(sizeof *pass);
     pass->age_ms = pass->since_ms = store_age_ms(coord->store);
     pass->bound = bindings_xids(coord);
-    pass->windows = left_window_new(coord);
+    pass->remembered = remembered_new(coord);
     state->runs = true;
     op_start(&pass->op, &early_removal_kind, coord, NULL, NULL);
 }
@@ -204,6 +207,8 @@ static void set_subject(struct early_removal *pass, const char *xid, int64_t cre
 {
     mem_replace(&pass->subject.xid, xid);
     mem_replace(&pass->token_note, NULL);
+    json_decref(pass->claim);
+    pass->claim = NULL;
     pass->subject.created_ms = created_ms;
 }
 
@@ -212,7 +217,7 @@ static void read_claim(struct early_removal *pass, const struct chxa_record *cla
 {
     json_t *meta = json_loads(claim->meta, 0, NULL);
     set_subject(pass, member_text(meta, "xid"), member_number(meta, "created_ms"));
-    json_decref(meta);
+    pass->claim = meta;
 }
 
 /* True if the record must stay, whatever has become of other transactions and of the tables. */
@@ -268,6 +273,35 @@ static void read_note(struct op *op)
               implicit_token_note_xid(&((struct early_removal *)op)->subject, xid), note_read, op);
 }
 
+static void memory_known(void *arg, int code, struct error *)
+{
+    struct early_removal *pass = arg;
+    bool has_left = code == 0 && remembered_by_none(&pass->tables);
+    filled_tables_clear(&pass->tables);
+    decide(pass, has_left);
+}
+
+/* Asks the tables of the subject, or only of a claim's INSERT. This node cannot see those of shards. */
+static void ask_tables(struct early_removal *pass, const struct chxa_record *subject)
+{
+    const struct claim claim = claim_of_meta(pass->claim);
+    if (subject->parent || (pass->claim ? claim.on_shards : subject->branches != NULL) ||
+        strcmp(subject->owner, pass->op.coord->config->node) != 0) {
+        decide(pass, false);
+        return;
+    }
+    struct filled_tables all = {.note = pass->token_note ? json_loads(pass->token_note, 0, NULL)
+                                                         : commit_note_read(subject)};
+    json_t *only = json_pack("{s:b}", "with_views", true);
+    if (*claim.write_id && !member_true(pass->claim, "is_mixed"))
+        json_object_set_new(member_object(only, "writes"), claim.write_id, json_true());
+    filled_tables_list(&all, subject);
+    filled_tables_select(&all, only, &pass->tables);
+    filled_tables_clear(&all);
+    json_decref(only);
+    remembered_ask(pass->remembered, &pass->tables, memory_known, pass);
+}
+
 static void subject_read(void *arg, const struct store_result *result)
 {
     struct early_removal *pass = arg;
@@ -286,7 +320,7 @@ static void subject_read(void *arg, const struct store_result *result)
     else if (subject->state == CHXA_ABORTED)
         decide(pass, true);
     else
-        left_window_check(pass->windows, subject, pass->token_note, decide, pass);
+        ask_tables(pass, subject);
 }
 
 static void read_subject(struct op *op)
@@ -329,7 +363,8 @@ static void early_removal_finished(struct op *op, int code)
 static void early_removal_release(struct op *op)
 {
     struct early_removal *pass = (struct early_removal *)op;
-    left_window_free(pass->windows);
+    remembered_free(pass->remembered);
+    json_decref(pass->claim);
     json_decref(pass->bound);
     chxa_record_clear(&pass->subject);
     free(pass->token_note);

@@ -13,7 +13,7 @@
 #ifndef CHXA_OP_NODE_GROWTH_GROWTH_H
 #define CHXA_OP_NODE_GROWTH_GROWTH_H
 
-#include "op/txn/txn.h"
+#include "op/txn/upward.h"
 
 /* ---- own_id.c ---- */
 
@@ -36,8 +36,6 @@ enum own_id own_id_of(const struct chxa_record *record);
 
 /* Takes a new count of the store: sets the metrics, warns, and starts the early removal. */
 void store_budget_counted(struct coord *coord, const struct store_size *size);
-/* True while the store is over store_bytes_max. */
-bool store_budget_is_full(const struct coord *coord);
 /* Checks that the store has room for the record of this begin. BUSY: it has not. */
 int store_budget_check(const struct coord *coord, const struct chxa_record *record,
                        struct error *error);

@@ -155,7 +155,8 @@ void store_budget_counted(struct coord *coord, const struct store_size *size)
     if (budget != UINT64_MAX)
         metrics_set(METRIC_store_budget_bytes, (double)budget, NULL);
     warn(coord);
-    if (size->bytes > budget || coord->config->store_bytes_budget == ALWAYS)
+    if (size->bytes > budget || size->bytes > coord->config->store_bytes_budget ||
+        coord->config->store_bytes_budget == ALWAYS)
         early_removal_start(coord);
 }
 
