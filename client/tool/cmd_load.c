@@ -248,6 +248,8 @@ static int report(struct load *load, int rc, const char *state)
 {
     struct tool *tool = load->tool;
     int64_t took = tool_clock_ms(CLOCK_MONOTONIC) - load->started_ms;
+    if (rc == TOOL_OK && strcmp(state, "Aborted") != 0)
+        load_repeats_report(load);
     if (tool->document) {
         json_object_set_new(tool->document, "xid", json_string(load->xid));
         json_object_set_new(tool->document, "state",
@@ -369,6 +371,7 @@ static int load_once(struct tool *tool, bool *ret_is_left)
         .past = "",
         .unmatched = tool_keep_json(json_object()),
         .notes = tool_keep_json(json_object()),
+        .sent = tool_keep_json(json_object()),
         .headers = tool_keep_json(json_array()),
         .started_ms = tool_clock_ms(CLOCK_MONOTONIC),
     };

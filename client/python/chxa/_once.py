@@ -161,8 +161,8 @@ def transaction(
     The end raises EmptyReload if an overwrite would empty a partition that it names, or its whole table, or if a delete
     matches rows and the inserts have none. `allow_empty` lists the tables for which that is meant; True is all.
 
-    Without a name, each run commits its rows, unless a table would drop them as a repeat: that raises
-    TargetUnsupported. None is refused, because it may be a name that went missing.
+    Without a name, each run commits its rows, but for the inserts that their table would drop as repeats. `repeats`
+    counts those, and Repeated is raised if that is unsure. None is refused, because it may be a name that went missing.
     """
     node, allowed = as_node(client), allowed_tables(allow_empty)
     if isinstance(name, EllipsisType):

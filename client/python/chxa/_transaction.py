@@ -87,6 +87,7 @@ class Transaction(Writer):
     def __init__(self, node: Node, xid: str, sink: str, epoch: int, quorum: int) -> None:
         super().__init__(node, xid, epoch, node.held())
         self.rows: int | None = None  # as the node counted them, from the prepare or the commit on
+        self.repeats = 0  # inserts that the node has dropped, because their rows were stored before
         self._sink, self._quorum = sink, quorum
         self._phase = Phase.OPEN
         self._prepared = self._entered = False
@@ -210,7 +211,7 @@ class Transaction(Writer):
         body = self._closing_body()
         self._phase = Phase.PREPARING
         path = f"transactions/{self.xid}/prepare"
-        self.rows = self._node.operate(path, body, writes=len(self._writes), leaves=self.xid)["rows"]
+        self._take_totals(self._node.operate(path, body, writes=len(self._writes), leaves=self.xid))
         self._phase, self._prepared = Phase.PREPARED, True
         self._stop_keeping_alive()
 
@@ -247,8 +248,16 @@ class Transaction(Writer):
             if error.outcome_known and not error.retryable and not self._prepared:
                 self._phase = before  # refused: it may be rolled back
             raise
-        self.rows = record["rows"] if record else self.rows
+        if record:
+            self._take_totals(record)
         self._committed()
+
+    def _take_totals(self, record: Json) -> None:
+        self.rows, repeats = record["rows"], record.get("repeats")
+        if repeats and not self.repeats:
+            self.repeats, first = repeats["count"], repeats["writes"][0]
+            said = "%s drops %d of its inserts as repeats: %s has the rows of the first in %s"
+            log.warning(said, self.xid, self.repeats, first["earlier"], first["table"])
 
     def _committed(self) -> None:
         self._phase = Phase.COMMITTED

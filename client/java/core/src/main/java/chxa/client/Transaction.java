@@ -221,7 +221,12 @@ public final class Transaction {
     }
 
     private Json post(String what, String body) throws ChxaException {
-        return ChxaClient.parse(request(what, body).send(ownerUrl));
+        Json answer = ChxaClient.parse(request(what, body).send(ownerUrl));
+        if (what.equals("commit") && answer.get("repeats") != null) {
+            ChxaClient.LOGGER.log(System.Logger.Level.WARNING,
+                id + " has dropped writes whose rows were stored before: " + answer.object("repeats"));
+        }
+        return answer;
     }
 
     private Request request(String what, String body) {

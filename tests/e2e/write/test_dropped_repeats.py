@@ -1,0 +1,191 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A job without an id goes on past an INSERT that an earlier one has stored: that is dropped, and the rest commits."""
+
+import re
+import uuid
+
+import pytest
+
+from inbox_users import engine  # noqa: F401
+from jobs import Job
+from native_clients import start_native  # noqa: F401
+from rest import Client, at_once, until
+from sql_session import keys
+from tool import Tool
+
+PLAIN = "ENGINE = MergeTree ORDER BY k"
+WINDOW = f"{PLAIN} SETTINGS non_replicated_deduplication_window = 1000"
+REPLICATED = "ENGINE = ReplicatedMergeTree('/dropped/{database}/{table}', 'r') ORDER BY k"
+EAGER = "old_parts_lifetime = 0, cleanup_delay_period = 1, max_cleanup_delay_period = 1"
+REPEAT = "looks like a repeat"
+TWIN = {"X-ClickHouse-User": "twin"}
+
+kinds = pytest.mark.parametrize("definition", [REPLICATED, WINDOW], ids=["replicated", "window"])
+
+
+@pytest.fixture
+def node(start_native):  # noqa: F811
+    return start_native()
+
+
+def stage(client, *writes, **options):
+    """Each write is a table and a key. Its write id is its place."""
+    xid = f"chxa-unnamed:{uuid.uuid4()}"
+    client.begin(xid, **options).ok(201)
+    for place, (table, key) in enumerate(writes):
+        client.write(xid, f"INSERT INTO {table} FORMAT TSV", b"%d\n" % key, write_id=str(place)).ok()
+    return xid
+
+
+def insert(table, key):
+    return f"INSERT INTO {table} (k) VALUES ({key})"
+
+
+@pytest.mark.both_pairs
+@pytest.mark.parametrize("port", ["http", "native"])
+def test_the_other_writes_commit(engine, node, port):  # noqa: F811
+    facts, marks, seen = (engine.make(name, "k UInt32", REPLICATED) for name in ("facts", "marks", "seen"))
+    engine.query(f"CREATE MATERIALIZED VIEW {engine.table('view')} TO {seen} AS SELECT k FROM {marks}")
+    job = Job(node, port, engine.database)
+    for key in 1, 2, 2:
+        job.run("BEGIN").run(f"INSERT INTO {facts} VALUES", rows=[(key,)])
+        job.run(f"INSERT INTO {marks} VALUES", rows=[(7,)]).run("COMMIT")
+    assert [keys(engine, table) for table in (facts, marks, seen)] == [[1, 2], [7], [7]]
+
+
+def test_the_response_says_what_was_dropped(engine, node):  # noqa: F811
+    client, table = Client(node.url, headers=TWIN), engine.make("t", "k UInt32", REPLICATED)
+    first = stage(client, (table, 1))
+    assert "repeats" not in client.commit(first).ok().json
+    said = {"count": 1, "writes": [{"write_id": "1", "table": f"{engine.database}.t", "earlier": first}]}
+    second = stage(client, (table, 2), (table, 1))
+    for answer in client.prepare(second), client.prepare(second), client.commit(second), client.get(second):
+        assert (answer.ok()["repeats"], answer.ok()["rows"]) == (said, 1)
+    assert client.write(second, f"INSERT INTO {table} FORMAT TSV", b"1\n", write_id="1").ok()["replay"]
+    job = Job(node, "http", engine.database).run("BEGIN", insert(table, 1), insert(table, 2))
+    assert job.session.send("COMMIT").ok().headers["X-Chxa-Repeats"] == "2"
+    assert keys(engine, table) == [1, 2]
+
+
+@pytest.mark.both_pairs
+def test_a_job_that_may_remove_what_it_has_copied_is_refused(engine, node):  # noqa: F811
+    archive, inbox = engine.make("archive", "k UInt32", REPLICATED), engine.make("inbox", "k UInt32", PLAIN)
+    job, clear = Job(node, "http", engine.database), f"DELETE FROM {inbox} WHERE k = 1"
+    copy = f"INSERT INTO {archive} SELECT k FROM {inbox} ORDER BY ALL"
+    engine.query(insert(inbox, 1))
+    job.run("BEGIN", copy, clear, "COMMIT")
+    engine.query(insert(inbox, 1))
+    job.run("BEGIN", copy, clear).fails("COMMIT", REPEAT, "REPEATED", "removes rows")
+    job.run("BEGIN", copy, clear, insert(inbox, 2)).fails("COMMIT", REPEAT, "removes rows")
+    job.run("BEGIN", insert(archive, 5), "COMMIT", "BEGIN", insert(archive, 5), clear).fails("COMMIT", "removes rows")
+    job.run("BEGIN", clear, insert(inbox, 1), insert(archive, 5), "COMMIT")  # a reload, with its mark
+    assert (keys(engine, archive), keys(engine, inbox)) == ([1, 5], [1])
+
+
+def test_a_repeat_whose_view_reloads_a_table_is_refused(engine, node):  # noqa: F811
+    table, seen = engine.make("t", "k UInt32", REPLICATED), engine.make("seen", "k UInt32", PLAIN)
+    engine.query(f"CREATE MATERIALIZED VIEW {engine.table('view')} TO {seen} AS SELECT k FROM {table}")
+    job = Job(node, "http", engine.database).run("BEGIN", insert(table, 1), "COMMIT")
+    job.run("BEGIN", f"DELETE FROM {seen} WHERE k = 1", insert(table, 1)).fails("COMMIT", REPEAT)
+    assert keys(engine, seen) == [1]
+
+
+def test_a_repeat_that_a_later_view_has_read_is_refused(engine, node):  # noqa: F811
+    rates, facts = engine.make("rates", "k UInt32", REPLICATED), engine.make("facts", "k UInt32", PLAIN)
+    joined = engine.make("joined", "k UInt32", PLAIN)
+    select = f"SELECT f.k AS k FROM {facts} AS f JOIN {rates} AS r ON f.k = r.k"
+    engine.query(f"CREATE MATERIALIZED VIEW {engine.table('view')} TO {joined} AS {select}")
+    job = Job(node, "http", engine.database).run("BEGIN", insert(rates, 1), "COMMIT")
+    job.run("BEGIN", insert(rates, 1), insert(facts, 1)).fails("COMMIT", REPEAT, "twice")
+    job.run("BEGIN", insert(facts, 1), insert(rates, 1), "COMMIT")
+    assert keys(engine, joined) == [1]
+
+
+@kinds
+def test_before_the_prepare_merges_parts(engine, node, definition):  # noqa: F811
+    client, table = Client(node.url, headers=TWIN), engine.make("t", "k UInt32", definition)
+    for last in 2, 4, 4:
+        client.commit(stage(client, *((table, key) for key in range(last)), compact=True)).ok()
+        assert keys(engine, table) == list(range(last))
+
+
+@pytest.mark.both_pairs
+def test_runs_at_the_same_time_all_succeed(engine, node):  # noqa: F811
+    client, table = Client(node.url, headers=TWIN), engine.make("t", "k UInt32", REPLICATED)
+    xids = [stage(client, (table, 0), (table, key)) for key in range(1, 6)]
+    answers = at_once(5, lambda place: until(lambda: client.commit(xids[place]).json.get("state") == "Committed"))
+    assert len(answers) == 5
+    assert keys(engine, table) == list(range(6))
+
+
+@pytest.mark.slow
+@pytest.mark.both_pairs
+@pytest.mark.parametrize("family", ["MergeTree", "SummingMergeTree"])
+def test_long_after_merges(engine, node, family):  # noqa: F811
+    definition = f"{REPLICATED.replace('MergeTree', family)} SETTINGS {EAGER}, cleanup_delay_period_random_add = 0"
+    table, job = engine.make("t", "k UInt32, n UInt32 DEFAULT 1", definition), Job(node, "http", engine.database)
+    job.run("BEGIN", *(insert(table, key) for key in (1, 2, 3)), "COMMIT")
+    part = engine.value(f"SELECT _part FROM {table} WHERE k = 2")
+    engine.query(f"ALTER TABLE {table} DROP PART '{part}'")
+    engine.query(f"SYSTEM SYNC REPLICA {table}")
+    engine.query(f"OPTIMIZE TABLE {table} FINAL")
+    parts = f"SELECT count() FROM system.parts WHERE database = '{engine.database}'"
+    until(lambda: engine.value(parts) == "1", seconds=60)
+    job.run("BEGIN", *(insert(table, key) for key in (1, 2, 3, 4)), "COMMIT")
+    assert engine.value(f"SELECT (uniqExact(k), sum(n)) FROM {table}") == "(4,4)"
+
+
+@pytest.mark.both_pairs
+@kinds
+def test_dropped_partitions_cost_a_few_queries(engine, node, definition):  # noqa: F811
+    table = engine.make("t", "k UInt32", definition.replace("ORDER BY", "PARTITION BY k ORDER BY"))
+    job, client = Job(node, "http", engine.database), Client(node.url)
+
+    def statements():
+        metrics = client.request("GET", "/metrics").ok().body.decode()
+        return sum(map(int, re.findall(r"^chxa_clickhouse_statements_total\S* (\d+)", metrics, re.MULTILINE)))
+
+    def load(days):
+        before = statements()
+        job.run("BEGIN", *(insert(table, day) for day in days), "COMMIT")
+        return statements() - before
+
+    load(range(100, 102))
+    first = load(range(24))
+    engine.query(f"ALTER TABLE {table} " + ", ".join(f"DROP PARTITION {day}" for day in range(0, 24, 2)))
+    assert load(range(24)) <= 2 * first
+    assert keys(engine, table) == [*range(24), 100, 101]
+
+
+@pytest.mark.both_pairs
+def test_a_folder_that_gains_files(engine, node, home):  # noqa: F811
+    table, tool = engine.make("t", "k UInt32", REPLICATED), Tool(node.url)
+    plain = engine.make("plain", "k UInt32", PLAIN)
+
+    def load(*options, into="t", **files):
+        for name, rows in files.items():
+            (home / f"{name}.csv").write_text(f"k\n{rows}\n")
+        return tool("load", "-t", f"{engine.database}.{into}", *options, *map(str, sorted(home.glob("*.csv"))))
+
+    def skipped(done):
+        return re.findall(r"(\w+)\.csv is skipped", " ".join(done.err.split()))
+
+    assert skipped(load(a="1\n2", b="1\n2", c="2\n3")) == ["b"]
+    done = load(d="4")
+    assert (skipped(done), "1 row," in done.out) == (["a", "b", "c"], True)
+    assert skipped(load()) == ["a", "b", "c", "d"]
+    assert keys(engine, table) == [1, 2, 2, 3, 4]
+    assert '"repeat": true' in load("--json").out.replace('":true', '": true')
+    assert skipped(load(into="plain")) == []
+    assert engine.count(plain) == 7
+
+
+@pytest.mark.both_pairs
+def test_on_shards(start_shards, only_26):
+    shards = start_shards(2, 1)
+    table = shards.make("t", "k UInt32", engine="ReplicatedMergeTree")
+    files = [f"INSERT INTO {table} VALUES ({key}), ({key + 1})" for key in (1, 3, 5)]
+    for place, count in (0, 1), (1, 2), (0, 2), (0, 3):
+        Job(shards.nodes[place], "http", "default", user="default").run("BEGIN", *files[:count], "COMMIT")
+        assert shards.counts("t_local") == [count, count]
+    until(lambda: not shards.client.list(unfinished=1, branches=1).ok()["transactions"])
