@@ -770,36 +770,6 @@ paths:
                   verdict: {type: string, enum: [retry, new, split, unstaged, unseen, absent]}
         default: {$ref: "#/components/responses/Failed"}
 
-  /v1/branches/{xid}/overlap:
-    parameters:
-      - {$ref: "#/components/parameters/Xid"}
-    post:
-      tags: [branches]
-      operationId: findOverlap
-      summary: A node asks whether this one's ClickHouse would drop parts of an open branch as a repeat; operators only
-      requestBody:
-        required: true
-        content:
-          application/json:
-            schema:
-              type: object
-              additionalProperties: false
-              properties:
-                token: {type: string, description: "The INSERT's deduplication token in hex, or empty."}
-                async: {type: boolean, description: The INSERT is asynchronous and deduplicated.}
-                views: {type: boolean, description: The targets of its views deduplicate too.}
-      responses:
-        "200":
-          description: server/op/dedup/partial_repeat.h explains the kinds. Without a token, `none` leaves a claim for each part.
-          content:
-            application/json:
-              schema:
-                type: object
-                required: [found]
-                properties:
-                  found: {type: string, enum: [none, all, some, twin, itself]}
-        default: {$ref: "#/components/responses/Failed"}
-
   /v1/branches/{xid}/added:
     parameters:
       - {$ref: "#/components/parameters/Xid"}

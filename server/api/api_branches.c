@@ -6,7 +6,6 @@
 #include "api/api_private.h"
 #include "api/clickhouse/implicit_reused_id.h"
 #include "op/dedup/kept_rows.h"
-#include "op/dedup/partial_repeat.h"
 #include "op/shards/views/cluster_other_sources.h"
 #include "op/shards/views/cluster_tell.h"
 #include "proto/member.h"
@@ -148,31 +147,6 @@ static void judged_read(void *arg, const struct coord_reply *reply)
 void api_branch_judge(struct api_call *call)
 {
     coord_get(call->api->coord, call->xid, judged_read, call);
-}
-
-static void partial_repeat_found(void *arg, int code, const struct error *error,
-                                 enum partial_repeat found)
-{
-    if (code)
-        api_answer_error(arg, code, "%s", error_message(error));
-    else
-        api_answer_json(arg, 200, json_pack("{s:s}", "found", partial_repeat_name(found)));
-}
-
-static void open_branch_read(void *arg, const struct coord_reply *reply)
-{
-    struct api_call *call = arg;
-    if (reply->code)
-        answered(call, reply);
-    else if (reply->record->state != CHXA_INITIALIZED)
-        api_answer_error(call, CHXA_E_WRONG_STATE, "%s is not an open branch", call->xid);
-    else
-        partial_repeat_answer(call->api->coord, call->xid, call->body, partial_repeat_found, call);
-}
-
-void api_branch_overlap(struct api_call *call)
-{
-    coord_get(call->api->coord, call->xid, open_branch_read, call);
 }
 
 static void added_checked(void *arg, int code, struct error *error)

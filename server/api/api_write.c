@@ -66,19 +66,20 @@ static int read_share(const struct http_request *request, struct coord_write_par
         return error_set(error, CHXA_E_INVALID_REQUEST, "share_statement must be drop or truncate");
     if (statement)
         params->overwrite.by = strcmp(statement, "drop") == 0 ? COORD_BY_DROP : COORD_BY_TRUNCATE;
-    params->share =
-        (struct coord_share){.hop = (unsigned)number,
-                             .n_replicas = (size_t)n_copies,
-                             .types = fingerprint,
-                             .view = view,
-                             .condition_bytes = (size_t)condition_bytes,
-                             .zone = http_request_param(request, "share_zone"),
-                             .user = http_request_param(request, "share_user"),
-                             .batched = http_request_param(request, "share_batched") != NULL,
-                             .may_merge = http_request_param(request, "share_merges") != NULL,
-                             .is_foreign = !http_request_param(request, "share_secret"),
-                             .writer = http_request_param(request, "share_writer"),
-                             .definers = http_request_param(request, "share_definers")};
+    params->share = (struct coord_share){
+        .hop = (unsigned)number,
+        .n_replicas = (size_t)n_copies,
+        .types = fingerprint,
+        .view = view,
+        .condition_bytes = (size_t)condition_bytes,
+        .zone = http_request_param(request, "share_zone"),
+        .user = http_request_param(request, "share_user"),
+        .batched = http_request_param(request, "share_batched") != NULL,
+        .may_merge = http_request_param(request, "share_merges") != NULL,
+        .wants_claims = http_request_param(request, "insert_deduplicate") != NULL,
+        .is_foreign = !http_request_param(request, "share_secret"),
+        .writer = http_request_param(request, "share_writer"),
+        .definers = http_request_param(request, "share_definers")};
     return 0;
 }
 

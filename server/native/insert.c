@@ -59,20 +59,8 @@ static void undo_implicit(struct native_statement *statement, const struct error
 {
     const struct native_node *node = node_of(statement);
     error_copy(&statement->failure, error);
-    if (error->code == CHXA_E_WRITE_ID_REUSED)
-        error_set(&statement->failure, error->code, IMPLICIT_TOKEN_REUSED, statement->xid);
-    if (error->code == CHXA_E_WRITE_ID_REUSED && statement->token.drops_any && statement->is_filled)
-        error_clear(&statement->failure);
-    if (statement->created_ms == 0)
-        statement_end(statement);
-    else
-        coord_finish(node->coord, statement->caller, statement->xid, TXN_ROLLBACK, NULL, NULL,
-                     node->config->wait_ms_default, rolled_back, statement);
-}
-
-static void token_noted(void *arg)
-{
-    statement_end(arg);
+    coord_finish(node->coord, statement->caller, statement->xid, TXN_ROLLBACK, NULL, NULL,
+                 node->config->wait_ms_default, rolled_back, statement);
 }
 
 static void committed(void *arg, const struct coord_reply *reply)
@@ -92,11 +80,7 @@ static void committed(void *arg, const struct coord_reply *reply)
                   reply->code ? error_message(reply->error) : "It is still running");
     else
         outcome_check(reply->record, &statement->failure);
-    if (*statement->token.xid && statement->failure.code == 0 && !reply->replay)
-        implicit_token_note(node_of(statement)->coord, statement->caller, &statement->token,
-                            reply->record, token_noted, statement);
-    else
-        statement_end(statement);
+    statement_end(statement);
 }
 
 static void written(void *arg, const struct coord_reply *reply)
@@ -223,8 +207,6 @@ static void start_write(struct native_statement *statement)
     params.settings = parameters.items;
     params.n_settings = parameters.n;
     coord_write_take_options(&params, &statement->options.own);
-    if (*statement->token.xid)
-        params.write_id = IMPLICIT_TOKEN_WRITE;
     temporary_lend(statement, &parameters, &params);
     if (statement->head.verb != HEAD_INSERT)
         statement_keep_alive(statement);
@@ -236,68 +218,26 @@ static void start_write(struct native_statement *statement)
 
 /* ---- an implicit transaction ---- */
 
-static void begin_implicit(struct native_statement *statement);
-
-static void earlier_forgotten(void *arg, const struct coord_reply *reply)
-{
-    (void)reply; /* the begin shows whether the id is free */
-    begin_implicit(arg);
-}
-
-static void earlier_rolled_back(void *arg, const struct coord_reply *reply)
-{
-    if (reply->code)
-        statement_fail(arg, reply->error);
-    else
-        begin_implicit(arg);
-}
-
-/* Starts the write. If an earlier try with its token has committed, that only compares the rows. */
 static void begun(void *arg, const struct coord_reply *reply)
 {
     struct native_statement *statement = arg;
-    const struct native_node *node = node_of(statement);
-    enum chxa_state found =
-        reply->code == CHXA_E_WRONG_STATE && reply->record ? reply->record->state : CHXA_UNKNOWN;
-    if (reply->code == 0 && !reply->replay)
-        statement->created_ms = reply->record->created_ms;
-    if (retried_batch_lacks_hashes(node->coord, statement->caller, reply)) {
-        coord_finish(node->coord, statement->caller, statement->xid, TXN_ROLLBACK, NULL, NULL,
-                     node->config->wait_ms_default, earlier_rolled_back, statement);
-    } else if (reply->code == 0 || found == CHXA_COMMITTING || found == CHXA_COMMITTED) {
-        start_write(statement);
-    } else if (found == CHXA_ABORTED && !statement->has_forgotten) {
-        statement->has_forgotten = true;
-        coord_forget_seen(node_of(statement)->coord, statement->caller, statement->xid,
-                          reply->record->created_ms, earlier_forgotten, statement);
-    } else {
+    if (reply->code) {
         statement_fail(statement, reply->error);
+        return;
     }
+    statement->created_ms = reply->record->created_ms;
+    start_write(statement);
 }
 
 static void begin_implicit(struct native_statement *statement)
 {
-    const struct native_node *node = node_of(statement);
+    struct coord *coord = node_of(statement)->coord;
     const struct coord_begin params = {.options = statement->options.own.begin,
                                        .caller = statement->caller};
-    coord_begin(node->coord, statement->xid, &params, begun, statement);
-}
-
-/* Names the implicit transaction, after its token if that counts, and begins it. */
-static void token_found(void *arg, int code, struct error *error)
-{
-    struct native_statement *statement = arg;
-    if (code) {
-        statement_fail(statement, error);
-        return;
-    }
-    char *made = coord_op_id(node_of(statement)->coord);
-    if (*statement->token.xid)
-        memcpy(statement->xid, statement->token.xid, sizeof statement->xid);
-    else
-        snprintf(statement->xid, sizeof statement->xid, "insert:%s", made);
+    char *made = coord_op_id(coord);
+    snprintf(statement->xid, sizeof statement->xid, "insert:%s", made);
     free(made);
-    begin_implicit(statement);
+    coord_begin(coord, statement->xid, &params, begun, statement);
 }
 
 /* ---- the session ---- */
@@ -431,10 +371,8 @@ static void start_lasting(struct native_statement *statement)
         statement_fail(statement, &error);
     else if (statement->txn != TXN_IMPLICIT)
         start_write(statement);
-    else if (implicit_token_find(node_of(statement)->coord, &statement->dedup,
-                                 statement->session.database, NULL, &statement->token, token_found,
-                                 statement))
-        token_found(statement, 0, NULL);
+    else
+        begin_implicit(statement);
     error_clear(&error);
 }
 

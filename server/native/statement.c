@@ -34,7 +34,6 @@ static void statement_free(struct native_statement *statement)
     error_clear(&statement->abort);
     error_clear(&statement->failure);
     error_clear(&statement->unlifted);
-    free(statement->token.meta);
     free(statement);
 }
 

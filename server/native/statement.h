@@ -15,7 +15,7 @@
 #include "native/client_rows.h"
 #include "native/connection.h"
 #include "native/options.h"
-#include "op/dedup/implicit_token.h"
+#include "op/dedup/dedup.h"
 #include "op/session/session.h"
 #include "sql/insert_head.h"
 
@@ -88,10 +88,7 @@ struct native_statement {
     struct named_query named; /* its id is owned */
     struct coord_write *write;
     struct dedup_insert dedup;
-    struct implicit_token token;
-    int64_t
-        created_ms; /* of its implicit transaction; 0: another try with its token has begun that */
-    bool has_forgotten;      /* … and was rolled back, so this one begins it anew */
+    int64_t created_ms;      /* of its implicit transaction, once that has begun */
     ch_answer_cb *on_answer; /* for a query of ours on its connection */
     void *on_answer_arg;
     bool is_filled; /* we have all rows; staging them may take as long again */

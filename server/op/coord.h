@@ -321,6 +321,7 @@ struct coord_share {
     const char *user;     /* the cluster's own, as whom a direct INSERT runs here; or NULL */
     bool batched;         /* the client has its answer already */
     bool may_merge;       /* its root has `batch`: see op/txn/write_limits.h */
+    bool wants_claims;    /* the answer lists its claims (op/txn/claim.h) */
     bool is_foreign;      /* the rows' last connection would have no secret that we know of */
     const char *definers; /* as whom views may read here too: view_readers_definers */
     /* Who has sent the rows, as JSON: their `user`, the `roles` that they chose, and `has_left` once

@@ -12,6 +12,7 @@
 #include "scratch/seal.h"
 #include "sql/insert_lexer.h"
 #include "sql/sql.h"
+#include "sql/table_engine.h"
 #include "sql/table_text.h"
 #include "tables/table_file.h"
 
@@ -162,6 +163,7 @@ int inbox_columns_of(const struct ch_table *table, const char *insert,
         inbox_columns_clear(&columns);
         return error->code;
     }
+    columns.is_widened = !has_names;
     *ret_columns = columns;
     return 0;
 }
@@ -237,9 +239,14 @@ void inbox_put_create(const struct ch_table *table, const struct ch_caps *caps,
     put_columns(table, listed, &columns);
     sql_put(sql, "CREATE TABLE %t (", inbox->database, inbox->name);
     outbox_put_structure(buf_str(&columns), caps, sql);
-    buf_printf(sql, ") ENGINE = %s",
-               caps->lacks_access_control ? "MergeTree ORDER BY tuple()" : SEAL_UNSORTED);
-    outbox_put_settings(caps, sql);
+    struct buf engine = {};
+    buf_puts(&engine, caps->lacks_access_control ? "MergeTree ORDER BY tuple()" : SEAL_UNSORTED);
+    outbox_put_settings(caps, &engine);
+    char *whole =
+        table_engine_with_settings(buf_str(&engine), inbox->keeps_ids ? SCRATCH_WINDOW : "", "");
+    buf_printf(sql, ") ENGINE = %s", whole);
+    free(whole);
+    buf_clear(&engine);
     buf_clear(&columns);
 }
 

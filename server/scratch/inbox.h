@@ -21,6 +21,9 @@
 #include "tables/scratch_table.h"
 #include "tables/table.h"
 
+/* The setting of a table for SCRATCH_IDS. No INSERT has so many parts. */
+#define SCRATCH_WINDOW TABLE_PLAIN_WINDOW " = 1000000"
+
 /* Returns <database>_s_by_<user>, malloc'd. If that is too long for ClickHouse's file names, it is
  * <database>_s_byhash_<hash of the user>. */
 char *inbox_database(const char *database, const char *user);
@@ -33,6 +36,7 @@ void inbox_put_grant(const char *database, const char *user, struct buf *sql);
 struct inbox_columns {
     char **names;
     size_t n;
+    bool is_widened; /* its list has expressions, so these are all the ordinary columns */
     /* It fills none: the inbox only serves to try a statement, and must then be retired. So it is not
      * compared with its original, and has no paths. */
     bool is_trial;

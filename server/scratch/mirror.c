@@ -251,6 +251,7 @@ static void add_inbox(struct making *making, const struct ch_table *table,
     enum seal seal = seal_of_copy(params);
     bool moves = is_moved(params);
     struct scratch first = {.database = moves ? (char *)params->workshop : copy->database,
+                            .keeps_ids = copy->keeps_ids,
                             .name = copy->name};
     struct ch_table like = *table;
     char *engine = nullptr;
@@ -276,18 +277,39 @@ static void add_inbox(struct making *making, const struct ch_table *table,
     add_statement(making, &sql, NULL);
 }
 
+/* Changes the engine for the copy of the INSERT's own table. Returns the new clause, malloc'd; or NULL. */
+static char *adapt_to_use(const struct mirror_params *params, struct ch_table *table,
+                          struct scratch *copy)
+{
+    if (params->use == SCRATCH_PLAIN)
+        return nullptr;
+    struct buf engine = {};
+    copy->keeps_ids = params->use == SCRATCH_IDS;
+    copy->is_substitute = table->n_disks == 0 && params->listed == nullptr;
+    buf_puts(&engine, copy->is_substitute ? "MergeTree ORDER BY tuple()" : table->engine_full);
+    if (copy->is_substitute)
+        outbox_put_settings(params->caps, &engine);
+    table->engine_full =
+        table_engine_with_settings(buf_str(&engine), copy->keeps_ids ? SCRATCH_WINDOW : "", "");
+    buf_clear(&engine);
+    return table->engine_full;
+}
+
 static void add_table(struct making *making, size_t i)
 {
     const struct ch_table *table = original_of(making->params.graph, i);
     struct scratch *copy = &making->copies[i];
+    struct ch_table like = *table;
+    char *engine = i ? nullptr : adapt_to_use(&making->params, &like, copy);
     if (!making->params.listed) {
         copy->old_syntax = table->old_syntax;
         copy->metadata_version = table->metadata_version;
     }
     if (making->params.is_inbox)
-        add_inbox(making, table, copy);
+        add_inbox(making, &like, copy);
     else
-        add_create(making, table, copy);
+        add_create(making, &like, copy);
+    free(engine);
     /* An old-syntax table cannot have the settings that disable merges. STOP MERGES lasts until
      * ClickHouse restarts; a merge after that costs a retry of the write (scratch_list). */
     if (copy->old_syntax && !making->params.is_trial) {
@@ -505,8 +527,8 @@ static int read_copies(struct making *making, const json_t *rows, struct error *
             return error_set(error, CHXA_E_CLICKHOUSE_UNAVAILABLE,
                              "the scratch table for %s.%s was dropped by somebody: try again",
                              table->database, table->table);
-        if (read_paths(row, table, table->route || making->params.listed, &making->copies[i],
-                       error))
+        bool is_read = table->route || making->params.listed || making->copies[i].is_substitute;
+        if (read_paths(row, table, is_read, &making->copies[i], error))
             return error->code;
     }
     /* The first copy speaks for the whole mirror, with its views. */

@@ -37,9 +37,10 @@ struct mirror_params {
     struct table_cache *tables;
     const struct ch_caps *caps;
     struct view_graph *graph; /* held by the caller until the callback */
-    const char *database;     /* the scratch database; must exist */
-    const char *workshop;     /* for an inbox, whose `database` is its user's: the node's */
-    const char *name;         /* never used before */
+    enum scratch_use use;
+    const char *database; /* the scratch database; must exist */
+    const char *workshop; /* for an inbox, whose `database` is its user's: the node's */
+    const char *name;     /* never used before */
     /* Or NULL. The graph has no views then, and the copy is a plain inbox for these columns. */
     const struct inbox_columns *listed;
     const struct privacy *privacy; /* what to close first, or NULL; read only during the call */

@@ -25,6 +25,7 @@
 #include "scratch/audit_name.h"
 #include "scratch/mirror.h"
 #include "sql/sql.h"
+#include "tables/table_ids.h"
 
 #include <assert.h>
 #include <inttypes.h>
@@ -51,7 +52,8 @@ enum entry_state { ENTRY_CREATING, ENTRY_IDLE, ENTRY_LENT, ENTRY_RETIRED, ENTRY_
 struct entry {
     TAILQ_ENTRY(entry) link;
     struct scratch_pool *pool;
-    struct view_graph *graph;    /* the originals */
+    struct view_graph *graph; /* the originals */
+    enum scratch_use use;
     struct scratch *tables;      /* the copies, lent to the borrower */
     char *name;                  /* unique among tables, databases and queries */
     char *home;                  /* an inbox's database; else NULL */
@@ -74,12 +76,15 @@ struct entry {
     uint64_t retry_at_ms; /* RETIRED: when to try dropping it */
     uint64_t retry_ms;
     struct ch_request *request; /* the statement that runs */
+    void (*emptied)(void *arg); /* of scratch_empty */
+    void *arg;
 };
 
 /* A request for a table. It also holds the result until the callback runs on a later turn. */
 struct borrower {
     TAILQ_ENTRY(borrower) link;
     struct view_graph *graph;
+    enum scratch_use use;
     const struct inbox_columns *listed; /* of a plain inbox */
     scratch_cb *done;
     void *arg;
@@ -167,12 +172,17 @@ static bool same_graph(const struct view_graph *a, const struct view_graph *b)
     return a == b || strcmp(a->shape, b->shape) == 0;
 }
 
-/* Returns the first borrower that waits for this graph, or NULL. */
-static struct borrower *find_borrower(struct scratch_pool *pool, const struct view_graph *graph)
+static bool fits(const struct entry *entry, const struct borrower *borrower)
+{
+    return entry->use == borrower->use && same_graph(entry->graph, borrower->graph);
+}
+
+/* Returns the first borrower that waits for such an entry, or NULL. */
+static struct borrower *find_borrower(const struct entry *entry)
 {
     struct borrower *borrower;
-    TAILQ_FOREACH (borrower, &pool->waiting, link)
-        if (same_graph(borrower->graph, graph))
+    TAILQ_FOREACH (borrower, &entry->pool->waiting, link)
+        if (fits(entry, borrower))
             break;
     return borrower;
 }
@@ -185,25 +195,23 @@ static void give_error(struct borrower *borrower, struct error *error)
     error_move(&borrower->error, error);
 }
 
-/* Fails the first borrower that waits for this graph, if any. Clears *error. */
-static void fail_borrower(struct scratch_pool *pool, const struct view_graph *graph,
-                          struct error *error)
+/* Fails the first borrower that waits for such an entry, if any. Clears *error. */
+static void fail_borrower(const struct entry *entry, struct error *error)
 {
-    struct borrower *borrower = find_borrower(pool, graph);
+    struct borrower *borrower = find_borrower(entry);
     assert(borrower == NULL || error->code);
     if (borrower) {
         give_error(borrower, error);
-        answer(pool, borrower);
+        answer(entry->pool, borrower);
     }
     error_clear(error);
 }
 
-/* Makes the borrowers that wait for `from` wait for `now` instead. */
-static void move_borrowers(struct scratch_pool *pool, const struct view_graph *from,
-                           struct view_graph *now)
+/* Makes the borrowers that wait for such an entry wait for `now` instead. */
+static void move_borrowers(const struct entry *entry, struct view_graph *now)
 {
     struct borrower *borrower;
-    while ((borrower = find_borrower(pool, from)) != NULL) {
+    while ((borrower = find_borrower(entry)) != NULL) {
         view_graph_release(borrower->graph);
         borrower->graph = view_graph_hold(now);
     }
@@ -236,6 +244,7 @@ static void entry_free(struct entry *entry)
         mem_free_texts(table->paths, table->n_paths);
         free(table->last.name);
         free(table->holds);
+        json_decref(table->ids);
         part_watch_remove(table->watch);
     }
     free(entry->tables);
@@ -396,9 +405,9 @@ static void entry_made(void *arg, int code, struct error *error, struct view_gra
     struct entry *entry = arg;
     struct scratch_pool *pool = entry->pool;
     if (now)
-        move_borrowers(pool, entry->graph, now);
+        move_borrowers(entry, now);
     if (code || now || pool->closing) {
-        fail_borrower(pool, entry->graph, error);
+        fail_borrower(entry, error);
         entry_discard(entry, code);
     } else {
         pool->created++;
@@ -407,10 +416,12 @@ static void entry_made(void *arg, int code, struct error *error, struct view_gra
     step_ended(pool);
 }
 
-static struct entry *entry_new(struct scratch_pool *pool, struct view_graph *graph)
+static struct entry *entry_new(struct scratch_pool *pool, struct view_graph *graph,
+                               enum scratch_use use)
 {
     struct entry *entry = mem_alloc(sizeof *entry);
     entry->pool = pool;
+    entry->use = use;
     entry->graph = view_graph_hold(graph);
     entry->tables = mem_array(graph->n_tables + graph->n_swaps, sizeof *entry->tables);
     entry->name = scratch_pool_name(pool);
@@ -433,6 +444,7 @@ static void entry_make(struct entry *entry, mirror_cb *done)
         .tables = pool->config.tables,
         .caps = pool->caps,
         .graph = entry->graph,
+        .use = entry->use,
         .database = entry->home ? entry->home : pool->database,
         .workshop = pool->database,
         .listed = entry->listed.n ? &entry->listed : NULL,
@@ -448,9 +460,10 @@ static void entry_make(struct entry *entry, mirror_cb *done)
 }
 
 /* Starts creating a table, which then becomes ENTRY_IDLE. */
-static struct entry *entry_create(struct scratch_pool *pool, struct view_graph *graph)
+static struct entry *entry_create(struct scratch_pool *pool, struct view_graph *graph,
+                                  enum scratch_use use)
 {
-    struct entry *entry = entry_new(pool, graph);
+    struct entry *entry = entry_new(pool, graph, use);
     const json_t *loan = json_object_get(pool->evicted, graph->shape);
     entry->loan = loan ? (uint64_t)json_integer_value(loan) : pool->loans;
     json_object_del(pool->evicted, graph->shape);
@@ -461,6 +474,7 @@ static struct entry *entry_create(struct scratch_pool *pool, struct view_graph *
 
 static void entry_lend(struct entry *entry, struct borrower *borrower)
 {
+    assert(entry->use == borrower->use && entry->tables[0].ids == NULL);
     entry_set_state(entry, ENTRY_LENT);
     entry->was_used = true;
     uint64_t interval = ++entry->pool->loans - entry->loan;
@@ -478,7 +492,7 @@ static mirror_cb inbox_made;
 
 static void inbox_create(struct scratch_pool *pool, const char *user, struct borrower *owner)
 {
-    struct entry *entry = entry_new(pool, owner->graph);
+    struct entry *entry = entry_new(pool, owner->graph, owner->use);
     inbox_columns_copy(owner->listed, &entry->listed);
     if (entry->listed.is_trial) {
         char *name = mem_printf(DRY_RUN_PREFIX "%s", entry->name);
@@ -522,8 +536,7 @@ static void inbox_lend(struct scratch_pool *pool, const char *user, struct borro
     struct entry *entry;
     TAILQ_FOREACH (entry, &pool->entries, link)
         if (entry->state == ENTRY_IDLE && entry->home && strcmp(entry->user, user) == 0 &&
-            same_graph(entry->graph, borrower->graph) &&
-            inbox_columns_equal(&entry->listed, borrower->listed))
+            fits(entry, borrower) && inbox_columns_equal(&entry->listed, borrower->listed))
             break;
     if (entry) {
         entry_lend(entry, borrower);
@@ -559,7 +572,7 @@ static void make_successor(struct scratch_pool *pool, struct entry *entry)
     if (!entry->has_successor && !entry->tables[0].binds && !pool->closing &&
         pool->n_entries < pool->config.tables_max) {
         entry->has_successor = true;
-        struct entry *successor = entry_create(pool, entry->graph);
+        struct entry *successor = entry_create(pool, entry->graph, entry->use);
         successor->loan = entry->loan;
         successor->interval = entry->interval;
     }
@@ -571,7 +584,7 @@ static void lend(struct scratch_pool *pool)
     struct entry *entry;
     TAILQ_FOREACH (entry, &pool->entries, link) {
         struct borrower *borrower =
-            entry->state == ENTRY_IDLE && !entry->home ? find_borrower(pool, entry->graph) : NULL;
+            entry->state == ENTRY_IDLE && !entry->home ? find_borrower(entry) : NULL;
         if (borrower == NULL)
             continue;
         entry_lend(entry, borrower);
@@ -609,20 +622,19 @@ static bool evict(struct scratch_pool *pool)
 /* True if a borrower had better wait than get a new copy, which costs as much as several small
  * writes. A long loan does not count, so nobody waits for a stalled upload. Loans share
  * ClickHouse's processors, so more of them may last longer: else each new copy would call for more. */
-static bool has_enough(const struct scratch_pool *pool, const struct view_graph *graph)
+static bool has_enough(const struct scratch_pool *pool, const struct borrower *borrower)
 {
     const struct entry *entry;
     uint64_t now = clock_monotonic_ms();
     size_t n = 0, n_lent = 0;
     TAILQ_FOREACH (entry, &pool->entries, link)
-        n_lent +=
-            entry->state == ENTRY_LENT && entry->home == NULL && same_graph(entry->graph, graph);
+        n_lent += entry->state == ENTRY_LENT && entry->home == NULL && fits(entry, borrower);
     uint64_t short_ms =
         n_lent > ENOUGH_COPIES ? SHORT_LOAN_MS * n_lent / ENOUGH_COPIES : SHORT_LOAN_MS;
     TAILQ_FOREACH (entry, &pool->entries, link) {
         bool is_free_soon = entry->state == ENTRY_CREATING || entry->state == ENTRY_IDLE ||
                             (entry->state == ENTRY_LENT && now - entry->since_ms < short_ms);
-        n += is_free_soon && entry->home == NULL && same_graph(entry->graph, graph);
+        n += is_free_soon && entry->home == NULL && fits(entry, borrower);
     }
     return n >= ENOUGH_COPIES;
 }
@@ -632,7 +644,7 @@ static void grow(struct scratch_pool *pool, size_t n)
 {
     struct borrower *borrower;
     struct entry *entry;
-    json_t *enough = mem_made(json_object()); /* its keys: the shapes that get no more copies */
+    json_t *enough = mem_made(json_object()); /* {shape: the use that gets no more copies} */
     size_t leaving = 0;
     TAILQ_FOREACH (entry, &pool->entries, link) {
         entry->promised =
@@ -642,17 +654,18 @@ static void grow(struct scratch_pool *pool, size_t n)
     TAILQ_FOREACH (borrower, &pool->waiting, link) {
         if (n-- == 0)
             break;
-        if (json_object_get(enough, borrower->graph->shape))
+        const json_t *sated = json_object_get(enough, borrower->graph->shape);
+        if (sated && json_integer_value(sated) == borrower->use)
             continue;
         TAILQ_FOREACH (entry, &pool->entries, link)
-            if (!entry->promised && same_graph(entry->graph, borrower->graph))
+            if (!entry->promised && fits(entry, borrower))
                 break;
-        if (entry == NULL && has_enough(pool, borrower->graph)) {
-            json_object_set_new(enough, borrower->graph->shape, json_true());
+        if (entry == NULL && has_enough(pool, borrower)) {
+            json_object_set_new(enough, borrower->graph->shape, json_integer(borrower->use));
             continue;
         }
         if (entry == NULL && pool->n_entries < pool->config.tables_max)
-            entry = entry_create(pool, borrower->graph);
+            entry = entry_create(pool, borrower->graph, borrower->use);
         if (entry) {
             entry->promised = true;
             continue;
@@ -680,10 +693,11 @@ static void step_ended(struct scratch_pool *pool)
 
 /* Its error is set if the pool cannot serve it. */
 static struct borrower *borrower_new(struct scratch_pool *pool, struct view_graph *graph,
-                                     scratch_cb *done, void *arg)
+                                     enum scratch_use use, scratch_cb *done, void *arg)
 {
     struct borrower *borrower = mem_alloc(sizeof *borrower);
     *borrower = (struct borrower){.graph = view_graph_hold(graph),
+                                  .use = use,
                                   .done = done,
                                   .arg = arg,
                                   .deadline_ms = clock_monotonic_ms() + pool->config.timeout_ms};
@@ -699,9 +713,10 @@ static struct borrower *borrower_new(struct scratch_pool *pool, struct view_grap
 }
 
 void scratch_acquire_inbox(struct scratch_pool *pool, struct view_graph *graph, const char *user,
-                           const struct inbox_columns *listed, scratch_cb *done, void *arg)
+                           const struct inbox_columns *listed, enum scratch_use use,
+                           scratch_cb *done, void *arg)
 {
-    struct borrower *borrower = borrower_new(pool, graph, done, arg);
+    struct borrower *borrower = borrower_new(pool, graph, use, done, arg);
     assert(graph->n_views == 0);
     borrower->listed = listed;
     if (borrower->error.code)
@@ -710,10 +725,10 @@ void scratch_acquire_inbox(struct scratch_pool *pool, struct view_graph *graph, 
         inbox_lend(pool, user, borrower);
 }
 
-void scratch_acquire(struct scratch_pool *pool, struct view_graph *graph, scratch_cb *done,
-                     void *arg)
+void scratch_acquire(struct scratch_pool *pool, struct view_graph *graph, enum scratch_use use,
+                     scratch_cb *done, void *arg)
 {
-    struct borrower *borrower = borrower_new(pool, graph, done, arg);
+    struct borrower *borrower = borrower_new(pool, graph, use, done, arg);
     TAILQ_INSERT_TAIL(&pool->waiting, borrower, link);
     pool->n_waiting++;
     if (borrower->error.code)
@@ -730,17 +745,60 @@ int scratch_tampered(const struct scratch *scratch, const char *did, struct erro
                      did, scratch->database, scratch->name);
 }
 
+/* Sets scratch->ids to those that are live in its log. */
+static int read_ids(struct scratch *scratch, struct error *error)
+{
+    json_t *live = mem_made(json_object()), *part;
+    const char *id;
+    int code = table_ids_read(scratch->paths, scratch->n_paths, UINT64_MAX, live, error);
+    json_decref(scratch->ids);
+    scratch->ids = code || json_object_size(live) ? mem_made(json_object()) : nullptr;
+    json_object_foreach (live, id, part) {
+        const char *name = json_string_value(part);
+        if (json_object_get(scratch->ids, name) == nullptr)
+            json_object_set_new(scratch->ids, name, json_array());
+        json_array_append_new(json_object_get(scratch->ids, name), json_string(id));
+    }
+    json_decref(live);
+    return code;
+}
+
+/* Lists the parts that have ids. Block numbers would not do: a TRUNCATE leaves some folders for a while, and
+ * a restart after it begins the numbers anew. */
+static int list_by_ids(struct scratch *scratch, struct part_list *parts, struct error *error)
+{
+    size_t n = 0;
+    bool lacks_id = false;
+    if (read_ids(scratch, error) || part_list_read(&(struct part_entry){}, scratch->paths,
+                                                   scratch->n_paths, false, parts, error))
+        return error->code;
+    for (struct part_entry *part = parts->entries; part < parts->entries + parts->n_entries;
+         part++) {
+        if (json_object_get(scratch->ids, part->name)) {
+            parts->entries[n++] = *part;
+        } else {
+            lacks_id |= part->max_block > scratch->last.max_block;
+            free(part->name);
+        }
+    }
+    parts->n_entries = n;
+    if (lacks_id || n != json_object_size(scratch->ids))
+        return scratch_tampered(scratch, "added or removed parts of", error);
+    return 0;
+}
+
 int scratch_list(struct scratch *scratch, struct part_list *ret_parts, struct error *error)
 {
     struct part_list parts = {0};
-    int code = part_list_read(&scratch->last, scratch->paths, scratch->n_paths, scratch->old_syntax,
-                              &parts, error);
+    int code = scratch->keeps_ids ? list_by_ids(scratch, &parts, error)
+                                  : part_list_read(&scratch->last, scratch->paths, scratch->n_paths,
+                                                   scratch->old_syntax, &parts, error);
     if (code == 0 && part_list_is_merged(&parts))
         code = scratch_tampered(scratch, "merged parts of", error);
     if (code == 0 && parts.n_entries && part_watch_is_foreign(scratch->watch, &parts))
         code = scratch_tampered(scratch, "added parts to", error);
     /* If the last part is gone, ClickHouse may have restarted its block numbers. */
-    if (code == 0 && scratch->last.name &&
+    if (code == 0 && scratch->last.name && !scratch->keeps_ids &&
         !part_remains(&scratch->last, scratch->paths, scratch->n_paths))
         code = scratch_tampered(scratch, "emptied", error);
     if (code) {
@@ -763,7 +821,7 @@ bool scratch_is_untouched(const struct scratch_pool *pool, struct scratch *scrat
     struct error ignored = {0};
     if (scratch->watch == NULL)
         scratch->watch = part_watch_add(pool->watcher, scratch->paths, scratch->n_paths);
-    bool is_untouched = part_watch_is_quiet(scratch->watch) ||
+    bool is_untouched = (!scratch->keeps_ids && part_watch_is_quiet(scratch->watch)) ||
                         (scratch_list(scratch, &parts, &ignored) == 0 && parts.n_entries == 0);
     part_list_clear(&parts);
     error_clear(&ignored);
@@ -779,10 +837,35 @@ static struct entry *entry_lent(const struct scratch_pool *pool, const struct sc
     return entry;
 }
 
+static void truncated(void *arg, const struct ch_answer *answer)
+{
+    struct entry *entry = arg;
+    entry->request = nullptr;
+    if (answer->code == 0) {
+        json_decref(entry->tables->ids);
+        entry->tables->ids = nullptr;
+    } else {
+        log_debug("scratch table not emptied", "name=%s error=\"%s\"", entry->name,
+                  error_message(answer->error));
+    }
+    entry->emptied(entry->arg);
+}
+
+void scratch_empty(struct scratch_pool *pool, struct scratch *scratch, void (*done)(void *arg),
+                   void *arg)
+{
+    struct entry *entry = entry_lent(pool, scratch);
+    assert(scratch->ids && entry->request == nullptr);
+    entry->emptied = done;
+    entry->arg = arg;
+    entry->request = ch_run(pool->client, &pool->caps->drop_params, truncated, entry,
+                            "TRUNCATE TABLE %t", scratch->database, scratch->name);
+}
+
 void scratch_release(struct scratch_pool *pool, struct scratch *scratch)
 {
     struct entry *entry = entry_lent(pool, scratch);
-    if (pool->closing || has_more_parts(entry, pool->config.parts_max)) {
+    if (pool->closing || scratch->ids || has_more_parts(entry, pool->config.parts_max)) {
         entry_retire(entry, NULL);
     } else {
         entry_set_state(entry, ENTRY_IDLE);

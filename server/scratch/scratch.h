@@ -12,6 +12,10 @@
  *   earlier INSERTs  No part leaves a table, and block numbers only grow. So an INSERT's parts are
  *                    those after the previous highest block. The next INSERT skips the parts of a
  *                    refused one (scratch_list).
+ *   earlier ids      A table with a window (SCRATCH_IDS) would drop the rows of a retry. So it is reused
+ *                    only after scratch_empty has succeeded, and gets an INSERT only while its log has no
+ *                    id (scratch_is_untouched). That log also says which parts are new. A late TRUNCATE
+ *                    finds a retired table.
  *   outside changes  After a merge, TRUNCATE or ALTER, a part spans several blocks or the last part
  *                    is gone. The write then fails, and the table is retired (scratch_list). The
  *                    table's settings disable merges. An old-syntax table has no settings, so its
@@ -21,7 +25,7 @@
  *                    metadata_version (mirror.c).
  *
  * Scratch tables hold nothing of value. All are dropped at startup, by their names
- * (scratch_owns). All transactions share the pool; the key is the graph's shape. Lending an idle table
+ * (scratch_owns). All transactions share the pool; the key is the graph's shape and the use. Lending an idle table
  * needs no query. A table with more than parts_max parts is dropped; its replacement is created in
  * advance. With tables_max tables, an acquire waits up to timeout_ms for a release, then gets BUSY.
  * An idle table is dropped after idle_ms, or (longest idle first) when another target needs room.
@@ -90,16 +94,17 @@ bool scratch_pool_is_private(const struct scratch_pool *pool);
  * - BUSY, CLICKHOUSE_REJECTED, CLICKHOUSE_UNAVAILABLE, TARGET_NOT_FOUND, IO_FAILED, CANCELLED,
  *   NOT_READY. */
 typedef void scratch_cb(void *arg, int code, struct error *error, struct scratch *scratch);
-void scratch_acquire(struct scratch_pool *pool, struct view_graph *graph, scratch_cb *done,
-                     void *arg);
+void scratch_acquire(struct scratch_pool *pool, struct view_graph *graph, enum scratch_use use,
+                     scratch_cb *done, void *arg);
 /* Lends an inbox (inbox.h) in that user's database, for a graph without views. listed: no columns for a
  * full inbox; it must live until the callback. The rules above hold for it, but a lent inbox does not
  * count against tables_max, because its write may wait for another table. Up to tables_max inboxes
  * stay idle, for rows_idle_ms, and none is replaced in advance. Errors as above. */
 void scratch_acquire_inbox(struct scratch_pool *pool, struct view_graph *graph, const char *user,
-                           const struct inbox_columns *listed, scratch_cb *done, void *arg);
+                           const struct inbox_columns *listed, enum scratch_use use,
+                           scratch_cb *done, void *arg);
 
-/* Call it on a worker thread before each INSERT, for each lent table. False: it has parts that no
+/* Call it on a worker thread before each INSERT, for each lent table. False: it has an id, or parts that no
  * write has listed, as after a RESTORE, or cannot be read. Retire the tables then. */
 bool scratch_is_untouched(const struct scratch_pool *pool, struct scratch *scratch);
 /* Lists the parts that the last INSERT left in one lent table, sorted by block; the next call
@@ -109,7 +114,12 @@ int scratch_list(struct scratch *scratch, struct part_list *ret_parts, struct er
 /* Sets IO_FAILED: somebody else changed the table (`did` says how), so no rows are kept. */
 int scratch_tampered(const struct scratch *scratch, const char *did, struct error *error);
 
-/* Returns tables for reuse. Only if no INSERT was sent, or all were listed since. */
+/* Truncates a lent table that has ids, once its parts are linked. If that fails, it keeps `ids`. */
+void scratch_empty(struct scratch_pool *pool, struct scratch *scratch, void (*done)(void *arg),
+                   void *arg);
+
+/* Returns tables for reuse. Only if no INSERT was sent, or all were listed since. Those with ids are
+ * retired. */
 void scratch_release(struct scratch_pool *pool, struct scratch *scratch);
 /* True if the INSERT failed because somebody dropped the table. */
 bool scratch_is_missing(const struct scratch *scratch, const struct ch_answer *answer);

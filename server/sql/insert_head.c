@@ -554,7 +554,8 @@ static int parse_query(struct parse *parse)
     while (scan.depth > 0 || (!at_char(parse, ';') && parse->token.kind != TOKEN_END)) {
         if (at_second_statement(parse))
             return syntax_error(parse, "the end: one statement at a time");
-        if (scan.depth == 0 && scan.has_input && at_word(parse, "FORMAT"))
+        parse->head->has_input = scan.depth == 0 && scan.has_input && at_word(parse, "FORMAT");
+        if (parse->head->has_input)
             return parse_format(parse);
         int code = scan_query_token(parse, &scan);
         if (code)

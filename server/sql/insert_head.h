@@ -28,8 +28,9 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#define INSERT_TOKEN    "insert_deduplication_token"
-#define INSERT_IMPLICIT "implicit_transaction"
+#define INSERT_TOKEN     "insert_deduplication_token"
+#define INSERT_VIEWS_TOO "deduplicate_blocks_in_dependent_materialized_views"
+#define INSERT_IMPLICIT  "implicit_transaction"
 
 enum insert_source {
     INSERT_FORMAT, /* FORMAT X, also SELECT … FROM input(…) FORMAT X; data follows in the body */
@@ -63,7 +64,8 @@ struct insert_head {
     size_t target_begin; /* byte range of `[db.]table` in the text */
     size_t target_end;
     size_t source_begin; /* offset of FORMAT, VALUES or the query, after columns and SETTINGS */
-    bool reads; /* may read other data: it has a query, or a setting of insert_setting_reads */
+    bool reads;     /* may read other data: it has a query, or a setting of insert_setting_reads */
+    bool has_input; /* its query reads the rows that follow its FORMAT */
     struct insert_setting *settings; /* of all SETTINGS clauses, in order */
     size_t n_settings;
     enum head_verb verb;

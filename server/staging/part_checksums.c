@@ -333,3 +333,12 @@ uint64_t part_checksums_values(const struct part_checksums *checksums)
     }
     return sum.low >> 2 | 1;
 }
+
+uint64_t part_checksums_names(const struct part_checksums *checksums)
+{
+    uint64_t sum = 0;
+    for (size_t i = 0; i < checksums->n_files; i++)
+        if (has_values(&checksums->files[i]))
+            sum += part_sip_hash(checksums->files[i].name, checksums->files[i].name_len).low;
+    return sum;
+}

@@ -80,6 +80,8 @@ bool part_checksums_are_of(const struct part_checksums *checksums,
 
 /* A hash of the columns' values, without indexes, projections and TTL. It is never 0. */
 uint64_t part_checksums_values(const struct part_checksums *checksums);
+/* Returns a hash of the names of those files. In a wide part, they have the names of the columns. */
+uint64_t part_checksums_names(const struct part_checksums *checksums);
 /* ClickHouse's sipHash128. */
 struct city_hash part_sip_hash(const char *from, size_t len);
 

@@ -332,13 +332,21 @@ out:
 }
 
 int part_read_content(const char *table_path, const char *name, uint64_t *ret_content,
-                      struct error *error)
+                      uint64_t *ret_files, struct error *error)
 {
-    struct chxa_part part = {0};
+    struct buf raw = {};
+    struct part_checksums checksums;
     int dir = dirs_open_below(table_path, name);
-    int result = dir < 0 ? dir : identify(dir, &part);
+    int result = dir < 0 ? dir : dirs_read_file(dir, CHECKSUMS_FILE, 0, &raw);
     if (dir >= 0)
         dirs_close(&dir);
-    *ret_content = part.content;
+    if (!part_checksums_decode(&raw, &checksums) && result == 0)
+        result = -EBADMSG;
+    if (result == 0) {
+        *ret_content = part_checksums_values(&checksums);
+        *ret_files = part_checksums_names(&checksums);
+    }
+    part_checksums_clear(&checksums);
+    buf_clear(&raw);
     return result ? dirs_failed(error, result, "read", table_path, name) : 0;
 }

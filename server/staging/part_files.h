@@ -77,9 +77,9 @@ bool part_remains(const struct part_entry *part, char *const *paths, size_t n_pa
 /* Counts the rows of <table_path>/<name>, a part that has count.txt. */
 int part_count_rows(const char *table_path, const char *name, uint64_t *ret_rows,
                     struct error *error);
-/* Reads the hash of its values, as in struct chxa_part. */
+/* Reads the hash of its values, as in struct chxa_part, and one of the names of their files. */
 int part_read_content(const char *table_path, const char *name, uint64_t *ret_content,
-                      struct error *error);
+                      uint64_t *ret_files, struct error *error);
 
 /*
  * Hard-links the files and projections of <table_path>/<entry_name> into the new directory

@@ -9,6 +9,15 @@
 #include "staging/part_files.h"
 #include "staging/part_watch.h"
 
+#include <jansson.h>
+
+/* What a write wants to learn from the copy of its own table, besides the parts to stage. */
+enum scratch_use {
+    SCRATCH_PLAIN,
+    SCRATCH_PARTS, /* its parts, even if it keeps no rows. A MergeTree is then its *substitute* */
+    SCRATCH_IDS,   /* those, and their block ids. It has a deduplication window */
+};
+
 /* One scratch table. The pool lends an array of them, in the order of the graph's tables. The write
  * inserts into the first, and the views insert into the others. The graph's swaps follow. */
 struct scratch {
@@ -24,6 +33,9 @@ struct scratch {
     size_t n_parts;           /* created so far */
     uint64_t n_staged, staged_bytes; /* of those parts; the borrower counts them */
     struct part_watch *watch;        /* NULL until its first write */
+    bool is_substitute;              /* its parts are not staged */
+    bool keeps_ids;
+    json_t *ids; /* {part: an array of its ids}, from scratch_list until scratch_empty; or NULL */
     char *holds; /* of a preview: a line for each thing that it was given; or NULL */
 };
 

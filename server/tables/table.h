@@ -60,6 +60,9 @@ struct ch_caps {
     bool deduplicates; /* the account has insert_deduplicate, which an ATTACH needs before 26.2 */
     bool
         attach_adds_id; /* ZooKeeper gets a deduplication id for each part that a replica attaches */
+    /* What a table that deduplicates compares: the parts, the rows as they were sent, or both */
+    bool hashes_parts, hashes_rows;
+    bool logs_ids; /* a table that is not replicated can have a window */
     /* What 18.16 lacks or does differently. These are set only for a server that is known to be
      * that old, so an unknown one gets every check. */
     bool lacks_tokens; /* a password cannot have fewer grants than its user; also up to 26.7 */

@@ -50,7 +50,7 @@ static const struct ch_param scratch_settings[] = {
     {"allow_summing_columns_in_partition_or_order_key", "1"},
     {"allow_suspicious_indices", "1"},
     {"allow_vector_similarity_index_in_specialized_merge_tree", "1"},
-    /* A repeated INSERT into the same scratch table must not be deduplicated. */
+    /* A repeated INSERT into the same scratch table must not be dropped, but see SCRATCH_IDS. */
     {"non_replicated_deduplication_window", "0"},
     {"async_insert", "0"},
     /* A power cut may break all of its parts. ClickHouse must still load it. */
@@ -400,6 +400,9 @@ static void caps_read(const json_t *rows, struct ch_caps *caps)
         has_row(rows, "column databases", "engine_full") && caps->version &&
         ch_version_compare(caps->version, "25.9") >= 0; /* 25.8 has no such setting */
     caps->converts_native = has_row(rows, "setting", "input_format_native_allow_types_conversion");
+    caps->logs_ids = has_row(rows, "merge_tree", TABLE_PLAIN_WINDOW);
+    caps->hashes_rows = has_row(rows, "setting", "deduplicate_insert");
+    caps->hashes_parts = true;
     caps->reads_names = has_row(rows, "setting", "input_format_with_names_use_header");
     caps->has_disk_setting = has_row(rows, "merge_tree", "disk");
     caps->checks_references = has_row(rows, "on", "check_referential_table_dependencies");
@@ -456,13 +459,31 @@ static void try_settings(void *arg, int code, struct error *error)
                        try_settings, probe);
 }
 
+/* A server that no longer has this choice compares only the rows. One that will not say may compare both. */
+static void hashes_answered(void *arg, const struct ch_answer *answer)
+{
+    struct caps_probe *probe = arg;
+    const char *version =
+        ch_row_count(answer->rows) ? ch_text(answer->rows, 0, 0) : "new_unified_hash";
+    probe->caps.hashes_rows = strcmp(version, "old_separate_hashes") != 0;
+    probe->caps.hashes_parts = answer->code || strcmp(version, "new_unified_hash") != 0;
+    if (answer->code == CHXA_E_CLICKHOUSE_REJECTED)
+        error_clear(answer->error);
+    try_settings(probe, answer->error->code, answer->error);
+}
+
 static void input_answered(void *arg, const struct ch_answer *answer)
 {
     struct caps_probe *probe = arg;
     probe->caps.may_read_input = answer->code == 0;
     if (answer->code == CHXA_E_CLICKHOUSE_REJECTED)
         error_clear(answer->error);
-    try_settings(probe, answer->error->code, answer->error);
+    if (answer->error->code == 0 && probe->caps.hashes_rows)
+        ch_select(
+            probe->client, CH_ROWS("t"), hashes_answered, probe,
+            "SELECT value FROM system.server_settings WHERE name = 'insert_deduplication_version'");
+    else
+        try_settings(probe, answer->error->code, answer->error);
 }
 
 /* The node starts without the grant too, because it must end its transactions. */

@@ -19,6 +19,9 @@
 #define LOG_FOLDER "deduplication_logs"
 #define LOG_PREFIX "deduplication_log_"
 
+/* For each id that is looked up by itself, ZooKeeper lists the names of all. */
+constexpr size_t CANDIDATES_MAX = 9;
+
 struct lookup {
     struct ch_client *client;
     struct ids_question question; /* without its table */
@@ -63,31 +66,28 @@ static int note_number(void *arg, int dir, const struct dirent64 *entry)
 }
 
 /* Applies the lines of one log file to `kept`, which has the ids in the window, the oldest first.
- * Only ids with a wanted ending keep their part's name. A last line without its end is still being
+ * A last line without its end is still being
  * written, and is skipped. */
-static void replay_log(const struct ids_question *question, char *text, json_t *kept)
+static void replay_log(uint64_t window, char *text, json_t *kept)
 {
     for (char *end; (end = strchr(text, '\n')) != NULL; text = end + 1) {
         *end = '\0';
         char *part = strchr(text, '\t'), *id = strrchr(text, '\t');
-        const char *ending = id ? strchr(id, '_') : NULL;
-        if (part == id || ending == NULL)
+        if (part == id)
             continue;
         *id++ = '\0';
         if (*text == '2')
             json_object_del(kept, id);
-        else if (json_object_get(question->endings, ending + 1))
-            json_object_set_new(kept, id, json_string(part + 1));
         else
-            json_object_set_new(kept, id, json_null());
-        if (json_object_size(kept) > question->window)
+            json_object_set_new(kept, id, json_string(part + 1));
+        if (json_object_size(kept) > window)
             json_object_del(kept, json_object_iter_key(json_object_iter(kept)));
     }
 }
 
 /* Replays the log files in one of the table's folders, in order. A missing file is no error,
  * because ClickHouse may remove the oldest meanwhile. Returns 0 or a negative errno. */
-static int read_log(const struct ids_question *question, const char *path, json_t *kept)
+static int read_log(uint64_t window, const char *path, json_t *kept)
 {
     struct log_numbers numbers = {UINT64_MAX, 0};
     int dir = dirs_open_below(path, LOG_FOLDER);
@@ -101,7 +101,7 @@ static int read_log(const struct ids_question *question, const char *path, json_
         result = dirs_read_file(dir, name, 0, &content);
         result = result == -ENOENT ? 0 : result;
         char *text = buf_take(&content);
-        replay_log(question, text, kept);
+        replay_log(window, text, kept);
         free(text);
         free(name);
     }
@@ -109,18 +109,26 @@ static int read_log(const struct ids_question *question, const char *path, json_
     return result;
 }
 
+int table_ids_read(char *const *paths, size_t n_paths, uint64_t window, json_t *ids,
+                   struct error *error)
+{
+    int code = 0;
+    for (size_t i = 0; i < n_paths && code == 0; i++)
+        if (paths[i])
+            code =
+                dirs_failed(error, read_log(window, paths[i], ids), "read", paths[i], LOG_FOLDER);
+    return code;
+}
+
 /* Collects the wanted ids from a plain table's deduplication log, on a worker thread. */
 static void read_logs(uv_work_t *work)
 {
     struct lookup *lookup = work->data;
-    json_t *kept = json_object(), *part;
+    json_t *kept = json_object(), *unused;
     const char *id;
-    for (size_t i = 0; i < lookup->n_paths && lookup->error.code == 0; i++)
-        dirs_failed(&lookup->error, read_log(&lookup->question, lookup->paths[i], kept), "read",
-                    lookup->paths[i], LOG_FOLDER);
-    json_object_foreach (kept, id, part)
-        if (json_is_string(part))
-            json_object_set(lookup->ids, id, part);
+    table_ids_read(lookup->paths, lookup->n_paths, lookup->question.window, kept, &lookup->error);
+    json_object_foreach (lookup->question.ids, id, unused)
+        json_object_set(lookup->ids, id, json_object_get(kept, id));
     json_decref(kept);
 }
 
@@ -157,20 +165,20 @@ static void parts_read(void *arg, const struct ch_answer *answer)
                          lookup->replica->database, lookup->replica->table);
 }
 
-/* Selects the ids with our endings. ClickHouse reads each znode of the folder for that, whatever the
+/* Selects the wanted ids. ClickHouse reads each znode of the folder for that, whatever the
  * condition and the columns are. */
 static void read_folder(struct lookup *lookup)
 {
     const struct replica *replica = lookup->replica;
     char *path = mem_printf("%s/%s", replica->path, lookup->question.folder);
     struct buf sql = {0};
-    const char *ending;
+    const char *id;
     json_t *unused;
     buf_puts(&sql, "SELECT name, value");
     replica_put_from(replica->zookeeper, path, &sql);
-    buf_puts(&sql, " AND substring(name, position(name, '_') + 1) IN (''");
-    json_object_foreach (lookup->question.endings, ending, unused)
-        sql_put(&sql, ", %q", ending);
+    buf_puts(&sql, " AND name IN (''");
+    json_object_foreach (lookup->question.ids, id, unused)
+        sql_put(&sql, ", %q", id);
     buf_puts(&sql, ")");
     ch_select_tables(lookup->client, CH_ROWS("tt"), parts_read, lookup, "%b", &sql);
     free(path);
@@ -199,7 +207,7 @@ static void put_prefix(struct buf *sql, const char *parent, const char *name)
     free(path);
 }
 
-/* Finds out whether any candidate exists. system.zookeeper can read single znodes only for a LIKE, each
+/* Finds out whether any of the ids exists. system.zookeeper can read single znodes only for a LIKE, each
  * of which adds to what is read. They then fail that condition, since `path` is their parent, but the
  * answer's summary counts them. The table's znode "columns" shows that this server works that way. */
 static void count_candidates(struct lookup *lookup)
@@ -210,7 +218,7 @@ static void count_candidates(struct lookup *lookup)
     const char *id;
     json_t *unused;
     buf_puts(&sql, "SELECT name FROM system.zookeeper WHERE ");
-    json_object_foreach (lookup->question.candidates, id, unused) {
+    json_object_foreach (lookup->question.ids, id, unused) {
         put_prefix(&sql, folder, id);
         buf_puts(&sql, " AND ");
     }
@@ -222,7 +230,7 @@ static void count_candidates(struct lookup *lookup)
     free(folder);
 }
 
-/* Starts reading ZooKeeper: first only the candidates if that is possible, and else the whole
+/* Starts reading ZooKeeper: first only the wanted ids if that is possible, and else the whole
  * folder. */
 static void replica_loaded(void *arg, int code, struct error *error, struct replica *replica)
 {
@@ -230,7 +238,7 @@ static void replica_loaded(void *arg, int code, struct error *error, struct repl
     lookup->replica = replica;
     if (code)
         lookup_end(lookup, code, error, false);
-    else if (lookup->question.candidates && replica->zookeeper == NULL)
+    else if (json_object_size(lookup->question.ids) <= CANDIDATES_MAX && replica->zookeeper == NULL)
         count_candidates(lookup);
     else
         read_folder(lookup);

@@ -9,8 +9,12 @@
  * A run that finds the rows in the table drops its write: it notes that in its journal, deletes its parts, and commits the rest
  * of its job without a claim.
  *
+ * Each run first stages its rows through a scratch table with a window (server/scratch/scratch.h), which drops rows whose id it
+ * has. The run then truncates it. That may fail, or lose its answer and run much later. Somebody else may insert the same rows
+ * into an idle table.
+ *
  * What is checked: the table never has the rows twice. A prepared run can always be committed. A run that commits has its parts,
- * or has dropped them while the table had the rows.
+ * or has dropped them while the table had the rows. No scratch table loses the rows of a run.
  *
  * Left out: the steps of the commit (commit.pml); rows that leave the table's window, which ClickHouse stores again too;
  * and the expiry of a claim.
@@ -24,6 +28,7 @@
  *   DROP_UNDECIDED   a write is dropped for a claimant that is only prepared
  *   DROP_UNSEEN      … or for a committed one, without a look at its rows
  *   CLEAR_FIRST      the parts are deleted before the journal has the drop
+ *   KEEPS_IDS        a scratch table gets the next INSERT without a look at its log
  */
 #define RUNS 3
 
@@ -65,6 +70,49 @@ byte claimant; /* a run, from 1 */
 /* It still has its write, and is not about to drop it. */
 #define WRITES (state[me] == OPEN && !is_repeat && !is_noted)
 
+/* The pool's one scratch table. A retired one is replaced by a new one, which no late statement reaches. */
+byte borrower;  /* a run, from 1; 0: it is idle */
+bool has_id;    /* of the rows, in its log */
+bool has_rows;  /* of its borrower */
+bool truncates; /* a TRUNCATE is on its way */
+
+inline retire()
+{
+    has_id = false;
+    truncates = false;
+    borrower = 0
+}
+
+inline stage()
+{
+    d_step {
+        borrower == 0 ->
+#ifndef KEEPS_IDS
+        if
+        :: has_id -> retire()
+        :: else
+        fi;
+#endif
+        borrower = me + 1;
+        has_rows = !has_id; /* the INSERT */
+        has_id = true
+    }
+    d_step { assert(has_rows); has_rows = false; truncates = true } /* the parts are linked */
+    if
+    :: d_step { !truncates -> borrower = 0 }
+    :: d_step { true -> retire() } /* an error, no answer, or a crash */
+    fi
+}
+
+active proctype ClickHouse()
+{
+end:
+    do
+    :: d_step { truncates -> truncates = false; has_id = false; has_rows = false }
+    :: d_step { borrower == 0 && !has_id -> has_id = true }
+    od
+}
+
 inline take()
 {
     version++;
@@ -79,6 +127,7 @@ proctype Run(byte me)
     bool is_repeat;   /* it has found the rows */
     bool is_noted, is_cleared; /* on its disk */
     bool were_there;  /* only for the check: the table had the rows when it was judged */
+    stage();
 end:
     do
     :: d_step { WRITES -> seen = version; named = claimant }

@@ -5,8 +5,8 @@
 #include "api/clickhouse/implicit_reused_id.h"
 
 #include "base/mem.h"
-#include "op/dedup/implicit_token.h"
 #include "op/dedup/kept_rows.h"
+#include "op/dedup/token_upgrade.h"
 #include "proto/member.h"
 #include "record/record_branch.h"
 

@@ -29,7 +29,7 @@ static void answer_reply_error(struct proxy *proxy, const struct coord_reply *re
     struct error error = {0};
     if (reply->code == CHXA_E_NOT_OWNER && proxy->implicit) {
         api_answer_error(proxy->call, CHXA_E_BUSY,
-                         "an INSERT with this query id or token has not ended at another node "
+                         "an INSERT with this query id has not ended at another node "
                          "(transaction %s): try again",
                          proxy->xid);
         return;
@@ -42,8 +42,6 @@ static void answer_reply_error(struct proxy *proxy, const struct coord_reply *re
         error_set(&error, reply->code,
                   "transaction %s is owned by node %s: write at %s" API_BALANCER_ADVICE, proxy->xid,
                   record->owner, record->owner_url);
-    else if (reply->code == CHXA_E_WRITE_ID_REUSED && *proxy->token.xid)
-        error_set(&error, reply->code, IMPLICIT_TOKEN_REUSED, proxy->xid);
     else if (reply->code == CHXA_E_WRITE_ID_REUSED && proxy->implicit)
         error_set(&error, reply->code, IMPLICIT_ID_REUSED, proxy->write_id, proxy->xid);
     proxy_answer_error(proxy->call, error.code ? &error : reply->error);
@@ -113,14 +111,7 @@ static void implicit_failed(struct proxy *proxy, const struct coord_reply *reply
     remove_implicit(proxy);
 }
 
-static void token_noted(void *arg)
-{
-    struct proxy *proxy = arg;
-    proxy_answer_rows(proxy, false, proxy->totals.rows, proxy->totals.bytes);
-}
-
-/* Answers a committed INSERT with its rows and bytes, or with an error if the outcome is not clean.
- * A new deduplication token gets its note first. */
+/* Answers a committed INSERT with its rows and bytes, or with an error if the outcome is not clean. */
 static void answer_committed(struct proxy *proxy, const struct coord_reply *reply)
 {
     struct error error = {0};
@@ -129,17 +120,13 @@ static void answer_committed(struct proxy *proxy, const struct coord_reply *repl
         error_clear(&error);
         return;
     }
-    proxy->totals = chxa_record_totals(reply->record);
+    struct chxa_totals totals = chxa_record_totals(reply->record);
     if (reply->record->n_writes == 0)
-        proxy->totals = (struct chxa_totals){.rows = reply->record->total_rows,
-                                             .bytes = reply->record->total_bytes};
+        totals = (struct chxa_totals){.rows = reply->record->total_rows,
+                                      .bytes = reply->record->total_bytes};
     snprintf(proxy->xid, sizeof proxy->xid, "%s",
              reply->record->xid); /* of a repeat, the earlier */
-    if (*proxy->token.xid && !reply->replay)
-        implicit_token_note(proxy->api->coord, proxy->call->caller, &proxy->token, reply->record,
-                            token_noted, proxy);
-    else
-        proxy_answer_rows(proxy, reply->replay, proxy->totals.rows, proxy->totals.bytes);
+    proxy_answer_rows(proxy, reply->replay, totals.rows, totals.bytes);
 }
 
 /* Answers the INSERT according to its commit: failed, still running, or done. */
@@ -248,9 +235,7 @@ void proxy_written(void *arg, const struct coord_reply *reply)
     if (reply->code == 0 && !reply->replay && proxy->sql.is_bound)
         sql_turn_staged(&proxy->sql, options_remove_rows(&proxy->in.options));
     proxy->not_batched = proxy->implicit ? NULL : reply->not_batched;
-    if (reply->code == CHXA_E_WRITE_ID_REUSED && proxy->token.drops_any)
-        proxy_answer_rows(proxy, true, 0, 0);
-    else if (reply->code && proxy->implicit)
+    if (reply->code && proxy->implicit)
         implicit_failed(proxy, reply);
     else if (reply->code)
         answer_reply_error(proxy, reply);
@@ -281,12 +266,6 @@ static void run_found(void *arg, const struct coord_reply *reply)
     }
 }
 
-/* True if the transaction has its name from the client's query id. */
-static bool is_named(const struct proxy *proxy)
-{
-    return *proxy->write_id && *proxy->token.xid == '\0';
-}
-
 /* Starts the write once its implicit transaction has begun. The xid derives from the query id. If
  * that transaction already committed, we compare its INSERT with this one and replay the answer. If
  * it rolled back (on timeout, say) or has lost its hashes, we start over. */
@@ -295,7 +274,7 @@ static void begun(void *arg, const struct coord_reply *reply)
     struct proxy *proxy = arg;
     enum chxa_state state = reply->record ? reply->record->state : CHXA_UNKNOWN;
     bool is_there = reply->code == CHXA_E_WRONG_STATE;
-    if (is_named(proxy) && (reply->code == 0 || is_there) && reply->record &&
+    if (*proxy->write_id && (reply->code == 0 || is_there) && reply->record &&
         implicit_reused_id_find(&proxy->rerun, reply->record, run_found, proxy))
         return;
     bool is_aborted = is_there && (state == CHXA_ABORTED || state == CHXA_ABORTING);
@@ -323,33 +302,13 @@ static void begin_implicit(struct proxy *proxy)
     if (!proxy->is_trying)
         LIST_INSERT_HEAD(&proxy->api->tries, proxy, try_link);
     proxy->is_trying = true;
-    const char *meta = *proxy->token.xid ? proxy->token.meta : NULL;
     const struct coord_begin params = {.caller = proxy->call->caller,
-                                       .meta = is_named(proxy) ? kept_rows_meta : meta,
+                                       .meta = *proxy->write_id ? kept_rows_meta : NULL,
                                        .options = proxy->in.options.begin};
     coord_begin(proxy->api->coord, proxy->xid, &params, begun, proxy);
 }
 
-/* Begins the implicit transaction, under the id of its deduplication token if that has one. */
-static void token_found(void *arg, int code, struct error *error)
-{
-    struct proxy *proxy = arg;
-    if (code) {
-        proxy_answer_failure(proxy, error);
-        return;
-    }
-    if (*proxy->token.xid) {
-        if (proxy->query_id == NULL)
-            proxy->query_id = mem_strdup(*proxy->write_id ? proxy->write_id : proxy->xid);
-        memcpy(proxy->xid, proxy->token.xid, sizeof proxy->xid);
-        memcpy(proxy->write_id, IMPLICIT_TOKEN_WRITE, sizeof IMPLICIT_TOKEN_WRITE);
-        proxy->in.params.write_id = proxy->write_id;
-    }
-    begin_implicit(proxy);
-}
-
-/* Chooses the implicit transaction's id, from the deduplication token, the query id or a new one,
- * and begins it. */
+/* Chooses the implicit transaction's id, from the query id or a new one, and begins it. */
 static void name_implicit(struct proxy *proxy)
 {
     char *made = *proxy->write_id ? NULL : coord_op_id(proxy->api->coord);
@@ -367,9 +326,7 @@ static void name_implicit(struct proxy *proxy)
                                                      : "an INSERT with chxa_delete");
     else if (bytes >= (int)sizeof proxy->xid)
         api_answer_error(proxy->call, CHXA_E_INVALID_REQUEST, "the query id is too long");
-    else if (implicit_token_find(proxy->api->coord, &proxy->in.dedup, proxy->in.taken.database,
-                                 *proxy->write_id ? proxy->xid : NULL, &proxy->token, token_found,
-                                 proxy))
+    else
         begin_implicit(proxy);
 }
 

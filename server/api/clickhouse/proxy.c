@@ -54,7 +54,6 @@ void proxy_free(struct proxy *proxy)
     sql_turn_leave(&proxy->sql);
     free(proxy->insert);
     free(proxy->bound_at);
-    free(proxy->token.meta);
     implicit_reused_id_clear(&proxy->rerun);
     free(proxy->query_id);
     free(proxy);

@@ -9,7 +9,6 @@
 #include "api/clickhouse/implicit_reused_id.h"
 #include "api/write_request.h"
 #include "callers/named_query.h"
-#include "op/dedup/implicit_token.h"
 #include "op/session/session.h"
 
 /* Applies to a proxied request and to its answer. */
@@ -63,10 +62,8 @@ struct proxy {
     LIST_ENTRY(proxy) try_link; /* in api->tries, if is_trying */
     bool is_trying;
     struct named_query query;
-    struct implicit_token token;
     struct implicit_reused_id rerun;
-    struct chxa_totals totals; /* of the committed transaction, while its token is noted */
-    struct error failure;      /* why the implicit transaction is being rolled back */
+    struct error failure; /* why the implicit transaction is being rolled back */
 
     /* FORWARDING */
     struct ch_request *forwarded;

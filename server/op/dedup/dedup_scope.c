@@ -29,35 +29,56 @@ static bool has_value(const struct dedup_insert *insert, const struct caller_pro
     return value && chxa_has_word(values, value, strncasecmp);
 }
 
-/* True if the statement is a single SELECT with ORDER BY ALL. */
-static bool is_sorted(const char *text)
+/* True if the lexer has just read a word that joins two queries. EXCEPT also leaves out columns. */
+static bool joins_queries(const struct insert_lexer *lexer, const struct token *word)
 {
-    struct insert_lexer lexer = {.text = text, .len = strlen(text)};
+    struct insert_lexer ahead = *lexer;
+    if (!token_is_word(lexer, word, "EXCEPT"))
+        return token_is_word(lexer, word, "UNION") || token_is_word(lexer, word, "INTERSECT");
+    while (token_take_char(&ahead, '('))
+        continue;
+    return token_take_word(&ahead, "SELECT") || token_take_word(&ahead, "WITH") ||
+           token_take_word(&ahead, "FROM") || token_take_word(&ahead, "ALL") ||
+           token_take_word(&ahead, "DISTINCT");
+}
+
+/* True if the statement's query is a single SELECT with ORDER BY ALL. */
+static bool is_sorted(const struct dedup_insert *insert)
+{
+    struct insert_lexer lexer = {.text = insert->text, .len = strlen(insert->text)};
     bool sorts = false;
-    int depth = 0;
+    int depth = 0, top = -1; /* the whole query may be in parentheses */
     for (struct token token = insert_lexer_next(&lexer);
          token.kind != TOKEN_END && token.kind != TOKEN_ERROR; token = insert_lexer_next(&lexer)) {
         depth += token_is_char(&lexer, &token, '(') - token_is_char(&lexer, &token, ')');
-        if (depth == 0 && token_is_word(&lexer, &token, "UNION"))
+        if (top < 0 &&
+            (token_is_word(&lexer, &token, "SELECT") || token_is_word(&lexer, &token, "WITH")))
+            top = depth;
+        if (depth <= top && joins_queries(&lexer, &token))
             return false;
-        if (depth == 0 && token_is_word(&lexer, &token, "ORDER")) {
-            insert_lexer_next(&lexer);
-            const struct token key = insert_lexer_peek(&lexer);
-            sorts = token_is_word(&lexer, &key, "ALL");
-        }
+        if (depth == top && token_is_word(&lexer, &token, "ORDER"))
+            sorts = token_take_word(&lexer, "BY") && token_take_word(&lexer, "ALL");
+        if (depth == 0 && insert->head->has_input && token_is_word(&lexer, &token, "FORMAT"))
+            break;
     }
     return sorts;
+}
+
+/* True if the INSERT has a query, also one that reads its body through input(). */
+static bool has_query(const struct dedup_insert *insert)
+{
+    return insert->head->source == INSERT_SELECT || insert->head->has_input;
 }
 
 /* True if the settings let the INSERT's own table deduplicate it. */
 static bool deduplicates(const struct dedup_insert *insert, const struct caller_profile *profile)
 {
-    bool selects = insert->head->source == INSERT_SELECT;
+    bool selects = has_query(insert);
     const char *token = insert->setting(insert->arg, INSERT_TOKEN);
     bool has_token = token && *token;
     if (selects && has_value(insert, profile, "deduplicate_insert_select", "disable"))
         return false;
-    if (selects && !has_token && !is_sorted(insert->text) &&
+    if (selects && !has_token && !is_sorted(insert) &&
         has_value(insert, profile, "deduplicate_insert_select", "enable_when_possible"))
         return false;
     if (has_value(insert, profile, "deduplicate_insert", "enable disable"))
@@ -75,19 +96,27 @@ static bool deduplicates(const struct dedup_insert *insert, const struct caller_
                      "1 true");
 }
 
+static enum dedup_queue queue_of(const struct dedup_insert *insert,
+                                 const struct caller_profile *profile)
+{
+    if (has_query(insert) || !has_value(insert, profile, "async_insert", "1 true") ||
+        has_value(insert, profile, "deduplicate_insert", "enable backward_compatible_choice"))
+        return DEDUP_UNQUEUED;
+    return has_value(insert, profile, "async_insert_deduplicate", "1 true") ? DEDUP_BY_INSERT
+                                                                            : DEDUP_BY_FLUSH;
+}
+
 static void profile_loaded(void *arg, int code, struct error *error,
                            const struct caller_profile *profile)
 {
-    static const char views[] = "deduplicate_blocks_in_dependent_materialized_views";
     struct scoping *scoping = arg;
+    const struct dedup_insert *insert = &scoping->insert;
     enum dedup_scope scope = DEDUP_NOWHERE;
-    if (code == 0 && deduplicates(&scoping->insert, profile))
+    if (code == 0 && deduplicates(insert, profile))
         scope =
-            has_value(&scoping->insert, profile, views, "1 true") ? DEDUP_VIEWS_TOO : DEDUP_TABLE;
-    bool is_async = code == 0 && scoping->insert.head->source != INSERT_SELECT &&
-                    has_value(&scoping->insert, profile, "async_insert", "1 true") &&
-                    has_value(&scoping->insert, profile, "async_insert_deduplicate", "1 true");
-    scoping->done(scoping->arg, code, error, scope, is_async);
+            has_value(insert, profile, INSERT_VIEWS_TOO, "1 true") ? DEDUP_VIEWS_TOO : DEDUP_TABLE;
+    scoping->done(scoping->arg, code, error, scope,
+                  code ? DEDUP_UNQUEUED : queue_of(insert, profile));
     free(scoping);
 }
 

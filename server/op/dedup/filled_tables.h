@@ -30,10 +30,9 @@ enum memory {
 
 struct filled {
     char *database, *table;
-    char *key;           /* the table's name in the note */
-    bool by_view;        /* it got its rows from a view */
-    bool has_other_name; /* GOES WITH dedup_judge */
-    char **partitions;   /* their ids; none if the record does not list them */
+    char *key;         /* the table's name in the note */
+    bool by_view;      /* it got its rows from a view */
+    char **partitions; /* their ids; none if the record does not list them */
     size_t n_partitions;
     /* Before filled_tables_select */
     char *write_id;
@@ -62,13 +61,5 @@ void filled_tables_select(const struct filled_tables *all, const json_t *only,
 /* Returns what the note says of a table, or NULL. */
 const json_t *filled_noted(const struct filled_tables *tables, const struct filled *filled);
 void filled_tables_clear(struct filled_tables *tables);
-
-/* GOES WITH dedup_judge */
-void filled_tables_merge(struct filled_tables *tables, bool with_views);
-void filled_tables_keep(struct filled_tables *tables, const char *partition);
-bool filled_may_have(const struct filled *filled, const char *id);
-bool filled_tables_load(const struct coord *coord, const struct filled_tables *tables,
-                        table_window_cb *done, void *arg);
-const json_t *filled_tables_noted(const struct filled_tables *tables);
 
 #endif

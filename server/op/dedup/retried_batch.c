@@ -9,34 +9,23 @@
 
 #include "base/log.h"
 #include "base/mem.h"
-#include "op/dedup/partial_repeat.h"
 #include "op/txn/txn_claims.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-/* How long to wait for a fetch or for another node's commit. */
-#define PAUSE_MS   100U
-#define PAUSES_MAX 20U
-
 struct batch_check {
     struct op op; /* op.xid is the batch's transaction */
     const struct dedup_insert *insert;
-    struct partial_repeat_question question;
-    bool is_alone;                   /* the INSERT involves no other table, shard or replica */
     struct chxa_record record;       /* for the caller; without its writes */
     const struct coord_reply *reply; /* only while it ends with that of the commit */
     coord_cb *done;
     void *arg;
 };
 
-static op_step_run find_scope, check_parts, commit_rows, roll_back_repeat, forget_repeat;
+static op_step_run commit_rows, roll_back_repeat, forget_repeat;
 
 static const struct op_step retried_batch_steps[] = {
-    /* with a token: check that the INSERT's settings allow deduplication */
-    {"scope", find_scope, STEP_LEADS, FOR_DEDUP},
-    /* … and whether ClickHouse would drop any of the parts */
-    {"parts", check_parts, STEP_LEADS, FOR_DEDUP},
     /* commit the rows, and end unless they are a repeat */
     {"commit", commit_rows, STEP_LEADS, FOR_DEDUP},
     /* roll the repeat back */
@@ -63,88 +52,15 @@ bool retried_batch_lacks_hashes(const struct coord *coord, struct access_caller 
 void retried_batch_commit(struct coord *coord, const struct dedup_insert *insert,
                           const struct chxa_record *record, coord_cb *done, void *arg)
 {
-    const char *token = insert->setting(insert->arg, INSERT_TOKEN);
     const struct chxa_totals totals = chxa_record_totals(record);
-    const struct chxa_write *only = record->n_writes == 1 ? record->writes : NULL;
     struct batch_check *check = mem_alloc(sizeof *check);
-    *check = (struct batch_check){.op.xid = mem_strdup(record->xid),
-                                  .insert = insert,
-                                  .is_alone = only && !only->shares && only->quorum <= 1 &&
-                                              record->quorum <= 1,
-                                  .done = done,
-                                  .arg = arg};
-    check->question = (struct partial_repeat_question){.xid = check->op.xid, .token = token};
+    *check = (struct batch_check){
+        .op.xid = mem_strdup(record->xid), .insert = insert, .done = done, .arg = arg};
     chxa_record_copy(record, &check->record);
     check->record.total_rows = totals.rows;
     check->record.total_bytes = totals.bytes;
-    bool is_checked = token && *token && record->state == CHXA_INITIALIZED;
-    op_start(&check->op, &retried_batch_kind, coord, NULL, is_checked ? find_scope : commit_rows);
+    op_start(&check->op, &retried_batch_kind, coord, NULL, NULL);
 }
-
-/* ---- a token ---- */
-
-static void end_busy(struct batch_check *check, const struct error *cause)
-{
-    op_fail(&check->op, CHXA_E_BUSY,
-            "chxad cannot tell yet whether these rows repeat an INSERT: try again. %s",
-            error_message(cause));
-}
-
-static void scope_found(void *arg, int code, struct error *error, enum dedup_scope scope,
-                        bool is_async)
-{
-    struct batch_check *check = arg;
-    check->question.is_async = is_async;
-    check->question.with_views = scope == DEDUP_VIEWS_TOO;
-    if (code)
-        end_busy(check, error);
-    else
-        op_goto(&check->op, scope == DEDUP_NOWHERE ? commit_rows : check_parts);
-}
-
-static void find_scope(struct op *op)
-{
-    dedup_find_scope(op->coord, ((struct batch_check *)op)->insert, scope_found, op);
-}
-
-static const char *describe(enum partial_repeat found)
-{
-    if (found == REPEAT_ALL)
-        return "a table has its rows from a direct INSERT, but its views, other shards "
-               "or other replicas may not";
-    return found == REPEAT_SOME
-               ? "a direct INSERT had its token, but the table may not have all of its rows"
-               : "its token has reached this table or its views before, under another "
-                 "table's name or through another node";
-}
-
-static void parts_checked(void *arg, int code, const struct error *error, enum partial_repeat found)
-{
-    struct batch_check *check = arg;
-    struct op *op = &check->op;
-    bool is_transient =
-        code == CHXA_E_BUSY || code == CHXA_E_NOT_OWNER || code == CHXA_E_WRONG_STATE;
-    if (is_transient && op->tries <= PAUSES_MAX)
-        op_retry(op, NULL, PAUSE_MS);
-    else if (code)
-        end_busy(check, error);
-    else if (found == REPEAT_NONE)
-        op_next(op);
-    else if (found == REPEAT_ALL && check->is_alone)
-        op_goto(op, roll_back_repeat);
-    else
-        op_fail(op, CHXA_E_TARGET_UNSUPPORTED,
-                "this INSERT looks like a repeat of an earlier one. chxad cannot tell whether "
-                "ClickHouse would drop all of it, because %s. Nothing was inserted. " REPEAT_ADVICE,
-                describe(found));
-}
-
-static void check_parts(struct op *op)
-{
-    partial_repeat_find(op->coord, &((struct batch_check *)op)->question, parts_checked, op);
-}
-
-/* ---- the commit ---- */
 
 static void committed(void *arg, const struct coord_reply *reply)
 {
@@ -183,7 +99,7 @@ static void forget_repeat(struct op *op)
 {
     struct batch_check *check = (struct batch_check *)op;
     log_info("a repeated INSERT is not stored again", "xid=%s earlier=%s", op->xid,
-             strcmp(check->record.xid, op->xid) == 0 ? "direct" : check->record.xid);
+             check->record.xid);
     coord_forget(op->coord, check->insert->caller, op->xid, tidied, check);
 }
 

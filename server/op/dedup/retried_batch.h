@@ -3,9 +3,6 @@
  * Commits an implicit transaction. If the commit is refused as an exact repeat (op/txn/txn_claims.h),
  * it drops the batch and reports success, as ClickHouse does.
  *
- * An INSERT with a token is first checked against direct INSERTs, and against those that named
- * another table (partial_repeat.h).
- *
  * After a crash, the batch's transaction is decided with its claim, or is left open without one.
  *
  * Threads: the loop's.

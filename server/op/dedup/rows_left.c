@@ -211,6 +211,8 @@ static void copy_parts(struct search *search, const struct ch_table *table)
     for (size_t i = 0; txn && i < txn->record.n_writes; i++)
         if (target_equal(&txn->record.writes[i].target, &named))
             target = &txn->record.writes[i].target;
+    const struct chxa_write *entry = search->leeway.entry;
+    target = txn && entry ? &entry->target : target;
     if (target == NULL)
         return;
     search->target.roots = mem_array(target->n_roots, sizeof *target->roots);
@@ -219,9 +221,11 @@ static void copy_parts(struct search *search, const struct ch_table *table)
     const char *write_id = search->leeway.write_id;
     const json_t *writes = search->leeway.writes;
     struct chxa_record batch = txn->record;
-    batch.writes = mem_array(batch.n_writes, sizeof *batch.writes);
+    batch.writes = mem_array(batch.n_writes + 1, sizeof *batch.writes);
     batch.n_writes = 0;
-    for (size_t i = 0; i < txn->record.n_writes; i++)
+    if (entry)
+        batch.writes[batch.n_writes++] = *entry;
+    for (size_t i = 0; entry == NULL && i < txn->record.n_writes; i++)
         if (writes ? json_object_get(writes, txn->record.writes[i].write_id) != NULL
                    : write_id == NULL || strcmp(txn->record.writes[i].write_id, write_id) == 0)
             batch.writes[batch.n_writes++] = txn->record.writes[i];

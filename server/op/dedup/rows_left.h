@@ -35,8 +35,9 @@ struct rows_leeway {
     /* With has_defaults: the partitions that the earlier rows went to */
     char *const *partitions;
     size_t n_partitions;
-    const char *write_id; /* or NULL; only this INSERT is the batch */
-    const json_t *writes; /* or NULL; the same for a set of write ids */
+    const char *write_id;           /* or NULL; only this INSERT is the batch */
+    const json_t *writes;           /* or NULL; the same for a set of write ids */
+    const struct chxa_write *entry; /* or NULL; the batch, which is not yet recorded */
 };
 /* Does the same, but lets the rows differ. What the leeway points to must live until the callback. */
 void rows_left_find_like(struct coord *coord, const char *xid, const char *database,

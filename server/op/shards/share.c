@@ -574,6 +574,9 @@ static void write_there(struct share *share, const struct coord_write_params *wr
         {"share_statement", statement_of(write)},
         {"share_batched", write->share.batched ? "1" : NULL},
         {"share_merges", write->share.may_merge ? "1" : NULL},
+        /* A node of 0.9.0 ignores these, but would refuse a parameter that it does not know. */
+        {"insert_deduplicate", write->share.wants_claims ? "1" : NULL},
+        {INSERT_TOKEN, write->token},
     };
     struct ch_params params = {0};
     ch_params_add_all(&params, own, sizeof own / sizeof own[0]);
@@ -640,8 +643,10 @@ static void share_send(struct op *op)
                                  : member_user(op->coord, share->rows->shard, share->attempt.node);
     char *writer = is_direct ? mem_strdup(origin->as_share.writer)
                              : writer_behind_connection(origin->as_share.writer);
+    bool wants_claims = origin->wants_claims && share->rows->view == NULL;
     const struct coord_write_params write = {
         .xid = op->xid,
+        .token = wants_claims ? origin->token : NULL,
         .query = buf_str(&insert),
         .write_id = share->attempt.write_id,
         .skip_views = origin->skip_views,
@@ -657,6 +662,7 @@ static void share_send(struct op *op)
                   .user = is_foreign ? user : NULL,
                   .batched = origin->as_share.batched,
                   .may_merge = origin->as_share.may_merge || op->txn->record.batch,
+                  .wants_claims = wants_claims,
                   .is_foreign = is_foreign,
                   .writer = writer,
                   .definers = share->rows->definers},

@@ -24,8 +24,7 @@
  *   reads_id      they, or defaults, have read the query id
  *   key_sources   what their merges compare (views/clock_keys.h)
  *   partitions    the ids of those that the table itself has got rows for, with commas between them
- *   pieces        if that table deduplicates: as of forward_pieces. One without a content stands for the
- *                 blocks as they were sent
+ *   claims        those of the share (op/txn/claim.h), if the request has insert_deduplicate
  *   overwritten   [database, table, replicated] of each table that loses rows
  *   partition_by  of a table that loses rows: see partition_key_describe
  *   hosts         where the replicas of its tables are (op/write/job/write_hosts.c)
@@ -33,7 +32,6 @@
  *   combining     "database.table" of those, also behind views, whose engines combine rows
  *   replicated    the table is a Replicated one
  *   distributed   the table is a Distributed one
- *   is_alias      it is an Alias, so the rows are in a table of another name
  *
  * Threads: the loop's. The callback comes exactly once, on a later turn.
  */
@@ -62,6 +60,8 @@ struct share_origin {
     struct share_delete deletion;     /* likewise */
     bool only_removes;                /* its statement is no INSERT */
     bool skip_views;
+    bool wants_claims; /* for the INSERT's own table */
+    const char *token; /* or NULL */
     bool has_settings; /* its INSERT had some, also if members do not get them */
 };
 
@@ -69,11 +69,10 @@ struct share_rows {
     const struct ch_table *table; /* the Distributed table */
     const struct scratch *outbox;
     const struct cluster_shard *shard;
-    char *view;         /* the view that made the rows, here or at an earlier hop; or NULL */
-    char *definers;     /* as in struct coord_share */
-    bool has_secret;    /* their cluster has one */
-    char **parts;       /* the outbox's, in the order of the INSERT */
-    uint64_t *contents; /* of each */
+    char *view;      /* the view that made the rows, here or at an earlier hop; or NULL */
+    char *definers;  /* as in struct coord_share */
+    bool has_secret; /* their cluster has one */
+    char **parts;    /* the outbox's, in the order of the INSERT */
     size_t n_parts;
     uint64_t rows;
 };

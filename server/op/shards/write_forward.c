@@ -46,11 +46,14 @@ struct forward {
     forward_cb *done;
     struct share **running;
     size_t n_running;
-    json_t *staged, *reads, *pieces;
-    json_t *key;        /* of an overwrite: the first that a member has told, with its "node" */
-    char *own_key;      /* see forward_expect_key; or NULL */
-    struct error error; /* the first */
-    bool spoiled, lacks_pieces;
+    json_t *staged, *reads;
+    struct claims claims; /* of the shares that have ended */
+    uint64_t n_blocks;    /* of those */
+    json_t *key;          /* of an overwrite: the first that a member has told, with its "node" */
+    char *own_key;        /* see forward_expect_key; or NULL */
+    struct error error;   /* the first */
+    bool spoiled;
+    bool lacks_claims;      /* a member has got rows that it would store again */
     json_t *clock_defaults; /* NULL: a member's views would treat joined writes differently */
     size_t n_joined;        /* the writes of its batch; 0: it is no batch */
     json_t *sent;           /* columns that each row of that batch has */
@@ -119,7 +122,6 @@ void forward_free(struct forward *forward)
         return;
     for (size_t i = 0; i < forward->n_rows; i++) {
         mem_free_texts(forward->rows[i].parts, forward->rows[i].n_parts);
-        free(forward->rows[i].contents);
         free(forward->rows[i].view);
         free(forward->rows[i].definers);
     }
@@ -128,7 +130,7 @@ void forward_free(struct forward *forward)
     ch_params_clear(&forward->settings);
     json_decref(forward->staged);
     json_decref(forward->reads);
-    json_decref(forward->pieces);
+    claims_clear(&forward->claims);
     json_decref(forward->key);
     free(forward->own_key);
     json_decref(forward->key_sources);
@@ -307,27 +309,31 @@ json_t *forward_key_sources(const struct forward *forward)
     return forward ? forward->key_sources : NULL;
 }
 
-void forward_put_parts(const struct forward *forward, const struct scratch *outbox, struct buf *sql)
-{
-    for (const struct share_rows *rows = forward->rows; rows < forward->rows + forward->n_rows;
-         rows++)
-        for (size_t i = 0; rows->outbox == outbox && i < rows->n_parts; i++)
-            sql_put(sql, ", %q", rows->parts[i]);
-}
-
 uint64_t forward_content(const struct forward *forward)
 {
     return forward->content;
 }
 
-json_t *forward_pieces(const struct forward *forward)
+void forward_want_claims(struct forward *forward, const char *token, bool views_too)
 {
-    return forward->pieces;
+    forward->origin.wants_claims = true;
+    forward->origin.token = token;
+    if (views_too)
+        add_setting(forward, INSERT_VIEWS_TOO, "1");
 }
 
-bool forward_lacks_pieces(const struct forward *forward)
+bool forward_take_claims(const struct forward *forward, const struct claim *like,
+                         struct claims *claims)
 {
-    return forward->lacks_pieces;
+    for (size_t i = 0; i < forward->claims.n; i++) {
+        struct claim claim = forward->claims.items[i];
+        claim.write_id = like->write_id;
+        claim.n_blocks = forward->n_blocks;
+        claim.is_sure &= like->is_sure && !forward->lacks_claims;
+        claim.on_shards = true;
+        claims_add(claims, &claim);
+    }
+    return forward->claims.n != 0;
 }
 
 /* ---- the rows ---- */
@@ -373,15 +379,14 @@ int forward_list(struct forward *forward, size_t i, struct scratch *outbox, cons
             break;
         }
         code = part_count_rows(outbox->paths[part->disk], part->name, &n, error);
-        uint64_t content = 0;
+        uint64_t content = 0, names;
         if (code == 0 && n)
-            code = part_read_content(outbox->paths[part->disk], part->name, &content, error);
+            code =
+                part_read_content(outbox->paths[part->disk], part->name, &content, &names, error);
         if (code || n == 0)
             continue;
         forward->content += content * (2 * (uint64_t)like.shard->number + 1);
         struct share_rows *rows = rows_for(forward, &like, view);
-        rows->contents = mem_grow(rows->contents, rows->n_parts, sizeof *rows->contents);
-        rows->contents[rows->n_parts] = content;
         rows->parts = mem_grow(rows->parts, rows->n_parts, sizeof *rows->parts);
         rows->parts[rows->n_parts++] = mem_strdup(part->name);
         rows->rows += n;
@@ -577,29 +582,28 @@ static void note_staged(struct forward *forward, const struct share_result *resu
                            (size_t)member_number(answer, "room"));
 }
 
-static void add_piece(struct forward *forward, const struct share_result *result,
-                      const json_t *piece, json_t *content)
+/* A node of 0.9.0 answers with `pieces` if its table deduplicates. */
+static int check_claims(const struct forward *forward, const struct share_result *result)
 {
-    bool is_stored =
-        !member_true(result->answer, "distributed") && !member_true(result->answer, "is_alias");
-    json_array_append_new(
-        forward->pieces, json_pack("[s, O, o]", is_stored ? member_at(piece, PIECE_PARTITIONS) : "",
-                                   json_array_get(piece, PIECE_TABLE), content));
+    if (!forward->origin.wants_claims || result->rows->view ||
+        json_array_size(json_object_get(result->answer, "pieces")) == 0)
+        return 0;
+    return error_set(result->error, CHXA_E_BUSY,
+                     "node %s has an older chxad, which cannot tell whether these rows repeat an "
+                     "INSERT: try again when it is upgraded, or give the transaction an id and "
+                     "the INSERT a write_id",
+                     result->node);
 }
 
-static void note_pieces(struct forward *forward, const struct share_result *result)
+static void note_claims(struct forward *forward, const struct share_result *result)
 {
-    const struct share_rows *rows = result->rows;
-    json_t *pieces = rows->view ? NULL : json_object_get(result->answer, "pieces"), *piece;
-    size_t i = 0;
-    forward->lacks_pieces |= json_array_size(pieces) == 0 && rows->view == NULL && rows->rows;
-    json_array_foreach (pieces, i, piece) {
-        json_t *content = json_array_get(piece, PIECE_CONTENT);
-        if (content)
-            add_piece(forward, result, piece, json_incref(content));
-        for (size_t j = 0; content == NULL && j < rows->n_parts; j++)
-            add_piece(forward, result, piece, json_integer((json_int_t)rows->contents[j]));
-    }
+    struct claims *claims = &forward->claims;
+    size_t first = claims->n;
+    claims_decode(json_object_get(result->answer, "claims"), "", claims);
+    forward->lacks_claims |= claims->n == first && result->rows->view == NULL && result->rows->rows;
+    for (size_t i = first; i < claims->n; i++)
+        claims->items[i].block += forward->n_blocks;
+    forward->n_blocks += claims->n > first ? claims->items[first].n_blocks : 0;
 }
 
 static void share_ended(void *arg, const struct share_result *ended)
@@ -623,12 +627,14 @@ static void share_ended(void *arg, const struct share_result *ended)
         result.code = check_key(forward, &result);
     if (result.code == 0)
         result.code = check_own_key(forward, &result);
+    if (result.code == 0)
+        result.code = check_claims(forward, &result);
     if (forward->error.code == 0 && result.code) {
         name_place(&forward->error, &result);
         forward_cancel(forward);
     } else if (forward->error.code == 0) {
         note_staged(forward, &result);
-        note_pieces(forward, &result);
+        note_claims(forward, &result);
         for (size_t i = 0; result.needs_all && i < shard->n_replicas; i++)
             if (!peers_stands_at(peers, result.node, shard->replicas[i].address))
                 send_rows(forward, result.rows, &shard->replicas[i]);
@@ -645,7 +651,6 @@ bool forward_start(struct forward *forward, forward_cb *done, void *arg)
     forward->arg = arg;
     forward->staged = mem_made(json_array());
     forward->reads = mem_made(json_array());
-    forward->pieces = mem_made(json_array());
     for (size_t i = 0; i < forward->n_rows; i++)
         send_rows(forward, &forward->rows[i], NULL);
     return forward->n_rows > 0;

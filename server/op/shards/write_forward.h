@@ -14,6 +14,7 @@
 #define CHXA_OP_WRITE_FORWARD_H
 
 #include "op/shards/share.h"
+#include "op/txn/claim.h"
 #include "sql/insert_head.h"
 
 struct forward;
@@ -64,21 +65,14 @@ json_t *forward_key_sources(const struct forward *forward);
  * rows. view: what wrote to that table, or NULL. Errors as of scratch_list. Worker thread. */
 int forward_list(struct forward *forward, size_t i, struct scratch *outbox, const char *view,
                  uint64_t *ret_rows, struct error *error);
-/* Appends the names of those in this outbox, each after a comma. */
-void forward_put_parts(const struct forward *forward, const struct scratch *outbox,
-                       struct buf *sql);
 /* Returns a hash of the values and shards of all those parts. */
 uint64_t forward_content(const struct forward *forward);
-/* Returns what the shards would compare by itself, once their shares have ended. Each element is an
- * array of these. */
-enum {
-    PIECE_PARTITIONS, /* their ids with commas, or "" if unknown */
-    PIECE_TABLE,      /* a number for the table that stores it, the same at all its replicas */
-    PIECE_CONTENT,    /* a hash of its values */
-};
-json_t *forward_pieces(const struct forward *forward);
-/* True if a member has got rows of the INSERT's own table, but has named no pieces. */
-bool forward_lacks_pieces(const struct forward *forward);
+/* Asks the members for the claims of the INSERT's own table. The token must live as long as `forward`. */
+void forward_want_claims(struct forward *forward, const char *token, bool views_too);
+/* Appends those claims, once the shares have ended, as the blocks of one INSERT. Returns false if there
+ * are none. like: has the write's id, and whether it can be sure. */
+bool forward_take_claims(const struct forward *forward, const struct claim *like,
+                         struct claims *claims);
 
 /* The error names shard and node, and may be moved out. spoiled: retire the outboxes. shares: an
  * array as in record/record_share.h; valid during the call. */

@@ -5,6 +5,7 @@
 #ifndef CHXA_OP_TXN_UPWARD_H
 #define CHXA_OP_TXN_UPWARD_H
 
+#include "op/txn/claim.h"
 #include "op/txn/txn.h"
 
 /* ---- from txn/ to node/ ---- */
@@ -43,13 +44,39 @@ void write_cancel(struct coord_write *write, int code, const char *message);
 
 /* Where an INSERT's settings allow deduplication. */
 enum dedup_scope { DEDUP_NOWHERE, DEDUP_TABLE, DEDUP_VIEWS_TOO };
-/* is_async: the INSERT has async_insert and async_insert_deduplicate. */
+/* What a server compares that would queue the INSERT, and has no unified ids. */
+enum dedup_queue {
+    DEDUP_UNQUEUED,
+    DEDUP_BY_INSERT, /* with async_insert_deduplicate */
+    DEDUP_BY_FLUSH,  /* all that it flushes together, so equal INSERTs may both be stored */
+};
 typedef void dedup_scope_cb(void *arg, int code, struct error *error, enum dedup_scope scope,
-                            bool is_async);
+                            enum dedup_queue queue);
 /* Finds the scope in the INSERT's settings and its user's profile. If the profile is cached, the
  * callback comes before this function returns. */
 void dedup_find_scope(struct coord *coord, const struct dedup_insert *insert, dedup_scope_cb *done,
                       void *arg);
+
+/* What it points to must live until the callback. */
+struct direct_question {
+    const char *xid;
+    const struct ch_table *table;
+    const struct chxa_write *entry; /* staged for that table, but not yet recorded */
+    const struct claims *claims;    /* with ClickHouse's ids; or NULL */
+    const char *token;              /* or NULL */
+    bool is_queued;                 /* DEDUP_BY_INSERT */
+    bool asks_old_token;            /* see op/dedup/token_upgrade.h */
+};
+enum direct_verdict {
+    DIRECT_NEW,
+    DIRECT_STORED, /* the table knows each block, and has all the rows */
+    DIRECT_UNSURE, /* anything between */
+};
+/* After an error, a later try may succeed. */
+typedef void direct_cb(void *arg, int code, struct error *error, enum direct_verdict verdict);
+/* Tells whether the write repeats an INSERT that has left no claim. */
+void direct_insert_find(struct coord *coord, const struct direct_question *question,
+                        direct_cb *done, void *arg);
 
 /* ---- from commit/ to dedup/ ---- */
 

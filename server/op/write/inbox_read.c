@@ -24,10 +24,8 @@ static bool rows_came(void *arg, const void *data, size_t len)
 {
     struct inbox_read *reader = arg;
     reader->part_bytes += len;
-    if (reader->write) {
-        write_repeat_put_read(reader->write, data, len);
+    if (reader->write)
         write_send(reader->write, data, len); /* may call flow */
-    }
     return reader->is_wanted;
 }
 

@@ -114,6 +114,8 @@ static const struct op_step write_steps[] = {
     {"announce", write_announce, STEP_SENDS, FOR_SOME},
     /* outbox: store the token that names shares and branches */
     {"root", root_announce, STEP_READS, FOR_SHARDS},
+    /* if a table may deduplicate: find out whether the settings let it */
+    {"scope", write_scope, STEP_LEADS, FOR_ALL},
     /* borrow the inbox */
     {"inbox", write_inbox, STEP_CHANGES, FOR_INBOX},
     /* run the caller's statement into it; if it is full, link next */
@@ -134,12 +136,16 @@ static const struct op_step write_steps[] = {
     {"insert", write_insert, STEP_SENDS, FOR_ALL},
     /* hard-link the new parts into the staging area */
     {"link", write_link, STEP_SENDS, FOR_ALL},
+    /* a copy that has got ids: truncate it, or it would drop a retry */
+    {"empty", write_empty, STEP_SENDS, FOR_DEDUP},
     /* outbox: send each shard its rows */
     {"forward", write_forward, STEP_LEADS, FOR_SHARDS},
     /* a removal: note which rows it is meant for */
     {"sight", write_sight, STEP_LEADS, FOR_DELETE},
-    /* if a table may deduplicate: end here if ClickHouse would drop the rows */
+    /* if a table may deduplicate: make the claims, and end here if they are an earlier write's */
     {"repeat", write_repeat, STEP_READS, FOR_SQL},
+    /* … or drop the rows, if a direct INSERT has stored them */
+    {"direct", write_direct, STEP_LEADS, FOR_SQL},
     /* append a line to the journal: now the write exists */
     {"record", write_record, STEP_SENDS, FOR_ALL},
 };
@@ -242,10 +248,9 @@ struct coord_write *coord_write_start(struct coord *coord, const struct coord_wr
         json_array_append_new(write->own.temporary, json_string_nocheck(params->own.temporary[i]));
     write->created_ms = params->created_ms;
     write->repeat = (struct write_repeat){.insert = params->share.hop ? NULL : params->dedup,
-                                          .has_token = params->token && *params->token,
                                           .has_write_id = params->has_write_id};
-    if (write->repeat.insert)
-        write_repeat_begin(write, params->token ? params->token : "");
+    if (params->token && *params->token)
+        write->repeat.token = mem_strdup(params->token);
     write->rows_sent = WRITE_COUNT_UNKNOWN;
     write->hash = hash_new_fingerprint(NULL);
     write->op.xid = mem_strdup(params->xid);
@@ -376,8 +381,7 @@ static void reply_what(const struct coord_write *write, struct chxa_write *shown
             return;
         json_object_set_new(reply->share, "key_sources",
                             clock_keys_sources(write->graph, forward_key_sources(write->forward)));
-        json_object_set_new(reply->share, "pieces", write_repeat_pieces(write));
-        json_object_set_new(reply->share, "is_alias", json_boolean(write->n_aliases));
+        json_object_set_new(reply->share, "claims", claims_encode(&write->repeat.claims));
         share_answer_add_replicas(reply->share, &txn->record, write->graph, write->write_id,
                                   write->born);
         if (write_removes(write)) {
@@ -482,12 +486,7 @@ static void write_release(struct op *op)
     hash_free(write->hash);
     hash_free(write->as_sent);
     free(write->input.columns);
-    hash_free(write->repeat.hash);
-    hash_free(write->repeat.sent_hash);
-    free(write->repeat.values);
-    buf_clear(&write->repeat.scratch_parts);
-    json_decref(write->repeat.part_keys);
-    json_decref(write->repeat.values_read);
+    write_repeat_clear(&write->repeat);
     json_decref(write->sight);
     free(write->drops);
     free(write->partition);

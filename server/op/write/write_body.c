@@ -17,6 +17,7 @@
 #include "op/txn/write_limits.h"
 #include "op/write/delete/write_delete.h"
 #include "op/write/job/unread_values.h"
+#include "op/write/job/write_claims.h"
 #include "op/write/write_names.h"
 #include "scratch/outbox.h"
 #include "tables/table_replace.h"
@@ -477,6 +478,7 @@ void write_insert(struct op *op)
     if (write->share.hop)
         ch_params_append(&params, &caps->share_params);
     ch_params_append(&params, &caps->insert_params);
+    write_claims_ask_ids(write, write->scratch, &params);
     char *filters =
         view_filters_setting(&write->plan.filters, write_graph_to_mirror(write), write->scratch);
     ch_params_add(&params, VIEW_FILTERS_SETTING, filters);

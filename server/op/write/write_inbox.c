@@ -8,6 +8,7 @@
 #include "ch/ch_ask.h"
 #include "ch/ch_codes.h"
 #include "ch/ch_denial.h"
+#include "op/write/job/write_claims.h"
 #include "op/write/write_names.h"
 #include "sql/sql.h"
 
@@ -106,7 +107,8 @@ void write_inbox(struct op *op)
     ch_table_copy(&write->graph->tables[0], &table);
     struct view_graph *alone = view_graph_alone(&table);
     scratch_acquire_inbox(op->coord->pool, alone, write->caller->user,
-                          inbox->is_full ? &none : &inbox->listed, inbox_lent, write);
+                          inbox->is_full ? &none : &inbox->listed, write_claims_of_inbox(write),
+                          inbox_lent, write);
     view_graph_release(alone);
 }
 
@@ -228,8 +230,11 @@ static void put_statement(const struct coord_write *write, struct buf *sql)
     for (size_t i = 0; i < head->n_settings; i++)
         has_clause |= !head->settings[i].of_query &&
                       !insert_setting_is_left_out(&head->settings[i], unwanted);
-    for (size_t i = 0; repeats && i < caps->fill_params.n; i++) {
-        const struct ch_param *setting = &caps->fill_params.items[i];
+    struct ch_params ours = {};
+    ch_params_append(&ours, &caps->fill_params);
+    write_claims_ask_ids(write, inbox, &ours);
+    for (size_t i = 0; repeats && i < ours.n; i++) {
+        const struct ch_param *setting = &ours.items[i];
         if (strcmp(setting->name, "compression") == 0)
             continue; /* ClickHouse refuses it in a statement */
         sql_put(sql, "%s %s = %q ", has_clause ? "," : " SETTINGS", setting->name, setting->value);
@@ -237,6 +242,7 @@ static void put_statement(const struct coord_write *write, struct buf *sql)
     }
     buf_puts(sql, buf_str(&whole) + source);
     buf_clear(&whole);
+    ch_params_clear(&ours);
 }
 
 struct ch_params write_caller_params(const struct coord_write *write, const char *database)
@@ -270,6 +276,7 @@ static void let_caller_fill(struct coord_write *write)
     write_watch_statement(write, write->caller);
     struct ch_params settings = {0};
     ch_params_append(&settings, &coord->caps.fill_params);
+    write_claims_ask_ids(write, write->inbox->table, &settings);
     if (write->inbox->keeps_order)
         write_settings_order(&settings);
     const struct coord_fill what = {
@@ -310,6 +317,7 @@ static void fill(void *arg)
     struct ch_param account[ACCESS_ACCOUNT_HEADERS];
     struct buf sql = {0};
     struct ch_params params = write_caller_params(write, write->client_database);
+    write_claims_ask_ids(write, write->inbox->table, &params);
     if (session_turn_expects(&write->inbox->turn))
         ch_params_add(&params, "session_check", "1");
     if (write->inbox->keeps_order)

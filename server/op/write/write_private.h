@@ -9,6 +9,7 @@
 #include "base/hash.h"
 #include "op/shards/slot.h"
 #include "op/shards/write_forward.h"
+#include "op/txn/upward.h"
 #include "op/txn/write_count.h"
 #include "op/write/batch.h"
 #include "op/write/write_inbox.h"
@@ -19,29 +20,22 @@
 #include "sql/insert_head.h"
 #include "views/readers/view_readers.h"
 
-/* See job/write_repeat.c and job/write_digest.h. */
+/* See job/write_claims.h and job/write_repeat.c. */
 struct write_repeat {
     const struct dedup_insert *insert; /* NULL: no client has sent the write */
-    bool has_token, has_write_id;
-    struct hash *hash; /* of the token and the body, until it gives the digest */
-    enum { BY_UNDECIDED, BY_PARTS, BY_BODY, BY_VIEWS, BY_VALUES } by; /* what that digest is of */
-    struct values_guard *values; /* finds out whether they are constant; or NULL */
-    struct buf scratch_parts;    /* the names of its parts there, each after a comma */
-    json_t *values_read;         /* for each of them, its rows and a hash of the sent columns */
-    bool is_literal;             /* equal text proves that those columns have equal values */
-    bool is_computed;            /* its VALUES are not constant */
-    bool has_stand_ins;          /* some of those columns are not stored, so we have read others */
-    bool misses_columns;         /* and of those, some would change in a retry */
-    char digest[HASH_HEX_BYTES + 1];
-    uint64_t token_hash;
-    struct hash *sent_hash;             /* of the body or query, until it gives `sent`; or NULL */
-    char rows_sent[HASH_HEX_BYTES + 1]; /* of the rows as text, and how they are read */
-    char sent[HASH_HEX_BYTES + 1];      /* of that; without a body, also of the statement */
-    json_int_t key;                     /* from digest_name_rows */
-    json_t *part_keys;                  /* from digest_name_parts */
-    size_t witness;          /* the first table of the graph that may deduplicate the rows */
-    bool views_too, is_sure; /* as in op/txn/txn_claims.h */
-    bool is_first;           /* no equal write counts */
+    char *token;                       /* or NULL */
+    bool has_write_id;
+    enum dedup_scope scope; /* DEDUP_NOWHERE also if no table would know the rows */
+    enum dedup_queue queue;
+    enum scratch_use use;
+    struct hash *body; /* its fingerprint, until that gives body_digest; or NULL */
+    char body_digest[HASH_HEX_BYTES + 1];
+    struct write_block *blocks;
+    size_t n_blocks;
+    size_t witness; /* the first table of the graph that may deduplicate the rows */
+    struct claims claims;
+    struct claim key; /* with a token: what its transaction knows it by */
+    bool is_first;    /* no earlier write of its transaction counts */
 };
 
 /* See delete/on_shards.c. */
@@ -286,7 +280,7 @@ struct ch_params write_caller_params(const struct coord_write *write, const char
 
 /* ---- job/ ---- */
 
-op_step_run write_names, write_condition, write_query, write_repeat;
+op_step_run write_names, write_condition, write_query, write_scope, write_repeat, write_direct;
 /* Returns the first of "names", "cluster" and "target" that the write needs. */
 op_step_run *write_after_access(const struct coord_write *write);
 /* Returns true if the session must first tell which tables the text's query parameters name. The write
@@ -303,16 +297,11 @@ op_step_run write_note_reads;
 /* True if the tables that it reads must be noted (job/noted_reads.h). */
 bool write_notes_reads(const struct coord_write *write);
 op_step_run *write_first_check(const struct coord_write *write);
-/* True if the write needs the step "repeat". Its graph must be loaded. */
+/* True if the write may need claims. Its graph must be loaded. */
 bool write_may_repeat(const struct coord_write *write);
-/* Returns `pieces` for the answer to a share (op/shards/share.h), or NULL. */
-json_t *write_repeat_pieces(const struct coord_write *write);
-/* Begins the hashes of a client's write. token: "" if it has none. */
-void write_repeat_begin(struct coord_write *write, const char *token);
-/* Takes a piece of the body. */
+/* Takes a piece of the body, before it is counted. */
 void write_repeat_put(struct coord_write *write, const void *data, size_t len);
-/* Takes a piece of what a plain inbox gives. */
-void write_repeat_put_read(struct coord_write *write, const void *data, size_t len);
+void write_repeat_clear(struct write_repeat *repeat);
 /* True if the write, whose body has ended, must run by itself because of its token. */
 bool write_repeat_bars_batch(struct coord_write *write);
 /* Notes the rows of a write that has succeeded, after the transaction has taken its entry. */
@@ -418,11 +407,13 @@ void write_keep_apart(struct coord_write *write, char *reason);
 
 /* ---- write_stage.c ---- */
 
-op_step_run write_journal, write_announce, write_turn, write_scratch, write_link, write_forward,
-    write_record;
+op_step_run write_journal, write_announce, write_turn, write_scratch, write_link, write_empty,
+    write_forward, write_record;
 /* Ends a step with the first of "sight", "repeat" and "record" that the write still needs. */
 void write_go_to_record(struct coord_write *write);
 /* Removes the parts that the write has linked, and ends it with op.error, which may be none. */
 void write_unstage(struct coord_write *write);
+/* Removes them, and goes on to record the write without rows. */
+void write_drop_rows(struct coord_write *write);
 
 #endif

@@ -372,24 +372,6 @@ bool write_settings_computes(const struct write_insert *insert)
     return computes;
 }
 
-enum default_calls write_settings_calls(const struct write_insert *insert)
-{
-    json_t *schema = json_loads(insert->graph->tables[0].schema, 0, NULL), *column;
-    json_t *columns = json_object_get(schema, "columns");
-    const char *name;
-    bool later = false, sooner = false;
-    json_object_foreach (columns, name, column) {
-        if (strchr(rule_of(column), '(') == NULL || is_idle_alias(columns, name))
-            continue;
-        later |= !is_listed(insert, name);
-        sooner |= is_listed(insert, name) && !is_sent(insert, NULL, name);
-    }
-    json_decref(schema);
-    if (sooner)
-        return CALLS_SOONER;
-    return later ? CALLS_LATER : CALLS_NEVER;
-}
-
 void write_settings_advise(struct error *error, const char *format, ...)
 {
     const char *message = error_message(error);

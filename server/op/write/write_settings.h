@@ -64,13 +64,6 @@ bool write_settings_read_query_id(const struct write_insert *insert,
 /* True if settings may change what the INSERT's own table makes of the rows: it computes a column,
  * has a constraint, or hands the rows on to shards. Keys and TTLs go by the server's settings. */
 bool write_settings_computes(const struct write_insert *insert);
-enum default_calls {
-    CALLS_NEVER,
-    CALLS_LATER,  /* only after the statement's columns are read */
-    CALLS_SOONER, /* maybe for a value that a row leaves out */
-};
-/* Tells when the table's defaults call functions. */
-enum default_calls write_settings_calls(const struct write_insert *insert);
 
 /* Adds a sentence to ClickHouse's refusal. */
 void write_settings_advise(struct error *error, const char *format, ...)

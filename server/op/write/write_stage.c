@@ -10,10 +10,12 @@
 #include "base/mem.h"
 #include "op/shards/branch.h"
 #include "op/txn/roots.h"
+#include "op/txn/txn_claims.h"
 #include "op/txn/txn_writes.h"
 #include "op/txn/write_limits.h"
 #include "op/write/delete/sight.h"
 #include "op/write/delete/write_delete.h"
+#include "op/write/job/write_claims.h"
 #include "op/write/write_replay.h"
 #include "op/write/write_state.h"
 #include "sql/sql.h"
@@ -48,7 +50,7 @@ static op_step_run *after_announce(const struct coord_write *write)
 {
     if (write->parts)
         return write_parts_unpack;
-    return write->forward ? root_announce : write_inbox;
+    return write->forward ? root_announce : write_scope;
 }
 
 [[nodiscard]] static bool disk_locking_ends_step(struct coord_write *write)
@@ -172,7 +174,7 @@ void write_scratch(struct op *op)
         return;
     struct view_graph *graph = write_graph_to_mirror(write);
     if (graph)
-        scratch_acquire(op->coord->pool, graph, scratch_lent, write);
+        scratch_acquire(op->coord->pool, graph, write->repeat.use, scratch_lent, write);
 }
 
 /* ---- link ---- */
@@ -193,6 +195,13 @@ static void unlink_parts(struct coord_write *write)
         unlink_entry(write, i ? &write->views[i - 1] : &write->write);
 }
 
+static void forget_parts(struct chxa_write *entry)
+{
+    while (entry->n_parts)
+        chxa_part_clear(&entry->parts[--entry->n_parts]);
+    entry->rows = entry->bytes = 0;
+}
+
 /* Takes the rows of the unchanged views out of a replay. Their staged ones count. */
 static void unlink_unchanged(struct coord_write *write)
 {
@@ -201,9 +210,7 @@ static void unlink_unchanged(struct coord_write *write)
         char *table = mem_printf("%s.%s", entry->target.database, entry->target.table);
         if (json_object_get(write->share.replayed, table) == nullptr) {
             unlink_entry(write, entry);
-            while (entry->n_parts)
-                chxa_part_clear(&entry->parts[--entry->n_parts]);
-            entry->rows = entry->bytes = 0;
+            forget_parts(entry);
         }
         free(table);
     }
@@ -231,11 +238,11 @@ static int link_parts(struct coord_write *write, const struct filled *filled,
             return code;
         if (part->name == NULL)
             continue;
-        if (entry == &write->write)
-            sql_put(&write->repeat.scratch_parts, ", %q", found->name);
         entry->n_parts++;
         entry->rows += part->rows;
         entry->bytes += part->bytes;
+        if (entry == &write->write && write_claims_note(write, found, part, error))
+            return error->code;
     }
     return 0;
 }
@@ -246,7 +253,9 @@ static int link_table(struct coord_write *write, const struct filled *filled, st
     struct scratch *scratch = filled->scratch;
     struct part_list fresh = {0};
     int code = scratch_list(scratch, &fresh, error);
-    if (code == 0)
+    for (size_t i = 0; scratch->is_substitute && i < fresh.n_entries && code == 0; i++)
+        code = write_claims_note(write, &fresh.entries[i], nullptr, error);
+    if (code == 0 && !scratch->is_substitute)
         code = link_parts(write, filled, &fresh, error);
     scratch->n_staged += filled->entry->n_parts;
     scratch->staged_bytes += filled->entry->bytes;
@@ -265,6 +274,12 @@ static int check_rows(struct coord_write *write, struct error *error)
         rows[i] = filled_at(write, i).entry->rows;
     bool fit = write_count_rows(write->graph, rows, write->rows_written, &write->rows_read);
     free(rows);
+    if (!fit && write->scratch->keeps_ids && write->op.coord->caps.hashes_parts &&
+        !write->repeat.token)
+        return error_set(
+            error, CHXA_E_REPEATED,
+            "a block of this INSERT looks like a repeat of another one, and ClickHouse "
+            "would drop it. Nothing was inserted. " REPEAT_ADVICE);
     if (!fit)
         return scratch_tampered(write->scratch, "changed", error);
     uint64_t sent = write->rows_sent;
@@ -305,17 +320,26 @@ void write_go_to_record(struct coord_write *write)
     if (write_lacks_sight(write))
         op_goto(&write->op, write_sight);
     else
-        op_goto(&write->op, write_may_repeat(write) ? write_repeat : write_record);
+        op_goto(&write->op, write->repeat.scope != DEDUP_NOWHERE ? write_repeat : write_record);
+}
+
+static void go_past_empty(void *arg)
+{
+    struct coord_write *write = arg;
+    if (write->forward)
+        op_goto(&write->op, write_forward);
+    else
+        write_go_to_record(write);
 }
 
 static void write_linked(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
     write->retire = op->work_code != 0; /* possibly tampered with */
-    if (op->work_code || write->forward)
+    if (op->work_code || write->scratch->ids)
         op_worked(op);
     else
-        write_go_to_record(write);
+        go_past_empty(write);
 }
 
 void write_link(struct op *op)
@@ -326,7 +350,14 @@ void write_link(struct op *op)
     op_sent(op);
 }
 
-/* ---- forward, record ---- */
+/* ---- empty, forward, record ---- */
+
+/* The rows are staged, so the write goes on even if this fails. The pool then retires the table. */
+void write_empty(struct op *op)
+{
+    scratch_empty(op->coord->pool, ((struct coord_write *)op)->scratch, go_past_empty, op);
+    op_sent(op);
+}
 
 static void unlink_work(struct op *op)
 {
@@ -342,6 +373,19 @@ static void unlinked(struct op *op)
 void write_unstage(struct coord_write *write)
 {
     op_blocking(&write->op, unlink_work, unlinked);
+}
+
+static void rows_dropped(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    for (size_t i = 0; i < n_filled(write); i++)
+        forget_parts(filled_at(write, i).entry);
+    op_goto(op, write_record);
+}
+
+void write_drop_rows(struct coord_write *write)
+{
+    op_blocking(&write->op, unlink_work, rows_dropped);
 }
 
 static void forwarded(void *arg, struct error *error, bool spoiled, const json_t *shares)
@@ -487,7 +531,7 @@ void write_record(struct op *op)
         if (!is_described(txn, entry, false, schema))
             entry->target.schema = mem_strdup(schema);
         free(schema);
-        entry->write_id = mem_strdup(write->write_id);
+        mem_replace(&entry->write_id, write->write_id);
         entry->seq = ++txn->last_seq;
         entry->time_ms = clock_wall_ms();
         if (i < write->target->n_quorums) {

@@ -84,7 +84,7 @@ static void ask(const struct ch_table *target, struct acquired *ret)
     struct ch_table copy;
     ch_table_copy(target, &copy);
     struct view_graph *graph = view_graph_alone(&copy);
-    scratch_acquire(pool, graph, acquired, ret);
+    scratch_acquire(pool, graph, SCRATCH_PLAIN, acquired, ret);
     view_graph_release(graph);
     ck_assert(!ret->done); /* never inside the call */
 }

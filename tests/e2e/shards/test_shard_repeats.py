@@ -15,10 +15,9 @@ def test_shards(start_shards, only_26):
         shards.make(name, "k UInt32", engine=kind)
     first, second = (Job(one, "http", "default", user="default") for one in shards.nodes)
     insert, plain = (f"INSERT INTO {shards.table(name)} VALUES (1), (2)" for name in ("t", "plain"))
-    first.run("BEGIN", insert).fails(insert, REPEAT, "write_id")
     first.run("BEGIN").run(insert, insert, chxa_write_id="a").run("ROLLBACK")
-    first.run("BEGIN", insert, "COMMIT")
-    second.run("BEGIN", insert).fails("COMMIT", REPEAT)
+    first.run("BEGIN", insert, insert, "COMMIT")
+    second.run("BEGIN", insert, "COMMIT")
     assert shards.counts("t_local") == [1, 1]
     shards.query_all("TRUNCATE TABLE {db}.t_local")
     second.run("BEGIN", insert, "COMMIT", *["BEGIN", plain, plain, "COMMIT"] * 2)
@@ -32,8 +31,7 @@ def test_shards_on_which_only_a_view_deduplicates(start_shards, only_26):
     shards.query_all("CREATE MATERIALIZED VIEW {db}.view TO {db}.t_local AS SELECT k FROM {db}.source_local")
     job = Job(shards.nodes[0], "http", "default", user="default", deduplicate_blocks_in_dependent_materialized_views=1)
     insert = f"INSERT INTO {source} VALUES (1), (2)"
-    job.run("BEGIN", insert).fails(insert, REPEAT)
-    job.run("BEGIN", insert, "COMMIT", "BEGIN", insert).fails("COMMIT", REPEAT)
+    job.run("BEGIN", insert, insert, "COMMIT", "BEGIN", insert, "COMMIT")
     assert shards.counts("t_local") == [1, 1]
     shards.query_all("TRUNCATE TABLE {db}.t_local")
     job.run("BEGIN", insert, "COMMIT")
@@ -80,9 +78,7 @@ def test_one_insert_of_a_job_is_loaded_again_on_shards(start_shards, only_26, re
                          for name, key in (("t", 2), ("t", 4), ("other", 2)))
     job.run("BEGIN", gone, kept, other, "COMMIT")
     shards.query_all(removal.format("{db}.t_local"))
-    job.run("BEGIN", gone, kept).fails("COMMIT", REPEAT)
-    job.run("BEGIN", gone, other).fails("COMMIT", REPEAT)
-    job.run("BEGIN", gone, "COMMIT", "BEGIN", gone).fails("COMMIT", REPEAT)
+    job.run("BEGIN", gone, kept, "COMMIT", "BEGIN", gone, other, "COMMIT")
     assert (shards.counts("t_local"), shards.counts("other_local")) == ([2, 2], [1, 1])
 
 
@@ -100,7 +96,8 @@ def test_a_repeat_on_shards_does_not_move_the_window(start_shards, only_26):
     order = "ORDER BY k PARTITION BY k SETTINGS non_replicated_deduplication_window = 2"
     insert = f"INSERT INTO {shards.make('t', 'k UInt32', order=order)} VALUES (1), (2), (3), (4)"
     job = Job(shards.nodes[0], "http", "default", user="default")
-    job.run("BEGIN", insert).fails(insert, REPEAT)
+    job.run("BEGIN", insert, insert, "COMMIT")
+    assert shards.counts("t_local") == [2, 2]
 
 
 @pytest.mark.slow
@@ -112,7 +109,7 @@ def test_a_default_of_the_shards_that_chooses_another_partition(start_shards, on
     for day in 1, 2:
         shards.query_all(f"ALTER TABLE {{db}}.t_local MODIFY COLUMN day DEFAULT {day}")
         job.run("BEGIN", insert, "COMMIT")
-    job.run("BEGIN", insert).fails("COMMIT", REPEAT)
+    job.run("BEGIN", insert, "COMMIT")
     assert shards.counts("t_local") == [2, 2]
 
 
@@ -123,21 +120,19 @@ def test_a_distributed_table_over_another(start_shards, only_26):
     shards.query_all("CREATE TABLE {db}.outer (k UInt32) ENGINE = Distributed('all', {db}, 't', k)")
     job = Job(shards.nodes[0], "http", "default", user="default")
     insert = f"INSERT INTO {shards.table('outer')} VALUES (1), (2)"
-    job.run("BEGIN", insert).fails(insert, REPEAT)
-    job.run("BEGIN", insert, "COMMIT", "BEGIN", insert).fails("COMMIT", REPEAT)
+    job.run("BEGIN", insert, insert, "COMMIT", "BEGIN", insert, "COMMIT")
     assert shards.counts("t_local") == [1, 1]
 
 
 @pytest.mark.both_pairs
 @pytest.mark.parametrize("rows", ["(1), (2)", "(1)", "(2)"], ids=["both", "second", "first"])
 def test_a_token_at_the_node_of_another_shard(start_shards, only_26, rows):
-    """That node cannot see the first one's window, so it must not drop the rows either."""
     shards = start_shards(2, 1)
     insert = f"INSERT INTO {shards.make('t', 'k UInt32', engine='ReplicatedMergeTree')} VALUES {rows}"
     settings = {"user": "default", "implicit_transaction": 1, "insert_deduplication_token": "a"}
     jobs = [Job(one, "http", "default", **settings) for one in shards.nodes]
     jobs[0].run(insert)
-    jobs[1].fails(insert, "was committed before")
+    jobs[1].run(insert)
     assert sum(shards.counts("t_local")) == rows.count("(")
     shards.query_all("TRUNCATE TABLE {db}.t_local")
     jobs[1].run(insert)
@@ -155,11 +150,9 @@ def test_files_of_one_partition_are_loaded_again(start_shards, only_26, removal)
         job.run("BEGIN", insert, "COMMIT")
     shards.query_all("OPTIMIZE TABLE {db}.t_local FINAL")
     shards.query_all(removal.format("{db}.t_local"))
-    if "DELETE" in removal:
-        job.run("BEGIN", files.pop(0)).fails("COMMIT", REPEAT)
     for insert in files:
         job.run("BEGIN", insert, "COMMIT")
-    job.fails(files[-1], REPEAT, "first attempt has succeeded", implicit_transaction=1)
+    job.run(files[-1], implicit_transaction=1)
     assert shards.counts("t_local") == [3, 3]
 
 
@@ -168,7 +161,6 @@ def test_a_token_with_other_rows_on_shards(start_shards, only_26):
     table = shards.make("t", "k UInt32, r UInt64", engine="ReplicatedMergeTree")
     job = Job(shards.nodes[0], "http", "default", user="default", insert_deduplication_token="a")
     insert = f"INSERT INTO {table} SELECT number, rand64() FROM numbers(2)"
-    job.run("BEGIN", insert).fails(insert, REPEAT)
     job.run("BEGIN", *[insert.replace("rand64()", "0")] * 2, "COMMIT", "BEGIN", insert).fails("COMMIT", REPEAT)
     job.run("BEGIN", f"INSERT INTO {table} VALUES (3, 0), (4, 0)").fails("COMMIT", "insert_deduplication_token")
     assert shards.counts("t_local") == [1, 1]
@@ -192,7 +184,7 @@ def test_a_default_of_the_distributed_table(start_shards, only_26):
         for _ in range(2):
             shards.engines[0].query(f"INSERT INTO {shards.table(direct)} {rest}", settings=at_once)
         insert = f"INSERT INTO {shards.table(staged)} {rest}"
-        job.run("BEGIN", insert, "COMMIT", "BEGIN", insert).fails("COMMIT", REPEAT)
+        job.run("BEGIN", insert, "COMMIT", "BEGIN", insert, "COMMIT")
         assert shards.counts(f"{staged}_local") == shards.counts(f"{direct}_local")
         job.run("BEGIN", insert.replace("(1)", "(3)").replace("k < 2", "k > 1").replace(": 1}", ": 3}"), "COMMIT")
 
@@ -209,7 +201,9 @@ def test_another_name_of_a_table_that_changes_its_rows(start_shards, only_26):
             shards.query_all(f"CREATE MATERIALIZED VIEW {view} AS SELECT k FROM {{db}}.{name}_local")
         for key, names in (2, (name, f"{name}_local")), (4, (f"{name}_local", name)):
             first, second = (f"INSERT INTO {shards.table(one)} (k, v) VALUES ({key}, 5)" for one in names)
-            job.run("BEGIN", first, "COMMIT", "BEGIN", second).fails("COMMIT", REPEAT)
+            refusal = job.run("BEGIN", first, "COMMIT", "BEGIN", second).refusal_of("COMMIT")
+            assert not refusal or (kind and REPEAT in refusal)  # a sum proves no equal rows
+            job.run("ROLLBACK")
         assert shards.counts(f"{name}_local") == [2, 0]
 
 
@@ -222,10 +216,9 @@ def test_the_same_rows_under_another_name(start_shards, only_26):
     job = Job(shards.nodes[0], "http", "default", user="default")
     for names in ("t", "t_local"), ("t_local", "t"), ("t", "twin"):
         first, second = (f"INSERT INTO {shards.table(name)} VALUES" for name in names)
-        job.run("BEGIN", f"{first} (2), (4)").fails(f"{second} (2), (4)", REPEAT)
-        for settings, rows in ({}, "(2), (4)"), ({"insert_deduplication_token": "a"}, "(6)"):
-            job.run("BEGIN").run(f"{first} {rows}", **settings).run("COMMIT")
-            job.run("BEGIN").run(f"{second} {rows}", **settings).fails("COMMIT", REPEAT)
+        job.run("BEGIN", f"{first} (2), (4)", f"{second} (2), (4)", "COMMIT", "BEGIN", f"{second} (2), (4)", "COMMIT")
+        job.run("BEGIN").run(f"{first} (6)", insert_deduplication_token="a").run("COMMIT")
+        job.run("BEGIN").run(f"{second} (6)", insert_deduplication_token="a").fails("COMMIT", REPEAT)
         assert shards.counts("t_local") == [3, 0]
         shards.query_all("TRUNCATE TABLE {db}.t_local")
 

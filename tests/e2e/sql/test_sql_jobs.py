@@ -411,8 +411,7 @@ def test_a_token_of_an_implicit_transaction_on_the_native_port(shop):
     for table in "orders", "stage":
         for token in "aab":
             insert(table, token, 4)
-    with pytest.raises(Exception, match="a token of its own"):
-        insert("orders", "a", 5)
+    insert("orders", "a", 5)
     assert (shop.ids(), shop.ids("stage")) == ([*OLD, 4, 4], [4, 4, 4])
     shop.admin("TRUNCATE TABLE orders")
     insert("orders", "a", 4)

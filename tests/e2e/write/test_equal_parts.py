@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """From 26.7 on, ClickHouse compares the rows that were sent, and a table's parts may show more or less than those.
 
-Whatever it decides, chxad must store the same, or refuse."""
+Whatever it decides, chxad must store the same. test_own_ids.py has the pairs for all versions."""
 
 import contextlib
 import urllib.error
@@ -61,9 +61,10 @@ def rows_after(engine, job, kind, inserts, between=()):  # noqa: F811
     return engine.count(table)
 
 
+@pytest.mark.slow
 @pytest.mark.versions(since="26.7")
 @pytest.mark.parametrize("pair", PAIRS)
-def test_as_directly_or_refused(engine, start_native, pair):  # noqa: F811
+def test_as_directly(engine, start_native, pair):  # noqa: F811
     node, wrong = start_native(), []
     ways = {"one transaction": (["BEGIN"], 0), "two": (["COMMIT", "BEGIN", "BEGIN"], 0), "implicit": ([], 1)}
     for kind in TABLES:
@@ -71,7 +72,7 @@ def test_as_directly_or_refused(engine, start_native, pair):  # noqa: F811
         for way, (between, is_implicit) in ways.items():
             job = Job(node, "http", engine.database, async_insert=0, implicit_transaction=is_implicit)
             rows = rows_after(engine, job, kind, PAIRS[pair], between)
-            if rows not in (right, None):
+            if rows != right:
                 wrong.append(f"{kind}, {way}: {rows} rows, but {right} directly")
     assert not wrong
 
@@ -115,13 +116,13 @@ RETRIES = [
     (CLOCK, "", "(* EXCEPT (at)) SELECT number FROM numbers(2) ORDER BY ALL", True),
     (f"n Nested(a UInt8), {CLOCK}", "", "(k, n.a) VALUES (1, [1]), (2, [2])", False),
     (PARSED.format(" ''"), "", "(k, raw) VALUES (1, ''), (2, '')", False),
-    (PARSED.format(""), "", "(k, raw) VALUES (1, ''), (2, '')", True),
-    (PARSED.format(" ''"), "", "(k, raw) SELECT number, '' FROM numbers(2) ORDER BY ALL", True),
+    (PARSED.format(""), "", "(k, raw) VALUES (1, ''), (2, '')", False),
+    (PARSED.format(" ''"), "", "(k, raw) SELECT number, '' FROM numbers(2) ORDER BY ALL", False),
     (f"raw String EPHEMERAL '', {CLOCK}, s String DEFAULT concat(raw, toString(at))", "",
-     "(k, raw) SELECT number, '' FROM numbers(2) ORDER BY ALL", True),
+     "(k, raw) SELECT number, '' FROM numbers(2) ORDER BY ALL", False),
     ("raw Array(UInt8) EPHEMERAL [], a Array(UInt8) DEFAULT arrayShuffle(raw)", "",
      f"(k, raw) VALUES (1, {list(range(20))}), (2, [])", False),
-    (f"s String DEFAULT toString(k), {CLOCK}", "Replacing", "(k, s) SELECT arrayJoin([1, 2]), '' ORDER BY ALL", True),
+    (f"s String DEFAULT toString(k), {CLOCK}", "Replacing", "(k, s) SELECT arrayJoin([1, 2]), '' ORDER BY ALL", False),
 ]
 
 
@@ -258,7 +259,10 @@ def test_rows_in_the_url_count_beside_a_body(engine, start_native):  # noqa: F81
 
     send("(1, 1), (1, 1)")
     send("(1, 1), (1, 1)")
-    with pytest.raises(urllib.error.HTTPError) as refusal:
+    try:
         send("(1, 2)")
-    assert b"looks like a repeat" in refusal.value.read()
-    assert engine.value(f"SELECT sum(v) FROM {table}") == "2"
+    except urllib.error.HTTPError as refusal:
+        assert b"looks like a repeat" in refusal.read()
+        assert engine.value(f"SELECT sum(v) FROM {table}") == "2"
+    else:
+        assert engine.value(f"SELECT sum(v) FROM {table}") == "4"

@@ -73,7 +73,7 @@ def test_as_often_as_directly(engine, node, definition):
         ([A, A, B, A, "OPTIMIZE TABLE {t} FINAL", B, C, A], {}),
         ([A, "TRUNCATE TABLE {t}", B, A, A], {}),
         ([A, A], {"deduplicate_insert": "disable"} if is_new else {"insert_deduplicate": 0}),
-        ([A, A], {"async_insert": 1}),
+        *[([A, A], {"async_insert": 1})] * is_new,  # test_own_ids.py has those of older servers
     ]
     for steps, settings in stories:
         expected = counts(engine, over_http(engine.server.url), definition, steps, **settings)
@@ -156,39 +156,6 @@ def test_a_token_whose_first_try_went_directly(engine, start_native, definition)
         send(table, [2], insert_deduplication_token="a")
         assert engine.count(table) == 13
     assert not Client(node.url).list(unfinished=1).ok()["transactions"]
-
-
-@pytest.mark.sample(1)
-@pytest.mark.parametrize("source", ["ENGINE = Null", PLAIN], ids=["null", "plain"])
-def test_a_direct_token_that_only_a_view_knows(engine, start_native, source):  # noqa: F811
-    node = start_native(implicit_transactions="true")
-    first, middle = engine.make("first", "k UInt32", source), engine.make("middle", "k UInt32", "ENGINE = Null")
-    last = engine.make("last", "k UInt32", REPLICATED)
-    for before, behind in (first, middle), (middle, last):
-        engine.query(f"CREATE MATERIALIZED VIEW {engine.table(new_name())} TO {behind} AS SELECT k FROM {before}")
-    insert = (
-        f"INSERT INTO {first} SETTINGS deduplicate_blocks_in_dependent_materialized_views = 1,"
-        " insert_deduplication_token = '{}' VALUES (1), (2)"
-    )
-    for _ in range(2):
-        ask(engine.server.url, body=insert.format("a")).ok()
-    assert is_refused(node, insert.format("a"))
-    assert engine.count(last) == 2
-    ask(node.url, body=insert.format("b")).ok()
-    assert engine.count(last) == 4
-
-
-def test_a_direct_token_behind_many_views(engine, node):
-    """Their ids fill several queries, and only one view makes rows."""
-    first, last = engine.make("first", "k UInt32", "ENGINE = Null"), engine.make("last", "k UInt32", WINDOW)
-    for key in range(10, 30):
-        view = engine.table(f"v{key}")
-        engine.query(f"CREATE MATERIALIZED VIEW {view} TO {last} AS SELECT k FROM {first} WHERE k = {key}")
-    for key in 10, 29:
-        settings = {"insert_deduplication_token": key, **VIEWS_TOO}
-        send_row(engine.server, first, key, **settings).ok()
-        assert send_row(node, first, key, **settings).status == 422
-    assert engine.count(last) == 2
 
 
 @pytest.mark.slow
@@ -317,13 +284,13 @@ def test_a_select_as_often_as_directly(engine, node):
     assert found[0] == 6
 
 
-def test_a_repeat_into_a_distributed_table_is_refused(start_shards, only_26):
+def test_a_repeat_into_a_distributed_table_is_dropped(start_shards, only_26):
     shards = start_shards(2, 1, **ONCE)
     shards.make("t", "k UInt32", engine="ReplicatedMergeTree")
     for rows in "(1), (2)", "(3)", "(4)":
         insert = f"INSERT INTO {shards.table('t')} VALUES {rows}"
-        ask(shards.nodes[0].url, body=insert).ok()
-        assert all(is_refused(one, insert) for one in shards.nodes)
+        for one in shards.nodes[0], *shards.nodes:
+            ask(one.url, body=insert).ok()
     assert sum(shards.counts("t_local")) == 4
 
 
@@ -390,9 +357,8 @@ def test_the_window_follows_a_renamed_table(engine, node, definition):
 
 
 def test_other_rows_that_collapse_into_the_same_part(engine, node):
-    """They could be the same rows in another text, so they are refused."""
+    """They could be the same rows in another text, so they are refused where ClickHouse compares the parts."""
     is_new = engine.value("SELECT count() FROM system.settings WHERE name = 'deduplicate_insert'") == "1"
-    way_out = {"deduplicate_insert": "disable"} if is_new else {"insert_deduplicate": 0}
     for send in senders(engine, node):
         table = engine.make(new_name(), "k UInt32", REPLICATED.replace("MergeTree", "ReplacingMergeTree"))
         seen = engine.make(new_name(), "k UInt32, id UUID DEFAULT generateUUIDv4()", PLAIN)
@@ -402,8 +368,9 @@ def test_other_rows_that_collapse_into_the_same_part(engine, node):
         assert (engine.count(table), engine.count(seen)) == (1, 2)
         ask(node.url, body=f"INSERT INTO {table} SELECT 2 AS k FROM numbers(2) ORDER BY ALL").ok()
         for rest in "VALUES (1), (1), (1)", "SELECT 2 AS k FROM numbers(3) ORDER BY ALL":
-            assert b"looks like a repeat" in ask(node.url, body=f"INSERT INTO {table} {rest}").body
-            ask(node.url, body=f"INSERT INTO {table} {rest}", **way_out).ok()
+            assert is_refused(node, f"INSERT INTO {table} {rest}") != is_new
+            if not is_new:
+                ask(node.url, body=f"INSERT INTO {table} {rest}", insert_deduplicate=0).ok()
         assert engine.count(seen) == 10
 
 
@@ -434,11 +401,11 @@ def test_a_retry_while_the_first_try_runs_at_another_node(start_shards, name):
         running = pool.submit(ask, first, body=slowly(), **request)
         try:
             until(lambda: Client(first).list(unfinished=1).ok()["transactions"])
-            reply = ask(second, body=b"1\n", **request)
+            reply = ask(second, body=rows, **request)
         finally:
             may_end.set()
         running.result().ok()
-    assert reply.status == 503, reply.body
+    assert reply.status == (503 if name == "query_id" else 200), reply.body
     until(lambda: ask(second, body=rows, **request).status == 200)
     shards.query_all("SYSTEM SYNC REPLICA {db}.t_local")
     assert shards.counts("t_local") == [1000000] * 2
@@ -461,18 +428,17 @@ def test_a_prompt_repeat_at_another_replica_succeeds(start_shards, only_26):
 def test_an_equal_select_of_other_rows_into_a_distributed_table(start_shards, only_26):
     shards = start_shards(2, 1, **ONCE)
     source = shards.engines[0].make("source", "k UInt32", PLAIN)
-    # With a random key, each shard gets another block. But on newer servers, chxad also compares what was sent.
-    by_text = shards.engines[0].value("SELECT count() FROM system.settings WHERE name = 'deduplicate_insert'") == "1"
+    # With a random key, each shard gets another block.
     for name, key in ("steady", "k"), ("random", "rand()"):
         table = shards.make(name, "k UInt32", key=key, engine="ReplicatedMergeTree")
         insert = f"INSERT INTO {table} SELECT * FROM {source} ORDER BY ALL"
         for start in 0, 1000:
             shards.engines[0].query(f"TRUNCATE TABLE {source}")
             shards.engines[0].query(f"INSERT INTO {source} SELECT number FROM numbers({start}, 1000)")
-            ask(shards.nodes[0].url, body=insert).ok()
-            assert is_refused(shards.nodes[0], insert) == (name == "steady" or by_text)
+            for _ in range(2):
+                ask(shards.nodes[0].url, body=insert).ok()
     assert shards.counts("steady_local") == [1000, 1000]
-    assert sum(shards.counts("random_local")) == (2000 if by_text else 4000)
+    assert sum(shards.counts("random_local")) == 4000
 
 
 @pytest.mark.sample(1)
@@ -555,7 +521,7 @@ def test_a_token_that_comes_under_another_name(start_shards, only_26):
 
     assert [send(1, "t", "a"), send(1, "t_local", "a"), send(0, "t_local", "b"), send(0, "t", "b")] == [200, 422] * 2
     shards.query_all("RENAME TABLE {db}.t_local TO {db}.renamed")
-    assert (send(0, "renamed", "b"), shards.counts("renamed")) == (422, [1, 1])
+    assert (send(0, "renamed", "b"), shards.counts("renamed")) == (200, [1, 1])
     shards.query_all("TRUNCATE TABLE {db}.renamed")
     assert (send(0, "renamed", "b"), shards.counts("renamed")) == (200, [1, 0])
 
@@ -607,7 +573,7 @@ def test_a_repeat_whose_view_lacks_the_rows(engine, node, token):
             send_row(node, names["table"], insert_deduplication_token=token, **VIEWS_TOO).ok()
         engine.query(change.format(**names))
         reply = send_row(node, names["table"], insert_deduplication_token=token, **VIEWS_TOO)
-        assert (reply.status, engine.count(names["table"])) == (409 if token else 422, 1)
+        assert (reply.status, engine.count(names["table"])) == (422, 1)
 
 
 @pytest.mark.sample(1)
@@ -621,7 +587,7 @@ def test_a_repeat_whose_view_lacks_the_rows(engine, node, token):
     ids=["summing", "collapsing", "no window"],
 )
 def test_a_repeat_after_a_target_of_any_engine_was_truncated(engine, node, target, token):
-    for one, expected in (engine.server, (200, 1)), (node, (409 if token else 422, 0)):
+    for one, expected in (engine.server, (200, 1)), (node, (422, 0)):
         table = engine.make(new_name(), "k UInt32", REPLICATED)
         seen = engine.make(new_name(), "k UInt32, v Int8", target)
         engine.query(f"CREATE MATERIALIZED VIEW {engine.table(new_name())} TO {seen} AS SELECT k, 1 AS v FROM {table}")
@@ -662,7 +628,7 @@ def test_a_repeat_that_a_new_view_has_missed(engine, node, token, first, extende
         send_row(node, names["table"], insert_deduplication_token=token, **VIEWS_TOO).ok()
     engine.query(create.format(engine.table("later"), names["other"], names[extended]))
     reply = send_row(node, names["table"], insert_deduplication_token=token, **VIEWS_TOO)
-    assert (reply.status, engine.count(names["seen"])) == (409 if token else 422, 1)
+    assert (reply.status, engine.count(names["seen"])) == (422, 1)
 
 
 @pytest.mark.slow

@@ -5,7 +5,7 @@ import pytest
 
 from callers import PLAIN, engine, insert, new_name, node, refused  # noqa: F401
 from clickhouse_http import ask
-from rest import Client, at_once
+from rest import at_once
 
 pytestmark = [pytest.mark.versions, pytest.mark.usefixtures("only_26")]
 
@@ -77,9 +77,9 @@ def test_partitions(engine, node):
 
     send("(1), (2)").ok()
     send("(1), (2)").ok()
-    refused(send("(3)"), "a token of its own")
+    refused(send("(2), (3)"), "New rows need a new one")
     engine.query(f"ALTER TABLE {table} DROP PARTITION 1")
-    refused(send("(1), (2)"), "cannot tell")
+    refused(send("(1), (2)"), "looks like a repeat")
     assert engine.count(table) == 1
     engine.query(f"DROP TABLE {table} SYNC")
     engine.make("t", "k UInt8", f"ENGINE = MergeTree PARTITION BY k ORDER BY k {WINDOW}0")
@@ -89,7 +89,7 @@ def test_partitions(engine, node):
 
 
 @pytest.mark.slow
-def test_at_once_after_a_restart_and_without_the_note(engine, node):
+def test_at_once_after_a_restart(engine, node):
     table, behind = engine.make("t", "k UInt8", f"{PLAIN} {WINDOW}"), engine.make("u", "k UInt8", f"{PLAIN} {WINDOW}")
     engine.query(f"CREATE MATERIALIZED VIEW {engine.table('v')} TO {behind} AS SELECT k FROM {table}")
 
@@ -102,11 +102,6 @@ def test_at_once_after_a_restart_and_without_the_note(engine, node):
     node.kill()
     node.start()
     send(7).ok()
-    client = Client(node.url)
-    for record in client.list(prefix="token:").ok()["transactions"]:
-        if record["xid"].count(":") == 2:
-            client.forget(record["xid"]).ok()
-    send(8).ok()
     assert (engine.count(table), engine.count(behind)) == (1, 1)
 
 

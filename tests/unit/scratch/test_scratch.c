@@ -244,7 +244,7 @@ static void got_done(void *arg, int code, struct error *error)
 static struct result acquire(void)
 {
     struct result result = {0};
-    scratch_acquire(pool, target, got_scratch, &result);
+    scratch_acquire(pool, target, SCRATCH_PLAIN, got_scratch, &result);
     ck_assert(!result.done);
     run_until(&result.done);
     return result;
@@ -455,7 +455,7 @@ START_TEST(test_mirror_ids)
     rule("CREATE MATERIALIZED VIEW", CUT, 0, "");
     struct view_graph *graph = make_graph();
     struct result lost = {0};
-    scratch_acquire(pool, graph, got_scratch, &lost);
+    scratch_acquire(pool, graph, SCRATCH_PLAIN, got_scratch, &lost);
     run_until(&lost.done);
     ck_assert_int_eq(lost.code, CHXA_E_CLICKHOUSE_UNAVAILABLE);
     unsigned n = 0;
@@ -477,7 +477,7 @@ START_TEST(test_create_hangs)
     ck_assert_int_eq(start().code, 0);
     rule("CREATE TABLE", HANG, 0, "");
     struct result result = {0};
-    scratch_acquire(pool, target, got_scratch, &result);
+    scratch_acquire(pool, target, SCRATCH_PLAIN, got_scratch, &result);
     run_ms(30);
     usleep(2 * TIMEOUT_MS * 1000); /* who waits is told before the statement's own time is up */
     run_until(&result.done);
@@ -594,7 +594,7 @@ START_TEST(test_nobody_there_for_a_mirror)
     ck_assert_uint_eq(stats().retired, 1);
     struct view_graph *graph = make_graph();
     struct result failed = {0};
-    scratch_acquire(pool, graph, got_scratch, &failed);
+    scratch_acquire(pool, graph, SCRATCH_PLAIN, got_scratch, &failed);
     run_until(&failed.done);
     ck_assert_int_eq(failed.code, CHXA_E_CLICKHOUSE_UNAVAILABLE);
     ck_assert_uint_eq(stats().retired, 1);
@@ -617,7 +617,7 @@ START_TEST(test_close_in_the_middle)
     }
     rule(text, HANG, 0, "");
     if (_i < 3)
-        scratch_acquire(pool, target, got_scratch, &result);
+        scratch_acquire(pool, target, SCRATCH_PLAIN, got_scratch, &result);
     else if (_i > 3)
         scratch_pool_start(pool, &caps, got_done, &result);
     run_ms(30);

@@ -24,8 +24,8 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "op/commit/commit_note.h"
-#include "op/dedup/implicit_token.h"
 #include "op/dedup/remembered.h"
+#include "op/dedup/token_upgrade.h"
 #include "op/node/node_state.h"
 #include "op/session/session.h"
 #include "op/txn/claim.h"
@@ -269,8 +269,8 @@ static void note_read(void *arg, const struct store_result *result)
 static void read_note(struct op *op)
 {
     char xid[CHXA_XID_BYTES_MAX + 1];
-    store_get(op->coord->store,
-              implicit_token_note_xid(&((struct early_removal *)op)->subject, xid), note_read, op);
+    store_get(op->coord->store, token_upgrade_note_xid(&((struct early_removal *)op)->subject, xid),
+              note_read, op);
 }
 
 static void memory_known(void *arg, int code, struct error *)

@@ -6,7 +6,7 @@
 #include "op/node/growth/growth.h"
 
 #include "base/hash.h"
-#include "op/dedup/implicit_token.h"
+#include "op/dedup/token_upgrade.h"
 #include "op/txn/txn_claims.h"
 #include "proto/text.h"
 

@@ -364,7 +364,8 @@ static void freeze_inbox(struct op *op)
     static const struct inbox_columns none = {.is_trial = true};
     struct freeze *freeze = (struct freeze *)op;
     struct view_graph *alone = table_alone(freeze);
-    scratch_acquire_inbox(op->coord->pool, alone, user_of(freeze->write), &none, inbox_lent, op);
+    scratch_acquire_inbox(op->coord->pool, alone, user_of(freeze->write), &none, SCRATCH_PLAIN,
+                          inbox_lent, op);
     view_graph_release(alone);
 }
 

@@ -1,281 +1,171 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Finds out whether a write repeats an earlier one of its transaction that its table would drop. It is
- * then left out, and its client gets the response of a replay. If ClickHouse may store some of it all
- * the same, it is refused. Only a repeat costs a query. A write with a write_id is never one.
+ * Finds the repeats that need no claim in the store, by the write's own claims (write_claims.h):
  *
- * This step also gives the write its claim, by which later transactions know its rows
- * (op/txn/txn_claims.h).
+ *   "repeat"  of an earlier write of its transaction. It is left out, and its client gets the response of a
+ *             replay. A write with a write_id is never one. Only a repeat costs a query.
+ *   "direct"  of an INSERT that went straight to ClickHouse. It is recorded without rows.
  *
- * Both go by the names of write_digest.h. A write that shares only some parts with an earlier one is refused.
- * Only the shards know their parts, so they have staged its shares by now. The prepare drops those.
+ * If ClickHouse may store some of it all the same, it is refused. Its shares are staged by now, and the
+ * prepare drops those.
  */
-#include "op/write/job/write_digest.h"
+#include "op/write/job/write_claims.h"
 
 #include "base/mem.h"
-#include "ch/ch_ask.h"
 #include "op/txn/txn_claims.h"
-#include "op/txn/upward.h"
 #include "op/write/write_state.h"
 #include "proto/member.h"
-#include "sql/table_engine.h"
+#include "record/record_delete.h"
+#include "record/record_overwrite.h"
+#include "tables/insert_quorum.h"
 #include "tables/table_window.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#define TWIN_POLL_MS        5U
-#define SLOWEST_ROWS_PER_MS 10U /* for the query that hashes their values */
-
-/* ---- which table would know the rows ---- */
-
-/* True if equal rows would do no harm there, because its merges keep only one of them. */
-static bool replaces_rows(const struct coord_write *write, const char *engine)
-{
-    return !write->repeat.has_token && write->graph->n_views == 0 &&
-           strstr(engine, "ReplacingMergeTree") != NULL;
-}
-
-/* Judges by the table's definition alone. A Distributed table does not show that of its shards. */
-static bool may_deduplicate(const struct coord_write *write, const struct ch_table *table)
-{
-    uint64_t window = write->op.coord->caps.has_plain_window;
-    if (table->n_disks == 0)
-        return table->route != NULL;
-    table_engine_number(table->engine_plain, TABLE_PLAIN_WINDOW, &window);
-    return (table->replicated || window) && !replaces_rows(write, table->engine);
-}
-
-static bool needs_claim(const struct coord_write *write)
-{
-    return txn_claims_are_needed(&write->op.txn->record, write->repeat.has_write_id);
-}
-
-bool write_may_repeat(const struct coord_write *write)
-{
-    if (write->repeat.insert == NULL || write->verb != HEAD_INSERT ||
-        (write->repeat.has_write_id && !needs_claim(write)))
-        return false;
-    for (size_t i = 0; i < write->graph->n_tables; i++)
-        if (may_deduplicate(write, &write->graph->tables[i]))
-            return true;
-    return false;
-}
-
-json_t *write_repeat_pieces(const struct coord_write *write)
-{
-    const struct chxa_write *entry = write_find(write->op.txn, write->write_id);
-    return may_deduplicate(write, &write->graph->tables[0]) && entry
-               ? digest_list_pieces(write, entry)
-               : NULL;
-}
-
-/* Finds the first table with rows that may deduplicate them. Returns false if there is none. */
-static bool find_witness(struct coord_write *write)
-{
-    struct write_repeat *repeat = &write->repeat;
-    /* A query into a Null table may give its views the same rows out of other ones. */
-    repeat->is_sure = repeat->has_token || !write->head.reads || write->write.rows;
-    for (size_t i = 0; i < (repeat->views_too ? n_filled(write) : 1); i++) {
-        const struct filled filled = filled_at(write, i);
-        if (filled.entry->rows && may_deduplicate(write, filled.table)) {
-            repeat->witness = i;
-            /* A shard may compute more columns. */
-            repeat->is_sure &= filled.table->route == NULL || repeat->has_token;
-            return true;
-        }
-        repeat->is_sure &= filled.entry->rows == 0;
-    }
-    return false;
-}
-
-/* Returns the table with the witness's window. This server's stands for those of all shards. */
-static struct chxa_target window_of(const struct ch_table *witness)
-{
-    const struct cluster_route *route = witness->route;
-    return route ? (struct chxa_target){.database = route->database, .table = route->table}
-                 : (struct chxa_target){.database = witness->database, .table = witness->table};
-}
-
-/* ---- the claims ---- */
-
-/* Lists the entry's parts as op/dedup/part_fate.h takes them. Returns NULL if it has none. */
-static json_t *list_parts(const struct chxa_write *entry)
-{
-    json_t *list = entry->n_parts ? json_array() : NULL;
-    for (size_t i = 0; i < entry->n_parts; i++)
-        json_array_append_new(
-            list, json_pack("[s, o]", entry->parts[i].partition_id,
-                            json_sprintf("%0*llx", (int)CHXA_IDENTITY_DIGITS,
-                                         (unsigned long long)entry->parts[i].identity)));
-    return list;
-}
-
-/* Lists the partitions of each piece on shards, and then "" if some rows are in no piece. */
-static json_t *list_pieces(const struct coord_write *write)
-{
-    json_t *list = mem_made(json_array()), *pieces = digest_pieces_on_shards(write), *piece;
-    size_t i = 0;
-    json_array_foreach (pieces, i, piece)
-        json_array_append(list, json_array_get(piece, PIECE_PARTITIONS));
-    json_decref(pieces);
-    if (forward_lacks_pieces(write->forward))
-        json_array_append_new(list, json_string(""));
-    return list;
-}
-
-/* Claims the rows for the write's own table, or else for each view's table that may deduplicate. */
-static void make_claims(struct coord_write *write)
-{
-    const struct write_repeat *repeat = &write->repeat;
-    json_t *claims = json_array();
-    for (size_t i = repeat->witness; i < (repeat->witness ? n_filled(write) : 1); i++) {
-        const struct filled filled = filled_at(write, i);
-        if (filled.entry->rows == 0 || !may_deduplicate(write, filled.table))
-            continue;
-        const struct chxa_target table = window_of(filled.table);
-        bool is_literal = i == 0 && digest_ignores_defaults(repeat);
-        json_array_append_new(
-            claims,
-            json_pack("{s:s, s:s, s:I, s:s, s:o, s:o*, s:b, s:b, s:b, s:b}", "database",
-                      table.database, "table", table.table, "hash", digest_name_rows(write, i),
-                      "sent", digest_sent(repeat), "content",
-                      json_sprintf("%llx", (unsigned long long)digest_content(write, i)), "parts",
-                      list_parts(filled.entry), "on_shards", filled.table->route != NULL,
-                      "views_too", repeat->views_too, "is_sure",
-                      repeat->is_sure && i == repeat->witness, "is_literal", is_literal));
-    }
-    json_object_set(json_array_get(claims, 0), "part_hashes", repeat->part_keys);
-    if (repeat->witness == 0 && write->graph->tables[0].route)
-        json_object_set_new(json_array_get(claims, 0), "pieces", list_pieces(write));
-    if (repeat->has_token)
-        json_object_set_new(json_array_get(claims, 0), "has_token", json_true());
-    if (repeat->witness)
-        json_object_set_new(json_array_get(claims, 0), "by_view", json_true());
-    if (digest_names_text(write))
-        json_object_set_new(json_array_get(claims, 0), "ends_with_text", json_true());
-    if (!repeat->has_write_id)
-        json_object_set_new(json_array_get(claims, 0), "key", json_integer(repeat->key));
-    free(write->write.claim);
-    write->write.claim = mem_made(json_dumps(claims, JSON_COMPACT));
-    json_decref(claims);
-}
+constexpr uint64_t TWIN_POLL_MS = 5;
 
 /* ---- earlier writes ---- */
 
-#define KEY_BYTES sizeof "-9223372036854775808"
+constexpr size_t KEY_BYTES = sizeof "-9223372036854775808";
 
-static const char *key_text(json_int_t key, char ret_text[KEY_BYTES])
+static const char *key_text(int64_t key, char ret_text[static KEY_BYTES])
 {
     snprintf(ret_text, KEY_BYTES, "%lld", (long long)key);
     return ret_text;
 }
 
-/* end: the transaction's entries up to and with this write's. A part's key gets no write_id. */
-static void remember(struct txn *txn, json_int_t key, const json_t *part_keys, const char *write_id,
-                     const char *sent, size_t end)
+/* Within a transaction, a job may send one token with all its INSERTs. So a write with a token is known
+ * only by its whole request. This returns that as a claim. */
+static struct claim claim_of_key(int64_t key, const char *write_id, bool is_sure)
+{
+    struct claim claim = claim_of_meta(nullptr);
+    claim.name = key;
+    claim.write_id = write_id;
+    claim.n_blocks = 1;
+    claim.is_sure = is_sure;
+    return claim;
+}
+
+/* Returns the claims by which the transaction's other writes know this one. */
+static struct claims compared(struct write_repeat *repeat)
+{
+    return repeat->token ? (struct claims){.items = &repeat->key, .n = 1} : repeat->claims;
+}
+
+/* end: the transaction's entries up to and with this write's. */
+static void remember(struct txn *txn, const struct claims *claims, size_t end)
 {
     char text[KEY_BYTES];
-    for (size_t i = 0; i <= json_array_size(part_keys); i++) {
-        const json_t *part = json_array_get(part_keys, i);
-        json_object_set_new(txn->write->keys, key_text(part ? json_integer_value(part) : key, text),
-                            json_pack("{s:s*, s:s, s:I, s:I}", "write_id", part ? NULL : write_id,
-                                      "sent", sent, "end", (json_int_t)end, "of",
-                                      (json_int_t)txn->record.created_ms));
+    for (size_t i = 0; i < claims->n; i++) {
+        json_t *meta = json_pack("{s:I, s:I}", "end", (json_int_t)end, "of",
+                                 (json_int_t)txn->record.created_ms);
+        claim_put_meta(&claims->items[i], meta);
+        json_object_set_new(txn->write->keys, key_text(claims->items[i].name, text), meta);
     }
 }
 
-/* Begins the transaction's keys, with those of the writes that an earlier process has recorded. */
+/* Remembers a write that an earlier process has recorded. */
+static void recall_entry(struct txn *txn, size_t at)
+{
+    const struct chxa_write *entry = &txn->record.writes[at];
+    json_t *stored = json_loads(entry->claim, 0, nullptr);
+    struct claims claims = {};
+    while (at < txn->record.n_writes &&
+           strcmp(txn->record.writes[at].write_id, entry->write_id) == 0)
+        at++;
+    struct claim key = claim_of_key(member_number(stored, "key"), entry->write_id, true);
+    if (key.name)
+        claims_add(&claims, &key);
+    else if (!member_true(stored, "has_write_id"))
+        claims_of_entry(entry, &claims);
+    remember(txn, &claims, at);
+    claims_clear(&claims);
+    json_decref(stored);
+}
+
 static void recall(struct txn *txn)
 {
     if (txn->write->keys)
         return;
     txn->write->keys = mem_made(json_object());
-    for (size_t i = 0; i < txn->record.n_writes; i++) {
-        const struct chxa_write *entry = &txn->record.writes[i];
-        json_t *claims = entry->claim ? json_loads(entry->claim, 0, NULL) : NULL;
-        const json_t *claim = json_array_get(claims, 0);
-        size_t end = i + 1;
-        while (claim && end < txn->record.n_writes &&
-               strcmp(txn->record.writes[end].write_id, entry->write_id) == 0)
-            end++;
-        if (json_object_get(claim, "key"))
-            remember(txn, member_number(claim, "key"), json_object_get(claim, "part_hashes"),
-                     entry->write_id, member_text(claim, "sent"), end);
-        json_decref(claims);
-    }
+    for (size_t i = 0; i < txn->record.n_writes; i++)
+        if (txn->record.writes[i].claim)
+            recall_entry(txn, i);
 }
 
-static const json_t *find_key(struct txn *txn, json_int_t key)
+struct earlier {
+    const json_t *last; /* of the remembered claims that the write has too; or NULL */
+    bool is_same;       /* the write repeats the one that has it, and no other */
+};
+
+static struct earlier find_earlier(struct coord_write *write)
 {
+    struct txn *txn = write->op.txn;
+    const struct claims claims = compared(&write->repeat);
+    struct earlier found = {};
+    uint64_t n_same = 0;
+    bool has_several = false;
     char text[KEY_BYTES];
     recall(txn);
-    const json_t *earlier = json_object_get(txn->write->keys, key_text(key, text));
-    /* The id may have stood for another transaction. */
-    return member_number(earlier, "of") == txn->record.created_ms ? earlier : NULL;
-}
-
-/* Returns the equal write, or else the last one that has an equal part; or NULL. */
-static const json_t *find_earlier(const struct coord_write *write)
-{
-    const json_t *equal = find_key(write->op.txn, write->repeat.key), *last = NULL, *key;
-    size_t i = 0;
-    if (write->repeat.has_token) /* a job may send one token with all its INSERTs */
-        return equal;
-    json_array_foreach (write->repeat.part_keys, i, key) {
-        const json_t *one = find_key(write->op.txn, json_integer_value(key));
-        if (one && member_number(one, "end") >= member_number(last, "end"))
-            last = one;
+    for (const struct claim *claim = claims.items; claim < claims.items + claims.n; claim++) {
+        const json_t *meta = json_object_get(txn->write->keys, key_text(claim->name, text));
+        const struct claim theirs = claim_of_meta(meta);
+        enum claim_match match = claim_compare(claim, &theirs);
+        /* The id may have stood for another transaction. */
+        if (member_number(meta, "of") != txn->record.created_ms || match == CLAIM_OTHER)
+            continue;
+        has_several |= found.last && member_number(meta, "end") != member_number(found.last, "end");
+        if (member_number(meta, "end") >= member_number(found.last, "end"))
+            found.last = meta;
+        n_same += match == CLAIM_SAME && claim->block == n_same; /* they are in order */
+        found.is_same = !has_several && n_same == claim->n_blocks;
     }
-    return equal ? equal : last;
+    return found;
 }
 
-static bool has_key(const struct write_repeat *repeat, json_int_t key)
+static bool shares_name(const struct claims *one, const struct claims *other)
 {
-    bool has = repeat->key == key;
-    for (size_t i = 0; !has && i < json_array_size(repeat->part_keys); i++)
-        has = json_integer_value(json_array_get(repeat->part_keys, i)) == key;
-    return has;
+    for (size_t i = 0; i < one->n; i++)
+        for (size_t j = 0; j < other->n; j++)
+            if (one->items[i].name == other->items[j].name)
+                return true;
+    return false;
 }
 
-static bool shares_key(const struct write_repeat *one, const struct write_repeat *other)
+/* True if a write with one of its claims is about to be recorded. */
+static bool has_twin(struct coord_write *write)
 {
-    bool does = has_key(other, one->key);
-    for (size_t i = 0; !does && i < json_array_size(one->part_keys); i++)
-        does = has_key(other, json_integer_value(json_array_get(one->part_keys, i)));
-    return does;
-}
-
-/* True if an equal write, or one with an equal part, is about to be recorded. */
-static bool has_twin(const struct coord_write *write)
-{
-    const struct coord_write *other = NULL;
-    TAILQ_FOREACH (other, &write->op.txn->write->writes, link)
-        if (other != write && other->repeat.is_first && shares_key(&write->repeat, &other->repeat))
+    const struct claims ours = compared(&write->repeat);
+    struct coord_write *other = nullptr;
+    TAILQ_FOREACH (other, &write->op.txn->write->writes, link) {
+        const struct claims theirs = compared(&other->repeat);
+        if (other != write && other->repeat.is_first && shares_name(&ours, &theirs))
             return true;
+    }
     return false;
 }
 
 bool write_repeat_bars_batch(struct coord_write *write)
 {
     struct write_repeat *repeat = &write->repeat;
-    if (!repeat->has_token || !write_may_repeat(write))
+    if (repeat->token == nullptr || !write_may_repeat(write))
         return false;
-    repeat->key = digest_name_rows(write, 0);
-    repeat->is_first = !needs_claim(write) && !has_twin(write) && find_earlier(write) == NULL;
+    repeat->key = claim_of_key(write_claims_token_key(write), write->write_id, true);
+    repeat->is_first =
+        !write_claims_are_needed(write) && !has_twin(write) && find_earlier(write).last == nullptr;
     return !repeat->is_first;
 }
 
 void write_repeat_remember(struct coord_write *write)
 {
-    const struct write_repeat *repeat = &write->repeat;
-    if (repeat->is_first)
-        remember(write->op.txn, repeat->key, repeat->part_keys, write->write_id,
-                 digest_sent(repeat), write->op.txn->record.n_writes);
+    const struct claims claims = compared(&write->repeat);
+    if (write->repeat.is_first)
+        remember(write->op.txn, &claims, write->op.txn->record.n_writes);
 }
 
-/* ---- the step ---- */
+/* ---- the step "repeat" ---- */
 
 static void fail(struct coord_write *write, struct error *error)
 {
@@ -287,10 +177,10 @@ static void fail(struct coord_write *write, struct error *error)
 static size_t count_parts_since(const struct txn *txn, const json_t *earlier,
                                 const struct ch_table *witness)
 {
-    const struct chxa_target table = window_of(witness);
+    const struct chxa_target table = {.database = witness->database, .table = witness->table};
     size_t n = 0;
     for (size_t i = (size_t)member_number(earlier, "end"); i < txn->record.n_writes; i++)
-        if (witness->route == NULL && target_equal(&txn->record.writes[i].target, &table))
+        if (target_equal(&txn->record.writes[i].target, &table))
             n += txn->record.writes[i].n_parts;
     return n;
 }
@@ -298,26 +188,26 @@ static size_t count_parts_since(const struct txn *txn, const json_t *earlier,
 static void window_read(void *arg, int code, struct error *error, const struct table_window *window)
 {
     struct coord_write *write = arg;
-    const json_t *earlier = find_earlier(write);
-    const struct ch_table *witness = &write->graph->tables[write->repeat.witness];
-    size_t parts_since = count_parts_since(write->op.txn, earlier, witness);
-    bool is_equal =
-        earlier == find_key(write->op.txn, write->repeat.key) && *member_text(earlier, "write_id");
-    bool passes_on =
-        !code && witness->route && table_window_passes_on(window, write->repeat.views_too);
+    struct write_repeat *repeat = &write->repeat;
+    const struct earlier earlier = find_earlier(write);
+    const struct ch_table *witness = &write->graph->tables[repeat->witness];
     if (code) {
         fail(write, error);
-    } else if (window->engine && !(passes_on && window->blocks == 0) &&
-               (parts_since >= window->blocks || replaces_rows(write, window->engine))) {
-        write->repeat.is_first = true;
+        return;
+    }
+    /* This server's table stands for those of all shards, unless they have answered with claims. */
+    bool is_seen = window->engine && (window->blocks || !witness->route ||
+                                      (repeat->witness && !table_window_passes_on(window, true)));
+    if (is_seen && (count_parts_since(write->op.txn, earlier.last, witness) >= window->blocks ||
+                    write_claims_are_idle(write, window->engine))) {
+        repeat->is_first = true;
         op_next(&write->op);
-    } else if (window->engine && window->blocks && is_equal && write->repeat.is_sure &&
-               strcmp(member_text(earlier, "sent"), digest_sent(&write->repeat)) == 0) {
-        mem_replace(&write->write_id, member_text(earlier, "write_id"));
+    } else if (earlier.is_same && (is_seen || repeat->witness == 0)) {
+        mem_replace(&write->write_id, member_text(earlier.last, "write_id"));
         write->replaying = true;
         write_unstage(write);
     } else {
-        error_set(&write->op.error, CHXA_E_TARGET_UNSUPPORTED,
+        error_set(&write->op.error, CHXA_E_REPEATED,
                   "this INSERT looks like a repeat of an earlier one in its transaction. chxad "
                   "cannot tell whether ClickHouse would drop all of it, because of %s.%s, so "
                   "nothing of it was inserted. To make retries safe, give each INSERT a write_id, "
@@ -327,65 +217,123 @@ static void window_read(void *arg, int code, struct error *error, const struct t
     }
 }
 
-static void values_hashed(void *arg, const struct ch_answer *answer)
+/* Gives the write's entry its claims. A share's are its root's. */
+static void store_claims(struct coord_write *write)
 {
-    struct coord_write *write = arg;
-    if (answer->code) {
-        fail(write, answer->error);
-        return;
-    }
-    digest_take_values(write, answer->rows);
-    op_goto(&write->op, write_repeat);
-}
-
-static void scope_found(void *arg, int code, struct error *error, enum dedup_scope scope,
-                        bool is_async)
-{
-    struct coord_write *write = arg;
-    struct write_repeat *repeat = &write->repeat;
-    struct op *op = &write->op;
-    (void)is_async;
-    repeat->views_too = scope == DEDUP_VIEWS_TOO;
-    if (code) {
-        fail(write, error);
-        return;
-    }
-    if (scope == DEDUP_NOWHERE || !find_witness(write)) {
-        op_next(&write->op);
-        return;
-    }
-    struct buf sql = {0};
-    if (digest_needs_values(write, &sql)) {
-        const struct ch_statement statement = {.sql = buf_str(&sql),
-                                               .shape = CH_ROWS("nn"),
-                                               .timeout_ms =
-                                                   op->coord->config->clickhouse_timeout_ms +
-                                                   write->write.rows / SLOWEST_ROWS_PER_MS};
-        ch_query_tables(op->coord->client, &statement, values_hashed, write);
-        buf_clear(&sql);
-        return;
-    }
-    repeat->is_sure &= digest_proves_rows(write);
-    repeat->key = digest_name_rows(write, repeat->has_token ? 0 : repeat->witness);
-    json_decref(repeat->part_keys);
-    repeat->part_keys = digest_name_parts(write);
-    make_claims(write);
-    const struct chxa_target table = window_of(&write->graph->tables[repeat->witness]);
-    if (repeat->has_write_id) {
-        op_next(&write->op);
-    } else if (has_twin(write)) {
-        op_retry(op, NULL, TWIN_POLL_MS);
-    } else if (find_earlier(write)) {
-        table_window_load(op->coord->client, &op->coord->caps, table.database, table.table, NULL, 0,
-                          window_read, write);
-    } else {
-        repeat->is_first = true;
-        op_next(&write->op);
-    }
+    const struct write_repeat *repeat = &write->repeat;
+    json_t *stored =
+        mem_made(json_pack("{s:i, s:o}", "format", 2, "claims", claims_encode(&repeat->claims)));
+    if (repeat->has_write_id)
+        json_object_set_new(stored, "has_write_id", json_true());
+    else if (repeat->token)
+        json_object_set_new(stored, "key", json_integer(repeat->key.name));
+    free(write->write.claim);
+    write->write.claim = mem_made(json_dumps(stored, JSON_COMPACT));
+    json_decref(stored);
 }
 
 void write_repeat(struct op *op)
 {
     struct coord_write *write = (struct coord_write *)op;
-    dedup_find_scope(op->coord, write->repeat.insert, scope_found, write);
+    struct write_repeat *repeat = &write->repeat;
+    write_claims_make(write);
+    if (repeat->claims.n == 0 || write->share.hop) {
+        op_next(op);
+        return;
+    }
+    const struct claim *first = repeat->claims.items;
+    bool is_sure = false;
+    for (size_t i = 0; i < repeat->claims.n; i++)
+        is_sure |= first[i].is_sure;
+    if (repeat->token)
+        repeat->key = claim_of_key(write_claims_token_key(write), write->write_id, is_sure);
+    store_claims(write);
+    if (repeat->has_write_id) {
+        op_next(op);
+    } else if (has_twin(write)) {
+        op_retry(op, nullptr, TWIN_POLL_MS);
+    } else if (find_earlier(write).last) {
+        table_window_load(op->coord->client, &op->coord->caps, first->database, first->table,
+                          nullptr, 0, window_read, write);
+    } else {
+        repeat->is_first = true;
+        op_next(op);
+    }
+}
+
+/* ---- the step "direct" ---- */
+
+/* True if no other table, shard or replica could lack the rows that the write's own table has. */
+static bool is_alone(struct coord_write *write)
+{
+    const struct txn_target *target = write->target;
+    for (size_t i = 1; write->repeat.scope == DEDUP_VIEWS_TOO && i < n_filled(write); i++)
+        if (filled_at(write, i).entry->rows)
+            return false;
+    return write->share.hop == 0 && write->write.shares == nullptr &&
+           write->op.txn->record.quorum <= 1 &&
+           (target->n_quorums == 0 || target->quorums[0].replicas <= 1);
+}
+
+static void direct_judged(void *arg, int code, struct error *error, enum direct_verdict verdict)
+{
+    struct coord_write *write = arg;
+    if (code) {
+        error_set(&write->op.error, CHXA_E_BUSY,
+                  "chxad cannot tell yet whether these rows repeat an INSERT: try again. %s",
+                  error_message(error));
+        write_unstage(write);
+    } else if (verdict == DIRECT_NEW) {
+        op_next(&write->op);
+    } else if (verdict == DIRECT_STORED && is_alone(write)) {
+        write->repeat.is_first = false;
+        mem_replace(&write->write.claim, nullptr);
+        write_drop_rows(write);
+    } else {
+        error_set(
+            &write->op.error, CHXA_E_REPEATED,
+            "this INSERT looks like a repeat of one that went directly to ClickHouse, or that "
+            "had its token. chxad cannot tell whether ClickHouse would drop all of it, because "
+            "%s. Nothing of it was inserted. " REPEAT_ADVICE,
+            verdict == DIRECT_STORED
+                ? "the table has its rows, but its views, other shards or other replicas may not"
+                : "the table may not have all of its rows");
+        write_unstage(write);
+    }
+}
+
+/* True if the transaction removes rows of the write's table, which may be those of the earlier INSERT. */
+static bool replaces_rows(const struct coord_write *write)
+{
+    const struct chxa_record *record = &write->op.txn->record;
+    return write->condition || write->overwrite.value ||
+           delete_find(record, &write->write.target) ||
+           overwrite_find(record, &write->write.target);
+}
+
+void write_direct(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    const struct write_repeat *repeat = &write->repeat;
+    const struct chxa_record *record = &op->txn->record;
+    bool is_implicit =
+        chxa_has_prefix(record->parent ? record->parent : op->xid, INSERT_XID_PREFIX);
+    /* A job's INSERTs go astray if its BEGIN is lost. Those of a shipper do not, so it pays only for a token. */
+    bool has_ids =
+        repeat->use == SCRATCH_IDS && repeat->witness == 0 && (repeat->token || !is_implicit);
+    const struct direct_question question = {
+        .xid = op->xid,
+        .table = &write->graph->tables[0],
+        .entry = &write->write,
+        .claims = has_ids ? &repeat->claims : nullptr,
+        .token = repeat->token,
+        .is_queued = repeat->queue == DEDUP_BY_INSERT,
+        .asks_old_token = repeat->token && is_implicit && write->share.hop == 0,
+    };
+    mem_replace(&write->write.write_id, write->write_id);
+    if (repeat->claims.n && (has_ids || question.asks_old_token) &&
+        write_claims_are_needed(write) && !replaces_rows(write))
+        direct_insert_find(op->coord, &question, direct_judged, write);
+    else
+        op_next(op);
 }

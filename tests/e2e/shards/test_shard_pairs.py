@@ -1,0 +1,69 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Through a Distributed table too, chxad stores and drops what direct INSERTs would."""
+
+import pytest
+
+from callers import new_name
+from insert_pairs import OTHERS, REPEAT, SAMPLE, Judge, beside
+from jobs import Job
+
+pytestmark = [pytest.mark.versions, pytest.mark.both_pairs, pytest.mark.usefixtures("only_26")]
+
+DIRECTLY = {"distributed_foreground_insert": 1, "prefer_localhost_replica": 0, "async_insert": 0}
+
+
+class OnShards(Judge):
+    def __init__(self, shards, way):
+        self.shards = shards
+        direct = Job(shards.servers[0], "http", "default", user="admin", **DIRECTLY)
+        super().__init__(shards.engines[0], direct, Job(shards.nodes[0], "http", "default", user="default", **DIRECTLY), way)
+
+    def make(self, pair):
+        kind, order = pair.engine.format(window="replicated_deduplication_window").split(" ", 1)
+        return self.shards.make(new_name(), pair.columns, order, engine=f"Replicated{kind}")
+
+    def between(self, pair, table):
+        if pair.alter:
+            self.shards.query_all(f"ALTER TABLE {beside(table, '_local')} {pair.alter.format(window='replicated_deduplication_window')}")
+        if pair.alter and "SETTING" not in pair.alter:
+            self.shards.query_all(f"ALTER TABLE {table} {pair.alter}")
+        self.shards.query_all(f"SYSTEM STOP MERGES {beside(table, '_local')}")
+
+    def count(self, table):
+        return sum(one.count(beside(table, "_local")) for one in self.shards.engines)
+
+    def may_refuse(self, pair):
+        """A token counts only with the same request, because other rows may go to other shards."""
+        return super().may_refuse(pair) or (pair.second and "insert_deduplication_token" in pair.second.settings)
+
+
+@pytest.mark.parametrize("way", ["implicit", pytest.param("job", marks=pytest.mark.slow)])
+def test_a_sample_of_pairs(start_shards, way):
+    assert OnShards(start_shards(2, 1), way).differences(SAMPLE) == {}
+
+
+@pytest.mark.slow
+def test_the_other_pairs(start_shards):
+    """A Distributed table takes no EPHEMERAL column to its shards."""
+    pairs = {name: pair for name, pair in OTHERS.items() if "EPHEMERAL" not in pair.columns}
+    assert OnShards(start_shards(2, 1), "jobs").differences(pairs) == {}
+
+
+@pytest.mark.slow
+def test_a_token_is_known_whatever_shards_its_rows_take(start_shards):
+    shards = start_shards(2, 1)
+    table = shards.make("t", "k UInt32", key="rand()", engine="ReplicatedMergeTree")
+    job = Job(shards.nodes[0], "http", "default", user="default", implicit_transaction=1)
+    job.run(*[f"INSERT INTO {table} VALUES (1)"] * 8, insert_deduplication_token="a")
+    assert sum(shards.counts("t_local")) == 1
+
+
+@pytest.mark.slow
+def test_a_direct_first_attempt_is_not_doubled(start_shards):
+    shards = start_shards(2, 1)
+    insert = f"INSERT INTO {shards.make('t', 'k UInt32', engine='ReplicatedMergeTree')} VALUES (1), (2)"
+    judge = OnShards(shards, "jobs")
+    settings = {} if judge.has_choice else {"insert_deduplication_token": "a"}
+    judge.direct.run(insert, **settings)
+    judge.staged.run("BEGIN").fails(insert, REPEAT, **settings)
+    assert shards.counts("t_local") == [1, 1]
