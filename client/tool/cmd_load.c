@@ -61,7 +61,7 @@ static int check_repeats(const struct load *load)
         char *real = file->is_regular ? realpath(file->path, NULL) : NULL;
         const char *key = real ? tool_keep(real) : file->path;
         if (json_object_get(seen, key) && !file->is_staged) {
-            tool_complain("%s is named twice; nothing was loaded. --as-is loads it twice",
+            tool_complain("%s is named twice; nothing was loaded. --as-is sends it twice",
                           load_name_of(file));
             return TOOL_FAILED;
         }

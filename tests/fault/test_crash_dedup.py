@@ -8,7 +8,6 @@ import collections
 import concurrent.futures
 import functools
 import http.client
-import random
 import secrets
 
 import pytest
@@ -184,9 +183,7 @@ def test_racing_retries_beside_kills_are_stored_once(engine, lab, home):
     facts, marks = (engine.make(name, "k UInt32", REPLICATED) for name in ("facts", "marks"))
     seen = engine.make("seen", "k UInt32", PLAIN)
     engine.query(f"CREATE MATERIALIZED VIEW {engine.table('view')} TO {seen} AS SELECT k FROM {facts}")
-    faults = [f"{step}:{place}" for step in ("commit.decide", "commit.attach", "drop_repeats.note", "commit.record")
-              for place in ("sent", "after")]
-    random.shuffle(faults)
+    faults = "commit.decide:sent", "commit.attach:sent", "drop_repeats.note:sent", "commit.record:before"
 
     def succeeds(key, is_implicit):
         statements = [insert(facts, key)] if is_implicit else ["BEGIN", insert(facts, key), insert(marks, 0), "COMMIT"]

@@ -4,13 +4,12 @@
 import pytest
 
 import stored
-import versions
 from clickhouse_http import ask
 from life import Chxad
 from old_store import HOUR_MS, await_rounds, set_age
 from rest import Client, until
 from sql_session import insert, keys
-from store_budget import EAGER, kinds, pass_hours, table  # noqa: F401
+from store_budget import EAGER, await_window, kinds, pass_hours, table  # noqa: F401
 
 pytestmark = pytest.mark.parametrize("engine_name", ["25.8"])
 
@@ -24,6 +23,7 @@ def test_the_next_pass_finishes_one_that_has_failed(engine, table, start_node, f
     for key in range(8):
         ask(node.url, body=insert(table, key)).ok()
     node.stop()
+    await_window(engine, 5)
     with stored.opened(node.store) as store:
         set_age(store, HOUR_MS)
     node.options |= EAGER
@@ -36,7 +36,6 @@ def test_the_next_pass_finishes_one_that_has_failed(engine, table, start_node, f
     await_rounds(node)
     pass_hours(node, 4)
     client = Client(node.url)
-    claims = 2 if versions.numbers(engine.server.version) >= (26, 7) else 1  # the second names the INSERT's text
-    until(lambda: kinds(client) == {"insert": 5, "part": 5 * claims}, lambda: kinds(client), seconds=30)
+    until(lambda: kinds(client) == {"insert": 5, "part": 5}, lambda: kinds(client), seconds=30)
     ask(node.url, body=insert(table, 3)).ok()  # the oldest in the window
     assert keys(engine, table) == list(range(8))

@@ -10,7 +10,7 @@ from old_data import listed
 from old_store import await_rounds
 from rest import Client, until
 from sql_session import Session, insert, keys
-from store_budget import EAGER, kinds, pass_hours, table  # noqa: F401
+from store_budget import EAGER, await_window, kinds, pass_hours, short_window, table  # noqa: F401
 from tool import Tool
 
 pytestmark = pytest.mark.parametrize("engine_name", ["25.8"])
@@ -126,8 +126,9 @@ def test_a_batch_is_remembered_while_it_is_in_the_window(engine, table, start_no
 
     for key in range(4, 10):
         engine.query(insert(table, key))
+    await_window(engine, 5)
     pass_hours(node, 16)
-    until(lambda: kinds(client) == {"last": 1, **({"token": 2} if token else {"insert": 1})}, lambda: kinds(client))
+    until(lambda: kinds(client) == {"last": 1, "insert": 1}, lambda: kinds(client))
     ship(2, query_id="mine")
     assert keys(engine, table) == list(range(1, 10))
 
@@ -135,16 +136,14 @@ def test_a_batch_is_remembered_while_it_is_in_the_window(engine, table, start_no
 @both_stores
 def test_claims_go_with_their_ids_whatever_their_partitions(engine, store_name, start_node):
     """No partition gets a window of later blocks, but the table does."""
-    eager = "cleanup_delay_period = 1, max_cleanup_delay_period = 1, cleanup_delay_period_random_add = 0"
     family = f"ReplicatedMergeTree('/{engine.database}/t', 'a') PARTITION BY k ORDER BY k"
-    table = engine.make("t", "k UInt64", f"ENGINE = {family} SETTINGS replicated_deduplication_window = 6, {eager}")
+    table = engine.make("t", "k UInt64", f"ENGINE = {family} SETTINGS {short_window(6)}")
     node = start_node(engine, store_name, store_bytes_budget="10kB", sink_retention_ms=1000)
     client = Client(node.url)
     jobs = [f"INSERT INTO {table} VALUES ({key}), ({key + 1}), ({key + 2})" for key in range(0, 36, 3)]
     for job in jobs:
         committed(node, job)
-    ids = f"SELECT count() FROM system.zookeeper WHERE path = '/{engine.database}/t/blocks'"
-    until(lambda: engine.value(ids) == "6", seconds=60)
+    await_window(engine, 6)
     pass_hours(node, 1)
     until(lambda: kinds(client)["sql"] == 2, lambda: kinds(client))
     assert 6 <= kinds(client)["part"] <= 8
