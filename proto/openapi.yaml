@@ -1734,7 +1734,7 @@ components:
                 properties:
                   write_id: {type: string}
                   table: {type: string}
-                  earlier: {type: string, description: The transaction that has its rows.}
+                  earlier: {type: string, description: "The transaction that has its rows, or `direct`."}
         writes:
           type: array
           description: >-

@@ -281,10 +281,15 @@ static char *repeats_of(const struct chxa_record *record)
     return text;
 }
 
+bool chxa_write_was_emptied(const struct chxa_write *write)
+{
+    return write->repeats && strcmp(write->repeats, CHXA_REPEATS_DIRECT) != 0;
+}
+
 bool chxa_record_has_repeats(const struct chxa_record *record)
 {
     for (size_t i = 0; i < record->n_writes; i++)
-        if (record->writes[i].repeats)
+        if (chxa_write_was_emptied(&record->writes[i]))
             return true;
     return false;
 }

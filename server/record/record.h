@@ -111,6 +111,9 @@ static inline bool chxa_record_removes(const struct chxa_record *record)
     return record->overwrites || record->deletes;
 }
 
+/* As a write's `repeats`: the earlier INSERT has left no claim, so the write was recorded without rows. */
+#define CHXA_REPEATS_DIRECT "direct"
+
 #define CHXA_CLAIM_PREFIX "part:"
 /* True for a claim (op/txn/txn_claims.h). It has no user, but names a user's transaction. */
 bool chxa_record_is_claim(const struct chxa_record *record);
@@ -157,7 +160,9 @@ bool chxa_record_discards(const struct chxa_record *record, uint64_t number);
 void chxa_record_set_discarded(struct chxa_record *record, const struct chxa_record *whole,
                                const uint64_t *numbers, size_t n_numbers);
 
-/* True if a prepare has dropped one of its writes as a repeat. The record must have its writes. */
+/* True if a prepare has emptied the entry, as opposed to its own write. */
+bool chxa_write_was_emptied(const struct chxa_write *write);
+/* True if that is so for one of its writes, which the record must have. */
 bool chxa_record_has_repeats(const struct chxa_record *record);
 /* Returns their number, once the transaction is prepared or decided. */
 uint64_t chxa_record_count_repeats(const struct chxa_record *record);

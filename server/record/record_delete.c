@@ -273,6 +273,15 @@ int delete_check_entry(const struct chxa_record *record, const struct chxa_write
 
 int delete_check(const struct chxa_record *record, struct error *error)
 {
+    for (const struct chxa_write *it = record->writes; it < record->writes + record->n_writes; it++)
+        if (it->repeats && !it->dropped && !chxa_write_was_emptied(it) &&
+            delete_needs_write(record, it))
+            return error_set(
+                error, CHXA_E_REPEATED,
+                "write %s looks like a repeat of a direct INSERT into %s.%s. It cannot be "
+                "dropped, because the transaction also removes rows, which that write may have "
+                "copied. Nothing was stored. Roll back, and leave it out, or give the job an id",
+                it->write_id, it->target.database, it->target.table);
     bool deletes = delete_in(record);
     int code = 0;
     for (size_t i = 0; code == 0 && i < record->n_writes; i++)

@@ -59,7 +59,8 @@ json_t *delete_missed_views(const struct chxa_record *root);
  * Errors: INVALID_REQUEST for a wrong order or mix, INVALID_QUERY above DELETE_BYTES_MAX. */
 int delete_check_entry(const struct chxa_record *record, const struct chxa_write *entry,
                        bool is_spread, struct error *error);
-/* Checks all entries, because writes may have run side by side. */
+/* Checks all entries, because writes may have run side by side. REPEATED: it needs a write that was dropped as
+ * the repeat of a direct INSERT. */
 int delete_check(const struct chxa_record *record, struct error *error);
 /* Refuses a list of writes, as the keys of an object, that leaves out a DELETE: INVALID_REQUEST. */
 int delete_check_kept(const struct chxa_record *record, const json_t *names, struct error *error);

@@ -466,7 +466,7 @@ static void writes_line(void *arg, char *line)
         reading->damaged = true;
     } else {
         for (size_t i = 0, at = 0; i < n; i++) {
-            if (writes[i].merged || writes[i].repeats) {
+            if (writes[i].merged || chxa_write_was_emptied(&writes[i])) {
                 reading->damaged |= !replace_entry(record, &writes[i], &at);
                 continue;
             }

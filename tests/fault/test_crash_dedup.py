@@ -26,7 +26,6 @@ pytestmark = pytest.mark.parametrize("engine_name", ["25.8"])
 
 STEPS = steps_in_code("FOR_DEDUP")
 SHARD_STEPS = {
-    "partial_repeat_nodes.branch",
     "kept_rows_nodes.owner",
     "kept_rows_nodes.nodes",
     "kept_rows_nodes.other",
@@ -45,7 +44,7 @@ def life(engine, home):
     started.stop()
 
 
-def ship(life, table, values, status=200, **settings):
+def ship(life, table, values, **settings):
     """Sends an INSERT until it gets a final response, and restarts a node that has died."""
 
     def is_answered():
@@ -54,8 +53,8 @@ def ship(life, table, values, status=200, **settings):
         except (OSError, http.client.HTTPException):
             life.buried()
             return False
-        assert reply.status in (status, 503), reply
-        return reply.status == status
+        assert reply.status in (200, 503), reply
+        return reply.status == 200
 
     until(is_answered, life.server.log_tail)
 
@@ -83,11 +82,11 @@ def story_token(life, engine):
 
 
 def story_renamed(life, engine):
-    """A token is refused under another table's name."""
+    """A token is known under another table's name."""
     table, renamed = engine.make(new_name(), "k UInt32", WINDOW), engine.table(new_name())
     ship(life, table, "(1)", insert_deduplication_token="a")
     engine.query(f"RENAME TABLE {table} TO {renamed}")
-    ship(life, renamed, "(1)", status=422, insert_deduplication_token="a")
+    ship(life, renamed, "(1)", insert_deduplication_token="a")
     assert keys(engine, renamed) == [1]
     engine.query(f"TRUNCATE TABLE {renamed}")
     ship(life, renamed, "(1)", insert_deduplication_token="a")
@@ -242,7 +241,7 @@ def test_every_step_of_shards_is_visited(start_shards, home, monkeypatch):
         return ask(shards.nodes[0].url, body=f"INSERT INTO {table} VALUES (1), (2)", query_id=query_id).status
 
     ask(shards.nodes[0].url, body=f"INSERT INTO {table} VALUES (3), (4)", insert_deduplication_token="a").ok()
-    assert [send("first"), send("second"), send("first")] == [200, 422, 200]
+    assert [send("first"), send("second"), send("first")] == [200, 200, 200]
     shards.nodes[1].stop()
     assert send("first") == 503
     assert shards.counts("t_local") == [2, 2]
@@ -277,7 +276,7 @@ def test_a_token_is_known_after_a_slow_commit_and_a_rename(life, engine):
     engine.query(f"RENAME TABLE {table} TO {renamed}")
     reply = ask(life.server.url, body=f"INSERT INTO {renamed} VALUES (1)", insert_deduplication_token="a")
     assert keys(engine, renamed) == [1]
-    assert reply.status == 422
+    assert reply.status == 200
 
 
 @pytest.mark.big

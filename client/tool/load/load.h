@@ -42,7 +42,7 @@ struct load {
     size_t files_per_write; /* 0: each has its own */
     json_t *unmatched;      /* ids of writes from an earlier run that no file has matched yet */
     json_t *notes;          /* lines to print when all files are staged; NULL: none */
-    json_t *sent;           /* {id of a write with rows: [[name, bytes] of its files]} */
+    json_t *sent;           /* {write id: [[name, bytes, has rows] of its files]} */
     json_t *headers;        /* for load_siblings.h */
     bool is_over_limit;     /* of parts: the same files would fail again */
     bool must_start_over;   /* it can never commit: roll it back, and free its id */
@@ -105,9 +105,9 @@ int load_write_files(struct load *load);
 /* The same for plan.is_select. */
 int load_select(struct load *load);
 
-/* Notes a file of a write that has staged rows. */
+/* Notes a file that a write has sent. */
 void load_repeats_note(struct load *load, const char *write_id, const struct load_file *file,
-                       uint64_t body_bytes);
+                       uint64_t body_bytes, bool has_rows);
 /* After the prepare or the commit: names the files that it has dropped, and corrects the totals. */
 void load_repeats_report(struct load *load);
 

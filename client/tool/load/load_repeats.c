@@ -8,13 +8,13 @@
 #include "load.h"
 
 void load_repeats_note(struct load *load, const char *write_id, const struct load_file *file,
-                       uint64_t body_bytes)
+                       uint64_t body_bytes, bool has_rows)
 {
     json_t *files = json_object_get(load->sent, write_id);
     if (files == nullptr)
         json_object_set_new(load->sent, write_id, files = json_array());
-    json_array_append_new(
-        files, json_pack("[s, I]", text_safe(load_name_of(file)), (json_int_t)body_bytes));
+    json_array_append_new(files, json_pack("[s, I, b]", text_safe(load_name_of(file)),
+                                           (json_int_t)body_bytes, has_rows));
 }
 
 /* The record lists only the first repeats, but each has become a write without rows. */
@@ -25,9 +25,13 @@ static void report_write(struct load *load, const json_t *write, const json_t *l
     for (size_t i = 0; i < json_array_size(listed); i++)
         if (strcmp(member_text(json_array_get(listed, i), "write_id"), write_id) == 0)
             earlier = member_text(json_array_get(listed, i), "earlier");
+    bool is_repeat = *earlier;
+    for (size_t i = 0; i < json_array_size(files); i++)
+        is_repeat |= json_is_true(json_array_get(json_array_get(files, i), 2));
+    if (!is_repeat)
+        return;
     const char *why = strcmp(earlier, load->xid) == 0 ? "another file has the same rows"
-                      : *earlier ? tool_printf("%s has stored the same rows", text_safe(earlier))
-                                 : "the same rows are stored already";
+                                                      : "the table has its rows already";
     for (size_t i = 0; i < json_array_size(files); i++) {
         const json_t *file = json_array_get(files, i);
         load->body_bytes -= (uint64_t)json_integer_value(json_array_get(file, 1));
@@ -35,7 +39,7 @@ static void report_write(struct load *load, const json_t *write, const json_t *l
             tool_complain("%s is skipped: %s", member_at(file, 0), why);
     }
     const json_t *shown = json_object_get(load->tool->document, "files");
-    for (size_t i = 0; files && i < json_array_size(shown); i++)
+    for (size_t i = 0; i < json_array_size(shown); i++)
         if (strcmp(member_text(json_array_get(shown, i), "write_id"), write_id) == 0)
             json_object_update_new(json_array_get(shown, i),
                                    json_pack("{s:b, s:i, s:i, s:i}", "repeat", true, "rows", 0,

@@ -202,8 +202,7 @@ static void add_results(struct body *body, const struct chxa_written *written)
             (i + 1 < body->n ? share[1].rows_before : body->rows.n) - share->rows_before;
         bool has_rows = body->is_counted ? read > 0 : written->rows > 0 || written->replay;
         load->body_bytes += share->bytes;
-        if (written->rows)
-            load_repeats_note(load, body->write_id, &body->files[i], share->bytes);
+        load_repeats_note(load, body->write_id, &body->files[i], share->bytes, has_rows);
         load_report_note(load, &body->files[i], share->detected, has_rows);
         if (share->skips)
             load_report_loss(load, load_name_of(&body->files[i]), share->skips);

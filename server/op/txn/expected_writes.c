@@ -145,7 +145,8 @@ int expected_writes_check_seen(const struct txn *txn, const struct view_graph *g
                              "write %s may have read its rows in %s.%s: " WRITE_AGAIN,
                              seen->write_id, write->write_id, seen->target.database,
                              seen->target.table);
-        if ((write->dropped || write->repeats) && !chxa_is_share(record, write->write_id) &&
+        if ((write->dropped || chxa_write_was_emptied(write)) &&
+            !chxa_is_share(record, write->write_id) &&
             view_graph_reads(graph, write->target.database, write->target.table))
             seen = write;
     }

@@ -380,6 +380,7 @@ static void rows_dropped(struct op *op)
     struct coord_write *write = (struct coord_write *)op;
     for (size_t i = 0; i < n_filled(write); i++)
         forget_parts(filled_at(write, i).entry);
+    mem_replace(&write->write.repeats, CHXA_REPEATS_DIRECT);
     op_goto(op, write_record);
 }
 

@@ -82,6 +82,18 @@ def test_a_job_that_may_remove_what_it_has_copied_is_refused(engine, node):  # n
     assert (keys(engine, archive), keys(engine, inbox)) == ([1, 5], [1])
 
 
+def test_the_same_after_a_direct_insert(engine, node):  # noqa: F811
+    archive, inbox = engine.make("archive", "k UInt32", REPLICATED), engine.make("inbox", "k UInt32", PLAIN)
+    token, job = {"insert_deduplication_token": "a"}, Job(node, "http", engine.database)
+    for table in archive, inbox:
+        engine.query(insert(table, 1), settings=token | {"async_insert": 0})
+    job.run("BEGIN").run(insert(archive, 1), **token).run(f"DELETE FROM {inbox} WHERE k = 1")
+    job.fails("COMMIT", REPEAT, "removes rows")
+    job.run("BEGIN").run(insert(archive, 1), **token).run(insert(inbox, 2))
+    assert job.session.send("COMMIT").ok().headers["X-Chxa-Repeats"] == "1"
+    assert (keys(engine, archive), keys(engine, inbox)) == ([1], [1, 2])
+
+
 def test_a_repeat_whose_view_reloads_a_table_is_refused(engine, node):  # noqa: F811
     table, seen = engine.make("t", "k UInt32", REPLICATED), engine.make("seen", "k UInt32", PLAIN)
     engine.query(f"CREATE MATERIALIZED VIEW {engine.table('view')} TO {seen} AS SELECT k FROM {table}")

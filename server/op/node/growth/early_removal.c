@@ -7,7 +7,7 @@
  *   a BEGIN, an INSERT or    if it has no claims, or has left its tables' windows; but not while its
  *   an unnamed transaction   session is bound
  *   a claim                  if its INSERT has left them, or was not stored
- *   a note, branch or copy   after the transaction that it belongs to
+ *   a branch or copy         after the transaction that it belongs to
  *
  * The node's last commit stays, because recovery would take its absence for a restored store. So does
  * a root that a branch needs (coord_forget_seen). The start of history does not move.
@@ -25,7 +25,6 @@
 #include "base/mem.h"
 #include "op/commit/commit_note.h"
 #include "op/dedup/remembered.h"
-#include "op/dedup/token_upgrade.h"
 #include "op/node/node_state.h"
 #include "op/session/session.h"
 #include "op/txn/claim.h"
@@ -53,15 +52,14 @@ struct early_removal {
     struct chxa_record *records;
     size_t n_records, at;
     size_t in_flight; /* removals */
-    op_step_run *after_removals;
+    bool awaits_removals;
     /* The transaction on which the current record depends; it may be that one itself */
-    struct chxa_record subject; /* only xid and created_ms, which is 0 for a root */
-    char *token_note;
+    struct chxa_record subject;  /* only xid and created_ms, which is 0 for a root */
     json_t *claim;               /* the meta, if the current record is a claim */
     struct filled_tables tables; /* those of the subject's that matter */
 };
 
-static op_step_run read_last_commit, choose_range, list_page, judge_record, read_note, read_subject,
+static op_step_run read_last_commit, choose_range, list_page, judge_record, read_subject,
     remove_record, end_page;
 
 static const struct op_step early_removal_steps[] = {
@@ -73,8 +71,6 @@ static const struct op_step early_removal_steps[] = {
     {"list", list_page, STEP_READS, FOR_RETENTION},
     /* for each record: keep it, go on at "remove", or name the transaction on which it depends */
     {"judge", judge_record, STEP_LEADS, FOR_RETENTION},
-    /* if that has a token: read its note */
-    {"note", read_note, STEP_READS, FOR_RETENTION},
     /* check that it is gone, or has left its windows */
     {"subject", read_subject, STEP_READS, FOR_RETENTION},
     /* start to remove the record; back to "judge" */
@@ -152,6 +148,7 @@ static void listed(void *arg, const struct store_result *result)
     pass->records = mem_array(result->n_records, sizeof *pass->records);
     pass->n_records = result->n_records;
     pass->at = 0;
+    pass->awaits_removals = false;
     for (size_t i = 0; i < result->n_records; i++)
         chxa_record_copy(&result->records[i], &pass->records[i]);
     op_next(&pass->op);
@@ -195,18 +192,18 @@ static void decide(void *arg, bool goes)
     op_goto(&pass->op, goes ? remove_record : judge_record);
 }
 
-/* Goes on with a step once no removal is in flight. */
-static void await_removals(struct early_removal *pass, op_step_run *step)
+/* Ends the page once no removal is in flight. */
+static void await_removals(struct early_removal *pass)
 {
-    pass->after_removals = pass->in_flight ? step : NULL;
     if (pass->in_flight == 0)
-        op_goto(&pass->op, step);
+        op_goto(&pass->op, end_page);
+    else
+        pass->awaits_removals = true;
 }
 
 static void set_subject(struct early_removal *pass, const char *xid, int64_t created_ms)
 {
     mem_replace(&pass->subject.xid, xid);
-    mem_replace(&pass->token_note, NULL);
     json_decref(pass->claim);
     pass->claim = NULL;
     pass->subject.created_ms = created_ms;
@@ -233,7 +230,7 @@ static void judge_record(struct op *op)
 {
     struct early_removal *pass = (struct early_removal *)op;
     if (pass->at == pass->n_records) {
-        await_removals(pass, end_page);
+        await_removals(pass);
         return;
     }
     const struct chxa_record *record = current(pass);
@@ -249,28 +246,9 @@ static void judge_record(struct op *op)
     } else if (kind == OWN_BRANCH) {
         set_subject(pass, record->parent, 0);
         op_goto(op, read_subject);
-    } else if (kind == OWN_NOTE) {
-        char *colon = strrchr(pass->subject.xid, ':');
-        pass->subject.created_ms = strtoll(colon + 1, NULL, 10);
-        *colon = '\0';
-        await_removals(pass, read_subject); /* one of them is probably its token's */
     } else {
-        op_goto(op, own_id_kind(pass->subject.xid) == OWN_TOKEN ? read_note : read_subject);
+        op_next(op);
     }
-}
-
-static void note_read(void *arg, const struct store_result *result)
-{
-    struct early_removal *pass = arg;
-    mem_replace(&pass->token_note, result->code ? NULL : result->record->meta);
-    op_next(&pass->op);
-}
-
-static void read_note(struct op *op)
-{
-    char xid[CHXA_XID_BYTES_MAX + 1];
-    store_get(op->coord->store, token_upgrade_note_xid(&((struct early_removal *)op)->subject, xid),
-              note_read, op);
 }
 
 static void memory_known(void *arg, int code, struct error *)
@@ -290,8 +268,7 @@ static void ask_tables(struct early_removal *pass, const struct chxa_record *sub
         decide(pass, false);
         return;
     }
-    struct filled_tables all = {.note = pass->token_note ? json_loads(pass->token_note, 0, NULL)
-                                                         : commit_note_read(subject)};
+    struct filled_tables all = {.note = commit_note_read(subject)};
     json_t *only = json_pack("{s:b}", "with_views", true);
     if (*claim.write_id && !member_true(pass->claim, "is_mixed"))
         json_object_set_new(member_object(only, "writes"), claim.write_id, json_true());
@@ -312,11 +289,8 @@ static void subject_read(void *arg, const struct store_result *result)
         return;
     }
     bool is_another = kind != OWN_BRANCH && subject->created_ms != pass->subject.created_ms;
-    if (is_another || kind == OWN_BRANCH || kind == OWN_NOTE ||
-        !chxa_record_ended_normally(subject))
+    if (is_another || kind == OWN_BRANCH || !chxa_record_ended_normally(subject))
         decide(pass, is_another);
-    else if (kind == OWN_TOKEN && pass->token_note == NULL) /* a client may have chosen this id */
-        decide(pass, false);
     else if (subject->state == CHXA_ABORTED)
         decide(pass, true);
     else
@@ -333,8 +307,8 @@ static void removed(void *arg, const struct coord_reply *reply)
 {
     struct early_removal *pass = arg;
     pass->n_removed += reply->code == 0;
-    if (--pass->in_flight == 0 && pass->after_removals)
-        await_removals(pass, pass->after_removals);
+    if (--pass->in_flight == 0 && pass->awaits_removals)
+        await_removals(pass);
 }
 
 /* Removes the record by its created_ms, because a repeat may have taken its id since the list. */
@@ -367,7 +341,6 @@ static void early_removal_release(struct op *op)
     json_decref(pass->claim);
     json_decref(pass->bound);
     chxa_record_clear(&pass->subject);
-    free(pass->token_note);
     free(pass->next);
     free(pass);
 }

@@ -23,8 +23,6 @@ enum own_id {
     OWN_SQL,     /* a BEGIN without an id */
     OWN_UNNAMED, /* a client's, which has made it up and says so */
     OWN_INSERT,  /* an implicit transaction without a query id */
-    OWN_TOKEN,   /* … with a deduplication token */
-    OWN_NOTE,    /* the note of such a one (op/dedup/token_upgrade.h) */
     OWN_CLAIM,
     OWN_BRANCH, /* or a copy */
 };

@@ -6,7 +6,6 @@
 #include "op/node/growth/growth.h"
 
 #include "base/hash.h"
-#include "op/dedup/token_upgrade.h"
 #include "op/txn/txn_claims.h"
 #include "proto/text.h"
 
@@ -42,14 +41,9 @@ enum own_id own_id_kind(const char *xid)
         return ends_in_op_id(xid) ? OWN_SQL : OWN_NONE;
     if (chxa_has_prefix(xid, INSERT_XID_PREFIX))
         return ends_in_op_id(xid) ? OWN_INSERT : OWN_NONE;
-    if (colon == NULL || strspn(colon + 1, HEX_DIGITS) != HASH_HEX_BYTES)
+    if (colon == NULL || strspn(colon + 1, HEX_DIGITS) != HASH_HEX_BYTES ||
+        colon[1 + HASH_HEX_BYTES])
         return OWN_NONE;
-    const char *rest = colon + 1 + HASH_HEX_BYTES;
-    bool is_token = chxa_has_prefix(xid, IMPLICIT_TOKEN_PREFIX);
-    if (*rest)
-        return is_token && *rest == ':' && is_number(rest + 1) ? OWN_NOTE : OWN_NONE;
-    if (is_token)
-        return OWN_TOKEN;
     return chxa_has_prefix(xid, "rows:") || chxa_has_prefix(xid, "part:") ? OWN_CLAIM : OWN_NONE;
 }
 
@@ -71,7 +65,5 @@ enum own_id own_id_of(const struct chxa_record *record)
         return kind;
     if (kind == OWN_SQL || kind == OWN_INSERT)
         return is_of_its_writer(record) ? kind : OWN_NONE;
-    if (kind == OWN_TOKEN) /* its meta is a query id */
-        return record->meta ? OWN_NONE : kind;
     return record->meta && !record->has_writes ? kind : OWN_NONE;
 }
