@@ -115,7 +115,7 @@ static const struct op_step write_steps[] = {
     /* outbox: store the token that names shares and branches */
     {"root", root_announce, STEP_READS, FOR_SHARDS},
     /* if a table may deduplicate: find out whether the settings let it */
-    {"scope", write_scope, STEP_LEADS, FOR_ALL},
+    {"scope", write_scope, STEP_LEADS | STEP_CACHED, FOR_ALL},
     /* borrow the inbox */
     {"inbox", write_inbox, STEP_CHANGES, FOR_INBOX},
     /* run the caller's statement into it; if it is full, link next */

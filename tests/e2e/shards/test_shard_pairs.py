@@ -7,7 +7,7 @@ from callers import new_name
 from insert_pairs import OTHERS, REPEAT, SAMPLE, Judge, beside
 from jobs import Job
 
-pytestmark = [pytest.mark.versions, pytest.mark.both_pairs, pytest.mark.usefixtures("only_26")]
+pytestmark = [pytest.mark.versions, pytest.mark.usefixtures("only_26")]
 
 DIRECTLY = {"distributed_foreground_insert": 1, "prefer_localhost_replica": 0, "async_insert": 0}
 
@@ -44,8 +44,9 @@ def test_a_sample_of_pairs(start_shards, way):
 
 @pytest.mark.slow
 def test_the_other_pairs(start_shards):
-    """A Distributed table takes no EPHEMERAL column to its shards."""
+    """A Distributed table takes no EPHEMERAL column to its shards. test_shard_repeats.py has a query beside a clock."""
     pairs = {name: pair for name, pair in OTHERS.items() if "EPHEMERAL" not in pair.columns}
+    del pairs["a sorted query beside a clock"]
     assert OnShards(start_shards(2, 1), "jobs").differences(pairs) == {}
 
 

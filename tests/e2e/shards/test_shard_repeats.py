@@ -168,7 +168,7 @@ def test_a_token_with_other_rows_on_shards(start_shards, only_26):
 
 @pytest.mark.versions(since="26.7")
 def test_a_default_of_the_distributed_table(start_shards, only_26):
-    """Newer servers hash the rows before they add it."""
+    """The shards hash the rows before they add a MATERIALIZED column, or if they run the query, a DEFAULT."""
     shards = start_shards(2, 1)
     at_once = {"distributed_foreground_insert": 1, "async_insert": 0}
     job = Job(shards.nodes[0], "http", "default", user="default")
@@ -184,27 +184,31 @@ def test_a_default_of_the_distributed_table(start_shards, only_26):
         for _ in range(2):
             shards.engines[0].query(f"INSERT INTO {shards.table(direct)} {rest}", settings=at_once)
         insert = f"INSERT INTO {shards.table(staged)} {rest}"
-        job.run("BEGIN", insert, "COMMIT", "BEGIN", insert, "COMMIT")
+        job.run("BEGIN", insert, "COMMIT", "BEGIN", insert)
+        job.fails("COMMIT", REPEAT) if query in rest else job.run("COMMIT")
         assert shards.counts(f"{staged}_local") == shards.counts(f"{direct}_local")
-        job.run("BEGIN", insert.replace("(1)", "(3)").replace("k < 2", "k > 1").replace(": 1}", ": 3}"), "COMMIT")
+        others = insert.replace("(0), (1)", "(2), (3)").replace("k < 2", "k > 1").replace(": 0}", ": 2}")
+        job.run("BEGIN", others.replace(": 1}", ": 3}"), "COMMIT")
 
 
 @pytest.mark.both_pairs
 def test_another_name_of_a_table_that_changes_its_rows(start_shards, only_26):
     shards = start_shards(2, 1)
     job = Job(shards.nodes[0], "http", "default", user="default")
+    plainly = Job(shards.servers[0], "http", "default", user="default", distributed_foreground_insert=1, async_insert=0)
     for more, kind in ("MATERIALIZED abs(k)", ""), ("DEFAULT abs(k)", ""), ("", "Summing"):
-        name = new_name()
-        shards.make(name, f"k UInt32, v UInt32, m UInt32 {more}", engine=f"Replicated{kind}MergeTree")
-        if kind:
-            view = f"{{db}}.{name}_view ENGINE = MergeTree ORDER BY k"
-            shards.query_all(f"CREATE MATERIALIZED VIEW {view} AS SELECT k FROM {{db}}.{name}_local")
-        for key, names in (2, (name, f"{name}_local")), (4, (f"{name}_local", name)):
-            first, second = (f"INSERT INTO {shards.table(one)} (k, v) VALUES ({key}, 5)" for one in names)
+        direct, staged = (new_name() for _ in range(2))
+        for name in direct, staged:
+            shards.make(name, f"k UInt32, v UInt32, m UInt32 {more}", engine=f"Replicated{kind}MergeTree")
+            shards.query_all(f"SYSTEM STOP MERGES {{db}}.{name}_local")
+        for key, ends in (2, ("", "_local")), (4, ("_local", "")):
+            insert = f"INSERT INTO {{}} (k, v) VALUES ({key}, 5)"
+            plainly.run(*(insert.format(shards.table(direct + end)) for end in ends))
+            first, second = (insert.format(shards.table(staged + end)) for end in ends)
             refusal = job.run("BEGIN", first, "COMMIT", "BEGIN", second).refusal_of("COMMIT")
             assert not refusal or (kind and REPEAT in refusal)  # a sum proves no equal rows
             job.run("ROLLBACK")
-        assert shards.counts(f"{name}_local") == [2, 0]
+        assert shards.counts(f"{staged}_local") == shards.counts(f"{direct}_local")
 
 
 @pytest.mark.both_pairs

@@ -112,6 +112,7 @@ def test_the_other_pairs(engine, node, port, way):
 
 @slow
 @pytest.mark.both_pairs
+@pytest.mark.own_account
 def test_pairs_of_bodies(engine, node):
     assert Tables(engine, node, "http", "implicit").differences(BODIES) == {}
 

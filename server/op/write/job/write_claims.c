@@ -123,13 +123,21 @@ void write_scope(struct op *op)
         dedup_find_scope(op->coord, write->repeat.insert, scope_found, write);
 }
 
+static bool has_defaults(const struct ch_table *table)
+{
+    return strstr(table->schema, "\"DEFAULT") || strstr(table->schema, "\"MATERIALIZED");
+}
+
 enum scratch_use write_claims_of_inbox(const struct coord_write *write)
 {
     const struct write_repeat *repeat = &write->repeat;
     if (write->inbox->is_full)
         return repeat->use;
-    bool needs_ids =
-        repeat->use == SCRATCH_IDS && !repeat->token && write->inbox->listed.is_widened;
+    const struct ch_table *table = &write->graph->tables[0];
+    const struct inbox_columns *listed = &write->inbox->listed;
+    bool may_run_on_shards = table->route && write->head.source == INSERT_SELECT && listed->n < table->n_columns;
+    bool needs_ids = repeat->scope != DEDUP_NOWHERE && write->op.coord->caps.hashes_rows &&
+                     !repeat->token && has_defaults(table) && (listed->is_widened || may_run_on_shards);
     return needs_ids ? SCRATCH_IDS : SCRATCH_PLAIN;
 }
 
@@ -312,7 +320,9 @@ static void claim_token(struct coord_write *write, size_t at, struct claim claim
         claim.name = name_block(table, (uint64_t)(token + n_before), part->partition_id);
         claim.partition = part->partition_id;
         claim.identity = hex(part->identity, identity);
-        claim.id = at ? "" : member_at(repeat->blocks[claim.block].ids, 0);
+        /* Of two ids, the last is in the folder that a direct INSERT is looked for in. */
+        const json_t *ids = at ? nullptr : repeat->blocks[claim.block].ids;
+        claim.id = member_at(ids, json_array_size(ids) - 1);
         claims_add(&repeat->claims, &claim);
     }
     json_decref(counts);
@@ -322,13 +332,10 @@ static void claim_token(struct coord_write *write, size_t at, struct claim claim
 static void claim_blocks(struct coord_write *write, size_t at, struct claim claim)
 {
     struct write_repeat *repeat = &write->repeat;
-    const char *schema = write->graph->tables[0].schema;
     int64_t table = name_table(write, at);
     char identity[HEX_BYTES], files[HEX_BYTES];
     claim.n_blocks = repeat->n_blocks;
-    claim.has_defaults =
-        claim.by_view || (repeat->use == SCRATCH_IDS &&
-                          (strstr(schema, "\"DEFAULT") || strstr(schema, "\"MATERIALIZED")));
+    claim.has_defaults = claim.by_view || (repeat->use == SCRATCH_IDS && has_defaults(write->graph->tables));
     for (; claim.block < repeat->n_blocks; claim.block++) {
         const struct write_block *block = &repeat->blocks[claim.block];
         claim.partition = claim.by_view ? "" : block->partition;

@@ -27,8 +27,8 @@ bool write_claims_are_needed(const struct coord_write *write);
 /* True if equal rows would do no harm in a table with this engine, because its merges keep only one. */
 bool write_claims_are_idle(const struct coord_write *write, const char *engine);
 
-/* Returns the use of the write's inbox. A plain one keeps ids only if it adds columns to those that were
- * sent, because the scratch table's ids would then include a default such as now(). */
+/* Returns the use of the write's inbox. A plain one keeps ids only if the later ids may include a default, such as
+ * now(), that those of a direct INSERT would not: the inbox adds columns, or each shard may run the query. */
 enum scratch_use write_claims_of_inbox(const struct coord_write *write);
 /* Turns the settings of a staged INSERT into those for this table, if it keeps ids. */
 void write_claims_ask_ids(const struct coord_write *write, const struct scratch *scratch,
