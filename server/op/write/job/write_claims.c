@@ -135,9 +135,11 @@ enum scratch_use write_claims_of_inbox(const struct coord_write *write)
         return repeat->use;
     const struct ch_table *table = &write->graph->tables[0];
     const struct inbox_columns *listed = &write->inbox->listed;
-    bool may_run_on_shards = table->route && write->head.source == INSERT_SELECT && listed->n < table->n_columns;
+    bool may_run_on_shards =
+        table->route && write->head.source == INSERT_SELECT && listed->n < table->n_columns;
     bool needs_ids = repeat->scope != DEDUP_NOWHERE && write->op.coord->caps.hashes_rows &&
-                     !repeat->token && has_defaults(table) && (listed->is_widened || may_run_on_shards);
+                     !repeat->token && has_defaults(table) &&
+                     (listed->is_widened || may_run_on_shards);
     return needs_ids ? SCRATCH_IDS : SCRATCH_PLAIN;
 }
 
@@ -335,7 +337,8 @@ static void claim_blocks(struct coord_write *write, size_t at, struct claim clai
     int64_t table = name_table(write, at);
     char identity[HEX_BYTES], files[HEX_BYTES];
     claim.n_blocks = repeat->n_blocks;
-    claim.has_defaults = claim.by_view || (repeat->use == SCRATCH_IDS && has_defaults(write->graph->tables));
+    claim.has_defaults =
+        claim.by_view || (repeat->use == SCRATCH_IDS && has_defaults(write->graph->tables));
     for (; claim.block < repeat->n_blocks; claim.block++) {
         const struct write_block *block = &repeat->blocks[claim.block];
         claim.partition = claim.by_view ? "" : block->partition;
