@@ -253,12 +253,14 @@ def test_told_to_stop_before_rows_are_compared(engine, home, patience_ms):
     """The scratch tables are closed while the request still runs. With little patience, it is cut off too."""
     life = Life(home, f"sqlite:{home}/chxa.db", engine, stop_timeout_ms=patience_ms, **OPTIONS)
     table = engine.make("t", "k UInt32", WINDOW)
-    insert = f"INSERT INTO {table} SETTINGS insert_deduplication_token = 'a' VALUES (1)"
+    named = {"body": insert(table, 1), "query_id": table, "insert_deduplicate": 0}
     try:
-        engine.query(insert)
+        ask(life.server.url, **named).ok()
+        for statement in insert(table, 2), f"OPTIMIZE TABLE {table} FINAL", DELETE.format(table, 2):
+            engine.query(statement)
         life.arm("rows_left.table:before:delay=1500")
         with concurrent.futures.ThreadPoolExecutor(1) as pool:
-            sent = pool.submit(ask, life.server.url, body=insert)
+            sent = pool.submit(ask, life.server.url, **named)
             until(life.fired, pause=0.01)
             life.stop()
         assert sent.exception() or sent.result().status == 503

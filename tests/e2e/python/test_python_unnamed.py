@@ -56,3 +56,14 @@ def test_a_full_store_takes_it_and_lets_it_go_unless_it_was_prepared(engine, sta
     chxa.transaction(client).commit()  # the node's last commit stays anyway
     until(lambda: rest.get(unprepared.xid).status == 404)
     assert rest.get(prepared.xid).ok()["state"] == "Committed"
+
+
+def test_a_repeated_insert_is_dropped(engine, node, caplog):
+    window = "ENGINE = MergeTree ORDER BY k SETTINGS non_replicated_deduplication_window = 9"
+    table, client = engine.make("t", "k UInt32", window), connect(node.url, engine)
+    for last in 1, 2:
+        with chxa.transaction(client) as txn:
+            for key in range(last):
+                txn.insert("t", [[key]])
+        assert (txn.rows, txn.repeats, engine.count(table)) == (1, last - 1, last)
+    assert "drops 1 of its inserts as repeats" in caplog.text

@@ -110,7 +110,7 @@ def test_a_killed_load_blocks_no_rerun(engine, node, client, home):
     del node.options["advertise"]
     node.start()
     assert engine.count(table) == 0 and "committed, 2 rows" in Tool(node.url)(*words).out
-    assert "repeat" in Tool(node.url)(*words, exit=1).err and engine.count(table) == 2
+    assert "skipped" in Tool(node.url)(*words).err and engine.count(table) == 2
 
 
 def test_a_signal_ends_the_wait_for_fewer_parts(engine, node, load):

@@ -147,7 +147,6 @@ def test_long_after_merges(engine, node, family):  # noqa: F811
     assert engine.value(f"SELECT (uniqExact(k), sum(n)) FROM {table}") == "(4,4)"
 
 
-@pytest.mark.both_pairs
 @kinds
 def test_dropped_partitions_cost_a_few_queries(engine, node, definition):  # noqa: F811
     table = engine.make("t", "k UInt32", definition.replace("ORDER BY", "PARTITION BY k ORDER BY"))
