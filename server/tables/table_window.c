@@ -88,7 +88,8 @@ static void put_defaults(struct buf *sql, const struct ch_caps *caps)
 static void put_table(struct buf *sql, const struct ch_caps *caps, const char *database,
                       const char *table, bool with_parts)
 {
-    const char *rows = with_parts && table_window_may_be_unlisted(caps)
+    /* A lazy table may also be loaded between the two halves of the query. */
+    const char *rows = with_parts && caps->has_lazy_tables
                            ? "if(engine LIKE '%MergeTree', ifNull(total_rows, 0), 0)"
                            : "0";
     sql_put(sql,

@@ -287,7 +287,7 @@ def test_a_token_that_only_some_shards_have_forgotten(start_shards):
         job.gives(0, 200, [1, 1])
         job.gives(0, 200, [1, 1])
         shards.engines[emptied].query(f"TRUNCATE TABLE {shards.table('t_local')}")
-        job.gives(0, 409, left)
+        job.gives(0, 422, left)
         shards.query_all("TRUNCATE TABLE {db}.t_local")
 
 
