@@ -5,6 +5,7 @@ import pytest
 
 import versions
 from callers import new_name
+from clickhouse_http import ask
 from insert_pairs import BODIES, CLOCK, KEY, ONE, OTHERS, REPEAT, SAMPLE, TWO, Insert, Judge, Pair, beside, text, values
 from jobs import Job, StatementError
 from rest import at_once
@@ -22,10 +23,31 @@ def node(engine, store_of_engine, start_node):
     return start_node(engine, store_of_engine, **(ports if versions.mode_of(engine.server.version) != "front" else {}))
 
 
+class Sessionless:
+    """A job for a server that has no sessions, and so only implicit transactions."""
+
+    driver = None
+
+    def __init__(self, url, settings):
+        self.url, self.settings = url, settings
+
+    def run(self, *statements, **settings):
+        for statement in statements:
+            if statement == "BEGIN":
+                pytest.skip("this package of ClickHouse has no sessions")
+            reply = statement == "ROLLBACK" or ask(self.url, body=statement, **self.settings, **settings)
+            if reply is not True and reply.status != 200:
+                raise StatementError(reply.body.decode())
+        return self
+
+
 def job_at(server, engine, port="http", **settings):
+    settings = {"async_insert": 0, **settings}
     if port == "native":
         versions.skip_unless_ports(engine.server.version)
-    return Job(server, port, engine.database, user="default", **{"async_insert": 0, **settings})
+    if versions.mode_of(engine.server.version) == "front":
+        return Sessionless(server.url, settings)
+    return Job(server, port, engine.database, user="default", **settings)
 
 
 def can_replicate(engine):
@@ -188,9 +210,8 @@ def test_a_used_scratch_table_drops_no_row(engine, node, rest):
 @pytest.mark.both_pairs
 def test_equal_blocks_of_one_insert_are_all_stored(engine, node):
     table = make(engine, "k UInt8")
-    job = job_at(node, engine).run("BEGIN")
     try:
-        job.run(f"INSERT INTO {table} FORMAT RowBinary\n" + "a" * 2 * 1_048_449, "COMMIT")
+        job_at(node, engine).run(f"INSERT INTO {table} FORMAT RowBinary\n" + "a" * 2 * 1_048_449, implicit_transaction=1)
     except StatementError as error:
         assert REPEAT in str(error) and Tables(engine, node, "http", "job").compares_both
     else:
