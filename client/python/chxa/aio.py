@@ -110,6 +110,10 @@ class Transaction(_Writer):
     def rows(self) -> int | None:
         return self._txn.rows
 
+    @property
+    def repeats(self) -> int:
+        return self._txn.repeats
+
     async def prepare(self) -> None:
         await _in_thread(self._txn.prepare)
 
