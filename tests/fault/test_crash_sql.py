@@ -141,7 +141,8 @@ def test_sample_of_a_claim(life, engine):
     table = engine.make("t", COLUMNS, f"{DEFINITION} SETTINGS non_replicated_deduplication_window = 9")
     job = "BEGIN", insert(table, 1), "COMMIT"
     Session(life.server).run(*job)
-    for fault in "write.repeat:after", "commit.decide:before", "taken_claims.memory:after", "commit.decide:sent:crash:2":
+    faults = "write.repeat:after", "commit.decide:before", "taken_claims.memory:after", "commit.decide:sent:crash:2"
+    for fault in faults:
         engine.query(f"TRUNCATE TABLE {table}")
         life.arm(fault)
         with pytest.raises((OSError, http.client.HTTPException)):

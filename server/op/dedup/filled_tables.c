@@ -48,8 +48,8 @@ void filled_tables_list(struct filled_tables *tables, const struct chxa_record *
                                   .write_id = mem_strdup(write->write_id),
                                   .n_parts = chxa_write_part_count(write)};
         filled->first_part = (size_t)member_number(tables->n_parts, filled->key);
-        json_object_set_new(tables->n_parts, filled->key,
-                            json_integer((json_int_t)(filled->first_part + filled->n_parts)));
+        size_t end = filled->first_part + filled->n_parts;
+        json_object_set_new(tables->n_parts, filled->key, json_integer((json_int_t)end));
         for (size_t j = 0; j < write->n_parts; j++)
             add_partition(filled, write->parts[j].partition_id);
         json_t *listed =

@@ -200,3 +200,20 @@ def test_on_shards(start_shards, only_26):
         Job(shards.nodes[place], "http", "default", user="default").run("BEGIN", *files[:count], "COMMIT")
         assert shards.counts("t_local") == [count, count]
     until(lambda: not shards.client.list(unfinished=1, branches=1).ok()["transactions"])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("engine_name", ["25.8"])
+def test_a_copy_has_only_the_rows_that_stay(start_machines):
+    owner, other = machines = start_machines()
+    machines.shards.make("t", "k UInt32", engine="ReplicatedMergeTree")
+    table = machines.shards.table("t_local")
+    for count in 1, 1, 2:
+        xid = stage(owner.client, *((table, key) for key in range(count)), copies=2)
+        owner.client.prepare(xid).ok()
+        if count == 1:
+            owner.client.commit(xid).ok()
+    until(lambda: other.engine.count(table) == 1)
+    owner.crash()
+    until(lambda: other.client.commit(xid, wait_ms=5000).status == 200, seconds=150)
+    assert keys(other.engine, table) == [0, 1]

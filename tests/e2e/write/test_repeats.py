@@ -333,6 +333,218 @@ def test_an_insert_with_one_equal_partition(engine, node):  # noqa: F811
     for first, second in pairs:
         within, between = (f"INSERT INTO {engine.make(new_name(), 'k UInt32', definition)} VALUES" for _ in range(2))
         job.run("BEGIN", f"{between} {first}", "COMMIT", "BEGIN", f"{within} {first}")
+        if engine.count(direct) == 4:
+            job.run(f"{within} {second}", f"{between} {second}", "COMMIT")
+            continue
+        job.fails(f"{within} {second}", REPEAT)
+        job.run("ROLLBACK", "BEGIN", f"{between} {second}").fails("COMMIT", REPEAT, "only some rows")
+        job.fails(f"{between} {second}", REPEAT, implicit_transaction=1)
+
+
+@pytest.mark.both_pairs
+@pytest.mark.parametrize("removal", ["ALTER TABLE {} DROP PARTITION 2", "DELETE FROM {} WHERE k = 2"])
+def test_one_partition_of_an_insert_is_loaded_again(engine, node, removal):  # noqa: F811
+    table, job = engine.make("t", "k UInt32", f"{REPLICATED} PARTITION BY k"), Job(node, "http", engine.database)
+    job.run(*[f"INSERT INTO {table} VALUES (1), (2), (3)"] * 2, implicit_transaction=1)
+    for rows in "(2)", "(2), (4)":
+        engine.query(removal.format(table))
+        job.run("BEGIN", f"INSERT INTO {table} VALUES {rows}", "COMMIT")
+    assert keys(engine, table) == [1, 2, 3, 4]
+
+
+RETRIED = ["(k) VALUES (1)", "(k) FORMAT TSV\n1", "(k) VALUES (abs(-1))", "(k) SELECT 1 AS k ORDER BY ALL",
+           '(k, d) FORMAT JSONEachRow {"k": 1}', "VALUES (1, 2)"]
+
+
+@pytest.mark.both_pairs
+@pytest.mark.parametrize("added", ["z UInt8", "z UInt64 DEFAULT rand64()", "z UInt64 MATERIALIZED rand64()"])
+def test_a_retry_after_a_column_was_added(engine, node, added):  # noqa: F811
+    """Newer servers compare only the columns that were sent."""
+    columns = "k UInt32, d UInt32 DEFAULT abs(k)" if "DEFAULT" not in added else "k UInt32, d UInt32"
+    for rest in RETRIED if "MATERIALIZED" in added else RETRIED[:-1]:
+        counts = []
+        for server, settings in (engine.server, {}), (node, {"implicit_transaction": 1}):
+            table = engine.make(new_name(), columns, REPLICATED)
+            job = Job(server, "http", engine.database, async_insert=0, **settings).run(f"INSERT INTO {table} {rest}")
+            engine.query(f"ALTER TABLE {table} ADD COLUMN {added}")
+            try:
+                job.run(f"INSERT INTO {table} {rest}")
+            except StatementError as error:
+                assert REPEAT in str(error)
+            counts.append(engine.count(table))
+        assert counts[0] == counts[1], rest
+
+
+@pytest.mark.versions(since="26.7")
+def test_a_query_into_an_ephemeral_column_after_a_column_was_added(engine, node):  # noqa: F811
+    table = engine.make("t", "e String EPHEMERAL, k UInt32 DEFAULT length(e)", REPLICATED)
+    inbox = engine.make("inbox", "s String", "ENGINE = Memory")
+    job = Job(node, "http", engine.database, implicit_transaction=1)
+    insert = f"INSERT INTO {table} (e) SELECT s FROM {inbox} ORDER BY ALL"
+    for text in "a", "bb":
+        engine.query(f"TRUNCATE TABLE {inbox}")
+        engine.query(f"INSERT INTO {inbox} VALUES ('{text}')")
+        job.run(insert)
+    engine.query(f"ALTER TABLE {table} ADD COLUMN z UInt8")
+    job.run(insert)
+    assert keys(engine, table) == [1, 2]
+
+
+@pytest.mark.versions(since="26.7")
+def test_a_retry_into_a_view_after_a_column_was_added(engine, node):  # noqa: F811
+    for server, settings in (engine.server, {}), (node, {"implicit_transaction": 1}):
+        source, table = (engine.make(new_name(), "k UInt32", one) for one in (PLAIN, REPLICATED))
+        engine.query(f"CREATE MATERIALIZED VIEW {engine.table(new_name())} TO {table} AS SELECT k FROM {source}")
+        insert = f"INSERT INTO {source} (k) VALUES (1)"
+        job = Job(server, "http", engine.database, async_insert=0, **settings).run(insert)
+        engine.query(f"ALTER TABLE {source} ADD COLUMN z UInt8")
+        if settings:
+            job.fails(insert, REPEAT)
+        else:
+            job.run(insert)
+        assert keys(engine, table) == [1]
+
+
+@pytest.mark.both_pairs
+def test_the_same_query_with_other_values_after_a_column_was_added(engine, node):  # noqa: F811
+    table = engine.make("t", "k UInt64", REPLICATED)
+    inserts = [f"INSERT INTO {table} (k) {rest}" for rest in ("VALUES (rand64())", "SELECT rand64() ORDER BY ALL")]
+    job = Job(node, "http", engine.database, implicit_transaction=1).run(*inserts)
+    engine.query(f"ALTER TABLE {table} ADD COLUMN z UInt8")
+    job.run(*inserts)
+    assert engine.count(table) == 4
+
+
+@pytest.mark.both_pairs
+def test_a_query_into_a_null_table(engine, node):  # noqa: F811
+    inbox = engine.make("inbox", "k UInt32", PLAIN)
+    for server, settings in (engine.server, {}), (node, {"implicit_transaction": 1}):
+        source, table = (engine.make(new_name(), "k UInt32", one) for one in ("ENGINE = Null", REPLICATED))
+        engine.query(f"CREATE MATERIALIZED VIEW {engine.table(new_name())} TO {table} AS SELECT k FROM {source}")
+        insert = f"INSERT INTO {source} SELECT k FROM {inbox} ORDER BY ALL"
+        job = Job(server, "http", engine.database, deduplicate_blocks_in_dependent_materialized_views=1, **settings)
+        for key in 1, 2:
+            engine.query(f"TRUNCATE TABLE {inbox}")
+            engine.query(f"INSERT INTO {inbox} VALUES ({key})")
+            job.run(insert)
+        job.run(insert)
+        assert keys(engine, table) == [1, 2]
+
+
+@pytest.mark.both_pairs
+@pytest.mark.parametrize("rest", ["VALUES ({})", "FORMAT TSV\n{}", "SELECT k FROM {inbox} ORDER BY ALL"],
+                         ids=["values", "tsv", "query"])
+def test_a_null_table_whose_view_adds_the_time(engine, node, rest):  # noqa: F811
+    """ClickHouse knows the view's rows by those of its source."""
+    inbox = engine.make("inbox", "k UInt32", PLAIN)
+    for server, settings in (engine.server, {}), (node, {"implicit_transaction": 1}):
+        source = engine.make(new_name(), "k UInt32", "ENGINE = Null")
+        table = engine.make(new_name(), "k UInt32, t DateTime64(6)", REPLICATED)
+        view = f"TO {table} AS SELECT k, now64(6) AS t FROM {source}"
+        engine.query(f"CREATE MATERIALIZED VIEW {engine.table(new_name())} {view}")
+        job = Job(server, "http", engine.database, deduplicate_blocks_in_dependent_materialized_views=1,
+                  async_insert=0, **settings)
+        for key in 1, 2:
+            engine.query(f"TRUNCATE TABLE {inbox}")
+            engine.query(f"INSERT INTO {inbox} VALUES ({key})")
+            insert = f"INSERT INTO {source} {rest.format(key, inbox=inbox)}"
+            job.run(insert)
+        for retry in insert, insert.replace(source, f"{source} SETTINGS max_execution_time = 60"):
+            job.run(retry)
+        assert keys(engine, table) == [1, 2]
+        engine.query(f"TRUNCATE TABLE {table}")
+        job.run(insert)
+        assert keys(engine, table) == [2]
+
+
+@pytest.mark.both_pairs
+def test_only_a_tables_own_parts_move_its_window(engine, node):  # noqa: F811
+    narrow = f"{PLAIN} PARTITION BY k SETTINGS non_replicated_deduplication_window = 4"
+    for between, stored in ("other", 1), ("same", 2):
+        tables = {name: engine.make(new_name(), "k UInt32", narrow) for name in ("same", "other")}
+        insert = f"INSERT INTO {tables['same']} VALUES (100)"
+        many = f"INSERT INTO {tables[between]} VALUES (1), (2), (3), (4), (5)"
+        Job(node, "http", engine.database).run("BEGIN", insert, many, insert, "COMMIT")
+        assert keys(engine, tables["same"]).count(100) == stored
+
+
+@pytest.mark.slow
+@pytest.mark.versions(since="26.7")
+def test_a_large_insert_whose_default_chooses_another_partition(engine, node):  # noqa: F811
+    table = engine.make("t", "k UInt32, day UInt8 DEFAULT abs(0)", f"{REPLICATED} PARTITION BY day")
+    client, body = Client(node.url, headers=TWIN), b"".join(b"%d\n" % key for key in range(2_300_000))
+    for day in 1, 2:
+        engine.query(f"ALTER TABLE {table} MODIFY COLUMN day DEFAULT abs({day})")
+        client.commit(stage(client, unnamed(), f"{table} (k)", body)).ok()
+    assert engine.count(table) == 4_600_000
+
+
+def test_a_table_that_a_view_fills_too(engine, node):  # noqa: F811
+    source, table = engine.make("source", "k UInt32", PLAIN), engine.make("t", "k UInt32", REPLICATED)
+    engine.query(f"CREATE MATERIALIZED VIEW {engine.table('view')} TO {table} AS SELECT k FROM {source}")
+    inserts = [f"INSERT INTO {one} VALUES ({key})" for key, one in enumerate((source, table, table))]
+    job = Job(node, "http", engine.database, deduplicate_blocks_in_dependent_materialized_views=0)
+    job.run("BEGIN", *inserts, "COMMIT", "BEGIN", *inserts, "COMMIT")
+    assert keys(engine, table) == [0, 0, 1, 2]
+
+
+@pytest.mark.both_pairs
+@pytest.mark.parametrize("columns", ["k UInt32", "k UInt32, t DateTime64(6) DEFAULT now64(6)"], ids=["sent", "now"])
+def test_a_large_insert_that_has_grown(engine, node, columns):  # noqa: F811
+    """ClickHouse compares each block of a million rows. Newer servers do so before they add defaults."""
+    direct, staged = (engine.make(new_name(), columns, REPLICATED) for _ in range(2))
+    first, second = (b"".join(b"%d\n" % key for key in range(rows)) for rows in (2_300_000, 2_300_001))
+    client = Client(node.url, headers=TWIN)
+    for body in first, second:
+        engine.query(f"INSERT INTO {direct} (k) FORMAT TSV", body, settings={"async_insert": 0})
+    client.commit(stage(client, unnamed(), f"{staged} (k)", first)).ok()
+    grown = client.commit(stage(client, unnamed(), f"{staged} (k)", second))
+    if "now64" in columns and engine.count(direct) == 4_600_001:
+        grown.ok()
+    else:
+        assert engine.count(direct) < 4_000_000
+        assert REPEAT in grown.fails("REPEATED").error["message"]
+
+
+@pytest.mark.both_pairs
+def test_a_restart_between_an_insert_and_its_repeat(engine, node):  # noqa: F811
+    table = engine.make("t", "k UInt32", REPLICATED)
+    Client(node.url, headers=TWIN).begin("x").ok(201)
+    for rows in [b"1\n"], [b"2\n", b"1\n"], [b"2\n", b"3\n"]:
+        for body in rows:
+            Client(node.url, headers=TWIN).write("x", f"INSERT INTO {table} FORMAT TSV", body, write_id=False).ok()
+        node.kill()
+        node.start()
+    Client(node.url, headers=TWIN).commit("x").ok()
+    assert keys(engine, table) == [1, 2, 3]
+
+
+@pytest.mark.both_pairs
+def test_a_restart_keeps_the_claims(engine, node):  # noqa: F811
+    client, table = Client(node.url, headers=TWIN), engine.make("t", "k UInt32", REPLICATED)
+    first, second = (stage(client, unnamed(), table, b"1\n") for _ in range(2))
+    node.kill()
+    node.start()
+    client = Client(node.url, headers=TWIN)
+    client.commit(first).ok()
+    for xid in second, stage(client, unnamed(), table, b"1\n"):
+        assert client.commit(xid).ok()["repeats"]["count"] == 1
+    assert keys(engine, table) == [1]
+
+
+@pytest.mark.both_pairs
+@pytest.mark.parametrize("other", ["(k) VALUES (2), (1)", "VALUES (1, 0), (2, 0)"])
+def test_rows_that_make_the_same_part_are_never_lost(engine, node, other):  # noqa: F811
+    """Newer servers compare the rows as they were sent, and store these again."""
+    inserts = [f"INSERT INTO {{}} {rest}" for rest in ("(k) VALUES (1), (2)", other)]
+    direct, within, implicit = (engine.make(new_name(), "k UInt32, v UInt32", REPLICATED) for _ in range(3))
+    Job(engine.server, "http", engine.database, async_insert=0).run(*(one.format(direct) for one in inserts))
+    job = Job(node, "http", engine.database, async_insert=0)
+    ways = (within, ["BEGIN"], ["COMMIT"], {}), (implicit, [], [], {"implicit_transaction": 1})
+    for table, begin, end, settings in ways:
+        first, second = (one.format(table) for one in inserts)
+        job.run(*begin).run(first, first, **settings)
+        job.run(second, **settings)
         job.run(*end)
         assert keys(engine, table) == keys(engine, direct)
 
