@@ -184,7 +184,8 @@ static void answered(void *arg, const struct ch_answer *answer)
     for (size_t i = 0; i < ch_row_count(answer->rows); i++)
         read_row(load, answer->rows, i, &window);
     window.is_unlisted &= window.n_partitions == 0;
-    if (load->wake && window.engine && strcmp(window.engine, "TableProxy") == 0) {
+    if (load->wake && window.engine &&
+        (window.is_unlisted || strcmp(window.engine, "TableProxy") == 0)) {
         /* Until its first use, such a table shows neither its engine nor its parts. */
         ch_select_tables(load->client, CH_ROWS("n"), woken, load, "%s", load->wake);
         mem_replace(&load->wake, NULL);

@@ -32,7 +32,8 @@ def run(life, engine, insert, end):
 
 def scratch_tables(engine):
     """Returns those that have a window."""
-    found = "SELECT database, name FROM system.tables WHERE database LIKE 'chxa%' AND engine_full LIKE '%window = 1000000%'"
+    where = "database LIKE 'chxa%' AND engine_full LIKE '%window = 1000000%'"
+    found = f"SELECT database, name FROM system.tables WHERE {where}"
     return [".".join(row.split("\t")) for row in engine.query(found).splitlines()]
 
 

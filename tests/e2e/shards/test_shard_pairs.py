@@ -9,6 +9,7 @@ from jobs import Job
 
 pytestmark = [pytest.mark.versions, pytest.mark.usefixtures("only_26")]
 
+WINDOW = "replicated_deduplication_window"
 DIRECTLY = {"distributed_foreground_insert": 1, "prefer_localhost_replica": 0, "async_insert": 0}
 
 
@@ -16,15 +17,16 @@ class OnShards(Judge):
     def __init__(self, shards, way):
         self.shards = shards
         direct = Job(shards.servers[0], "http", "default", user="admin", **DIRECTLY)
-        super().__init__(shards.engines[0], direct, Job(shards.nodes[0], "http", "default", user="default", **DIRECTLY), way)
+        staged = Job(shards.nodes[0], "http", "default", user="default", **DIRECTLY)
+        super().__init__(shards.engines[0], direct, staged, way)
 
     def make(self, pair):
-        kind, order = pair.engine.format(window="replicated_deduplication_window").split(" ", 1)
+        kind, order = pair.engine.format(window=WINDOW).split(" ", 1)
         return self.shards.make(new_name(), pair.columns, order, engine=f"Replicated{kind}")
 
     def between(self, pair, table):
         if pair.alter:
-            self.shards.query_all(f"ALTER TABLE {beside(table, '_local')} {pair.alter.format(window='replicated_deduplication_window')}")
+            self.shards.query_all(f"ALTER TABLE {beside(table, '_local')} {pair.alter.format(window=WINDOW)}")
         if pair.alter and "SETTING" not in pair.alter:
             self.shards.query_all(f"ALTER TABLE {table} {pair.alter}")
         self.shards.query_all(f"SYSTEM STOP MERGES {beside(table, '_local')}")
@@ -34,7 +36,7 @@ class OnShards(Judge):
 
     def may_refuse(self, pair):
         """A token counts only with the same request, because other rows may go to other shards."""
-        return super().may_refuse(pair) or (pair.second and "insert_deduplication_token" in pair.second.settings)
+        return super().may_refuse(pair) or pair.varies_token()
 
 
 @pytest.mark.parametrize("way", ["implicit", pytest.param("job", marks=pytest.mark.slow)])

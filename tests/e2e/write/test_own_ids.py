@@ -102,7 +102,8 @@ class BehindNull(Tables):
 
     def make(self, pair):
         source, target = self.engine.make(new_name(), pair.columns, "ENGINE = Null"), make(self.engine, "k UInt64")
-        self.engine.query(f"CREATE MATERIALIZED VIEW {beside(source, '_view')} TO {target} AS SELECT {pair.engine} FROM {source}")
+        view = beside(source, "_view")
+        self.engine.query(f"CREATE MATERIALIZED VIEW {view} TO {target} AS SELECT {pair.engine} FROM {source}")
         return source
 
     def count(self, table):
@@ -210,8 +211,9 @@ def test_a_used_scratch_table_drops_no_row(engine, node, rest):
 @pytest.mark.both_pairs
 def test_equal_blocks_of_one_insert_are_all_stored(engine, node):
     table = make(engine, "k UInt8")
+    insert = f"INSERT INTO {table} FORMAT RowBinary\n" + "a" * 2 * 1_048_449
     try:
-        job_at(node, engine).run(f"INSERT INTO {table} FORMAT RowBinary\n" + "a" * 2 * 1_048_449, implicit_transaction=1)
+        job_at(node, engine).run(insert, implicit_transaction=1)
     except StatementError as error:
         assert REPEAT in str(error) and Tables(engine, node, "http", "job").compares_both
     else:
