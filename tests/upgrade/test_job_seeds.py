@@ -8,7 +8,7 @@ import pytest
 
 import released
 from drawn_jobs import OnReplicatedShards, first_seeds
-from drawn_runs import REPEAT, fixture_jobs  # noqa: F401
+from drawn_runs import fixture_jobs  # noqa: F401
 from promise import with_seeds
 
 
@@ -22,7 +22,7 @@ def test_drawn_jobs(jobs, seeds):
 @pytest.mark.parametrize("jobs", [OnReplicatedShards], indirect=True)
 def test_drawn_repeats_on_shards(jobs):
     jobs.hold(first_seeds(OnReplicatedShards, lambda job: job.repeats_on_shards, 45))
-    assert REPEAT in jobs.refusals.values()
+    assert jobs.outcomes["equal"]
     jobs.outcomes.clear()
     jobs.hold(first_seeds(OnReplicatedShards, lambda job: job.runs_again, 45))
     assert jobs.outcomes["equal"]

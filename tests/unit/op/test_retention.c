@@ -17,7 +17,8 @@
 
 static struct lab lab;
 static struct lab_node *node;
-static const struct config config = {.node = "n1", .retention_ms = RETENTION_MS};
+static const struct config config = {
+    .node = "n1", .retention_ms = RETENTION_MS, .store_bytes_budget = UINT64_MAX};
 static struct coord_node state;
 static struct coord coord = {.config = &config, .node = &state};
 

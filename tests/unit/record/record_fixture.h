@@ -11,10 +11,10 @@
 #define HASH_A "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
 
 /* What a field of each kind holds: texts with all that the kind allows, numbers that no double holds, and no two alike. */
-#define FIXTURE_ID(name)        mem_strdup("job-7:12.3_" #name)
-#define FIXTURE_URL(name)       mem_strdup("http://10.0.0.1:8124/" #name)
-#define FIXTURE_OP_ID(name)     mem_strdup("n1/9/" #name)
-#define FIXTURE_META(name)      mem_strdup("{\"" #name "\": [18446744073709551615, 0.10, \"\\u0000\"]}")
+#define FIXTURE_ID(name)    mem_strdup("job-7:12.3_" #name)
+#define FIXTURE_URL(name)   mem_strdup("http://10.0.0.1:8124/" #name)
+#define FIXTURE_OP_ID(name) mem_strdup("n1/9/" #name)
+#define FIXTURE_META(name)  mem_strdup("{\"" #name "\": [18446744073709551615, 0.10, \"\\u0000\"]}")
 #define FIXTURE_REASON(name)    mem_strdup(#name " \"quoted\" \\ \n\t\x01 \xf0\x9f\x98\x80")
 #define FIXTURE_NAME(name)      mem_strdup(#name "`b\"'\\ .\n\xe6\xbc\xa2\xe5\xad\x97; DROP")
 #define FIXTURE_SCHEMA(name)    mem_strdup("{\"columns\":[[\"" #name "\\u0000\",\"UInt8\"]]}")
@@ -73,7 +73,8 @@ static inline struct chxa_write fixture_write(void)
     mem_replace(&write.overwrite, NULL);
     mem_replace(&write.condition, NULL);
     write.awaits_active = write.by_statement = false;
-    mem_replace(&write.merged, NULL); /* in a journal, it would replace another entry */
+    mem_replace(&write.merged, NULL);  /* in a journal, it would replace another entry */
+    mem_replace(&write.repeats, NULL); /* likewise */
     write.target.roots[0] = mem_strdup("/var/lib/clickhouse/chxa");
     write.target.roots[1] = mem_strdup("/mnt/d2/chxa");
     write.parts[0] = fixture_part("202401", "202401", 1000000000000001u);
