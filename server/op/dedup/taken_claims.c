@@ -729,6 +729,21 @@ static bool judge_write(struct taken_claims *taken, const struct held *first,
     return true;
 }
 
+/* chxa load joins very many files into writes, "files:…". If some of those are repeats and others are not, the
+ * others may have old files beside new ones. Returns a claim of a repeat then, or else NULL. */
+static const struct held *find_regrouped(const struct taken_claims *taken)
+{
+    const struct held *repeat = nullptr;
+    bool has_other = false;
+    for (const struct held *it = taken->held; it < taken->held + taken->claims.n; it++) {
+        if (!chxa_has_prefix(it->ours->write_id, "files:"))
+            continue;
+        has_other |= json_object_get(taken->repeats, it->ours->write_id) == nullptr;
+        repeat = it->is_repeat && it->is_kept ? it : repeat;
+    }
+    return has_other && txn_claims_may_have_twins(&taken->txn->record) ? repeat : nullptr;
+}
+
 static void judge_writes(struct op *op)
 {
     struct taken_claims *taken = (struct taken_claims *)op;
@@ -736,8 +751,12 @@ static void judge_writes(struct op *op)
         if (!judge_write(taken, &taken->held[i], &taken->held[end_of_write(taken, i)]))
             return;
     void *first = json_object_iter(taken->repeats);
+    const struct held *regrouped = find_regrouped(taken);
     if (first == nullptr) {
         op_end(op, 0);
+    } else if (regrouped) {
+        refuse(taken, regrouped, CHXA_COMMITTED,
+               "the load joins its files into writes, and another one may have stored files too");
     } else if (is_implicit(taken) && chxa_record_totals(&taken->txn->record).inserts == 1) {
         mem_replace(&taken->txn->repeated, json_string_value(json_object_iter_value(first)));
         op_fail(op, CHXA_E_REPEATED,

@@ -191,6 +191,18 @@ def test_a_folder_that_gains_files(engine, node, home):  # noqa: F811
     assert engine.count(plain) == 7
 
 
+def test_joined_files_are_not_skipped_in_part(engine, start_native, home):  # noqa: F811
+    """The last write would have a stored file, and the new one."""
+    table, tool = engine.make("t", "k UInt32", REPLICATED), Tool(start_native(parts_per_partition_max=20).url)
+    for key in range(20):
+        (home / f"{key:02}.csv").write_text(f"k\n{key}\n")
+    load = "load", "-t", f"{engine.database}.t", *map(str, sorted(home.glob("*.csv")))
+    for _ in range(2):
+        tool(*load[:-1])
+    assert "joins its files" in " ".join(tool(*load, exit=1).err.split())
+    assert keys(engine, table) == list(range(19))
+
+
 @pytest.mark.both_pairs
 def test_on_shards(start_shards, only_26):
     shards = start_shards(2, 1)
