@@ -9,8 +9,7 @@
 #include <string.h>
 #include <strings.h>
 
-#define DIGITS   "0123456789_"
-#define CHANGING "now now64 today yesterday generateUUIDv4"
+#define DIGITS "0123456789_"
 
 /* ---- words ---- */
 
@@ -27,7 +26,7 @@ static const char others[] =
     "Array Tuple Map JSON Dynamic Variant Enum Enum8 Enum16 Nothing TIMESTAMP CAST unhex unbin "
     "base64Decode fromUnixTimestamp fromUnixTimestamp64Second fromUnixTimestamp64Milli "
     "fromUnixTimestamp64Micro fromUnixTimestamp64Nano parseDateTimeBestEffort "
-    "parseDateTime64BestEffort " CHANGING;
+    "parseDateTime64BestEffort now now64 today yesterday generateUUIDv4";
 
 static const char query_words[] = "SELECT FROM WITH IN";
 
@@ -69,7 +68,6 @@ static bool end_word(struct values_guard *guard, struct buf *out)
     if (guard->refuses_only_queries)
         return !chxa_has_word(query_words, word, strncasecmp);
     bool is_usual = is_number(word) || strcmp(word, "NULL") == 0;
-    guard->may_vary |= !is_usual && chxa_has_word(CHANGING, word, strncasecmp);
     if (is_usual || chxa_has_word(constants, word, strncasecmp))
         guard->last = VALUES_LAST_CONSTANT;
     else if (guard->last == VALUES_LAST_BRACE)

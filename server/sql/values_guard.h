@@ -46,8 +46,6 @@ enum values_last {
 struct values_guard {
     /* For rows that may use any function, but no table. The output is then of no use. */
     bool refuses_only_queries;
-    /* The same text may give other values, as with now(). A query's parameters count as text. */
-    bool may_vary;
     /* Where it is, counted from 1 and from 0. */
     uint64_t row;
     size_t column;

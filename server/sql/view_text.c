@@ -126,23 +126,6 @@ bool view_text_has_name(const char *text, const char *name)
     return false;
 }
 
-bool view_text_has_column(const char *text, const char *name)
-{
-    size_t len = strlen(name), begin = 0; /* of the words that dots join */
-    bool follows_dot = false;
-    for (struct walk walk = walk_of(text); walk_next(&walk);) {
-        bool is_dot = token_is_char(&walk.lexer, &walk.token, '.');
-        if (!is_dot && !follows_dot)
-            begin = walk.token.begin;
-        follows_dot = is_dot;
-        bool is_joined = walk.token.end - begin == len && memcmp(text + begin, name, len) == 0;
-        if ((is_joined || walk_token_names(&walk, &walk.token, name)) &&
-            !walk_is_before(&walk, "("))
-            return true;
-    }
-    return false;
-}
-
 /* True if the function may give another value when it is called again for the same row. */
 static bool is_unsteady(const char *function)
 {

@@ -26,8 +26,6 @@ bool view_text_move(const char *select, const char *database, const char *table,
 
 /* True if the text has this name, bare or quoted. */
 bool view_text_has_name(const char *text, const char *name);
-/* The same, but not as the name of a function. A name with dots needs no quotes. */
-bool view_text_has_column(const char *text, const char *name);
 
 /* False if the expression calls a function such as now() or rand(). Else *ret_calls says whether it calls any. */
 bool view_text_is_steady(const char *text, bool *ret_calls);

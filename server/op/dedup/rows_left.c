@@ -46,12 +46,6 @@ static const struct op_step rows_left_steps[] = {
 
 OP_KIND(rows_left);
 
-void rows_left_find(struct coord *coord, const char *xid, const char *database, const char *table,
-                    rows_left_cb *done, void *arg)
-{
-    rows_left_find_like(coord, xid, database, table, &(struct rows_leeway){0}, done, arg);
-}
-
 void rows_left_find_like(struct coord *coord, const char *xid, const char *database,
                          const char *table, const struct rows_leeway *leeway, rows_left_cb *done,
                          void *arg)

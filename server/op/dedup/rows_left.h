@@ -23,9 +23,6 @@ enum rows_left { LEFT_NONE, LEFT_ALL, LEFT_SOME /* or unknown */ };
 
 /* After an error, a later try may succeed. */
 typedef void rows_left_cb(void *arg, int code, struct error *error, enum rows_left left);
-/* Tells whether the table has the rows that the open transaction `xid` has staged for it. */
-void rows_left_find(struct coord *coord, const char *xid, const char *database, const char *table,
-                    rows_left_cb *done, void *arg);
 
 /* How the earlier rows may differ from the batch's. */
 struct rows_leeway {
@@ -39,7 +36,8 @@ struct rows_leeway {
     const json_t *writes;           /* or NULL; the same for a set of write ids */
     const struct chxa_write *entry; /* or NULL; the batch, which is not yet recorded */
 };
-/* Does the same, but lets the rows differ. What the leeway points to must live until the callback. */
+/* Tells whether the table has the rows that the open transaction `xid` has staged for it.
+ * What the leeway points to must live until the callback. */
 void rows_left_find_like(struct coord *coord, const char *xid, const char *database,
                          const char *table, const struct rows_leeway *leeway, rows_left_cb *done,
                          void *arg);
