@@ -180,3 +180,27 @@ def test_a_row_at_any_shard(start_shards, removal: str) -> None:
     job.run(removal).fails("COMMIT", "did not answer")
     job.run("BEGIN", MOVE, removal, "COMMIT")
     assert (sum(shards.counts("archive_local")), shards.counts("inbox_local")) == (4, [0, 0])
+
+
+@pytest.mark.parametrize("removal", [DELETE, "TRUNCATE inbox_local ON CLUSTER 'all'"], ids=["delete", "truncate"])
+def test_the_read_goes_to_a_replica_that_lags(start_shards, removal: str) -> None:
+    shards = start_shards(n_shards=1, n_replicas=2, connect=days.deleter)
+    shards.make("archive", COLUMNS, LAYOUT, engine=REPLICATED)
+    shards.make("inbox", COLUMNS, LAYOUT, engine=REPLICATED)
+    here, there = shards.engines
+    table = shards.table("inbox_local")
+    shards.query_all(f"CREATE TABLE {{db}}.far AS {table} ENGINE = Distributed('last', {{db}}, inbox_local)")
+    job, move = Job(shards.nodes[0], "http", shards.database, "admin"), ("BEGIN", MOVE.replace("inbox", "far"))
+    there.query(f"SYSTEM STOP FETCHES {table}")
+    here.query(f"INSERT INTO {table} VALUES (1, 1)")
+    job.run(*move)
+    there.query(f"SYSTEM START FETCHES {table}")
+    there.query(f"SYSTEM SYNC REPLICA {table}")
+    job.run(removal).fails("COMMIT", *ADDED)
+    shards.nodes[1].stop()
+    job.run(*move)
+    shards.nodes[1].start()
+    until(lambda: all(node["live"] for node in shards.client.request("GET", "/v1/nodes")["nodes"]))
+    job.run(removal).fails("COMMIT", "each replica has a running chxad")
+    job.run(*move, removal, "COMMIT")
+    until(lambda: shards.counts("archive_local") + shards.counts("inbox_local") == [1, 1, 0, 0])

@@ -136,13 +136,30 @@ static void load_work(struct op *op)
 }
 
 static void add_removal(struct added_rows *check, const struct chxa_write *entry, json_t *sight,
-                        json_t *read)
+                        json_t *read, json_t *other_marks)
 {
     if (sight == nullptr && read == nullptr)
         return;
     check->removals = mem_grow(check->removals, check->n_removals, sizeof *check->removals);
-    check->removals[check->n_removals++] = (struct removal){
-        check->record, check->reader, entry, sight, read, check->only != nullptr, check->own};
+    check->removals[check->n_removals++] =
+        (struct removal){check->record, check->reader,          entry,      sight,
+                         read,          check->only != nullptr, check->own, other_marks};
+}
+
+/* A read through a Distributed table may have gone to any replica, also to one that lagged. */
+static void add_other_replicas(struct added_rows *check, const struct chxa_write *entry,
+                               json_t *sight, json_t *read)
+{
+    json_t *nodes = json_object_get(read, "nodes");
+    json_t *own = json_object_get(nodes, check->op.coord->config->node);
+    const char *path = member_text(own, "path");
+    if (check->only || !member_true(read, "is_spread") || *path == '\0')
+        return;
+    for (void *at = json_object_iter(nodes); at; at = json_object_iter_next(nodes, at)) {
+        json_t *marks = json_object_iter_value(at);
+        if (strcmp(member_text(marks, "path"), path) == 0 && !json_equal(marks, own))
+            add_removal(check, entry, sight, read, marks);
+    }
 }
 
 /* A DELETE has its own sight. For whole partitions, each statement's sight is checked, and so is the read. */
@@ -158,9 +175,11 @@ static void add_removals(struct added_rows *check, const struct chxa_write *entr
         if (entry->condition)
             own_sight = sight;
         else
-            add_removal(check, entry, sight, nullptr);
+            add_removal(check, entry, sight, nullptr, nullptr);
     }
-    add_removal(check, entry, own_sight, json_object_get(check->notes, table));
+    json_t *read = json_object_get(check->notes, table);
+    add_removal(check, entry, own_sight, read, nullptr);
+    add_other_replicas(check, entry, own_sight, read);
     free(table);
 }
 

@@ -37,7 +37,7 @@ struct check {
     char *kept;                  /* the folder of its parts, while those digests lack hashes */
     enum digest_effort effort;
     bool owes_read; /* its rows must yet be compared with the sight's */
-    bool has_asked_log;
+    bool has_asked_log, has_counted_replicas;
     bool
         has_only_grown; /* no compared row can have been replaced by one that is equal but for a default */
     bool is_rebuilt; /* an operator has converted the commit for another table */
@@ -208,7 +208,7 @@ static void table_loaded(void *arg, int code, struct error *error, struct ch_tab
     }
     ch_table_copy(table, &check->table);
     check->scope = scope_of(check);
-    check->read_marks = find_marks(check);
+    check->read_marks = removal->other_marks ? removal->other_marks : find_marks(check);
     check->columns = check->sent_digests ? json_incref(json_object_get(removal->sight, "columns"))
                                          : table_digest_columns(table);
     if (!removal->entry->condition) {
@@ -464,6 +464,37 @@ static void log_known(void *arg, const struct ch_answer *answer)
         op_goto(&check->op, same_rows_backlog);
 }
 
+/* A replica without marks may have served the read, and may have lagged. */
+static void replicas_counted(void *arg, const struct ch_answer *answer)
+{
+    struct check *check = arg;
+    json_t *nodes = json_object_get(check->removal.read, "nodes");
+    uint64_t n_marked = 0;
+    for (void *at = json_object_iter(nodes); at; at = json_object_iter_next(nodes, at))
+        n_marked += strcmp(member_text(json_object_iter_value(at), "path"),
+                           member_text(check->read_marks, "path")) == 0;
+    if (answer->code)
+        op_next_or_end(&check->op, answer->code, answer->error);
+    else if (n_marked >= ch_number(answer->rows, 0, 0))
+        op_goto(&check->op, same_rows_backlog);
+    else
+        op_end(&check->op,
+               error_set_caused(&check->op.error, CHXA_E_BLOCKED, cause(check),
+                                "the node of a replica did not answer when the transaction read "
+                                "%s.%s on the shards, so the "
+                                "commit may remove rows that the read has missed. %s, once each "
+                                "replica has a running chxad. "
+                                "If the job moves no rows, it can also read before its BEGIN",
+                                check->target->database, check->target->table, way_out(check)));
+}
+
+static bool must_count_replicas(const struct check *check)
+{
+    const struct removal *removal = &check->removal;
+    return !check->has_counted_replicas && check->table.replicated && !removal->is_decided &&
+           !removal->other_marks && member_true(removal->read, "is_spread");
+}
+
 /* The log tells only what has happened since the sight, which will not do after a read. */
 static void same_rows_backlog(struct op *op)
 {
@@ -475,6 +506,12 @@ static void same_rows_backlog(struct op *op)
         ch_caps_put_cheaper(&op->coord->caps, &log);
         ch_select(op->coord->client, CH_ROW("n"), log_known, op, "SELECT " TABLE_LOG_SIGN "%b",
                   &log);
+    } else if (must_count_replicas(check)) {
+        check->has_counted_replicas = true;
+        ch_select_tables(
+            op->coord->client, CH_ROW("n"), replicas_counted, op,
+            "SELECT max(active_replicas) FROM system.replicas WHERE database = %q AND table = %q",
+            check->target->database, check->target->table);
     } else if (asks_backlog(check)) {
         table_backlog_ask(op->coord->client, &op->coord->caps, &check->table, &check->backlog,
                           backlog_known, op);

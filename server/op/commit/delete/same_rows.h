@@ -26,6 +26,8 @@ struct removal {
     json_t *read;                   /* the table's note in op/write/job/noted_reads.h; or NULL */
     bool is_decided;
     json_t *own; /* as for table_marks_compare, if a REPLACE may have run already; or NULL */
+    json_t
+        *other_marks; /* of another replica at the read, to take the place of this one's; or NULL */
 };
 
 void same_rows_check(const struct op *user, const struct removal *removal, added_rows_cb *done,
