@@ -48,7 +48,8 @@ static void rules_loaded(void *arg, int code, struct error *error, json_t *rules
             error_set(error = &refusal, CHXA_E_INVALID_QUERY,
                       "the transaction has read %s.%s, where the row policy %s may hide rows "
                       "from you, and an overwrite would remove those too. Replace your rows with "
-                      "a DELETE, or run the job as a user who sees all rows",
+                      "a DELETE that repeats the policy's condition, or run the job as a user who "
+                      "sees all rows",
                       target->database, target->table, policy);
     json_decref(rules);
     if (!write_gave_up(write))
