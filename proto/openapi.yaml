@@ -770,6 +770,29 @@ paths:
                   verdict: {type: string, enum: [retry, new, split, unstaged, unseen, absent]}
         default: {$ref: "#/components/responses/Failed"}
 
+  /v1/branches/{xid}/reload:
+    parameters:
+      - {$ref: "#/components/parameters/Xid"}
+    post:
+      tags: [branches]
+      operationId: checkShardReload
+      summary: A node asks whether a branch would remove rows where a reload puts none; operators only
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [writes]
+              properties:
+                writes: {type: object, description: "By the ids of shares, the looks of server/op/write/delete/reload_check.c."}
+      responses:
+        "200":
+          description: It would not. Otherwise the error is EMPTY_RELOAD.
+          content: {application/json: {schema: {type: object}}}
+        default: {$ref: "#/components/responses/Failed"}
+
   /v1/branches/{xid}/added:
     parameters:
       - {$ref: "#/components/parameters/Xid"}

@@ -78,10 +78,16 @@ bool delete_names_table(const json_t *set, const struct chxa_write *entry)
     return has;
 }
 
+static void add_names(json_t *set, const json_t *names)
+{
+    for (size_t i = 0; i < json_array_size(names); i++)
+        json_object_set_new(set, member_at(names, i), json_true());
+}
+
 /* Adds a share's tables to two sets. One without rows of a client has those of a view. With a DELETE,
  * the prepare refuses a share that does not say where its rows are (op/shards/share_overwrite.h). */
 static void note_share(const struct chxa_record *root, const struct chxa_share *share,
-                       json_t *filled, json_t *deleted)
+                       bool with_unfed, json_t *filled, json_t *deleted)
 {
     if (share->table == NULL || share->partitions == NULL)
         return;
@@ -90,11 +96,13 @@ static void note_share(const struct chxa_record *root, const struct chxa_share *
     if (strcmp(share->node, root->owner) == 0)
         return;
     json_object_update(filled, share->views);
+    if (with_unfed)
+        add_names(filled, share->unfed);
     if (share->rows == 0 && *share->partitions)
         json_object_set_new(filled, share->table, json_true());
 }
 
-json_t *delete_missed_views(const struct chxa_record *root)
+static json_t *missed_views(const struct chxa_record *root, bool with_unfed)
 {
     json_t *filled = json_object();
     json_t *deleted = json_object();
@@ -102,7 +110,7 @@ json_t *delete_missed_views(const struct chxa_record *root)
     for (size_t i = 0; i < root->n_writes; i++) {
         const struct chxa_shares shares = chxa_shares_of(root, &root->writes[i]);
         for (size_t j = 0; j < shares.n; j++)
-            note_share(root, &shares.items[j], filled, deleted);
+            note_share(root, &shares.items[j], with_unfed, filled, deleted);
     }
     for (void *at = json_object_iter(filled); at; at = json_object_iter_next(filled, at))
         if (json_object_get(deleted, json_object_iter_key(at)) == NULL)
@@ -110,6 +118,11 @@ json_t *delete_missed_views(const struct chxa_record *root)
     json_decref(filled);
     json_decref(deleted);
     return missed;
+}
+
+json_t *delete_missed_views(const struct chxa_record *root)
+{
+    return missed_views(root, false);
 }
 
 /* Adds the entry's table to a set, and those of its shares. */
@@ -121,10 +134,13 @@ static void add_tables(json_t *set, const struct chxa_write *entry)
             json_object_set_new(set, entry->sent.items[i].table, json_true());
 }
 
-/* Returns the set of the tables that views fill for the write whose first entry this is. */
+/* Returns the set of the tables of the views of the write whose first entry this is. One that gets no rows
+ * counts too, because it may have old ones. */
 static json_t *fed_by(const struct chxa_record *root, const struct chxa_write *first)
 {
-    json_t *fed = mem_made(json_object());
+    json_t *fed = mem_made(json_object()), *unfed = json_loads(first->unfed, 0, nullptr);
+    add_names(fed, unfed);
+    json_decref(unfed);
     for (const struct chxa_write *entry = first + 1;
          entry < root->writes + root->n_writes && strcmp(entry->write_id, first->write_id) == 0;
          entry++)
@@ -133,6 +149,7 @@ static json_t *fed_by(const struct chxa_record *root, const struct chxa_write *f
     for (const struct chxa_share *share = first->sent.items;
          share < first->sent.items + first->sent.n; share++) {
         json_object_update(fed, share->views);
+        add_names(fed, share->unfed);
         if (share->rows == 0 && share->table && share->partitions && *share->partitions)
             json_object_set_new(fed, share->table, json_true());
     }
@@ -176,7 +193,7 @@ bool delete_needs_write(const struct chxa_record *root, const struct chxa_write 
 int delete_check_views(const struct chxa_record *root, struct error *error)
 {
     json_t *asking = mem_made(json_object()), *losing = mem_made(json_object());
-    json_t *fed = mem_made(json_object()), *far = delete_missed_views(root);
+    json_t *fed = mem_made(json_object()), *far = missed_views(root, true);
     const struct chxa_write *end = root->writes + root->n_writes;
     for (const struct chxa_write *entry = root->writes; entry < end; entry++) {
         if (!entry->dropped && (entry->condition || entry->overwrite))

@@ -44,7 +44,7 @@ void delete_add_table(json_t *set, const struct chxa_target *table);
 /* True if such a set has the entry's table, or that of one of its shares. */
 bool delete_names_table(const json_t *set, const struct chxa_write *entry);
 
-/* Refuses a reload whose rows reach a view's table that loses none: TARGET_HAS_VIEWS. That concerns each
+/* Refuses a reload with a view whose table loses no rows: TARGET_HAS_VIEWS. That concerns each
  * INSERT into a table with `asks_views`, or into one that loses no rows but feeds such a table. */
 int delete_check_views(const struct chxa_record *root, struct error *error);
 /* True if the transaction may remove rows that this write is to keep or to replace. That is so unless each table

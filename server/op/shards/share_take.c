@@ -128,13 +128,14 @@ json_t *share_answer(const struct txn *txn, const struct txn_target *target,
             shares = json_incref(entry->sent.json);
     }
     return mem_made(json_pack(
-        "{s:I,s:I,s:o,s:I,s:b,s:b,s:b,s:I,s:I,s:b,s:o,s:o,s:o,s:o,s:s*}", "bytes",
+        "{s:I,s:I,s:o,s:I,s:b,s:b,s:b,s:I,s:I,s:b,s:o,s:o,s:o,s:o,s:s*,s:o*}", "bytes",
         (json_int_t)bytes, "parts", (json_int_t)parts, "shares", shares ? shares : json_array(),
         "room", (json_int_t)write_limits_room(txn, target), "replicated", outbox_replicates(graph),
         "distributed", table->route != NULL, "joins", joins, "rows_least", (json_int_t)read.least,
         "rows_most", (json_int_t)read.most, "read_only", table->is_stopped, "partitions",
         partitions_of(&record->writes[at]), "overwritten", overwritten, "views", views, "combining",
-        combining_of(graph), "condition", record->writes[at].condition));
+        combining_of(graph), "condition", record->writes[at].condition, "unfed",
+        json_loads(record->writes[at].unfed, 0, nullptr)));
 }
 
 void share_answer_add_replicas(json_t *answer, const struct chxa_record *record,

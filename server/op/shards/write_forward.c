@@ -559,6 +559,7 @@ static void note_staged(struct forward *forward, const struct share_result *resu
         json_object_set_new(staged, "format", json_integer(CHXA_SHARE_FORMAT_WITH_VIEWS));
         json_object_set(staged, "views", json_object_get(answer, "views"));
     }
+    json_object_set(staged, "unfed", json_object_get(answer, "unfed"));
     if (json_array_size(json_object_get(answer, "combining"))) {
         json_object_set_new(staged, "format", json_integer(CHXA_SHARE_FORMAT_WITH_COMBINING));
         json_object_set(staged, "combining", json_object_get(answer, "combining"));

@@ -18,9 +18,10 @@ def refusal(session, *statements):
     return f"{reply.headers['X-Chxa-Error']}: {reply.body.decode()}"
 
 
-def add_view(engine, source, name="daily"):
+def add_view(engine, source, name="daily", where="1"):
     table = make(engine, name, days=(1,))
-    engine.query(f"CREATE MATERIALIZED VIEW {engine.table(name + '_view')} TO {table} AS SELECT * FROM {source}")
+    view = engine.table(name + "_view")
+    engine.query(f"CREATE MATERIALIZED VIEW {view} TO {table} AS SELECT * FROM {source} WHERE {where}")
     return table
 
 
@@ -50,7 +51,8 @@ def test_statements_work_as_in_clickhouse_unless_they_ask(engine, node):
     removals = f"DELETE FROM {table} WHERE day = 1", f"ALTER TABLE {table} DROP PARTITION 2", f"TRUNCATE {table}"
     for removal, left in zip(removals, (old(2, 3), old(3), {})):
         empty = f"INSERT INTO {table} {NO_ROWS}"
-        assert "EMPTY_RELOAD" in refusal(session, f"{removal} SETTINGS chxa_allow_empty = 0", empty)
+        skipping = f"{empty} SETTINGS chxa_views = 'skip'"
+        assert "EMPTY_RELOAD" in refusal(session, f"{removal} SETTINGS chxa_allow_empty = 0", skipping)
         session.run("BEGIN", removal, empty, "COMMIT")
         assert held(engine, table) == left
     session.run("BEGIN", removals[0], f"INSERT INTO {table} VALUES (1, 1, 1)", "COMMIT")
@@ -114,6 +116,55 @@ def test_the_old_rows_of_a_view_alone_count(engine, node):
     assert held(engine, daily) == old(1)
 
 
+def test_a_view_that_gets_no_rows(engine, node):
+    table, session = make(engine, "t"), Session(node, user="admin")
+    daily = add_view(engine, table, where="k > 50")
+    reload = f"INSERT INTO {table} SETTINGS chxa_delete = 'day = 1' VALUES (1, 1, 1)"
+    assert f"materialized views: {engine.database}.daily." in refusal(session, reload)
+    deleting = f"DELETE FROM {table} WHERE day = 1 SETTINGS chxa_allow_empty = 1"
+    assert "TARGET_HAS_VIEWS" in refusal(session, deleting, f"INSERT INTO {table} {NO_ROWS}")
+    session.run("BEGIN", f"DELETE FROM {daily} WHERE day = 1", reload, "COMMIT")
+    assert [held(engine, table), held(engine, daily)] == [{(1, 1): 1} | old(2, 3), {}]
+
+
+def prepared_for_nothing(admin, table, day, removal):
+    """Returns a prepared reload without rows, of a day that has none."""
+    xid = begin(admin)
+    value = f"day = {day}" if removal == "delete" else str(day)
+    admin.write(xid, insert(table), b"", **{removal: value}).ok()
+    admin.prepare(xid).ok()
+    return xid
+
+
+def expect_late_rows(admin, xid):
+    error = admin.commit(xid).fails("BLOCKED").error
+    assert "allow_empty" in error["message"] and "rows_changed" in admin.get(xid)["causes"]
+    admin.rollback(xid).ok()
+
+
+@pytest.mark.parametrize("removal", ["overwrite", "delete"])
+def test_rows_that_arrive_after_the_prepare(engine, node, removal):
+    table, admin = make(engine, "t", days=(2,)), deleter(node.url)
+    late, harmless = (prepared_for_nothing(admin, table, day, removal) for day in (1, 5))
+    node.stop()
+    engine.query(f"INSERT INTO {table} VALUES (1, 1, 1)")
+    admin = deleter(node.start().url)
+    expect_late_rows(admin, late)
+    admin.commit(harmless).ok()
+    assert held(engine, table) == {(1, 1): 1} | old(2)
+
+
+@pytest.mark.both_pairs
+def test_a_partition_whose_rows_are_all_deleted(engine, node):
+    table, session = make(engine, "t"), Session(node, user="admin")
+    engine.query(f"ALTER TABLE {table} MODIFY SETTING max_bytes_to_merge_at_max_space_in_pool = 1")
+    engine.query(f"DELETE FROM {table} WHERE day = 1 OR k = 0")
+    reload = f"INSERT INTO {table} {NO_ROWS} SETTINGS chxa_overwrite = '{{}}'".format
+    assert "partition 2" in refusal(session, reload("1,2"))
+    session.run(reload("1"))
+    assert set(held(engine, table)) == set(old(2, 3))
+
+
 @pytest.mark.parametrize("begin_with", ["BEGIN", "BEGIN TRANSACTION SETTINGS chxa_batch = 1"])
 def test_views(engine, node, begin_with):
     table, log, session = make(engine, "t"), make(engine, "log"), Session(node, user="admin")
@@ -154,3 +205,33 @@ def test_on_shards(start_shards):
     engine.query(f"INSERT INTO {shards.table('t_local')} VALUES (1, 3, 0)")
     admin.commit(xid).ok()
     assert held(engine, table) == {(1, 2): 1}
+    shards.query_all("ALTER TABLE {db}.v MODIFY QUERY SELECT * FROM {db}.t_local WHERE k = 0")
+    assert "daily_local" in refusal(session, reload)  # although the view gets no rows
+    assert "daily_local" in refusal(session, f"DELETE FROM {shards.table('daily_local')} WHERE day = 1", reload)
+    session.run("BEGIN", f"DELETE FROM {daily} WHERE day = 1", reload, "COMMIT")
+    assert held(engine, daily) == {(2, 0): 1}
+
+
+@pytest.mark.parametrize("engine_name", ["25.8"])
+def test_the_other_shard_lags_or_gets_rows_late(start_shards):
+    shards = start_shards()
+    table, far, admin = shards.table("t"), shards.engines[1], deleter(shards.nodes[0].url)
+    here, there = shards.table("here"), shards.table("there")
+    replica = f"({COLUMNS}) ENGINE = ReplicatedMergeTree('/reload/{far.database}/{{}}', '{{}}') {LAYOUT}".format
+    for shard, engine in enumerate(shards.engines):
+        engine.query(f"CREATE TABLE {here} {replica(shard, 'here')}")
+        engine.query(f"CREATE TABLE {table} AS {here} ENGINE = Distributed('all', {far.database}, here, k)")
+    far.query(f"CREATE TABLE {there} {replica(1, 'there')}")
+    for day, removal in enumerate(("overwrite", "delete"), 1):
+        far.query(f"SYSTEM STOP FETCHES {here}")
+        far.query(f"INSERT INTO {there} VALUES ({day}, 0, 1)")
+        xid = begin(admin)
+        admin.write(xid, insert(table), b"", **{removal: f"day = {day}" if removal == "delete" else str(day)}).ok()
+        admin.prepare(xid, wait_ms=300).ok(202)
+        far.query(f"SYSTEM START FETCHES {here}")
+        admin.prepare(xid).fails("EMPTY_RELOAD")
+        admin.rollback(xid).ok()
+        xid = prepared_for_nothing(admin, table, day + 2, removal)
+        far.query(f"INSERT INTO {here} VALUES ({day + 2}, 0, 1)")
+        expect_late_rows(admin, xid)
+    assert far.count(here) == 4

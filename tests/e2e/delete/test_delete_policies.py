@@ -169,6 +169,7 @@ def test_an_empty_reload_of_rows_that_a_policy_hides_from_the_node(engine, clien
         client.write(xid, days.insert(table), delete=f"day = {day}").ok()
         return xid, client.commit(xid)
 
+    engine.query(f"DELETE FROM {table} WHERE k = 0")  # so system.parts cannot tell whether rows are left
     before = left(engine, table)
     try:
         ida.manage(f"CREATE ROW POLICY hiding ON {table} USING day != 1 TO tess")
@@ -176,6 +177,10 @@ def test_an_empty_reload_of_rows_that_a_policy_hides_from_the_node(engine, clien
         ida.manage(f"ALTER ROW POLICY hiding ON {table} TO ALL")
         xid, answer = commit(1)
         answer.fails("EMPTY_RELOAD")
+        client.rollback(xid).ok()
+        xid = days.staged(client, table, "all", allow_empty=None)
+        ida.manage(f"ALTER ROW POLICY hiding ON {table} USING 0")
+        client.commit(xid).fails("EMPTY_RELOAD")
         client.rollback(xid).ok()
     finally:
         ida.manage(f"DROP ROW POLICY IF EXISTS hiding ON {table}")

@@ -2,6 +2,7 @@
  *
  * The commit steps that run the check of added_rows.h: "added" as late as possible before the decision, and
  * "recheck" before a removal that comes late. The step table is in commit.c. Neither changes the state.
+ * "added" also repeats the check of an empty reload (op/write/delete/reload_check.h).
  */
 #include "op/commit/commit_private.h"
 
@@ -11,6 +12,7 @@
 #include "op/commit/delete/added_rows.h"
 #include "op/commit/delete/commit_delete.h"
 #include "op/commit/order/commit_runs.h"
+#include "op/write/delete/reload_check.h"
 #include "record/record_delete.h"
 
 #define PROMPT_MS 500U
@@ -39,6 +41,30 @@ static void checked(void *arg, int code, struct error *error)
     }
 }
 
+static void reload_checked(void *arg, int code, struct error *error)
+{
+    struct error late = {};
+    if (code == CHXA_E_EMPTY_RELOAD)
+        error_set_caused(&late, CHXA_E_BLOCKED, CAUSE_ROWS_CHANGED,
+                         "rows were added after the reload was checked, so roll back, and run the "
+                         "job again: %s",
+                         error_message(error));
+    else if (code == CHXA_E_BUSY) /* a replica lags */
+        error_set(&late, CHXA_E_CLICKHOUSE_UNAVAILABLE, "%s", error_message(error));
+    checked(arg, late.code ? late.code : code, late.code ? &late : error);
+    error_clear(&late);
+}
+
+static void removals_checked(void *arg, int code, struct error *error)
+{
+    struct op *op = arg;
+    if (code)
+        checked(op, code, error);
+    else
+        reload_check(op->coord, op->xid, (struct reload_question){.is_repeated = true},
+                     reload_checked, op);
+}
+
 /* A run that has lost its turn for good ends as such, whatever has become of its rows. */
 void commit_added(struct op *op)
 {
@@ -50,7 +76,7 @@ void commit_added(struct op *op)
     } else if (op->txn->deciding || !runs_superseded_ends_step(commit)) {
         commit->checked_added = true;
         commit_begin_check(commit);
-        added_rows_check(op->txn, checked, op);
+        added_rows_check(op->txn, removals_checked, op);
     }
 }
 

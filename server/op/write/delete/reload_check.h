@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Refuses a reload that would lose rows because its source has failed, or leave old rows in a view's
- * table. Each prepare and one-phase commit of a client asks, and a client may ask earlier.
+ * table. Each prepare and one-phase commit of a client asks, and a client may ask earlier. The commit asks
+ * again before its decision, because rows may have arrived.
  *
  * The entries say which removals belong to a reload (write_note_reload in delete/write_delete.h). An
  * entry with `needs_rows` fails if
@@ -11,8 +12,8 @@
  *   - it has a DELETE, its table gets no row, and a DELETE matches rows of any table that gets none.
  *
  * An entry with `allow_empty` exempts its table. A partition gets rows if the INSERT's table or that of
- * one of its views does, on any shard. It takes no query if everything gets rows. Before it tests a DELETE,
- * it lets the table's replica catch up (tables/delete/table_backlog.h).
+ * one of its views does, on any shard. It takes no query if everything gets rows. Otherwise each shard's member
+ * looks at its own server, after it has let the table's replica catch up (tables/delete/table_backlog.h).
  *
  * Threads: the loop's.
  */
@@ -21,16 +22,20 @@
 
 #include "op/coord.h"
 
-/* What only a client knows. Each flag makes the check stricter. */
+/* The first three say what only a client knows, and make the check stricter. */
 struct reload_question {
     bool inserts;         /* it meant to: the DELETEs need rows if no write has any */
     bool every_partition; /* an overwrite of all partitions counts as naming each */
     bool every_table;     /* each DELETE needs rows */
+    bool is_repeated;     /* the prepare has passed, so the views are settled */
 };
 
 /* The transaction must be this node's. done may be called at once. Errors: EMPTY_RELOAD,
- * TARGET_HAS_VIEWS, BUSY until its batches are staged or while a replica lags, PARTS_LOST, and those of a query. */
+ * TARGET_HAS_VIEWS, BUSY until its batches are staged or while a replica lags, PARTS_LOST, and those of a query or a member. */
 void reload_check(struct coord *coord, const char *xid, struct reload_question question,
                   access_cb *done, void *arg);
+/* Does a member's part of that. looks: the `writes` of its root's request. */
+void reload_check_shares(struct coord *coord, const struct chxa_record *branch, json_t *looks,
+                         access_cb *done, void *arg);
 
 #endif

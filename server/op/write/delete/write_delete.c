@@ -226,10 +226,39 @@ int write_check_deletes(struct coord_write *write)
     return 0;
 }
 
+static bool has_share_for(const struct chxa_write *entry, const char *table)
+{
+    for (size_t i = 0; i < entry->sent.n; i++)
+        if (entry->sent.items[i].table && strcmp(entry->sent.items[i].table, table) == 0)
+            return true;
+    return false;
+}
+
+/* Returns the write's `unfed`, or NULL. Those tables get no entry, and no share. */
+static char *list_unfed(const struct coord_write *write)
+{
+    json_t *names = mem_made(json_array());
+    for (size_t i = 1; i < n_filled(write); i++) {
+        const struct ch_table *table = &write->graph->tables[i];
+        const struct cluster_route *route = table->route;
+        char *name = route ? mem_printf("%s.%s", route->database, route->table)
+                           : mem_printf("%s.%s", table->database, table->table);
+        if (route ? !has_share_for(&write->write, name)
+                  : table->n_disks && !changes_table(&write->views[i - 1]))
+            json_array_append_new(names, json_string(name));
+        free(name);
+    }
+    char *text = json_array_size(names) ? mem_made(json_dumps(names, JSON_COMPACT)) : nullptr;
+    json_decref(names);
+    return text;
+}
+
 void write_note_reload(struct coord_write *write)
 {
     const struct coord_reload *said = &write->reload;
     struct chxa_write *entry = &write->write;
+    if (n_filled(write) > 1 && (write->condition || delete_in(&write->op.txn->record)))
+        entry->unfed = list_unfed(write);
     if (!write_removes(write) || write->share.hop)
         return;
     bool is_reload = said->by_option || said->allows_empty || said->needs_rows;

@@ -28,7 +28,8 @@ int write_check_deletes(struct coord_write *write);
 
 /* Tells the complete write's entry whether its removal is part of a reload (op/write/delete/reload_check.h).
  * That of an option is. That of a statement works as in ClickHouse, unless it has allow_empty. A DELETE with
- * views=skip only forbids that later INSERTs add to the old rows of views. */
+ * views=skip only forbids that later INSERTs add to the old rows of views. Beside a DELETE, any entry also learns
+ * which of its views have made no rows. */
 void write_note_reload(struct coord_write *write);
 
 /* Ends the step that has loaded the tables of any write. */
