@@ -109,7 +109,8 @@ def test_each_table_of_a_view_needs_an_option(engine, ida, node, load, cents, tm
     assert (cents(), daily(), sales()) == ([1, 2, 20], 20, 30)
     load([40], *DAY, "--views-skip")
     assert (cents(), daily(), sales()) == ([1, 2, 40], 20, 30)
-    load([], *DAY, *one, "--min-rows", 0)  # no view fills a table
+    assert f"{db}.sales" in load([], *DAY, *one, "--min-rows", 0, exit=1).err  # although it gets no rows
+    load([], *DAY, *one, "--min-rows", 0, "--views-apply")
     assert (cents(), daily(), sales()) == ([1, 2], 0, 30)
 
 
