@@ -227,8 +227,13 @@ def test_the_other_shard_lags_or_gets_rows_late(start_shards):
         far.query(f"INSERT INTO {there} VALUES ({day}, 0, 1)")
         xid = begin(admin)
         admin.write(xid, insert(table), b"", **{removal: f"day = {day}" if removal == "delete" else str(day)}).ok()
-        admin.prepare(xid, wait_ms=300).ok(202)
+        if removal == "overwrite":  # the replica's queue tells
+            far.query(f"SYSTEM SYNC REPLICA {here} PULL")
+            admin.prepare(xid).fails("EMPTY_RELOAD")
+        else:
+            admin.prepare(xid, wait_ms=300).ok(202)
         far.query(f"SYSTEM START FETCHES {here}")
+        far.query(f"SYSTEM SYNC REPLICA {here}")
         admin.prepare(xid).fails("EMPTY_RELOAD")
         admin.rollback(xid).ok()
         xid = prepared_for_nothing(admin, table, day + 2, removal)

@@ -46,6 +46,7 @@ struct check {
     json_t *tables;  /* {name: [database, table]} whose replicas have yet to catch up */
     struct ch_table table;
     struct table_backlog backlog;
+    bool may_wait; /* for a replica. A first look does not, so that a refusal comes at once */
     unsigned pauses;
     uv_timer_t timer;
     char *lagging; /* a table whose replica has not; or NULL */
@@ -339,6 +340,20 @@ static void ask_members(struct check *check)
 }
 
 static void ask(uv_work_t *work, int);
+static void catch_up(struct check *check);
+
+/* Starts over with the table whose replica lags. */
+static void look_again(struct check *check)
+{
+    json_object_set_new(check->tables, check->lagging,
+                        json_pack("[s, s]", check->table.database, check->table.table));
+    free(check->lagging);
+    check->lagging = nullptr;
+    check->may_wait = true;
+    check->reads_rows = false;
+    buf_clear(&check->sql);
+    catch_up(check);
+}
 
 static void answered(void *arg, const struct ch_answer *answer)
 {
@@ -376,6 +391,9 @@ static void answered(void *arg, const struct ch_answer *answer)
         error_set(error, CHXA_E_EMPTY_RELOAD,
                   "the commit would only delete from %s, which gets no rows. " WAY_OUT,
                   ch_text(answer->rows, 0, 0));
+    } else if (check->lagging && !check->may_wait) {
+        look_again(check);
+        return;
     } else if (check->lagging) {
         error_set(error, CHXA_E_BUSY,
                   "%s gets no rows, and its replica here has not fetched all that the reload may "
@@ -407,7 +425,6 @@ static void ask(uv_work_t *work, int)
 
 /* ---- a replica first fetches the rows that the reload may remove ---- */
 
-static void catch_up(struct check *check);
 static void ask_backlog(uv_timer_t *timer);
 
 static void backlog_known(void *arg, const struct ch_answer *answer)
@@ -418,7 +435,8 @@ static void backlog_known(void *arg, const struct ch_answer *answer)
         return;
     }
     table_backlog_take(&check->backlog, answer->rows);
-    if (check->backlog.lags && ++check->pauses < BACKLOG_TRIES_MAX && !check->coord->stopping) {
+    if (check->backlog.lags && check->may_wait && ++check->pauses < BACKLOG_TRIES_MAX &&
+        !check->coord->stopping) {
         uv_timer_start(&check->timer, ask_backlog, BACKLOG_PAUSE_MS, 0);
         return;
     }

@@ -13,7 +13,8 @@
  *
  * An entry with `allow_empty` exempts its table. A partition gets rows if the INSERT's table or that of
  * one of its views does, on any shard. It takes no query if everything gets rows. Otherwise each shard's member
- * looks at its own server, after it has let the table's replica catch up (tables/delete/table_backlog.h).
+ * looks at its own server. If it finds nothing at a replica that lags, it lets that catch up
+ * (tables/delete/table_backlog.h), and looks again.
  *
  * Threads: the loop's.
  */
