@@ -441,6 +441,8 @@ void txn_op_finished(struct txn *txn, struct op *op, enum txn_event event, int c
     /* Clients that got 202 see the failure when they poll. */
     mem_replace(&txn->note, code && txn->promised ? error_message(&op->error) : NULL);
     txn->note_causes = op->error.causes;
+    if (txn->note && !chxa_error_retryable(code) && (event == TXN_PREPARE || event == TXN_COMMIT))
+        txn_join_repeats(txn, event);
     mem_replace(&txn->new_meta, NULL);
     mem_replace(&txn->new_copy, NULL);
     mem_replace(&txn->given_reason, NULL);

@@ -126,6 +126,18 @@ void txn_answer_error(struct txn *txn, enum txn_event event, const struct error 
     answer_error_to(txn, event, false, error);
 }
 
+void txn_join_repeats(struct txn *txn, enum txn_event event)
+{
+    struct waiter *waiter;
+    TAILQ_FOREACH (waiter, &txn->waiters, link) {
+        if (waiter->event != event && !waiter->read_only)
+            return; /* those behind it keep their turn */
+        waiter->joined |= !waiter->read_only && !waiter->resolve &&
+                          waiter->role == WAITER_ORDINARY &&
+                          access_owns(waiter->caller, txn->record.user);
+    }
+}
+
 void txn_answer_not_converted(struct txn *txn, const struct error *error)
 {
     answer_error_to(txn, TXN_COMMIT, true, error);

@@ -78,6 +78,9 @@ void waiter_answer_error(struct waiter *waiter, int code, const char *format, ..
 void waiter_hand_over(struct waiter *waiter);
 /* Sends the error to the waiters that started or joined that event. The operation continues. */
 void txn_answer_error(struct txn *txn, enum txn_event event, const struct error *error);
+/* Lets the queued repeats of a prepare or commit join it. Else each would start it again, and a
+ * client that waits less long than it takes would never hear its refusal. */
+void txn_join_repeats(struct txn *txn, enum txn_event event);
 /* Sends the error to the waiters of a failed conversion. txn->convert must still be set. */
 void txn_answer_not_converted(struct txn *txn, const struct error *error);
 /* Reports a successful dry run of a conversion to its waiters. */

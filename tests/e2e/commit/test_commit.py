@@ -187,6 +187,26 @@ def test_a_refusal_after_the_answer(client, engine, xid):
     assert client.get(xid).ok()["reason"] is None
 
 
+@pytest.mark.parametrize("verb", ["prepare", "commit"])
+def test_a_refusal_reaches_who_asks_again(client, engine, node, xid, verb):
+    """If each request started the work anew, one that is shorter than the work would never hear of its end."""
+    table = engine.make("a", "key UInt32, value UInt8", "ENGINE = MergeTree ORDER BY key")
+    client.written(xid, table, b"1\t2\n")
+    engine.query(f"ALTER TABLE {table} MODIFY COLUMN value String")
+    last = client.connect()
+    engine.server.freeze()
+    try:
+        for _ in range(2):
+            getattr(client, verb)(xid, wait_ms=0).ok(202)
+        last.request("POST", Client.path(xid, verb))
+        client.get(xid).ok()
+    finally:
+        engine.server.thaw()
+    assert b"column value was" in last.getresponse().read()
+    assert node.log_tail(100).count(f'msg="operation failed" xid={xid} ') == 1
+    client.rollback(xid).ok()
+
+
 @pytest.mark.parametrize("engine_name,store_name", [("26.12", "sqlite")])
 def test_what_was_promised_behind_a_prepare(engine, store_name, start_node, xid):
     """A commit that stands in line is answered 202. When its turn comes, the store cannot record it."""
