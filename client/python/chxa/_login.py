@@ -11,6 +11,8 @@ import functools
 import inspect
 import os
 import urllib.parse
+import weakref
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, cast
 
 from . import errors
@@ -28,6 +30,13 @@ def is_async(client: object) -> bool:
 def session_of(client: Any) -> str | None:
     """An AsyncClient has no session by default."""
     return cast("str | None", client.get_client_setting("session_id"))
+
+
+def intercept(client: Any, around: Callable[[Callable[..., Any]], Callable[..., Any]]) -> None:
+    """Wraps the method that sends each request of this client. It takes itself, the body and the URL's parameters."""
+    sender, name = (client._backend, "request") if hasattr(client, "_backend") else (client, "_raw_request")
+    # A proxy, so that the client is still freed, and its connections closed, without a garbage collection.
+    setattr(sender, name, functools.partial(around(getattr(type(sender), name)), weakref.proxy(sender)))
 
 
 @dataclasses.dataclass(frozen=True, eq=False, repr=False)

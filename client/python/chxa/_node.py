@@ -19,13 +19,14 @@ import weakref
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, cast
 
-from . import _http, _rows, _session, _watch, errors
+from . import _http, _queries, _rows, _session, _watch, errors
 from ._error import Error
 from ._login import Login, is_async, session_of
 
 if TYPE_CHECKING:
     from clickhouse_connect.driver.client import Client
     from clickhouse_connect.driver.httpclient import HttpClient
+    from clickhouse_connect.driver.query import QueryResult
 
 Json = dict[str, Any]
 
@@ -135,6 +136,7 @@ class Node:
         self._client_pid = os.getpid()
         self._client_login: Login | None = None  # in the place of a client
         self._session_id: str | None = None  # of the client in whose place that is
+        self.queries: _queries.Queries | None = None  # those that the program sends with its client
         if isinstance(target, str) or (isinstance(target, list | tuple) and target):
             urls = _urls(target)
             self._login = {"Authorization": "Basic " + base64.b64encode(f"{user}:{password}".encode()).decode()}
@@ -145,6 +147,7 @@ class Node:
                 self._client_login, self._session_id = Login.of(target), session_of(target)
             else:
                 self.client = cast("HttpClient", target)
+            self.queries = _queries.Queries.of(target)
             urls = [cast("HttpClient", target).url.rstrip("/")]
         else:
             raise errors.Misuse(
@@ -164,7 +167,7 @@ class Node:
     def detached(self) -> Node:
         """The same node, on connections that are opened by the process that uses them."""
         node = object.__new__(type(self))
-        vars(node).update(vars(self), _session_id=self._session())
+        vars(node).update(vars(self), _session_id=self._session(), queries=None)
         if self.client is not None:
             node.client, node._client_login = None, Login.of(self.client)
         return node
@@ -217,6 +220,26 @@ class Node:
                 settings["session_id"] = session
             with _turn_in(session):
                 return self._watched(url, functools.partial(query, client, settings))
+
+        return self._read(attempt)
+
+    def query(self, xid: str | None, query: str, **arguments: Any) -> QueryResult:
+        """A read of that transaction, or of none, with the client's session. Its rows have arrived."""
+
+        def attempt(url: str) -> QueryResult:
+            client, session = cast("HttpClient", self._client_at(url)), self._session_at(url)
+            held = {name: values[0] if len(values) == 1 else values for name, values in self._held_at(url).items()}
+            given = {**held, "session_id": session, "chxa_txn": xid}
+            own = arguments.get("settings") or {}
+            parameters = {name: value for name, value in given.items() if value is not None and name not in own}
+
+            def read() -> QueryResult:
+                result = _queries.with_parameters(client, parameters, lambda: client.query(query, **arguments))
+                _ = result.result_set
+                return result
+
+            with _turn_in(session):
+                return self._watched(url, read)
 
         return self._read(attempt)
 

@@ -66,6 +66,8 @@ class _Replay(Transaction):
         self._deleted = None if accept_deleted or self._state != "committed" else DeletedRows(node, self.xid)
         log.warning("an earlier run has %s %s, so this run is a replay and loads nothing", self._state, self.xid)
         self._stay_alive()  # for the receipts of workers
+        if self._state != "committed":
+            self._watch_queries()
 
     def _touch(self) -> bool:
         if self._deleted:

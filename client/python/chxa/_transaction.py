@@ -11,11 +11,11 @@ import enum
 import itertools
 import json
 import os
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from types import TracebackType
 from typing import Any, Self
 
-from . import _rows, errors
+from . import _queries, _rows, errors
 from ._error import Error
 from ._keep_alive import KeepAlive
 from ._node import Json, Node, log
@@ -98,6 +98,7 @@ class Transaction(Writer):
         self._receipts = Receipts(node, xid)
         self._pid, self._forks_before, self._ticket_given = os.getpid(), _forks, False
         self._forked_workers: dict[int, Worker] = {}  # by pid
+        self._is_audited = self._is_left = False  # the second: its block has ended
 
     def _begin(
         self,
@@ -122,9 +123,33 @@ class Transaction(Writer):
         self._begun = body | {name: value for name, value in optional.items() if value}, headers
         self._node.begin(self.xid, *self._begun)
         self._stay_alive()
+        self._watch_queries()
 
     def _meta(self) -> Any:
         raise NotImplementedError
+
+    # ---- the client's own queries: see _queries.py ----
+
+    def _watch_queries(self) -> None:
+        if self._node.queries:
+            self._node.queries.add(self)
+
+    def _takes_queries(self) -> bool:
+        """An audit is meant to be compared with the committed rows."""
+        return self._phase in (Phase.OPEN, Phase.PREPARING, Phase.PREPARED) and not (self._is_audited or self._is_left)
+
+    def _is_at(self, url: str) -> bool:
+        return self._node.url == url
+
+    def _changes(self) -> tuple[set[_queries.Name], bool]:
+        """Returns the changed tables, and whether those of views may be missing, as they are for a running batch."""
+        record = self._node.find(self.xid) or {}
+        recorded = {(write["database"], write["table"]) for write in record.get("writes", ())}
+        sent = {_rows.split_name(table, "") for table in list(self._inserted)} if record.get("batch") else set()
+        return recorded | {(database or "", table) for database, table in sent}, bool(sent)
+
+    def _ask(self, query: str, parameters: Mapping[str, object]) -> Iterable[Any]:
+        return self._node.query(None, query, parameters=parameters).result_rows
 
     # ---- the idle time-out ----
 
@@ -148,6 +173,7 @@ class Transaction(Writer):
     # ---- writes ----
 
     def _write(self, rows: _rows.Rows, settings: Settings, name: str | None) -> None:
+        _queries.join_context(self)
         if (pid := os.getpid()) == self._pid:
             super()._write(rows, settings, name)
         else:
@@ -219,11 +245,13 @@ class Transaction(Writer):
         """Shows the prepared rows as tables, and returns {"database.table": the quoted name of its audit table}.
 
         They last until the transaction ends. In the replay of a committed load there are none.
+        From now on, the client's queries read the committed rows of all other tables.
         """
         if self._phase is Phase.OPEN:
             raise errors.Misuse(f"cannot audit {self.xid}: call prepare() first")
         self._expect("audit", Phase.PREPARED)
         answer = self._node.post(f"transactions/{self.xid}/audit", {})
+        self._is_audited = True
         for one in answer["left_out"]:
             log.warning("the audit of %s leaves out %s.%s: %s", self.xid, one["database"], one["table"], one["reason"])
         return {
@@ -318,6 +346,7 @@ class Transaction(Writer):
         if self._entered and os.getpid() != self._pid:
             raise errors.Misuse(f"the process that has begun {self.xid} will end it; a worker needs no `with`")
         self._entered = True
+        _queries.join_context(self)
         return self
 
     def __exit__(
@@ -329,6 +358,7 @@ class Transaction(Writer):
             if kind is None and self._phase is not Phase.ROLLED_BACK:
                 self.commit()
         finally:
+            self._is_left = True
             self._stop_keeping_alive()
             self._clean_up()
 

@@ -6,13 +6,14 @@ import threading
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Literal
 
-from . import _rows, _session, errors
+from . import _queries, _rows, _session, errors
 from ._error import Error
 from ._names import as_id
 from ._node import Node
 
 if TYPE_CHECKING:
     from clickhouse_connect.driver.httpclient import HttpClient
+    from clickhouse_connect.driver.query import QueryResult
 
 Settings = Mapping[str, object] | None
 AllowEmpty = bool | str | Iterable[str]
@@ -243,6 +244,16 @@ class Writer:
         settings = {"chxa_overwrite": _overwrite_value(partitions)} | ({"chxa_views": views} if views else {})
         with _rows.raw(table, None, b"", "TabSeparated", None) as rows:
             self._write(rows, settings, None)
+
+    def query(
+        self, query: str, parameters: _rows.Parameters = None, settings: Settings = None, **options: Any
+    ) -> QueryResult:
+        """Runs a SELECT that sees the transaction's changes. The arguments and the result are those of client.query."""
+        if self._node.connect() is None:
+            raise errors.Misuse("query needs a clickhouse-connect client, and not a URL")
+        if not _queries.is_read(query):
+            raise errors.Misuse("query takes a SELECT. To change rows, use insert, insert_select or delete")
+        return self._node.query(self.xid, query, parameters=parameters, settings=settings, **options)
 
     def _client(self) -> HttpClient:
         client = self._node.connect()

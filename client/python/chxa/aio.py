@@ -20,12 +20,13 @@ from collections.abc import Awaitable, Callable, Coroutine, Generator
 from types import EllipsisType, TracebackType
 from typing import TYPE_CHECKING, Any, Concatenate, Self
 
-from . import _once, _sink, _transaction, _worker
+from . import _once, _queries, _rows, _sink, _transaction, _worker
 from ._node import Node
-from ._writer import AllowEmpty, Writer
+from ._writer import AllowEmpty, Settings, Writer
 
 if TYPE_CHECKING:
     from clickhouse_connect.driver.client import Client
+    from clickhouse_connect.driver.query import QueryResult
 
 __all__ = ["Sink", "SinkTransaction", "Transaction", "Worker", "join", "sink", "transaction"]
 
@@ -58,6 +59,7 @@ def _awaitable[**P, T](
     @functools.wraps(insert)
     async def method(self: _Writer, /, *arguments: P.args, **options: P.kwargs) -> T:
         writer = self._writer
+        self._join_context()
         with writer._counted():  # also while it waits for its turn, so that no commit overtakes it
             async with self._turns:
                 try:
@@ -85,6 +87,16 @@ class _Writer:
         """The functions of a process pool are not coroutines, so they get a chxa.Worker."""
         return self._writer.__reduce__()
 
+    def _join_context(self) -> None:
+        """The threads that do the work have only a copy of the task's context."""
+        if isinstance(self._writer, _transaction.Transaction):
+            _queries.join_context(self._writer)
+
+    async def query(
+        self, query: str, parameters: _rows.Parameters = None, settings: Settings = None, **options: Any
+    ) -> QueryResult:
+        return await _in_thread(self._writer.query, query, parameters, settings, **options)
+
     insert = _awaitable(Writer.insert)
     insert_df = _awaitable(Writer.insert_df)
     insert_arrow = _awaitable(Writer.insert_arrow)
@@ -105,6 +117,7 @@ class Transaction(_Writer):
     def __init__(self, txn: _transaction.Transaction) -> None:
         super().__init__(txn)
         self._txn = txn
+        self._join_context()
 
     @property
     def rows(self) -> int | None:
@@ -127,6 +140,7 @@ class Transaction(_Writer):
         await _in_thread(self._txn.rollback)
 
     async def __aenter__(self) -> Self:
+        self._join_context()
         return self
 
     async def __aexit__(

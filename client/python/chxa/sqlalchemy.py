@@ -21,10 +21,10 @@ from typing import Any
 from sqlalchemy import Engine, event, exc, pool
 
 from ._dialects import ADOPTERS, Link
+from ._queries import FIRST_WORDS
 
 __all__ = ["enable"]
 
-_FIRST_WORDS = re.compile(r"(?:[\s(]|(?:--|#)[^\n]*|/\*.*?\*/)*(\w*)\s*(\w*)", re.DOTALL)
 _READS = {"SELECT", "FROM", "WITH", "SHOW", "DESCRIBE", "DESC", "EXISTS", "EXPLAIN", "SET", "USE"}
 _TABLE_LOSES_ROWS = re.compile(r'\s+(?:[\w.]|`[^`]*`|"[^"]*")+\s+(?:DELETE\s+WHERE|DROP\s+PARTITION)\b', re.IGNORECASE)
 _LAST_SETTINGS = re.compile(r"\bSETTINGS\s+\w+\s*=[^()]*$", re.IGNORECASE)
@@ -42,7 +42,7 @@ class _Kind(enum.Enum):
 
 
 def _kind_of(statement: str) -> _Kind:
-    match = _FIRST_WORDS.match(statement)
+    match = FIRST_WORDS.match(statement)
     first, second = (word.upper() for word in (match.groups() if match else ("", "")))
     if first == "WITH" and re.search(r"\bINSERT\s+INTO\b", statement, re.IGNORECASE):
         return _Kind.INSERT
