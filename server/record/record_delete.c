@@ -245,10 +245,14 @@ int delete_refuse_size(const struct chxa_target *table, struct error *error)
         table->database, table->table, DELETE_BYTES_MAX / 1024);
 }
 
-/* True if the entry's DELETE, TRUNCATE or DROP PARTITION would take rows of the earlier one. */
-static bool takes_rows_of(const struct chxa_write *entry, const struct chxa_write *earlier)
+/* True if the entry's removal may take rows of the earlier one. Each DELETE is checked when it is sent,
+ * except in a share with rows (op/write/delete/late_delete.h). */
+static bool takes_rows_of(const struct chxa_record *record, const struct chxa_write *entry,
+                          const struct chxa_write *earlier)
 {
-    return (entry->condition_number || entry->truncates) && earlier->rows &&
+    bool is_unchecked = entry->condition && !entry->is_delete && entry->write_id &&
+                        chxa_is_share(record, entry->write_id);
+    return (is_unchecked || entry->truncates) && earlier->rows &&
            (entry->drops == NULL || overwrite_has_rows_in(earlier, entry->drops));
 }
 
@@ -269,7 +273,7 @@ static int check_after(const struct chxa_record *record, size_t n, const struct 
                              "a transaction cannot both delete from %s.%s and overwrite or "
                              "truncate it: use one of the two",
                              table->database, table->table);
-        if (takes_rows_of(entry, earlier))
+        if (takes_rows_of(record, entry, earlier))
             return error_set(error, CHXA_E_INVALID_REQUEST,
                              "the transaction has rows for %s.%s already, which this statement "
                              "would not remove: send %s first",

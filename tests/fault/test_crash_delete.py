@@ -70,6 +70,7 @@ def story_delete(world, fault, alters=False):
         lambda c: c.request("POST", f"/?chxa_txn={xid}", f"SELECT count() FROM {replicated}".encode()),
         lambda c: c.write(xid, f"{delete} WHERE a > (SELECT 0 * count() FROM {plain})", b"", "w0"),
         lambda c: c.write(xid, f"INSERT INTO {plain} FORMAT CSV", rows, "w1"),
+        lambda c: c.write(xid, f"DELETE FROM {plain} WHERE a = {first + 1000}", b"", "late"),
         lambda c: c.write(xid, f"INSERT INTO {replicated} FORMAT CSV", rows, "w2", delete="abs(a) > 0"),
     ):
         world.life.call(request).ok()
@@ -105,7 +106,7 @@ def test_sample(world):
     visits = visited_by(world, "delete", ())
     assert_visited(visits, set(STEPS) - set(steps_in_code("STEP_CACHED")))
     faults = ["commit.queue:sent:crash:1", "commit.queue:after:lost:2", "commit.attach:after:crash:1"]
-    faults += ["save_reads.file:after:crash:1", "sight.keep:after:crash:3"]
+    faults += ["save_reads.file:after:crash:1", "sight.keep:after:crash:4", "late_delete.match:after:crash:1"]
     faults += sample_of(visits, ("commit.recheck", "commit.enter", "commit.place", "same_rows.digest", "old_rows.drop"))
     tell_all(world, "delete", faults)
 
@@ -117,7 +118,7 @@ def test_sample(world):
     [
         "commit.",
         ("write.", "freeze.", "prepare.", "dry_run.", "added_rows.", "save_reads."),
-        ("sight.", "same_rows.", "old_rows."),
+        ("late_delete.", "sight.", "same_rows.", "old_rows."),
     ],
     ids=["commit", "before", "same-rows"],
 )

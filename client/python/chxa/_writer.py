@@ -221,7 +221,7 @@ class Writer:
     ) -> None:
         """Makes the commit delete the table's old rows that match `where`. `parameters` are as for client.command.
 
-        Call it before any insert into the table. A replay compares the condition, and deletes nothing.
+        It may match no row of an earlier insert. A replay compares the condition, and deletes nothing.
         For shards, name the Distributed table, or their own table with the `cluster` of an ON CLUSTER.
         If the inserts feed materialized views, delete from their tables too, or pass views="apply" to only add rows.
         """

@@ -3,7 +3,7 @@
  * Looks for the rows of a staged batch in their table. After a DELETE, the parts cannot tell which
  * rows of an equal batch are left.
  *
- * It reads the batch through a carrier (op/commit/carrier.h), and scans the batch's partitions.
+ * It reads the batch through a carrier (op/write/preview/carrier.h), and scans the batch's partitions.
  * Where an UPDATE or a merge may have changed a row, any row with its sorting key counts as that
  * row.
  *

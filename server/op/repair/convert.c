@@ -36,7 +36,6 @@
  * the same as one before "record". A prepared branch makes one for its root (branch_convert.h). No
  * commit runs on it then, so the dry run is its exclusive operation.
  */
-#include "op/commit/carrier.h"
 #include "op/commit/changed/changed_columns.h"
 #include "op/commit/commit.h"
 #include "op/commit/commit_private.h"
@@ -46,6 +45,7 @@
 #include "op/repair/repair.h"
 #include "op/repair/repair_state.h"
 #include "op/txn/txn_writes.h"
+#include "op/write/preview/carrier.h"
 #include "op/write/write_replay.h"
 
 #include "base/log.h"

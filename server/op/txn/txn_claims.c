@@ -53,8 +53,9 @@ static bool is_replaced(const struct chxa_record *record, const struct chxa_writ
 {
     if (!removal_in(record))
         return false;
-    if (delete_find(record, &write->target))
-        return true;
+    const struct chxa_write *deletion = delete_find(record, &write->target);
+    if (deletion) /* a later one is known to miss them */
+        return deletion->seq <= write->seq;
     const struct chxa_write *first = overwrite_find(record, &write->target);
     if (first == NULL || !overwrite_is_drop(first) || write->shares == NULL)
         return overwrite_covers(record, write);

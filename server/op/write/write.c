@@ -40,6 +40,7 @@
 #include "op/txn/answered_writes.h"
 #include "op/txn/txn_writes.h"
 #include "op/txn/upward.h"
+#include "op/write/delete/late_delete.h"
 #include "op/write/delete/sight.h"
 #include "op/write/delete/write_delete.h"
 #include "op/write/write.h"
@@ -140,6 +141,8 @@ static const struct op_step write_steps[] = {
     {"empty", write_empty, STEP_SENDS, FOR_DEDUP},
     /* outbox: send each shard its rows */
     {"forward", write_forward, STEP_LEADS, FOR_SHARDS},
+    /* a DELETE after an INSERT: check that it matches no staged row */
+    {"late", write_late, STEP_LEADS, FOR_DELETE},
     /* a removal: note which rows it is meant for */
     {"sight", write_sight, STEP_LEADS, FOR_DELETE},
     /* if a table may deduplicate: make the claims, and end here if they are an earlier write's */

@@ -92,6 +92,7 @@ struct coord_write {
     char *drops; /* its DROP PARTITIONs or its IN PARTITION, until their ids are known; or NULL */
     char
         *partition; /* the id for its IN PARTITION, which "freeze" adds to the condition; or NULL */
+    bool is_late;   /* the step "late" has checked its DELETE: see delete/late_delete.h */
     json_t *sight;  /* see delete/sight.h; or NULL */
     struct write_spread spread;
     struct write_input input;
@@ -409,7 +410,7 @@ void write_keep_apart(struct coord_write *write, char *reason);
 
 op_step_run write_journal, write_announce, write_turn, write_scratch, write_link, write_empty,
     write_forward, write_record;
-/* Ends a step with the first of "sight", "repeat" and "record" that the write still needs. */
+/* Ends a step with the first of "late", "sight", "repeat" and "record" that the write still needs. */
 void write_go_to_record(struct coord_write *write);
 /* Removes the parts that the write has linked, and ends it with op.error, which may be none. */
 void write_unstage(struct coord_write *write);

@@ -13,6 +13,7 @@
 #include "op/txn/txn_claims.h"
 #include "op/txn/txn_writes.h"
 #include "op/txn/write_limits.h"
+#include "op/write/delete/late_delete.h"
 #include "op/write/delete/sight.h"
 #include "op/write/delete/write_delete.h"
 #include "op/write/job/write_claims.h"
@@ -317,7 +318,9 @@ static void link_work(struct op *op)
 void write_go_to_record(struct coord_write *write)
 {
     write->write.is_delete = write_is_delete(write);
-    if (write_lacks_sight(write))
+    if (write_may_be_late(write))
+        op_goto(&write->op, write_late);
+    else if (write_lacks_sight(write))
         op_goto(&write->op, write_sight);
     else
         op_goto(&write->op, write->repeat.scope != DEDUP_NOWHERE ? write_repeat : write_record);

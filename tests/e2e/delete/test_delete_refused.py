@@ -79,7 +79,7 @@ def test_an_order_that_would_give_other_rows(engine, client):
     client.write(xid, f"TRUNCATE {emptied}").ok()
     assert client.write(xid, days.insert(filled), days.rows(1, 1)).ok()["batched"]
     refused(client, xid, f"DELETE FROM {table} WHERE k IN (SELECT k FROM filled)", "INVALID_QUERY", "would miss")
-    refused(client, xid, f"DELETE FROM {filled} WHERE 1", "INVALID_REQUEST", "all DELETEs first")
+    refused(client, xid, f"DELETE FROM {filled} WHERE 1", "INVALID_REQUEST", "send the DELETE first")
     refused(client, xid, f"TRUNCATE TABLE {filled}", "INVALID_REQUEST", "the TRUNCATE first")
     refused(client, xid, f"DELETE FROM {emptied} WHERE 1", "INVALID_REQUEST", "one of the two")
     refused(client, xid, days.insert(table), "INVALID_REQUEST", "one of the two", overwrite="all")

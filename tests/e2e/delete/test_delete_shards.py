@@ -144,7 +144,7 @@ def test_no_table_is_half_replaced(shards):
         ("INVALID_QUERY", "only this shard's rows", f"{delete} k NOT IN (SELECT max(k) FROM t_local)"),
         ("INVALID_QUERY", "cannot call getMacro", f"{delete} toString(k % 2 + 1) != getMacro('shard')"),
         ("INVALID_QUERY", "still see", f"{delete} 1", "INSERT INTO t SELECT * FROM t_local"),
-        ("INVALID_REQUEST", "all DELETEs first", insert("t"), f"{delete} 1"),
+        ("INVALID_REQUEST", "matches rows that its transaction", insert("t"), f"{delete} 1"),
         ("INVALID_REQUEST", "the TRUNCATE first", insert("t_local"), "TRUNCATE t_local ON CLUSTER 'all'"),
         ("INVALID_REQUEST", "the DROP PARTITION first", insert("t"), f"{drop} 1"),
         ("INVALID_REQUEST", "no body", "INSERT INTO t_local SETTINGS chxa_delete='ON CLUSTER all WHERE 1' FORMAT TSV"),
@@ -338,3 +338,20 @@ def test_the_caller_needs_the_right_on_every_shard(start_shards):
     manage(f"REVOKE INSERT ON {shards.database}.* FROM ann", 0, 1)
     run_job(shards, delete, name="ann")
     assert held_by(shards, "t") == [old(2, 3)] * 2
+
+
+def test_a_delete_after_an_insert(shards):
+    """Each member checks its own rows. The one new row is at the second shard."""
+    table, client = make(shards, "t"), shards.client
+    xid, local = appended(client, table, rows(1, 4, n=1, first=1)), shards.table("t_local")
+    for words, statement, body, options in (
+        ("matches rows that its transaction", f"DELETE FROM {table} WHERE day = 4", b"", {}),
+        ("ON CLUSTER", f"DELETE FROM {local} WHERE day = 4", b"", {}),
+        ("chxa_delete", insert(table), rows(1, 4, n=1), {"delete": "day = 4"}),
+    ):
+        assert words in client.write(xid, statement, body, **options).fails("INVALID_REQUEST").error["message"]
+    client.write(xid, f"DELETE FROM {table} WHERE day = 1").ok()
+    client.write(xid, insert(table), rows(1, 1)).ok()
+    client.write(xid, f"DELETE FROM {local} ON CLUSTER 'all' WHERE day = 2").ok()
+    client.commit(xid).ok()
+    assert held_by(shards, "t") == [{(1, 1): 2, **old(3)}, {(1, 1): 1, **old(3), (4, 1): 1}]

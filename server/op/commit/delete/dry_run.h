@@ -12,7 +12,7 @@
 #ifndef CHXA_OP_COMMIT_DELETE_DRY_RUN_H
 #define CHXA_OP_COMMIT_DELETE_DRY_RUN_H
 
-#include "op/commit/carrier.h"
+#include "op/write/preview/carrier.h"
 
 /* Starts the dry run. user: the transaction's operation, which waits. The target must live until
  * the callback. Errors: CLICKHOUSE_UNAVAILABLE if it may be temporary; else CLICKHOUSE_REJECTED,

@@ -6,9 +6,9 @@
 
 #include "base/mem.h"
 #include "ch/ch_ask.h"
-#include "op/commit/carrier.h"
 #include "op/commit/commit_private.h"
 #include "op/txn/txn_writes.h"
+#include "op/write/preview/carrier.h"
 #include "proto/member.h"
 #include "sql/sql.h"
 #include "tables/delete/table_marks.h"

@@ -3,7 +3,7 @@
  * Counts and hashes the rows that a condition matched at an earlier moment.
  *
  * ClickHouse keeps a part on disk for old_parts_lifetime after a merge or mutation has replaced it. So a
- * carrier (op/commit/carrier.h) can get links of the parts that the table had then. If a crash or an
+ * carrier (op/write/preview/carrier.h) can get links of the parts that the table had then. If a crash or an
  * error leaves it behind, the next start drops it.
  *
  * Threads: the loop's.

@@ -168,23 +168,18 @@ static void add_overwrite(struct check *check, const struct chxa_record *record,
     json_decref(filled);
 }
 
-/* Returns the set of the tables that get rows, as "database.table". */
-static json_t *find_filled(const struct chxa_record *record)
+/* Adds the tables to which the entry gives rows to a set of "database.table". */
+static void add_filled(json_t *filled, const struct chxa_record *record,
+                       const struct chxa_write *entry)
 {
-    json_t *filled = mem_made(json_object());
-    for (size_t i = 0; i < record->n_writes; i++) {
-        const struct chxa_write *entry = &record->writes[i];
-        const struct chxa_shares shares = chxa_shares_of(record, entry);
-        if (entry->rows || entry->merged) /* a merge may have left none */
-            delete_add_table(filled, &entry->target);
-        for (const struct chxa_share *share = shares.items; share < shares.items + shares.n;
-             share++) {
-            if (share->table && (share->rows || share->parts))
-                json_object_set_new(filled, share->table, json_true());
-            json_object_update(filled, share->views);
-        }
+    const struct chxa_shares shares = chxa_shares_of(record, entry);
+    if (entry->rows || entry->merged) /* a merge may have left none */
+        delete_add_table(filled, &entry->target);
+    for (const struct chxa_share *share = shares.items; share < shares.items + shares.n; share++) {
+        if (share->table && (share->rows || share->parts))
+            json_object_set_new(filled, share->table, json_true());
+        json_object_update(filled, share->views);
     }
-    return filled;
 }
 
 static bool only_deletes(const struct chxa_record *record, const struct chxa_write *entry,
@@ -198,14 +193,20 @@ static bool only_deletes(const struct chxa_record *record, const struct chxa_wri
 static void add_deletes(struct check *check, const struct chxa_record *record,
                         struct reload_question question)
 {
-    json_t *filled = find_filled(record);
-    bool has_failed = question.every_table || (question.inserts && json_object_size(filled) == 0);
-    for (size_t i = 0; !has_failed && i < record->n_writes; i++)
-        has_failed =
+    json_t *filled = mem_made(json_object());
+    bool *is_empty = mem_array(record->n_writes, sizeof *is_empty);
+    bool has_failed = question.every_table;
+    for (size_t i = record->n_writes; i-- > 0;) { /* earlier rows do not replace a reload's */
+        add_filled(filled, record, &record->writes[i]);
+        is_empty[i] =
             record->writes[i].needs_rows && only_deletes(record, &record->writes[i], filled);
+        has_failed |= is_empty[i];
+    }
+    has_failed |= question.inserts && json_object_size(filled) == 0;
     for (size_t i = 0; has_failed && i < record->n_writes; i++)
-        if (only_deletes(record, &record->writes[i], filled))
+        if (is_empty[i] || only_deletes(record, &record->writes[i], filled))
             add_look(check, record, &record->writes[i], "");
+    free(is_empty);
     json_decref(filled);
 }
 

@@ -9,7 +9,7 @@
  *
  *   - a partition that its overwrite names has rows, and gets none;
  *   - its overwrite is of all partitions, and the table has rows and gets none; or
- *   - it has a DELETE, its table gets no row, and a DELETE matches rows of any table that gets none.
+ *   - it has a DELETE, its table gets no row from then on, and it matches rows, or a DELETE does in a table that gets none.
  *
  * An entry with `allow_empty` exempts its table. A partition gets rows if the INSERT's table or that of
  * one of its views does, on any shard. It takes no query if everything gets rows. Otherwise each shard's member

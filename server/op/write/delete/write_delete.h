@@ -8,7 +8,7 @@
  * A DROP PARTITION becomes an overwrite of the ids that drop_partition.c finds, and drop_limit.c checks
  * the size of what both remove.
  * on_shards.c has what ON CLUSTER and Distributed tables add, and shard_keys.c checks what a DELETE
- * there reads.
+ * there reads. late_delete.c checks one that comes after an INSERT.
  */
 #ifndef CHXA_OP_WRITE_DELETE_WRITE_DELETE_H
 #define CHXA_OP_WRITE_DELETE_WRITE_DELETE_H

@@ -124,8 +124,9 @@ static void find_missed(struct coord_write *write)
 {
     struct query_tables tables = {0};
     bool is_whole = add_tables_of_query(write, &tables);
-    const struct missed_question question = {&tables, write_current_database(write),
-                                             write_removes(write) ? &write->write.target : NULL};
+    const struct missed_question question = {
+        &tables, write_current_database(write),
+        write_removes(write) && !write->condition ? &write->write.target : NULL};
     if (may_miss(write) && !is_whole && insert_head_has_values(&write->head) && guard_values(write))
         op_end(&write->op, write->op.error.code);
     else if (!may_miss(write) || missed_rows_find(write->op.txn, &question, take_result, write))

@@ -2,7 +2,7 @@
  *
  * See carrier.h.
  */
-#include "op/commit/carrier.h"
+#include "op/write/preview/carrier.h"
 
 #include "base/mem.h"
 #include "ch/ch_ask.h"
