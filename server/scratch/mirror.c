@@ -263,7 +263,7 @@ static void add_inbox(struct making *making, const struct ch_table *table,
     add_create(making, &like, &first);
     free(engine);
     struct buf sql = {0};
-    if (!params->listed && !params->is_trial &&
+    if (!params->listed && !params->is_trial && params->use != SCRATCH_PREVIEW &&
         inbox_put_guard(table, params->caps, &first, &sql)) {
         struct statement *guard = add_statement(making, &sql, NULL);
         guard->database = table->database;
@@ -281,7 +281,7 @@ static void add_inbox(struct making *making, const struct ch_table *table,
 static char *adapt_to_use(const struct mirror_params *params, struct ch_table *table,
                           struct scratch *copy)
 {
-    if (params->use == SCRATCH_PLAIN)
+    if (params->use == SCRATCH_PLAIN || params->use == SCRATCH_PREVIEW)
         return nullptr;
     struct buf engine = {};
     copy->keeps_ids = params->use == SCRATCH_IDS;

@@ -243,7 +243,7 @@ static void entry_free(struct entry *entry)
         free(table->name);
         mem_free_texts(table->paths, table->n_paths);
         free(table->last.name);
-        free(table->holds);
+        json_decref(table->holds);
         json_decref(table->ids);
         part_watch_remove(table->watch);
     }

@@ -20,8 +20,7 @@
  *              for a user who may delete from the original. No other table is made where somebody
  *              could mutate it who may mutate no real table (readers.h).
  *
- * A table that gets the column is created in the node's database, and renamed once it is sealed. If
- * it takes partitions from its original, it must get those first.
+ * A table that gets the column is created in the node's database, and renamed once it is sealed.
  *
  * Pure; any thread.
  */

@@ -14,8 +14,9 @@
 /* What a write wants to learn from the copy of its own table, besides the parts to stage. */
 enum scratch_use {
     SCRATCH_PLAIN,
-    SCRATCH_PARTS, /* its parts, even if it keeps no rows. A MergeTree is then its *substitute* */
-    SCRATCH_IDS,   /* those, and their block ids. It has a deduplication window */
+    SCRATCH_PARTS,   /* its parts, even if it keeps no rows. A MergeTree is then its *substitute* */
+    SCRATCH_IDS,     /* those, and their block ids. It has a deduplication window */
+    SCRATCH_PREVIEW, /* nothing: it gets no INSERT, and is retired after its one loan */
 };
 
 /* One scratch table. The pool lends an array of them, in the order of the graph's tables. The write
@@ -35,8 +36,8 @@ struct scratch {
     struct part_watch *watch;        /* NULL until its first write */
     bool is_substitute;              /* its parts are not staged */
     bool keeps_ids;
-    json_t *ids; /* {part: an array of its ids}, from scratch_list until scratch_empty; or NULL */
-    char *holds; /* of a preview: a line for each thing that it was given; or NULL */
+    json_t *ids;   /* {part: an array of its ids}, from scratch_list until scratch_empty; or NULL */
+    json_t *holds; /* of a preview: what it was given (op/write/preview/fill.c); or NULL */
 };
 
 /* True if any pool, past or present, may have made a table of that name. Pure. */

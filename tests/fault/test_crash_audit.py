@@ -60,7 +60,7 @@ def visits(ida, world, engine_name, store_name):  # noqa: F811
     sealed_by_column = "ENGINE = MergeTree ORDER BY a DESC SETTINGS allow_experimental_reverse_key = 1"
     world.engine.make("empty", "a UInt64", sealed_by_column)
     ida.grant("INSERT ON chxa.operators")
-    world.stories, world.only = {"audit": functools.partial(story_audit, ida)}, {"audit": (*STEPS, "carrier.")}
+    world.stories, world.only = {"audit": functools.partial(story_audit, ida)}, {"audit": (*STEPS, "fill.")}
     return visited_by(world, "audit", (engine_name, store_name))
 
 

@@ -3,11 +3,11 @@
  * Makes the audit tables of a prepared transaction: see audit.h.
  *
  * It runs beside the transaction's queue. Staged parts go only after the transaction has left Prepared,
- * so a carrier is whole if the transaction is still Prepared once that is filled. Only then does the
- * carrier move from the node's database into the caller's.
+ * so a preview is whole if the transaction is still Prepared once that is filled. Only then does it get
+ * the name of an audit table.
  *
  * After a crash     recovery finds, and drops (scratch/scratch.h)
- *   before "name"   a scratch table.
+ *   before "name"   an inbox.
  *   after "name"    an audit table.
  */
 #include "op/audit/audit_private.h"
@@ -18,6 +18,7 @@
 #include "ch/ch_ask.h"
 #include "op/txn/txn_writes.h"
 #include "op/write/preview/carrier.h"
+#include "op/write/preview/fill.h"
 #include "proto/text.h"
 #include "record/record_branch.h"
 #include "scratch/audit_name.h"
@@ -28,8 +29,8 @@
 
 #define TURN_PAUSE_MS 50U
 
-static op_step_run audit_look, audit_turn, audit_database, audit_load, audit_carry, audit_count,
-    audit_seal, audit_clear, audit_rename;
+static op_step_run audit_look, audit_turn, audit_database, audit_load, audit_create, audit_fill,
+    audit_clear, audit_rename;
 
 static const struct op_step audit_steps[] = {
     /* read the record, and check its state and its user */
@@ -52,28 +53,29 @@ static const struct op_step audit_steps[] = {
     {"database", audit_database, STEP_SENDS, FOR_AUDIT},
     /* for each target from here on: check that its parts still fit it */
     {"load", audit_load, STEP_LEADS | STEP_CACHED, FOR_AUDIT},
-    /* fill a carrier with them */
-    {"carry", audit_carry, STEP_LEADS, FOR_AUDIT},
-    /* check that it has all rows */
-    {"count", audit_count, STEP_READS, FOR_AUDIT},
-    /* give it the column that seals it, unless its key does */
-    {"seal", audit_seal, STEP_SENDS, FOR_AUDIT},
+    /* make a sealed table like it */
+    {"create", audit_create, STEP_CHANGES, FOR_AUDIT},
+    /* fill that with them */
+    {"fill", audit_fill, STEP_LEADS, FOR_AUDIT},
     /* drop the table of an earlier audit */
     {"clear", audit_clear, STEP_SENDS, FOR_AUDIT},
-    /* RENAME the carrier */
+    /* RENAME the new one */
     {"name", audit_rename, STEP_SENDS, FOR_AUDIT},
 };
 
 OP_KIND(audit);
 
+static const char *user_of(const struct coord *coord, const struct access_caller *caller)
+{
+    return caller->login ? caller->login : coord->config->clickhouse_user;
+}
+
 void coord_audit(struct coord *coord, struct access_caller *caller, const char *xid, coord_cb *done,
                  void *arg)
 {
-    const struct config *config = coord->config;
     struct audit *audit = mem_alloc(sizeof *audit);
     audit->caller = access_hold(caller);
-    audit->database =
-        inbox_database(config->database, caller->login ? caller->login : config->clickhouse_user);
+    audit->database = inbox_database(coord->config->database, user_of(coord, caller));
     audit->done = done;
     audit->arg = arg;
     audit->op.xid = mem_strdup(xid);
@@ -250,39 +252,30 @@ static void audit_database(struct op *op)
     }
 }
 
-/* ---- load, carry, count ---- */
+/* ---- load, create, fill ---- */
 
-/* Names the current target's carrier, and writes its CREATE. */
-static void plan_carrier(struct audit *audit, const struct ch_table *table)
-{
-    const struct coord *coord = audit->op.coord;
-    const struct audit_target *one = &audit->targets[audit->at];
-    char *name = scratch_pool_name(coord->pool);
-    audit->carrier = auditor_add(audit->auditor, name, &audit->record);
-    audit->carrier->is_carrier = true;
-    struct ch_table like = *table;
-    if (one->n_parts)
-        like.hot_disk = carrier_disk(table, &one->target, one->parts);
-    audit->seal = seal_of(table, &coord->caps);
-    char *engine = audit->seal == SEAL_KEY ? seal_engine(table->engine_full) : NULL;
-    like.engine_full = engine ? engine : table->engine_full;
-    buf_clear(&audit->create);
-    ch_table_scratch_ddl(&like, coord->config->database, name, &audit->create);
-    free(engine);
-    free(name);
-}
-
-/* Checks that the staged parts still fit the table, and plans its carrier. */
+/* Checks that the staged parts still fit the table. A copy of a tiered one must be on their disk. */
 static void target_loaded(void *arg, int code, struct error *error, struct ch_table *table)
 {
     struct audit *audit = arg;
+    const struct chxa_target *target = &audit->targets[audit->at].target;
     const struct txn *txn = prepared_or_end(audit);
     if (txn == NULL)
         return;
     if (code == 0)
-        code = txn_check_schema(txn, &audit->targets[audit->at].target, table, error);
-    if (code == 0)
-        plan_carrier(audit, table);
+        code = txn_check_schema(txn, target, table, error);
+    for (size_t i = txn->record.n_writes; code == 0 && i-- > 0;) {
+        const struct chxa_write *entry = &txn->record.writes[i];
+        if (entry->n_parts && target_equal(&entry->target, target)) {
+            char *disk = mem_strdup(carrier_disk(table, &entry->target, entry->parts));
+            free(table->hot_disk);
+            table->hot_disk = disk;
+        }
+    }
+    if (code == 0) {
+        view_graph_release(audit->table);
+        audit->table = view_graph_alone(table);
+    }
     op_next_or_end(&audit->op, code, error);
 }
 
@@ -294,53 +287,41 @@ static void audit_load(struct op *op)
                      target->table, target->schema, target_loaded, audit);
 }
 
-/* Creates the current target's carrier, and attaches the staged parts to it. */
-static void audit_carry(struct op *op)
+static void created(void *arg, int code, struct error *error, struct scratch *scratch)
+{
+    ((struct audit *)arg)->preview = code ? nullptr : scratch;
+    next_or_end(arg, code, error);
+}
+
+static void audit_create(struct op *op)
+{
+    static const struct inbox_columns all = {};
+    struct audit *audit = (struct audit *)op;
+    scratch_acquire_inbox(op->coord->pool, audit->table, user_of(op->coord, audit->caller), &all,
+                          SCRATCH_PREVIEW, created, audit);
+}
+
+static void audit_fill(struct op *op)
 {
     struct audit *audit = (struct audit *)op;
-    const struct audit_target *one = &audit->targets[audit->at];
-    const struct carrier_plan plan = {
-        .name = audit->carrier->name,
-        .create = buf_str(&audit->create),
-        .target = &one->target,
-        .parts = one->parts,
-        .n_parts = one->n_parts,
-    };
-    carrier_make(op, &plan, next_or_end, audit);
+    const struct txn *txn = prepared_or_end(audit);
+    if (txn == NULL)
+        return;
+    const struct fill_plan plan = {.record = &txn->record,
+                                   .table = audit->table->tables,
+                                   .preview = audit->preview,
+                                   .is_staged_only = true};
+    fill_start(op->coord, &plan, next_or_end, audit);
 }
 
-/* Fails the audit if the carrier lacks any of the staged rows. Skips "seal" if its key is the seal. */
-static void counted(void *arg, const struct ch_answer *answer)
-{
-    struct audit *audit = arg;
-    const struct audit_target *one = &audit->targets[audit->at];
-    json_t *rows = carrier_rows(one->parts, one->n_parts);
-    bool lacks_rows = answer->code == 0 && !carrier_has_rows(answer, rows);
-    json_decref(rows);
-    if (lacks_rows)
-        op_fail(&audit->op, CHXA_E_CLICKHOUSE_REJECTED,
-                "the audit table of %s.%s lacks some of the prepared rows: see ClickHouse's log",
-                one->target.database, one->target.table);
-    else if (answer->code == 0 && audit->seal != SEAL_COLUMN)
-        op_goto(&audit->op, audit_clear);
-    else
-        answered(audit, answer);
-}
+/* ---- clear, name ---- */
 
-static void audit_count(struct op *op)
+/* Gives the preview back to the pool, which drops it unless it was renamed. */
+static void retire_preview(struct audit *audit)
 {
-    carrier_count(op->coord, ((struct audit *)op)->carrier->name, counted, op);
-}
-
-/* ---- seal, clear, name ---- */
-
-static void audit_seal(struct op *op)
-{
-    const struct audit *audit = (struct audit *)op;
-    struct buf sql = {};
-    seal_put_column(op->coord->config->database, audit->carrier->name, false, &sql);
-    ch_run(op->coord->client, nullptr, answered, op, "%b", &sql);
-    op_sent(op);
+    if (audit->preview)
+        scratch_retire(audit->op.coord->pool, audit->preview, nullptr);
+    audit->preview = nullptr;
 }
 
 /* Drops a table with the same name that an earlier audit may have left. */
@@ -352,29 +333,29 @@ static void audit_clear(struct op *op)
     op_sent(op);
 }
 
-/* Goes on to the next target, or ends the audit. After a failure the carrier stays listed, so that
- * it is dropped. */
+/* Goes on to the next target, or ends the audit. After a failure both names stay listed, so that they
+ * are dropped. */
 static void renamed(void *arg, const struct ch_answer *answer)
 {
     struct audit *audit = arg;
     if (answer->code == 0)
-        auditor_remove(audit->auditor, audit->carrier);
-    audit->carrier = NULL;
+        auditor_remove(audit->auditor, auditor_find(audit->auditor, audit->preview->name));
+    retire_preview(audit);
     if (answer->code == 0 && seek_target(audit, audit->at + 1))
         op_goto(&audit->op, audit_load);
     else
         answered(audit, answer);
 }
 
-/* Moves the carrier into the caller's database. The new name is listed first, so that the table is
- * dropped even if the answer is lost. */
+/* Both names are listed first, so that the table is dropped even if the answer is lost. */
 static void audit_rename(struct op *op)
 {
     struct audit *audit = (struct audit *)op;
     const char *name = audit->targets[audit->at].name;
+    auditor_add(audit->auditor, audit->preview->name, &audit->record);
     auditor_add(audit->auditor, name, &audit->record);
-    ch_run(op->coord->client, NULL, renamed, audit, "RENAME TABLE %t TO %t",
-           op->coord->config->database, audit->carrier->name, audit->database, name);
+    ch_run(op->coord->client, NULL, renamed, audit, "RENAME TABLE %t TO %t", audit->database,
+           audit->preview->name, audit->database, name);
     op_sent(op);
 }
 
@@ -420,6 +401,7 @@ static void audit_finished(struct op *op, int code)
     };
     if (code && audit->record.xid) /* coord_get counts its own errors */
         metrics_error(code);
+    retire_preview(audit);
     if (audit->auditor)
         auditor_leave(op->coord, audit->auditor);
     audit->done(audit->arg, &reply);
@@ -431,17 +413,14 @@ static void audit_release(struct op *op)
     struct audit *audit = (struct audit *)op;
     for (size_t i = 0; i < audit->n_targets; i++) {
         struct audit_target *one = &audit->targets[i];
-        for (size_t j = 0; j < one->n_parts; j++)
-            chxa_part_clear(&one->parts[j]);
         chxa_target_clear(&one->target);
-        free(one->parts);
         free(one->name);
         free(one->left_out);
     }
     access_release(audit->caller);
     chxa_record_clear(&audit->record);
     json_decref(audit->sources);
-    buf_clear(&audit->create);
+    view_graph_release(audit->table);
     free(audit->targets);
     free(audit->database);
     free(audit);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * audit/ shows a user the rows of a prepared transaction. For each target it puts an *audit table*
- * into that user's database: a carrier (op/write/preview/carrier.h) with all the staged parts.
+ * into that user's database: a preview (op/write/preview/fill.h) with only the staged parts.
  * coord_audit in coord.h starts that.
  *
  * Invariants

@@ -75,9 +75,8 @@ static void audit_end_drop(struct op *op)
 {
     struct audit_end *end = (struct audit_end *)op;
     const struct coord *coord = op->coord;
-    scratch_drop_in_use(coord->client, &coord->caps,
-                        end->table->is_carrier ? coord->config->database : end->auditor->database,
-                        end->table->name, dropped, end);
+    scratch_drop_in_use(coord->client, &coord->caps, end->auditor->database, end->table->name,
+                        dropped, end);
     op_sent(op);
 }
 

@@ -6,15 +6,12 @@
 #define CHXA_OP_AUDIT_AUDIT_PRIVATE_H
 
 #include "op/audit/audit_state.h"
-#include "scratch/seal.h"
 
 /* It owns copies, because the transaction may end and be freed during any step. */
 struct audit_target {
-    struct chxa_target target;
-    struct chxa_part *parts;
-    size_t n_parts;
-    char *name;     /* of its audit table */
-    char *left_out; /* why the caller gets none, or NULL */
+    struct chxa_target target; /* without its roots */
+    char *name;                /* of its audit table */
+    char *left_out;            /* why the caller gets none, or NULL */
 };
 
 struct audit {
@@ -26,11 +23,10 @@ struct audit {
     struct auditor *auditor;   /* from "turn" on */
     struct audit_target *targets;
     size_t n_targets;
-    json_t *sources;             /* [[database, table], …] whose views have yet to be followed */
-    size_t at;                   /* the target that the step is about */
-    struct audit_table *carrier; /* of that target */
-    enum seal seal;              /* of that carrier */
-    struct buf create;           /* of that carrier */
+    json_t *sources;          /* [[database, table], …] whose views have yet to be followed */
+    size_t at;                /* the target that the step is about */
+    struct view_graph *table; /* that target, alone */
+    struct scratch *preview;  /* of that target, until it is renamed; or NULL */
     coord_cb *done;
     void *arg;
 };

@@ -11,8 +11,7 @@
 struct audit_table {
     TAILQ_ENTRY(audit_table) link;
     char *name;
-    bool is_carrier; /* it is in the node's database, and not in the user's */
-    bool is_shown;   /* an audit has answered with it. All others are dropped */
+    bool is_shown; /* an audit has answered with it. All others are dropped */
     char *xid;
     int64_t created_ms; /* of the transaction, because an id can be used again */
 };
@@ -20,7 +19,7 @@ struct audit_table {
 struct auditor {
     TAILQ_ENTRY(auditor) link;
     char *database;
-    /* A carrier comes before its later name, so that no late RENAME can follow both DROPs. */
+    /* A preview comes before its later name, so that no late RENAME can follow both DROPs. */
     TAILQ_HEAD(, audit_table) tables;
     bool is_busy;      /* an audit or a DROP is running; only that changes the tables */
     uint64_t retry_ms; /* monotonic: no DROP starts earlier */

@@ -29,30 +29,13 @@ static struct audit_target *ensure_target(struct audit *audit, const struct chxa
     return &audit->targets[audit->n_targets++];
 }
 
-/* Copies a table's schema, disks and staged parts out of the record, which may be freed during the
- * audit. */
-static void copy_staged(struct audit_target *to, const struct chxa_record *record,
-                        const struct chxa_target *target)
-{
-    to->target.schema = mem_strdup(target->schema);
-    to->target.roots = mem_array(target->n_roots, sizeof *target->roots);
-    to->target.n_roots = target->n_roots;
-    for (size_t i = 0; i < target->n_roots; i++)
-        to->target.roots[i] = mem_strdup(target->roots[i]);
-    to->parts = record_parts(record, target, &to->n_parts);
-    for (size_t i = 0; i < to->n_parts; i++) {
-        to->parts[i].name = mem_strdup(to->parts[i].name);
-        to->parts[i].partition_id = mem_strdup(to->parts[i].partition_id);
-    }
-}
-
 void audit_list_targets(struct audit *audit, const struct txn *txn)
 {
     size_t n = 0;
     const struct chxa_target **targets = txn_targets(txn, &n);
     for (size_t i = 0; i < n; i++)
         if (targets[i]->n_roots)
-            copy_staged(ensure_target(audit, targets[i]), &txn->record, targets[i]);
+            mem_replace(&ensure_target(audit, targets[i])->target.schema, targets[i]->schema);
     free(targets);
     audit->sources = mem_made(json_array());
     for (size_t i = 0; i < txn->record.n_writes; i++) {

@@ -127,12 +127,8 @@ static const struct op_step write_steps[] = {
     {"turn", write_turn, STEP_LEADS, FOR_SHARDS},
     /* borrow empty copies of the table and its views' targets */
     {"scratch", write_scratch, STEP_CHANGES, FOR_ALL},
-    /* previews: list the committed partitions of their tables */
-    {"partitions", write_preview_partitions, STEP_READS, FOR_PREVIEW},
-    /* link the staged parts into their detached/ */
-    {"lend", write_preview_lend, STEP_SENDS, FOR_PREVIEW},
-    /* attach what they lack of both */
-    {"preview", write_preview_fill, STEP_SENDS, FOR_PREVIEW},
+    /* bring the previews among them up to date */
+    {"preview", write_preview, STEP_LEADS, FOR_PREVIEW},
     /* stream the body into the copy */
     {"insert", write_insert, STEP_SENDS, FOR_ALL},
     /* hard-link the new parts into the staging area */

@@ -361,7 +361,7 @@ int write_check_unseen_on_shards(struct coord_write *write);
 
 /* ---- write_preview.c ---- */
 
-op_step_run write_preview_partitions, write_preview_lend, write_preview_fill;
+op_step_run write_preview;
 /* Asks for a preview of the table. Returns NULL, or why the write has to do without. */
 const char *write_preview_want(struct coord_write *write, const char *database, const char *table);
 bool write_has_previews(const struct coord_write *write);

@@ -207,6 +207,18 @@ def test_a_dimension_that_is_overwritten(twins, overwrite, drop, names):
     assert twins.commit() == [f"{n} {name}" for n, name in enumerate(names, 1)]
 
 
+def test_a_dimension_after_a_delete(twins):
+    twins.usual(JOIN)
+    twins.run("SYSTEM START MERGES dim")
+    twins.run("DELETE FROM dim WHERE uid IN (1, 2)", [twins.twin])
+    twins.user = "admin"
+    twins.begin()
+    twins.client.write(twins.xid, f"DELETE FROM {twins.engine.table('dim')} WHERE uid IN (1, 2)").ok()
+    twins.write("dim", "(2, 'new')")
+    twins.write("ev", "(1, 1), (2, 2), (3, 4)")
+    assert twins.commit() == ["1 ", "2 new", "3 kept"]
+
+
 @pytest.mark.slow
 def test_a_view_reads_the_table_that_its_write_overwrites(twins):
     twins.usual(NEW_ONLY)
@@ -288,7 +300,7 @@ def test_a_write_that_reads_nothing_staged_pays_nothing(twins, client):
     twins.begin()
     for table, rows in ("other", "(1)"), ("ev", "(1, 1)"), ("ev", "(2, 2)"), ("dim", "(1, 'new')"):
         twins.write(table, rows)
-    assert client.metrics('step_seconds_count.*"(?:partitions|lend|preview)"') == []
+    assert client.metrics('step_seconds_count.*"preview"') == []
     assert twins.commit() == ["1 old", "2 old"]
 
 

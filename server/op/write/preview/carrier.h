@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * A carrier is a private table that gets links of staged parts, so that a statement can read them:
- * the REPLACE PARTITION of an overwrite, the OPTIMIZE of a compaction, or the SELECT of a conversion,
- * an audit or a late DELETE. The parts stay staged.
+ * the REPLACE PARTITION of an overwrite, the OPTIMIZE of a compaction, or the SELECT of a conversion
+ * or a late DELETE. The parts stay staged.
  *
  * After a crash, recovery finds a scratch table, and drops it.
  *
