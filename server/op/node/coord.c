@@ -24,6 +24,7 @@
 #include "op/txn/txn.h"
 #include "op/txn/upward.h"
 #include "op/write/batch.h"
+#include "op/write/preview/preview.h"
 #include "op/write/write.h"
 #include "record/record_branch.h"
 #include "store/store_settle.h"
@@ -92,6 +93,7 @@ static void sweep(uv_timer_t *timer)
     if (coord->stopping)
         return;
     write_sweep(coord, now_ms);
+    previews_sweep(coord);
     audits_sweep(coord);
     commits_sweep(coord);
     /* While the store is down, nothing can be recorded and no client is served. Recovery resets the
@@ -356,6 +358,7 @@ static void stop_check(uv_timer_t *timer)
     if (anything_runs(coord) && clock_monotonic_ms() < coord->node->stop_deadline_ms)
         return;
     uv_timer_stop(timer);
+    previews_sweep(coord);
     struct txn *txn;
     struct leaving *leaving = mem_alloc(sizeof *leaving);
     *leaving = (struct leaving){coord, 1};

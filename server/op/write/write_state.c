@@ -15,6 +15,7 @@ void write_open(struct coord *coord)
     coord->writes = mem_alloc(sizeof *coord->writes);
     coord->writes->inboxes = mem_made(json_object());
     TAILQ_INIT(&coord->writes->batches);
+    TAILQ_INIT(&coord->writes->previews);
 }
 
 void write_txn_new(struct txn *txn)

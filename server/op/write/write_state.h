@@ -10,12 +10,13 @@
 struct coord_writes {
     TAILQ_HEAD(, batch) batches; /* open batches, least recently used first */
     size_t n_batches;
-    json_t *granted;         /* {hash of needs: until_ms}, see write_grants.c; or NULL */
-    struct readers *readers; /* see write_readers.c; or NULL */
-    uint64_t readers_ms;     /* when they were loaded (monotonic) */
-    uint64_t renewal_ms;     /* when to load them again; 0: once a write needs them */
-    json_t *inboxes;         /* a set: the users' databases that have passed a survey */
-    uint64_t quiet_until_ms; /* no warning of a waiting write before then (monotonic) */
+    json_t *granted;                /* {hash of needs: until_ms}, see write_grants.c; or NULL */
+    struct readers *readers;        /* see write_readers.c; or NULL */
+    uint64_t readers_ms;            /* when they were loaded (monotonic) */
+    uint64_t renewal_ms;            /* when to load them again; 0: once a write needs them */
+    json_t *inboxes;                /* a set: the users' databases that have passed a survey */
+    TAILQ_HEAD(, preview) previews; /* see preview/preview.h */
+    uint64_t quiet_until_ms;        /* no warning of a waiting write before then (monotonic) */
 };
 
 /* See job/noted_reads.h. */

@@ -196,6 +196,15 @@ json_t *table_schema_types(const struct table_schema *schema)
     return types;
 }
 
+bool table_schema_stores(const char *schema, const char *name)
+{
+    json_t *whole = json_loads(schema, 0, nullptr);
+    const json_t *column = json_object_get(json_object_get(whole, "columns"), name);
+    bool is_stored = json_is_true(json_array_get(column, 1));
+    json_decref(whole);
+    return is_stored;
+}
+
 /* Searches the JSON text directly. No string value can match: its quotes would be escaped. */
 char *table_schema_uuid(const char *schema)
 {

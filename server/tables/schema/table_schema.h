@@ -36,6 +36,8 @@ char *table_schema_encode(const struct table_schema *schema);
 /* Returns a new object with the columns' types by name. It leaves out a column whose name or type has
  * a double quote or a backslash. */
 json_t *table_schema_types(const struct table_schema *schema);
+/* True if the table has a column of that name, which is neither ALIAS nor EPHEMERAL. */
+bool table_schema_stores(const char *schema, const char *name);
 /* True if a DEFAULT may read a column that has a default itself. */
 bool table_schema_chains_defaults(const struct table_schema *schema);
 /* True if a column's type may contain Time or Time64. */

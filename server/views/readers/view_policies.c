@@ -50,6 +50,11 @@ static bool is_restrictive(const json_t *policy)
     return json_integer_value(json_array_get(policy, POLICY_RESTRICTS));
 }
 
+bool view_policy_passes_all(const json_t *policy)
+{
+    return chxa_choice(member_at(policy, POLICY_FILTER), "1|true|1 = 1|1=1") >= 0;
+}
+
 /* Returns the filters that limit the user, as the keys of two objects: [permissive, restrictive]. */
 static json_t *filters_of(const struct comparison *comparison, const json_t *table,
                           const char *user, const json_t *roles)
@@ -63,7 +68,7 @@ static json_t *filters_of(const struct comparison *comparison, const json_t *tab
             continue;
         const char *filter = member_at(policy, POLICY_FILTER);
         bool restricts = is_restrictive(policy);
-        if (chxa_choice(filter, "1|true|1 = 1|1=1") < 0)
+        if (!view_policy_passes_all(policy))
             json_object_set_new(restricts ? all : any, filter, json_true());
         else if (!restricts)
             sees_all = true;

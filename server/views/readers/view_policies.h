@@ -20,6 +20,8 @@ struct view_sight {
 /* Returns the name of a policy that may show the two users different rows, or NULL. */
 const char *view_policies_differ(const struct view_sight *sight);
 
+/* True if its filter is a plain "true". */
+bool view_policy_passes_all(const json_t *policy);
 /* True if the policy hides the same rows from every user, and no other policy shows them to some. */
 bool view_policy_hides_from_all(const json_t *rules, const json_t *policy);
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Lends previews to a statement of an open transaction. A *preview* shows a table as it would be if
- * the transaction committed now (preview_fill.h). It stands in the caller's own database, so the
+ * the transaction committed now (fill.h). It stands in the caller's own database, so the
  * statement reads it with the caller's login.
  *
  * Invariants
@@ -33,6 +33,8 @@ struct preview_request {
     /* All the text that will read the previews, before it is renamed. If that is a simple SELECT, they
      * get only the partitions that it needs. */
     const char *text;
+    /* Or NULL. A set of the writes that the commit would drop as repeats. The previews leave them out. */
+    const json_t *repeats;
     /* The way into the statement's session, with its settings and parameters, as in job/as_caller.h:
      * its native connection, or else the parameters of its URL. */
     coord_ask *ask;
