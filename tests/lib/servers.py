@@ -429,7 +429,7 @@ USERS_26 = """<clickhouse>
 # Of a user who loads the tests' databases, reads them, and may act as an operator.
 ORDINARY_GRANTS = (
     "GRANT SELECT, INSERT, dictGet ON db*.*",
-    "GRANT INSERT ON chxa_s_by_default.*",
+    "GRANT SELECT, INSERT ON chxa_s_by_default.*",
     "GRANT INSERT ON chxa.operators",
 )
 
