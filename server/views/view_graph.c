@@ -51,13 +51,14 @@ struct graph_load {
     int64_t began_ms;
     struct ch_table root;
     struct view_graph *graph;
-    json_t *definitions;
+    json_t *definitions; /* those that are not empty */
     /* Three maps of names, as {database: {name: …}}. */
-    json_t *by_name;  /* the entry of `definitions` that counts */
+    json_t *by_name;  /* the definition that counts */
     json_t *wanted;   /* those to ask for */
     json_t *is_used;  /* those in `used` */
     json_t *used;     /* the names that this walk has looked up: [[database, name], …] */
     json_t *patterns; /* [database or null, pattern] of names to ask for */
+    json_t *places;   /* {database or "": {pattern: its index in `patterns`}} */
     size_t n_patterns_asked;
     char *traced; /* the SELECT of view_graph_trace, or NULL */
     bool skips_views;
@@ -187,6 +188,7 @@ static void load_end(struct graph_load *load)
     view_graph_release(load->graph);
     json_decref(load->definitions);
     json_decref(load->patterns);
+    json_decref(load->places);
     json_decref(load->used);
     json_decref(load->by_name);
     json_decref(load->wanted);
@@ -224,7 +226,9 @@ static void add_definition(struct graph_load *load, json_t *row)
     const char *database = member_at(row, DATABASE), *name = member_at(row, NAME);
     if (*member_at(find_definition(load, database, name), CREATE) == '\0')
         names_set(load->by_name, database, name, row);
-    json_array_append_new(load->definitions, row);
+    if (*member_at(row, CREATE))
+        json_array_append(load->definitions, row);
+    json_decref(row);
 }
 
 static void want(struct graph_load *load, const char *database, const char *name)
@@ -268,27 +272,34 @@ static const char *find_uuid(void *arg, const char *database, const char *name)
  * query ask for what is behind that table too. */
 static bool matches(const struct graph_load *load, const json_t *row, size_t i)
 {
-    const char *digits = member_at(row, MATCHES);
+    const json_t *digits = json_array_get(row, MATCHES);
     if (i < load->n_patterns_asked)
-        return i < strlen(digits) && digits[i] == '1';
+        return i < json_string_length(digits) && json_string_value(digits)[i] == '1';
     return view_read_matches(member_at(json_array_get(load->patterns, i), 1), member_at(row, NAME));
+}
+
+/* Returns the pattern's index. A new one goes into the next query. */
+static size_t want_pattern(struct graph_load *load, const char *database, const char *pattern)
+{
+    const char *key = database ? database : "";
+    if (names_get(load->places, key, pattern) == NULL) {
+        json_t *index = mem_made(json_integer((json_int_t)json_array_size(load->patterns)));
+        names_set(load->places, key, pattern, index);
+        json_decref(index);
+        json_array_append_new(load->patterns, json_pack("[o?, o]", json_string_nocheck(database),
+                                                        json_string_nocheck(pattern)));
+    }
+    return (size_t)json_integer_value(names_get(load->places, key, pattern));
 }
 
 static bool next_or_want(void *arg, const char *database, const char *pattern, size_t *at,
                          const char **ret_database, const char **ret_table)
 {
     struct graph_load *load = arg;
-    json_t *pair =
-        json_pack("[o?, o]", json_string_nocheck(database), json_string_nocheck(pattern));
-    size_t i = 0, n = json_array_size(load->patterns);
-    while (i < n && !json_equal(json_array_get(load->patterns, i), pair))
-        i++;
-    if (i == n)
-        json_array_append(load->patterns, pair);
-    json_decref(pair);
+    size_t i = want_pattern(load, database, pattern);
     while (*at < json_array_size(load->definitions)) {
         const json_t *row = json_array_get(load->definitions, (*at)++);
-        if (*member_at(row, CREATE) && *member_at(row, DATABASE) &&
+        if (*member_at(row, DATABASE) &&
             (database == NULL || strcmp(member_at(row, DATABASE), database) == 0) &&
             matches(load, row, i)) {
             *ret_database = member_at(row, DATABASE);
@@ -571,6 +582,7 @@ static void start_anew(struct graph_load *load)
     json_array_clear(load->definitions);
     json_object_clear(load->by_name);
     json_array_clear(load->patterns);
+    json_object_clear(load->places);
     load->n_patterns_asked = 0;
     want(load, load->root.database, load->root.table);
 }
@@ -931,6 +943,7 @@ static struct graph_load *load_new(const struct ch_caps *caps, view_graph_cb *do
     struct graph_load *load = mem_alloc(sizeof *load);
     load->definitions = json_array();
     load->patterns = json_array();
+    load->places = json_object();
     load->used = json_array();
     load->by_name = json_object();
     load->wanted = json_object();
