@@ -282,8 +282,8 @@ static bool has_parallel(struct reader *reader)
 
 enum txn_verb txn_statement_sort(const char *text, size_t len, bool whole)
 {
-    static const char *const reads[] = {"SELECT", "FROM",   "WITH",    "SHOW", "DESCRIBE",
-                                        "DESC",   "EXISTS", "EXPLAIN", NULL};
+    static const char *const reads[] = {"SELECT", "FROM",   "WITH",    "SHOW",  "DESCRIBE",
+                                        "DESC",   "EXISTS", "EXPLAIN", "CHECK", NULL};
     static const char *const ddl[] = {"ALTER", "CREATE", "DROP", NULL};
     struct reader reader = reader_of(text, len);
     bool has_with = at_word(&reader, "WITH");
