@@ -7,6 +7,7 @@
 #include "sql/insert_head.h"
 #include "sql/job/query_tables.h"
 #include "sql/job/read_text.h"
+#include "sql/job/table_rename.h"
 #include "sql/txn_statement.h"
 
 #define CUTS 16U
@@ -28,6 +29,11 @@ static const char *any_name(void *arg, const char *name)
     return "any";
 }
 
+static const char *any_table(void *, const char *, const char *)
+{
+    return "`a`.`b`";
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const char *text = (const char *)data;
@@ -43,6 +49,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct query_tables tables = {0};
     query_tables_add(&tables, text, size, any_name, NULL);
     query_tables_clear(&tables);
+    struct buf renamed = {0};
+    table_rename(
+        &(struct named_text){.text = text, .len = size, .database = "d", .parameter = any_name},
+        any_table, NULL, &renamed);
+    buf_clear(&renamed);
     char *blanked = mem_alloc(size + 1);
     memcpy(blanked, text, size);
     read_text_take_option(blanked, size);

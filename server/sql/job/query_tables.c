@@ -5,7 +5,6 @@
 #include "sql/job/query_tables.h"
 
 #include "base/mem.h"
-#include "proto/member.h"
 #include "proto/text.h"
 #include "sql/sql.h"
 #include "sql/values_guard.h"
@@ -13,6 +12,7 @@
 #include "sql/walk.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 /* Stands for an argument that names no table, or whose value only ClickHouse knows. */
 #define UNKNOWN_ARGUMENT "unknown()"
@@ -41,7 +41,7 @@ struct scan {
     struct namesake *namesakes; /* innermost last, as are the calls */
     struct call *calls;
     size_t n_namesakes, n_calls;
-    json_t *hidden; /* {name: how many namesakes hide it} */
+    json_t *hidden; /* {name: [the depth of each namesake that hides it]} */
 };
 
 /* ---- query parameters ---- */
@@ -66,13 +66,19 @@ static const char *take_parameter(const struct scan *scan, struct insert_lexer *
     return value;
 }
 
-/* Takes a name or {name:Identifier}, and returns it or its value (malloc'd); or NULL. */
-static char *take_name(const struct scan *scan, struct insert_lexer *lexer)
+/* Takes a name or {name:Identifier}, and returns it or its value (malloc'd); or NULL. Newer servers
+ * also take “name”, and behind FROM and JOIN even 'name'. */
+static char *take_name(const struct scan *scan, struct insert_lexer *lexer, enum walk_place place)
 {
     const char *value = take_parameter(scan, lexer, "Identifier");
     if (value)
         return mem_strdup(value);
     struct token token = insert_lexer_next(lexer);
+    const char *text = lexer->text + token.begin;
+    if (token.kind == TOKEN_STRING && chxa_has_prefix(text, "“"))
+        return mem_strndup(text + strlen("“"), token.end - token.begin - strlen("“”"));
+    if (token.kind == TOKEN_STRING && *text == '\'' && place != PLACE_IN)
+        token.kind = TOKEN_QUOTED;
     return token_name(lexer, &token);
 }
 
@@ -109,8 +115,13 @@ static bool defines_subquery(struct insert_lexer lexer)
 
 static void set_hides(struct scan *scan, struct namesake *namesake, bool hides)
 {
-    json_int_t n = member_number(scan->hidden, namesake->name) + hides - namesake->hides;
-    json_object_set_new_nocheck(scan->hidden, namesake->name, json_integer(n));
+    if (json_object_get(scan->hidden, namesake->name) == NULL)
+        json_object_set_new_nocheck(scan->hidden, namesake->name, mem_made(json_array()));
+    json_t *depths = json_object_get(scan->hidden, namesake->name);
+    if (hides && !namesake->hides)
+        json_array_append_new(depths, json_integer((json_int_t)namesake->depth));
+    else if (!hides && namesake->hides)
+        json_array_remove(depths, json_array_size(depths) - 1);
     namesake->hides = hides;
 }
 
@@ -255,18 +266,34 @@ static bool asks_dictionary(const struct walk *walk)
            is_function(walk->lexer);
 }
 
+/* Adds a name without a database, unless a WITH of its own query hides the table. */
+static void add_bare(const struct scan *scan, const struct walk *walk, const char *name)
+{
+    struct query_tables *tables = scan->tables;
+    const json_t *depths = walk_is_at(walk, "{") ? NULL : json_object_get(scan->hidden, name);
+    const json_t *innermost = json_array_get(depths, json_array_size(depths) - 1);
+    if (innermost && (size_t)json_integer_value(innermost) == walk->depth)
+        return;
+    if (innermost == NULL)
+        json_object_del(tables->shadowed, name);
+    else if (json_object_get(tables->bare, name) == NULL)
+        json_object_set_new(tables->shadowed, name, json_true());
+    json_object_set_new(tables->bare, name, json_true());
+}
+
 /* Adds the table that begins at the walk's token, if one does. */
 static void add_table(const struct scan *scan, const struct walk *walk)
 {
     struct insert_lexer lexer = walk_lexer(walk);
-    char *first = take_name(scan, &lexer);
-    char *second = first && token_take_char(&lexer, '.') ? take_name(scan, &lexer) : NULL;
+    char *first = take_name(scan, &lexer, walk->place);
+    char *second =
+        first && token_take_char(&lexer, '.') ? take_name(scan, &lexer, walk->place) : NULL;
     if (second) {
         struct buf sql = {0};
         sql_table(&sql, first, second);
         add_other(scan, &sql);
-    } else if (first && (walk_is_at(walk, "{") || !member_number(scan->hidden, first))) {
-        json_object_set_new(scan->tables->bare, first, json_true());
+    } else if (first) {
+        add_bare(scan, walk, first);
     }
     free(first);
     free(second);
@@ -293,7 +320,7 @@ bool query_tables_add(struct query_tables *tables, const char *text, size_t len,
     struct walk walk = {.lexer = {.text = text, .len = len}};
     if (tables->bare == NULL)
         *tables = (struct query_tables){mem_made(json_object()), mem_made(json_object()),
-                                        mem_made(json_object())};
+                                        mem_made(json_object()), mem_made(json_object())};
     while (walk_next(&walk)) {
         follow_namesakes(&scan, &walk);
         follow_call(&scan, &walk);
@@ -341,5 +368,6 @@ void query_tables_clear(struct query_tables *tables)
     json_decref(tables->bare);
     json_decref(tables->others);
     json_decref(tables->called);
+    json_decref(tables->shadowed);
     *tables = (struct query_tables){0};
 }

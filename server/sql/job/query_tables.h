@@ -10,11 +10,16 @@
 
 #include <jansson.h>
 
+#define QUERY_GLOBAL_WITH "enable_global_with_statement"
+
 /* Sets of texts, as the keys of objects. */
 struct query_tables {
     json_t *bare;   /* names without a database, unquoted */
     json_t *others; /* as SQL: `database`.`table`, and calls that may name one, such as merge(…) */
     json_t *called; /* the names that it calls, which may be from CREATE FUNCTION */
+    /* Those of `bare` that are tables only with QUERY_GLOBAL_WITH off, because they stand in a subquery
+     * below a WITH of that name. */
+    json_t *shadowed;
 };
 
 /* Adds what the text names to *tables, which starts zeroed. It asks only for the parameters that are

@@ -23,8 +23,9 @@ static const struct {
 } queries[] = {
     {"SELECT * FROM g", ", `d`.`g`", ""},
     {"SELECT g.a, g.b FROM other.g", ", `other`.`g`", ""},
-    {"WITH g AS (SELECT * FROM o.g) SELECT * FROM (SELECT * FROM g)", ", `o`.`g`", ""},
-    {"WITH f AS (SELECT 1), g AS (SELECT * FROM f) SELECT * FROM g", NULL, ""},
+    {"WITH g AS (SELECT * FROM o.g) SELECT * FROM (SELECT * FROM g)", ", `d`.`g`, `o`.`g`", ""},
+    {"SELECT * FROM 'g', “h” WHERE a IN ('i')", ", `d`.`g`, `d`.`h`", ""},
+    {"WITH f AS (SELECT 1), g AS (SELECT 2) SELECT * FROM f, g", NULL, ""},
     {"WITH g AS (SELECT max(a) FROM g) SELECT * FROM g", ", `d`.`g`", ""},
     {"WITH f AS (SELECT * FROM g), g AS (SELECT 1) SELECT * FROM f", ", `d`.`g`", ""},
     {"WITH g AS (SELECT 1) SELECT * FROM (WITH g AS (SELECT 2) SELECT * FROM g), g", NULL, ""},
@@ -67,7 +68,8 @@ START_TEST(reads_a_long_statement_to_its_end)
     for (unsigned i = 0; i < 20000; i++)
         buf_printf(&query, "%s w%u AS (SELECT * FROM t%u, w%u)", i ? "," : "WITH", i + 1, i, i);
     ck_assert(query_tables_add(&tables, query.data, query.len, by_name, NULL));
-    ck_assert_uint_eq(json_object_size(tables.bare), 20001);
+    ck_assert_uint_eq(json_object_size(tables.bare), 40000);
+    ck_assert_uint_eq(json_object_size(tables.shadowed), 19999);
     buf_clear(&query);
     query_tables_clear(&tables);
 }
