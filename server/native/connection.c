@@ -82,12 +82,18 @@ void connection_send_error(struct connection *connection, const struct error *er
 
 /* ---- ending ---- */
 
+static void end_read(struct connection *connection)
+{
+    sql_turn_leave(&connection->read);
+    sql_renamed_clear(&connection->renamed);
+}
+
 static void release(struct connection *connection)
 {
     struct native_port *port = connection->port;
     if (--connection->n_holds)
         return;
-    sql_turn_leave(&connection->read);
+    end_read(connection);
     if (connection->session_id)
         sql_session_close(port->node.coord, connection->caller, connection->session_id);
     LIST_REMOVE(connection, link);
@@ -356,7 +362,7 @@ static bool read_packet(struct connection *connection)
         return false;
     connection->since_ms = clock_monotonic_ms();
     if (kind != CLIENT_CANCEL)
-        sql_turn_leave(&connection->read);
+        end_read(connection);
     if (kind != CLIENT_QUERY) {
         pass_on(input, wire.at, &connection->server);
         return true;
@@ -525,9 +531,9 @@ void connection_sweep(struct connection *connection, uint64_t now_ms)
     const struct link *client = &connection->client;
     uint64_t stop_ms = connection->port->stop_ms;
     enum connection_state before = connection->state;
-    if (connection->read.is_bound && !link_is_full(client) &&
+    if ((connection->read.is_bound || connection->renamed.text) && !link_is_full(client) &&
         ++connection->server.n_quiet >= SILENT_SWEEPS_MAX)
-        sql_turn_leave(&connection->read);
+        end_read(connection);
     if (stop_ms && (now_ms >= stop_ms || (connection->statement == NULL && !link_is_full(client))))
         close_now(connection, CHXA_E_NOT_READY, "the node is stopping");
     else if (link_is_full(client) &&

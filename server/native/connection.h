@@ -84,6 +84,7 @@ struct connection {
     /* A read in a transaction keeps its turn, which holds off the idle time-out. We do not see its end,
      * but ClickHouse sends progress until then. */
     struct sql_turn read;
+    struct sql_renamed renamed; /* it keeps its previews as long */
     /* The last look at its session (look.c), and a hash of the settings that the look had */
     struct session_kept kept;
     char kept_settings[HASH_HEX_BYTES + 1];

@@ -22,6 +22,7 @@
 static void statement_free(struct native_statement *statement)
 {
     sql_turn_leave(&statement->turn);
+    sql_renamed_clear(&statement->renamed);
     named_query_end(&statement->named);
     mem_free_text(statement->named.id);
     statement->caller->line = (struct access_line){0};
@@ -52,6 +53,13 @@ static void pass_on(struct native_statement *statement)
         server_put_end(&packet);
         connection_send(&connection->client, &packet);
         return;
+    }
+    if (statement->renamed.text) {
+        statement->query.sql =
+            (struct wire_text){statement->renamed.text, strlen(statement->renamed.text)};
+        connection->renamed = statement->renamed;
+        connection->server.n_quiet = 0;
+        statement->renamed = (struct sql_renamed){0};
     }
     client_query_put(&packet, connection->revision, &statement->query);
     connection_send(&connection->server, &packet);

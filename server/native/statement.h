@@ -65,6 +65,7 @@ struct native_statement {
     struct native_options options;
     struct access_caller *caller; /* its own, because it takes the session's roles and settings */
     struct sql_turn turn;
+    struct sql_renamed renamed;
     enum txn_verb verb;   /* if it begins or ends a transaction; else VERB_UNDECIDED */
     struct error abort;   /* why it must end early */
     struct error failure; /* the answer, once it is known to be an error */

@@ -59,9 +59,8 @@ static void checked(void *arg, int code, struct error *error)
     char *id = wire_copy(statement->query.id);
     if (statement->head.verb >= HEAD_TEMPORARY)
         session_kept_clear(&statement->connection->kept);
-    exchange_fill(statement,
-                  &(struct coord_fill){.sql = statement->options.insert, .query_id = id ? id : ""},
-                  ended);
+    const char *sql = statement->renamed.text ? statement->renamed.text : statement->options.insert;
+    exchange_fill(statement, &(struct coord_fill){.sql = sql, .query_id = id ? id : ""}, ended);
     free(id);
     connection_advance(statement->connection);
 }
@@ -76,6 +75,8 @@ bool temporary_start(struct native_statement *statement)
         .database = statement->session.database,
         .xid = statement->xid,
         .is_bound = statement->turn.is_bound,
+        .renamed = &statement->renamed,
+        .caller = statement->caller,
         .ask = ask,
         .ask_arg = statement,
     };
@@ -96,6 +97,8 @@ void temporary_check_read(struct native_statement *statement, const char *text, 
         .options = &statement->options.own,
         .database = statement->session.database,
         .xid = xid,
+        .renamed = &statement->renamed,
+        .caller = statement->caller,
         .ask = ask,
         .ask_arg = statement,
     };

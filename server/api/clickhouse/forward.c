@@ -67,8 +67,10 @@ static void answer_head(void *arg, int status, const struct ch_param *from, size
     if (proxy->is_stopped)
         return;
     /* Without a last chunk to wait for, the client's next statement may come before answer_end. */
-    if (body_bytes >= 0 || strcmp(http_request_head(proxy->request)->method, "HEAD") == 0)
+    if (body_bytes >= 0 || strcmp(http_request_head(proxy->request)->method, "HEAD") == 0) {
         sql_turn_leave(&proxy->sql);
+        sql_renamed_clear(&proxy->renamed);
+    }
     /* Scripts in such an answer would run with the rights of this node's page, and with the
      * browser's saved password. Other sites must not read data with that password either. */
     bool is_chosen = is_chosen_by_link(http_request_head(proxy->request));
@@ -167,11 +169,13 @@ static char *make_target(const struct http_head *head, const struct proxy *proxy
     for (const char *pair = target + path; *pair;) {
         size_t len = strcspn(++pair, "&");
         const char *name = len ? head->params[n++].name : ""; /* decoded */
-        if (strncmp(name, "chxa_", 5) != 0 && !(readonly && strcmp(name, "readonly") == 0) &&
+        bool is_replaced = proxy && proxy->is_rewritten && strcmp(name, "query") == 0;
+        if (strncmp(name, "chxa_", 5) != 0 && !(is_replaced && proxy->body_at == 0) &&
+            !(readonly && strcmp(name, "readonly") == 0) &&
             !(drops_implicit && strcmp(name, INSERT_IMPLICIT) == 0) &&
             !(proxy && replaces_body(proxy) && strcmp(name, "decompress") == 0)) {
             buf_puts(&out, out.len == path ? "?" : "&");
-            if (proxy && proxy->is_rewritten && proxy->body_at && strcmp(name, "query") == 0) {
+            if (is_replaced) {
                 buf_puts(&out, "query=");
                 sql_file_name(&out, proxy->text.data, proxy->body_at - 1); /* as in a URL */
             } else {

@@ -415,7 +415,7 @@ static void temporary_checked(void *arg, int code, struct error *error)
     if (code)
         proxy_answer_failure(proxy, error);
     else
-        proxy_forward(proxy);
+        proxy_forward_checked(proxy);
 }
 
 /* Returns true, and takes the request, if its statement is about a temporary table. */
@@ -423,8 +423,13 @@ static bool passes_as_temporary(struct proxy *proxy)
 {
     const struct write_params *taken = &proxy->in.taken;
     struct ch_params params = {0};
+    const char *text = buf_str(&proxy->text);
+    bool has_values = insert_head_has_values(&taken->head);
+    bool is_whole = proxy->in.body_over && strlen(text) == proxy->text.len &&
+                    (has_values || taken->head.source == INSERT_SELECT);
     const struct sql_write write = {
-        .text = insert_head_has_values(&taken->head) ? buf_str(&proxy->text) : proxy->insert,
+        .text = has_values || is_whole ? text : proxy->insert,
+        .renamed = is_whole ? &proxy->renamed : NULL,
         .head = &taken->head,
         .session = &proxy->call->session,
         .options = &proxy->in.options,
@@ -437,7 +442,7 @@ static bool passes_as_temporary(struct proxy *proxy)
     if (write.database == NULL || !sql_write_is_temporary(&write) ||
         !write_params_keep_session(proxy->call))
         return false;
-    proxy_add_session_params(proxy, &params);
+    proxy_add_session_params(proxy, write.database, &params);
     sql_temporary_check(proxy->api->coord, &write, temporary_checked, proxy);
     ch_params_clear(&params);
     return true;

@@ -4,6 +4,9 @@
  */
 #include "api/clickhouse/proxy.h"
 
+#include "api/caller.h"
+#include "sql/no_effect.h"
+
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -52,6 +55,7 @@ void proxy_free(struct proxy *proxy)
     error_clear(&proxy->cause);
     session_turn_leave(&proxy->turn);
     sql_turn_leave(&proxy->sql);
+    sql_renamed_clear(&proxy->renamed);
     free(proxy->insert);
     free(proxy->bound_at);
     implicit_reused_id_clear(&proxy->rerun);
@@ -90,13 +94,28 @@ bool proxy_is_staged(const struct proxy *proxy)
     return *proxy->xid || proxy->implicit || proxy->needs_txn || proxy->sql.is_bound;
 }
 
-void proxy_add_session_params(const struct proxy *proxy, struct ch_params *params)
+/* True if the parameter describes a table that comes in a form. */
+static bool is_of_external(const char *name)
 {
+    const char *last = strrchr(name, '_');
+    return last && !chxa_has_prefix(name, "param_") &&
+           chxa_has_word("_structure _types _format", last, strncmp);
+}
+
+void proxy_add_session_params(const struct proxy *proxy, const char *database,
+                              struct ch_params *params)
+{
+    static const char not_for_us[] = "query database decompress close_session session_check";
     const struct http_head *head = http_request_head(proxy->request);
     for (size_t i = 0; i < head->n_params; i++) {
         const char *name = head->params[i].name;
-        if (chxa_has_prefix(name, "param_") ||
-            chxa_has_word("session_id session_timeout quota_key role", name, strncmp))
+        bool is_left_out = chxa_has_prefix(name, "chxa_") ||
+                           chxa_has_word(not_for_us, name, strncmp) ||
+                           chxa_has_word(CALLER_PARAMS " " INSERT_IMPLICIT, name, strncasecmp) ||
+                           no_effect(NO_EFFECT_PARAMETER, name) ||
+                           (proxy_has_form(proxy->request) && is_of_external(name));
+        if (!is_left_out || strcmp(name, "quota_key") == 0)
             ch_params_add(params, name, head->params[i].value);
     }
+    ch_params_add(params, "database", database);
 }

@@ -73,9 +73,10 @@ struct proxy {
     bool is_temporary; /* it changes a temporary table, so its failure ends the transaction */
     bool is_checked;   /* by proxy_checks_read */
     bool is_rewritten; /* ClickHouse gets `text` in the place of the query and the body */
-    bool is_unread;    /* its statement has not been seen yet */
-    bool may_begin;    /* it may be a BEGIN that we could not take */
-    bool is_stopped;   /* ClickHouse has refused it as such, or for our readonly */
+    struct sql_renamed renamed;
+    bool is_unread;  /* its statement has not been seen yet */
+    bool may_begin;  /* it may be a BEGIN that we could not take */
+    bool is_stopped; /* ClickHouse has refused it as such, or for our readonly */
 };
 
 /* ---- api_clickhouse.c ---- */
@@ -103,8 +104,9 @@ bool proxy_may_control(const struct http_request *request);
 bool proxy_may_bind(const struct proxy *proxy);
 /* True if an INSERT in this request must be staged or refused, never forwarded. */
 bool proxy_is_staged(const struct proxy *proxy);
-/* Adds what a query of ours needs to see the same query parameters as the request. */
-void proxy_add_session_params(const struct proxy *proxy, struct ch_params *params);
+/* Adds what a query of ours needs to have the request's session, settings and query parameters. */
+void proxy_add_session_params(const struct proxy *proxy, const char *database,
+                              struct ch_params *params);
 
 /* ---- answer.c ---- */
 
@@ -145,6 +147,8 @@ void proxy_start_asking(struct proxy *proxy, bool may_be_clickhouses);
 
 /* Takes chxa_committed_reads out of a whole statement, if the request has a transaction. */
 void proxy_take_read_option(struct proxy *proxy);
+/* Forwards a statement that op/session/ has checked, with its new text if it has one. */
+void proxy_forward_checked(struct proxy *proxy);
 /* Returns true, and forwards or refuses the request later, if it may read what its transaction has
  * changed. It checks a request only once. */
 bool proxy_checks_read(struct proxy *proxy);

@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Holds back a read of a request with a transaction, until it is known to miss none of that
+ * Holds back a read of a request with a transaction, until it has a text that sees that
  * transaction's changes. A refusal leaves the transaction as it is.
  */
 #include "api/clickhouse/proxy.h"
 
 #include "base/mem.h"
 #include "sql/job/read_text.h"
+
+#include <string.h>
 
 static bool has_transaction(const struct proxy *proxy)
 {
@@ -28,7 +30,9 @@ void proxy_take_read_option(struct proxy *proxy)
 static const char *text_of(const struct proxy *proxy)
 {
     bool is_in_form = proxy->text.len == 0 && proxy_has_form(proxy->request);
-    return is_in_form || proxy->text.len >= STATEMENT_BYTES_MAX ? NULL : buf_str(&proxy->text);
+    const char *text = buf_str(&proxy->text);
+    bool is_cut = proxy->text.len >= STATEMENT_BYTES_MAX || strlen(text) < proxy->text.len;
+    return is_in_form || is_cut ? NULL : text;
 }
 
 static const char *may_miss(const struct proxy *proxy)
@@ -36,12 +40,23 @@ static const char *may_miss(const struct proxy *proxy)
     return sql_read_may_miss(&proxy->sql, proxy->call->caller, &proxy->in.options, text_of(proxy));
 }
 
+void proxy_forward_checked(struct proxy *proxy)
+{
+    if (proxy->renamed.text) {
+        buf_clear(&proxy->text);
+        buf_puts(&proxy->text, proxy->renamed.text);
+        proxy->body_at = proxy->raw.len ? 0 : proxy->text.len;
+        proxy->is_rewritten = true;
+    }
+    proxy_forward(proxy);
+}
+
 static void checked(void *arg, int code, struct error *error)
 {
     if (code)
         proxy_answer_failure(arg, error);
     else
-        proxy_forward(arg);
+        proxy_forward_checked(arg);
 }
 
 static void session_known(void *arg, int code, struct error *error)
@@ -63,11 +78,13 @@ static void session_known(void *arg, int code, struct error *error)
         .options = &proxy->in.options,
         .database = database ? database : coord_caps(proxy->api->coord)->default_database,
         .xid = xid,
+        .has_external = proxy_has_form(proxy->request),
+        .renamed = proxy->in.body_over || proxy->raw.len == 0 ? &proxy->renamed : NULL,
         .caller = call->caller,
         .params = &params,
     };
     proxy->is_ruled &= read.text != NULL; /* it may be a write, which its transaction then lacks */
-    proxy_add_session_params(proxy, &params);
+    proxy_add_session_params(proxy, read.database, &params);
     sql_read_check(proxy->api->coord, &read, checked, proxy);
     ch_params_clear(&params);
 }

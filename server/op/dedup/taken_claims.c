@@ -87,6 +87,7 @@ struct taken_claims {
     struct remembered *remembered;
     struct filled_tables asked;
     claims_judged_cb *done;
+    repeats_found_cb *foreseen; /* in the place of `done`. `txn` is then our own copy */
     void *arg;
 };
 
@@ -114,8 +115,8 @@ static const struct op_step taken_claims_steps[] = {
 
 OP_KIND(taken_claims);
 
-void taken_claims_judge(struct txn *txn, enum claims_occasion occasion, claims_judged_cb *done,
-                        void *arg)
+static struct taken_claims *start(struct txn *txn, enum claims_occasion occasion,
+                                  op_step_run *first, void *arg)
 {
     const struct chxa_record *record = &txn->record;
     struct taken_claims *taken = mem_alloc(sizeof *taken);
@@ -124,16 +125,61 @@ void taken_claims_judge(struct txn *txn, enum claims_occasion occasion, claims_j
                                    .occasion = occasion,
                                    .places = mem_made(json_object()),
                                    .repeats = mem_made(json_object()),
-                                   .done = done,
                                    .arg = arg};
     for (size_t i = record->n_writes; i-- > 0;)
         json_object_set_new(taken->places, record->writes[i].write_id, json_integer((json_int_t)i));
     json_decref(txn->stale_claims);
     txn->stale_claims = mem_made(json_object());
     mem_replace(&txn->repeated, nullptr);
-    bool has_twins = occasion != CLAIMS_REFUSED && txn_claims_may_have_twins(record);
-    op_start(&taken->op, &taken_claims_kind, txn->coord, nullptr,
-             has_twins ? find_twins : begin_try);
+    op_start(&taken->op, &taken_claims_kind, txn->coord, nullptr, first);
+    return taken;
+}
+
+void taken_claims_judge(struct txn *txn, enum claims_occasion occasion, claims_judged_cb *done,
+                        void *arg)
+{
+    bool has_twins = occasion != CLAIMS_REFUSED && txn_claims_may_have_twins(&txn->record);
+    start(txn, occasion, has_twins ? find_twins : begin_try, arg)->done = done;
+}
+
+/* Returns the ids of the writes that fill one of these tables, as a new set. */
+static json_t *writes_into(const struct chxa_record *record, const json_t *tables)
+{
+    json_t *ids = mem_made(json_object());
+    for (const struct chxa_write *it = record->writes; it < record->writes + record->n_writes;
+         it++) {
+        char *path = mem_printf("%s.%s", it->target.database, it->target.table);
+        if (json_object_get(tables, path))
+            json_object_set_new(ids, it->write_id, json_true());
+        free(path);
+    }
+    return ids;
+}
+
+bool taken_claims_foresee(const struct txn *txn, const json_t *tables, repeats_found_cb *done,
+                          void *arg)
+{
+    const struct chxa_record *record = &txn->record;
+    json_t *ids = txn_claims_are_needed(record, false) ? writes_into(record, tables) : nullptr;
+    bool has_claims = false;
+    for (size_t i = 0; i < record->n_writes; i++)
+        has_claims |= record->writes[i].claim && json_object_get(ids, record->writes[i].write_id);
+    if (has_claims) {
+        struct txn *copy = mem_alloc(sizeof *copy);
+        copy->coord = txn->coord;
+        char *writes = nullptr;
+        chxa_record_copy(record, &copy->record);
+        if (chxa_writes_encode(record->writes, record->n_writes, &writes) == 0)
+            chxa_writes_decode(writes, strlen(writes), &copy->record.writes,
+                               &copy->record.n_writes);
+        free(writes);
+        for (size_t i = 0; i < copy->record.n_writes; i++)
+            if (json_object_get(ids, copy->record.writes[i].write_id) == nullptr)
+                mem_replace(&copy->record.writes[i].claim, nullptr);
+        start(copy, CLAIMS_AHEAD, begin_try, arg)->foreseen = done;
+    }
+    json_decref(ids);
+    return !has_claims;
 }
 
 static const struct chxa_write *first_entry(const struct taken_claims *taken, const char *write_id)
@@ -752,7 +798,7 @@ static void judge_writes(struct op *op)
             return;
     void *first = json_object_iter(taken->repeats);
     const struct held *regrouped = find_regrouped(taken);
-    if (first == nullptr) {
+    if (first == nullptr || taken->foreseen) {
         op_end(op, 0);
     } else if (regrouped) {
         refuse(taken, regrouped, CHXA_COMMITTED,
@@ -788,7 +834,10 @@ static void drop_writes(struct op *op)
 static void taken_claims_finished(struct op *op, int code)
 {
     struct taken_claims *taken = (struct taken_claims *)op;
-    taken->done(taken->arg, code, &op->error, taken->has_dropped);
+    if (taken->foreseen)
+        taken->foreseen(taken->arg, code, &op->error, taken->repeats);
+    else
+        taken->done(taken->arg, code, &op->error, taken->has_dropped);
 }
 
 static void taken_claims_release(struct op *op)
@@ -797,5 +846,10 @@ static void taken_claims_release(struct op *op)
     clear_try(taken);
     json_decref(taken->repeats);
     json_decref(taken->places);
+    if (taken->foreseen) {
+        chxa_record_clear(&taken->txn->record);
+        json_decref(taken->txn->stale_claims);
+        free(taken->txn);
+    }
     free(taken);
 }

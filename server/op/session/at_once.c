@@ -10,8 +10,9 @@
 #include "callers/session_apply.h"
 #include "op/write/batch.h"
 #include "op/write/job/as_caller.h"
-#include "op/write/job/missed_rows.h"
 #include "op/write/job/noted_reads.h"
+#include "op/write/job/own_rows.h"
+#include "proto/member.h"
 #include "sql/job/read_text.h"
 #include "sql/job/table_parameters.h"
 #include "sql/job/temporary.h"
@@ -33,15 +34,6 @@ static void refuse_loose(struct error *error)
 
 /* ---- what they read ---- */
 
-#define TEMPORARY_ADVICE                                                                           \
-    "Keep the new rows in a temporary table too and read that, or commit first. To read the old "  \
-    "rows, send this statement before that change"
-#define READ_ADVICE                                                                                \
-    "The transaction stays open, unless your driver disconnects after an error. "                  \
-    "To check its rows, prepare it and use an audit: see audit.md. "                               \
-    "To read the committed rows, give the query SETTINGS chxa_committed_reads = 1, or send it "    \
-    "from outside of the transaction"
-
 static bool has_changes(const struct txn *txn)
 {
     return txn && (txn->record.n_writes || batch_count(txn));
@@ -54,42 +46,72 @@ static bool reads_committed(const struct options *options)
 
 struct check {
     struct as_caller asked;
-    const struct session *session;
+    struct own_question question;
+    struct ch_params params;
     char *text, *database, *xid;
     bool is_read;  /* and fills no temporary table */
     bool has_rows; /* so the lexer may fail */
     json_t *names; /* see table_parameters.h */
+    json_t *temporary;
     struct query_tables tables;
     bool may_miss; /* it may read the old rows */
     bool reads_committed;
+    struct sql_renamed *renamed;
     access_cb *done;
     void *arg;
 };
 
-static void check_end(void *arg, int code, struct error *error)
+void sql_renamed_clear(struct sql_renamed *renamed)
 {
-    struct check *check = arg;
+    own_rows_free(renamed->rows);
+    *renamed = (struct sql_renamed){0};
+}
+
+static void check_end(struct check *check, int code, struct error *error)
+{
     check->done(check->arg, code, error);
     query_tables_clear(&check->tables);
+    ch_params_clear(&check->params);
     json_decref(check->names);
+    json_decref(check->temporary);
     free(check->text);
     free(check->database);
     free(check->xid);
     free(check);
 }
 
-static void checked(void *arg, int code, struct error *error, const struct missed *missed)
+static void own_rows_found(void *arg, int code, struct error *error, struct own_rows *rows)
+{
+    struct check *check = arg;
+    const struct txn *txn = txn_find(check->asked.coord, check->xid);
+    if (rows)
+        *check->renamed = (struct sql_renamed){buf_str(&rows->text), rows};
+    if (check->is_read && (code == CHXA_E_TARGET_UNSUPPORTED || code == CHXA_E_ACCESS_DENIED) &&
+        txn && txn_is_open(txn))
+        error_set(error, code,
+                  "%s. The transaction stays open, unless your driver disconnects after an error",
+                  error_message(error));
+    check_end(check, code, error);
+}
+
+static void reads_noted(void *arg, int code, struct error *error)
 {
     struct check *check = arg;
     struct txn *txn = txn_find(check->asked.coord, check->xid);
-    if (missed->table)
-        code = error_set(error, CHXA_E_INVALID_QUERY,
-                         "the statement reads %s, and would miss what this transaction has changed "
-                         "there. %s",
-                         missed->table, check->is_read ? READ_ADVICE : TEMPORARY_ADVICE);
-    if (code || txn == NULL || txn->record.state != CHXA_INITIALIZED ||
-        noted_reads_add(txn, &check->tables, check->database, false, check_end, check))
+    struct own_question *question = &check->question;
+    if (code || txn == NULL || check->may_miss || check->text == NULL) {
         check_end(check, code, error);
+        return;
+    }
+    question->text.text = question->statement = check->text;
+    question->text.len = strlen(check->text);
+    question->text.database = check->database;
+    question->text.temporary = check->temporary;
+    question->text.parameter = table_parameters_find;
+    question->text.parameter_arg = check->names;
+    question->params = &check->params;
+    if (own_rows_find(txn, question, own_rows_found, check))
+        check_end(check, 0, error);
 }
 
 /* True if the transaction may be another node's. Only that node knows what it has changed. */
@@ -120,27 +142,26 @@ static void record_read(void *arg, const struct coord_reply *reply)
 }
 
 /* Ends the check at once if `error` is set. */
-static void find_missed(struct check *check, struct error *error)
+static void find_tables(struct check *check, struct error *error)
 {
-    const struct txn *txn = txn_find(check->asked.coord, check->xid);
-    const struct missed_question question = {&check->tables, check->database, NULL};
+    struct txn *txn = txn_find(check->asked.coord, check->xid);
     bool is_whole =
         check->text && query_tables_add(&check->tables, check->text, strlen(check->text),
                                         table_parameters_find, check->names);
     if (!is_whole && !check->has_rows && !check->may_miss && error->code == 0)
         error_set(
-            error, CHXA_E_INVALID_QUERY,
+            error, CHXA_E_TARGET_UNSUPPORTED,
             "chxad cannot tell whether the statement reads what this transaction has changed, "
             "as with a nested comment or in a form. Send it as plain text, or with the "
             "parameter chxa_committed_reads=1");
-    for (size_t i = 0; i < check->session->n_tables; i++)
-        json_object_del(check->tables.bare, check->session->tables[i]);
+    for (size_t i = 0; i < json_array_size(check->temporary); i++)
+        json_object_del(check->tables.bare, member_at(check->temporary, i));
     bool reads = is_whole ? !query_tables_are_none(&check->tables) : !check->has_rows;
     if (error->code == 0 && reads && may_be_elsewhere(txn))
         coord_get(check->asked.coord, check->xid, record_read, check);
-    else if (error->code || txn == NULL || check->may_miss ||
-             missed_rows_find(txn, &question, checked, check))
-        checked(check, error->code, error, &(struct missed){0});
+    else if (error->code || txn == NULL || txn->record.state != CHXA_INITIALIZED ||
+             noted_reads_add(txn, &check->tables, check->database, false, reads_noted, check))
+        reads_noted(check, error->code, error);
     error_clear(error);
 }
 
@@ -152,7 +173,7 @@ static void names_told(void *arg, const struct ch_answer *answer)
         as_caller_explain(answer, &error);
     else
         table_parameters_take(check->names, answer->body, &error);
-    find_missed(check, &error);
+    find_tables(check, &error);
 }
 
 static void check_start(struct coord *coord, const struct sql_write *write, access_cb *done,
@@ -161,7 +182,13 @@ static void check_start(struct coord *coord, const struct sql_write *write, acce
     struct check *check = mem_alloc(sizeof *check);
     *check = (struct check){
         .asked = {.coord = coord, .caller = write->caller},
-        .session = write->session,
+        .question = {.text.has_external = write->has_external,
+                     .is_fixed = write->renamed == NULL,
+                     .caller = write->caller,
+                     .ask = write->ask,
+                     .ask_arg = write->ask_arg},
+        .renamed = write->renamed,
+        .temporary = mem_made(json_array()),
         .text = mem_strdup(write->text),
         .database = mem_strdup(write->database),
         .xid = mem_strdup(write->xid),
@@ -171,10 +198,20 @@ static void check_start(struct coord *coord, const struct sql_write *write, acce
         .has_rows = write->head && write->head->verb == HEAD_INSERT && !write->head->reads,
         .done = done,
         .arg = arg};
+    /* The grants for a preview are checked outside of the session. */
+    const struct session *session = write->session;
+    if (session->sets_roles && write->caller->user && write->caller->roles.n == 0) {
+        access_take_roles(write->caller, (const char *const *)session->roles, session->n_roles);
+        check->question.is_fixed |= session->n_roles == 0;
+    }
+    for (size_t i = 0; i < session->n_tables; i++)
+        json_array_append_new(check->temporary, json_string_nocheck(session->tables[i]));
+    if (write->params)
+        ch_params_append(&check->params, write->params);
     if (write->text)
         table_parameters_add(&check->names, write->text, strlen(write->text));
     if (!table_parameters_put_query(check->names, &check->asked.sql)) {
-        find_missed(check, &(struct error){0});
+        find_tables(check, &(struct error){0});
     } else if (write->ask) {
         as_caller_send_connection(&check->asked, write->ask, write->ask_arg, names_told, check);
     } else {

@@ -108,6 +108,14 @@ void sql_find_clickhouses_own(struct coord *coord, sql_own_cb *done, void *arg);
 
 /* ---- statements that run at once (at_once.c) ---- */
 
+/* A statement that reads its transaction's changes (op/write/job/own_rows.h). Start with it zeroed. */
+struct sql_renamed {
+    const char *text; /* to send in the place of the client's; NULL: that one will do */
+    struct own_rows *rows;
+};
+/* Call it when the statement has ended. */
+void sql_renamed_clear(struct sql_renamed *renamed);
+
 /* A statement, once its session is known. */
 struct sql_write {
     const char *text; /* with as many of its VALUES as have come; NULL: a read that we cannot see */
@@ -117,16 +125,18 @@ struct sql_write {
     const char *database; /* the current one */
     const char *xid;      /* of its transaction; "": it has none */
     bool is_bound;
+    bool has_external;           /* the request may bring tables */
+    struct sql_renamed *renamed; /* is set before the callback; NULL: `text` is not all of it */
     /* To ask the session: on its native connection, or else with this caller and these URL parameters. */
     coord_ask *ask;
     void *ask_arg;
-    const struct access_caller *caller;
+    struct access_caller *caller;
     const struct ch_params *params;
 };
 /* True if it is no write after all, because its table is, or would have to be, a temporary one. */
 bool sql_write_is_temporary(const struct sql_write *write);
-/* Checks that such a statement may run at once: it changes only its session, and misses nothing of its
- * transaction. done may be called at once, and may move the error out. The session and the caller must live
+/* Checks that such a statement may run at once: it changes only its session, and sees what its
+ * transaction has changed. done may be called at once, and may move the error out. The session and the caller must live
  * until then. */
 void sql_temporary_check(struct coord *coord, const struct sql_write *write, access_cb *done,
                          void *arg);

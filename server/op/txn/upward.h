@@ -78,6 +78,14 @@ typedef void direct_cb(void *arg, int code, struct error *error, enum direct_ver
 void direct_insert_find(struct coord *coord, const struct direct_question *question,
                         direct_cb *done, void *arg);
 
+/* repeats: a set of write ids, valid during the call. Errors as for claims_judged_cb. */
+typedef void repeats_found_cb(void *arg, int code, struct error *error, json_t *repeats);
+/* Finds the writes that a commit would now drop, among those that fill these tables (a set of
+ * "database.table"). It changes nothing, and other writes may run meanwhile. Returns true, without
+ * calling done, if none of them can be a repeat. */
+bool taken_claims_foresee(const struct txn *txn, const json_t *tables, repeats_found_cb *done,
+                          void *arg);
+
 /* ---- from commit/ to dedup/ ---- */
 
 enum claims_occasion {

@@ -43,6 +43,7 @@
 #include "op/write/delete/late_delete.h"
 #include "op/write/delete/sight.h"
 #include "op/write/delete/write_delete.h"
+#include "op/write/job/own_rows.h"
 #include "op/write/write.h"
 #include "op/write/write_state.h"
 #include "record/record_overwrite.h"
@@ -83,12 +84,12 @@ static const struct op_step write_steps[] = {
     {"account", write_account, STEP_READS, FOR_OVERWRITE},
     /* read its partition key, and check the ids */
     {"key", write_key, STEP_READS, FOR_OVERWRITE},
-    /* after other writes: check that a DELETE's subqueries miss none of them */
-    {"condition", write_condition, STEP_READS, FOR_SQL},
-    /* likewise for a query, or for VALUES; and that a DELETE on shards gets the keys of all */
+    /* it may read: wait for its VALUES, and check that a DELETE on shards gets the keys of all */
     {"query", write_query, STEP_READS, FOR_SQL},
     /* note which rows the tables have that it reads */
     {"note", write_note_reads, STEP_READS, FOR_SQL},
+    /* after other writes: let it read previews of the tables that they have changed */
+    {"rename", write_rename, STEP_READS, FOR_SQL},
     /* an overwrite of a table that the job has read: check that no row policy hides rows there */
     {"blind", write_blind, STEP_READS, FOR_DELETE},
     /* check who can read scratch tables, and decide whether the statement needs an inbox */
@@ -323,6 +324,10 @@ static void give_scratch_back(struct coord_write *write, int code)
     slot_leave(&write->slot);
     write_watch_end(write->watch);
     write_inbox_return(write, code);
+    for (size_t i = 0; i < TEXT_COUNT; i++) {
+        own_rows_free(write->renamed[i]);
+        write->renamed[i] = NULL;
+    }
     if (write->scratch == NULL)
         return;
     if (write->retire || write->is_trial)

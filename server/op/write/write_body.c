@@ -254,6 +254,8 @@ static char *check_collected(struct coord_write *write)
 {
     const struct op *op = &write->op;
     const struct write_insert insert = insert_for_batch(write);
+    if (write->renamed[TEXT_QUERY] || write->renamed[TEXT_VALUES])
+        return mem_strdup("it reads what its transaction has changed");
     if (write->kept_is_full)
         return mem_strdup(WRITE_TOO_LARGE_TO_BATCH);
     if (!write->body_ended)

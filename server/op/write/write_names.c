@@ -6,6 +6,7 @@
 
 #include "base/mem.h"
 #include "callers/named_query.h"
+#include "op/write/job/own_rows.h"
 #include "op/write/write_private.h"
 
 #include <stdlib.h>
@@ -61,25 +62,49 @@ void write_name_ended(const struct coord_write *write)
         query_of(write)->has_own_login = false;
 }
 
+static void replace_text(const char *name, const char *real, struct error *error)
+{
+    struct buf text = {0};
+    const char *at = error_message(error), *found;
+    for (; (found = strstr(at, name)) != NULL; at = found + strlen(name))
+        buf_printf(&text, "%.*s%s", (int)(found - at), at, real);
+    buf_puts(&text, at);
+    error_set(error, error->code, "%s", buf_str(&text));
+    buf_clear(&text);
+}
+
 /* Replaces a scratch table's name by the real table's, throughout the error's message. */
 static void replace_table_name(const struct scratch *copy, const struct ch_table *table,
                                struct error *error)
 {
     char *name = mem_printf("%s.%s", copy->database, copy->name);
-    struct buf text = {0};
-    const char *at = error_message(error), *found;
-    for (; (found = strstr(at, name)) != NULL; at = found + strlen(name))
-        buf_printf(&text, "%.*s%s.%s", (int)(found - at), at, table->database, table->table);
-    buf_puts(&text, at);
-    error_set(error, error->code, "%s", buf_str(&text));
-    buf_clear(&text);
+    char *real = mem_printf("%s.%s", table->database, table->table);
+    replace_text(name, real, error);
+    free(real);
     free(name);
+}
+
+/* The same for previews. ClickHouse prints their names without quotes. */
+static void replace_previews(const struct own_rows *rows, struct error *error)
+{
+    const char *quoted;
+    const json_t *real;
+    json_object_foreach (rows->tables, quoted, real) {
+        struct buf name = {0};
+        for (const char *at = quoted; *at; at++)
+            buf_append(&name, at, *at != '`');
+        replace_text(buf_str(&name), json_string_value(real), error);
+        buf_clear(&name);
+    }
 }
 
 void write_name_tables(const struct coord_write *write, struct error *error)
 {
     if (write->inbox && write->inbox->table)
         replace_table_name(write->inbox->table, &write->graph->tables[0], error);
+    for (size_t i = 0; i < TEXT_COUNT; i++)
+        if (write->renamed[i])
+            replace_previews(write->renamed[i], error);
     /* Backwards, because a name with a number may begin with an earlier one. */
     for (size_t i = n_filled(write); write->scratch && i-- > 0;)
         replace_table_name(&write->scratch[i], &write->graph->tables[i], error);

@@ -14,7 +14,7 @@ int write_name_check(const struct coord_write *write, struct error *error);
 void write_name_statement(struct coord_write *write, bool has_own_login);
 /* Notes that the statement with the caller's login has ended. */
 void write_name_ended(const struct coord_write *write);
-/* Puts the real tables into ClickHouse's message, for the inbox and the scratch tables. */
+/* Puts the real tables into ClickHouse's message, for the inbox, scratch tables and previews. */
 void write_name_tables(const struct coord_write *write, struct error *error);
 
 #endif

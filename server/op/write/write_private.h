@@ -56,6 +56,9 @@ struct write_input {
     char *columns; /* for input(); NULL: the INSERT keeps its statement */
 };
 
+/* The parts of a write that may read tables. TEXT_VALUES are those of its body. */
+enum write_text { TEXT_CONDITION, TEXT_QUERY, TEXT_VALUES, TEXT_COUNT };
+
 struct coord_write {
     struct op op;
     TAILQ_ENTRY(coord_write) link; /* in txn->write->writes while it counts as in flight */
@@ -96,7 +99,9 @@ struct coord_write {
     json_t *sight;  /* see delete/sight.h; or NULL */
     struct write_spread spread;
     struct write_input input;
-    json_t *names; /* see job/write_names.c; or NULL */
+    json_t *names;                        /* see job/write_names.c; or NULL */
+    struct own_rows *renamed[TEXT_COUNT]; /* see job/own_rows.h; each may be NULL */
+    unsigned n_renamed;
     struct insert_head head;
     struct access_caller *caller; /* a counted reference; NULL: the node itself */
     struct coord_share share;     /* its view is owned */
@@ -281,7 +286,7 @@ struct ch_params write_caller_params(const struct coord_write *write, const char
 
 /* ---- job/ ---- */
 
-op_step_run write_names, write_condition, write_query, write_scope, write_repeat, write_direct;
+op_step_run write_names, write_query, write_rename, write_scope, write_repeat, write_direct;
 /* Returns the first of "names", "cluster" and "target" that the write needs. */
 op_step_run *write_after_access(const struct coord_write *write);
 /* Returns true if the session must first tell which tables the text's query parameters name. The write
@@ -290,13 +295,13 @@ op_step_run *write_after_access(const struct coord_write *write);
                                          op_step_run *next);
 /* Returns the value of such a parameter, from the session or the request. arg is the write. */
 insert_parameter write_find_name;
-/* Returns the first of "condition", "query" and "source" that the write needs. */
 op_step_run write_note_reads;
 /* Fills write->hosts. True: the step "quorum" runs again when more are known, or fails. */
 [[nodiscard]] bool write_hosts_ends_step(struct coord_write *write);
 
 /* True if the tables that it reads must be noted (job/noted_reads.h). */
 bool write_notes_reads(const struct coord_write *write);
+/* Returns the first of "query", "blind" and "source" that the write needs. */
 op_step_run *write_first_check(const struct coord_write *write);
 /* True if the write may need claims. Its graph must be loaded. */
 bool write_may_repeat(const struct coord_write *write);

@@ -23,6 +23,7 @@ REMOVALS = (
     "INSERT INTO t SETTINGS chxa_delete = 'day >= 3' VALUES (9, 1, 0)",
 )
 NAMES = ("t_read", "over_t", "over_t_local", "over_t_read", "merged", "cluster('all', currentDatabase(), t_local)")
+MISSES = "chxa_committed_reads = 1"
 LOAD = "INSERT INTO t SELECT number + 3 AS new, 1, 0 FROM numbers(2) WHERE new > (SELECT max(day) FROM {})"
 
 
@@ -38,8 +39,8 @@ def test_each_name_of_the_shards_table(start_shards):
     job = Job(shards.nodes[0], "http", shards.database, "admin")
     for number, name in enumerate(NAMES):
         for removal in REMOVALS if number == 0 else REMOVALS[:1]:
-            job.run("BEGIN", removal).fails(LOAD.format(name), "still see", "exclude them", "chxa_committed_reads")
-    job.run("BEGIN", REMOVALS[0]).fails("DELETE FROM t WHERE day IN (SELECT max(day) FROM t_read)", "would miss")
+            job.run("BEGIN", removal).fails(LOAD.format(name), MISSES)
+    job.run("BEGIN", REMOVALS[0]).fails("DELETE FROM t WHERE day IN (SELECT max(day) FROM t_read)", MISSES)
     assert held_by(shards, "t") == [old(1, 2, 3)] * 2
 
     advised = LOAD.format("t_read WHERE day < 3") + " SETTINGS chxa_committed_reads = 1"
@@ -75,15 +76,15 @@ def test_a_name_that_the_session_holds(start_shards):
                 "cluster('all', {db:String}, {local:Identifier})",
                 "{source:Identifier} WHERE day IN (SELECT day FROM {t:Identifier})",
             ):
-                job.run(*begin, REMOVALS[0]).fails(LOAD.format(name), "still see")
-            job.run(*begin, REMOVALS[0]).fails(f"CREATE TEMPORARY TABLE n AS SELECT {newest} AS day", "would miss")
-            job.run(*begin, REMOVALS[0]).fails(f"DELETE FROM t WHERE day IN {newest}", "would miss")
+                job.run(*begin, REMOVALS[0]).fails(LOAD.format(name), MISSES)
+            job.run(*begin, REMOVALS[0]).fails(f"CREATE TEMPORARY TABLE n AS SELECT {newest} AS day", MISSES)
+            job.run(*begin, REMOVALS[0]).fails(f"DELETE FROM t WHERE day IN {newest}", MISSES)
             job.run(*begin, REMOVALS[0]).fails(LOAD.format("{unset:Identifier}"), "Substitution")
             job.run(*begin).fails("DELETE FROM t WHERE k IN (SELECT k FROM {local:Identifier})", "this shard's rows")
             job.run(*begin, "DELETE FROM t_local WHERE day >= 3")
-            job.fails(LOAD.format("{local:Identifier}").replace("INTO t", "INTO t_local"), "still see")
+            job.fails(LOAD.format("merge({local:String})").replace("INTO t", "INTO t_local"), MISSES)
             if port == "http":
-                job.run(*begin, REMOVALS[0]).fails(f"INSERT INTO t VALUES ({newest}, 1, 0)", "still see")
+                job.run(*begin, REMOVALS[0]).fails(f"INSERT INTO t VALUES ({newest}, 1, 0)", MISSES)
 
             keys = "CREATE TEMPORARY TABLE keys AS SELECT DISTINCT k FROM {source:Identifier}"
             load = f"INSERT INTO t SELECT DISTINCT day, {run}, k FROM {{source:Identifier}} WHERE day = 3 AND k IN keys"

@@ -78,14 +78,15 @@ def test_an_order_that_would_give_other_rows(engine, client):
     client.write(xid, f"DELETE FROM {table} WHERE day = 1").ok()
     client.write(xid, f"TRUNCATE {emptied}").ok()
     assert client.write(xid, days.insert(filled), days.rows(1, 1)).ok()["batched"]
-    refused(client, xid, f"DELETE FROM {table} WHERE k IN (SELECT k FROM filled)", "INVALID_QUERY", "would miss")
+    keys = f"SELECT k FROM merge('{engine.database}', '^filled$')"
+    refused(client, xid, f"DELETE FROM {table} WHERE k IN ({keys})", "TARGET_UNSUPPORTED", "would miss")
     refused(client, xid, f"DELETE FROM {filled} WHERE 1", "INVALID_REQUEST", "send the DELETE first")
     refused(client, xid, f"TRUNCATE TABLE {filled}", "INVALID_REQUEST", "the TRUNCATE first")
     refused(client, xid, f"DELETE FROM {emptied} WHERE 1", "INVALID_REQUEST", "one of the two")
     refused(client, xid, days.insert(table), "INVALID_REQUEST", "one of the two", overwrite="all")
-    for source in table, "t", "emptied", "{t:Identifier}":
-        statement = f"INSERT INTO t SELECT * FROM {source}"
-        refused(client, xid, statement, "INVALID_QUERY", "still see", database=engine.database, param_t="t")
+    for source in "t", "emptied":
+        statement = f"INSERT INTO t SELECT * FROM merge('^{source}$')"
+        refused(client, xid, statement, "TARGET_UNSUPPORTED", "would miss", database=engine.database)
     client.commit(xid).ok()
     assert [held(engine, one) for one in (table, emptied, filled)] == [old(2, 3), {}, {(1, 1): 3, **old(1, 2, 3)}]
 

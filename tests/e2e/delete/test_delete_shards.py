@@ -104,7 +104,7 @@ def test_servers_that_are_all_replicas(shards):
         run_job(shards, delete, f"INSERT INTO t VALUES (1, {run}, 0), (1, {run}, 1)")
         assert held_by(shards, "t") == [{(1, run): 2, (2, 0): 1}] * 2
     stale = ("DELETE FROM t_local WHERE 1", "INSERT INTO t SELECT * FROM t")
-    assert "still see" in refusal(shards, "INVALID_QUERY", *stale)
+    assert "would miss" in refusal(shards, "TARGET_UNSUPPORTED", *stale)
     answer = shards.client.commit(reload(shards.client, shards.table("split"))).fails("INVALID_REQUEST")
     assert "another replica" in answer.error["message"]
 
@@ -143,7 +143,7 @@ def test_no_table_is_half_replaced(shards):
         ("INVALID_QUERY", "other rows on each server", f"{delete} k NOT IN (SELECT k FROM keys_local)"),
         ("INVALID_QUERY", "only this shard's rows", f"{delete} k NOT IN (SELECT max(k) FROM t_local)"),
         ("INVALID_QUERY", "cannot call getMacro", f"{delete} toString(k % 2 + 1) != getMacro('shard')"),
-        ("INVALID_QUERY", "still see", f"{delete} 1", "INSERT INTO t SELECT * FROM t_local"),
+        ("TARGET_UNSUPPORTED", "chxa_committed_reads", f"{delete} 1", "INSERT INTO t SELECT * FROM t_local"),
         ("INVALID_REQUEST", "matches rows that its transaction", insert("t"), f"{delete} 1"),
         ("INVALID_REQUEST", "the TRUNCATE first", insert("t_local"), "TRUNCATE t_local ON CLUSTER 'all'"),
         ("INVALID_REQUEST", "the DROP PARTITION first", insert("t"), f"{drop} 1"),

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Whatever reads a table that its transaction has changed is refused, unless it asks for the old rows."""
+"""No statement reads the old rows of a table that its transaction has changed, unless it asks for them."""
 
 import gzip
 from collections.abc import Iterator
@@ -40,12 +40,9 @@ def node(engine, start_native) -> Iterator:
 @ports
 def test_an_insert_that_reads_its_own_table(engine, node, port: str) -> None:
     job = Job(node, port, engine.database)
-    for rows in "SELECT max(d) + 1, 0 FROM t", "SELECT 3, 0 WHERE 3 NOT IN (SELECT d FROM t)":
-        insert = f"INSERT INTO t {rows}"
-        job.run("BEGIN", insert).fails(insert, MISSES, "commit first", "chxa_committed_reads")
     insert = "INSERT INTO t SELECT max(d) + 1, 0 FROM t"
-    job.run("BEGIN", insert, "COMMIT", "BEGIN", insert, f"{insert} {OLD_ROWS}", "COMMIT")
-    assert job.select("SELECT d FROM t ORDER BY d") == ["1", "2", "3", "4", "4"]
+    job.run("BEGIN", insert, insert, f"{insert} {OLD_ROWS}", "COMMIT")
+    assert job.select("SELECT d FROM t ORDER BY d") == ["1", "2", "3", "3", "4"]
 
 
 @ports
@@ -63,15 +60,24 @@ def test_a_read_through_a_function(engine, node, port: str) -> None:
 
 @ports
 @pytest.mark.parametrize("is_bound", [True, False], ids=["begin", "named"])
-def test_a_select_is_refused_and_its_transaction_goes_on(engine, node, port: str, is_bound: bool) -> None:
+def test_a_select_sees_the_new_row_or_is_refused(engine, node, port: str, is_bound: bool) -> None:
     client = Client(node.url, headers={"X-ClickHouse-User": "twin"})
     job = Job(node, port, engine.database, **{} if is_bound else {"chxa_txn": "x"})
     job.run("BEGIN") if is_bound else client.begin("x").ok(201)
     assert job.select("SELECT max(d) FROM t") == ["2"]
     job.run(NEW, "SET param_name = 't'")
-    for source in "t", "shown", f"merge('{engine.database}', '^t$')", "{name:Identifier}", "(SELECT total() AS d)":
+    for source in "t", "{name:Identifier}":
+        assert job.select(f"SELECT max(d) FROM {source}") == ["3"]
+    for source, way_out in {
+        "shown": "Name the table itself",
+        f"merge('{engine.database}', '^t$')": "Name the table itself",
+        "(SELECT total() AS d)": "commit first",
+        "t WHERE (d, v) IN t": "not IN table",
+    }.items():
         refusal = job.refusal_of(f"SELECT max(d) FROM {source}")
-        assert all(words in refusal for words in (MISSES, "stays open", "audit", "chxa_committed_reads")), refusal
+        assert all(words in refusal for words in (MISSES, way_out, "stays open", "chxa_committed_reads")), refusal
+        assert "SYNTAX_ERROR" not in refusal
+    job.run(f"CHECK GRANT SELECT ON {engine.database}.t")
     job.run("DESCRIBE t", "EXISTS t", "SELECT * FROM t LIMIT 0", "SELECT * FROM t WHERE 1=0")
     columns = "SELECT name FROM system.columns WHERE database = currentDatabase() AND table = 't'"
     assert job.select(columns) == ["d", "v"]
@@ -91,7 +97,7 @@ def test_each_way_to_send_a_select(engine, node) -> None:
     Client(node.url, headers={"X-ClickHouse-User": "keeper"}).begin("x").ok(201)
     ask(node.url, body="DELETE FROM t WHERE d = 2", **named).ok()
     select = "SELECT max(d) FROM t"
-    for ending, status, said in ("", 400, MISSES), (f" {OLD_ROWS}", 200, "2\n"):
+    for ending, said in ("", b"1\n"), (f" {OLD_ROWS}", b"2\n"):
         text = select + ending
         for reply in (
             ask(node.url, "GET", query=text, **named),
@@ -99,12 +105,19 @@ def test_each_way_to_send_a_select(engine, node) -> None:
             ask(node.url, body=text[6:], query="SELECT", **named),
             ask(node.url, body=gzip.compress(text.encode()), headers={"Content-Encoding": "gzip"}, **named),
         ):
-            assert reply.status == status and said.encode() in reply.body, reply
+            assert reply.ok().body == said
     assert MISSES.encode() in ask(node.url, body=f"CREATE TABLE copy ENGINE = Log AS {select}", **named).body
     form = f'--b\r\nContent-Disposition: form-data; name="query"\r\n\r\n{select}\r\n--b--\r\n'
     in_form = {"body": form, "headers": {"Content-Type": "multipart/form-data; boundary=b"}, **named}
     assert b"cannot tell" in ask(node.url, **in_form).body
     assert ask(node.url, **in_form, chxa_committed_reads=1).ok().body == b"2\n"
+    in_form["body"] = '--b\r\nContent-Disposition: form-data; name="t"; filename="t"\r\n\r\n1\n2\n\r\n--b--\r\n'
+    joined = f"SELECT max(d) FROM {engine.table('t')} WHERE d IN (SELECT d FROM e)"
+    assert b"external table" in ask(node.url, **in_form, query=select, t_structure="d UInt8").body
+    in_form["body"] = in_form["body"].replace('"t"', '"e"')
+    assert ask(node.url, **in_form, query=joined, e_structure="d UInt8").ok().body == b"1\n"
+    Client(node.url, headers={"X-ClickHouse-User": "keeper"}).prepare("x").ok()
+    assert b"use an audit" in ask(node.url, body=select, **named).body
 
 
 @pytest.mark.parametrize("forward", ["false", "true"])

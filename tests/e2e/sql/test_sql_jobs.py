@@ -14,7 +14,7 @@ COLUMNS = "day UInt8, id UInt32"
 PLAIN = "ENGINE = MergeTree ORDER BY id"
 TEMPORARY = f"CREATE TEMPORARY TABLE tmp ({COLUMNS})"
 STAGE = "INSERT INTO stage VALUES (1, 5), (1, 6)"
-WAYS_OUT = ("temporary table", "commit first", "chxa_committed_reads")
+WAYS_OUT = ("commit first", "chxa_committed_reads")
 OLD = [1, 2, 3]
 TWIN = {"X-ClickHouse-User": "twin"}
 
@@ -52,31 +52,34 @@ def shop(engine, start_native):
 
 @ports
 def test_a_job_that_would_empty_its_table_fails(shop, port):
-    job, load = shop.job(port), "INSERT INTO orders SELECT * FROM stage"
+    shop.admin("CREATE VIEW shown AS SELECT * FROM stage")
+    job, load = shop.job(port), "INSERT INTO orders SELECT * FROM {}"
     for removal in "DELETE FROM orders WHERE id < 9", "TRUNCATE orders":
-        job.run("BEGIN", STAGE, removal).fails(load, "would miss", *WAYS_OUT)
+        job.run("BEGIN", STAGE, removal).fails(load.format("shown"), "would miss", "Name the table itself", *WAYS_OUT)
     assert (shop.ids(), shop.ids("stage")) == (OLD, [])
-    job.run("BEGIN", STAGE, "COMMIT", "BEGIN", "TRUNCATE orders", load, "COMMIT")
+    job.run("BEGIN", STAGE, "TRUNCATE orders", load.format("stage"), "COMMIT")
     assert shop.ids() == shop.ids("stage") == [5, 6]
 
 
 READS = (
-    "SELECT * FROM stage",
-    "SELECT * FROM {db}.`stage`",
     "SELECT * FROM outer_view",
     "SELECT * FROM of_day(day = 1)",
     "SELECT * FROM merged",
     "SELECT * FROM merge(currentDatabase(), '^stag')",
-    "SELECT * FROM {{name:Identifier}}",
-    "SELECT * FROM fed",
-    "SELECT 1, 1 FROM numbers(1) AS a, stage AS b",
     "SELECT 1, 1 WHERE (1, 5) IN stage",
     "SELECT 1, 1 WHERE (1, 5) IN ((stage))",
     "SELECT 1, 1 WHERE notIn((1, 5), stage)",
-    "SELECT 1, 1 FROM numbers(1) AS a JOIN numbers(1) AS b USING (number), stage AS c",
-    "WITH stage AS (SELECT * FROM stage) SELECT * FROM stage",
-    "VALUES (1, (SELECT max(id) FROM stage))",
     "SETTINGS chxa_delete = 'id IN (SELECT id FROM outer_view)' VALUES (1, 1)",
+)
+SEEN = (
+    "SELECT 1, 15 + max(id) FROM stage",
+    "SELECT 1, 16 + max(id) FROM {db}.`stage`",
+    "SELECT 1, 17 + max(id) FROM {{name:Identifier}}",
+    "SELECT 1, 18 + max(id) FROM fed",
+    "SELECT 1, 19 + max(id) FROM numbers(1) AS a, stage AS b",
+    "SELECT 1, 20 + max(id) FROM numbers(1) AS a JOIN numbers(1) AS b USING (number), stage AS c",
+    "WITH stage AS (SELECT * FROM stage) SELECT 1, 21 + max(id) FROM stage",
+    "VALUES (1, (SELECT 22 + max(id) FROM stage))",
 )
 LOOK_ALIKES = (
     "SELECT day, 13 FROM orders AS stage WHERE stage.id = 1",
@@ -88,7 +91,7 @@ LOOK_ALIKES = (
 
 
 @pytest.mark.parametrize("batch", [False, True])
-def test_each_kind_of_read_is_refused(shop, batch):
+def test_each_kind_of_read_sees_the_rows_or_is_refused(shop, batch):
     database = shop.engine.database
     for statement in (
         "VIEW inner_view AS SELECT * FROM stage",
@@ -102,10 +105,11 @@ def test_each_kind_of_read_is_refused(shop, batch):
     job = shop.job()
     job.run(STAGE, chxa_txn="x")
     for read in READS:
-        job.fails(f"INSERT INTO orders {read.format(db=database)}", *WAYS_OUT, chxa_txn="x", param_name="stage")
+        job.fails(f"INSERT INTO orders {read.format(db=database)}", *WAYS_OUT, chxa_txn="x")
+    job.run(*(f"INSERT INTO orders {read.format(db=database)}" for read in SEEN), chxa_txn="x", param_name="stage")
     job.run(*(f"INSERT INTO orders {read}" for read in LOOK_ALIKES), chxa_txn="x")
     shop.client.commit("x").ok()
-    assert shop.ids() == [*OLD, 10, 11, 12, 13, 14]
+    assert shop.ids() == [*OLD, 10, 11, 12, 13, 14, *range(21, 29)]
 
 
 @pytest.mark.slow
@@ -116,7 +120,7 @@ def test_reads_of_shards_and_retries_there(start_shards):
     job = Job(shards.nodes[0], "http", shards.database, "default")
     start = ("BEGIN TRANSACTION 'x'", f"INSERT INTO {stage} VALUES (1), (2)")
     for source in "stage", "stage_local":
-        job.run(*start).fails(f"INSERT INTO {orders} SELECT * FROM {source}", *WAYS_OUT)
+        job.run(*start).fails(f"INSERT INTO {orders} SELECT * FROM {source}", "chxa_committed_reads")
     job.run(*start, f"INSERT INTO {stage} SELECT * FROM {stage} WHERE k > 2 SETTINGS chxa_committed_reads = 1")
     job.run(*[f"INSERT INTO {orders} VALUES (1), (2)"] * 2, insert_deduplication_token="a").run("COMMIT")
     assert shards.counts("stage_local") == shards.counts("orders_local") == [1, 1]
@@ -145,8 +149,9 @@ def test_a_job_stages_its_rows_in_a_temporary_table(engine, start_native, port, 
 @ports
 def test_a_temporary_table_is_no_way_around_the_transaction(shop, port):
     for statement, words in {
-        "INSERT INTO tmp SELECT * FROM stage": "would miss",
-        "CREATE TEMPORARY TABLE other AS SELECT * FROM stage": "would miss",
+        "INSERT INTO tmp SELECT * FROM merge('^stage$')": "would miss",
+        "CREATE TEMPORARY TABLE other AS SELECT * FROM merge('^stage$')": "would miss",
+        "ALTER TABLE tmp UPDATE day = 2 WHERE id IN (SELECT id FROM stage)": "would miss",
         "INSERT INTO tmp SELECT 1, throwIf(1)": "throwIf",
         "DROP TABLE orders": "could not undo",
         "DROP TABLE tmp, orders": "could not undo",
@@ -202,12 +207,10 @@ def test_alter_delete_and_drop_partition(shop, port):
     assert (shop.ids(), shop.ids("stage")) == ([5, 7], [5, 7])
 
 
-def test_the_advice_for_a_watermark_works(shop):
-    start = ("BEGIN", "ALTER TABLE orders DROP PARTITION 3")
-    insert = "INSERT INTO orders SELECT 3 AS new, 9 WHERE new > (SELECT max(day) FROM orders {})"
-    job = shop.job().run(*start).fails(insert.format(""), "exclude them")
+def test_a_watermark_after_a_removal(shop):
+    job, insert = shop.job(), "INSERT INTO orders SELECT 3 AS new, 9 WHERE new > (SELECT max(day) FROM orders)"
     job.run("BEGIN").fails("ALTER TABLE orders ON CLUSTER c DROP PARTITION 3", "does not list the cluster")
-    job.run(*start, insert.format("WHERE day != 3") + " SETTINGS chxa_committed_reads = 1", "COMMIT")
+    job.run("BEGIN", "ALTER TABLE orders DROP PARTITION 3", insert, "COMMIT")
     assert shop.ids() == [1, 2, 9]
 
 

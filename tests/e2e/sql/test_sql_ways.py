@@ -244,7 +244,6 @@ def engine_of_its_own(lab, engine_name, home):
 
 @pytest.mark.slow
 def test_transactions_of_clickhouse_still_pass(engine_of_its_own, start_node):
-    """Unlike ours, they see their own rows."""
     engine = engine_of_its_own
     node, table = start_node(engine, "sqlite"), engine.make("t", COLUMNS, DEFINITION)
     count = f"SELECT count() FROM {table}"
@@ -253,7 +252,7 @@ def test_transactions_of_clickhouse_still_pass(engine_of_its_own, start_node):
         assert session.run("BEGIN TRANSACTION", insert(table, key), count).body == b"1\n"
         assert markers(engine) == [] and "X-Chxa-Transaction" not in session.run(ending).headers
     session.begin("ours").run(insert(table, 3))
-    assert b"would miss" in session.send(count).body
+    assert session.run(count).body == b"2\n"
     session.run("COMMIT", "COMMIT")
     Session(node, chxa_txn_required=1).begin().run(insert(table, 4), "COMMIT")
     assert "X-Chxa-Transaction" not in session.send(insert(table, 5), implicit_transaction=1).ok().headers
@@ -277,7 +276,7 @@ for key, compress in enumerate((True, "zstd", "gzip", False)):
     client.query("BEGIN TRANSACTION;")
     client.insert("t", [[key, "a"]], database=sys.argv[2])
     client.command("INSERT INTO t VALUES (%(key)s, 'b')", {"key": key + 10})
-    assert "would miss" in fails(client.query, "SELECT count() FROM t")
+    assert client.query("SELECT count() FROM t").first_row[0] == 2 * key + 2
     assert client.query("SELECT count() FROM t SETTINGS chxa_committed_reads = 1").first_row[0] == 2 * key
     client.query("COMMIT")
 

@@ -8,21 +8,17 @@
 #include "ch/ch_ask.h"
 #include "op/txn/txn_writes.h"
 #include "op/write/batch.h"
-#include "proto/member.h"
 #include "record/record_branch.h"
 
 #include <stdlib.h>
 #include <string.h>
-
-/* What has happened to a table. The greater sum weighs more. */
-enum change { CHANGED = 1, HAS_LOST = 2 };
 
 #define ANY_TABLE "" /* in the place of a table that a share does not name */
 
 struct search {
     struct coord *coord;
     struct query_tables tables;
-    json_t *changed; /* {"database.table": its changes} */
+    json_t *changed;
     char *database;
     missed_cb *done;
     void *arg;
@@ -30,30 +26,28 @@ struct search {
 
 /* ---- what the transaction has changed ---- */
 
-static void add_path(json_t *changed, const char *path, json_int_t changes)
+static void add_path(json_t *changed, const char *path)
 {
-    json_object_set_new(changed, path,
-                        json_integer(member_number(changed, path) | changes | CHANGED));
+    json_object_set_new(changed, path, json_true());
 }
 
-static void add_table(json_t *changed, const struct chxa_target *table, json_int_t changes)
+static void add_table(json_t *changed, const struct chxa_target *table)
 {
     char *path = mem_printf("%s.%s", table->database, table->table);
-    add_path(changed, path, changes);
+    add_path(changed, path);
     free(path);
 }
 
-/* Adds the shards' tables with these changes, if there are any, and the tables that their views have
- * filled. */
-static void add_shares(json_t *changed, const struct chxa_shares *shares, json_int_t changes)
+/* Adds the tables that the shards' views have filled, and if asked, the shards' own. */
+static void add_shares(json_t *changed, const struct chxa_shares *shares, bool with_own)
 {
     for (size_t i = 0; i < shares->n; i++) {
         const struct chxa_share *share = &shares->items[i];
         json_t *views = share->views;
-        if (changes)
-            add_path(changed, share->table ? share->table : ANY_TABLE, changes);
+        if (with_own)
+            add_path(changed, share->table ? share->table : ANY_TABLE);
         for (void *at = json_object_iter(views); at; at = json_object_iter_next(views, at))
-            add_path(changed, json_object_iter_key(at), CHANGED);
+            add_path(changed, json_object_iter_key(at));
     }
 }
 
@@ -67,12 +61,12 @@ static void add_batches(json_t *changed, const struct txn *txn, const struct chx
             const struct chxa_target table = {.database = graph->tables[i].database,
                                               .table = graph->tables[i].table};
             if (batch_filled(txn, table.table) && !(own && target_equal(&table, own)))
-                add_table(changed, &table, CHANGED);
+                add_table(changed, &table);
         }
     }
 }
 
-static json_t *list_changed(const struct txn *txn, const struct chxa_target *own)
+json_t *missed_rows_changed(const struct txn *txn, const struct chxa_target *own)
 {
     const struct chxa_record *record = &txn->record;
     json_t *changed = mem_made(json_object());
@@ -82,10 +76,9 @@ static json_t *list_changed(const struct txn *txn, const struct chxa_target *own
         if (chxa_is_share(record, entry->write_id))
             continue;
         bool removes = entry->condition || entry->truncates;
-        json_int_t changes = removes ? HAS_LOST : CHANGED;
         if (removes || (!is_own && (entry->rows || entry->overwrite)))
-            add_table(changed, &entry->target, changes);
-        add_shares(changed, &entry->sent, removes || !is_own ? changes : 0);
+            add_table(changed, &entry->target);
+        add_shares(changed, &entry->sent, removes || !is_own);
     }
     add_batches(changed, txn, own);
     return changed;
@@ -106,23 +99,20 @@ static void search_end(struct search *search, int code, struct error *error,
 static void traced(void *arg, int code, struct error *error, struct view_graph *graph)
 {
     struct search *search = arg;
+    struct missed missed = {.reads = code ? (struct view_reads){0} : graph->views->reads};
     char *table = NULL;
-    json_int_t worst = 0;
-    for (size_t i = 0; code == 0 && i < graph->views->reads.n; i++) {
-        const struct view_read *read = &graph->views->reads.items[i];
+    for (size_t i = 0; table == NULL && i < missed.reads.n; i++) {
+        const struct view_read *read = &missed.reads.items[i];
         if (read->table == NULL || !view_read_gets_rows(read, search->database))
             continue;
-        char *path =
+        table =
             mem_printf("%s.%s", read->database ? read->database : search->database, read->table);
-        json_int_t changes =
-            member_number(search->changed, path) | member_number(search->changed, ANY_TABLE);
-        if (changes > worst) {
-            worst = changes;
-            mem_replace(&table, path);
-        }
-        free(path);
+        missed.is_direct = read->is_direct;
+        if (!json_object_get(search->changed, table) &&
+            !json_object_get(search->changed, ANY_TABLE))
+            mem_replace(&table, NULL);
     }
-    const struct missed missed = {.table = table, .has_lost = worst & HAS_LOST};
+    missed.table = table;
     search_end(search, code, error, &missed);
     free(table);
 }
@@ -165,29 +155,25 @@ static void functions_listed(void *arg, const struct ch_answer *answer)
         search_end(search, answer->code, answer->error, &(struct missed){0});
 }
 
-bool missed_rows_find(const struct txn *txn, const struct missed_question *question,
-                      missed_cb *done, void *arg)
+bool missed_rows_find(struct coord *coord, const struct missed_question *question, missed_cb *done,
+                      void *arg)
 {
     const struct query_tables *tables = question->tables;
-    bool calls = json_object_size(tables->called) && !txn->coord->caps.lacks_sql_functions;
-    bool names = json_object_size(tables->bare) || json_object_size(tables->others);
-    json_t *changed = calls || names ? list_changed(txn, question->own) : NULL;
-    if (json_object_size(changed) == 0) {
-        json_decref(changed);
+    bool calls = json_object_size(tables->called) && !coord->caps.lacks_sql_functions;
+    if (!calls && json_object_size(tables->bare) + json_object_size(tables->others) == 0)
         return true;
-    }
     struct search *search = mem_alloc(sizeof *search);
     *search = (struct search){
-        .coord = txn->coord,
+        .coord = coord,
         .tables = {mem_made(json_copy(tables->bare)), mem_made(json_copy(tables->others)),
-                   mem_made(json_copy(tables->called))},
-        .changed = changed,
+                   mem_made(json_copy(tables->called)), mem_made(json_object())},
+        .changed = json_incref(question->changed),
         .database = mem_strdup(question->database),
         .done = done,
         .arg = arg,
     };
     if (calls)
-        ch_select(txn->coord->client, CH_ROWS("tt"), functions_listed, search,
+        ch_select(coord->client, CH_ROWS("tt"), functions_listed, search,
                   "SELECT name, create_query FROM system.functions WHERE create_query != ''");
     else
         trace(search);

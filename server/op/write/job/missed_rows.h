@@ -11,22 +11,26 @@
 #include "op/txn/txn.h"
 #include "sql/job/query_tables.h"
 
+/* Returns the tables that the transaction has changed, as a new set of "database.table". own: or NULL.
+ * The table of an INSERT that itself overwrites it, and so means the old ones. It counts only if
+ * an earlier statement has removed some. */
+json_t *missed_rows_changed(const struct txn *txn, const struct chxa_target *own);
+
 struct missed_question {
     const struct query_tables *tables;
     const char *database; /* for their bare names */
-    /* Or NULL. The table of an INSERT that itself replaces rows there, and so means the old ones. It
-     * counts only if an earlier statement has removed some. */
-    const struct chxa_target *own;
+    json_t *changed;      /* from missed_rows_changed */
 };
 
 struct missed {
-    const char *table; /* "database.table", or NULL if the query misses nothing */
-    bool has_lost;     /* a statement has removed rows from it */
+    const char *table;       /* "database.table", or NULL if the query misses nothing */
+    bool is_direct;          /* the query or an SQL function names it */
+    struct view_reads reads; /* all that it reads */
 };
 typedef void missed_cb(void *arg, int code, struct error *error, const struct missed *missed);
-/* Returns true, without calling done or asking ClickHouse, if there is nothing to miss. Neither the
- * question nor the transaction must outlive the call. */
-bool missed_rows_find(const struct txn *txn, const struct missed_question *question,
-                      missed_cb *done, void *arg);
+/* Returns true, without calling done or asking ClickHouse, if the query names nothing. The question
+ * need not outlive the call. */
+bool missed_rows_find(struct coord *coord, const struct missed_question *question, missed_cb *done,
+                      void *arg);
 
 #endif

@@ -21,7 +21,7 @@ int unread_values_put(struct values_guard *guard, const char *data, size_t len, 
     if (passes)
         return 0;
     return error_set(
-        error, CHXA_E_INVALID_QUERY,
+        error, CHXA_E_TARGET_UNSUPPORTED,
         "row %llu may have a subquery, and chxad cannot tell whether it would miss what this "
         "transaction has changed: the VALUES are longer than batch_body_bytes_max, or have a "
         "comment or quote that chxad cannot read. Send that row in an INSERT of its own, or add "

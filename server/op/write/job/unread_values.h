@@ -11,7 +11,7 @@
 
 /* Returns a guard for such rows. Free it with free(). */
 struct values_guard *unread_values_new(void);
-/* Takes the next piece of the rows. INVALID_QUERY if it may have a subquery. */
+/* Takes the next piece of the rows. TARGET_UNSUPPORTED if it may have a subquery. */
 int unread_values_put(struct values_guard *guard, const char *data, size_t len,
                       struct error *error);
 

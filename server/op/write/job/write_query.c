@@ -1,42 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The steps for a write whose own statement would miss what its transaction has changed
- * (missed_rows.h). It is refused. The last step notes what it reads (noted_reads.h).
+ * The steps for a write whose own statement reads: they find its tables, note them (noted_reads.h), and
+ * show it what its transaction has changed there (own_rows.h).
  */
 #include "op/write/write_private.h"
 
+#include "base/mem.h"
 #include "op/write/delete/write_delete.h"
-#include "op/write/job/missed_rows.h"
 #include "op/write/job/noted_reads.h"
+#include "op/write/job/own_rows.h"
 #include "op/write/job/unread_values.h"
 #include "proto/member.h"
 #include "proto/text.h"
 
 #include <ctype.h>
+#include <stdlib.h>
 #include <string.h>
-
-#define MISSED_ADVICE                                                                              \
-    "Either commit first, or run the job between BEGIN and COMMIT in SQL, and keep such rows in "  \
-    "a temporary table. If the committed rows are enough, give the statement SETTINGS "            \
-    "chxa_committed_reads = 1"
-#define REMOVED_ADVICE                                                                             \
-    "It would still see the removed rows. Either commit first, or exclude them in its WHERE and "  \
-    "give it SETTINGS chxa_committed_reads = 1. If an INSERT is to replace the rows that it "      \
-    "reads, give it chxa_delete or chxa_overwrite, and send no separate removal"
-
-static void take_result(void *arg, int code, struct error *error, const struct missed *missed)
-{
-    struct coord_write *write = arg;
-    if (write_gave_up(write))
-        return;
-    if (missed->table)
-        op_fail(&write->op, CHXA_E_INVALID_QUERY,
-                "the statement reads %s, and would miss what this transaction has changed "
-                "there. %s",
-                missed->table, missed->has_lost ? REMOVED_ADVICE : MISSED_ADVICE);
-    else
-        op_next_or_end(&write->op, code, error);
-}
 
 static bool may_miss(const struct coord_write *write)
 {
@@ -61,46 +40,40 @@ static bool may_select(const struct buf *rows)
     return false;
 }
 
+static bool may_read(const struct coord_write *write)
+{
+    return write->condition || write->head.reads || insert_head_has_values(&write->head);
+}
+
 bool write_notes_reads(const struct coord_write *write)
 {
     /* No removal can follow in an implicit transaction. */
     bool may_remove = write_removes(write) || !chxa_has_prefix(write->op.xid, "insert:");
     return may_remove && write->caller && write->share.hop == 0 && !write->replaying &&
-           (write->condition || write->head.reads || insert_head_has_values(&write->head));
+           may_read(write);
 }
 
 op_step_run *write_first_check(const struct coord_write *write)
 {
-    if (!may_miss(write))
-        return write_notes_reads(write) ? write_query : write_after_reads(write);
-    if (write->condition)
-        return write_condition;
-    return write->head.reads || insert_head_has_values(&write->head) ? write_query
-                                                                     : write_after_reads(write);
-}
-
-/* ---- condition ---- */
-
-void write_condition(struct op *op)
-{
-    struct coord_write *write = (struct coord_write *)op;
-    struct query_tables tables = {0};
-    const struct missed_question question = {&tables, write_named_database(write), NULL};
-    query_tables_add(&tables, write->condition, strlen(write->condition), write_find_name, write);
-    if (missed_rows_find(op->txn, &question, take_result, write))
-        op_next(op);
-    query_tables_clear(&tables);
+    return write_notes_reads(write) || (may_miss(write) && may_read(write))
+               ? write_query
+               : write_after_reads(write);
 }
 
 /* ---- query ---- */
+
+/* Returns how much of the statement is SQL. */
+static size_t query_bytes(const struct coord_write *write)
+{
+    return insert_head_has_values(&write->head) ? strlen(write->query) : write->head.data_begin;
+}
 
 /* Returns false if its VALUES may name more. */
 static bool add_tables_of_query(struct coord_write *write, struct query_tables *tables)
 {
     const struct buf *rows = &write->kept;
-    size_t len =
-        insert_head_has_values(&write->head) ? strlen(write->query) : write->head.data_begin;
-    bool is_whole = query_tables_add(tables, write->query, len, write_find_name, write);
+    bool is_whole =
+        query_tables_add(tables, write->query, query_bytes(write), write_find_name, write);
     if (may_select(rows))
         is_whole &= query_tables_add(tables, rows->data, rows->len, write_find_name, write);
     for (size_t i = 0; i < json_array_size(write->own.temporary); i++)
@@ -120,18 +93,16 @@ static int guard_values(struct coord_write *write)
     return unread_values_put(write->unread, buf_str(&write->kept), write->kept.len, error);
 }
 
-static void find_missed(struct coord_write *write)
+static void guard_unread(struct coord_write *write)
 {
     struct query_tables tables = {0};
-    bool is_whole = add_tables_of_query(write, &tables);
-    const struct missed_question question = {
-        &tables, write_current_database(write),
-        write_removes(write) && !write->condition ? &write->write.target : NULL};
-    if (may_miss(write) && !is_whole && insert_head_has_values(&write->head) && guard_values(write))
-        op_end(&write->op, write->op.error.code);
-    else if (!may_miss(write) || missed_rows_find(write->op.txn, &question, take_result, write))
-        op_next(&write->op);
+    bool has_unread = may_miss(write) && insert_head_has_values(&write->head) &&
+                      !add_tables_of_query(write, &tables);
     query_tables_clear(&tables);
+    if (has_unread && guard_values(write))
+        op_end(&write->op, write->op.error.code);
+    else
+        op_next(&write->op);
 }
 
 /* Returns true if the step has ended, or runs again when the VALUES and their tables are known. */
@@ -150,7 +121,7 @@ void write_query(struct op *op)
     if (write_gave_up(write) ||
         (insert_head_has_values(&write->head) && values_wait_ends_step(write)))
         return;
-    write_check_keys(write, find_missed);
+    write_check_keys(write, guard_unread);
 }
 
 /* ---- note ---- */
@@ -181,7 +152,90 @@ void write_note_reads(struct op *op)
                         write) &&
         noted_reads_add(op->txn, &of_condition, write_named_database(write), true, reads_noted,
                         write))
-        op_goto(op, write_after_reads(write));
+        op_goto(op, may_miss(write) ? write_rename : write_after_reads(write));
     query_tables_clear(&of_query);
     query_tables_clear(&of_condition);
+}
+
+/* ---- rename ---- */
+
+static void text_renamed(void *arg, int code, struct error *error, struct own_rows *rows)
+{
+    struct coord_write *write = arg;
+    enum write_text text = write->n_renamed++;
+    write->renamed[text] = rows;
+    if (write_gave_up(write))
+        return;
+    if (rows && text == TEXT_CONDITION) {
+        mem_replace(&write->condition, buf_str(&rows->text));
+    } else if (rows && text == TEXT_VALUES) {
+        buf_clear(&write->kept);
+        buf_append(&write->kept, rows->text.data, rows->text.len);
+    } else if (rows) {
+        buf_puts(&rows->text, write->query + query_bytes(write));
+        mem_replace(&write->query, buf_str(&rows->text));
+        insert_head_clear(&write->head);
+        code = insert_head_parse(write->query, strlen(write->query), &write->head, error);
+    }
+    if (code)
+        op_next_or_end(&write->op, code, error);
+    else
+        op_goto(&write->op, write_rename);
+}
+
+/* Returns just the SELECT if nothing else of the statement counts for what it reads, and else all. */
+static const char *reading_part(const struct coord_write *write)
+{
+    const struct insert_head *head = &write->head;
+    struct insert_lexer lexer = {.text = write->query, .len = head->target_begin};
+    bool is_alone = head->source == INSERT_SELECT && token_take_word(&lexer, "INSERT") &&
+                    (head->n_settings == 0 || head->settings[0].of_query);
+    return write->query + (is_alone ? head->source_begin : 0);
+}
+
+/* Returns true if that text is known to read no changed table. */
+static bool find_own_rows(struct coord_write *write, enum write_text text)
+{
+    if (text == TEXT_CONDITION ? write->condition == NULL
+                               : text == TEXT_VALUES && !may_select(&write->kept))
+        return true;
+    struct own_question question = {
+        .text = {write->query, query_bytes(write), write_current_database(write),
+                 write->own.temporary, false, write_find_name, write},
+        .own = write_removes(write) && !write->condition ? &write->write.target : NULL,
+        .caller = write->caller,
+        .statement = reading_part(write),
+        .ask = write->own.ask,
+        .ask_arg = write->arg,
+    };
+    char *statement = NULL;
+    if (text == TEXT_CONDITION) {
+        question.text.text = write->condition;
+        question.text.len = strlen(write->condition);
+        question.text.database = write_named_database(write);
+        question.own = NULL;
+        question.ask = write->own.has_tables ? write->own.ask : NULL; /* as in freeze.c */
+        question.statement = statement = mem_printf("DELETE WHERE %s", write->condition);
+    } else if (text == TEXT_VALUES) {
+        question.text.text = write->kept.data;
+        question.text.len = write->kept.len;
+        question.is_fixed = !write->body_ended;
+        question.statement = statement = mem_printf("%s %s", write->query, write->kept.data);
+    }
+    struct ch_params params = write_caller_params(write, question.text.database);
+    question.params = &params;
+    bool reads_none = own_rows_find(write->op.txn, &question, text_renamed, write);
+    ch_params_clear(&params);
+    free(statement);
+    return reads_none;
+}
+
+/* Runs again after each text that may read a changed table. */
+void write_rename(struct op *op)
+{
+    struct coord_write *write = (struct coord_write *)op;
+    for (; write->n_renamed < TEXT_COUNT; write->n_renamed++)
+        if (!find_own_rows(write, write->n_renamed))
+            return;
+    op_goto(op, write_after_reads(write));
 }
