@@ -11,6 +11,7 @@
 #include <inttypes.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/stat.h>
 
 struct suffix {
     const char *suffix, *name;
@@ -90,6 +91,12 @@ const char *load_table_in_sql(const char *table)
 
 /* ---- the plan ---- */
 
+static bool is_folder(const char *path)
+{
+    struct stat status;
+    return stat(path, &status) == 0 && S_ISDIR(status.st_mode);
+}
+
 static const char *plan_file(const struct tool_options *options, struct load_plan *plan,
                              struct load_file *file)
 {
@@ -111,6 +118,9 @@ static const char *plan_file(const struct tool_options *options, struct load_pla
     file->write_id = options->write_id ? options->write_id : load_write_id(path);
     if (options->query)
         file->query = options->query;
+    else if (format == NULL && is_folder(path))
+        return tool_printf("load: %.150s is a folder: name its files, as in %.150s%s*.csv", path,
+                           path, path[strlen(path) - 1] == '/' ? "" : "/");
     else if (format == NULL)
         return tool_printf("load: unknown format of %.150s: give it with --format", path);
     else if (!is_word(format))

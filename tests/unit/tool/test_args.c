@@ -153,6 +153,8 @@ START_TEST(load_plans)
     ck_assert(!make("load --query q --format TSV x"));
     ck_assert(!make("load --table t x.unknown"));
     ck_assert_ptr_nonnull(strstr(problem, "unknown format"));
+    ck_assert(!make("load --table t ."));
+    ck_assert_ptr_nonnull(strstr(problem, "is a folder: name its files, as in ./*.csv"));
     ck_assert(!make("load --table t --format TSV x.tsv.xz"));
     ck_assert_ptr_nonnull(strstr(problem, "cannot decompress"));
     ck_assert(make("load --table t --format TSV --content-encoding none x.bz2"));
