@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "base/metrics.h"
 #include "sql/insert_head.h"
+#include "sql/job/harmless_ddl.h"
 #include "sql/job/read_text.h"
 #include "sql/job/temporary.h"
 
@@ -71,6 +72,12 @@ static void leave(struct native_statement *statement)
     bool is_lost = statement->is_lost;
     statement_free(statement);
     connection_resume(connection, is_lost);
+}
+
+void statement_pass(struct native_statement *statement)
+{
+    pass_on(statement);
+    leave(statement);
 }
 
 void statement_end(struct native_statement *statement)
@@ -207,8 +214,7 @@ static void read_checked(void *arg, int code, struct error *error)
         statement_fail(statement, code ? error : &statement->abort);
         return;
     }
-    pass_on(statement);
-    leave(statement);
+    statement_pass(statement);
 }
 
 static const char *may_miss(struct native_statement *statement, const char *text)
@@ -255,8 +261,7 @@ static void ruled(void *arg, const struct sql_reply *reply)
         insert_start(statement);
         connection_advance(statement->connection);
     } else if (reply->action == SQL_PASS) {
-        pass_on(statement);
-        leave(statement);
+        statement_pass(statement);
     } else {
         struct coord *coord = statement->connection->port->node.coord;
         if (statement->verb == VERB_BEGIN || statement->verb == VERB_ROLLBACK) {
@@ -341,6 +346,8 @@ static struct sql_request request_of(const struct native_statement *statement)
     txn_statement_read(sql.data, sql.len, true, &request.statement);
     if (request.statement.verb == VERB_OTHER)
         request.statement.verb = txn_statement_sort(sql.data, sql.len, true);
+    if (request.statement.verb == VERB_OTHER)
+        request.advice = harmless_ddl_advice(sql.data, sql.len);
     return request;
 }
 

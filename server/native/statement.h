@@ -106,6 +106,8 @@ void statement_abort(struct native_statement *statement, int code, const char *w
 void statement_sweep(struct native_statement *statement, uint64_t now_ms);
 /* Answers with statement->failure, or with success. Frees the statement. */
 void statement_end(struct native_statement *statement);
+/* Frees it too, but leaves it to ClickHouse to run it and to answer. */
+void statement_pass(struct native_statement *statement);
 /* Ends the statement with this error, and fails a bound session's transaction too. */
 void statement_fail(struct native_statement *statement, const struct error *error);
 /* Starts to send the client a Progress packet every second. Call it once the client waits only for

@@ -8,6 +8,7 @@
 
 #include "callers/session_apply.h"
 #include "sql/job/query_tables.h"
+#include "sql/job/temporary.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -54,6 +55,10 @@ static void checked(void *arg, int code, struct error *error)
     struct native_statement *statement = arg;
     if (code) {
         statement_fail(statement, error);
+        return;
+    }
+    if (temporary_is_lasting(&statement->head)) { /* with ON CLUSTER, it answers with rows */
+        statement_pass(statement);
         return;
     }
     char *id = wire_copy(statement->query.id);

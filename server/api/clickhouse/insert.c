@@ -44,6 +44,14 @@ static void answer_reply_error(struct proxy *proxy, const struct coord_reply *re
                   record->owner, record->owner_url);
     else if (reply->code == CHXA_E_WRITE_ID_REUSED && proxy->implicit)
         error_set(&error, reply->code, IMPLICIT_ID_REUSED, proxy->write_id, proxy->xid);
+    else if (reply->code == CHXA_E_WRITE_ID_REUSED && proxy->in.options.write_id == NULL &&
+             proxy->query_id)
+        error_set(
+            &error, reply->code,
+            "another INSERT of this transaction had the query_id %.200s, with another body or "
+            "statement, so this one was not run. chxad knows a retry by that id: give each "
+            "INSERT its own query_id or chxa_write_id, and use log_comment to name the task",
+            proxy->query_id);
     proxy_answer_error(proxy->call, error.code ? &error : reply->error);
     error_clear(&error);
 }
@@ -411,7 +419,8 @@ static int check_insert(struct proxy *proxy, const char *statement, struct error
 static void temporary_checked(void *arg, int code, struct error *error)
 {
     struct proxy *proxy = arg;
-    proxy->is_temporary = true;
+    proxy->is_temporary = !temporary_is_lasting(&proxy->in.taken.head);
+    proxy->is_checked = true;
     if (code)
         proxy_answer_failure(proxy, error);
     else

@@ -39,6 +39,7 @@ struct proxy {
     /* transactions in SQL */
     struct sql_turn sql;
     struct txn_statement statement;
+    const char *advice; /* as in struct sql_request */
     char *insert;       /* its text, until the ruling has come */
     bool is_ruled;      /* an error now leaves the session's transaction as it is */
     bool is_locked;     /* the answer is that the session is */

@@ -12,6 +12,7 @@ void proxy_ask_ruling(struct api_call *call)
     struct proxy *proxy = call->proxy;
     const struct sql_request request = {
         .statement = proxy->statement,
+        .advice = proxy->advice,
         .caller = call->caller,
         .named = proxy->in.options.txn,
         /* A BEGIN with a bad option was meant for chxad, too. */

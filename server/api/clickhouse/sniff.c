@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "sql/insert_head.h"
 #include "sql/insert_lexer.h"
+#include "sql/job/harmless_ddl.h"
 #include "sql/job/temporary.h"
 #include "sql/own_settings.h"
 #include "sql/setting.h"
@@ -110,6 +111,8 @@ enum txn_verb proxy_read_verb(struct proxy *proxy, const char *text, size_t len,
         *statement = (struct txn_statement){.verb = statement->problem ? VERB_OTHER : VERB_READ};
     else if (statement->verb == VERB_OTHER && proxy->sql.is_bound)
         statement->verb = txn_statement_sort(text, len, whole);
+    if (statement->verb == VERB_OTHER && proxy->sql.is_bound)
+        proxy->advice = harmless_ddl_advice(text, len);
     return statement->verb;
 }
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The rules for statements that take effect at once, although their client has a transaction in mind:
- * reads, those on temporary tables, and those of a request that names or requires a transaction
+ * reads, harmless DDL, those on temporary tables, and those of a request that names or requires a transaction
  * outside BEGIN … COMMIT. See session.h.
  */
 #include "op/session/session_state.h"
@@ -13,6 +13,7 @@
 #include "op/write/job/noted_reads.h"
 #include "op/write/job/own_rows.h"
 #include "proto/member.h"
+#include "sql/job/harmless_ddl.h"
 #include "sql/job/read_text.h"
 #include "sql/job/table_parameters.h"
 #include "sql/job/temporary.h"
@@ -259,6 +260,58 @@ void sql_read_check(struct coord *coord, const struct sql_write *read, access_cb
     check_start(coord, read, done, arg);
 }
 
+/* ---- DDL on what lasts ---- */
+
+struct lasting {
+    struct as_caller asked;
+    const char *advice; /* NULL outside BEGIN … COMMIT */
+    access_cb *done;
+    void *arg;
+};
+
+static void lasting_end(struct lasting *lasting, bool passes, struct error *error)
+{
+    if (error->code == 0 && !passes && lasting->advice)
+        error_set(error, CHXA_E_WRONG_STATE, SQL_IRREVERSIBLE_TEXT ". %s", lasting->advice);
+    else if (error->code == 0 && !passes)
+        refuse_loose(error);
+    lasting->done(lasting->arg, error->code, error);
+    error_clear(error);
+    free(lasting);
+}
+
+static void lasting_told(void *arg, const struct ch_answer *answer)
+{
+    struct error error = {};
+    if (answer->code)
+        as_caller_explain(answer, &error);
+    lasting_end(arg, answer->code == 0 && *answer->body == '1', &error);
+}
+
+/* Asks with the caller's login, so that a refusal tells nothing about tables that they cannot see. */
+static void lasting_check(struct coord *coord, const struct sql_write *write, access_cb *done,
+                          void *arg)
+{
+    size_t len = strlen(write->text);
+    struct lasting *lasting = mem_alloc(sizeof *lasting);
+    *lasting = (struct lasting){.asked = {.coord = coord, .caller = write->caller},
+                                .advice = write->is_bound ? harmless_ddl_advice(write->text, len)
+                                                          : nullptr,
+                                .done = done,
+                                .arg = arg};
+    struct as_caller *asked = &lasting->asked;
+    bool may_pass = harmless_ddl_read(write->text, len, write->database,
+                                      has_changes(txn_find(coord, write->xid)), &asked->sql);
+    if (asked->sql.len == 0) {
+        lasting_end(lasting, may_pass, &(struct error){});
+    } else if (write->ask) {
+        as_caller_send_connection(asked, write->ask, write->ask_arg, lasting_told, lasting);
+    } else {
+        ch_params_append(&asked->params, write->params);
+        as_caller_send(asked, lasting_told, lasting);
+    }
+}
+
 /* ---- temporary tables ---- */
 
 bool sql_write_is_temporary(const struct sql_write *write)
@@ -274,15 +327,12 @@ void sql_temporary_check(struct coord *coord, const struct sql_write *write, acc
     struct error error = {0};
     bool is_lasting = !session_has_target(write->session, write->head) &&
                       (write->head->verb == HEAD_DDL || coord->caps.drops_any_as_temporary);
-    if (is_lasting && !write->is_bound)
-        refuse_loose(&error);
-    else if (is_lasting)
-        error_set(
-            &error, CHXA_E_WRONG_STATE,
-            SQL_IRREVERSIBLE_TEXT
-            ". For a temporary table that may not exist, write DROP TEMPORARY TABLE IF EXISTS");
-    else if (write->head->verb < HEAD_TEMPORARY ? session_passes_on(write->session, write->head)
-                                                : temporary_create_passes_on(write->text))
+    if (is_lasting) {
+        lasting_check(coord, write, done, arg);
+        return;
+    }
+    if (write->head->verb < HEAD_TEMPORARY ? session_passes_on(write->session, write->head)
+                                           : temporary_create_passes_on(write->text))
         error_set(&error, CHXA_E_TARGET_UNSUPPORTED,
                   "the temporary table %.200s passes its rows on at once, so a rollback could not "
                   "undo this statement. Write into a lasting table, or into a temporary one that "

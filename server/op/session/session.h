@@ -56,6 +56,7 @@ void sql_turn_leave(struct sql_turn *turn);
 
 struct sql_request {
     struct txn_statement statement; /* with its verb sorted, if the session is bound */
+    const char *advice;             /* for VERB_OTHER: from harmless_ddl_advice */
     struct access_caller *caller;   /* logged in; referenced until the reply */
     const char *named;              /* the xid in a header or a parameter, or NULL */
     bool requires_txn;              /* chxa_txn_required=1 */

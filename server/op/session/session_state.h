@@ -63,11 +63,7 @@ struct coord_sessions {
     enum { OWN_UNKNOWN, OWN_OFF, OWN_ON } clickhouses_own; /* its experimental transactions */
 };
 
-#define SQL_IRREVERSIBLE_TEXT                                                                      \
-    "a rollback could not undo this statement, so it was not run. A transaction allows only "      \
-    "INSERT, DELETE FROM, TRUNCATE TABLE, ALTER TABLE with DELETE or DROP PARTITION, reads, SET, " \
-    "USE, and statements on temporary tables. Send other DDL before the BEGIN or after the "       \
-    "COMMIT. In place of an UPDATE, delete the rows and insert them again: see load-again.md"
+#define SQL_IRREVERSIBLE_TEXT "a rollback could not undo this statement, so it was not run"
 
 /* ---- binding.c ---- */
 

@@ -12,7 +12,8 @@
  *     └──BEGIN fails────────────────────────> REFUSED ──┘
  *
  * Invariants
- *   - A bound session passes only reads, SET, USE and statements on temporary tables on to ClickHouse.
+ *   - A bound session passes only reads, SET, USE, statements on temporary tables and harmless DDL
+ *     (sql/job/harmless_ddl.h) on to ClickHouse.
  *   - It commits or prepares an Initialized transaction only if every INSERT since its BEGIN was
  *     staged.
  *   - Only ROLLBACK and ROLLBACK PREPARED roll back a transaction that is not Initialized.

@@ -772,6 +772,7 @@ static const struct {
                    "in each statement"},
 };
 
+#define UNKNOWN_WORD "chxad knows no statement that begins with this word: check its spelling"
 #define RECONNECTS                                                                                 \
     "BEGIN needs the setting or query parameter chxa_txn_required = 1 in each statement, because " \
     "a client that reconnects would commit its INSERTs one by one (implicit_transactions = true)"
@@ -836,15 +837,22 @@ static void statement_finished(struct op *op, int code)
             binding_set_state(op->coord, statement->turn->binding, SQL_FREE);
     } else if (refusal) {
         bool reconnects = refusal == SQL_MAY_STRAY && statement->request.is_implicit;
+        const char *advice = statement->request.advice;
+        bool is_unknown =
+            refusal == SQL_IRREVERSIBLE && statement->facts.verb == VERB_OTHER && !advice;
         buf_puts(&text, reconnects                 ? RECONNECTS
+                        : is_unknown               ? UNKNOWN_WORD
                         : refusal == SQL_CAUSE     ? error_message(&op->error)
                         : refusal == SQL_MALFORMED ? statement->request.statement.problem
                                                    : refusals[refusal].text);
+        if (refusal == SQL_IRREVERSIBLE && advice)
+            buf_printf(&text, ". %s", advice);
         explain(statement, &text);
-        error =
-            (struct error){.code = refusal == SQL_CAUSE ? op->error.code : refusals[refusal].code,
-                           .causes = op->error.causes & CAUSE_STILL_OPEN,
-                           .message = buf_take(&text)};
+        error = (struct error){.code = refusal == SQL_CAUSE ? op->error.code
+                                       : is_unknown         ? CHXA_E_INVALID_QUERY
+                                                            : refusals[refusal].code,
+                               .causes = op->error.causes & CAUSE_STILL_OPEN,
+                               .message = buf_take(&text)};
         if (refusal != SQL_CAUSE)
             metrics_error(error.code);
     }

@@ -4,7 +4,9 @@
  */
 #include "sql/job/temporary.h"
 
+#include "base/mem.h"
 #include "sql/insert_lexer.h"
+#include "sql/job/harmless_ddl.h"
 #include "sql/txn_statement.h"
 #include "sql/view_reads.h"
 #include "sql/walk.h"
@@ -54,6 +56,26 @@ static bool moves_rows(struct insert_lexer lexer)
     return false;
 }
 
+/* Reads DDL on lasting objects that may pass. It has no table for the session to look up. */
+static bool read_harmless(const char *text, size_t len, struct insert_head *ret_head)
+{
+    struct buf question = {};
+    bool may_pass = harmless_ddl_read(text, len, "", false, &question);
+    buf_clear(&question);
+    if (may_pass && ret_head)
+        *ret_head = (struct insert_head){.table = mem_strdup(""),
+                                         .verb = HEAD_DDL,
+                                         .source = INSERT_SELECT,
+                                         .data_begin = len,
+                                         .end = len};
+    return may_pass;
+}
+
+bool temporary_is_lasting(const struct insert_head *head)
+{
+    return head->verb == HEAD_DDL && *head->table == '\0';
+}
+
 bool temporary_read(const char *text, size_t len, struct insert_head *ret_head)
 {
     struct insert_lexer lexer = {.text = text, .len = len};
@@ -61,7 +83,7 @@ bool temporary_read(const char *text, size_t len, struct insert_head *ret_head)
     struct token name = insert_lexer_next(&lexer);
     if (verb == HEAD_INSERT || names_more(lexer) || moves_rows(lexer) || memchr(text, '\0', len) ||
         !txn_statement_is_single(text, len) || (verb == HEAD_DDL && insert_head_removes(text, len)))
-        return false;
+        return read_harmless(text, len, ret_head);
     char *table = token_name(&lexer, &name);
     if (table == NULL)
         return false;

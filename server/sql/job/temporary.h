@@ -7,6 +7,7 @@
  *   {DROP | ALTER} [TEMPORARY] TABLE [IF EXISTS] name …
  *
  * The name has no database. Without the word TEMPORARY, only the session can tell what it means.
+ * The DDL of harmless_ddl.h takes the same way through a port, so it counts too.
  * Accepts arbitrary bytes. Pure; any thread.
  */
 #ifndef CHXA_SQL_JOB_TEMPORARY_H
@@ -17,6 +18,8 @@
 /* True for a whole statement of these, unless it could reach another table or server. Then
  * *ret_head, unless that is NULL, gets its verb, its table and the offsets of its rest. */
 bool temporary_read(const char *text, size_t len, struct insert_head *ret_head);
+/* True if that was DDL of harmless_ddl.h which cannot mean a temporary table. Its failure ends no transaction. */
+bool temporary_is_lasting(const struct insert_head *head);
 
 /* A pattern for the engines whose rows end with their temporary table. */
 #define TEMPORARY_KEEPS_ROWS "^(Memory|Null|Set|Join|(Tiny|Stripe)?Log|[A-Za-z]*MergeTree)$"

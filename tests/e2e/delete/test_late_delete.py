@@ -61,7 +61,7 @@ def test_the_rows_of_a_view_count_and_stay_secret(engine, client):
     engine.query(f"CREATE MATERIALIZED VIEW {view} TO {copy} AS SELECT day, 770077 AS run, k FROM {table}")
     xid = days.appended(client, table, days.rows(1, 4))
     assert MATCHES in refusal(client, xid, f"DELETE FROM {copy} WHERE run > 9")
-    message = refusal(client, xid, f"DELETE FROM {copy} WHERE toDate(concat('x', toString(run))) > 1")
+    message = refusal(client, xid, f"DELETE FROM {copy} WHERE toUInt32(concat('x', toString(run))) > 1")
     assert "cannot tell" in message and "770077" not in message
     client.write(xid, f"DELETE FROM {copy} WHERE day < 3").ok()
     client.commit(xid).ok()

@@ -121,7 +121,7 @@ def test_a_failed_statement_rolls_back_at_once(engine, node, client, table):
         f"UPDATE {table} SET k = 1 WHERE 1",
         f"ALTER TABLE {table} UPDATE k = 1 WHERE 1",
         f"DROP TABLE {table}",
-        "CREATE TABLE x (k UInt8)",
+        "CREATE TABLE x ORDER BY k AS SELECT 1 AS k",
         "SET DEFAULT ROLE NONE TO default",
         f"SET max_threads = 1 PARALLEL WITH {insert(table, 5)}",
         f"/* /* */ */ {insert(table, 5)}",
