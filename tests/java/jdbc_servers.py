@@ -13,7 +13,8 @@ from tables import Engine
 DATABASE = "dbjdbc"
 USER, PASSWORD = "app", "p&w d"
 GRANTS = {
-    USER: [f"SELECT, INSERT, ALTER, TRUNCATE ON {database}.*" for database in (DATABASE, f"{DATABASE}_other")],
+    USER: [f"SELECT, INSERT, ALTER, TRUNCATE ON {database}.*" for database in (DATABASE, f"{DATABASE}_other")]
+    + [f"SELECT ON chxa_s_by_{USER}.*"],
     "narrow": [f"INSERT(n, at) ON {DATABASE}.times"],
 }
 

@@ -133,10 +133,15 @@ public final class Local {
             Setup.run(connection, "INSERT INTO a VALUES (1, '')");
             PreparedStatement bound = connection.prepareStatement("WITH ? AS least " + count + " WHERE n >= least");
             bound.setInt(1, 0);
-            for (Setup.Action read : List.<Setup.Action>of(() -> Setup.value(connection, count),
-                () -> Setup.run(connection, count), bound::executeQuery, bound::execute)) {
-                Setup.fails(SQLException.class, "chxa_committed_reads = 1", read);
+            Setup.expect("1", Setup.value(connection, count));
+            try (ResultSet counted = bound.executeQuery()) {
+                Setup.expect(true, counted.next() && counted.getInt(1) == 1);
             }
+            try (ResultSet counted = bound.execute() ? bound.getResultSet() : null) {
+                Setup.expect(true, counted.next() && counted.getInt(1) == 1);
+            }
+            Setup.fails(SQLException.class, "chxa_committed_reads = 1",
+                () -> Setup.value(connection, "SELECT _part FROM a"));
             Setup.expect("0", Setup.value(connection, committed));
             Setup.expect("0", Setup.value(connection, "SELECT count() FROM b"));
             Setup.expect(List.of(), Setup.column(connection, "SELECT * FROM a WHERE 1 = 0"));

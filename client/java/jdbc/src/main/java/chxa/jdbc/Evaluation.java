@@ -82,9 +82,21 @@ final class Evaluation {
         }
         refuseUnclearTimes(rows);
         for (String select : ValueReads.selects(rows)) {
-            read(select, forValues());
+            refuseOwnChanges(select);
         }
         binary = joined(select("concat(" + String.join(", ", pieces) + ")", structure, values), rows.size());
+    }
+
+    private void refuseOwnChanges(String select) throws SQLException {
+        try {
+            read(select, forValues());
+        } catch (SQLException e) {
+            if (!Failures.isUnsupported(e) || !Failures.rootMessage(e).contains("_table")) {
+                throw e;
+            }
+            throw new SQLException("a subquery in these VALUES would miss what this transaction has changed. Get the "
+                + "grant for INSERT ... SELECT (see insert-select.md), or query the value first, and bind it", "0A000", e);
+        }
     }
 
     /** Returns the number of written rows. */

@@ -14,6 +14,7 @@ import java.util.stream.Stream;
 /** What an exception of the official driver tells about the request. */
 final class Failures {
     private static final int ACCESS_DENIED = 497;
+    private static final int NOT_IMPLEMENTED = 48;
     private static final int SUPPORT_IS_DISABLED = 344;
     private static final Set<Integer> NOT_FOUND = Set.of(60, 81); // UNKNOWN_TABLE, UNKNOWN_DATABASE
     private static final Set<Integer> LEFT = Set.of(210, 649); // NETWORK_ERROR, INVALID_TRANSACTION
@@ -50,6 +51,10 @@ final class Failures {
 
     static boolean refusesExpression(Throwable failure) {
         return answer(failure).filter(answer -> answer.getCode() == SUPPORT_IS_DISABLED).isPresent();
+    }
+
+    static boolean isUnsupported(Throwable failure) {
+        return answer(failure).filter(answer -> answer.getCode() == NOT_IMPLEMENTED).isPresent();
     }
 
     static boolean lacksGrant(Throwable failure) {

@@ -66,7 +66,7 @@ final class Router {
         return irreversible(work, sql, warnings, () -> official.send(settings));
     }
 
-    /** The owner refuses a query that would miss what the transaction has changed. Only it knows what that is. */
+    /** Only the owner can show a query what the transaction has changed. */
     private <T> T read(Work work, String sql, QuerySettings settings, Sender<T> official) throws SQLException {
         if (work.hasBegun()) {
             settings.setOption(Links.TRANSACTION, work.id);

@@ -11,7 +11,8 @@ import java.util.regex.Pattern;
 /**
  * The values of an INSERT that may read a table, as plain SELECTs.
  *
- * <p>The node cannot look into a form. It sees these instead, and refuses one that would miss staged changes.
+ * <p>The node cannot look into a form. It sees these instead, and must refuse one that reads a changed table,
+ * because the form would get the committed rows. It does so for any query that names a virtual column.
  */
 final class ValueReads {
     private static final int VALUES_IN_A_SELECT = 200;
@@ -31,7 +32,7 @@ final class ValueReads {
         List<String> selects = new ArrayList<>();
         for (int i = 0; i < values.size(); i += VALUES_IN_A_SELECT) {
             List<String> some = values.subList(i, Math.min(values.size(), i + VALUES_IN_A_SELECT));
-            selects.add("SELECT ignore(" + String.join("\n), ignore(", some) + "\n)");
+            selects.add("SELECT ignore(" + String.join("\n), ignore(", some) + "\n) AS _table");
         }
         return selects;
     }
