@@ -56,7 +56,7 @@ def _error_of(answer: _http.Answer, url: str) -> Error:
         error.state = whole.get("state")
         error.causes = tuple(found.get("causes", ()))
         return error
-    except (ValueError, LookupError, TypeError):
+    except ValueError, LookupError, TypeError:
         if answer.status == 413:
             return errors.BadAnswer(
                 f"{url} answered 413: a proxy in front of chxad limits the size of a body. "
@@ -465,7 +465,7 @@ class Node:
             self.idle_seconds = int(idle_ms) / 1000
         try:
             return answer.status, dict(json.loads(answer.data))
-        except (ValueError, TypeError):
+        except ValueError, TypeError:
             raise errors.BadAnswer(f"{url}{path} is not chxad; it answered {answer.data[:200]!r}") from None
 
     def _send(

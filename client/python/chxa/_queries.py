@@ -20,7 +20,7 @@ from . import errors
 from ._login import intercept, session_of
 
 _STATEMENT_BYTES_MAX = 1 << 20
-_URL_QUERY_LENGTH_MAX = 2000
+_URL_TEXT_LENGTH_MAX = 4000
 _BLANK = r"(?:--|#)[^\n]*|/\*.*?\*/"
 FIRST_WORDS = re.compile(rf"(?:[\s(]|{_BLANK})*(\w*)\s*(\w*)", re.DOTALL)
 _NOT_CODE = re.compile(rf"""'(?:[^'\\]|\\.)*+'|`[^`]*`|"[^"]*"|{_BLANK}""", re.DOTALL)
@@ -131,6 +131,14 @@ def _text_of(part: object) -> str:
     return part[:_STATEMENT_BYTES_MAX] if isinstance(part, str) else ""
 
 
+def _fit_into_url(form: Mapping[str, object]) -> dict[str, str]:
+    """The node reads no form. This returns its statement and parameters, or as much of them as a URL can take."""
+    texts = {name: _text_of(value) for name, value in form.items() if name == "query" or name.startswith("param_")}
+    if sum(map(len, texts.values())) > _URL_TEXT_LENGTH_MAX:
+        texts = {name: text for name, text in texts.items() if name == "query" and len(text) <= _URL_TEXT_LENGTH_MAX}
+    return texts
+
+
 class Queries:
     """The open transactions of one client. It stays with that client, and does nothing while there are none."""
 
@@ -188,10 +196,10 @@ class Queries:
             types = re.findall(r"\{\s*\w+\s*:\s*(\w+)", statement) if values else []
             txn = self._choose(candidates, statement, values if "Identifier" in types else [])
             more = {"chxa_txn": txn.xid} if txn else {}
-        if "chxa_txn" in more and "query" in form and len(statement) <= _URL_QUERY_LENGTH_MAX:
-            rest = {name: value for name, value in form.items() if name != "query"}  # the node reads no form
-            return {**params, **more, "query": statement}, named | {key: rest or None}
-        return {**params, **more}, named
+        moved = _fit_into_url(form) if "chxa_txn" in more else {}
+        if moved:
+            named = named | {key: {name: value for name, value in form.items() if name not in moved} or None}
+        return {**params, **more, **moved}, named
 
     def _choose(self, candidates: list[Open], statement: str, names: list[str]) -> Open | None:
         """Returns the transaction that the statement must name; None if it needs none."""

@@ -91,6 +91,6 @@ def test_earlier_rows_do_not_excuse_an_empty_reload(engine, client):
 def test_its_query_misses_no_earlier_row(engine, client):
     table = month(engine, kind=PLAIN)
     xid = days.appended(client, table, days.rows(1, 4))
-    answer = client.write(xid, f"INSERT INTO {table} SELECT 1, 2, k FROM {table} WHERE day = 4", delete="day = 1")
+    client.write(xid, f"INSERT INTO {table} SELECT 1, 2, k FROM {table} WHERE day = 4", delete="day = 1").ok()
     client.commit(xid).ok()
-    assert held(engine, table) == {**(old(1) if answer.status >= 400 else {(1, 2): 3}), **old(2, 3), (4, 1): 3}
+    assert held(engine, table) == {(1, 2): 3, **old(2, 3), (4, 1): 3}

@@ -23,7 +23,8 @@ client.command("INSERT INTO old_orders VALUES ('2024-01-01', 7), ('2025-01-01', 
 paths = ["a.parquet", "b.parquet"]
 for path in paths:
     orders.to_parquet(path)
-postgres = types.SimpleNamespace(commit=lambda: print("postgres", client.command("SELECT sum(amount) FROM orders")))
+committed = "SELECT sum(amount) FROM orders SETTINGS chxa_committed_reads = 1"
+postgres = types.SimpleNamespace(commit=lambda: print("postgres", client.command(committed)))
 source = types.SimpleNamespace(read=lambda position: orders.values.tolist()[position:position + 1])
 """
 # The calls of a transaction manager, around the page's open string and its write.
@@ -88,7 +89,8 @@ def test_python(engine, node, tmp_path):
     variables = {"CHXA": f"{node.url}/{engine.database}", "PYTHONPATH": str(PACKAGE)}
     printed = run(tmp_path, environment() / "bin/python", "-Bu", "page.py", **variables).splitlines()
     assert printed[:2] == ["2", "2"]
-    assert printed[2:] == ["32", "30", "1030", "1130", "4", "1190", "1220", "postgres 1220", "1250", "1280", "1310"]
+    assert printed[2:8] == ["32", "30", "1030", "1130", "1135", "4"]
+    assert printed[8:] == ["1195", "1225", "postgres 1225", "1255", "1285", "1315"]
 
 
 @pytest.mark.parametrize(("example", "rows"), [("write", 2), ("stream", 2000), ("sink", 2), ("xa", 2)])

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""client/python: within a transaction's block, the queries of its client never miss its changes."""
+"""client/python: within a transaction's block, the queries of its client see its changes."""
 
 import asyncio
 import gc
@@ -54,19 +54,12 @@ WAYS = {
 }
 
 
-def sees(count, query):
-    try:
-        return query() == count
-    except Exception as error:
-        return "would miss" in str(error)
-
-
 def row(number):
     return [[number, f"row {number}"]]
 
 
 @pytest.mark.both_pairs
-def test_each_way_to_query(shop):
+def test_each_way_to_query(shop, engine, node):
     client = shop.client
     assert {name for name in dir(client) if name.startswith("query_") and callable(getattr(client, name))} <= set(WAYS)
     shop.load("old", [1])
@@ -74,10 +67,13 @@ def test_each_way_to_query(shop):
         assert client.command(COUNT) == 1
         txn.insert("orders", row(2))
         for name, way in WAYS.items():
-            assert sees(2, lambda way=way: way(client, COUNT)), name
+            in_form = name in ("external data", "a form")  # whose tables might have that name
+            assert way(client, f"SELECT count() AS n FROM {engine.table('orders')}" if in_form else COUNT) == 2, name
             assert way(client, "SELECT count() AS n FROM lines") == 1, name
-        assert sees(2, lambda: txn.query(f"{COUNT} WHERE n < {{n:UInt8}}", {"n": 9}).first_row[0])
-        assert sees(2, lambda: pickle.loads(pickle.dumps(txn)).query(COUNT).first_row[0])
+        assert txn.query(f"{COUNT} WHERE length(text) < {{n:UInt8}}", {"n": 9}).first_row[0] == 2
+        assert pickle.loads(pickle.dumps(txn)).query(COUNT).first_row[0] == 2
+        with pytest.raises(Exception, match="would miss"):
+            WAYS["a form"](client, COUNT)
         assert client.command(f"{COUNT} SETTINGS chxa_committed_reads = 1") == 1
         with pytest.raises(errors.Misuse, match="takes a SELECT"):
             txn.query("INSERT INTO orders VALUES (3, 'row 3')")
@@ -85,8 +81,25 @@ def test_each_way_to_query(shop):
         assert client.command(COUNT) == 1
 
 
+def test_a_client_that_always_sends_forms(shop, engine, node):
+    client = connect(node.url, engine, form_encode_query_params=True)
+    with chxa.transaction(client) as txn:
+        txn.insert("orders", row(1))
+        assert client.query(f"{COUNT} WHERE length(text) < {{n:UInt8}}", {"n": 9}).first_row[0] == 1
+
+
+def test_a_watermark_follows_the_new_rows(shop):
+    client = shop.client
+    for last in 3, 6:
+        with chxa.transaction(client) as txn:
+            done = client.command("SELECT max(n) FROM lines")
+            txn.insert("orders", [row(n)[0] for n in range(done + 1, last + 1)])
+            txn.insert("lines", row(client.command("SELECT max(n) FROM orders")))
+    assert (shop.column("orders"), shop.column("lines")) == ([1, 2, 3, 4, 5, 6], [3, 6])
+
+
 def test_a_failed_check_commits_nothing(shop):
-    with pytest.raises(Exception, match="doubles|would miss"), chxa.transaction(shop.client) as txn:
+    with pytest.raises(ValueError, match="doubles"), chxa.transaction(shop.client) as txn:
         txn.insert("orders", row(1) + row(1))
         if shop.client.command("SELECT count() - uniqExact(n) FROM orders"):
             raise ValueError("doubles")
@@ -99,7 +112,8 @@ def test_after_the_prepare_and_in_an_audit(shop, engine):
     with chxa.transaction(shop.client) as txn:
         txn.insert("orders", row(2))
         txn.prepare()
-        assert sees(2, lambda: shop.client.command(COUNT))
+        with pytest.raises(Exception, match="would miss"):
+            shop.client.command(COUNT)
         new = txn.audit()[engine.table("orders").replace("`", "")]
         assert shop.client.command(f"SELECT count() FROM {new} WHERE n NOT IN (SELECT n FROM orders)") == 1
 
@@ -131,9 +145,9 @@ def test_statements_that_run_at_once(shop, engine, node, batch):
         client.command("INSERT INTO log VALUES (5, 'select from orders')")
         client.command("INSERT INTO log SELECT n + 5, text FROM lines")
         client.command("CREATE VIEW later AS SELECT * FROM orders")
-        assert sees(2, lambda: in_a_temporary_table(client, f"CREATE TEMPORARY TABLE counted AS {COUNT}"))
+        assert in_a_temporary_table(client, f"CREATE TEMPORARY TABLE counted AS {COUNT}") == 2
         empty = "DROP TEMPORARY TABLE IF EXISTS counted", "CREATE TEMPORARY TABLE counted (n UInt64)"
-        assert sees(2, lambda: in_a_temporary_table(client, *empty, f"INSERT INTO counted {COUNT}"))
+        assert in_a_temporary_table(client, *empty, f"INSERT INTO counted {COUNT}") == 2
         txn.rollback()
     assert engine.rows(f"SELECT arraySort(groupArray(n)) FROM {engine.table('log')}") == [["[1,3,4,5,6]"]]
 
@@ -143,8 +157,8 @@ def test_two_transactions_of_one_client(shop):
     with chxa.transaction(client) as outer, chxa.transaction(client) as inner:
         outer.insert("orders", row(1))
         inner.insert("lines", row(1))
-        assert sees(1, lambda: client.command(COUNT))
-        assert sees(1, lambda: client.command("SELECT count() FROM lines"))
+        assert client.command(COUNT) == 1
+        assert client.command("SELECT count() FROM lines") == 1
         with pytest.raises(errors.Misuse, match="txn.query"):
             client.command("SELECT count() FROM orders, lines")
 
@@ -155,10 +169,10 @@ def test_another_thread(shop, engine, node, has_session, count):
     client, seen = connect(node.url, engine, autogenerate_session_id=has_session), []
     with chxa.transaction(client) as txn:
         txn.insert("orders", row(1))
-        thread = threading.Thread(target=lambda: seen.append(sees(count, lambda: client.command(COUNT))))
+        thread = threading.Thread(target=lambda: seen.append(client.command(COUNT)))
         thread.start()
         thread.join()
-        assert seen == [True] and sees(1, lambda: client.command(COUNT))
+        assert seen == [count] and client.command(COUNT) == 1
 
 
 def test_a_client_at_another_node_than_its_transaction(shop, engine, node, tap):
@@ -170,7 +184,7 @@ def test_a_client_at_another_node_than_its_transaction(shop, engine, node, tap):
         assert client.command("SELECT count() FROM lines") == 0
         with pytest.raises(errors.Misuse, match="txn.query"):
             client.command(COUNT)
-        assert sees(1, lambda: txn.query(COUNT).first_row[0])
+        assert txn.query(COUNT).first_row[0] == 1
 
 
 def test_the_client_is_not_kept(shop, engine, node):
@@ -184,12 +198,6 @@ def test_the_client_is_not_kept(shop, engine, node):
 
 
 def test_each_task_sees_its_own_transaction(shop, engine, node):
-    async def seen(count, query):
-        try:
-            return await query == count
-        except Exception as error:
-            return "would miss" in str(error)
-
     async def arrow(client):
         async with await client.query_arrow_stream(COUNT) as stream:
             return [batch["n"][0].as_py() async for batch in stream]
@@ -201,11 +209,12 @@ def test_each_task_sees_its_own_transaction(shop, engine, node):
         async with chxa.aio.transaction(client) as txn:
             await asyncio.gather(*(txn.insert("orders", row(n)) for n in numbers))
             await all_written.wait()
-            count, form = len(numbers), (f"{COUNT} WHERE has({{a:Array(UInt16)}}, 7)", {"a": LONG})
-            assert await seen(count, asyncio.create_task(client.command(COUNT)))
-            assert await seen(count, first(txn.query(COUNT)))
-            assert await seen(count, first(client.query(*form)))
-            assert await seen([count], arrow(client))
+            count = len(numbers)
+            form = f"SELECT count() FROM {engine.table('orders')} WHERE has({{a:Array(UInt16)}}, 7)", {"a": LONG}
+            assert await asyncio.create_task(client.command(COUNT)) == count
+            assert await first(txn.query(COUNT)) == count
+            assert await first(client.query(*form)) == count
+            assert await arrow(client) == [count]
             with pytest.raises(errors.Misuse, match="txn.insert_select"):
                 await client.command("INSERT INTO lines SELECT * FROM orders")
             await all_written.wait()

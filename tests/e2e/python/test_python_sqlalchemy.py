@@ -47,3 +47,32 @@ def test_only_autocommit_runs_what_cannot_be_rolled_back(shop, pool):
     with pool.execution_options(isolation_level="AUTOCOMMIT").connect() as connection:
         connection.exec_driver_sql("INSERT INTO orders SELECT 1, 'row 1'")
         assert shop.column("orders") == [1]
+
+
+@pytest.mark.own_account
+def test_read_sql_after_to_sql(shop, pool):
+    with pool.begin() as connection:
+        write(shop, connection, [1, 2, 3])
+        connection.exec_driver_sql("CREATE TABLE IF NOT EXISTS orders (n UInt64) ORDER BY n")
+        for source in "SELECT * FROM orders", "orders":
+            assert sorted(library("pandas").read_sql(source, connection).n) == [1, 2, 3]
+        assert shop.numbers() == []
+
+
+def test_get_or_create(shop, pool):
+    sqlalchemy, orm = library("sqlalchemy"), library("sqlalchemy.orm")
+
+    class Base(orm.DeclarativeBase):
+        pass
+
+    class Order(Base):
+        __tablename__ = "orders"
+        n = sqlalchemy.Column(sqlalchemy.Integer, primary_key=True, autoincrement=False)
+        text = sqlalchemy.Column(sqlalchemy.String)
+
+    with orm.Session(pool) as session, session.begin():
+        for n in 1, 2, 1, 2, 3:
+            if session.scalars(sqlalchemy.select(Order).filter_by(text=f"row {n}")).first() is None:
+                session.add(Order(n=n, text=f"row {n}"))
+        assert session.query(Order).count() == 3
+    assert shop.column("orders") == [1, 2, 3]

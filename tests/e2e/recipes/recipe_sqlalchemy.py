@@ -84,6 +84,7 @@ def test_commit_as_you_go(shop):
     with connect(shop).connect() as connection:
         add(connection, 1, 2)
         assert connection.exec_driver_sql("SELECT id FROM orders SETTINGS chxa_committed_reads = 1").all() == []
+        assert connection.scalars(sqlalchemy.select(ORDERS.c.id).order_by(ORDERS.c.id)).all() == [1, 2]
         connection.exec_driver_sql("/* more */ -- rows\n insert into orders select 3")
         connection.commit()
         add(connection, 4)

@@ -24,7 +24,7 @@ NO_TELEMETRY = {
 }
 GRANTS = (
     "SELECT, INSERT, CREATE, DROP, ALTER, TRUNCATE ON db*.*",
-    "INSERT, ALTER DELETE ON chxa_s_by_ann.*",
+    "SELECT, INSERT, ALTER DELETE ON chxa_s_by_ann.*",
     "CREATE TEMPORARY TABLE ON *.*",
     "SELECT ON system.*",
     "SELECT ON INFORMATION_SCHEMA.*",
