@@ -48,7 +48,7 @@ def test_the_first_example(host, compose):
         host.environment["COMPOSE"] = compose
     export = quickstart(host)
     said = shell(host, export + manual.readme_transaction() + manual.commands("One server")[1])
-    assert said.startswith("0\n100000\n") and said.endswith("\n100001\n")
+    assert said.startswith("100000\n0\n100000\n") and said.endswith("\n100001\n")
     assert re.search(r"late-order +Prepared", said)
     load = manual.commands("One server")[2]
     shell(host, f"printf '100001,1\\n100002,2\\n' > orders.csv; {load}")

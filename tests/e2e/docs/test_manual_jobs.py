@@ -220,6 +220,22 @@ def test_the_test_of_a_job(engine, ida, reader):
     module["test_job"](connect(reader.node.url, engine, username=ida.name))
 
 
+def test_a_checked_load(engine, ida, reader):
+    engine.make("orders", COLUMNS, DAILY)
+    engine.query(f"INSERT INTO {engine.table('orders')} VALUES (1, '2026-12-24', 1), (2, '2026-12-25', 2)")
+    ida.grant(f"ALTER DELETE ON {ida.database}.chxad_dry_*", f"ALTER DELETE ON {engine.database}.*")
+    module, client = {}, connect(reader.node.url, engine, username=ida.name)
+    exec("".join(reader.blocks("checked-load.md", "Load, check, commit")).replace("@pytest.fixture\n", ""), module)
+    day = module["datetime"].date(2026, 12, 25)
+    with pytest.raises(ValueError, match="1 orders are there twice"):
+        module["nightly"](client, day, [[1, day, 5], [2, day, 6]])
+    for db in module["db"](client):
+        module["test_a_load_replaces_its_day"](db)
+    assert reader.column("cents") == ["1", "2"]
+    module["nightly"](client, day, [[2, day, 5], [3, day, 6]])
+    assert reader.column("cents") == ["1", "5", "6"]
+
+
 def test_pitfalls(engine, ida, reader, cents, tmp_path):
     blocks = reader.blocks("pitfalls.md", "Pitfalls")
     commit, rollback, require, reload, named, longer, shorter, batch, grant, prepared, monitor = blocks

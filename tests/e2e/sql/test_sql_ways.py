@@ -303,6 +303,6 @@ def test_the_scripts_of_the_manual(engine, node):
     commands = (["sh", "-ec", shell], [python_client() / "venv" / "bin" / "python", "-c", python])
     try:
         printed = [subprocess.check_output(command, env={**os.environ, "CHXA": node.url}) for command in commands]
-        assert (printed, engine.count("loads")) == ([b"0\n100000\n", b"100002\n"], 2)
+        assert (printed, engine.count("loads")) == ([b"100000\n0\n100000\n", b"100002\n"], 2)
     finally:
         engine.query("DROP TABLE IF EXISTS orders, loads SYNC")
