@@ -10,7 +10,7 @@ from clients import CLIENTS, oldest_python, pytest_on
 from python_package import PACKAGE, library
 from servers import ROOT
 
-FILES = ("test_python.py", "test_python_aio.py", "test_python_jobs.py", "test_python_workers.py", __file__)
+FILES = (*(f"test_python{subject}.py" for subject in ("", "_aio", "_jobs", "_workers", "_queries")), __file__)
 CHOSEN = os.environ.get("CHXA_CLICKHOUSE_CONNECT")
 
 
