@@ -434,7 +434,10 @@ static bool passes_as_temporary(struct proxy *proxy)
     struct ch_params params = {0};
     const char *text = buf_str(&proxy->text);
     bool has_values = insert_head_has_values(&taken->head);
-    bool is_whole = proxy->in.body_over && strlen(text) == proxy->text.len &&
+    bool has_all = proxy->in.body_over ||
+                   (proxy->in.clear && proxy->text.len - proxy->body_at == proxy->raw.len &&
+                    (int64_t)proxy->raw.len == http_request_body_bytes(proxy->request));
+    bool is_whole = has_all && strlen(text) == proxy->text.len &&
                     (has_values || taken->head.source == INSERT_SELECT);
     const struct sql_write write = {
         .text = has_values || is_whole ? text : proxy->insert,

@@ -89,9 +89,12 @@ static void own_rows_found(void *arg, int code, struct error *error, struct own_
         *check->renamed = (struct sql_renamed){buf_str(&rows->text), rows};
     if (check->is_read && (code == CHXA_E_TARGET_UNSUPPORTED || code == CHXA_E_ACCESS_DENIED) &&
         txn && txn_is_open(txn))
-        error_set(error, code,
-                  "%s. The transaction stays open, unless your driver disconnects after an error",
-                  error_message(error));
+        error_set(
+            error, code,
+            error->grant /* which must stay at the end */
+                ? "the transaction stays open, but %s"
+                : "%s. The transaction stays open, unless your driver disconnects after an error",
+            error_message(error));
     check_end(check, code, error);
 }
 

@@ -35,9 +35,11 @@ struct item {
     char *name; /* or NULL */
     enum walk_place place;
     bool is_parameter;
-    size_t query; /* the item that opens the innermost query around it; 0: the text */
+    size_t query;  /* the item that opens the innermost query around it; 0: the text */
+    size_t clause; /* the first table of the last FROM in that query */
     /* Of an opening bracket, and of item 0: */
     size_t end; /* the closing one */
+    size_t last_clause;
     bool has_star, has_join;
 };
 constexpr size_t LOOK_AHEAD = 5;
@@ -50,6 +52,7 @@ struct use {
     const char *database; /* of the first table with that name; "" for a temporary one */
     bool is_mixed;        /* another has another database */
     bool is_renamed;
+    size_t aliased_in; /* the last clause in which a table has got it as an alias */
 };
 
 struct renaming {
@@ -134,7 +137,10 @@ static void match_brackets(struct renaming *renaming)
     size_t query = 0;
     items[0].end = renaming->n_items;
     for (size_t at = 1; at < renaming->n_items; at++) {
+        if (items[at].place == PLACE_FROM)
+            items[query].last_clause = at;
         items[at].query = query;
+        items[at].clause = items[query].last_clause;
         items[query].has_star |= is_star(renaming, at);
         items[query].has_join |= items[at].place == PLACE_JOIN;
         if (is(renaming, at, "(")) {
@@ -172,7 +178,7 @@ static struct use *use_of(struct renaming *renaming, const char *name)
         json_object_set_new_nocheck(renaming->names, name,
                                     json_integer((json_int_t)renaming->n_uses));
         renaming->uses = mem_grow(renaming->uses, renaming->n_uses, sizeof *renaming->uses);
-        renaming->uses[renaming->n_uses++] = (struct use){.to = SIZE_MAX};
+        renaming->uses[renaming->n_uses++] = (struct use){.to = SIZE_MAX, .aliased_in = SIZE_MAX};
     }
     return &renaming->uses[member_number(renaming->names, name)];
 }
@@ -330,7 +336,7 @@ static enum change change_at(struct renaming *renaming, size_t at)
     if (alias)
         return is_qualifier && use->is_mixed ? CHANGE_NONE : CHANGE_NAME;
     bool needs_alias = is_qualifier || (query->has_star && query->has_join);
-    if (use->is_mixed || may_be_hidden(use, at))
+    if (use->is_mixed || may_be_hidden(use, at) || use->aliased_in == item->clause)
         return needs_alias ? CHANGE_NONE : CHANGE_NAME;
     /* The expression of an outer WITH may bring a qualifier here. */
     return needs_alias || use->n_qualifiers ? CHANGE_NAME_AND_ALIAS : CHANGE_NAME;
@@ -348,7 +354,10 @@ static void choose(struct renaming *renaming, table_rename_cb *rename, void *arg
         if (name == nullptr)
             continue;
         names[at] = change == CHANGE_NAME ? mem_strdup(name) : sql_text("%s AS %i", name, table);
-        use_of(renaming, table)->is_renamed = true;
+        struct use *use = use_of(renaming, table);
+        use->is_renamed = true;
+        if (change == CHANGE_NAME_AND_ALIAS)
+            use->aliased_in = renaming->items[at].clause;
     }
 }
 

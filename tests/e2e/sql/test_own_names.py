@@ -95,7 +95,7 @@ class Names:
 
     def answer(self, query: str, settings: dict[str, int]) -> list[str] | str:
         """Returns the names of the columns and the sorted rows, or the error."""
-        reply = self.session.send(self.spelled(query), wait_end_of_query=1, **settings)
+        reply = self.session.send(self.spelled(query).encode(), wait_end_of_query=1, **settings)
         lines = reply.body.decode().splitlines()
         return lines[:1] + sorted(lines[1:]) if reply.status == 200 else reply.body.decode()
 

@@ -39,6 +39,8 @@ static const char *const texts[][2] = {
     {"SELECT t.a FROM t AS t", "SELECT t.a FROM `P` AS t"},
     {"SELECT * FROM t JOIN u USING a", "SELECT * FROM `P` AS `t` JOIN u USING a"},
     {"SELECT a * b, count(*) FROM t, u", "SELECT a * b, count(*) FROM `P`, u"},
+    {"SELECT t.a FROM t, t UNION ALL SELECT t.a FROM t",
+     "SELECT t.a FROM `P` AS `t`, t UNION ALL SELECT t.a FROM `P` AS `t`"},
     {"SELECT 1 FROM tmp, d.tmp", "SELECT 1 FROM tmp, `P`"},
     {"WITH t AS (SELECT t.a FROM t) SELECT t.a FROM t",
      "WITH t AS (SELECT t.a FROM `P` AS `t`) SELECT t.a FROM t"},

@@ -174,6 +174,9 @@ static struct preview_want *list_wants(const struct search *search)
 static void borrowed(void *arg, int code, struct error *error, struct previews *previews)
 {
     struct search *search = arg;
+    if (code == CHXA_E_TARGET_UNSUPPORTED)
+        error_set(error, code, "the statement would miss what this transaction has changed: %s",
+                  error_message(error));
     if (failure_ends_search(search, code, error))
         return;
     search->rows = mem_alloc(sizeof *search->rows);
