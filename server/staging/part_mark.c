@@ -69,6 +69,16 @@ static int put_version(int dir, int64_t metadata_version, bool durable)
     return result;
 }
 
+int part_mark_unshare(int dir)
+{
+    struct buf version = {};
+    int result = dirs_read_file(dir, PART_VERSION_FILE, 64, &version);
+    if (result == 0)
+        result = put_file(dir, PART_VERSION_FILE, buf_str(&version), version.len, false);
+    buf_clear(&version);
+    return result == -ENOENT ? 0 : result;
+}
+
 int part_mark_version(const char *table_path, const struct chxa_part *part,
                       int64_t metadata_version, bool durable, struct error *error)
 {

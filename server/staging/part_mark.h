@@ -38,6 +38,10 @@ int part_mark_hash(int dir, char ret_hex[PART_HASH_BYTES + 1]);
  * part has seen. 0 or negative errno. */
 int part_mark_staged(int dir, const char *mark, int64_t metadata_version);
 
+/* Gives the open part a version file of its own, if it has any. An ATTACH of ClickHouse 25.8 writes its
+ * table's version into that file, and so into each link of it. 0 or negative errno. */
+int part_mark_unshare(int dir);
+
 /* Sets the metadata version of <table_path>/detached/<part>, unless it is negative. Call it right
  * before attaching a part that fits the current table. Otherwise 26.2 and later apply ALTERs from
  * before the commit to the part: a CLEAR COLUMN, or the DROP of a column that was re-added. */

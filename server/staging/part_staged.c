@@ -217,6 +217,15 @@ int staged_move_out(const char *root, const char *xid, const struct chxa_part *p
     return result;
 }
 
+/* Links a part into the detached/ of another table. Closes `from`. Returns 0 or negative errno. */
+static int link_apart(int from, int detached, const char *name)
+{
+    int to = dirs_link_part(from, detached, name, nullptr);
+    int number = to < 0 ? to : part_mark_unshare(to);
+    dirs_close(&to);
+    return number;
+}
+
 static int link_out(int staged, int detached, const struct chxa_part *part)
 {
     int from = dirs_open_at(staged, staged_part_name(part->number).text);
@@ -227,11 +236,7 @@ static int link_out(int staged, int detached, const struct chxa_part *part)
         dirs_close(&from);
         return number;
     }
-    int to = dirs_link_part(from, detached, part->name, NULL);
-    if (to < 0)
-        return to;
-    dirs_close(&to);
-    return 0;
+    return link_apart(from, detached, part->name);
 }
 
 int staged_link_out(const char *root, const char *xid, const struct chxa_part *part,
@@ -257,12 +262,11 @@ int table_part_link_out(const char *from_path, const char *name, const char *tab
     if (detached_open(table_path, &detached, error))
         return error->code;
     int from = dirs_open_below(from_path, name);
-    int to = from < 0 ? from : dirs_link_part(from, detached, name, nullptr);
-    int still = to < 0 ? to : dirs_open_below(from_path, name);
+    int linked = from < 0 ? from : link_apart(from, detached, name);
+    int still = linked < 0 ? linked : dirs_open_below(from_path, name);
     int number = still < 0 && still != -ENOENT ? still : 0;
     *ret_found = still >= 0;
     dirs_close(&still);
-    dirs_close(&to);
     dirs_close(&detached);
     return dirs_failed(error, number, "link the part", from_path, name);
 }
