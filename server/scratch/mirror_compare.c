@@ -103,9 +103,10 @@ static char *compare_columns(const json_t *rows, const struct pair *pair)
     json_t *copies = texts_of(rows, "column", pair->copy->database, pair->copy->name);
     size_t n = json_array_size(originals);
     char *what = NULL;
-    /* It is not the last on 18.16, which lists the columns by their kind. */
-    for (size_t i = 0; pair->table->route && json_array_size(copies) > n && i <= n; i++)
-        if (strcmp(member_at(json_array_get(copies, i), COLUMN_NAME), OUTBOX_SHARD_COLUMN) == 0)
+    /* Our own column is not the last on 18.16, which lists the columns by their kind. */
+    const char *added = pair->table->route ? OUTBOX_SHARD_COLUMN : SEAL_COLUMN_NAME;
+    for (size_t i = 0; json_array_size(copies) > n && i <= n; i++)
+        if (strcmp(member_at(json_array_get(copies, i), COLUMN_NAME), added) == 0)
             json_array_remove(copies, i);
     for (size_t i = 0; i < n && what == NULL; i++)
         if (!is_same_column(json_array_get(originals, i), json_array_get(copies, i), pair))

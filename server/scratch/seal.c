@@ -113,5 +113,5 @@ void seal_put_column(const char *database, const char *name, bool is_dry, struct
 {
     /* A SummingMergeTree would add up a number, and drop the rows in which that is 0. */
     sql_put(sql, "ALTER TABLE %t ADD COLUMN IF NOT EXISTS %s String MATERIALIZED ''", database,
-            name, is_dry ? "chxad_dry_seal" : "chxad_seal");
+            name, is_dry ? "chxad_dry_seal" : SEAL_COLUMN_NAME);
 }

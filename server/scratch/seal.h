@@ -35,6 +35,8 @@ enum seal {
     SEAL_COLUMN, /* seal_put_column adds it */
 };
 
+#define SEAL_COLUMN_NAME "chxad_seal"
+
 /* The sealed clause of a table that keeps its rows in the order of their arrival. */
 #define SEAL_UNSORTED "MergeTree PRIMARY KEY tuple() ORDER BY materialize(0)"
 
