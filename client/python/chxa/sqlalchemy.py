@@ -295,7 +295,7 @@ def enable(engine: Engine) -> Engine:
     """Makes the engine's begin, commit and rollback real, and its pool safe. Returns the engine.
 
     Call it before the engine is used. A statement that could not be rolled back, such as UPDATE or DROP TABLE, then
-    needs isolation_level="AUTOCOMMIT". A CREATE may stand before the first write, and is not undone.
+    needs isolation_level="AUTOCOMMIT". The CREATE of an empty table runs at once, and is not undone.
     """
     dialect: Any = engine.dialect
     name = f"{dialect.name}+{dialect.driver}"
