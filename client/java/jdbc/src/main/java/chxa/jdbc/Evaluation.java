@@ -95,7 +95,7 @@ final class Evaluation {
                 throw e;
             }
             throw new SQLException("a subquery in these VALUES would miss what this transaction has changed. Get the "
-                + "grant for INSERT ... SELECT (see insert-select.md), or query the value first, and bind it", "0A000", e);
+                + "grant of insert-select.md, or query the value first, and bind it", "0A000", e);
         }
     }
 
