@@ -1027,6 +1027,7 @@ paths:
           schema: {type: string, example: INSERT INTO db.t FORMAT CSV}
         - {name: database, in: query, description: As for a write., schema: {type: string}}
         - {name: role, in: query, description: As for a write., schema: {type: array, items: {type: string}}}
+        - {name: deduplication, in: query, description: "Adds `may_deduplicate`.", schema: {type: integer, enum: [1]}}
         - name: right
           in: query
           description: "Between nodes: check the caller's ALTER DELETE on the table, and not its INSERT."
@@ -2110,6 +2111,7 @@ components:
         clickhouse: {type: string, description: ClickHouse's version.}
         timezone: {type: string, description: "That of ClickHouse, for times in columns without one."}
         read_only: {type: boolean, description: The table is a replica that is read-only now.}
+        may_deduplicate: {type: boolean, description: "The table has a deduplication window, or passes its rows on to other tables."}
         columns:
           type: array
           description: All columns of the table, as in system.columns.

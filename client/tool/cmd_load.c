@@ -297,6 +297,8 @@ static void end_failed(struct load *load, int rc)
     if (load->is_over_limit)
         tool_complain("these files make more parts than one transaction may have. Load them in "
                       "several transactions, or as fewer files, or raise that limit of chxad");
+    if (load->is_over_limit && load->keeps_files_apart)
+        tool_complain("with --txn, the tool combines text files, but skips none as a repeat");
     if (rc == TOOL_INTERRUPTED || load->must_start_over || load->tool->options->txn == NULL)
         roll_back(load);
     else if ((rc == TOOL_REFUSED || ask_urls(load->tool).n > 1) && is_rolled_back(load))

@@ -15,6 +15,7 @@
 #include "proto/member.h"
 #include "sql/insert_head.h"
 #include "tables/hidden/table_hidden.h"
+#include "tables/table_window.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -42,9 +43,24 @@ static void inquiry_end(struct inquiry *inquiry, int code, const char *message)
     free(inquiry);
 }
 
+static void window_came(void *arg, int code, struct error *error, const struct table_window *window)
+{
+    struct inquiry *inquiry = arg;
+    if (code == 0)
+        json_object_set_new(inquiry->answer, "may_deduplicate",
+                            json_boolean(window->blocks || table_window_passes_on(window, true)));
+    inquiry_end(inquiry, code, code ? error_message(error) : NULL);
+}
+
 static void route_added(void *arg, int code, struct error *error)
 {
-    inquiry_end(arg, code, code ? error_message(error) : NULL);
+    struct inquiry *inquiry = arg;
+    const struct api *api = inquiry->call->api;
+    if (code == 0 && http_request_param(inquiry->call->request, "deduplication"))
+        table_window_load(api->clickhouse, coord_caps(api->coord), inquiry->database,
+                          inquiry->head.table, nullptr, 0, window_came, inquiry);
+    else
+        inquiry_end(inquiry, code, code ? error_message(error) : NULL);
 }
 
 static void missing_explained(void *arg)

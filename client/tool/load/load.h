@@ -38,6 +38,7 @@ struct load {
     struct progress progress;
     /* the node's limits; 0: none */
     uint64_t writes_max, body_bytes_max;
+    bool keeps_files_apart; /* they are many, but the table must see each one to drop its repeat */
     /* Many files share writes, so that they make few parts. */
     size_t files_per_write; /* 0: each has its own */
     json_t *unmatched;      /* ids of writes from an earlier run that no file has matched yet */
@@ -74,6 +75,8 @@ int load_anew_clear(struct load *load, const json_t *record);
 
 /* With --txn, the transaction may already exist. Only the same load may resume it. */
 int load_resume_look(struct load *load);
+/* True if a write for each file would come near the node's limit. */
+bool load_resume_has_many_files(const struct load *load);
 /* Sets files_per_write, unless an earlier run has. */
 void load_resume_plan(struct load *load);
 /* The id of the shared write that begins with this file. */

@@ -85,14 +85,19 @@ const char *load_resume_shared_id(const struct load *load, size_t first)
     return tool_printf("%s%zu:%zu", shared_prefix(&load->plan), load->files_per_write, number);
 }
 
+bool load_resume_has_many_files(const struct load *load)
+{
+    return load->writes_max && load->plan.n_files > load->writes_max / 2;
+}
+
 void load_resume_plan(struct load *load)
 {
     size_t n = 0, writes = (size_t)(load->writes_max / SHARE_OF_LIMIT);
     for (size_t i = 0; i < load->plan.n_files; i++)
         n += load_file_may_share(&load->plan.files[i]);
     writes = writes ? writes : 1;
-    if (load->files_per_write == 0 && load->writes_max && n > 1 &&
-        load->plan.n_files > load->writes_max / 2)
+    if (load->files_per_write == 0 && n > 1 && load_resume_has_many_files(load) &&
+        !load->keeps_files_apart)
         load->files_per_write = (n + writes - 1) / writes;
 }
 

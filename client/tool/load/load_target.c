@@ -9,6 +9,7 @@
 #include <stdlib.h>
 
 #define STAMP_TRIES 3U
+#define TARGET      "/v1/target"
 
 static bool needs_table(const struct load *load)
 {
@@ -56,13 +57,14 @@ static int ask_node(struct load *load, const char *path, json_t **ret_answer,
 }
 
 /* Asks about the table, in the database and with the role that the writes will use. */
-static int ask_target(struct load *load, json_t **ret_answer, struct chxa_error *error)
+static int ask_target(struct load *load, const char *route, json_t **ret_answer,
+                      struct chxa_error *error)
 {
     const struct load_query *query = &load->reading.query;
     const char *database = load_table_given(&load->reading.table, "database");
     const char *role = load_table_given(&load->reading.table, "role");
     const char *bare =
-        ask_query_add("/v1/target", "query", load_query_make(query, &query->columns, "CSV"));
+        ask_query_add(route, "query", load_query_make(query, &query->columns, "CSV"));
     const char *path = database ? ask_query_add(bare, "database", database) : bare;
     int rc = ask_node(load, role ? ask_query_add(path, "role", role) : path, ret_answer, error);
     /* The role may cover only the columns that the files have. Each write checks it anyway. */
@@ -81,7 +83,7 @@ void load_target_stamp(struct load *load)
     json_t *answer = NULL;
     quick.client = ask_quick(load->tool);
     asking.tool = &quick;
-    for (unsigned tries = 1; ask_target(&asking, &answer, &error) != TOOL_OK; tries++)
+    for (unsigned tries = 1; ask_target(&asking, TARGET, &answer, &error) != TOOL_OK; tries++)
         if (!error.retryable || tries == STAMP_TRIES)
             return;
     const json_t *column = NULL;
@@ -98,6 +100,21 @@ void load_target_stamp(struct load *load)
                                            tool_printf("%016" PRIx64, hash)));
 }
 
+/* A table would not recognize a stored file in a write that it shares with others. A load with a name
+ * stores each file anyway. */
+static int ask_whether_to_share(struct load *load)
+{
+    const struct tool_options *options = load->tool->options;
+    struct chxa_error error;
+    json_t *answer;
+    if (options->txn || options->sink || !load_resume_has_many_files(load))
+        return TOOL_OK;
+    if (ask_target(load, ask_query_add(TARGET, "deduplication", "1"), &answer, &error) != TOOL_OK)
+        return ask_failed(load->tool, load->reading.query.target, &error);
+    load->keeps_files_apart = json_is_true(json_object_get(answer, "may_deduplicate"));
+    return TOOL_OK;
+}
+
 int load_target_ask(struct load *load)
 {
     struct load_reading *reading = &load->reading;
@@ -106,7 +123,7 @@ int load_target_ask(struct load *load)
         return TOOL_OK;
     struct chxa_error error;
     json_t *answer;
-    if (ask_target(load, &answer, &error) != TOOL_OK) {
+    if (ask_target(load, TARGET, &answer, &error) != TOOL_OK) {
         if (error.code == CHXA_ERR_TARGET_NOT_FOUND && *load->past)
             return TOOL_OK; /* nothing is written, and the comparison says what differs */
         if (error.code != CHXA_ERR_TARGET_NOT_FOUND || !load->tool->options->dry_run)
@@ -124,5 +141,5 @@ int load_target_ask(struct load *load)
         reading->table.n_expected = 0;
     json_object_update(reading->table.given, query->format_settings);
     load_reading_settle(reading);
-    return TOOL_OK;
+    return ask_whether_to_share(load);
 }

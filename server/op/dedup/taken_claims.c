@@ -775,7 +775,7 @@ static bool judge_write(struct taken_claims *taken, const struct held *first,
     return true;
 }
 
-/* chxa load joins very many files into writes, "files:…". If some of those are repeats and others are not, the
+/* The tool of 0.9.0 joins very many files into writes, "files:…". If only some of those are repeats, the
  * others may have old files beside new ones. Returns a claim of a repeat then, or else NULL. */
 static const struct held *find_regrouped(const struct taken_claims *taken)
 {

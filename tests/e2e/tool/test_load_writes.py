@@ -36,6 +36,21 @@ def test_more_files_than_a_transaction_may_have_parts(engine, start_node, tmp_pa
 
 
 @once
+def test_many_files_stay_apart_where_they_could_be_repeats(engine, start_node, tmp_path):
+    table = Loader(engine, start_node(engine, "sqlite", parts_per_partition_max=6), tmp_path, "t", "id UInt8")
+    paths = [table.file(f"{i}.csv", f"{i}\n") for i in range(7)]
+    table.tool(*table.words, *paths)
+    assert len(table.take_rows()) == 7
+    engine.query(f"ALTER TABLE {engine.table('t')} MODIFY SETTING non_replicated_deduplication_window = 100")
+    assert "with --txn" in table.tool(*table.words, *paths, exit=5).err
+    table.tool(*table.words, *paths[1:5])
+    assert table.tool(*table.words, *paths[:5]).err.count("is skipped") == 4
+    assert sorted(table.take_rows()) == [[i] for i in range(5)]
+    table.tool(*table.words, "--txn", "all", *paths)
+    assert len(table.take_rows()) == 7
+
+
+@once
 def test_files_that_cannot_share_a_write_get_advice_that_works(engine, start_node, tmp_path):
     table = Loader(engine, start_node(engine, "sqlite", parts_per_partition_max=2), tmp_path, "t", "id UInt8")
     paths = [table.file(f"{i}.bin", bytes([i])) for i in range(3)]

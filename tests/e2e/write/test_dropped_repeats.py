@@ -191,16 +191,20 @@ def test_a_folder_that_gains_files(engine, node, home):  # noqa: F811
     assert engine.count(plain) == 7
 
 
-def test_joined_files_are_not_skipped_in_part(engine, start_native, home):  # noqa: F811
-    """The last write would have a stored file, and the new one."""
-    table, tool = engine.make("t", "k UInt32", REPLICATED), Tool(start_native(parts_per_partition_max=20).url)
-    for key in range(20):
-        (home / f"{key:02}.csv").write_text(f"k\n{key}\n")
-    load = "load", "-t", f"{engine.database}.t", *map(str, sorted(home.glob("*.csv")))
-    for _ in range(2):
-        tool(*load[:-1])
-    assert "joins its files" in " ".join(tool(*load, exit=1).err.split())
-    assert keys(engine, table) == list(range(19))
+def test_joined_files_are_not_skipped_in_part(engine, node):  # noqa: F811
+    """The tool of 0.9.0 sends such writes. The last one has a stored file, and a new one."""
+    client, table = Client(node.url, headers=TWIN), engine.make("t", "k UInt32", REPLICATED)
+
+    def load(number, *bodies):
+        xid = f"load:20270101-000000:{number:016}"
+        client.begin(xid).ok(201)
+        for place, body in enumerate(bodies):
+            client.write(xid, f"INSERT INTO {table} FORMAT TSV", body, write_id=f"files:{place}").ok()
+        return client.commit(xid)
+
+    load(1, b"1\n2\n", b"3\n").ok()
+    assert b"joins its files" in load(2, b"1\n2\n", b"3\n4\n").body
+    assert keys(engine, table) == [1, 2, 3]
 
 
 @pytest.mark.both_pairs
