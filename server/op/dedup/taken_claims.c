@@ -649,7 +649,7 @@ static void ask_memory(struct op *op)
         return;
     if (taken->remembered == nullptr)
         taken->remembered = remembered_new(op->coord);
-    taken->end = end_of_equal(taken, taken->at, SIZE_MAX);
+    taken->end = end_of_equal(taken, taken->at, PTRDIFF_MAX);
     if (current(taken)->theirs.on_shards) {
         range_judged(taken, false, ask_memory);
         return;
@@ -667,7 +667,7 @@ static void halve_range(struct taken_claims *taken)
     while (middle > taken->at &&
            strcmp(taken->sorted[middle - 1]->key, taken->sorted[middle]->key) == 0)
         middle--;
-    taken->end = middle > taken->at ? middle : end_of_equal(taken, taken->at, SIZE_MAX);
+    taken->end = middle > taken->at ? middle : end_of_equal(taken, taken->at, PTRDIFF_MAX);
 }
 
 static void rows_known(void *arg, int code, struct error *error, enum kept_rows_verdict verdict)
