@@ -239,7 +239,8 @@ static bool completes(json_t *blocks, const char *key, const struct claim *claim
 
 /* ---- copies among our own writes ---- */
 
-/* Puts each write into `repeats` whose blocks all belong to one earlier write. Each has its claim's index. */
+/* Puts each write into `repeats` whose blocks all belong to one earlier write. Each has its claim's index.
+ * All files have the same token, so that proves nothing. */
 static void list_twins(struct taken_claims *taken)
 {
     const struct chxa_record *record = &taken->txn->record;
@@ -257,7 +258,7 @@ static void list_twins(struct taken_claims *taken)
                 json_object_set_new(firsts, xid, json_integer((json_int_t)i));
             size_t first = (size_t)member_number(firsts, xid);
             const struct claim *earlier = &taken->claims.items[first];
-            if (first < from && claim_compare(claim, earlier) == CLAIM_SAME &&
+            if (first < from && !claim->has_token && claim_compare(claim, earlier) == CLAIM_SAME &&
                 completes(blocks, earlier->write_id, claim) && !it->condition && !it->overwrite &&
                 drop_repeats_obstacle(taken->txn, it) == nullptr)
                 json_object_set_new(taken->repeats, it->write_id, json_integer((json_int_t)i));

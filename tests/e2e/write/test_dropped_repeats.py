@@ -207,6 +207,14 @@ def test_joined_files_are_not_skipped_in_part(engine, node):  # noqa: F811
     assert keys(engine, table) == [1, 2, 3]
 
 
+def test_files_with_one_token_are_no_copies(engine, node, home):  # noqa: F811
+    table, files = engine.make("t", "k UInt32", REPLICATED), [home / f"{key}.csv" for key in (1, 2)]
+    for file in files:
+        file.write_text(f"k\n{file.stem}\n")
+    Tool(node.url)("load", "-t", f"{engine.database}.t", "--setting", "insert_deduplication_token=a", *files)
+    assert keys(engine, table) == [1, 2]
+
+
 @pytest.mark.both_pairs
 def test_on_shards(start_shards, only_26):
     shards = start_shards(2, 1)
