@@ -94,6 +94,14 @@ def test_the_same_after_a_direct_insert(engine, node):  # noqa: F811
     assert (keys(engine, archive), keys(engine, inbox)) == ([1], [1, 2])
 
 
+def test_a_repeat_keeps_its_overwrite(engine, node):  # noqa: F811
+    table, job = engine.make("t", "k UInt32", REPLICATED), Job(node, "http", engine.database)
+    engine.query(insert(table, 9))
+    job.run("BEGIN", insert(table, 1)).fails(insert(table, 1), REPEAT, chxa_overwrite="written")
+    job.run("BEGIN").run(insert(table, 1), insert(table, 1), chxa_overwrite="written").run("COMMIT")
+    assert keys(engine, table) == [1]
+
+
 def test_a_repeat_whose_view_reloads_a_table_is_refused(engine, node):  # noqa: F811
     table, seen = engine.make("t", "k UInt32", REPLICATED), engine.make("seen", "k UInt32", PLAIN)
     engine.query(f"CREATE MATERIALIZED VIEW {engine.table('view')} TO {seen} AS SELECT k FROM {table}")

@@ -13,6 +13,7 @@
 
 #include "base/mem.h"
 #include "op/txn/txn_claims.h"
+#include "op/write/delete/write_delete.h"
 #include "op/write/write_state.h"
 #include "proto/member.h"
 #include "record/record_delete.h"
@@ -185,6 +186,14 @@ static size_t count_parts_since(const struct txn *txn, const json_t *earlier,
     return n;
 }
 
+/* True unless the write may remove rows that the earlier one does not. The statement's hash covers that. */
+static bool removes_the_same(const struct coord_write *write, const json_t *earlier)
+{
+    const struct chxa_write *entry = write_find(write->op.txn, member_text(earlier, "write_id"));
+    return !write_removes(write) ||
+           (entry && strcmp(entry->query_hash, write->write.query_hash) == 0);
+}
+
 static void window_read(void *arg, int code, struct error *error, const struct table_window *window)
 {
     struct coord_write *write = arg;
@@ -202,7 +211,8 @@ static void window_read(void *arg, int code, struct error *error, const struct t
                     write_claims_are_idle(write, window->engine))) {
         repeat->is_first = true;
         op_next(&write->op);
-    } else if (earlier.is_same && (is_seen || repeat->witness == 0)) {
+    } else if (earlier.is_same && (is_seen || repeat->witness == 0) &&
+               removes_the_same(write, earlier.last)) {
         mem_replace(&write->write_id, member_text(earlier.last, "write_id"));
         write->replaying = true;
         write_unstage(write);
