@@ -172,7 +172,7 @@ bool delete_needs_write(const struct chxa_record *root, const struct chxa_write 
         if (!entry->dropped && (entry->condition || entry->overwrite))
             add_tables(losing, entry);
     json_t *unfilled = mem_made(json_copy(losing));
-    bool needs = json_object_size(losing) && first->reads;
+    bool needs = (json_object_size(losing) && first->reads) || delete_names_table(losing, first);
     for (const struct chxa_write *entry = root->writes; json_object_size(losing) && entry < end;
          entry++) {
         if (!entry->rows || entry->dropped || entry->view || chxa_is_share(root, entry->write_id))

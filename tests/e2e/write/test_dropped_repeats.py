@@ -102,6 +102,22 @@ def test_a_repeat_keeps_its_overwrite(engine, node):  # noqa: F811
     assert keys(engine, table) == [1]
 
 
+@pytest.mark.parametrize("loses", ["table", "view"])
+def test_a_reload_needs_the_repeat_of_a_direct_insert(engine, node, loses):  # noqa: F811
+    table, seen = engine.make("t", "k UInt32", REPLICATED), engine.make("seen", "k UInt32", PLAIN)
+    job = Job(node, "http", engine.database, deduplicate_blocks_in_dependent_materialized_views=0)
+    token = {"insert_deduplication_token": "a"}
+    if loses == "view":
+        engine.query(f"CREATE MATERIALIZED VIEW {engine.table('view')} TO {seen} AS SELECT k FROM {table}")
+    engine.query(insert(table, 1), settings=token | {"async_insert": 0})
+    if loses == "view":
+        job.run("BEGIN", f"DELETE FROM {seen} WHERE k < 9", insert(table, 2)).fails(insert(table, 1), REPEAT, **token)
+    else:
+        job.run("BEGIN").run(insert(table, 1), **token).run(insert(table, 2), chxa_overwrite="written")
+        job.fails("COMMIT", REPEAT, "removes rows")
+    assert keys(engine, table) == [1]
+
+
 def test_a_repeat_whose_view_reloads_a_table_is_refused(engine, node):  # noqa: F811
     table, seen = engine.make("t", "k UInt32", REPLICATED), engine.make("seen", "k UInt32", PLAIN)
     engine.query(f"CREATE MATERIALIZED VIEW {engine.table('view')} TO {seen} AS SELECT k FROM {table}")
