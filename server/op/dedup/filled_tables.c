@@ -179,9 +179,12 @@ void filled_tables_select(const struct filled_tables *all, const json_t *only,
                                               .picked = mem_strdup(all->record.picked),
                                               .created_ms = all->record.created_ms,
                                               .changed_ms = all->record.changed_ms};
-    for (size_t i = 0; i < ret_tables->n_filled; i++)
-        if (json_array_size(ret_tables->filled[i].parts) == 0)
-            guess_parts(ret_tables, &ret_tables->filled[i]);
+    for (size_t i = 0; i < ret_tables->n_filled; i++) {
+        struct filled *table = &ret_tables->filled[i];
+        table->forgets = !table->is_asked && member_true(only, "views_forget");
+        if (json_array_size(table->parts) == 0)
+            guess_parts(ret_tables, table);
+    }
     json_decref(chosen);
 }
 

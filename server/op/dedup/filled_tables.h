@@ -9,6 +9,7 @@
  *   partitions   a set of that table's partitions; missing: all
  *   writes       a set of write ids; missing: all
  *   with_views   add the other tables that those writes have filled
+ *   views_forget those would take the rows again, whatever their windows have
  *   now          [database, table]: the name that it has now
  *
  * Pure.
@@ -40,6 +41,7 @@ struct filled {
     /* After it */
     json_t *parts;      /* as in part_fate.h */
     bool is_asked;      /* the question is about this table, and not just about its views */
+    bool forgets;       /* it is a view's, and would not drop the rows */
     enum memory memory; /* see remembered.h */
 };
 

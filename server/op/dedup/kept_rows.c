@@ -325,8 +325,8 @@ static void window_read(void *arg, int code, struct error *error, const struct t
         (noted ? strcmp(window->path, member_text(noted, "path")) == 0 : check->has_copy);
     check->is_another = check->is_ours && check->op.coord->caps.has_uuid && *identity &&
                         window->identity && strcmp(identity, window->identity) != 0;
-    if (!check->is_ours && !is_replica)
-        table_judged(check, KEPT_UNSEEN);
+    if (!check->is_ours && !is_replica) /* a retry does not wait for the server of a mere view */
+        table_judged(check, current(check)->forgets ? KEPT_ALL : KEPT_UNSEEN);
     else if (window->engine && check->is_another && !is_replica && is_load(check))
         goto_count(check, REACH_TABLE);
     else if (window->engine == NULL || (check->is_another && !is_replica))

@@ -232,6 +232,10 @@ static void recall_rest(struct remembered *remembered)
     bool is_ours = strcmp(record->owner, coord->config->node) == 0 && record->picked == nullptr;
     for (; remembered->at < tables->n_filled; remembered->at++) {
         struct filled *filled = &tables->filled[remembered->at];
+        if (filled->forgets) {
+            filled->memory = MEMORY_NONE;
+            continue;
+        }
         struct seen *seen = find_seen(remembered, filled);
         if (seen == nullptr ||
             (is_ours && seen != remembered->loading && seen->asked_ms <= record->changed_ms)) {

@@ -604,9 +604,10 @@ static json_t *question_of(const struct taken_claims *taken)
 {
     const struct held *first = current(taken);
     const struct claim *ours = first->ours, *theirs = &first->theirs;
-    json_t *only = json_pack("{s:b, s:b, s:b, s:b}", "with_views", ours->views_too, "has_same_data",
-                             !ours->has_token, "is_local", !theirs->on_shards, "is_one",
-                             is_one_insert(taken) && !theirs->on_shards);
+    json_t *only =
+        json_pack("{s:b, s:b, s:b, s:b, s:b}", "with_views", ours->views_too || first->is_repeat,
+                  "views_forget", !ours->views_too, "has_same_data", !ours->has_token, "is_local",
+                  !theirs->on_shards, "is_one", is_one_insert(taken) && !theirs->on_shards);
     /* On shards, only a claim with a partition is sure to name the table that stores its rows. */
     if (!theirs->on_shards || *theirs->partition) {
         json_object_set_new(only, "database", json_string(theirs->database));
@@ -739,7 +740,7 @@ static const char *obstacle(const struct taken_claims *taken, const struct held 
     if (!held->is_repeat)
         return "only some rows or columns of the two INSERTs are known to be the same, or only a "
                "view's table would drop them";
-    if (held->ours->views_too && has_new_view(taken, held))
+    if (has_new_view(taken, held))
         return "it gives the table the same rows, but its views other ones";
     if (is_implicit(taken) && chxa_record_totals(&taken->txn->record).inserts == 1)
         return nullptr;

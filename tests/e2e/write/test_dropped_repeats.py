@@ -118,6 +118,24 @@ def test_a_reload_needs_the_repeat_of_a_direct_insert(engine, node, loses):  # n
     assert keys(engine, table) == [1]
 
 
+@pytest.mark.both_pairs
+def test_views_that_do_not_deduplicate_must_have_the_rows_too(engine, node):  # noqa: F811
+    """A direct repeat would fill them."""
+    table, seen, later = (engine.make(name, "k UInt32", REPLICATED) for name in ("t", "seen", "later"))
+    job = Job(node, "http", engine.database, deduplicate_blocks_in_dependent_materialized_views=0)
+    create = "CREATE MATERIALIZED VIEW {} TO {} AS SELECT k FROM " + table
+    engine.query(create.format(engine.table("view"), seen))
+    for _ in range(2):
+        engine.query(f"TRUNCATE TABLE {table}")
+        job.run(*["BEGIN", insert(table, 1), "COMMIT"] * 2)
+    assert (keys(engine, table), keys(engine, seen)) == ([1], [1, 1])
+    engine.query(f"TRUNCATE TABLE {seen}")
+    job.run("BEGIN", insert(table, 1)).fails("COMMIT", REPEAT, "in its views")
+    job.run("BEGIN", insert(table, 2), "COMMIT")
+    engine.query(create.format(engine.table("second"), later))
+    job.run("BEGIN", insert(table, 2)).fails("COMMIT", REPEAT, "its views other ones")
+
+
 def test_a_repeat_whose_view_reloads_a_table_is_refused(engine, node):  # noqa: F811
     table, seen = engine.make("t", "k UInt32", REPLICATED), engine.make("seen", "k UInt32", PLAIN)
     engine.query(f"CREATE MATERIALIZED VIEW {engine.table('view')} TO {seen} AS SELECT k FROM {table}")
