@@ -70,3 +70,14 @@ def test_a_direct_first_attempt_is_not_doubled(start_shards):
     judge.direct.run(insert, **settings)
     judge.staged.run("BEGIN").fails(insert, REPEAT, **settings)
     assert shards.counts("t_local") == [1, 1]
+
+
+@pytest.mark.slow
+def test_a_token_is_new_to_other_tables_on_the_shards(start_shards):
+    shards = start_shards(2, 1)
+    table, other = (shards.make(name, "k UInt32", engine="ReplicatedMergeTree") for name in ("t", "next"))
+    job = Job(shards.nodes[0], "http", "default", user="default", implicit_transaction=1, insert_deduplication_token="a")
+    job.run(f"INSERT INTO {table} VALUES (1), (2)")
+    shards.query_all(f"EXCHANGE TABLES {table} AND {other}")
+    job.run(*[f"INSERT INTO {table} VALUES (1), (2)"] * 2)
+    assert shards.counts("t_local") == shards.counts("next_local") == [1, 1]

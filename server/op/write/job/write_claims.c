@@ -356,12 +356,25 @@ static void claim_blocks(struct coord_write *write, size_t at, struct claim clai
     }
 }
 
+/* A Distributed table may get other tables behind it, and keep its name. */
+static uint64_t name_route(const struct cluster_route *route)
+{
+    struct hash *hash = hash_new();
+    hash_text(hash, route->cluster);
+    hash_text(hash, route->database);
+    hash_text(hash, route->table);
+    return (uint64_t)name_of(hash);
+}
+
 /* Adds one claim that stands for the whole INSERT. Those of its shards then only get others refused. */
 static void claim_whole(struct coord_write *write, size_t at, struct claim claim, uint64_t number)
 {
     struct claims *claims = &write->repeat.claims;
+    const struct cluster_route *route = write->graph->tables[at].route;
+    char id[HEX_BYTES];
     claim.name = name_block(name_table(write, at), number, "");
     claim.n_blocks = 1;
+    claim.id = route ? hex(name_route(route), id) : "";
     const char *proof = claims_add(claims, &claim)->proof;
     for (struct claim *other = claims->items; at == 0 && other < claims->items + claims->n - 1;
          other++) {
