@@ -81,3 +81,15 @@ def test_a_token_is_new_to_other_tables_on_the_shards(start_shards):
     shards.query_all(f"EXCHANGE TABLES {table} AND {other}")
     job.run(*[f"INSERT INTO {table} VALUES (1), (2)"] * 2)
     assert shards.counts("t_local") == shards.counts("next_local") == [1, 1]
+
+
+@pytest.mark.slow
+def test_a_repeat_is_not_kept_from_a_new_view_of_the_shards(start_shards):
+    shards = start_shards(2, 1)
+    table, _ = (shards.make(name, "k UInt32", engine="ReplicatedMergeTree") for name in ("t", "seen"))
+    job, insert = Job(shards.nodes[0], "http", "default", user="default"), f"INSERT INTO {table} VALUES (1), (2)"
+    job.run("BEGIN", insert, "COMMIT")
+    shards.query_all("CREATE MATERIALIZED VIEW {db}.view TO {db}.seen_local AS SELECT k FROM {db}.t_local")
+    job.run("BEGIN", insert).fails("COMMIT", REPEAT)
+    job.run(*["BEGIN", f"INSERT INTO {table} VALUES (3), (4)", "COMMIT"] * 2)
+    assert (shards.counts("t_local"), shards.counts("seen_local")) == ([2, 2], [1, 1])

@@ -402,6 +402,16 @@ static void claim_inbox(struct coord_write *write, size_t at, struct claim claim
     }
 }
 
+/* Returns a number for the tables that views have filled; 0 if there are none. */
+static uint64_t name_views(struct coord_write *write)
+{
+    uint64_t sum = 0;
+    for (size_t i = 1; i < n_filled(write); i++)
+        sum += filled_at(write, i).entry->rows ? (uint64_t)name_text(write->graph->tables[i].table)
+                                               : 0;
+    return sum;
+}
+
 /* Makes the claims for the graph's table `at`. There are none if its shards do not deduplicate. */
 static void claim_rows(struct coord_write *write, size_t at, struct claim claim)
 {
@@ -415,9 +425,13 @@ static void claim_rows(struct coord_write *write, size_t at, struct claim claim)
     int64_t request = repeat->token ? write_claims_token_key(write) : 0;
     if (repeat->token && (claim.on_shards || claim.by_view))
         claim.proof = hex((uint64_t)request, proof);
+    /* The root does not see the views of a share, so it would overlook a new one. */
+    uint64_t views = write->share.hop && repeat->token == nullptr ? name_views(write) : 0;
     if (repeat->token == nullptr && hides_rows(write)) {
-        claim.proof = hex((uint64_t)name_request(write), proof);
+        claim.proof = hex((uint64_t)name_request(write) + views, proof);
         claim.is_sure &= !write->head.reads;
+    } else if (views) {
+        claim.proof = hex(views, proof);
     }
     if (repeat->token && claim.on_shards)
         claim_whole(write, at, claim,
