@@ -21,5 +21,6 @@ def test_drawn_interleavings(interleavings, layout, seeds):
 def test_they_find_the_faults_of_a_release(interleavings):
     """0.9.0 archives rows twice, misses an UPDATE, deletes a later row, and lets a new view change another's rows."""
     harms = {31: "'archive'", 36: "it lacks [('t'", 16: "a later row", 55: "'latest'"}
+    interleavings.reads = False
     interleavings.start_nodes(kind=released.kind("9bb90780")).run(harms)
     assert [seed for seed, harm in harms.items() if harm not in interleavings.faults.get(seed, "")] == []

@@ -20,3 +20,9 @@ def test_drawn_repeats(jobs):
         jobs.outcomes.clear()
         jobs.hold(seeds)
         assert jobs.outcomes["equal"]
+
+
+@pytest.mark.sanitized
+def test_drawn_reads_of_own_rows(jobs):
+    jobs.hold(first_seeds(Drawn, lambda job: job.own_reads, 16))
+    assert jobs.outcomes["equal"]

@@ -15,3 +15,4 @@ def test_drawn_interleavings(interleavings):
     interleavings.start_nodes().hold(SEEDS)
     assert interleavings.outcomes["committed"]
     assert interleavings.outcomes["refused for a conflict"]
+    assert interleavings.n_reads or not interleavings.reads
