@@ -73,7 +73,7 @@ def test_each_way_to_query(shop, engine, node):
         assert txn.query(f"{COUNT} WHERE length(text) < {{n:UInt8}}", {"n": 9}).first_row[0] == 2
         assert pickle.loads(pickle.dumps(txn)).query(COUNT).first_row[0] == 2
         with pytest.raises(Exception, match="would miss"):
-            WAYS["a form"](client, COUNT)
+            WAYS["external data"](client, COUNT)
         assert client.command(f"{COUNT} SETTINGS chxa_committed_reads = 1") == 1
         with pytest.raises(errors.Misuse, match="takes a SELECT"):
             txn.query("INSERT INTO orders VALUES (3, 'row 3')")
@@ -123,7 +123,7 @@ def test_statements_that_run_at_once(shop, engine, node, batch):
     """They cannot see the changes, so they may read only other tables."""
     engine.make("log", "n UInt64, text String", "ENGINE = MergeTree ORDER BY n")
     engine.query(f"CREATE VIEW {engine.table('shown')} AS SELECT * FROM {engine.table('orders')}")
-    client = connect(node.url, engine, username="admin")
+    client = connect(node.url, engine, username="admin", password="")
     shop.load("old", [1])
     with chxa.transaction(client, batch=batch) as txn:
         client.command("INSERT INTO log SELECT * FROM shown")
