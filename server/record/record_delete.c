@@ -276,7 +276,7 @@ static int check_after(const struct chxa_record *record, size_t n, const struct 
         if (takes_rows_of(record, entry, earlier))
             return error_set(error, CHXA_E_INVALID_REQUEST,
                              "the transaction has rows for %s.%s already, which this statement "
-                             "would not remove: send %s first",
+                             "would not remove: send %s first, or after the commit",
                              table->database, table->table,
                              deletes        ? "all DELETEs"
                              : entry->drops ? "the DROP PARTITION"

@@ -244,12 +244,13 @@ const char *harmless_ddl_advice(const char *text, size_t len)
         return "A transaction can create only what is new and empty, and a materialized view only "
                "before its first write. Use CREATE TABLE IF NOT EXISTS, TRUNCATE and INSERT … "
                "SELECT, or send it before the BEGIN or after the COMMIT";
+    if (walk_is_at(&walk, "OPTIMIZE"))
+        return "Send it after the COMMIT. Until then, a query with FINAL gets the merged rows";
     if (walk_is_at(&walk, "SAVEPOINT RELEASE"))
         return "chxa has no savepoints: leave it out";
     bool is_known = walk_is_at(
-        &walk,
-        "DROP UNDROP ATTACH DETACH OPTIMIZE SYSTEM KILL GRANT REVOKE BACKUP RESTORE SNAPSHOT "
-        "MOVE WATCH COPY EXECUTE PREPARE DEALLOCATE DELETE TRUNCATE CHECK SET USE SELECT "
-        "WITH FROM SHOW DESCRIBE DESC EXISTS EXPLAIN");
+        &walk, "DROP UNDROP ATTACH DETACH SYSTEM KILL GRANT REVOKE BACKUP RESTORE SNAPSHOT "
+               "MOVE WATCH COPY EXECUTE PREPARE DEALLOCATE DELETE TRUNCATE CHECK SET USE SELECT "
+               "WITH FROM SHOW DESCRIBE DESC EXISTS EXPLAIN");
     return is_known ? OUTSIDE : nullptr;
 }
